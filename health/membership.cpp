@@ -131,7 +131,7 @@ std::optional<Leadership::Machine::Change> Leadership::Machine::wanted_change(In
 // Before an electorate is changed, `quorum` writes are held by as many copies as the next one needs
 // (view.quorum_copies says so at once); what was acknowledged earlier must have reached as many.
 // Who acknowledges, here or at another node, goes by the view that was in force when Redis's answer
-// was read (proxy/group/quorum_count.h): so it is enough that Redis was asked for its offset after
+// was read (proxy/base/quorum_count.h): so it is enough that Redis was asked for its offset after
 // that.
 void Leadership::Machine::membership_progress(Instant now) {
   if (!lead || !leading(now) || !lead->ready || hand_over) {

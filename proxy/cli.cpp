@@ -22,9 +22,9 @@
 #include "proxy/control/dev.h"
 #include "proxy/control/places.h"
 #include "proxy/control/reload.h"
+#include "proxy/control/run.h"
 #include "proxy/control/status_client.h"
 #include "proxy/peer/cluster_key.h"
-#include "proxy/run.h"
 
 namespace azimuth {
 

@@ -6,8 +6,8 @@
 #include <cstdlib>
 #include <utility>
 
+#include "proxy/base/log.h"
 #include "proxy/control/info_section.h"
-#include "proxy/control/log.h"
 #include "proxy/control/places.h"
 #include "proxy/control/reload.h"
 #include "proxy/data/worker.h"

@@ -28,11 +28,11 @@
 #include "proxy/control/free_memory.h"
 #include "proxy/control/quiet_workers.h"
 #include "proxy/control/redis_watch.h"
+#include "proxy/control/run.h"
 #include "proxy/control/status.h"
-#include "proxy/data/socket.h"
 #include "proxy/group/group.h"
 #include "proxy/group/syncs.h"
-#include "proxy/run.h"
+#include "proxy/net/socket.h"
 #include "router/topology.h"
 
 namespace azimuth {

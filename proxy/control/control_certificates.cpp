@@ -2,8 +2,8 @@
 #include <array>
 #include <ctime>
 
+#include "proxy/base/log.h"
 #include "proxy/control/control.h"
-#include "proxy/control/log.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {

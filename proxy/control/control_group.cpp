@@ -2,9 +2,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "proxy/clock.h"
+#include "proxy/base/clock.h"
+#include "proxy/base/log.h"
 #include "proxy/control/control.h"
-#include "proxy/control/log.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {

@@ -2,7 +2,7 @@
 // workers read.
 #include <algorithm>
 
-#include "proxy/clock.h"
+#include "proxy/base/clock.h"
 #include "proxy/control/control.h"
 #include "proxy/data/login_rule.h"
 #include "proxy/data/worker.h"

@@ -1,7 +1,7 @@
 // The control thread between the workers' tunnels and what is known of replication's catching up.
 #include <utility>
 
-#include "proxy/clock.h"
+#include "proxy/base/clock.h"
 #include "proxy/control/control.h"
 #include "proxy/data/worker.h"
 

@@ -9,8 +9,8 @@
 #include <array>
 #include <exception>
 
-#include "proxy/control/log.h"
-#include "proxy/data/socket.h"
+#include "proxy/base/log.h"
+#include "proxy/net/socket.h"
 
 namespace azimuth {
 

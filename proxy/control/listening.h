@@ -11,7 +11,7 @@
 
 #include "conf/result.h"
 #include "conf/settings.h"
-#include "proxy/data/socket.h"
+#include "proxy/net/socket.h"
 
 namespace azimuth {
 

@@ -9,7 +9,7 @@
 
 #include <cstdint>
 
-#include "proxy/data/socket.h"
+#include "proxy/net/socket.h"
 
 namespace azimuth {
 

@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "health/server_release.h"
-#include "proxy/control/log.h"
+#include "proxy/base/log.h"
 #include "session/own_command.h"
 
 namespace azimuth {

@@ -22,9 +22,9 @@
 
 #include "conf/settings.h"
 #include "health/redis_probe.h"
-#include "proxy/control/name_lookup.h"
 #include "proxy/control/redis_machine.h"
-#include "proxy/data/socket.h"
+#include "proxy/net/name_lookup.h"
+#include "proxy/net/socket.h"
 #include "router/extra_commands.h"
 
 namespace azimuth {

@@ -17,7 +17,7 @@
 #include "proxy/control/status.h"
 #include "proxy/control/status_fields.h"
 #include "proxy/control/status_table.h"
-#include "proxy/data/socket.h"
+#include "proxy/net/socket.h"
 
 namespace azimuth {
 

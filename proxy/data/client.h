@@ -18,9 +18,9 @@
 #include <string>
 #include <string_view>
 
-#include "proxy/control/metrics.h"
-#include "proxy/data/buffer.h"
-#include "proxy/data/scopes.h"
+#include "proxy/base/buffer.h"
+#include "proxy/base/metrics.h"
+#include "proxy/base/scopes.h"
 #include "session/client_command.h"
 #include "session/request_framer.h"
 #include "session/session.h"

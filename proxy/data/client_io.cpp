@@ -5,8 +5,8 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "proxy/control/log.h"
-#include "proxy/data/dispatch.h"
+#include "proxy/base/log.h"
+#include "proxy/command/dispatch.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {

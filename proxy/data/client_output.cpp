@@ -6,7 +6,7 @@
 #include <cerrno>
 #include <utility>
 
-#include "proxy/control/log.h"
+#include "proxy/base/log.h"
 #include "proxy/data/identity.h"
 #include "proxy/data/worker.h"
 

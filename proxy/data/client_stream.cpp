@@ -1,6 +1,6 @@
 // Requests that have come in part: kept until they are whole; or, too large to gather, passed
 // through to a dedicated connection piece by piece.
-#include "proxy/data/dispatch.h"
+#include "proxy/command/dispatch.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {

@@ -1,8 +1,8 @@
 // The worker's connections to Redis: who has which, and what their coming and going means.
 #include <algorithm>
 
-#include "proxy/control/log.h"
-#include "proxy/data/dispatch.h"
+#include "proxy/base/log.h"
+#include "proxy/command/dispatch.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {

@@ -17,7 +17,7 @@
 #include <deque>
 
 #include "proxy/data/client.h"
-#include "proxy/data/entry.h"
+#include "proxy/redis/entry.h"
 
 namespace azimuth {
 

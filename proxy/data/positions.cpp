@@ -7,7 +7,7 @@
 // connection's (scopes.h): there it names how far at the most they have seen.
 #include <algorithm>
 
-#include "proxy/control/log.h"
+#include "proxy/base/log.h"
 #include "proxy/data/identity.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"

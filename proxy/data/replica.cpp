@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <random>
 
-#include "proxy/control/log.h"
+#include "proxy/base/log.h"
 #include "proxy/data/worker.h"
 #include "router/spread.h"
 

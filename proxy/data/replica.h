@@ -8,7 +8,7 @@
 //
 // Three things are known about a replica:
 //   - How far it has applied the primary's history, at least. The tap pushes this
-//     (group/applied.h); other nodes' replicas say it with their answers. It decides where a read
+//     (base/applied.h); other nodes' replicas say it with their answers. It decides where a read
 //     is worth trying, and wakes reads that wait for their floor.
 //   - How old that state is. The primary is asked for its offset while reads come in
 //     (session/freshness.h).
@@ -40,7 +40,7 @@
 #include <vector>
 
 #include "proxy/data/client.h"
-#include "proxy/data/socket.h"
+#include "proxy/net/socket.h"
 #include "router/read_sample.h"
 #include "router/route.h"
 #include "router/topology.h"

@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <string>
 
-#include "proxy/data/socket.h"
+#include "proxy/net/socket.h"
 #include "router/topology.h"
 
 namespace azimuth {

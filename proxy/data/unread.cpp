@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "proxy/control/log.h"
+#include "proxy/base/log.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {

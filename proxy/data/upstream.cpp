@@ -6,10 +6,10 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "proxy/control/log.h"
+#include "proxy/base/log.h"
 #include "proxy/data/identity.h"
-#include "proxy/data/socket.h"
 #include "proxy/data/worker.h"
+#include "proxy/net/socket.h"
 #include "session/reply_writer.h"
 
 namespace azimuth {

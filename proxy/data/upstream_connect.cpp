@@ -7,11 +7,11 @@
 #include <cstring>
 #include <utility>
 
-#include "proxy/control/log.h"
+#include "proxy/base/log.h"
 #include "proxy/data/identity.h"
-#include "proxy/data/socket.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
+#include "proxy/net/socket.h"
 #include "session/own_command.h"
 #include "session/reply_writer.h"
 #include "session/words.h"

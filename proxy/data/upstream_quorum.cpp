@@ -4,7 +4,7 @@
 #include <unordered_map>
 
 #include "conf/result.h"
-#include "proxy/control/log.h"
+#include "proxy/base/log.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
 #include "session/reply_writer.h"

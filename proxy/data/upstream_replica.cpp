@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <unordered_set>
 
-#include "proxy/control/log.h"
+#include "proxy/base/log.h"
 #include "proxy/data/identity.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"

@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "proxy/control/log.h"
-#include "proxy/data/dispatch.h"
+#include "proxy/base/log.h"
+#include "proxy/command/dispatch.h"
 
 namespace azimuth {
 namespace {

@@ -9,7 +9,7 @@
 #include <utility>
 
 #include "conf/result.h"
-#include "proxy/control/log.h"
+#include "proxy/base/log.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {

@@ -20,7 +20,7 @@
 #include "health/leadership.h"
 #include "health/leadership_messages.h"
 #include "health/safe_offset.h"
-#include "proxy/group/applied.h"
+#include "proxy/base/applied.h"
 
 namespace azimuth {
 

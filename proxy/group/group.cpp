@@ -3,10 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "proxy/clock.h"
-#include "proxy/control/log.h"
-#include "proxy/data/redis_proof.h"
+#include "proxy/base/clock.h"
+#include "proxy/base/log.h"
 #include "proxy/group/redis_control.h"
+#include "proxy/redis/redis_proof.h"
 
 namespace azimuth {
 namespace {

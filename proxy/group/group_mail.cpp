@@ -2,8 +2,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "proxy/clock.h"
-#include "proxy/control/log.h"
+#include "proxy/base/clock.h"
+#include "proxy/base/log.h"
 #include "proxy/group/group.h"
 #include "proxy/group/redis_control.h"
 

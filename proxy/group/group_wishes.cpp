@@ -2,7 +2,7 @@
 // leads.
 #include <utility>
 
-#include "proxy/clock.h"
+#include "proxy/base/clock.h"
 #include "proxy/group/group.h"
 #include "proxy/group/redis_control.h"
 

@@ -5,7 +5,7 @@
 #include <cstring>
 #include <utility>
 
-#include "proxy/data/socket.h"
+#include "proxy/net/socket.h"
 #include "proxy/peer/datagram_socket.h"
 
 namespace azimuth {

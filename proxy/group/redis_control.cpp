@@ -7,7 +7,7 @@
 
 #include "conf/limits.h"
 #include "conf/result.h"
-#include "proxy/clock.h"
+#include "proxy/base/clock.h"
 #include "session/own_command.h"
 
 namespace azimuth {

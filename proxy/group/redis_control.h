@@ -20,11 +20,11 @@
 
 #include "conf/settings.h"
 #include "health/redis_pilot.h"
-#include "proxy/control/name_lookup.h"
-#include "proxy/data/socket.h"
 #include "proxy/group/redis_process.h"
 #include "proxy/group/redis_socket.h"
 #include "proxy/group/tap.h"
+#include "proxy/net/name_lookup.h"
+#include "proxy/net/socket.h"
 
 namespace azimuth {
 

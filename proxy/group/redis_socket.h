@@ -12,7 +12,7 @@
 #include <string>
 #include <string_view>
 
-#include "proxy/data/socket.h"
+#include "proxy/net/socket.h"
 
 namespace azimuth {
 

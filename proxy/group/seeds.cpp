@@ -4,7 +4,7 @@
 #include <optional>
 #include <utility>
 
-#include "proxy/control/log.h"
+#include "proxy/base/log.h"
 #include "proxy/peer/datagram_socket.h"
 
 namespace azimuth {

@@ -12,7 +12,7 @@
 
 #include "conf/endpoint.h"
 #include "conf/instant.h"
-#include "proxy/control/name_lookup.h"
+#include "proxy/net/name_lookup.h"
 
 namespace azimuth {
 

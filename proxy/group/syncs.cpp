@@ -3,7 +3,7 @@
 #include <cmath>
 #include <utility>
 
-#include "proxy/control/log.h"
+#include "proxy/base/log.h"
 
 namespace azimuth {
 namespace {

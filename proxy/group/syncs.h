@@ -14,7 +14,7 @@
 #include "health/catch_up.h"
 #include "health/copy_queue.h"
 #include "health/redis_pilot.h"
-#include "proxy/control/status.h"
+#include "proxy/group/report.h"
 #include "proxy/peer/relay_sync.h"
 
 namespace azimuth {

@@ -24,8 +24,8 @@
 #include "conf/instant.h"
 #include "health/backoff.h"
 #include "health/copy_mark.h"
-#include "proxy/data/socket.h"
 #include "proxy/group/redis_socket.h"
+#include "proxy/net/socket.h"
 
 namespace azimuth {
 

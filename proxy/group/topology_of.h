@@ -13,7 +13,7 @@
 #include "health/gossip.h"
 #include "health/leadership.h"
 #include "health/local_redis.h"
-#include "proxy/control/status.h"
+#include "proxy/group/report.h"
 #include "router/topology.h"
 
 namespace azimuth {

@@ -17,7 +17,7 @@
 
 #include "conf/endpoint.h"
 #include "conf/result.h"
-#include "proxy/data/socket.h"
+#include "proxy/net/socket.h"
 
 namespace azimuth {
 

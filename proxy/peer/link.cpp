@@ -11,7 +11,7 @@
 #include <cstring>
 #include <utility>
 
-#include "proxy/data/socket.h"
+#include "proxy/net/socket.h"
 #include "proxy/peer/links.h"
 
 namespace azimuth {

@@ -25,7 +25,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "proxy/data/buffer.h"
+#include "proxy/base/buffer.h"
 #include "proxy/peer/frame.h"
 #include "proxy/peer/link_packing.h"
 #include "proxy/peer/link_traffic.h"

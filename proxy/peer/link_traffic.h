@@ -19,7 +19,7 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "proxy/control/metrics.h"
+#include "proxy/base/metrics.h"
 
 namespace azimuth {
 

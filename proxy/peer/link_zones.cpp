@@ -3,7 +3,7 @@
 #include <numeric>
 #include <utility>
 
-#include "proxy/control/log.h"
+#include "proxy/base/log.h"
 #include "proxy/peer/link.h"
 #include "proxy/peer/links.h"
 

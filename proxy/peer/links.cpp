@@ -7,7 +7,7 @@
 #include <cstring>
 #include <utility>
 
-#include "proxy/control/log.h"
+#include "proxy/base/log.h"
 
 namespace azimuth {
 namespace {

@@ -20,10 +20,10 @@
 
 #include "conf/settings.h"
 #include "health/backoff.h"
-#include "proxy/control/metrics.h"
-#include "proxy/data/socket.h"
-#include "proxy/group/lease.h"
-#include "proxy/group/quorum_count.h"
+#include "proxy/base/lease.h"
+#include "proxy/base/metrics.h"
+#include "proxy/base/quorum_count.h"
+#include "proxy/net/socket.h"
 #include "proxy/peer/certificates.h"
 #include "proxy/peer/link.h"
 

@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "health/ack_filter.h"
-#include "proxy/control/log.h"
-#include "proxy/data/redis_proof.h"
+#include "proxy/base/log.h"
+#include "proxy/redis/redis_proof.h"
 
 namespace azimuth {
 namespace {

@@ -30,8 +30,8 @@
 #include <utility>
 #include <vector>
 
-#include "proxy/data/socket.h"
-#include "proxy/group/lease.h"
+#include "proxy/base/lease.h"
+#include "proxy/net/socket.h"
 #include "proxy/peer/links.h"
 #include "proxy/peer/relay_pipe.h"
 #include "proxy/peer/relay_sync.h"

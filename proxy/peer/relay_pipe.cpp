@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "proxy/data/socket.h"
+#include "proxy/net/socket.h"
 
 namespace azimuth {
 Pipe::~Pipe() { close_socket(); }

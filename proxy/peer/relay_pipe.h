@@ -15,7 +15,7 @@
 #include <string_view>
 #include <vector>
 
-#include "proxy/data/buffer.h"
+#include "proxy/base/buffer.h"
 #include "proxy/peer/link.h"
 
 namespace azimuth {

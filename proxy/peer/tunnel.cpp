@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "health/sync_gate.h"
-#include "proxy/clock.h"
+#include "proxy/base/clock.h"
 #include "proxy/peer/relay_pipe.h"
 
 namespace azimuth {

@@ -22,7 +22,7 @@
 #include "conf/result.h"
 #include "health/copy_retry.h"
 #include "health/server_release.h"
-#include "proxy/data/socket.h"
+#include "proxy/net/socket.h"
 #include "proxy/peer/links.h"
 #include "proxy/peer/relay_sync.h"
 

@@ -7,7 +7,7 @@
 #include <thread>
 #include <vector>
 
-#include "proxy/control/log.h"
+#include "proxy/base/log.h"
 
 using azimuth::EventLog;
 using azimuth::LogLevel;

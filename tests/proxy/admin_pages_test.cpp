@@ -6,9 +6,9 @@
 #include <set>
 #include <sstream>
 
+#include "proxy/base/slowlog.h"
 #include "proxy/control/admin_server.h"
 #include "proxy/control/metrics_text.h"
-#include "proxy/control/slowlog.h"
 #include "proxy/control/status.h"
 #include "proxy/control/status_page.h"
 #include "proxy/control/status_table.h"

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "proxy/group/quorum_count.h"
+#include "proxy/base/quorum_count.h"
 #include "tests/proxy/link_stage.h"
 
 using namespace azimuth;

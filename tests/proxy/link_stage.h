@@ -20,7 +20,7 @@
 #include <vector>
 
 #include "conf/endpoint.h"
-#include "proxy/data/socket.h"
+#include "proxy/net/socket.h"
 #include "proxy/peer/links.h"
 #include "proxy/peer/relay.h"
 

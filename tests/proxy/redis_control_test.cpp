@@ -15,7 +15,7 @@
 #include <string>
 #include <vector>
 
-#include "proxy/clock.h"
+#include "proxy/base/clock.h"
 
 using namespace azimuth;
 

@@ -8,7 +8,7 @@
 #include <memory>
 #include <string>
 
-#include "proxy/control/name_lookup.h"
+#include "proxy/net/name_lookup.h"
 
 using namespace azimuth;
 

@@ -5,7 +5,7 @@
 #include <catch2/catch.hpp>
 #include <string>
 
-#include "proxy/data/redis_proof.h"
+#include "proxy/redis/redis_proof.h"
 #include "tests/proxy/link_stage.h"
 
 using namespace azimuth;

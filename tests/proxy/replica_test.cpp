@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "proxy/group/applied.h"
+#include "proxy/base/applied.h"
 
 using namespace azimuth;
 

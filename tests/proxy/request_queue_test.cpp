@@ -1,5 +1,5 @@
 // The queue of a connection's requests, beside one that keeps every request whole.
-#include "proxy/data/request_queue.h"
+#include "proxy/redis/request_queue.h"
 
 #include <catch2/catch.hpp>
 #include <deque>

@@ -1,5 +1,5 @@
 // Who shares a session with whom, and what many threads make of one.
-#include "proxy/data/scopes.h"
+#include "proxy/base/scopes.h"
 
 #include <atomic>
 #include <catch2/catch.hpp>

@@ -1,5 +1,5 @@
 // Bytes from socket to socket through a pipe: all of them, in order, and none left in the pipe.
-#include "proxy/data/splice.h"
+#include "proxy/net/splice.h"
 
 #include <fcntl.h>
 #include <netinet/in.h>
@@ -13,7 +13,7 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "proxy/data/socket.h"
+#include "proxy/net/socket.h"
 
 using namespace azimuth;
 

@@ -1,7 +1,7 @@
 // What proxy/data does with reads and with the writes of those who read: where each goes, what
 // becomes of it when a connection is lost, the floors of sessions, the proof in front of reads at a
 // replica. The decisions are the real ones (router/route.h, session/floor.h, session/freshness.h,
-// session/role_reply.h, group/applied.h, group/topology_of.h); what is here stands for the I/O
+// session/role_reply.h, base/applied.h, group/topology_of.h); what is here stands for the I/O
 // around them, in the same order and under the same names.
 //
 // Invariants: all that a client waits for is on one lane, in order (I7); nothing happens in it
@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "conf/consistency.h"
-#include "proxy/group/applied.h"
+#include "proxy/base/applied.h"
 #include "router/route.h"
 #include "router/topology.h"
 #include "session/freshness.h"

@@ -68,7 +68,7 @@ void Node::execute(const WriteRequest& request, std::uint64_t epoch) {
     const Awaited awaited{request, index_, epoch,
                           reign,   offset, request.asked.value_or(process_->quorum)};
     // Half of them come from nodes of a release that leaves the counting to Redis. (A position is
-    // believed of the promoted process alone: proxy/data/redis_proof.h.)
+    // believed of the promoted process alone: proxy/redis/redis_proof.h.)
     const bool by_position = request.id % 2 == 0 && promoted(redis);
     by_position ? await_safe(awaited) : await_copies(awaited);
   });
@@ -79,7 +79,7 @@ const std::vector<std::string>& Node::counted() const { return process_->counted
 // WAIT. It is nobody's answer any more when the primary has moved meanwhile: a Redis that stood
 // still may run the write long after, and what is needed elsewhere by then says nothing of it. The
 // number that is needed is looked up when the answer is read, and comes to who asked in front of it
-// (proxy/group/quorum_count.h).
+// (proxy/base/quorum_count.h).
 void Node::await_copies(const Awaited& awaited) {
   const auto held = [this, awaited, generation = generation_] {
     later(world_.random.between(us(5), us(80)), [this, awaited, generation] {

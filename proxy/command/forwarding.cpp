@@ -1,5 +1,5 @@
 // Where a request goes, and its way there: the entry, the connection, the wait.
-#include "proxy/data/dispatch.h"
+#include "proxy/command/dispatch.h"
 #include "session/own_command.h"
 #include "session/words.h"
 

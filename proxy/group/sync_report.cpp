@@ -1,4 +1,4 @@
-#include "proxy/control/sync_report.h"
+#include "proxy/group/sync_report.h"
 
 #include <algorithm>
 

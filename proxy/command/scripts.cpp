@@ -4,7 +4,7 @@
 
 #include <openssl/evp.h>
 
-#include "proxy/data/dispatch.h"
+#include "proxy/command/dispatch.h"
 #include "session/own_command.h"
 #include "session/reply_framer.h"
 

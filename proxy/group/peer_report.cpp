@@ -1,4 +1,4 @@
-#include "proxy/control/peer_report.h"
+#include "proxy/group/peer_report.h"
 
 #include <algorithm>
 #include <numeric>

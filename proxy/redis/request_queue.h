@@ -22,8 +22,8 @@
 #include <vector>
 
 #include "conf/limits.h"
-#include "proxy/data/buffer.h"
-#include "proxy/data/entry.h"
+#include "proxy/base/buffer.h"
+#include "proxy/redis/entry.h"
 
 namespace azimuth {
 

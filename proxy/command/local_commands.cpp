@@ -1,5 +1,5 @@
 // AUTH, HELLO and RESET: what a session is.
-#include "proxy/data/dispatch.h"
+#include "proxy/command/dispatch.h"
 #include "session/hello.h"
 #include "session/reply_writer.h"
 

@@ -1,4 +1,4 @@
-#include "proxy/data/splice.h"
+#include "proxy/net/splice.h"
 
 #include <fcntl.h>
 #include <unistd.h>

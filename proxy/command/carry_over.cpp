@@ -2,7 +2,7 @@
 // its transaction, what it watches.
 #include <algorithm>
 
-#include "proxy/data/dispatch.h"
+#include "proxy/command/dispatch.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {

@@ -2,7 +2,7 @@
 #include <charconv>
 
 #include "conf/consistency.h"
-#include "proxy/data/dispatch.h"
+#include "proxy/command/dispatch.h"
 #include "session/reply_writer.h"
 #include "session/strict_integer.h"
 #include "session/words.h"

@@ -1,9 +1,9 @@
-#include "proxy/data/scopes.h"
+#include "proxy/base/scopes.h"
 
 #include <algorithm>
 
 #include "conf/limits.h"
-#include "proxy/control/log.h"
+#include "proxy/base/log.h"
 
 namespace azimuth {
 

@@ -1,6 +1,6 @@
 // MULTI, EXEC, DISCARD, WATCH and UNWATCH, and what azimuth answers itself when it comes inside
 // MULTI.
-#include "proxy/data/dispatch.h"
+#include "proxy/command/dispatch.h"
 #include "session/hello.h"
 #include "session/words.h"
 

@@ -1,11 +1,11 @@
-#include "proxy/data/redis_proof.h"
+#include "proxy/redis/redis_proof.h"
 
 #include <algorithm>
 #include <functional>
 #include <vector>
 
 #include "conf/limits.h"
-#include "proxy/group/lease.h"
+#include "proxy/base/lease.h"
 #include "session/own_command.h"
 
 namespace azimuth {

@@ -15,7 +15,7 @@
 #include <string_view>
 
 #include "conf/limits.h"
-#include "proxy/data/buffer.h"
+#include "proxy/base/buffer.h"
 
 namespace azimuth {
 

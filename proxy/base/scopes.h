@@ -26,7 +26,7 @@
 #include "conf/consistency.h"
 #include "conf/limits.h"
 #include "conf/position.h"
-#include "proxy/data/told.h"
+#include "proxy/base/told.h"
 #include "session/scope.h"
 
 namespace azimuth {

@@ -5,7 +5,7 @@
 // question, for this user; no answer, an old one and one that nobody here knows are a no.
 #include "session/permission.h"
 
-#include "proxy/data/dispatch.h"
+#include "proxy/command/dispatch.h"
 #include "session/hello.h"
 #include "session/own_command.h"
 #include "session/reply_framer.h"

@@ -2,7 +2,7 @@
 // that azimuth makes out of Redis's.
 #include <chrono>
 
-#include "proxy/data/dispatch.h"
+#include "proxy/command/dispatch.h"
 #include "proxy/data/worker.h"
 #include "session/replica_list.h"
 #include "session/reply_framer.h"

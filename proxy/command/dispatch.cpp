@@ -1,4 +1,4 @@
-#include "proxy/data/dispatch.h"
+#include "proxy/command/dispatch.h"
 
 #include <algorithm>
 

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "conf/endpoint.h"
-#include "proxy/data/socket.h"
+#include "proxy/net/socket.h"
 
 namespace azimuth {
 

@@ -11,9 +11,9 @@
 #include <atomic>
 #include <cstdint>
 
-#include "proxy/clock.h"
-#include "proxy/group/applied.h"
-#include "proxy/group/quorum_count.h"
+#include "proxy/base/applied.h"
+#include "proxy/base/clock.h"
+#include "proxy/base/quorum_count.h"
 
 namespace azimuth {
 
@@ -40,7 +40,7 @@ class Lease {
     return clock_now().ms < until_ms && epoch_.load() == epoch;
   }
 
-  // As process_of() of proxy/data/redis_proof.h makes it.
+  // As process_of() of proxy/redis/redis_proof.h makes it.
   void set_process(std::uint64_t process) { process_.store(process); }
   bool any_process() const { return process_.load() == kAnyProcess; }
   bool is_promoted(std::uint64_t process) const { return process_.load() == process; }

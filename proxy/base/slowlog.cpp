@@ -1,4 +1,4 @@
-#include "proxy/control/slowlog.h"
+#include "proxy/base/slowlog.h"
 
 #include <algorithm>
 #include <iterator>

@@ -4,7 +4,7 @@
 #include <charconv>
 #include <map>
 
-#include "proxy/data/dispatch.h"
+#include "proxy/command/dispatch.h"
 #include "session/client_command.h"
 #include "session/permission.h"
 #include "session/reply_writer.h"

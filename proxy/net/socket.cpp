@@ -1,4 +1,4 @@
-#include "proxy/data/socket.h"
+#include "proxy/net/socket.h"
 
 #include <arpa/inet.h>
 #include <netdb.h>

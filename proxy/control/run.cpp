@@ -1,4 +1,4 @@
-#include "proxy/run.h"
+#include "proxy/control/run.h"
 
 #include <malloc.h>
 #include <pthread.h>
@@ -11,13 +11,13 @@
 #include <thread>
 #include <utility>
 
+#include "proxy/base/log.h"
 #include "proxy/control/control.h"
 #include "proxy/control/listening.h"
-#include "proxy/control/log.h"
 #include "proxy/control/supervisor.h"
-#include "proxy/data/socket.h"
 #include "proxy/data/worker.h"
 #include "proxy/group/group.h"
+#include "proxy/net/socket.h"
 
 namespace azimuth {
 namespace {

@@ -1,4 +1,4 @@
-#include "proxy/control/log.h"
+#include "proxy/base/log.h"
 
 #include <poll.h>
 #include <spdlog/logger.h>

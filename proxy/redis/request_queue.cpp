@@ -1,4 +1,4 @@
-#include "proxy/data/request_queue.h"
+#include "proxy/redis/request_queue.h"
 
 #include <utility>
 

@@ -1,4 +1,4 @@
-#include "proxy/control/name_lookup.h"
+#include "proxy/net/name_lookup.h"
 
 #include <netdb.h>
 
