@@ -117,6 +117,7 @@ endif()
 if(NOT AZIMUTH_SANITIZE)
   add_test(NAME tidy COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/tidy/tidy_test.py
            --azimuth $<TARGET_FILE:azimuth> --build ${PROJECT_BINARY_DIR})
+  add_test(NAME tidy.rules COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/tidy/rules_test.py)
 endif()
 add_test(NAME packaging.samples COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/packaging/samples_test.py
          --azimuth $<TARGET_FILE:azimuth>)

@@ -16,6 +16,9 @@ import re
 import subprocess
 import sys
 
+import proxy_rules
+from proxy_rules import FILE_LINES_MAX, without_comments_and_strings
+
 REPOSITORY = pathlib.Path(__file__).resolve().parent.parent.parent
 OWN_DIRECTORY = pathlib.Path(__file__).resolve().parent
 
@@ -42,7 +45,6 @@ WORLDLY = re.compile(
 MUTABLE_GLOBAL = re.compile(
     r"^\s*(?:static|inline)\s+(?!.*\b(?:const|constexpr|consteval|namespace|constinit)\b)[^()]*(?:=|;|\{)")
 
-FILE_LINES_MAX = 500
 FUNCTION_LINES_MAX = 70
 
 INVARIANTS_IN_FORCE = ["I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I9"]
@@ -96,13 +98,6 @@ def sources(rooms, suffixes=(".h", ".cpp", ".inc")):
             if path.relative_to(REPOSITORY).parts[0] in rooms and path.suffix in suffixes]
 
 
-def without_comments_and_strings(text):
-    def blank(match):
-        return "\n" * match[0].count("\n") + ('""' if match[0][0] in "\"'R" else " ")
-    return re.sub(r'R"(\w*)\(.*?\)\1"|"(?:\\.|[^"\\\n])*"|(?<!\w)\'(?:\\.|[^\'\\\n])\'|//[^\n]*|/\*.*?\*/',
-                  blank, text, flags=re.S)
-
-
 def check_include_law():
     """A folder includes only from itself and from folders to its left."""
     for path in sources(ROOMS):
@@ -125,6 +120,13 @@ def check_include_law():
                     find(where, f"{library} belongs into {CONFINED_LIBRARIES[library]} alone")
             elif room in PURE_ROOMS and name not in PURE_HEADERS:
                 find(where, f"{room}/ does not touch the world, and <{name}> is not in tidy's list of pure headers")
+
+
+def check_proxy():
+    """Inside proxy/ includes have one direction, and files and classes a size limit."""
+    for path in sources(["proxy"]):
+        for number, what in proxy_rules.findings(relative(path), text_of(path)):
+            find(f"{relative(path)}:{number}", what)
 
 
 def check_purity():

@@ -1,0 +1,112 @@
+"""The rules inside proxy/: the direction of includes, and the size of files and classes.
+
+Pure: each rule takes a file's path from the root and its text, and yields (line, finding).
+"""
+import re
+
+FOLDERS = ["base", "net", "redis", "peer", "data", "command", "front", "group", "control"]  # each includes its left
+PROGRAM = ["main.cpp", "cli.h", "cli.cpp"]  # to the right of all folders
+
+# proxy/redis is tested and simulated without sockets. <sys/uio.h> is allowed: iovec only describes memory.
+SOCKET_HEADER = re.compile(r"proxy/net/|uv[./]|hiredis/|openssl/|netinet/|arpa/|net/"
+                           r"|(?:sys/)?(?:socket|un|e?poll|select|ioctl|netdb|unistd|fcntl)\.h")
+
+FILE_LINES_MAX = 500
+PUBLIC_METHODS_MAX = 40
+DATA_MEMBERS_MAX = 25
+EXCUSE = "Large because"
+
+CLASS_HEAD = re.compile(r"\b(enum\s+)?(class|struct)\s+(?:alignas\([^)]*\)\s*|\[\[.*?\]\]\s*)?"
+                        r"([\w:]+)(?:\s+final)?\s*(?::[^;{}()]*)?\{")
+
+
+def without_comments_and_strings(text):
+    def blank(match):
+        return "\n" * match[0].count("\n") + ('""' if match[0][0] in "\"'R" else " ")
+    return re.sub(r'R"(\w*)\(.*?\)\1"|"(?:\\.|[^"\\\n])*"|(?<!\w)\'(?:\\.|[^\'\\\n])\'|//[^\n]*|/\*.*?\*/',
+                  blank, text, flags=re.S)
+
+
+def rank(path):
+    """The file's place from the left, or None if it has none."""
+    part = path.split("/")[1]
+    if part in PROGRAM:
+        return len(FOLDERS)
+    return FOLDERS.index(part) if part in FOLDERS and ".." not in path else None
+
+
+def direction(path, text):
+    order = " <- ".join(FOLDERS)
+    if rank(path) is None:
+        yield 1, f"is in none of proxy's folders ({order}); a new folder needs a place in tests/tidy/proxy_rules.py"
+        return
+    for number, line in enumerate(text.splitlines(), 1):
+        include = re.match(r'\s*#\s*include\s*["<]([^">]+)', line)
+        name = include[1] if include else ""
+        if name.startswith("proxy/") and (rank(name) is None or rank(name) > rank(path)):
+            yield number, f"includes {name} against the direction ({order})"
+        elif path.startswith("proxy/redis/") and SOCKET_HEADER.match(name):
+            yield number, f"proxy/redis works without sockets and the event loop, but includes {name}"
+
+
+def outline(code, start):
+    """The class body that begins at `start`, with its brackets emptied and template arguments removed."""
+    kept, depth = "", 0
+    for letter in code[start:]:
+        depth -= letter in ")}]"
+        if depth < 0:
+            break
+        if depth == 0:
+            kept += letter
+        depth += letter in "({["
+    kept = re.sub(r"\boperator\b[^(]*", "operator", kept).replace("alignas()", "")
+    removed = True
+    while removed:
+        kept, removed = re.subn(r"(?<=\w)<[^<>;]*>|\btemplate <[^<>;]*>", "", kept)
+    return re.sub(r"\(\)\s*:(?:\s*[\w:]+(?:\(\)|\{\}),?)+", "()", kept)  # constructors' initialisers
+
+
+def count_members(name, body, public):
+    """(public methods, data members) of an outline. Constructors, destructors and static data do not count."""
+    methods = data = 0
+    for statement in re.split(r";|(?<=\{\})(?!,)", body):
+        *labels, statement = re.split(r"\b(public|protected|private):", statement)
+        if labels:
+            public = labels[-1] == "public"
+        words = re.findall(r"\w+", statement)
+        if not words or words[0] in ("using", "typedef", "friend", "static_assert", "enum", "class", "struct"):
+            continue
+        method = re.match(r"[^=(]*?(\w+)\(", statement)
+        if method:
+            methods += public and method[1] != name and words[-1] not in ("delete", "default")
+        elif "static" not in words:
+            data += 1 + statement.count(",")
+    return methods, data
+
+
+def classes(text):
+    """(line, name, public methods, data members) of each class and struct in clang-formatted text."""
+    code = re.sub(r"^#.*", "", without_comments_and_strings(text), flags=re.M)
+    for head in CLASS_HEAD.finditer(code):
+        if not head[1]:
+            name = head[3].split("::")[-1]
+            counts = count_members(name, outline(code, head.end()), public=head[2] == "struct")
+            yield code.count("\n", 0, head.start()) + 1, name, *counts
+
+
+def size(_path, text):
+    opening = re.match(r"(?://.*\n)*", text)[0].replace("//", " ")
+    if re.search(EXCUSE + r" \S", " ".join(opening.split())):
+        return
+    measures = [(1, "the file", len(text.splitlines()), "lines", FILE_LINES_MAX)]
+    for line, name, methods, data in classes(text):
+        measures += [(line, name, methods, "public methods", PUBLIC_METHODS_MAX),
+                     (line, name, data, "data members", DATA_MEMBERS_MAX)]
+    for line, name, count, unit, most in measures:
+        if count > most:
+            yield line, (f"{name} has {count} {unit}, more than {most}: split it, or say "
+                         f"\"{EXCUSE} ...\" in the file's opening comment")
+
+
+def findings(path, text):
+    return [*direction(path, text), *size(path, text)]
