@@ -1,9 +1,10 @@
-// How far somebody is known to have come in the history of the present epoch. Of the local Redis, a
-// replica, that is what the tap has pushed: a hint where a read is worth trying, and no proof. Of
-// the voters, where this node leads, it is what enough of them hold (health/safe_offset.h).
+// A replication offset in the current epoch, which workers can read and wait for. A node has two:
+//   - How far the local replica has applied, as its tap reports (proxy/group/tap.h). This is a hint
+//     that a read is worth trying there, not a proof that the reply is fresh.
+//   - On the primary's node, how far a quorum of voters holds the stream (health/safe_offset.h).
 //
-// Invariants: written by the control thread alone, read by every worker. Within an epoch it only
-// grows. A worker that has asked for an offset is woken once when it is reached. Any thread.
+// Invariants: within an epoch the offset only grows. A worker that waits for an offset is woken
+// once when it is reached. Only the control thread writes the offset; any thread may read it.
 #pragma once
 
 #include <atomic>
@@ -18,26 +19,26 @@ namespace azimuth {
 
 class Applied {
  public:
-  // Before the threads run. `wake` may be called on the control thread.
+  // Call before the worker threads start. `wake` runs on the control thread.
   void set_workers(unsigned workers, std::function<void(unsigned worker)> wake) {
-    wanted_ = std::make_unique<std::atomic<std::uint64_t>[]>(workers);
-    for (unsigned i = 0; i < workers; ++i) wanted_[i] = kNothing;
+    wake_at_ = std::make_unique<std::atomic<std::uint64_t>[]>(workers);
+    for (unsigned i = 0; i < workers; ++i) wake_at_[i] = kNotWaiting;
     workers_ = workers;
     wake_ = std::move(wake);
   }
 
-  // The control thread.
+  // Publishes `position` and wakes the workers that wait for it. Control thread only.
   void set(Position position) {
     if (position.epoch != epoch_.load(std::memory_order_relaxed)) offset_.store(0);
     epoch_.store(position.epoch);
     offset_.store(position.offset);
     for (unsigned i = 0; i < workers_; ++i) {
-      if (wanted_[i].load() > position.offset) continue;
-      if (wanted_[i].exchange(kNothing) != kNothing) wake_(i);
+      if (wake_at_[i].load() > position.offset) continue;
+      if (wake_at_[i].exchange(kNotWaiting) != kNotWaiting) wake_(i);
     }
   }
 
-  // A worker. Of another epoch: nothing.
+  // Returns the offset reached in `epoch`, or 0 if the published epoch is a different one.
   std::uint64_t of(std::uint64_t epoch) const {
     const std::uint64_t offset = offset_.load();
     return epoch_.load() == epoch ? offset : 0;
@@ -46,16 +47,16 @@ class Applied {
     const std::uint64_t epoch = epoch_.load();
     return {epoch, of(epoch)};
   }
-  // Wakes `worker` when `offset` is applied; the lowest that it has asked for counts.
+  // Wakes `worker` when `offset` is reached. Only the worker's lowest pending offset is kept.
   void want(unsigned worker, std::uint64_t offset) {
-    if (offset < wanted_[worker].load()) wanted_[worker].store(offset);
+    if (offset < wake_at_[worker].load()) wake_at_[worker].store(offset);
   }
 
  private:
-  static constexpr std::uint64_t kNothing = UINT64_MAX;
+  static constexpr std::uint64_t kNotWaiting = UINT64_MAX;
   std::atomic<std::uint64_t> epoch_{0};
   std::atomic<std::uint64_t> offset_{0};
-  std::unique_ptr<std::atomic<std::uint64_t>[]> wanted_;
+  std::unique_ptr<std::atomic<std::uint64_t>[]> wake_at_;  // one offset per worker
   unsigned workers_ = 0;
   std::function<void(unsigned)> wake_;
 };

@@ -1,8 +1,8 @@
-// Byte storage of one worker: shared blocks, a queue of bytes waiting to be written, two rings.
+// A worker's byte buffers: reference-counted blocks, an output queue, a receive buffer, two FIFOs.
 //
-// A Block is filled once by recv and then only read. Slices of it are shared by plain reference
-// counts. Small pieces are copied side by side (one iovec for many), large pieces are shared (no
-// copy): an iovec per tiny reply was seen to cost other proxies more than the copy does.
+// recv fills each part of a Block once; after that the part is read-only and may be shared. The
+// output queue shares large slices without copying, and copies small ones side by side, because an
+// iovec for each tiny reply costs more than the copy (as seen in other proxies).
 //
 // Owned by one worker: nothing here is thread-safe.
 #pragma once
@@ -23,9 +23,10 @@
 
 namespace azimuth {
 
-// Pieces that one call of the kernel is given.
+// The most iovecs passed to one system call.
 inline constexpr int kIovecsMax = 64;
 
+// The header of a heap allocation; `capacity` bytes follow it. The last BlockRef frees it.
 struct Block {
   uint32_t refs;
   uint32_t capacity;
@@ -63,12 +64,12 @@ class BlockRef {
   Block* block_ = nullptr;
 };
 
-// Bytes on their way to a socket, in order.
+// Bytes waiting to be written to a socket, in order.
 class OutQueue {
  public:
-  // Pieces up to this size are copied; larger ones are shared with the block they stand in.
+  // append_shared() copies slices up to this size, and keeps a reference to larger ones.
   static constexpr size_t kCopyBytesMax = 1024;
-  // What the queue allocates to copy into: little for a client, more for a connection to Redis.
+  // Sizes of the block that copies go into: short for a client, long for a connection to Redis.
   static constexpr uint32_t kShortTailBytes = 512 - sizeof(Block);
   static constexpr uint32_t kLongTailBytes = 16 * 1024 - sizeof(Block);
 
@@ -81,7 +82,7 @@ class OutQueue {
     while (!bytes.empty()) {
       const size_t room = tail_ ? tail_->capacity - tail_used_ : 0;
       if (room == 0) {
-        fresh_tail(bytes.size());
+        allocate_tail(bytes.size());
         continue;
       }
       const size_t n = bytes.size() < room ? bytes.size() : room;
@@ -93,23 +94,24 @@ class OutQueue {
     }
   }
 
-  // `bytes` stand in `block`.
+  // Appends `bytes`, which must lie inside `block`. Large slices are not copied.
   void append_shared(const BlockRef& block, std::string_view bytes) {
     if (bytes.size() <= kCopyBytesMax) return append(bytes);
     extend(block, bytes.data(), bytes.size());
   }
 
-  // What is left has to wait. A block that many share is not kept for a small part of it.
+  // Call when the socket takes no more and the remaining bytes must wait. Copies the slices that
+  // use only a small part of their block, so that a slow reader does not pin large shared blocks.
   void settle() {
-    // (The front has become less since it was looked at.)
-    size_t i = settled_ > head_ + 1 && !is_small_part(slices_[head_]) ? settled_ : head_;
-    while (i < slices_.size() && !is_small_part(slices_[i])) ++i;
+    // Skip the slices checked earlier, unless a partial write has since made the first one small.
+    size_t i = settled_ > head_ + 1 && !wastes_block(slices_[head_]) ? settled_ : head_;
+    while (i < slices_.size() && !wastes_block(slices_[i])) ++i;
     std::vector<Slice> rest(std::make_move_iterator(slices_.begin() + static_cast<ptrdiff_t>(i)),
                             std::make_move_iterator(slices_.end()));
     slices_.resize(i);
     for (const Slice& each : rest) size_ -= each.size;
     for (const Slice& each : rest) {
-      if (is_small_part(each)) {
+      if (wastes_block(each)) {
         append({each.data, each.size});
       } else {
         extend(each.block, each.data, each.size);
@@ -118,7 +120,7 @@ class OutQueue {
     settled_ = slices_.size();
   }
 
-  // Fills at most `max` entries; returns how many.
+  // Points at most `max` iovecs at the front of the queue, and returns how many it filled.
   int fill(iovec* out, int max) const {
     int n = 0;
     for (size_t i = head_; i < slices_.size() && n < max; ++i, ++n) {
@@ -152,7 +154,7 @@ class OutQueue {
     }
   }
 
-  // Takes the first `n` bytes out; n <= size(). For rare paths.
+  // Removes and returns the first `n` bytes; n <= size(). Allocates, so keep it off hot paths.
   std::string take_front(size_t n) {
     std::string out;
     out.reserve(n);
@@ -173,12 +175,12 @@ class OutQueue {
     size_t size;
   };
 
-  bool is_small_part(const Slice& slice) const {
+  bool wastes_block(const Slice& slice) const {
     return slice.block.get() != tail_.get() && slice.size * 4 < slice.block->capacity;
   }
 
-  void fresh_tail(size_t wanted) {
-    // A queue that backs up grows by larger blocks, so that its list stays short.
+  void allocate_tail(size_t wanted) {
+    // A queue that backs up gets larger blocks, so that its list of slices stays short.
     size_t capacity = tail_bytes_;
     while (capacity < 256 * 1024 && capacity < wanted + size_ / 8) capacity *= 4;
     tail_ = BlockRef(Block::make(static_cast<uint32_t>(capacity)));
@@ -198,16 +200,17 @@ class OutQueue {
   }
 
   std::vector<Slice> slices_;
-  size_t head_ = 0;
-  size_t settled_ = 0;  // slices that settle() has seen
+  size_t head_ = 0;     // index of the first unsent slice
+  size_t settled_ = 0;  // settle() has checked the slices before this index
   size_t size_ = 0;
   uint32_t tail_bytes_;
-  BlockRef tail_;
+  BlockRef tail_;  // the block that append() copies into
   uint32_t tail_used_ = 0;
 };
 
-// Where the sockets of one thread are read into: one block for all of them, and not one each. It is
-// used again from its start when nobody refers to it, else it is left to those who do.
+// The buffer that all sockets of a thread are read into, so that idle connections need none. The
+// block is reused from its start if no slice refers to it. Otherwise reads continue behind the used
+// part, and a nearly full block is left to its slices and replaced.
 class ReceiveBuffer {
  public:
   struct Space {
@@ -215,6 +218,7 @@ class ReceiveBuffer {
     char* data;
     size_t size;
   };
+  // Returns room for the next read.
   Space space() {
     if (block_.unique()) used_ = 0;
     if (!block_ || block_->capacity - used_ < kReceiveBlockBytes / 4) {
@@ -223,7 +227,7 @@ class ReceiveBuffer {
     }
     return {block_, block_->data() + used_, block_->capacity - used_};
   }
-  // So much of it has been filled.
+  // Marks the first `bytes` of the last space() as filled.
   void received(size_t bytes) { used_ += bytes; }
 
  private:

@@ -1,7 +1,8 @@
-// The clock of leases and deadlines: monotonic, and it goes on while the machine sleeps.
+// The clock for leases and deadlines. It is monotonic and keeps running during a suspend.
 //
-// CLOCK_BOOTTIME and not CLOCK_MONOTONIC: a lease must not look alive after a suspended laptop or a
-// migrated virtual machine wakes up. A vdso call, some twenty nanoseconds. Any thread.
+// It uses CLOCK_BOOTTIME, not CLOCK_MONOTONIC, because an expired lease must not look valid after a
+// suspended laptop or a migrated virtual machine wakes up. Reading it is a vDSO call of about 20
+// ns. Thread-safe.
 #pragma once
 
 #include <ctime>
@@ -16,7 +17,7 @@ inline Instant clock_now() noexcept {
   return {now.tv_sec * 1000 + now.tv_nsec / 1'000'000};
 }
 
-// What makes the time of day of it, since 1970.
+// Returns the offset to add to clock_now() to get Unix time.
 inline Duration clock_day() noexcept {
   timespec day{};
   ::clock_gettime(CLOCK_REALTIME, &day);

@@ -1,11 +1,11 @@
-// What the data path must know of leadership at the very moment that it writes: the epoch that this
-// node leads, until when, and which process of redis-server it was that was promoted.
+// This node's permission to write to its local Redis: the epoch that it leads, when the lease
+// expires, and which redis-server process was promoted. A worker checks it immediately before each
+// write to the local Redis (I2: no write without a lease).
 //
-// Invariants: written by the control thread alone, read by every worker right before each write to
-// the local Redis (I2). `until` of an epoch only grows, until the lease is dropped by setting it to
-// zero. A lease of another epoch than asked for is no lease. `process` names a redis-server that
-// was seen promoted, with its order carried out, and never merely what listens at its address. Any
-// thread.
+// Invariants: within an epoch the expiry only moves forward, until drop() sets it to zero. A lease
+// is valid only for its own epoch. The process id names a redis-server whose promotion was seen to
+// complete, never just whichever process listens at that address. Only the control thread sets the
+// lease; any thread may read it.
 #pragma once
 
 #include <atomic>
@@ -19,10 +19,11 @@ namespace azimuth {
 
 class Lease {
  public:
-  static constexpr std::uint64_t kAnyProcess = 0;
-  static constexpr std::uint64_t kNoProcess = 1;  // none has been promoted yet
+  static constexpr std::uint64_t kAnyProcess = 0;  // the process is not checked
+  static constexpr std::uint64_t kNoProcess = 1;   // none has been promoted yet
 
-  // In front of a single Redis: nobody to ask, for ever, and whatever answers is it.
+  // For a node in front of a single Redis, which has no elections: the lease never expires, and
+  // covers whichever process answers.
   void grant_for_ever() {
     set(0, kNever);
     set_process(kAnyProcess);
@@ -33,23 +34,25 @@ class Lease {
     until_ms_.store(until.ms);
   }
   void drop() { until_ms_.store(0); }
+  // Returns true if this node leads `epoch` right now.
   bool holds(std::uint64_t epoch) const {
     const std::int64_t until_ms = until_ms_.load();
     if (until_ms == kNever.ms) return true;
-    // The epoch is read again behind the deadline: between the two it may have become another one.
+    // Read the epoch after the expiry, because the expiry may already belong to a newer epoch.
     return clock_now().ms < until_ms && epoch_.load() == epoch;
   }
 
-  // As process_of() of proxy/redis/redis_proof.h makes it.
+  // Records the promoted process. The id comes from process_of() in proxy/redis/redis_proof.h.
   void set_process(std::uint64_t process) { process_.store(process); }
   bool any_process() const { return process_.load() == kAnyProcess; }
   bool is_promoted(std::uint64_t process) const { return process_.load() == process; }
 
-  // Of the epoch that this node leads.
+  // How many replicas must confirm a `quorum` write in the epoch that this node leads.
   QuorumCount quorum;
-  // How far enough voters hold that epoch's history: `quorum` writes are acknowledged by it.
+  // The offset that a quorum of voters holds. `quorum` writes up to it may be acknowledged.
   Applied safe;
-  // When copies were last waited for here (a worker's uv_now()); 0: never.
+  // When a worker last waited for replicas to confirm a write (its uv_now()), or 0 if none has.
+  // Unlike the rest of the lease, workers write this.
   std::atomic<std::uint64_t> copies_awaited_ms{0};
 
  private:

@@ -18,7 +18,7 @@ namespace {
 
 constexpr auto kWindow = std::chrono::seconds(1);
 
-bool plain(std::string_view text) {
+bool needs_no_quotes(std::string_view text) {
   if (text.empty()) return false;
   for (const char c : text) {
     if (c <= ' ' || c >= 0x7f || c == '"' || c == '\\' || c == '=') return false;
@@ -26,8 +26,8 @@ bool plain(std::string_view text) {
   return true;
 }
 
-// One write(2), and only when poll(2) says that it will not wait: a line is smaller than a pipe's
-// atomic unit, so a writable pipe takes it whole.
+// Writes `line` with one write(2), and only if poll(2) says that it will not block. A line is
+// shorter than PIPE_BUF, so a writable pipe takes all of it.
 bool write_at_once(int fd, std::string_view line) {
   pollfd ready{fd, POLLOUT, 0};
   if (poll(&ready, 1, 0) != 1 || (ready.revents & POLLOUT) == 0) return false;
@@ -38,7 +38,8 @@ bool write_at_once(int fd, std::string_view line) {
   return n == static_cast<ssize_t>(line.size());
 }
 
-// spdlog's way out: it formats the time and hands over whole lines. Levels are ours.
+// An spdlog sink that adds the timestamp, writes whole lines and counts the dropped ones. spdlog's
+// levels are unused: EventLog filters by its own.
 class LineSink final : public spdlog::sinks::base_sink<std::mutex> {
  public:
   explicit LineSink(EventLog::Write write) : write_(std::move(write)) {}
@@ -47,8 +48,8 @@ class LineSink final : public spdlog::sinks::base_sink<std::mutex> {
   void sink_it_(const spdlog::details::log_msg& message) override {
     if (dropped_ > 0) {
       const std::string text = "level=warn event=log_dropped count=" + std::to_string(dropped_);
-      const spdlog::details::log_msg told(message.time, {}, {}, spdlog::level::info, text);
-      if (!write_formatted(told)) {
+      const spdlog::details::log_msg notice(message.time, {}, {}, spdlog::level::info, text);
+      if (!write_formatted(notice)) {
         ++dropped_;
         return;
       }
@@ -74,7 +75,7 @@ class LineSink final : public spdlog::sinks::base_sink<std::mutex> {
 void append_log_value(std::string& line, std::string_view text) {
   const bool clipped = text.size() > kLogValueBytesMax;
   if (clipped) text = text.substr(0, kLogValueBytesMax);
-  if (!clipped && plain(text)) {
+  if (!clipped && needs_no_quotes(text)) {
     line += text;
     return;
   }
@@ -116,7 +117,7 @@ void LogValue::append_to(std::string& line) const {
   }
 }
 
-// The rate limit and the way out, behind one mutex.
+// Rate-limits, formats and writes events, under one mutex.
 class EventLog::Sink {
  public:
   Sink(Write write, Now now)
@@ -141,7 +142,7 @@ class EventLog::Sink {
       line += field.key;
       line += '=';
       field.value.append_to(line);
-      if (line.size() > kLogLineBytesMax - 64) {  // 64: the time, the level and this mark
+      if (line.size() > kLogLineBytesMax - 64) {  // room for the time, level and this mark
         line.resize(before);
         line += " clipped=true";
         break;
@@ -150,16 +151,17 @@ class EventLog::Sink {
     logger_.log(spdlog::level::info, spdlog::string_view_t(line.data(), line.size()));
   }
 
-  void tell_suppressed(bool even_open_windows) {
+  void report_suppressed(bool even_open_windows) {
     const std::lock_guard lock(mutex_);
     const auto now = now_();
     for (auto& [name, bucket] : buckets_) {
       if (bucket.suppressed == 0 || (!even_open_windows && now - bucket.start < kWindow)) continue;
-      tell(name, bucket);
+      report_bucket(name, bucket);
     }
   }
 
  private:
+  // The current rate-limit window of one event name.
   struct Bucket {
     Clock::time_point start;
     unsigned lines = 0;
@@ -170,13 +172,13 @@ class EventLog::Sink {
     const auto now = now_();
     auto it = buckets_.find(event);
     if (it == buckets_.end()) {
-      // Names are ours and few; should somebody make them up, they share the limit of one.
+      // Event names are a small fixed set. If a caller generates names, the excess share a bucket.
       if (buckets_.size() >= kLogEventNamesMax) event = "other";
       it = buckets_.try_emplace(std::string(event), Bucket{now}).first;
     }
     Bucket& bucket = it->second;
     if (now - bucket.start >= kWindow) {
-      if (bucket.suppressed > 0) tell(it->first, bucket);
+      if (bucket.suppressed > 0) report_bucket(it->first, bucket);
       bucket.start = now;
       bucket.lines = 0;
     }
@@ -188,7 +190,7 @@ class EventLog::Sink {
     return true;
   }
 
-  void tell(std::string_view name, Bucket& bucket) {
+  void report_bucket(std::string_view name, Bucket& bucket) {
     std::string line = "level=warn event=log_suppressed name=";
     append_log_value(line, name);
     line += " count=" + std::to_string(bucket.suppressed);
@@ -215,9 +217,9 @@ void EventLog::write(LogLevel level, std::string_view event, LogFields fields) {
   if (enabled(level)) sink_->write(level, event, fields);
 }
 
-void EventLog::on_tick() { sink_->tell_suppressed(false); }
+void EventLog::on_tick() { sink_->report_suppressed(false); }
 
-void EventLog::flush() { sink_->tell_suppressed(true); }
+void EventLog::flush() { sink_->report_suppressed(true); }
 
 EventLog& event_log() {
   static auto* const log = new EventLog(STDERR_FILENO);  // leaked on purpose, see the header

@@ -1,15 +1,14 @@
-// The event log: one line an event on standard error, `ts=... level=info event=NAME key=value ...`.
+// The event log. Each event is a line on standard error: `ts=... level=info event=NAME key=value`.
 //
 // Invariants:
-//   - A line never holds a control byte or a bare quote that somebody else put there: values with
-//     spaces, quotes or bytes outside printable ASCII are quoted and escaped, each at most
-//     kLogValueBytesMax.
-//   - At most kLogLinesPerEventAndSecondMax lines a second are written for each event name. What
-//     was left out is counted and reported in one line (`event=log_suppressed`), so no client can
-//     flood the log.
-//   - A line is written only if standard error takes it at once. A stalled reader of the log costs
-//     lines (counted, `event=log_dropped`), never a worker's time.
-// Thread safe. The free functions write to the process's log; tests build an EventLog of their own.
+//   - A value cannot forge a line or a field. Values with spaces, quotes or bytes outside printable
+//     ASCII are quoted and escaped, and each is clipped to kLogValueBytesMax.
+//   - Clients cannot flood the log. Each event name gets at most kLogLinesPerEventAndSecondMax
+//     lines a second; the rest are counted and reported in one line (`event=log_suppressed`).
+//   - Logging never waits for the log's reader. A line that standard error cannot take at once is
+//     dropped and counted (`event=log_dropped`).
+//
+// Thread-safe. The free functions write to the process's log; tests build their own EventLog.
 #pragma once
 
 #include <atomic>
@@ -28,11 +27,11 @@
 
 namespace azimuth {
 
-// Of this file alone: the bounds that matter to others are in conf/limits.h.
-inline constexpr size_t kLogLineBytesMax = 4000;  // a pipe takes up to 4096 bytes whole
-inline constexpr size_t kLogEventNamesMax = 256;  // names that the rate limit tells apart
+// Limits that only the log uses. Those that other code depends on are in conf/limits.h.
+inline constexpr size_t kLogLineBytesMax = 4000;  // pipe writes are atomic up to 4096 bytes
+inline constexpr size_t kLogEventNamesMax = 256;  // event names with their own rate limit
 
-// A value of a field: text (borrowed for the call), a number or a truth value.
+// A field's value: text (borrowed for the duration of the call), an integer or a bool.
 class LogValue {
  public:
   LogValue(std::string_view text) : text_(text) {}                               // NOLINT
@@ -65,7 +64,7 @@ class EventLog {
  public:
   using Clock = std::chrono::steady_clock;
   using Now = std::function<Clock::time_point()>;
-  // Takes a whole line with its newline; says whether it was written.
+  // Writes one whole line, including its newline. Returns false if the line was dropped.
   using Write = std::function<bool(std::string_view line)>;
   // Writes to a file descriptor, without ever waiting for it.
   explicit EventLog(int fd);
@@ -77,11 +76,11 @@ class EventLog {
   void set_level(LogLevel level) { level_.store(level, std::memory_order_relaxed); }
   LogLevel level() const { return level_.load(std::memory_order_relaxed); }
   bool enabled(LogLevel level) const { return level >= this->level(); }
-  // `event` is one of our own names: letters, digits and underscores.
+  // `event` must be a name from the source code: letters, digits and underscores.
   void write(LogLevel level, std::string_view event, LogFields fields);
-  // Tells what the rate limit has held back in windows that are over. Call about once a second.
+  // Logs how many lines were suppressed in rate-limit windows that have ended. Call every second.
   void on_tick();
-  // The same, without waiting for the windows to be over. Call before the process ends.
+  // Like on_tick(), but includes the windows that are still open. Call before the process exits.
   void flush();
 
  private:
@@ -90,7 +89,7 @@ class EventLog {
   std::unique_ptr<Sink> sink_;
 };
 
-// The process's log, on standard error. It is never destroyed: what runs at exit may still log.
+// The process's log, on standard error. It is never destroyed, so exit handlers can still log.
 EventLog& event_log();
 
 inline void log_event(LogLevel level, std::string_view event, LogFields fields = {}) {

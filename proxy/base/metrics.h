@@ -1,8 +1,12 @@
-// What a worker counts. Hot: a count is one plain load, add and store.
+// A worker's counters, gauges and histograms. They are on the hot path, so an update is a plain
+// load, add and store.
 //
-// Invariants: each WorkerMetrics has one writer, its worker; anyone may read at any time, and reads
-// values that are each true, though not all of one instant. Counters only grow; gauges are set.
-// Owned by one worker; outlives it (the control thread reads it until the process ends).
+// Large because WorkerMetrics is a flat record with one field for each metric. No invariant ties
+// the fields together, so splitting it would only lengthen their names.
+//
+// Invariants: only the owning worker writes its WorkerMetrics. Any thread may read; each value is
+// exact, but together they are not an atomic snapshot. Counters only grow; gauges go up and down.
+// The metrics outlive the worker's thread, since the control thread reads them until exit.
 #pragma once
 
 #include <array>
@@ -61,14 +65,14 @@ class Histogram {
   Counter sum_us_;
 };
 
-// The closed sets below each have a table of names of the same length; adding one is a row in each.
+// Each enum below has a table of label names in the same order. Add a new value to both.
 
 enum class CommandRoute : uint8_t { kReads, kWrites, kDedicated, kLocal };
 inline constexpr std::array<std::string_view, 4> kCommandRouteNames = {"reads", "writes",
                                                                        "dedicated", "local"};
 
-// Why a client's connection ended. (GCC 12 takes a scoped enumerator for a shadow of the limit of
-// the same name.)
+// Why a client's connection ended. (The pragma is for GCC 12, which wrongly warns that a scoped
+// enumerator shadows a limit of the same name.)
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wshadow"
 enum class CutReason : uint8_t {
@@ -77,24 +81,24 @@ enum class CutReason : uint8_t {
   kIdle,            // client_idle_timeout_s
   kOutputLimit,     // did not read its replies
   kBufferedLimit,   // the node's buffers were full and this client held the most
-  kProtocol,        // no RESP
-  kCrossProtocol,   // POST or Host: somebody points a browser at us
+  kProtocol,        // sent invalid RESP
+  kCrossProtocol,   // sent POST or Host:, as a browser would
   kKilled,          // CLIENT KILL, ACL DELUSER
-  kTooManyClients,  // refused at the door
+  kTooManyClients,  // refused on accept: clients_max was reached
   kUpstream,        // its dedicated connection to Redis ended
-  kDrain,           // this process stops
+  kDrain,           // this process is shutting down
 };
 inline constexpr std::array<std::string_view, 11> kCutReasonNames = {
     "closed",         "reset",  "idle",        "output-limit", "buffered-limit", "protocol",
     "cross-protocol", "killed", "clients-max", "upstream",     "drain"};
 
-// Errors that clients got.
+// The kinds of error reply sent to clients.
 enum class ErrorKind : uint8_t {
   kUncertain,    // -UNCERTAIN: sent, and the connection was lost before the reply
-  kClusterDown,  // -CLUSTERDOWN: not sent, Redis stayed away
+  kClusterDown,  // -CLUSTERDOWN: never sent, because Redis stayed unreachable
   kProtocol,     // -ERR Protocol error
   kRefused,      // a command that azimuth does not let through
-  kRedis,        // an error reply of Redis's own, passed on
+  kRedis,        // Redis's own error reply, forwarded
 };
 inline constexpr std::array<std::string_view, 5> kErrorKindNames = {"uncertain", "clusterdown",
                                                                     "protocol", "refused", "redis"};
@@ -106,11 +110,11 @@ static_assert(kErrorKindNames.size() == static_cast<size_t>(ErrorKind::kRedis) +
 inline constexpr size_t kReasonCount = static_cast<size_t>(Reason::kVacant) + 1;
 
 struct alignas(64) WorkerMetrics {
-  // Commands by id (kExtraCommandId: not in the table) and route, counted when they are sent (or
-  // answered here).
+  // Commands by id and route, counted when forwarded or answered locally. Commands that are not in
+  // the command table share kExtraCommandId.
   std::array<std::array<Counter, kCommandRouteNames.size()>, kCommandIdCount> commands;
-  std::array<Counter, kReasonCount> reads_by_reason;  // why each read went where it went
-  Histogram read_latency, write_latency;              // from the request framed to its reply framed
+  std::array<Counter, kReasonCount> reads_by_reason;  // the router's reason for each read
+  Histogram read_latency, write_latency;              // from request parsed to reply parsed
 
   Counter client_bytes_in, client_bytes_out;
   Counter upstream_bytes_in, upstream_bytes_out;
@@ -123,19 +127,20 @@ struct alignas(64) WorkerMetrics {
   Gauge upstream_connections;  // open now, shared and dedicated
   Gauge upstream_queued;       // requests that wait for a connection
   Gauge upstream_in_flight;    // requests sent and not answered
-  Gauge upstream_away_ms;      // how long no connection to the primary has stood, nor could be made
+  Gauge upstream_away_ms;      // how long the primary has been unreachable
 
   std::array<Counter, kErrorKindNames.size()> errors;
-  Counter floors_lost;       // sessions of which a failover has lost something
-  Counter gates_closed;      // batches of reads that a replica could not be believed for
-  Counter commands_resent;   // sent again: known not to have run, or reads
+  Counter floors_lost;       // sessions that had seen data which a failover lost
+  Counter gates_closed;      // batches of reads for which a replica failed its check
+  Counter commands_resent;   // reads, and commands known not to have run
   Counter scripts_reloaded;  // SCRIPT LOAD repeated after NOSCRIPT
 
-  Counter writes_delayed, write_delay_us;  // since a replica did not keep up: batches, their sum
+  // Back-pressure from a lagging replica: batches delayed, their total delay, the current delay.
+  Counter writes_delayed, write_delay_us;
   Gauge write_delay_now_us;
 
   Gauge dedicated_in_use, dedicated_idle;
-  Gauge buffered_bytes;  // of all clients of this worker: requests held and replies not yet taken
+  Gauge buffered_bytes;  // held requests and unsent replies of all this worker's clients
 
   void count_command(size_t id, CommandRoute route, uint64_t n = 1) {
     commands[id < kCommandIdCount ? id : kExtraCommandId][static_cast<size_t>(route)].add(n);

@@ -1,27 +1,27 @@
-// How many replicas must hold a `quorum` write before it is acknowledged, for those who leave the
-// counting to Redis: nodes of an older release, and users who may not ask ROLE (all others go by
-// health/safe_offset.h). The primary's control thread sets the number.
+// How many replicas must hold a `quorum` write before it is acknowledged. Used where Redis does the
+// counting, with WAIT: for nodes of an older release, and for users who may not run ROLE. All other
+// writes use health/safe_offset.h. The primary's control thread sets the count.
 //
-// Redis answers WAIT with the number of replicas whose acknowledgements have reached it, counting
-// only those that matter (a relay hides the others' offsets, health/ack_filter.h). That answer is
-// judged by the number that is looked up after the answer was read:
+// WAIT returns how many replicas have acknowledged. Only replicas that count towards the quorum are
+// included, because a relay hides the others' offsets (health/ack_filter.h). The required count can
+// change while a WAIT is in flight, so the two sides keep this order:
 //
-//   control   raises the number, and only then adds the voter or replica that requires it
-//   worker    reads an answer, looks the number up, and passes it on in front of the answer
+//   control   raises the count, and only then adds the voter or replica that requires it
+//   worker    reads WAIT's reply, then reads the count, and passes the count on ahead of the reply
 //
-// So an answer that was judged by the old number was given before the raise, and the write that it
-// confirms was made before it, too. Nobody has to wait for workers or far nodes. If a raise was
-// taken back before a worker noticed it, the worker finds `raises` changed and uses `most`. Across
-// a link, the number travels as a frame in front of the answer (QUORUM), and the near node uses
-// the largest number that has arrived since it asked.
+// A reply that is compared with the old count was therefore sent before the raise, and so was the
+// write that it confirms. The control thread need not wait for workers or other nodes. If a raise
+// is undone before a worker notices it, the worker still sees that `raises` changed, and uses
+// `most`. On a link between nodes the count travels in a QUORUM frame ahead of the reply, and the
+// client's node uses the largest count that has arrived since it sent the WAIT.
 //
-// Before a replica stops counting, it can only have acknowledged what the primary had written by
-// then. So whoever removes it asks for the primary's offset afterwards, and goes on once the
-// others have reached that (Leadership::Machine::copies_are_there).
+// A replica that stops counting can only have acknowledged what the primary had written by then. So
+// the leader removes it, then reads the primary's offset, and continues once the remaining replicas
+// have reached that offset (Leadership::Machine::copies_are_there).
 //
-// Invariants: only the control thread writes it, before anything that it permits leaves this node
-// and before the lease of its epoch; the number is written before the set of replicas that count.
-// Any thread reads.
+// Invariants: the count is stored before any message that relies on it leaves this node, before the
+// lease of its epoch, and before the set of counted replicas. Only the control thread writes; any
+// thread may read.
 #pragma once
 
 #include <algorithm>
@@ -36,41 +36,44 @@ namespace azimuth {
 
 class QuorumCount {
  public:
+  // An atomic snapshot of the required count.
   struct Seen {
-    std::uint32_t raises = 0;  // 0: nothing has been said yet
-    std::uint16_t most = 0;    // since the epoch began
-    std::uint16_t now = 0;
+    std::uint32_t raises = 0;  // how often the count rose or an epoch began; 0: never set
+    std::uint16_t most = 0;    // the highest count since the epoch began
+    std::uint16_t now = 0;     // the current count
 
     friend bool operator==(const Seen&, const Seen&) = default;
-    // What judges an answer that was asked for when it was `before`, beside what was asked for.
+    // Returns the count that a WAIT sent at snapshot `before` must reach. The reply must also reach
+    // the count that the WAIT itself asked for.
     std::uint16_t since(const Seen& before) const { return raises != before.raises ? most : now; }
   };
 
+  // Requires `replicas` acknowledgements in `epoch`, from the nodes listed in `counted`.
   void set(std::uint64_t epoch, std::size_t replicas, const std::vector<std::string>& counted) {
-    set_number(epoch, replicas);
-    if (counted_in_ == epoch && counted_ == counted) return;
+    set_count(epoch, replicas);
+    if (counted_epoch_ == epoch && counted_ == counted) return;
     const std::lock_guard lock(mutex_);
-    counted_in_ = epoch;
+    counted_epoch_ = epoch;
     counted_ = counted;
   }
 
   Seen seen() const {
-    const std::uint64_t word = word_.load();
-    return {static_cast<std::uint32_t>(word >> 32U), static_cast<std::uint16_t>(word >> 16U),
-            static_cast<std::uint16_t>(word)};
+    const std::uint64_t packed = packed_.load();
+    return {static_cast<std::uint32_t>(packed >> 32U), static_cast<std::uint16_t>(packed >> 16U),
+            static_cast<std::uint16_t>(packed)};
   }
 
-  // Whether what that node's replica acknowledges counts, as of now. Looked up where it is passed
-  // on, and not posted: a worker that lagged could let through what was acknowledged after the
-  // offset had been asked for.
+  // Returns true if acknowledgements from the replica of `node` count right now. A worker asks as
+  // it forwards each one. If the set were posted to workers instead, a lagging worker could forward
+  // a removed replica's acknowledgement after the leader had read the primary's offset.
   bool counts(std::uint64_t epoch, std::string_view node) const {
     const std::lock_guard lock(mutex_);
-    return epoch == counted_in_ &&
+    return epoch == counted_epoch_ &&
            std::find(counted_.begin(), counted_.end(), node) != counted_.end();
   }
 
  private:
-  void set_number(std::uint64_t epoch, std::size_t replicas) {
+  void set_count(std::uint64_t epoch, std::size_t replicas) {
     Seen next = seen();
     const auto now = static_cast<std::uint16_t>(std::min<std::size_t>(replicas, UINT16_MAX));
     const bool first = next.raises == 0 || epoch != epoch_;
@@ -79,13 +82,13 @@ class QuorumCount {
     next.most = first ? std::max(now, next.now) : std::max(now, next.most);
     next.now = now;
     epoch_ = epoch;
-    word_.store(std::uint64_t{next.raises} << 32U | std::uint64_t{next.most} << 16U | next.now);
+    packed_.store(std::uint64_t{next.raises} << 32U | std::uint64_t{next.most} << 16U | next.now);
   }
 
-  std::atomic<std::uint64_t> word_{0};
+  std::atomic<std::uint64_t> packed_{0};  // a Seen
   std::uint64_t epoch_ = 0;
-  mutable std::mutex mutex_;
-  std::uint64_t counted_in_ = 0;  // an epoch
+  mutable std::mutex mutex_;  // guards the two members below
+  std::uint64_t counted_epoch_ = 0;
   std::vector<std::string> counted_;
 };
 

@@ -9,7 +9,7 @@ namespace azimuth {
 
 Scope::Sight Scope::sight() const {
   const std::lock_guard<std::mutex> lock(mutex_);
-  return {floor_.whole(), floor_.floor(), replica_, applied_};
+  return {floor_.whole(), floor_.floor(), last_replica_, last_replica_offset_};
 }
 
 std::uint64_t Scope::show(std::uint64_t before) {
@@ -40,8 +40,9 @@ void Scope::place(Position position, std::uint64_t number, std::uint64_t asked) 
 void Scope::place_read(Position position, std::uint64_t number, std::uint64_t replica) {
   const std::lock_guard<std::mutex> lock(mutex_);
   floor_.place(position, number, 0);
-  applied_ = replica_ == replica ? std::max(applied_, position.offset) : position.offset;
-  replica_ = replica;
+  last_replica_offset_ =
+      last_replica_ == replica ? std::max(last_replica_offset_, position.offset) : position.offset;
+  last_replica_ = replica;
 }
 
 void Scope::raise(Position position) {
@@ -78,31 +79,32 @@ std::shared_ptr<Scope> Scopes::of(SessionScope kind, std::string_view user,
   const std::string name = std::string(to_string(kind)) + ' ' + std::string(own);
   const std::lock_guard<std::mutex> lock(mutex_);
   if (const auto found = scopes_.find(name); found != scopes_.end()) return found->second;
-  // (Nobody but us has it, and nobody can come by it but through here.)
+  // A use count of 1 cannot rise meanwhile: new references come only from here, under the lock.
   const auto unused = [](const std::shared_ptr<Scope>& scope) { return scope.use_count() == 1; };
-  if (!unused(crowd_)) return join_crowd();
-  if (scopes_.size() >= most_) {
-    const auto room = std::find_if(scopes_.begin(), scopes_.end(),
-                                   [&](const auto& each) { return unused(each.second); });
-    if (room == scopes_.end()) {
+  if (!unused(overflow_)) return join_overflow();
+  if (scopes_.size() >= capacity_) {
+    const auto evicted = std::find_if(scopes_.begin(), scopes_.end(),
+                                      [&](const auto& each) { return unused(each.second); });
+    if (evicted == scopes_.end()) {
       log_warning("session_scopes_full", {{"in_use", scopes_.size()},
                                           {"effect", "sessions of further names share one scope"}});
-      return join_crowd();
+      return join_overflow();
     }
-    scopes_.erase(room);
+    scopes_.erase(evicted);
   }
   return scopes_.emplace(name, std::make_shared<Scope>(name)).first->second;
 }
 
-// Whoever comes may have had a scope that was forgotten: what that had seen, the crowd has not.
-std::shared_ptr<Scope> Scopes::join_crowd() {
-  crowd_->show_unplaced();
-  return crowd_;
+// The joining name may have had a scope that was evicted. The overflow scope's floor does not cover
+// what that scope had seen, so it is marked incomplete.
+std::shared_ptr<Scope> Scopes::join_overflow() {
+  overflow_->show_unplaced();
+  return overflow_;
 }
 
 void Scopes::carry(const std::vector<EpochStart>& starts, const std::function<void(Scope&)>& lost) {
   const std::lock_guard<std::mutex> lock(mutex_);
-  for (const auto& shared : {node_, crowd_}) {
+  for (const auto& shared : {node_, overflow_}) {
     if (shared->carry(starts)) lost(*shared);
   }
   for (const auto& [name, scope] : scopes_) {

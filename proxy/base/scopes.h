@@ -1,16 +1,15 @@
-// Session scopes that span connections: all those of a user, of a client name, or of this node.
-// What one connection writes or reads, on any worker, sets the floor for the next read of all the
-// others (session/scope.h).
+// Sessions that span connections: all connections of a user, of a client name, or of this node.
+// What one connection writes or reads, on any worker, raises the scope's floor: the replication
+// position that the next read of every other connection must reach (session/scope.h).
 //
-// This is the only thing that workers share on the data path, so it needs locks: one for each
-// scope, held for a few instructions, once for each read and once for each batch. The guarantee
-// rests on the order: what is shown to a client is recorded before its bytes leave, and a read
-// checks the record after its bytes have arrived.
+// Workers share scopes on the data path, so each scope has a lock. It is held for a few
+// instructions, once per read and once per batch. Consistency rests on this order: a reply is
+// recorded in the scope before it is sent, and a read checks the scope after the read has arrived.
 //
 // Invariants: a session of scope `connection` has no Scope and takes no lock. There are at most
-// kScopesMax; an unused one is forgotten to make room. While all are in use, further names share one,
-// the crowd's, and so does every new name until the last connection has left that: no name's
-// connections are ever split between two. Any thread.
+// kScopesMax named scopes; an unused one is evicted to make room. While all are in use, new names
+// share one overflow scope ("crowd" in the log). They keep doing so until its last connection has
+// left, so that one name's connections are never split between two scopes. Thread-safe.
 #pragma once
 
 #include <atomic>
@@ -31,78 +30,85 @@
 
 namespace azimuth {
 
+// One shared session: a ScopeFloor behind a lock.
 class Scope {
  public:
   explicit Scope(std::string name) : name_(std::move(name)) {}
   // "user app", "client-name web", "node", "crowd": for the log.
   const std::string& name() const { return name_; }
 
-  // What a read that has come must reach.
+  // A snapshot of the scope, for routing a read that has just arrived.
   struct Sight {
-    bool whole = true;
-    Position floor;
-    // The replica that was read last (Replica::Place::key), and how far it was: a hint, as the
-    // tap's.
+    bool whole = true;  // `floor` covers every reply that the scope's clients have seen
+    Position floor;     // the position that the read must reach
+    // The replica that was read last (Replica::Place::key) and the offset that it reported. Like
+    // the tap's offset (applied.h), this is only a routing hint.
     std::uint64_t replica = 0;
     std::uint64_t applied = 0;
   };
   Sight sight() const;
 
-  // As ScopeFloor's.
+  // The methods named like ScopeFloor's call those under the lock; see session/scope.h.
   std::uint64_t show(std::uint64_t before);
   void lose(std::uint64_t number);
-  // It is shown and will have no position.
+  // Records a reply whose position will never be known.
   void show_unplaced();
   std::uint64_t last() const;
   void place(Position position, std::uint64_t number, std::uint64_t asked);
+  // Like place(), for a position reported by `replica`. Also updates the routing hint.
   void place_read(Position position, std::uint64_t number, std::uint64_t replica);
   void raise(Position position);
   bool loses(Position floor);
 
-  // The failover that began the present epoch has lost something of the scope's. True: that is new.
+  // Moves the floor into the current epoch. Returns true if a failover lost data that the scope had
+  // seen, and that loss has not been reported yet.
   bool carry(const std::vector<EpochStart>& starts);
-  // One of its connections has to be told: the first that comes takes it.
-  void owe_word() { owes_word_ = true; }
-  bool owes_word() const { return owes_word_.load(std::memory_order_relaxed); }
-  bool take_word() { return owes_word_.exchange(false); }
+  // A loss is reported to just one of the scope's connections. owe_word() marks the report as
+  // pending, and take_word() returns true for the first connection that claims it.
+  void owe_word() { loss_unreported_ = true; }
+  bool owes_word() const { return loss_unreported_.load(std::memory_order_relaxed); }
+  bool take_word() { return loss_unreported_.exchange(false); }
 
  private:
   const std::string name_;
   mutable std::mutex mutex_;
   ScopeFloor floor_;
-  std::uint64_t replica_ = 0;
-  std::uint64_t applied_ = 0;
-  std::atomic<bool> owes_word_{false};
+  std::uint64_t last_replica_ = 0;
+  std::uint64_t last_replica_offset_ = 0;
+  std::atomic<bool> loss_unreported_{false};
 };
 
-// A batch of requests has a part in each scope that one of its clients belongs to.
+// A batch of requests keeps one ScopePart for each scope that its clients belong to.
 struct ScopePart {
   std::shared_ptr<Scope> scope;
-  std::uint64_t asked = 0;   // see ScopeFloor::place
+  std::uint64_t asked = 0;  // Scope::last() from before the primary was asked for its position
+
   std::uint64_t number = 0;  // of what was shown last while its position had not come; 0: nothing
 };
 
+// All shared scopes of this node, by name.
 class Scopes {
  public:
-  explicit Scopes(std::size_t most = kScopesMax) : most_(most) {}
+  explicit Scopes(std::size_t capacity = kScopesMax) : capacity_(capacity) {}
 
-  // Null: the session is its connection, also where it is to be a client name's and has none.
+  // Finds or creates a connection's scope. Returns null if the session is just that connection,
+  // which includes scope `client-name` for a client without a name.
   std::shared_ptr<Scope> of(SessionScope kind, std::string_view user, std::string_view client_name);
-  // Into the present epoch, all of them. `lost`: of this one something that nobody was told of.
+  // Moves every scope into the current epoch, and calls `lost` for each one with a new loss.
   void carry(const std::vector<EpochStart>& starts, const std::function<void(Scope&)>& lost);
   std::size_t size() const;
 
-  // What users have been told, their other connections are to find, whoever shares a session.
+  // Invalidations by user. They bind all of a user's connections, whatever their session scope.
   Told told;
 
  private:
-  std::shared_ptr<Scope> join_crowd();
+  std::shared_ptr<Scope> join_overflow();
 
-  const std::size_t most_;
+  const std::size_t capacity_;
   mutable std::mutex mutex_;
   std::unordered_map<std::string, std::shared_ptr<Scope>> scopes_;
   std::shared_ptr<Scope> node_ = std::make_shared<Scope>("node");
-  std::shared_ptr<Scope> crowd_ = std::make_shared<Scope>("crowd");
+  std::shared_ptr<Scope> overflow_ = std::make_shared<Scope>("crowd");
 };
 
 }  // namespace azimuth

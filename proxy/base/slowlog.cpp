@@ -34,9 +34,9 @@ void Slowlog::record(int64_t unix_time_s, uint64_t duration_us,
   entry.client_name = clipped(client_name);
 
   argc = std::max<uint64_t>(argc, args.size());
-  // With more arguments than fit, the last place says how many are missing.
-  const size_t places = std::min<uint64_t>(argc, kSlowlogArgsMax);
-  const size_t shown = std::min(args.size(), argc > places ? places - 1 : places);
+  // If the arguments do not all fit, the last slot says how many were left out.
+  const size_t slots = std::min<uint64_t>(argc, kSlowlogArgsMax);
+  const size_t shown = std::min(args.size(), argc > slots ? slots - 1 : slots);
   entry.args.reserve(shown + 1);
   for (size_t i = 0; i < shown; ++i) entry.args.push_back(clipped(args[i]));
   if (argc > shown) {
@@ -55,7 +55,7 @@ void Slowlog::configure(uint64_t threshold_us, size_t entries_max) {
   threshold_us_ = threshold_us;
   if (entries_max == entries_max_) return;
   entries_max_ = entries_max;
-  // Oldest first again, as the ring is when it has not yet wrapped.
+  // Unwrap the ring, so that the oldest entry comes first.
   std::sort(entries_.begin(), entries_.end(),
             [](const auto& a, const auto& b) { return newer(b, a); });
   if (entries_.size() > entries_max) {

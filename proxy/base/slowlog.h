@@ -1,10 +1,10 @@
-// The slow log: the last requests that took longer than a threshold, as azimuth saw them (from the
-// request framed to its reply framed, so Redis's time and the network's).
+// The slow log: a worker's most recent requests that took longer than a threshold. Time runs from
+// parsing the request to parsing its reply, so it includes both Redis and the network.
 //
-// Invariants: at most `entries_max` entries of at most kSlowlogArgsMax arguments of about
-// kSlowlogArgBytesMax bytes each, clipped as Redis clips its own (slowlogCreateEntry in its
-// slowlog.c); ids only grow, over all workers. Owned by one worker; only the source of ids is
-// shared. Readers get copies by the worker's mailbox.
+// Invariants: there are at most `entries_max` entries. Each has at most kSlowlogArgsMax arguments
+// of about kSlowlogArgBytesMax bytes, clipped as Redis does (slowlogCreateEntry in its slowlog.c).
+// Ids increase across all workers. Owned by one worker; only the id counter is shared. Other
+// threads ask for a copy through the worker's mailbox.
 #pragma once
 
 #include <atomic>
@@ -33,13 +33,13 @@ class Slowlog {
   // `ids` is shared by all workers and outlives them.
   Slowlog(std::atomic<uint64_t>& ids, uint64_t threshold_us, size_t entries_max);
 
-  // Whether a request of that duration is to be recorded. The one thing asked for each request.
+  // Returns true if a request of this duration should be recorded. The only per-request call.
   bool is_slow(uint64_t duration_us) const { return duration_us >= threshold_us_; }
-  // `args` may be only the first arguments of a request of `argc`. Arguments that must not be kept
-  // (passwords) are the caller's to blank.
+  // Adds an entry for a request of `argc` arguments; `args` may hold just the first of them. The
+  // caller must blank secrets such as passwords.
   void record(int64_t unix_time_s, uint64_t duration_us, std::span<const std::string_view> args,
               uint64_t argc, std::string_view client_address, std::string_view client_name);
-  // After a reload of the settings. The newest entries stay.
+  // Applies reloaded settings. If the log shrinks, the newest entries are kept.
   void configure(uint64_t threshold_us, size_t entries_max);
   void reset();
   size_t size() const { return entries_.size(); }

@@ -22,33 +22,35 @@
 namespace azimuth {
 namespace {
 
-int start_fault(const std::string& text) {
+int fail_start(const std::string& text) {
   std::fprintf(stderr, "azimuth: %s\n", text.c_str());
   return kExitFault;
 }
 
-// Buffers come and go in blocks of up to a few hundred KiB. By default the C library would learn
-// from the first large ones to keep them all, in up to eight arenas a core.
+// Buffers are allocated and freed in blocks of up to a few hundred KiB. By default glibc raises its
+// thresholds after the first large ones and then keeps them all, in up to eight arenas per core.
 void tune_memory(unsigned workers) {
   ::mallopt(M_ARENA_MAX, static_cast<int>(workers) + 1);
   ::mallopt(M_MMAP_THRESHOLD, static_cast<int>(4 * kMiB));
   ::mallopt(M_TRIM_THRESHOLD, static_cast<int>(1 * kMiB));
 }
 
-// A client is an open file. The soft limit is for programs that use select().
+// Raises the limit on open files to the hard limit, since each client takes a descriptor. The lower
+// soft limit exists only to protect programs that use select().
 void raise_open_files(const Settings& settings) {
   rlimit limit{};
   if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) return;
   limit.rlim_cur = limit.rlim_max;
   ::setrlimit(RLIMIT_NOFILE, &limit);
-  constexpr rlim_t kOthers = 256;  // listeners, connections to Redis, the process's own
-  if (limit.rlim_max != RLIM_INFINITY && limit.rlim_max < settings.limits.clients_max + kOthers) {
+  constexpr rlim_t kOtherFiles = 256;  // listeners, connections to Redis, the process's own
+  if (limit.rlim_max != RLIM_INFINITY &&
+      limit.rlim_max < settings.limits.clients_max + kOtherFiles) {
     log_warning("few_open_files", {{"limit", static_cast<uint64_t>(limit.rlim_max)},
                                    {"clients_max", settings.limits.clients_max}});
   }
 }
 
-// Where Redis is, if that is known already; a name that does not resolve yet is tried again later.
+// Resolves Redis's address. Returns an empty one if that fails; RedisWatch tries again later.
 SocketAddress redis_address(const RedisSettings& redis) {
   std::string error;
   if (auto address = resolve_address(redis.address, error)) return *address;
@@ -74,7 +76,7 @@ LinkSettings link_settings(const RunOptions& options, const Membership& membersh
   return link;
 }
 
-// The client endpoints in the settings' order, and behind them, in a cluster, where peers connect.
+// Opens the client endpoints in the order of the settings and then, in a cluster, the peer port.
 Result<std::vector<Listening>> open_listeners(const Settings& settings) {
   std::vector<ListenSettings> wanted = settings.listen;
   if (settings.peer) wanted.emplace_back().address = settings.peer->address;
@@ -90,8 +92,8 @@ Result<std::vector<Listening>> open_listeners(const Settings& settings) {
   return listening;
 }
 
-// The threads of the workers. Signals are the main thread's affair: a worker must not be
-// interrupted in the middle of a system call.
+// Starts the worker threads with all signals blocked. The main thread handles signals, so that no
+// worker is interrupted in a system call.
 std::vector<std::thread> start_workers(Process& process, Control& control) {
   sigset_t all, before;
   sigfillset(&all);
@@ -123,7 +125,7 @@ int run_proxy(const RunOptions& options) {
   std::optional<Membership> membership;
   if (settings->cluster) {
     Result<Membership> prepared = prepare_membership(*settings, *options.keys);
-    if (!prepared.ok()) return start_fault(prepared.error().message);
+    if (!prepared.ok()) return fail_start(prepared.error().message);
     membership = std::move(*prepared);
     process.link = link_settings(options, *membership);
     process.tokens = Tokens(membership->keys.token, settings->cluster->name);
@@ -132,7 +134,7 @@ int run_proxy(const RunOptions& options) {
   }
 
   Result<std::vector<Listening>> opened = open_listeners(*settings);
-  if (!opened.ok()) return start_fault(opened.error().message);
+  if (!opened.ok()) return fail_start(opened.error().message);
   const std::vector<Listening>& listening = *opened;
   std::vector<std::string> endpoints;
   for (size_t i = 0; i < settings->listen.size(); ++i) endpoints.push_back(listening[i].text);
@@ -140,7 +142,7 @@ int run_proxy(const RunOptions& options) {
   Control control(process, options, settings, endpoints, std::move(membership));
   if (const Outcome control_opened = control.open(); !control_opened.ok()) {
     close_all(listening);
-    return start_fault(control_opened.error().message);
+    return fail_start(control_opened.error().message);
   }
   const SocketAddress redis = settings->redis ? redis_address(*settings->redis) : SocketAddress{};
   for (unsigned i = 0; i < settings->node.workers; ++i) {

@@ -1,5 +1,5 @@
-// One node from its settings to its exit: listeners, workers, the control thread, the drain.
-// Called once, on the main thread.
+// Runs a node from start to exit: opens the listeners, starts the workers, and acts as the control
+// thread until they have drained. Called once, on the main thread.
 #pragma once
 
 #include <memory>
@@ -13,22 +13,22 @@
 
 namespace azimuth {
 
-// Exit codes. A supervisor may start azimuth again after kExitFault: an address or a data_dir in
-// use, a name that does not resolve yet or a missing file may be mended by then. What was typed
-// will not.
+// Exit codes. After kExitFault a restart may succeed: the cause is in the environment, such as an
+// address or data_dir in use, a name that does not resolve yet, or a missing file. After
+// kExitMistake it will not: the command line or the settings are wrong.
 inline constexpr int kExitFault = 1;
 inline constexpr int kExitMistake = 2;
 
 struct RunOptions {
   std::string config_file;             // read again on SIGHUP; empty: there is none
-  std::vector<std::string> overrides;  // --set and what stands for it, in order
-  Settings settings;                   // what both of them gave
-  std::shared_ptr<const LinkCertificates> certificates;  // the files that peer.tls_* name
+  std::vector<std::string> overrides;  // --set and its shorthand flags, in order
+  Settings settings;                   // the file with the overrides applied
+  std::shared_ptr<const LinkCertificates> certificates;  // loaded from the peer.tls_* files
   std::optional<ClusterKeys> keys;                       // from cluster.key_file
 };
 
-// Runs the node until SIGTERM or SIGINT has drained it. The exit code: 0, or kExitFault for a fault
-// at start-up, which is on standard error by then.
+// Runs the node until SIGTERM or SIGINT has drained it, and returns 0. If start-up fails, prints
+// the reason on standard error and returns kExitFault.
 int run_proxy(const RunOptions& options);
 
 }  // namespace azimuth

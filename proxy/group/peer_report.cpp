@@ -7,7 +7,7 @@ namespace azimuth {
 
 namespace {
 
-void add_way(WayReport& to, const WayTraffic& way) {
+void add_direction(WayReport& to, const WayTraffic& way) {
   for (size_t i = 0; i < kLinkKinds; ++i) {
     to.plain[i] += way.plain[i].get();
     to.wire[i] += way.wire[i].get();
@@ -34,8 +34,8 @@ void add_traffic(std::vector<PeerReport>& peers, const LinkTraffic& traffic) {
     to->starved_links += each.starved.get();
     to->skipped += each.skipped.get();
     to->passed += each.passed.get();
-    add_way(to->out, each.out);
-    add_way(to->in, each.in);
+    add_direction(to->out, each.out);
+    add_direction(to->in, each.in);
   }
 }
 

@@ -1,5 +1,5 @@
-// What a node's links have carried, peer by peer, added up over its workers for the pages that show
-// it. Values.
+// The traffic on this node's links to each peer, summed over all workers, for /status and /metrics.
+// Plain values.
 #pragma once
 
 #include <array>
@@ -11,22 +11,23 @@
 
 namespace azimuth {
 
+// Traffic in one direction.
 struct WayReport {
-  std::array<uint64_t, kLinkKinds> plain{}, wire{};  // bytes, by LinkKind
+  std::array<uint64_t, kLinkKinds> plain{}, wire{};  // bytes before and after zstd, by LinkKind
   double zstd_seconds = 0;
 };
 
 struct PeerReport {
   std::string node, zone;
-  int64_t packed_links = 0;   // on which this side compresses
-  int64_t starved_links = 0;  // on which it would, and has no memory
-  int64_t level = 0;          // of zstd, the highest of the first; 0: none
-  uint64_t skipped = 0;       // bytes sent without, since they do not shrink
-  uint64_t passed = 0;        // ... and for want of memory
+  int64_t packed_links = 0;   // links on which this node compresses
+  int64_t starved_links = 0;  // links on which it lacks the memory to compress
+  int64_t level = 0;          // the highest zstd level of the compressing links; 0 if none
+  uint64_t skipped = 0;       // bytes sent uncompressed because they do not shrink
+  uint64_t passed = 0;        // bytes sent uncompressed for lack of memory
   WayReport out, in;
 };
 
-// Adds what one worker has counted, in the order in which peers were met.
+// Adds one worker's counters to `peers`. New peers are appended in the order of first contact.
 void add_traffic(std::vector<PeerReport>& peers, const LinkTraffic& traffic);
 
 uint64_t sum_of(const std::array<uint64_t, kLinkKinds>& bytes);

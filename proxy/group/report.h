@@ -15,12 +15,13 @@
 
 namespace azimuth {
 
-// As the primary has it: how far a replica is behind by its own word, and what it makes of that.
+// The primary's view of a replica for back-pressure: the lag that the replica reported, and how
+// much that delays writes (health/back_pressure.h).
 struct MemberPressure {
   std::string standing;  // "counts", "drowned", "hopeless", "catching-up", "away"
   uint64_t lag_bytes = 0;
   int64_t lag_ms = 0;
-  double position = 0;  // on the ramp: 1 is its end
+  double position = 0;  // on the ramp from no delay (0) to the full delay (1)
   double weight = 1;
 };
 
@@ -31,60 +32,63 @@ struct MemberStatus {
   bool ready = false;
   Position position;
   uint64_t lag_bytes = 0;                       // behind the primary
-  std::optional<MemberPressure> pressure = {};  // of a replica, in the primary's own report
+  std::optional<MemberPressure> pressure = {};  // set for replicas, on the primary's node only
 };
 
-// A node without a Redis that votes.
+// A witness: a node that votes but has no Redis.
 struct WitnessStatus {
   std::string id, zone, region;
   bool alive = false;
 };
 
-// Of datagrams between nodes; see proxy/peer.
+// One counter of the datagrams or links between nodes; see proxy/peer.
 struct NamedCount {
   std::string name;
   uint64_t count = 0;
 };
 
-// How what an operator asked for went: "under way", "done", or kWishRefused and why.
+// The state of an operator's request (a "wish"). `how` is "under way", "done", or kWishRefused
+// followed by the reason.
 inline constexpr std::string_view kWishRefused = "refused: ";
 struct WishOutcome {
   uint64_t id = 0;
   std::string how;
 };
 
-// What a node of a cluster says beside its members.
+// The part of the report that only a node in a cluster has.
 struct ClusterReport {
   std::string name;
   std::vector<std::string> voters;
   std::vector<std::string> removed;  // taken out by an operator
   std::vector<WitnessStatus> witnesses;
-  uint64_t sidecars = 0;            // others that do not vote, as far as they are known
-  std::string switchover;           // how the last one went that was asked of this node
-  std::string change;               // the same, of the last change of members
-  std::vector<WishOutcome> wishes;  // of the last ones asked for by POST, each by its number
-  // How far this member's clock is ahead of the primary's; none: not known, or it is the primary.
+  uint64_t sidecars = 0;            // known other nodes that do not vote
+  std::string switchover;           // outcome of the last switchover requested at this node
+  std::string change;               // outcome of the last membership change requested here
+  std::vector<WishOutcome> wishes;  // the most recent requests made by POST
+  // How far this member's clock is ahead of the primary's. Unset if unknown, and on the primary.
   std::optional<int64_t> clock_ahead_ms;
-  uint32_t write_delay_us = 0;      // of the primary: that each write waits, for a replica's sake
-  // Whose stream a member's Redis takes: of all at the primary, of itself at a replica.
+  uint32_t write_delay_us = 0;  // on the primary: the delay of each write due to back-pressure
+  // Pairs of a member and the node that it replicates from. The primary lists all members, a
+  // replica only itself.
   std::vector<std::pair<std::string, std::string>> sources;
-  uint64_t source_changes = 0;  // that this node, as the primary, has ordered
+  uint64_t source_changes = 0;  // changes of source that this node ordered as the primary
   std::vector<NamedCount> datagrams;
-  std::vector<NamedCount> links;     // the first three are of now, the others since the start
-  std::vector<PeerReport> peers;     // what the links have carried
-  std::optional<SyncsReport> syncs;  // of a member
-  std::optional<int64_t> certificate_ends_unix_s;  // none: links are made by the key alone
+  std::vector<NamedCount> links;                   // three gauges, then totals since the start
+  std::vector<PeerReport> peers;                   // link traffic by peer
+  std::optional<SyncsReport> syncs;                // set if this node has a Redis
+  std::optional<int64_t> certificate_ends_unix_s;  // unset if links use only the cluster key
 };
 
+// The local Redis, as of the last probe.
 struct RedisFacts {
   std::string address;
   std::string status;  // "up", "stuck", "down"
   std::string reason;  // why it is not up, or why writes fail
   bool loading = false;
-  bool writes_fail = false;  // for want of disk or memory
+  bool writes_fail = false;  // Redis is out of disk or memory
   std::string version, run_id, replid;
-  std::string server_name, valkey_version;  // of a Valkey, whose `version` is a Redis's
-  std::string role;  // in Redis's eyes: "master", "replica", "unknown"
+  std::string server_name, valkey_version;  // Valkey only; its `version` is a Redis version
+  std::string role;                         // as Redis reports it: "master", "replica", "unknown"
   int64_t offset = -1;
 };
 
@@ -101,14 +105,14 @@ struct NodeReport {
   uint64_t epoch = 0;
   std::optional<std::string> primary;  // a node id
   bool isolated = false;
-  std::string why;  // there is no primary, or what else people have to know
+  std::string why;  // why there is no primary, or another problem for operators
   bool ready = false;
   std::string not_ready_reason;  // for /readyz and people
   bool draining = false;
   uint32_t workers = 0;
   uint64_t uptime_s = 0;
   std::vector<std::string> listen;  // endpoints as text
-  std::optional<RedisFacts> redis;  // none: a sidecar
+  std::optional<RedisFacts> redis;  // unset if this node has no Redis
   std::vector<MemberStatus> members;
   std::optional<ClusterReport> cluster;
   ProcessFacts process;

@@ -1,5 +1,5 @@
-// How replicas catch up, for the pages that show it: what this node's Redis has given and got, and
-// the backlog that spares them a full copy. Values.
+// How replicas catch up, for /status and /metrics: the syncs that this node's Redis has served and
+// received, and the replication backlog that lets a replica avoid a full copy. Plain values.
 #pragma once
 
 #include <cstdint>
@@ -13,20 +13,21 @@
 namespace azimuth {
 
 struct SyncsReport {
-  // At the source.
+  // As a source: the full copies for other replicas, and their totals.
   std::vector<CopyReport> copies;
   CopyQueue::Counts given;
-  // At the replica: the last one, or the one that goes on.
+  // As a replica: the sync in progress, or else the last one.
   CatchUpState state = CatchUpState::kNone;
   SyncHow how = SyncHow::kFull;
   std::string source, reason;
   CopyProgress progress;
   double seconds = 0;
-  SyncCounts got;  // all of them
+  SyncCounts got;  // totals of all syncs received
   RedisNumbers redis;
 };
 
-// How long an outage the backlog would cover at the measured rate; -1: any.
+// Returns how long an outage the backlog covers at the measured write rate, or -1 (unlimited) if
+// nothing is being written.
 std::int64_t backlog_seconds(const RedisNumbers& numbers);
 
 }  // namespace azimuth

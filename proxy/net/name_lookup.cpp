@@ -10,7 +10,7 @@
 namespace azimuth {
 namespace {
 
-// More than a name of one redis-server has; a resolver may say what it likes.
+// Bounds the resolver's answer. The name of one redis-server has fewer addresses than this.
 constexpr size_t kAddressesMax = 16;
 
 }  // namespace

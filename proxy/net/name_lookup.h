@@ -1,9 +1,8 @@
-// Looks up the addresses of a host name without blocking the one who asks.
+// Resolves a host name without blocking the caller.
 //
-// The C library's look-up blocks, for many seconds where no name server answers, and cannot be
-// interrupted. So each runs on a thread of its own that nobody waits for: the answer is left for
-// the asker to fetch, and an asker that is gone by then leaves nothing behind but the thread's end.
-// Owned by one thread.
+// getaddrinfo() cannot be interrupted, and blocks for many seconds if no name server answers. So
+// each lookup runs on a detached thread, and the caller polls for the answer. A NameLookup may be
+// destroyed at any time: its thread finishes on its own and frees the answer. Owned by one thread.
 #pragma once
 
 #include <atomic>
@@ -20,14 +19,14 @@ namespace azimuth {
 class NameLookup {
  public:
   struct Answer {
-    std::vector<SocketAddress> addresses;  // none: `error` says why
+    std::vector<SocketAddress> addresses;  // if empty, `error` says why
     std::string error;
   };
 
-  // Idempotent while a look-up is under way.
+  // Starts a lookup. Does nothing if the previous one has not been fetched yet.
   void start(const Endpoint& endpoint);
   bool running() const { return question_ != nullptr; }
-  // The answer, once, when it is there.
+  // Returns the answer if it has arrived, which ends the lookup.
   std::optional<Answer> fetch();
 
  private:
@@ -39,7 +38,7 @@ class NameLookup {
   std::shared_ptr<Question> question_;
 };
 
-// Blocks. Numeric addresses and UNIX paths need no look-up and have one address.
+// Resolves `endpoint`, blocking. A numeric address or UNIX path yields one address immediately.
 NameLookup::Answer look_up(const Endpoint& endpoint);
 
 }  // namespace azimuth

@@ -47,11 +47,11 @@ bool is_loopback(const SocketAddress& address) {
   return address.family() == AF_INET6 && IN6_IS_ADDR_LOOPBACK(&v6->sin6_addr);
 }
 
-// Inside one machine there is no path whose rate has to be found. A congestion control that paces
-// what it sends (bbr, which the system may have chosen for its network) sets a timer of the
-// kernel's for each piece all the same; reno does not, and every kernel has it. What a listener
-// accepts inherits it.
-void send_unpaced(int fd, const SocketAddress& address) {
+// Selects reno congestion control on loopback, where there is no bandwidth to discover. The system
+// default may be one that paces, such as bbr, which sets a kernel timer for each segment even
+// there. reno does not pace, and every kernel has it. Accepted sockets inherit it from the
+// listener.
+void disable_pacing_on_loopback(int fd, const SocketAddress& address) {
   constexpr std::string_view kReno = "reno";
   if (!is_loopback(address)) return;
   ::setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, kReno.data(), kReno.size());
@@ -154,7 +154,7 @@ int listen_on(const SocketAddress& address, unsigned unix_mode) {
       ::setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof(on));
     }
   }
-  send_unpaced(fd, address);
+  disable_pacing_on_loopback(fd, address);
   int rc = ::bind(fd, address.get(), address.size) != 0 ? -errno : 0;
   if (rc == 0 && is_unix && unix_mode != 0) {
     const auto* un = reinterpret_cast<const sockaddr_un*>(&address.storage);
@@ -169,7 +169,7 @@ int listen_on(const SocketAddress& address, unsigned unix_mode) {
 int connect_to(const SocketAddress& address) {
   const int fd = ::socket(address.family(), SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (fd < 0) return -errno;
-  send_unpaced(fd, address);
+  disable_pacing_on_loopback(fd, address);
   if (::connect(fd, address.get(), address.size) == 0 || errno == EINPROGRESS) return fd;
   const int rc = -errno;
   ::close(fd);
@@ -203,10 +203,10 @@ void tune(int fd, unsigned keepalive_s) {
 
 bool ask_for_life(int fd, const SocketAddress& address) {
   if (address.family() == AF_UNIX || is_loopback(address)) return false;
-  const int on = 1, often = 1, count = 100;
+  const int on = 1, interval_s = 1, count = 100;
   ::setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof(on));
-  ::setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &often, sizeof(often));
-  ::setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &often, sizeof(often));
+  ::setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &interval_s, sizeof(interval_s));
+  ::setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &interval_s, sizeof(interval_s));
   ::setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &count, sizeof(count));
   return true;
 }
@@ -215,9 +215,10 @@ uint64_t silence_of_machine(int fd) {
   tcp_info info{};
   socklen_t size = sizeof(info);
   if (::getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) return 0;
-  // (One packet may be lost. And what comes with data alone does not count as an acknowledgement.)
-  const bool asked = info.tcpi_probes > 1 || info.tcpi_retransmits > 1;
-  return asked ? std::min(info.tcpi_last_ack_recv, info.tcpi_last_data_recv) : 0;
+  // One unanswered packet may simply have been lost. Both times are needed, because a segment that
+  // only carries data does not update the time of the last acknowledgement.
+  const bool probed = info.tcpi_probes > 1 || info.tcpi_retransmits > 1;
+  return probed ? std::min(info.tcpi_last_ack_recv, info.tcpi_last_data_recv) : 0;
 }
 
 }  // namespace azimuth

@@ -1,5 +1,5 @@
 // Sockets as plain non-blocking file descriptors: addresses, listening, connecting, options.
-// Every function is a thin call of the kernel's; faults come back as negative errno values.
+// The functions are thin wrappers around system calls, and return errors as -errno.
 #pragma once
 
 #include <sys/socket.h>
@@ -25,16 +25,18 @@ struct SocketAddress {
   }
 };
 
-// The address of a UNIX path or a numeric host; nothing for a host name, which has to be resolved.
+// Converts a UNIX path or a numeric host. Returns nothing for a host name.
 std::optional<SocketAddress> numeric_address(const Endpoint& endpoint);
 
-// Resolves a host name as well; blocks, so for start-up only. On failure `error` says why.
+// Like numeric_address(), but also resolves host names. It blocks, so use it only at start-up. On
+// failure `error` says why.
 std::optional<SocketAddress> resolve_address(const Endpoint& endpoint, std::string& error);
 
-// "1.2.3.4:5", "[::1]:5" (as redis-server prints them: "::1:5" when `redis_style`), "path:0".
+// Formats an address as "1.2.3.4:5", "[::1]:5" or "unix:path". With `redis_style`, a UNIX socket is
+// "path:0", as redis-server prints it.
 std::string address_text(const SocketAddress& address, bool redis_style);
 
-// The two ends of a connected socket, Redis style.
+// The remote and the local address of a connected socket, as redis-server prints them.
 std::string peer_text(int fd);
 std::string local_text(int fd);
 
@@ -42,23 +44,24 @@ std::string local_text(int fd);
 // A stale UNIX socket file with no listener behind it is removed first.
 int listen_on(const SocketAddress& address, unsigned unix_mode);
 
-// A socket whose connect() is under way (or done), or -errno.
+// Starts a non-blocking connect(), which may complete at once. Returns the socket or -errno.
 int connect_to(const SocketAddress& address);
 
-// The outcome of a connect() that was under way: 0 or -errno.
+// Returns the result of connect_to() once its socket is writable: 0 or -errno.
 int connect_result(int fd);
 
 // Accepts one connection, non-blocking; -EAGAIN when there is none.
 int accept_from(int listener);
 
-// nodelay and keep-alive for a TCP socket; nothing for a UNIX one. 0 s turns keep-alive off.
+// Sets TCP_NODELAY and, unless `keepalive_s` is 0, TCP keep-alive. Does nothing to a UNIX socket.
 void tune(int fd, unsigned keepalive_s);
 
-// For a connection to another machine: that machine is asked whether it lives, once a second while
-// nothing comes. False: it is this machine.
+// Makes the kernel send a keep-alive probe every second while the connection is idle. Returns
+// false, and does nothing, if `address` is on this machine.
 bool ask_for_life(int fd, const SocketAddress& address);
-// ... for how long it has answered nothing though it was asked more than once (ms); 0: it answers.
-// (TCP_USER_TIMEOUT would cut off a busy process, too, once its window is full.)
+// Returns for how many milliseconds the remote kernel has been silent despite repeated probes or
+// retransmissions, or 0 if it answers. Use after ask_for_life(). TCP_USER_TIMEOUT is no substitute:
+// it would also disconnect a process that is merely busy, once its receive window is full.
 uint64_t silence_of_machine(int fd);
 
 }  // namespace azimuth

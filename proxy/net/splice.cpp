@@ -23,8 +23,8 @@ bool SplicePipe::open() {
   if (::pipe2(ends, O_NONBLOCK | O_CLOEXEC) != 0) return false;  // out of descriptors, for now
   read_end_ = ends[0];
   write_end_ = ends[1];
-  // Each of its places holds a piece of a page, however short; a user may have too many already,
-  // and a shorter pipe does as well, in more turns.
+  // Enlarge the pipe, because each fragment takes a page-sized slot however short it is. This fails
+  // if the user's quota of pipe pages is used up; a smaller pipe works too, with more calls.
   ::fcntl(write_end_, F_SETPIPE_SZ, static_cast<int>(kSplicePipeBytes));
   return true;
 }
@@ -62,7 +62,7 @@ SplicePipe::Moved SplicePipe::move(int from, int to, size_t most) {
   for (size_t have = 0; have != rest;) {
     const ssize_t n = ::read(read_end_, moved.rest->data() + have, rest - have);
     if (n < 0 && errno == EINTR) continue;
-    AZIMUTH_CHECK(n > 0);  // they are in there
+    AZIMUTH_CHECK(n > 0);  // the pipe is known to hold these bytes
     have += static_cast<size_t>(n);
   }
   return moved;

@@ -1,14 +1,15 @@
 // Moves bytes from one socket to another without copying them: splice(2), through a pipe.
 //
-// For the bodies of large values, of which nobody here needs to see a byte. The kernel hands the
-// pages of one socket's buffer to the other's; recv and send would copy each byte twice.
+// Used for the bodies of large values, which azimuth need not inspect. The kernel passes pages from
+// one socket buffer to the other, whereas recv and send would copy each byte twice.
 //
-// Invariants: the pipe is empty between calls, so that it never has to be told whose bytes it holds
-// and nothing dies with it: what the other socket does not take at once is read out of it into a
-// block, and goes the way of bytes that were received. Whatever goes wrong at either socket is left
-// for recv or send to find. Where splice does not work (EINVAL) it is not tried again, and
-// everything is received and sent; so it is while there are no descriptors. The process must ignore
-// SIGPIPE. Owned by one worker.
+// Invariant: the pipe is empty between calls, so it belongs to no connection and closing it loses
+// nothing. Bytes that the destination does not take at once are read back into a block, which the
+// caller queues like any received bytes.
+//
+// Socket errors are not reported here; the next recv or send finds them. The caller falls back to
+// recv and send while no descriptors are free for the pipe, and for good if splice is unsupported
+// (EINVAL). The process must ignore SIGPIPE. Owned by one worker.
 #pragma once
 
 #include <cstddef>
@@ -26,19 +27,20 @@ class SplicePipe {
   SplicePipe(const SplicePipe&) = delete;
   SplicePipe& operator=(const SplicePipe&) = delete;
 
-  // Where so much of a body is to come, the next may well be as large: then it pays to receive its
-  // head apart, in one call more. Below, two copies were seen to cost less.
+  // With this much of a body still to come, the connection's next value is probably large too. It
+  // then pays to read that value's header in a separate call and splice its body. For smaller
+  // bodies, copying twice was measured to be cheaper.
   static constexpr size_t kBulkyBytes = 192 * kKiB;
 
   struct Moved {
-    size_t taken = 0;  // from the one socket; 0: receive as usual
-    size_t sent = 0;   // to the other
-    BlockRef rest;     // holds the difference
+    size_t taken = 0;  // bytes read from the source; if 0, use recv instead
+    size_t sent = 0;   // bytes written to the destination
+    BlockRef rest;     // the bytes taken but not sent
     std::string_view rest_bytes() const {
       return rest ? std::string_view(rest->data(), taken - sent) : std::string_view();
     }
   };
-  // At most `most` bytes, as many as are there and kSpliceBytesMax allows. Never waits.
+  // Moves the available bytes, up to `most` and up to kSpliceBytesMax. Never blocks.
   Moved move(int from, int to, size_t most);
 
  private:
