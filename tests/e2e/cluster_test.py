@@ -270,7 +270,7 @@ def a_password_that_has_changed_is_named_by_status(stage):
             cluster.by_id("s1").start()
             for node in cluster.nodes:
                 wait_until(lambda: "own login" in (node.status() or {}).get("why", ""), what=f"why at {node.id}")
-                assert "WRONGPASS" in node.get("/readyz")[1]
+                wait_until(lambda: "WRONGPASS" in node.get("/readyz")[1], what=f"/readyz at {node.id}")
             assert admin.cmd("CONFIG", "SET", "requirepass", "old") == "OK"
         for node in cluster.nodes:
             wait_until(lambda: node.get("/readyz")[0] == 200 and "why" not in node.status(), what=f"{node.id} is ready")

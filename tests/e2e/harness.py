@@ -454,6 +454,7 @@ class Azimuth:
             print("--- the end of azimuth's log:\n" + log[-1500:], flush=True)
 
 
+@functools.lru_cache(maxsize=None)
 def is_sanitized(binary):
     """Whether the binary is a sanitizer build: slower, and its memory says nothing."""
     if binary == "direct":

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
-"""Clients that ask for more than they read, that all block in one moment, that are slow or leave in the middle: each gets
-what redis-server would give it, and is nobody else's business (I8)."""
+"""Clients that ask for more than they read, that all block in one moment, that are slow or leave in the middle: each
+gets what redis-server would give it, and is nobody else's business (I8)."""
 import os
 import socket
 import struct
@@ -52,7 +52,9 @@ def send_then_hear(client, commands):
     client.send_raw(b"".join(map(encode, commands)) + encode(["ECHO", "the end"]))
     heard = bytearray()
     while not heard.endswith(b"\r\n$7\r\nthe end\r\n"):
-        heard += client.sock.recv(MIB)
+        more = client.sock.recv(MIB)
+        assert more, f"closed after {len(heard)} bytes"
+        heard += more
     return heard
 
 

@@ -16,12 +16,17 @@ def front_of(stage, redis, **named):
     return redis if stage.direct else stage.azimuth(redis, **named)
 
 
-def seen(front, rounds=3):
-    """azimuth has read what clients have sent by now."""
-    with front.connect() as other:
+def bystander(front):
+    """Returns seen(), which waits until azimuth has read what clients have sent by now.
+
+    Call this before Redis is frozen: azimuth admits a new client only by a recent answer of Redis's."""
+    client = front.connect()
+
+    def seen(rounds=3):
         for _ in range(rounds):
-            other.send("AZIMUTH", "HELP")
-            other.read()
+            assert isinstance(client.cmd("AZIMUTH", "HELP"), list)
+    seen()
+    return seen
 
 
 @test
@@ -587,15 +592,14 @@ def a_script_is_loaded_for_what_is_sent_again_too(stage):
     """EVALSHA_RO was on its way when Redis died: the next Redis has never seen its script."""
     redis = stage.redis()
     front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=20000"])
+    seen = bystander(front)
     with front.connect() as client:
         sha = client.cmd("SCRIPT", "LOAD", "return 5")
         assert client.cmd("EVALSHA_RO", sha, "0") == 5
         redis.freeze()
         client.send("EVALSHA_RO", sha, "0")
         client.send("EVALSHA_RO", sha, "0")
-        with front.connect() as other:  # azimuth has read what came before it
-            other.send("AZIMUTH", "HELP")
-            other.read()
+        seen()
         redis.process.kill()  # at once: harness's kill lets it run on before
         redis.process.wait(20)
         redis.restart()
@@ -608,15 +612,14 @@ def what_has_come_is_answered_though_azimuth_stops(stage):
     """Requests that wait for their turn, behind one of another kind, were read and are answered."""
     redis = stage.redis()
     front = stage.azimuth(redis)
+    seen = bystander(front)
     with front.connect() as client, front.connect() as half:
         assert client.cmd("PING") == half.cmd("PING") == "PONG"
         redis.freeze()
         client.send_raw(b"".join(encode(words) for words in ([b"GET", b"a"], [b"CLIENT", b"ID"], [b"SET", b"b", b"1"],
                                                             [b"SELECT", b"3"], [b"GET", b"a"])))
         half.send_raw(encode([b"GET", b"a"]) + b"*2\r\n$3\r\nGET\r\n$1")
-        with front.connect() as other:  # azimuth has read what came before it
-            other.send("AZIMUTH", "HELP")
-            other.read()
+        seen()
         front.process.send_signal(signal.SIGTERM)
         wait_until(lambda: not front_takes_clients(front), what="it stops")
         redis.thaw()
@@ -643,6 +646,7 @@ def a_worker_that_has_ended_is_not_waited_for(stage):
     """SIGTERM while a command asks all workers, one of which has no client and is gone."""
     redis = stage.redis()
     front = stage.azimuth(redis, settings=["limits.drain_timeout_ms=600000"], workers=2)
+    seen = bystander(front)
     clients = [front.connect() for _ in range(4)]
     try:
         for client in clients:
@@ -650,9 +654,7 @@ def a_worker_that_has_ended_is_not_waited_for(stage):
         redis.freeze()
         clients[0].send("CLIENT", "LIST")
         clients[0].sock.setblocking(True)
-        with front.connect() as other:
-            other.send("AZIMUTH", "HELP")
-            other.read()
+        seen()
         for client in clients[1:]:
             client.close()
         front.process.send_signal(signal.SIGTERM)
@@ -706,6 +708,7 @@ def a_redirect_to_a_client_without_a_connection_of_its_own(stage):
     """Its connection is made then, and has to stand before Redis can be told of it."""
     redis = stage.redis()
     front = stage.azimuth(redis)
+    seen = bystander(front)
     with front.connect() as target, front.connect() as client, redis.connect() as admin:
         target.cmd("HELLO", "3")
         number = target.cmd("CLIENT", "ID")
@@ -719,7 +722,7 @@ def a_redirect_to_a_client_without_a_connection_of_its_own(stage):
         number = target.cmd("CLIENT", "ID")
         redis.freeze()  # the client has the connection that stands ready, and its target waits for the next
         client.send("CLIENT", "TRACKING", "ON", "REDIRECT", number)
-        seen(front)
+        seen()
         redis.thaw()
         assert client.read() == "OK"
 
@@ -729,13 +732,14 @@ def a_half_closed_client_gets_the_answer_it_waits_for(stage):
     """On a connection of its own, too: that it waits there does not mean that it blocks."""
     redis = stage.redis()
     front = stage.azimuth(redis)
+    seen = bystander(front)
     for words in (["SELECT", "0"], ["AUTH", "default", "x"], ["HELLO", "2"], ["CLIENT", "ID"]):
         with front.connect() as client:
             assert client.cmd("WATCH", "k") == "OK"
             redis.freeze()
             client.send(*words)
             client.sock.shutdown(socket.SHUT_WR)
-            seen(front)
+            seen()
             redis.thaw()
             assert client.read_to_end(timeout=20) != b"", words
 
@@ -745,14 +749,13 @@ def a_read_is_not_shown_its_own_future(stage):
     """In front of a write of the same client that may have run, it is not sent again."""
     redis = stage.redis("--appendonly", "yes", "--appendfsync", "always")
     front = stage.azimuth(redis, errors=True)
+    seen = bystander(front)
     with front.connect() as client, front.connect() as reader:
         client.pipeline(["GET", "k"], ["SET", "k", "0"])  # it is known to mix them from now on
         redis.freeze()
         client.send_raw(encode([b"GET", b"k"]) + encode([b"SET", b"k", b"1"]) + encode([b"GET", b"k"]))
         reader.send("GET", "k")
-        with front.connect() as other:
-            other.send("AZIMUTH", "HELP")
-            other.read()
+        seen()
         redis.process.kill()  # at once: harness's kill lets it run on before
         redis.process.wait(20)
         redis.restart()
@@ -770,12 +773,13 @@ def a_monitor_sends_behind_azimuths_own_request(stage):
     memory for it than a queue holds (I8)."""
     redis = stage.redis()
     front = stage.azimuth(redis)
+    seen = bystander(front)
     with front.connect() as other:
         with front.connect() as client:
             assert client.cmd("CLIENT", "SETNAME", "x") == "OK"  # which its connection is told first
             redis.freeze()
             client.send_raw(encode(["MONITOR"]) + encode(["ECHO", "e" * 400_000]))
-            seen(front, 20)
+            seen(20)
             redis.thaw()
             assert client.read() == "OK"
             assert other.cmd("SET", "k", "v") == "OK"
@@ -788,7 +792,7 @@ def a_monitor_sends_behind_azimuths_own_request(stage):
                     full = 0
                 except BlockingIOError:
                     full += 1
-                    seen(front, 20)
+                    seen(20)
             redis.thaw()
             assert sent < 32 * len(pings), "azimuth takes it all"
         assert other.cmd("GET", "k") == b"v"
@@ -827,12 +831,14 @@ def what_waits_is_no_part_of_a_large_request(stage):
     """The reply that lets a client go on, and more of what it sends, come in one turn of the loop."""
     redis = stage.redis()
     front = stage.azimuth(redis)
+    seen = bystander(front)
     large = encode(["SET", "big", b"v" * 300_000])
-    with front.connect() as client, front.connect() as other, redis.connect() as admin:
+    with front.connect() as client, redis.connect() as admin:
+        assert client.cmd("GET", "a") is None  # the client is admitted, and the connection to Redis stands
         for turn in range(5):
             redis.freeze()
             client.send_raw(encode(["GET", "a"]) + encode(["INCR", "n"]))
-            seen(front)
+            seen()
             harness.freeze(front.process)
             redis.thaw()
             admin.cmd("PING")
@@ -847,6 +853,7 @@ def what_waits_is_no_part_of_a_large_request(stage):
 def a_connection_made_again_is_on_its_clients_database_and_user(stage):
     redis = stage.redis()
     front = stage.azimuth(redis, errors=True)
+    seen = bystander(front)
     with redis.connect() as admin:
         admin.pipeline(["SET", "where", "0"], ["SELECT", 3], ["SET", "where", "3"],
                        ["ACL", "SETUSER", "ann", "on", ">secret", "~*", "+@all"])
@@ -858,7 +865,7 @@ def a_connection_made_again_is_on_its_clients_database_and_user(stage):
                 redis.freeze()
                 admin.send("CLIENT", "KILL", "TYPE", "normal")  # Redis finds this first
                 client.send_raw(encode(["UNWATCH"]) + encode(asks))
-                seen(front)
+                seen()
                 redis.thaw()
                 assert client.read_n(2)[1] == answer, words
                 admin.read()
@@ -899,6 +906,7 @@ def what_needs_its_own_connection_is_queued_up_to_a_bound(stage):
     """I8, while Redis stands still."""
     redis = stage.redis()
     front = stage.azimuth(redis)
+    seen = bystander(front)
     requests = encode(["WATCH", "k" * 100]) * 10_000
     with front.connect() as client, front.connect() as other:
         assert client.cmd("WATCH", "k") == "OK"
@@ -911,7 +919,7 @@ def what_needs_its_own_connection_is_queued_up_to_a_bound(stage):
                 full = 0
             except BlockingIOError:
                 full += 1
-                seen(front, 20)
+                seen(20)
         redis.thaw()
         assert sent < 32 * len(requests), "azimuth takes it all"
 
@@ -946,6 +954,7 @@ def an_error_of_a_script_answers_nobody_else(stage):
     """I7. Redis repeats the words of a script's first line, line breaks included, and Valkey those of FUNCTION LIST."""
     redis = stage.redis()
     front = stage.azimuth(redis)
+    seen = bystander(front)
     for evil, mine in ((["FUNCTION", "LOAD", '#!lua "x\\r\\n+FORGED"\n'], ["INCR", "n"]),
                        (["EVAL", '#!lua "x\\r\\n+FORGED"\n', 0], ["EVAL", "return 1", 0]),
                        (["SCRIPT", "LOAD", '#!lua "x\\r\\n+FORGED"\n'], ["EVAL", "return 1", 0]),
@@ -954,9 +963,9 @@ def an_error_of_a_script_answers_nobody_else(stage):
             assert hostile.cmd("PING") == other.cmd("PING") == "PONG"  # both are in
             redis.freeze()
             hostile.send(*evil)
-            seen(front)
+            seen()
             other.send(*mine)
-            seen(front)
+            seen()
             redis.thaw()
             reply = other.read()
             assert reply == 1, (evil, reply)
@@ -1078,15 +1087,16 @@ def what_changes_nothing_takes_no_connection(stage):
 def a_script_that_does_not_compile_answers_nobody_else(stage):
     redis = stage.redis()
     front = stage.azimuth(redis)
+    seen = bystander(front)
     for evil in (["FUNCTION", "LOAD", '#!lua name=x\n"a\r\n+FORGED"'],
                  ["FUNCTION", "LOAD", *["REPLACE"] * 14, '#!lua "x\\r\\n+FORGED"\n']):
         with front.connect() as hostile, front.connect() as other:
             assert hostile.cmd("PING") == other.cmd("PING") == "PONG"  # both are in
             redis.freeze()
             hostile.send(*evil)
-            seen(front)
+            seen()
             other.send("INCR", "n")
-            seen(front)
+            seen()
             redis.thaw()
             reply = other.read()
             assert isinstance(reply, int), (evil, reply)

@@ -179,6 +179,7 @@ def what_azimuth_answers_itself(stage):
         assert reader.cmd("AZIMUTH", "SLOWLOG", "LEN") == 0
         assert refused(reader.cmd("AZIMUTH", "SLOWLOG", "GET")) and refused(reader.cmd("AZIMUTH", "SLOWLOG", "RESET"))
         assert boss.cmd("AZIMUTH", "SLOWLOG", "RESET") == "OK" and boss.cmd("GET", "k") is None
+        wait_until(lambda: json.loads(boss.cmd("AZIMUTH", "STATUS"))["redis"]["version"], what="Redis is watched")
         told, all_of_it = (json.loads(each.cmd("AZIMUTH", "STATUS")) for each in (weak, boss))
         assert told["role"] == told["members"][0]["role"] == "primary" and told.keys() == all_of_it.keys()
         for field in ("address", "version", "run_id", "replid"):

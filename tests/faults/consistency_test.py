@@ -52,13 +52,16 @@ def freeze_redis(stage, node):
     node.redis.thaw()
 
 
-def lag(stage, cluster, load):
-    """One fault after the other, on either replica; the primary stays."""
+def lag(stage, cluster, load, reads_at_each=0):
+    """One fault after the other, on either replica; the primary stays. A slow machine gets more time: until every
+    client has made 60 steps, and each replica has served `reads_at_each` reads."""
     primary = cluster.wait_whole()
     epoch = primary.status()["epoch"]
     replicas = others_of(cluster, primary)
     deadline = time.monotonic() + stage.options.seconds
-    while time.monotonic() < deadline or min(client.steps for client in load.clients) < 60:
+    while (time.monotonic() < deadline or min(client.steps for client in load.clients) < 60
+           or min(map(reads_of, replicas)) < reads_at_each):
+        in_time(time.monotonic() < deadline + 120, "too few steps, or too few reads at a replica")
         fault = stage.random.choice((hold_back, hold_back, hold_back, freeze_redis))
         fault(stage, stage.random.choice(replicas))
         load.progress(20)
@@ -216,7 +219,7 @@ def causal_sessions_at_sidecars_hold_while_the_two_replicas_that_they_read_lag(s
         with Cluster(stage, workers=2, sidecars=3, listen=f'session_scope = "{scope}"') as cluster:
             primary = cluster.wait_whole()
             with Load(stage, [node for node in cluster.nodes if not node.member]) as load:
-                lag(stage, cluster, load)
+                lag(stage, cluster, load, reads_at_each=51)
                 at_each = [reads_of(node) for node in others_of(cluster, primary)]
                 failovers = fail_over_and_again(stage, cluster, load, ((kill_redis, restart_redis), (freeze, thaw)))
                 history = load.stop()

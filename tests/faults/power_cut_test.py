@@ -132,7 +132,7 @@ def a_majority_that_is_lost_for_good_is_replaced(stage):
             lose(node)
 
         def why(words):
-            return wait_until(lambda: words in (keeper.status() or {}).get("why", ""), 30, f"{words!r} at {keeper.name}")
+            wait_until(lambda: words in (keeper.status() or {}).get("why", ""), 30, f"{words!r} at {keeper.name}")
         why("if they are lost for good, start empty ones under their names")
         for node in lost:
             node.redis.restart()

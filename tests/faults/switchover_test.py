@@ -419,11 +419,12 @@ def a_transaction_without_its_exec_goes_to_the_next_primary(stage):
         clients = moved.at_each()
         for client in clients:
             assert client.pipeline(["MULTI"], ["ECHO", "x"], ["EXEC"])[-1] == [b"x"]
-        moved.primary.redis.freeze()
-        for number, client in enumerate(clients):
-            client.send_raw(b"".join(encode(words) for words in (
-                [b"MULTI"], [b"INCR", b"n%d" % number], [b"INCR", b"n%d" % number])))
         with moved.primary.client() as other:
+            assert other.cmd("PING") == "PONG"  # admitted while Redis still answers
+            moved.primary.redis.freeze()
+            for number, client in enumerate(clients):
+                client.send_raw(b"".join(encode(words) for words in (
+                    [b"MULTI"], [b"INCR", b"n%d" % number], [b"INCR", b"n%d" % number])))
             other.send("AZIMUTH", "HELP")
             other.read()
         moved.primary.redis.process.kill()  # at once: harness's kill lets it run on before
@@ -639,10 +640,11 @@ def a_subscribe_under_way_when_the_primary_dies_is_sent_again(stage):
         first, another = moved.at_each()[1:]
         another.send("SUBSCRIBE", "a")
         assert another.read() == [b"subscribe", b"a", 1]
-        moved.primary.redis.freeze()
-        for client in (first, another):
-            client.send("SUBSCRIBE", "b")
         with first_node_of(moved).client() as other:
+            assert other.cmd("PING") == "PONG"  # admitted while Redis still answers
+            moved.primary.redis.freeze()
+            for client in (first, another):
+                client.send("SUBSCRIBE", "b")
             for _ in range(3):
                 other.cmd("AZIMUTH", "HELP")
         moved.primary.redis.process.kill()

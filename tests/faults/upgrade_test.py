@@ -47,7 +47,7 @@ def replicas_first_and_the_primary_last(stage):
                 cluster.wait_whole()
         # It is said before it happens, and what is not too far behind stays.
         cluster.switch_over(old)
-        assert "cannot load a full copy" in old.events("hand_over")[-1]
+        assert "cannot load a full copy" in wait_until(lambda: old.events("hand_over"), what="logged")[-1]
         new = cluster.wait_primary(but=old)
         cluster.wait_whole()
         cluster.write(new, "k2", "v")
@@ -58,8 +58,8 @@ def replicas_first_and_the_primary_last(stage):
         old.redis.kill()
         old.redis.restart()
         wait_until(lambda: any("too old" in line for line in old.events("sync_waits")), 20, "a word of the replica")
-        assert any("too old" in line for line in new.events("feed_waits"))
-        assert f"upgrade {old.id}" in new.status()["why"], new.status()
+        wait_until(lambda: any("too old" in line for line in new.events("feed_waits")), 20, "a word of the primary")
+        wait_until(lambda: f"upgrade {old.id}" in new.status().get("why", ""), 20, "the advice in /status")
         assert new.redis_info("sync_full") == copies
 
         upgrade(stage, old)

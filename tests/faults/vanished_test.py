@@ -33,6 +33,15 @@ def is_busy(redis):
     return False
 
 
+def admitted(cluster, node, count):
+    """Clients that `node` has served. Its first link to the primary may take longer than HOLD."""
+    cluster.write(node, "linked", "1")
+    clients = [node.client(timeout=20) for _ in range(count)]
+    for client in clients:
+        wait_until(lambda: client.cmd("PING") == "PONG", what="admitted")
+    return clients
+
+
 @contextlib.contextmanager
 def apart(*options):
     """A machine for azimuth, which the test stands on, and another one with a Redis, its first value."""
@@ -85,8 +94,8 @@ def a_machine_is_not_gone_for_one_connection_that_is_cut(stage):
         azimuth = stage.azimuth(redis, settings=[f"cluster.hold_timeout_ms={HOLD}"])
         with azimuth.connect() as blocked, azimuth.connect() as client, redis.connect() as admin:
             blocked.send("BLPOP", "q", "0")
-            port = wait_until(lambda: re.search(r" addr=[\d.]+:(\d+) .* cmd=role ", admin.cmd("CLIENT", "LIST").decode()),
-                              what="the watch has asked")[1]
+            watch = re.compile(r" addr=[\d.]+:(\d+) .* cmd=role ")
+            port = wait_until(lambda: watch.search(admin.cmd("CLIENT", "LIST").decode()), what="the watch has asked")[1]
             with redis.place.net.inside():
                 netns.ip("rule", "add", "ipproto", "tcp", "dport", port, "blackhole")
             wait_until(lambda: b"its machine has not answered" in azimuth.log(), what="a connection that is cut")
@@ -103,7 +112,7 @@ def what_a_sidecar_has_asked_of_a_vanished_machine_ends(stage):
             for node in cluster.nodes:
                 node.start()
             cluster.wait_whole()
-            clients = [cluster.by_id("s1").client(timeout=20) for _ in range(5)]
+            clients = admitted(cluster, cluster.by_id("s1"), 5)
             blocked, *others = clients
             blocked.send("BLPOP", "q", "0")
             wait_until(lambda: cluster.by_id("a1").redis_info("blocked_clients") == "1", what="blocked")
@@ -120,7 +129,7 @@ def what_other_nodes_have_sent_to_a_vanished_primary_ends(stage):
     with PlacedCluster(stage, text=f"hold_timeout_ms = {HOLD}\n") as cluster:
         primary = cluster.wait_whole()
         other = next(node for node in cluster.nodes if node is not primary)
-        clients = [other.client(timeout=20) for _ in range(6)]
+        clients = admitted(cluster, other, 6)
         blocked, busy, *others = clients
         blocked.send("BLPOP", "q", "0")
         wait_until(lambda: primary.redis_info("blocked_clients") == "1", what="blocked")
