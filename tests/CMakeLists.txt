@@ -15,6 +15,15 @@ if(AZIMUTH_SANITIZE STREQUAL "thread")
 endif()
 foreach(room ${rooms})
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${room}/*.cpp)
+  if(AZIMUTH_SANITIZE STREQUAL "thread")
+    # Only files that start a thread, by themselves or through a name look-up.
+    foreach(source ${sources})
+      file(STRINGS ${source} threads REGEX "std::(j?thread|async)|NameLookup|Seeds")
+      if(NOT threads)
+        list(REMOVE_ITEM sources ${source})
+      endif()
+    endforeach()
+  endif()
   if(sources)
     add_executable(unit_${room} ${sources})
     target_link_libraries(unit_${room} PRIVATE catch_main azimuth_${room})
@@ -23,7 +32,7 @@ foreach(room ${rooms})
     set_target_properties(unit_${room} PROPERTIES UNITY_BUILD OFF)  # tests may share names
     target_precompile_headers(unit_${room} PRIVATE <algorithm> <catch2/catch.hpp> <functional> <map> <memory> <optional>
                               <string> <vector>)
-    target_compile_definitions(unit_${room} PRIVATE
+    target_compile_definitions(unit_${room} PRIVATE CATCH_CONFIG_FAST_COMPILE
       AZIMUTH_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
     add_test(NAME unit.${room} COMMAND unit_${room})
   endif()
@@ -48,6 +57,7 @@ if(AZIMUTH_FUZZ)
     string(REGEX REPLACE "_fuzz$" "" subject ${name})
     add_test(NAME fuzz.${subject}
              COMMAND ${name} -runs=0 ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${subject})
+    set_tests_properties(fuzz.${subject} PROPERTIES LABELS background)
   endforeach()
   add_custom_target(fuzzers DEPENDS ${fuzz_targets})
 endif()
@@ -118,6 +128,7 @@ if(NOT AZIMUTH_SANITIZE)
   add_test(NAME tidy COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/tidy/tidy_test.py
            --azimuth $<TARGET_FILE:azimuth> --build ${PROJECT_BINARY_DIR})
   add_test(NAME tidy.rules COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/tidy/rules_test.py)
+  add_test(NAME tidy.lint COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/tidy/lint_test.py)
 endif()
 add_test(NAME packaging.samples COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/packaging/samples_test.py
          --azimuth $<TARGET_FILE:azimuth>)
@@ -156,6 +167,15 @@ if(NOT AZIMUTH_SANITIZE STREQUAL "thread")  # it has one
            COMMAND sim --list ${CMAKE_CURRENT_SOURCE_DIR}/sim/seeds.txt --seeds 1 ${sim_seeds}
                    --scenario all 1 ${sim_scenarios})
 endif()
+
+# Tests that only compute and have no deadline: tests/run.sh runs them on processor time that the others
+# leave. The others start as soon as the target `foreground` is built, which must cover all they execute.
+add_custom_target(foreground DEPENDS azimuth unit_proxy)
+foreach(entry unit.conf unit.session unit.router unit.health sim.seeds sim.defects tidy.lint)
+  if(TEST ${entry})
+    set_tests_properties(${entry} PROPERTIES LABELS background)
+  endif()
+endforeach()
 
 # The longest first, so that no core is idle at the end.
 foreach(entry sim.seeds unit.proxy unit.health packaging.image e2e.node_clients e2e.regressions

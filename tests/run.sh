@@ -24,7 +24,7 @@ for word in "$@"; do
     *) usage >&2; exit 2 ;;
   esac
 done
-[ ${#presets[@]} -gt 0 ] || presets=(release fuzz dev tsan)
+[ ${#presets[@]} -gt 0 ] || presets=(release dev tsan fuzz)
 
 # shellcheck disable=SC2086  # lists of words
 azimuth_install $AZIMUTH_BUILD_PACKAGES $AZIMUTH_DEV_PACKAGES $AZIMUTH_TEST_PACKAGES
@@ -41,70 +41,100 @@ export TSAN_OPTIONS=${TSAN_OPTIONS:-halt_on_error=1:second_deadlock_stack=1}
 fixed_addresses=()
 ! setarch "$(uname -m)" -R true 2>/dev/null || fixed_addresses=(setarch "$(uname -m)" -R)
 
-report=()
-failed=0
+# Most tests start real processes, have deadlines and mostly wait: they run in the foreground, preset by preset.
+# Compilers and the tests labelled "background" only compute: they get the processor time that is left.
 
-build() {
-  local preset=$1 targets=()
-  # Under clang only the fuzz targets are built; their tests replay the kept corpora.
-  [ "$preset" != fuzz ] || targets=(--target fuzzers)
-  cmake --preset "$preset" -DAZIMUTH_TESTS=ON && cmake --build --preset "$preset" "${targets[@]}"
+# step PRESET NAME COMMAND...: leaves the output in NAME.log and, when it is over, the exit code in NAME.exit.
+step() {
+  local file=build/$1/$2
+  "${@:3}" </dev/null >"$file.log" 2>&1
+  echo $? >"$file.exit"
 }
 
-# Builds keep the processors busy, tests mostly wait: the next preset is built, at the lowest priority, while one is
-# tested. `built` holds the exit code.
-build_all() {
-  local preset
-  renice -n 19 $BASHPID >/dev/null
-  for preset in "${presets[@]}"; do
-    build "$preset" >"build/$preset/build.log" 2>&1
-    echo $? >"build/$preset/built"
-  done
-}
-
-wait_built() {
-  local preset=$1 log=build/$1/build.log since=$SECONDS
-  until [ -s "build/$preset/built" ]; do
+# Waits for a step, and shows its output if it failed.
+await() {
+  local file=build/$1/$2 since=$SECONDS
+  until [ -s "$file.exit" ]; do
+    kill -0 "$background" 2>/dev/null || break
     sleep 1
-    [ $(((SECONDS - since) % 15)) -ne 0 ] || azimuth_say "$preset: $(tail -n 1 "$log")"
+    [ $(((SECONDS - since) % 15)) -ne 0 ] || azimuth_say "$1: $(tail -n 1 "$file.log" 2>/dev/null || echo queued)"
   done
-  [ "$(cat "build/$preset/built")" = 0 ] && return
-  cat "$log"
-  report+=("$preset: the build failed")
+  [ "$(cat "$file.exit")" = 0 ] && return
+  cat "$file.log"
   return 1
 }
 
-run_preset() {
-  local preset=$1 log=build/$1/run.log started verdict again
+build() { cmake --preset "$1" -DAZIMUTH_TESTS=ON && cmake --build --preset "$1" --target "$2"; }
+
+background_tests() {
+  local preset=$1 select=()
+  if [ "$preset" = fuzz ]; then
+    # Under clang only the fuzz targets are built; their tests replay the kept corpora.
+    build fuzz fuzzers || return
+    select=(-R '^fuzz\.')
+  else
+    cmake --build --preset "$preset" || return
+  fi
+  # In the subdirectory, so that this ctest and the one in the foreground each keep their own log.
+  ctest --test-dir "build/$preset/tests" --output-on-failure --no-tests=error --timeout 3000 -j "$(nproc)" \
+    -L background "${select[@]}"
+}
+
+run_background() {
+  local preset
+  chrt --idle -p 0 $BASHPID 2>/dev/null || renice -n 19 $BASHPID >/dev/null
+  for preset in "${foreground_presets[@]}"; do step "$preset" build build "$preset" foreground; done
+  for preset in "${background_presets[@]}"; do step "$preset" background background_tests "$preset"; done
+}
+
+summary() { grep -E 'tests passed, .* out of' "$1" || echo "failed, see $1"; }
+
+foreground_tests() {
+  local preset=$1 log=build/$1/run.log started=$SECONDS waited verdict again prefix=()
   azimuth_say "$preset: building"
-  wait_built "$preset" || return 1
+  if ! await "$preset" build; then
+    report+=("$preset: the build failed")
+    return 1
+  fi
   azimuth_say "$preset: testing"
+  waited=$((SECONDS - started))
   started=$SECONDS
-  local prefix=() select=()
-  [ "$preset" != fuzz ] || select=(-R '^fuzz\.')
   [ "$preset" != tsan ] || prefix=("${fixed_addresses[@]}")
   # stdin is closed to the tests: nothing may wait for a person.
   "${prefix[@]}" ctest --test-dir "build/$preset" --output-on-failure --no-tests=error --timeout 900 \
-    -j "${AZIMUTH_TEST_JOBS:-$(($(nproc) + 1))}" "${select[@]}" </dev/null 2>&1 | tee "$log"
+    -j "${AZIMUTH_TEST_JOBS:-$(($(nproc) + 1))}" -LE background </dev/null 2>&1 | tee "$log"
   verdict=${PIPESTATUS[0]}
   # Passed at the second try: ctest shows nothing of tests that pass.
-  again=$(grep -hoE '^AGAIN +[a-z0-9_]+' "build/$preset/Testing/Temporary/LastTest.log" | tr -s ' \n' ' ')
-  report+=("$preset: $(grep -E 'tests passed, .* out of' "$log" || echo "ctest ended with $verdict") ($((SECONDS - started)) s)${again:+; passed at the second try: ${again//AGAIN /}}")
+  again=$(grep -ahoE '^AGAIN +[a-z0-9_]+' "build/$preset/Testing/Temporary/LastTest.log" | tr -s ' \n' ' ')
+  report+=("$preset: $(summary "$log") ($((SECONDS - started)) s, after $waited s for the build)${again:+; passed at the second try: ${again//AGAIN /}}")
   return "$verdict"
 }
 
+report=()
+failed=0
+foreground_presets=()
+background_presets=()
 for preset in "${presets[@]}"; do
   mkdir -p "build/$preset"
-  rm -f "build/$preset/built"
+  rm -f "build/$preset"/{build,background}.{exit,log}
+  [ "$preset" = fuzz ] || foreground_presets+=("$preset")
+  [ "$preset" = tsan ] || background_presets+=("$preset") # background tests have one thread
 done
 set -m # a process group of its own, which ends with this script
-build_all &
-builder=$!
+run_background &
+background=$!
 set +m
-trap 'kill -- -$builder 2>/dev/null' EXIT
+trap 'kill -- -$background 2>/dev/null' EXIT
 
-for preset in "${presets[@]}"; do
-  run_preset "$preset" || failed=1
+for preset in "${foreground_presets[@]}"; do
+  foreground_tests "$preset" || failed=1
+done
+for preset in "${background_presets[@]}"; do
+  started=$SECONDS
+  log=build/$preset/background.log
+  azimuth_say "$preset: background tests"
+  if await "$preset" background; then sed -n '/^Test project/,$p' "$log"; else failed=1; fi
+  report+=("$preset, background: $(summary "$log") (waited $((SECONDS - started)) s)")
 done
 
 azimuth_say "total: $SECONDS s"

@@ -17,7 +17,8 @@ TEST_CASE("INFO names and counts replicas, and no taps") {
                  "slave0:ip=10.0.0.2,port=6380,state=online,offset=14,lag=0\r\n"
                  "slave1:ip=10.0.0.3,port=6380,state=online,offset=14,lag=1\r\n" +
             after);
-  for (const std::string& same : {before + "connected_slaves:0\r\n" + after, std::string(), std::string("odd")}) {
+  const std::string alone = before + "connected_slaves:0\r\n" + after;
+  for (const std::string& same : {alone, std::string(), std::string("odd")}) {
     CHECK(info_without_taps(same) == same);
   }
 }

@@ -299,7 +299,9 @@ def check_invariants_are_named():
 
 def check_tests_are_registered(build):
     """Every *_test file is run by ctest; every fuzz target has a corpus that is kept."""
-    listing = subprocess.run(["ctest", "--test-dir", build, "--show-only=json-v1"], capture_output=True, text=True)
+    # In the subdirectory, since ctest overwrites the log where it runs and tests/run.sh reads the one at the top.
+    listing = subprocess.run(["ctest", "--test-dir", f"{build}/tests", "--show-only=json-v1"],
+                             capture_output=True, text=True)
     commands = [word for test in json.loads(listing.stdout)["tests"] for word in test.get("command", [])]
     compiled = {entry["file"] for entry in json.loads((pathlib.Path(build) / "compile_commands.json").read_text())}
     cmake = text_of(REPOSITORY / "tests/CMakeLists.txt")
