@@ -16,9 +16,6 @@ namespace azimuth {
 namespace {
 
 constexpr uint64_t kTickMs = 1000;
-// Workers end at drain_timeout_ms; one that has not some time later never will.
-constexpr uint64_t kDrainGraceMs = 5000;
-constexpr uint64_t kDepartMsMax = 1000;
 constexpr uint64_t kDepartTickMs = 10;
 constexpr std::array<int, 3> kSignals = {SIGTERM, SIGINT, SIGHUP};
 
@@ -40,7 +37,6 @@ Control::Control(Process& process, const RunOptions& options,
       options_(options),
       settings_(std::move(settings)),
       listening_(std::move(listening)),
-      started_ns_(uv_hrtime()),
       certificates_(options.certificates) {
   AZIMUTH_CHECK(uv_loop_init(&loop_) == 0);
   loop_.data = this;
@@ -59,14 +55,12 @@ Control::Control(Process& process, const RunOptions& options,
   refresh_board();
   process_.post_to_control = [this](std::function<void()> task) { post(std::move(task)); };
   process_.status_json = [this](bool with_info) {
-    NodeReport node = *board();
-    node.uptime_s = uptime_s();
+    NodeReport node = board_.read();
     if (!with_info) leave_out_info(node);
     return status_json(node, metrics());
   };
   process_.info_section = [this] {
-    NodeReport node = *board();
-    node.uptime_s = uptime_s();
+    NodeReport node = board_.read();
     return info_section(node, add_up(metrics()));
   };
 }
@@ -99,8 +93,7 @@ Outcome Control::open() {
 }
 
 void Control::run(const SocketAddress& redis) {
-  pulses_.resize(process_.workers.size());
-  for (Pulse& pulse : pulses_) pulse.beat = std::make_shared<std::atomic<bool>>(false);
+  pulses_.start(process_.workers.size());
   uv_timer_start(
       &tick_, [](uv_timer_t* handle) { static_cast<Control*>(handle->loop->data)->on_tick(); }, 0,
       kTickMs);
@@ -112,8 +105,8 @@ void Control::run(const SocketAddress& redis) {
 
 void Control::worker_ended(size_t index) {
   post([this, index] {
-    pulses_[index].ended = true;
-    if (++workers_ended_ == process_.workers.size()) depart();
+    pulses_.on_ended(index);
+    if (pulses_.running() == 0) depart();
   });
 }
 
@@ -143,21 +136,21 @@ void Control::on_tick() {
     group_->set_waits(syncs_->waits(clock_now()));
   }
   refresh_board();
-  watch_certificates();
+  if (settings_->peer) certificates_.warn_of_expiry(settings_->peer->tls_cert_file);
   watch_machine();
-  if (tunnel_again_ != 0) want_tunnel(tunnel_again_);
+  if (tunnel_to_retry_ != 0) want_tunnel(tunnel_to_retry_);
   check_drain();
 }
 
 void Control::on_signal(int number) {
   if (number != SIGHUP) return drain(number);
-  if (!draining_) reload();
+  if (!shutdown_.begun()) reload();
 }
 
 // A worker whose loop has ended reads no mail any more.
 void Control::for_each_live_worker(const std::function<void(Worker&)>& task) {
   for (size_t i = 0; i < process_.workers.size(); ++i) {
-    if (!pulses_[i].ended) task(*process_.workers[i]);
+    if (!pulses_.ended(i)) task(*process_.workers[i]);
   }
 }
 
@@ -217,8 +210,8 @@ void Control::on_redis_address(const SocketAddress& address) {
   set_topology(topology_);
 }
 
-// What waits for an answer has waited for hold_timeout_ms when the machine has been silent for so
-// long.
+// Gives up on Redis's machine once it has been silent for about hold_timeout_ms, since by then
+// requests to it have waited as long as they may.
 void Control::watch_machine() {
   const uint64_t silent_ms = watch_ ? watch_->machine_silent_ms() : 0;
   if (silent_ms == 0 || silent_ms + kTickMs <= settings_->hold.timeout_ms) return;
@@ -282,18 +275,27 @@ void Control::apply(const Settings& wanted, std::shared_ptr<const LinkCertificat
   refresh_board();
 }
 
+void Control::set_certificates(std::shared_ptr<const LinkCertificates> certificates) {
+  if (!certificates_.replace(std::move(certificates))) return;
+  for_each_live_worker([this](Worker& worker) {
+    worker.post([fresh = certificates_.current()](Worker& each) {
+      if (each.links() != nullptr) each.links()->set_certificates(fresh);
+    });
+  });
+  certificates_.log_current();
+}
+
 // --- the end -----------------------------------------------------------------------------------
 
 void Control::drain(int number) {
   const uint64_t now_ms = uv_now(&loop_);
-  if (!draining_) {
-    draining_ = true;
-    drain_deadline_ms_ = now_ms + settings_->limits.drain_timeout_ms + kDrainGraceMs;
+  if (!shutdown_.begun()) {
+    shutdown_.begin(now_ms, settings_->limits.drain_timeout_ms);
     log_info("draining", {{"signal", name_of_signal(number)},
                           {"clients", process_.clients.load(std::memory_order_relaxed)},
                           {"timeout_ms", settings_->limits.drain_timeout_ms}});
     if (group_) group_->prepare_to_leave();
-    // A primary has its successor first: its clients go on there, and see no error.
+    // A primary hands over first, so that its clients continue at the successor without errors.
     if (group_ && group_->leading()) {
       step_down();
     } else {
@@ -301,10 +303,10 @@ void Control::drain(int number) {
     }
     return refresh_board();
   }
-  // Somebody is in a hurry: what is outstanding is not waited for.
+  // A second signal: stop waiting for outstanding replies.
   log_warning("drain_cut_short", {{"signal", name_of_signal(number)}});
   drain_workers();
-  drain_deadline_ms_ = std::min(drain_deadline_ms_, now_ms + kDrainGraceMs);
+  shutdown_.hurry(now_ms);
   for_each_live_worker([](Worker& worker) {
     worker.post([](Worker& each) {
       each.for_each_client([&each](Client& client) { each.cut(client, CutReason::kDrain); });
@@ -313,34 +315,36 @@ void Control::drain(int number) {
 }
 
 void Control::drain_workers() {
-  stepping_down_ = false;
+  shutdown_.end_step_down();
   for_each_live_worker([](Worker& worker) { worker.post([](Worker& each) { each.drain(); }); });
 }
 
 void Control::check_drain() {
-  const bool alone = stepping_down_ && !group_->has_successor();
-  if (stepping_down_ && (alone || uv_now(&loop_) >= step_down_deadline_ms_)) {
+  const bool alone = shutdown_.stepping_down() && !group_->has_successor();
+  if (alone || shutdown_.step_down_overdue(uv_now(&loop_))) {
     log_warning("not_stepped_down",
                 {{"reason", alone ? "all others have left" : "it takes too long"}});
     drain_workers();
   }
-  if (!draining_ || uv_now(&loop_) < drain_deadline_ms_) return;
+  if (!shutdown_.stuck(uv_now(&loop_))) return;
   log_error("drain_stuck", {{"clients", process_.clients.load(std::memory_order_relaxed)},
-                            {"workers", process_.workers.size() - workers_ended_}});
+                            {"workers", pulses_.running()}});
   event_log().flush();
   std::_Exit(1);
 }
 
-// The workers have ended. What this node has changed in its Redis is put back, and the group told.
+// Runs once the workers have ended: restores Redis's settings and says goodbye to the group.
 void Control::depart() {
   if (!group_) return finish();
   group_->leave();
-  departing_until_ms_ = uv_now(&loop_) + kDepartMsMax;
+  shutdown_.begin_departure(uv_now(&loop_));
   uv_timer_start(
       &tick_,
       [](uv_timer_t* handle) {
         auto& self = *static_cast<Control*>(handle->loop->data);
-        if (self.group_->left() || uv_now(&self.loop_) >= self.departing_until_ms_) self.finish();
+        if (self.group_->left() || self.shutdown_.departure_overdue(uv_now(&self.loop_))) {
+          self.finish();
+        }
       },
       0, kDepartTickMs);
 }

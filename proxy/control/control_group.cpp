@@ -10,9 +10,6 @@
 namespace azimuth {
 namespace {
 
-// Of the time to drain: what is left is for the clients.
-constexpr uint64_t kStepDownMsMax = 5000;
-
 AdminResponse text_page(int status, std::string text) {
   AdminResponse page;
   page.status = status;
@@ -45,7 +42,7 @@ void Control::make_group(Membership membership) {
   hooks.on_news = [this] {
     syncs_->on_redis(clock_now(), group_->pilot());
     refresh_board();
-    if (stepping_down_) check_drain();  // perhaps nobody is left to hand over to
+    if (shutdown_.stepping_down()) check_drain();  // perhaps nobody is left to hand over to
   };
   hooks.on_write_delay = [this](std::uint32_t delay_us) {
     for_each_live_worker([delay_us](Worker& worker) {
@@ -64,13 +61,13 @@ void Control::make_group(Membership membership) {
     set_tunnel_source(epoch, source, node, replid);
   };
   hooks.on_release = [this](const ServerRelease& release) {
-    if (pulses_[0].ended) return;
+    if (pulses_.ended(0)) return;
     process_.workers[0]->post([release](Worker& worker) {
       if (worker.tunnel() != nullptr) worker.tunnel()->set_release(release);
     });
   };
   group_ = std::make_unique<Group>(&loop_, *settings_, std::move(membership), process_.lease,
-                                   process_.applied, std::move(hooks));
+                                   process_.applied, std::move(hooks), clock_now());
   process_.lease.safe.set_workers(settings_->node.workers,
                                   [this](unsigned index) { process_.workers[index]->wake(); });
   process_.await_copies = [this] { post([this] { group_->await_copies(); }); };
@@ -96,9 +93,9 @@ void Control::set_topology(const std::shared_ptr<const Topology>& topology) {
 // --- the tunnel of the local Redis: worker 0 has it ----------------------------------------------
 
 void Control::want_tunnel(std::uint64_t epoch) {
-  tunnel_again_ = 0;
+  tunnel_to_retry_ = 0;
   tunnel_wanted_ = epoch;
-  if (pulses_[0].ended) return;
+  if (pulses_.ended(0)) return;
   process_.workers[0]->post([this, epoch, announced = group_->announced(),
                              release = group_->redis_release()](Worker& worker) {
     worker.tunnel().reset();
@@ -115,7 +112,7 @@ void Control::want_tunnel(std::uint64_t epoch) {
     if (!port.ok()) {
       log_error("tunnel_not_open", {{"epoch", epoch}, {"reason", port.error().message}});
       return post([this, epoch] {
-        if (epoch == tunnel_wanted_) tunnel_again_ = epoch;
+        if (epoch == tunnel_wanted_) tunnel_to_retry_ = epoch;
       });
     }
     worker.tunnel() = std::move(tunnel);
@@ -125,7 +122,7 @@ void Control::want_tunnel(std::uint64_t epoch) {
 
 void Control::set_tunnel_source(std::uint64_t epoch, const SocketAddress& source,
                                 const std::string& node, const std::string& replid) {
-  if (pulses_[0].ended) return;
+  if (pulses_.ended(0)) return;
   process_.workers[0]->post([=, this](Worker& worker) {
     if (worker.tunnel() == nullptr || worker.tunnel()->epoch() != epoch) return;
     worker.tunnel()->set_source(source, node, replid);
@@ -138,22 +135,20 @@ void Control::set_tunnel_source(std::uint64_t epoch, const SocketAddress& source
 void Control::on_worker_quiet(unsigned index, std::uint64_t hand_over) {
   if (!topology_->holding || !quiet_.say(index, hand_over)) return;
   for (size_t i = 0; i < process_.workers.size(); ++i) {
-    if (!quiet_.is_quiet(i) && !pulses_[i].ended) return;
+    if (!quiet_.is_quiet(i) && !pulses_.ended(i)) return;
   }
   group_->on_drained();
 }
 
-// Draining begins when the group has another primary, or is known to have none that is fit. Most of
-// the time is for replicas that are still catching up, the rest to hand over to one.
+// Hands over, and drains the workers once the group has another primary or turns out to have no
+// candidate. Most of the time allowed is for replicas to catch up, the rest for the hand-over.
 void Control::step_down() {
-  stepping_down_ = true;
   const uint64_t within_ms =
-      std::min<uint64_t>(settings_->limits.drain_timeout_ms / 2, kStepDownMsMax);
-  step_down_deadline_ms_ = uv_now(&loop_) + within_ms;
+      shutdown_.begin_step_down(uv_now(&loop_), settings_->limits.drain_timeout_ms);
   group_->switch_over(
       "",
       [this](const std::string& why_not) {
-        if (!stepping_down_) return;
+        if (!shutdown_.stepping_down()) return;
         if (why_not.empty()) {
           log_info("stepped_down", {{"epoch", topology_->epoch}});
         } else {
@@ -208,17 +203,11 @@ std::optional<AdminResponse> Control::admin_action(std::string_view path, std::s
   } else {
     return std::nullopt;
   }
-  // Whoever asked looks at /status for how it goes on; what is refused at once is said at once.
-  const uint64_t wish = ++last_wish_;
-  if (wishes_.size() >= kWishesMax) wishes_.pop_front();
-  wishes_.push_back({wish, "under way"});
-  ask_group(kind, node, [this, wish](const std::string& why_not) {
-    for (WishOutcome& each : wishes_) {
-      if (each.id == wish)
-        each.how = why_not.empty() ? "done" : std::string(kWishRefused) + why_not;
-    }
-  });
-  const std::string& how = wishes_.back().how;
+  // The caller polls /status for the outcome. Only an immediate refusal is in this response.
+  const uint64_t wish = wishes_.add();
+  ask_group(kind, node,
+            [this, wish](const std::string& why_not) { wishes_.finish(wish, why_not); });
+  const std::string& how = wishes_.outcomes().back().how;
   if (how.starts_with(kWishRefused)) return text_page(409, how.substr(kWishRefused.size()));
   return text_page(202, "asked: wish " + std::to_string(wish));
 }

@@ -10,9 +10,10 @@
 namespace azimuth {
 namespace {
 
-constexpr uint64_t kSilentMsMax = 2000;           // of a worker that is well
-constexpr uint64_t kFactsAgeMsMax = 1000;         // of the process's facts on a page
-constexpr uint64_t kBoardFactsAgeMsMax = 10'000;  // counting open files takes time, with many
+// How old the process's facts may be on an admin page, and on the board. The board is refreshed
+// often, and counting open files is slow when there are many.
+constexpr uint64_t kFactsAgeMsMax = 1000;
+constexpr uint64_t kBoardFactsAgeMsMax = 10'000;
 
 RedisFacts redis_facts(const RedisSettings& settings, const RedisWatch* watch) {
   RedisFacts facts;
@@ -46,10 +47,10 @@ void add_reason(std::string& why, const std::string& reason) {
 
 AdminResponse Control::admin_response(std::string_view path) {
   if (path == "/healthz") {
-    const std::string sick = sick_worker();
+    const std::string sick = pulses_.why_unhealthy(uv_now(&loop_));
     if (!sick.empty()) return {503, AdminResponse().content_type, "not well: " + sick + "\n"};
   }
-  refresh_facts(kFactsAgeMsMax);
+  board_.refresh_facts(kFactsAgeMsMax);
   const std::vector<const WorkerMetrics*> workers = metrics();
   return admin_page(path, {[this] { return node_status(); }, workers});
 }
@@ -62,16 +63,16 @@ NodeReport Control::node_status() {
   node.version = AZIMUTH_VERSION;
   node.epoch = topology_->epoch;
   node.workers = settings_->node.workers;
-  node.uptime_s = uptime_s();
+  node.uptime_s = board_.uptime_s();
   node.listen = listening_;
-  node.draining = draining_;
+  node.draining = shutdown_.begun();
   node.not_ready_reason = why_not_ready();
   node.ready = node.not_ready_reason.empty();
-  node.process = facts_;
+  node.process = board_.facts();
   if (settings_->redis) node.redis = redis_facts(*settings_->redis, watch_.get());
   if (group_) {
     group_->describe(node);
-    node.cluster->wishes.assign(wishes_.begin(), wishes_.end());
+    node.cluster->wishes = wishes_.outcomes();
     syncs_->describe(clock_now(), group_->pilot(), *node.cluster);
     append_links(*node.cluster);
     add_reason(node.why, trouble_with_login());
@@ -95,7 +96,7 @@ NodeReport Control::node_status() {
   return node;
 }
 
-// Who cannot log in finds nobody to ask why.
+// Login problems go into the status, because a client that cannot log in cannot ask for the reason.
 std::string Control::trouble_with_login() const {
   if (const std::string shut = LoginRule::why_shut(); !shut.empty()) {
     return "no new client is served: " + shut;
@@ -108,7 +109,7 @@ std::string Control::trouble_with_login() const {
 }
 
 std::string Control::why_not_ready() const {
-  if (draining_) return "draining";
+  if (shutdown_.begun()) return "draining";
   if (group_) {
     const std::string why = group_->why_not_ready();
     if (!why.empty()) return why;
@@ -130,8 +131,8 @@ std::string Control::why_not_ready() const {
   return LoginRule::why_shut().empty() ? "" : trouble_with_login();
 }
 
-// Datagrams tell who leads, but a link may not be had. (One that was lost a moment ago is made
-// again, and what comes meanwhile waits.)
+// A node may know the primary from datagrams and still be unable to connect to it. Short outages do
+// not count: requests wait while the connection is made again.
 std::string Control::why_not_forwarding() const {
   int64_t away_ms = 0;
   for (const WorkerMetrics* worker : metrics()) {
@@ -167,19 +168,12 @@ void Control::append_links(ClusterReport& report) const {
                   {"made", made},     {"accepted", accepted}, {"lost", lost},
                   {"failed", failed}, {"refused", refused},   {"corrupt", corrupt},
                   {"bytes_in", in},   {"bytes_out", out}};
-  if (certificates_) report.certificate_ends_unix_s = certificates_->ends_unix_s();
+  report.certificate_ends_unix_s = certificates_.ends_unix_s();
 }
 
 void Control::refresh_board() {
-  refresh_facts(kBoardFactsAgeMsMax);
-  auto fresh = std::make_shared<const NodeReport>(node_status());
-  const std::lock_guard<std::mutex> lock(board_mutex_);
-  board_ = std::move(fresh);
-}
-
-std::shared_ptr<const NodeReport> Control::board() {
-  const std::lock_guard<std::mutex> lock(board_mutex_);
-  return board_;
+  board_.refresh_facts(kBoardFactsAgeMsMax);
+  board_.publish(node_status());
 }
 
 std::vector<const WorkerMetrics*> Control::metrics() const {
@@ -189,36 +183,11 @@ std::vector<const WorkerMetrics*> Control::metrics() const {
 }
 
 void Control::take_pulses() {
-  for (size_t i = 0; i < pulses_.size(); ++i) {
-    Pulse& pulse = pulses_[i];
-    if (pulse.ended) continue;
-    if (pulse.asked_ms != 0 && !pulse.beat->load(std::memory_order_relaxed)) continue;
-    pulse.asked_ms = std::max<uint64_t>(uv_now(&loop_), 1);
-    pulse.beat->store(false, std::memory_order_relaxed);
-    process_.workers[i]->post(
-        [beat = pulse.beat](Worker&) { beat->store(true, std::memory_order_relaxed); });
+  for (size_t i = 0; i < process_.workers.size(); ++i) {
+    const WorkerPulses::Beat beat = pulses_.ask(i, uv_now(&loop_));
+    if (!beat) continue;
+    process_.workers[i]->post([beat](Worker&) { beat->store(true, std::memory_order_relaxed); });
   }
 }
-
-std::string Control::sick_worker() const {
-  for (size_t i = 0; i < pulses_.size(); ++i) {
-    const Pulse& pulse = pulses_[i];
-    if (pulse.ended || pulse.beat->load(std::memory_order_relaxed)) continue;
-    const uint64_t silent_ms = uv_now(&loop_) - pulse.asked_ms;
-    if (silent_ms <= kSilentMsMax) continue;
-    return "worker " + std::to_string(i) + " has been silent for " + std::to_string(silent_ms) +
-           " ms";
-  }
-  return "";
-}
-
-void Control::refresh_facts(uint64_t age_ms_max) {
-  const uint64_t now_ms = uv_hrtime() / 1'000'000;
-  if (facts_ms_ != 0 && now_ms - facts_ms_ < age_ms_max) return;
-  facts_ms_ = now_ms;
-  facts_ = read_process_facts();
-}
-
-uint64_t Control::uptime_s() const { return (uv_hrtime() - started_ns_) / 1'000'000'000; }
 
 }  // namespace azimuth

@@ -9,7 +9,7 @@ namespace azimuth {
 
 void Control::make_syncs() {
   syncs_ = std::make_unique<Syncs>([this](const CopyId& to, const SyncNote& note, bool go) {
-    if (to.worker >= process_.workers.size() || pulses_[to.worker].ended) return;
+    if (to.worker >= process_.workers.size() || pulses_.ended(to.worker)) return;
     process_.workers[to.worker]->post([relay = to.relay, note, go](Worker& worker) {
       if (worker.relays() == nullptr) return;
       worker.relays()->tell(relay, note);

@@ -123,7 +123,7 @@ RedisWatch::RedisWatch(uv_loop_t* loop, const RedisSettings& settings, const Soc
       probe_(probe_times(settings)),
       random_(std::random_device{}()),
       found_(address) {
-  if (address.size != 0) candidates_.push_back(address);
+  if (address.size != 0) candidates_.add(address);
 }
 
 RedisWatch::~RedisWatch() { AZIMUTH_CHECK(closed()); }
@@ -158,11 +158,8 @@ void RedisWatch::close() {
 // --- what the probe wants ----------------------------------------------------------------------
 
 void RedisWatch::on_timer() {
-  if (auto answer = lookup_.fetch()) {
-    candidates_.assign(answer->addresses.rbegin(), answer->addresses.rend());
-    if (!std::exchange(awaiting_address_, false)) {
-      // Too late for the try that asked for it; the next one has it.
-    } else if (candidates_.empty()) {
+  if (const auto answer = candidates_.poll()) {
+    if (answer->addresses.empty()) {
       probe_.on_disconnected(now(), to_string(settings_.address) + ": " + answer->error, random_());
     } else {
       connect_next_address();
@@ -176,7 +173,7 @@ void RedisWatch::carry_out() {
   for (;;) {
     ProbeOutbox outbox = probe_.take_outbox();
     if (outbox.close) {
-      awaiting_address_ = false;
+      candidates_.cancel_attempt();
       drop_connection();
     }
     for (const RedisEvent& event : outbox.events) {
@@ -202,7 +199,7 @@ void RedisWatch::carry_out() {
 void RedisWatch::arm_timer() {
   if (closing_) return;
   uint64_t delay_ms = ms_until(probe_.next_wakeup(), now());
-  if (lookup_.running()) delay_ms = std::min(delay_ms, kLookupPollMs);
+  if (candidates_.resolving()) delay_ms = std::min(delay_ms, kLookupPollMs);
   uv_timer_start(
       timer_, [](uv_timer_t* handle) { static_cast<RedisWatch*>(handle->data)->on_timer(); },
       delay_ms, 0);
@@ -212,19 +209,13 @@ void RedisWatch::arm_timer() {
 
 void RedisWatch::connect() {
   drop_connection();
-  if (!candidates_.empty()) return connect_next_address();
-  if (const auto address = numeric_address(settings_.address)) {
-    candidates_.push_back(*address);
-    return connect_next_address();
-  }
-  lookup_.start(settings_.address);  // the answer comes to on_timer
-  awaiting_address_ = true;
+  // If the name must be resolved first, on_timer() continues.
+  if (candidates_.prepare(settings_.address)) connect_next_address();
 }
 
 void RedisWatch::connect_next_address() {
   drop_connection();
-  address_ = candidates_.back();
-  candidates_.pop_back();
+  address_ = candidates_.take();
   fd_ = connect_to(address_);
   if (fd_ < 0) {
     const int reason = -std::exchange(fd_, -1);
@@ -242,7 +233,7 @@ void RedisWatch::connect_next_address() {
 void RedisWatch::on_connected() {
   connected_ = true;
   machine_.on_connected(fd_, address_);
-  candidates_.clear();
+  candidates_.on_connected();
   if (commands_of_ == kNameless) commands_of_.clear();
   reader_ = redisReaderCreateWithFunctions(bounded_functions());
   AZIMUTH_CHECK(reader_ != nullptr);

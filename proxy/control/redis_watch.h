@@ -23,7 +23,7 @@
 #include "conf/settings.h"
 #include "health/redis_probe.h"
 #include "proxy/control/redis_machine.h"
-#include "proxy/net/name_lookup.h"
+#include "proxy/net/address_candidates.h"
 #include "proxy/net/socket.h"
 #include "router/extra_commands.h"
 
@@ -109,11 +109,9 @@ class RedisWatch {
   int handles_ = 0;  // open or closing
   bool closing_ = false;
 
-  NameLookup lookup_;
-  bool awaiting_address_ = false;  // the probe waits for a connection, and that for a look-up
-  std::vector<SocketAddress> candidates_;  // tried from the back
-  SocketAddress address_;                  // of this connection
-  SocketAddress found_;                    // where it answered last; what the workers have
+  AddressCandidates candidates_;
+  SocketAddress address_;  // of this connection
+  SocketAddress found_;    // where it answered last; what the workers have
 
   RedisMachine machine_;
   int fd_ = -1;

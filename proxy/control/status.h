@@ -1,6 +1,7 @@
-// What a node says about itself: the facts that /status, /metrics, /readyz and the status page
-// show, gathered by the control thread, and the JSON document made of them.
-// Values; the functions touch nothing but their arguments, except read_process_facts.
+// The JSON document of /status, made from the node's report (proxy/group/report.h) and the sums of
+// the workers' counters. The functions are pure, except read_process_facts.
+//
+// Large because CounterTotals is a flat record with one sum for each metric of WorkerMetrics.
 #pragma once
 
 #include <cstdint>

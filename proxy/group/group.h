@@ -1,156 +1,144 @@
-// This node's part in its group: gossip, leadership and the pilot of the local Redis, run on the
-// control thread. The machines decide; this carries out what they list, in their order.
+// This node's part in its group. Group feeds the state machines of health/ (gossip, leadership,
+// back-pressure, the pilot of the local Redis) and carries out their decisions in order:
 //
-//   datagrams, facts of Redis, time, wishes -> machines -> save, send, order, publish
+//   datagrams, Redis's state, time, operators' wishes -> machines -> save, send, order, publish
 //
-// Invariants: what leadership sends, orders or leases out takes effect only when the state that it
-// depends on is on the disk; while it cannot be saved, or another node has this one's id, the node
-// has no say: it sends nothing, its Redis is fenced, its lease is dropped (I1, I2). The lease is
-// published before the topology that relies on it. Owned by the control thread; freed after the
-// loop has run until closed().
+// Invariants: leadership's messages, orders and leases take effect only after the state that they
+// depend on is on disk. A node without a say (participation.h) sends no leadership messages, fences
+// its Redis and drops its lease (I1, I2). The lease is published before the topology that relies on
+// it. Owned by the control thread; destroy it only once closed() is true.
 #pragma once
 
 #include <uv.h>
 
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <memory>
-#include <optional>
 #include <random>
 #include <set>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "conf/result.h"
 #include "conf/settings.h"
 #include "health/back_pressure.h"
-#include "health/backlog_size.h"
 #include "health/gossip.h"
 #include "health/leadership.h"
 #include "proxy/base/applied.h"
 #include "proxy/base/lease.h"
 #include "proxy/group/copies.h"
+#include "proxy/group/gossip_log.h"
+#include "proxy/group/member_redis.h"
 #include "proxy/group/member_wishes.h"
 #include "proxy/group/membership.h"
+#include "proxy/group/messenger.h"
+#include "proxy/group/participation.h"
 #include "proxy/group/report.h"
 #include "proxy/group/seeds.h"
+#include "proxy/group/sidecar.h"
 #include "proxy/group/topology_of.h"
+#include "proxy/group/turn_runner.h"
 #include "proxy/group/wishes.h"
-#include "proxy/net/socket.h"
-#include "proxy/peer/datagram_socket.h"
-#include "proxy/peer/sealed_datagram.h"
 #include "router/topology.h"
 
 namespace azimuth {
-
-class RedisControl;
-class RedisPilot;
 
 class Group {
  public:
   struct Hooks {
     std::function<void(const std::shared_ptr<const Topology>&)> on_topology;
-    // What describe() says has changed.
+    // The result of describe() has changed.
     std::function<void()> on_news;
-    // While this node leads: how long each write is to wait, since a replica does not keep up.
+    // On the leader: how long to delay each write, because a replica is lagging.
     std::function<void(std::uint32_t delay_us)> on_write_delay;
-    // While this node leads: whose Redises are to be copied to by a nearer one than its own.
+    // On the leader: the nodes that should get their full copy from a nearer member instead.
     std::function<void(const std::set<std::string>& nodes)> on_elsewhere;
-    // Open this epoch's tunnel port and cut all others (0: all); on_tunnel_port() answers.
+    // Opens the tunnel port for `epoch` and closes all others (0: all). Reply by on_tunnel_port().
     std::function<void(std::uint64_t epoch)> want_tunnel;
-    // Where that tunnel leads, and which lineage may be copied through it; on_tunnel_source()
-    // answers.
-    std::function<void(std::uint64_t epoch, const SocketAddress& source, const std::string& node,
-                       const std::string& replid)>
-        set_tunnel_source;
-    // ... and whose are too old to load a copy of it.
+    // Points that tunnel at a node, and names the replication id that may be copied through it.
+    // Reply by on_tunnel_source().
+    MemberRedis::SetTunnelSource set_tunnel_source;
+    // On the leader: the nodes whose Redis is too old to load a copy of this one.
     std::function<void(const std::set<std::string>& nodes)> on_too_old;
-    // Which server the local Redis is has changed.
+    // The local Redis is now a different server or version.
     std::function<void(const ServerRelease& release)> on_release;
   };
 
   Group(uv_loop_t* loop, const Settings& settings, Membership membership, Lease& lease,
-        Applied& applied, Hooks hooks);
+        Applied& applied, Hooks hooks, Instant now);
   ~Group();
   Group(const Group&) = delete;
   Group& operator=(const Group&) = delete;
 
-  // Binds the UDP address; a fault is one of start-up.
+  // Binds the UDP address. An error means that the node cannot start.
   Outcome open();
   void start();
-  // The tunnel port that was wanted listens.
+  // The tunnel port requested by `want_tunnel` is listening.
   void on_tunnel_port(std::uint64_t epoch, std::uint16_t port);
   // That tunnel leads to `node` now, and nowhere else any more.
   void on_tunnel_source(std::uint64_t epoch, const std::string& node);
-  // The local Redis waits in its source's queue of copies, or does no more.
+  // Sets whether the local Redis is queued at its source for a full copy.
   void set_waits(bool waits);
-  // The Redis of `node` asks this node's for a full copy; on_elsewhere() says who is not to have
-  // it.
+  // The Redis of `node` asks this one for a full copy. `on_elsewhere` may redirect it.
   void on_copy_wanted(const std::string& node);
-  // `quorum` writes are under way here: voters are to tell of their copies at once.
+  // Asks the voters to report their offsets at once, because `quorum` writes are waiting here.
   void await_copies();
-  // No worker has a write in flight any more, while the topology says `holding`.
+  // Call during a hand-over (the topology says `holding`) once no worker has a write in flight.
   void on_drained();
   void set_redis_settings(const RedisSettings& settings);
   void set_back_pressure(const BackPressureSettings& settings);
   void set_tunnel_tree(bool wanted);
 
-  // An operator's wishes. `answer` is called once: empty when the new primary is ready, else why
-  // not.
+  // An operator's requests for a new primary. `answer` is called once: with an empty string when
+  // the new primary is ready, otherwise with the reason for the failure.
   void switch_over(const std::string& to, Wishes::Answer answer,
                    Duration within = Wishes::kOfferWithin);
   void force(const std::string& node, Wishes::Answer answer);
-  // Takes a node out of the group, or lets it in again. `answer`: empty when a majority knows.
+  // Removes a node from the group or readmits it. It has succeeded once a majority knows.
   void change_members(Wish::Kind kind, const std::string& node, MemberWishes::Answer answer);
   // This node's Redis takes the writes, or is about to.
   bool leading() const { return published_.leading; }
 
-  // The node will leave: nobody hands over to it any more.
+  // Announces that this node is shutting down, so that no leader hands over to it.
   void prepare_to_leave();
-  // Is there anybody else who may become the primary, soon perhaps?
+  // Returns true if another node could become the primary, now or after catching up.
   bool has_successor() const;
-  // Says goodbye, and lets go of Redis. The node has no say any more.
+  // Says goodbye to the group and restores Redis's settings. left() is true once that is done.
   void leave();
   bool left() const;
   // Idempotent.
   void close();
   bool closed() const;
 
-  const ServerRelease& redis_release() const { return told_.release; }
+  const ServerRelease& redis_release() const { return redis_.reported_facts().release; }
   // How the local Redis introduces itself to its primary: "host port".
   std::string announced() const;
   const std::shared_ptr<const Topology>& topology() const { return topology_; }
-  // Of a member that runs.
+  // Null before start(), and on a node without a Redis.
   const RedisPilot* pilot() const;
   void describe(NodeReport& report) const;
-  // Empty: the node can serve.
+  // Returns an empty string if the node can serve clients.
   std::string why_not_ready() const;
 
  private:
   GroupSight sight() const;
-  // Neither a Redis nor a vote: it goes by what gossip says.
+  // A sidecar has neither a Redis nor a vote.
   bool is_sidecar() const { return !gossip_.self().member && !gossip_.self().wants_vote; }
-  bool has_say() const { return !unsaved_ && !id_taken_ && !leaving_; }
+  bool has_say() const { return participation_.has_say(); }
 
-  // One turn: all that the machines have to say, until they are silent.
-  void turn();
+  // One round of a turn (turn_runner.h), followed by its steps in order.
+  void run_round(Instant now);
+  void share_facts(Instant now);
   void take_gossip(Instant now);
   void take_leadership(Instant now);
-  void on_tick();
-  void share_facts(Instant now);
-  bool save(std::optional<GroupState>& state, Instant now);
-  void order(const RedisOrder& wanted);
-  void set_tunnel();
-  // The epoch whose stream this node's Redis hands on to other replicas; 0: none.
-  std::uint64_t fed_epoch() const;
-  // Why the node has no say.
-  std::string mute_reason() const;
   void set_lease();
+  void order(const RedisOrder& wanted);
+  void route_tunnel();
   void publish(Instant now);
-  void press_back(Instant now);
-  void arm_timer(Instant now);
+  void apply_back_pressure(Instant now);
+
+  void on_tick();
+  Instant next_wakeup(Instant now) const;
 
   // group_wishes.cpp
   Outcome pass_on(const Wish& wish);
@@ -160,93 +148,45 @@ class Group {
 
   // group_mail.cpp
   void start_redis();
-  void on_datagram(std::string_view from, std::string_view datagram);
-  // True: something may follow from it.
+  void on_envelope(Instant now, std::string_view from, const Envelope& envelope);
+  // Returns true if a turn should follow.
   bool on_message(Instant now, std::string_view from, const Envelope& envelope);
   void on_applied(std::string_view replid, std::uint64_t offset);
-  void send(const std::string& node, const GroupMessage& message);
-  std::string address_of(const std::string& node) const;
-  void learn_why(Instant now, GroupView& view);
   void on_gossip_event(Instant now, const GossipOutbox::Event& event);
-  void watch_id(Instant now);
-  void note_suspicion(Instant now, const NodeRecord& record);
-  void tell_solitude(Instant now);
 
   std::uint64_t random() { return random_(); }
 
-  uv_loop_t* loop_;
-  const std::string cluster_;
-  const Endpoint bind_;
-  const std::optional<RedisSettings> redis_settings_;
-  const Duration redis_silence_;
-  const BacklogRules backlog_;
   Membership membership_;
   Lease& lease_;
   Applied& applied_;
   Hooks hooks_;
   std::mt19937_64 random_;
-  const Instant started_;
+  TurnRunner turns_;
 
-  uv_timer_t* timer_ = nullptr;
-  int handles_ = 0;
-  bool closing_ = false;
-  bool turning_ = false;
-  bool again_ = false;  // something has come in the middle of a turn
-
+  // The state machines, which decide.
   Gossip gossip_;
   Leadership leadership_;
   BackPressure back_pressure_;
-  std::uint32_t write_delay_us_ = 0;     // that the workers were told
-  std::unique_ptr<RedisControl> redis_;  // of a member
-  SealedDatagrams sealed_;
-  std::unique_ptr<DatagramSocket> socket_;
+
+  // The parts that feed them and act for them.
+  Participation participation_;
+  Messenger messenger_;
+  GossipLog gossip_log_;
+  MemberRedis redis_;
+  Sidecar sidecar_;
   Seeds seeds_;
   Wishes wishes_;
   MemberWishes member_wishes_;
   Copies copies_;
 
-  LocalRedis told_;  // what leadership was last told of Redis
-  bool waits_ = false;
-  RedisOrder ordered_;
-  bool ordered_once_ = false;
-  struct TunnelSource {
-    std::uint64_t epoch = 0;
-    std::string node, address, replid;
-    friend bool operator==(const TunnelSource&, const TunnelSource&) = default;
-  };
-  std::uint64_t tunnel_epoch_ = 0;  // whose port is open
-  std::uint16_t tunnel_port_ = 0;
-  TunnelSource tunnel_source_;        // that it was told
-  std::uint64_t followed_epoch_ = 0;  // whose order to follow Redis has carried out
-  std::optional<GroupState> unsaved_;
-  Instant save_again_{}, save_told_{};
-  bool id_taken_ = false;
-  Instant id_taken_until_{};
-  std::string id_taken_by_;  // in gossip's words
-  bool will_leave_ = false;
-  bool leaving_ = false;
-
-  std::map<std::string, std::string, std::less<>> heard_;  // who has written to us, from where
-  struct Repute {
-    Instant since{};
-    int suspicions = 0;
-    bool dead = false;
-  };
-  std::map<std::string, Repute, std::less<>> reputes_;  // of those that were suspected
-  Instant solitude_told_{};
-  std::uint64_t messages_refused_ = 0;
-  std::uint64_t messages_unsent_ = 0;
-  std::uint64_t source_changes_ = 0;
-  std::set<std::string> elsewhere_, too_old_;  // that were told
+  // What was last published through the hooks, which are called only for changes.
+  GroupView published_;  // leadership's view, except that a node without a say never leads
   std::shared_ptr<const Topology> topology_;
   bool topology_stale_ = false;
-  GroupView published_;  // leadership's view, as far as this node has a say
-  // Of a sidecar:
-  std::vector<Fork> history_;        // what leaders have told of it
-  std::vector<std::string> voters_;  // of the group that it follows
-  std::uint64_t first_epoch_ = 0;    // ... that is not one of a group before it
-  Instant ask_why_at_ = kNever;      // there is no primary, and voters know why
-  std::string told_why_;
+  std::uint32_t write_delay_us_ = 0;
+  std::set<std::string> elsewhere_, too_old_;
+
+  std::uint64_t source_changes_ = 0;  // for /status
 };
 
 }  // namespace azimuth

@@ -1,10 +1,9 @@
-// What operators wish: where it is asked for here, it goes to this node's leadership or on to who
-// leads.
+// Operators' requests ("wishes"): they go to this node's leadership or, on a sidecar, to the
+// leader.
 #include <utility>
 
 #include "proxy/base/clock.h"
 #include "proxy/group/group.h"
-#include "proxy/group/redis_control.h"
 
 namespace azimuth {
 
@@ -21,26 +20,26 @@ void Group::change_members(Wish::Kind kind, const std::string& node, MemberWishe
   const Instant now = clock_now();
   member_wishes_.add(now, {kind, random() | 1, node}, std::move(answer));
   offer_wishes(now);
-  turn();
+  turns_.run();
 }
 
 void Group::ask(Wish::Kind kind, const std::string& node, Wishes::Answer answer, Duration within) {
   const Instant now = clock_now();
   wishes_.add(now, kind, node, std::move(answer), within);
   offer_wishes(now);
-  turn();
+  turns_.run();
 }
 
 void Group::offer_wishes(Instant now) {
   wishes_.offer(now, published_, [&](Wish::Kind kind, const std::string& node) {
-    if (!has_say()) return leaving_ ? "the node is leaving" : mute_reason();
+    if (!has_say()) return participation_.why_no_say();
     Outcome taken = is_sidecar()                      ? pass_on({kind, random(), node})
                     : kind == Wish::Kind::kSwitchOver ? leadership_.switch_over(now, node)
                                                       : leadership_.force(now, node);
     return taken.ok() ? std::string() : taken.error().message;
   });
   member_wishes_.offer(now, [&](const Wish& wish) {
-    if (!has_say()) return leaving_ ? "the node is leaving" : mute_reason();
+    if (!has_say()) return participation_.why_no_say();
     Outcome taken = Done{};
     if (is_sidecar())
       taken = pass_on(wish);
@@ -50,7 +49,8 @@ void Group::offer_wishes(Instant now) {
   });
 }
 
-// A sidecar's leadership knows nobody: the primary, or any voter where there is none, is asked.
+// A sidecar takes no part in leadership, so it forwards the wish to the leader or, if there is
+// none, to any live voter.
 Outcome Group::pass_on(const Wish& wish) {
   std::string whom = published_.leader;
   for (const NodeRecord* each : gossip_.nodes()) {
@@ -60,7 +60,7 @@ Outcome Group::pass_on(const Wish& wish) {
   if (whom.empty()) {
     return make_error(ErrorCode::kUnavailable, Fault::kPeer, "no node that votes answers");
   }
-  send(whom, wish);
+  messenger_.send(whom, wish);
   return Done{};
 }
 

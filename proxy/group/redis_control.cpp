@@ -178,11 +178,8 @@ bool RedisControl::closed() const { return handles_ == 0 && socket_.closed() && 
 // --- what the pilot wants ----------------------------------------------------------------------
 
 void RedisControl::on_timer() {
-  if (auto answer = lookup_.fetch()) {
-    candidates_.assign(answer->addresses.rbegin(), answer->addresses.rend());
-    if (!std::exchange(awaiting_address_, false)) {
-      // Too late for the try that asked for it; the next one has it.
-    } else if (candidates_.empty()) {
+  if (const auto answer = candidates_.poll()) {
+    if (answer->addresses.empty()) {
       pilot_.on_disconnected(clock_now(), to_string(settings_.address) + ": " + answer->error,
                              random_());
     } else {
@@ -194,8 +191,8 @@ void RedisControl::on_timer() {
   carry_out();
 }
 
-// A busy Redis and a frozen one look the same from its socket, but not from its machine. (Only for a
-// primary is there no time to lose: a replica that stands still is one that lags.)
+// A busy Redis and a frozen one look the same from its socket, but not from its machine. (Only for
+// a primary is there no time to lose: a replica that stands still is one that lags.)
 void RedisControl::look_at_process() {
   const Instant now = clock_now();
   if (now < look_at_) return;
@@ -222,7 +219,7 @@ void RedisControl::carry_out() {
     again_ = outbox.close || outbox.connect || !outbox.commands.empty() || !outbox.events.empty() ||
              outbox.facts_changed;
     if (outbox.close) {
-      awaiting_address_ = false;
+      candidates_.cancel_attempt();
       drop_connection();
     }
     if (outbox.connect) connect();
@@ -246,7 +243,7 @@ void RedisControl::carry_out() {
 void RedisControl::arm_timer() {
   if (closing_) return;
   std::uint64_t delay_ms = ms_until(pilot_.next_wakeup(), clock_now());
-  if (lookup_.running()) delay_ms = std::min(delay_ms, kLookupPollMs);
+  if (candidates_.resolving()) delay_ms = std::min(delay_ms, kLookupPollMs);
   if (!stands_still_) delay_ms = std::min(delay_ms, ms_until(look_at_, clock_now()));
   uv_timer_start(
       timer_, [](uv_timer_t* handle) { static_cast<RedisControl*>(handle->data)->on_timer(); },
@@ -266,24 +263,18 @@ void RedisControl::send(const std::vector<std::vector<std::string>>& commands) {
 
 void RedisControl::connect() {
   drop_connection();
-  if (!candidates_.empty()) return connect_next_address();
-  if (const auto address = numeric_address(settings_.address)) {
-    candidates_.push_back(*address);
-    return connect_next_address();
-  }
-  lookup_.start(settings_.address);  // the answer comes to on_timer
-  awaiting_address_ = true;
+  // If the name must be resolved first, on_timer() continues.
+  if (candidates_.prepare(settings_.address)) connect_next_address();
 }
 
 void RedisControl::connect_next_address() {
-  address_ = candidates_.back();
-  candidates_.pop_back();
+  address_ = candidates_.take();
   const int rc = socket_.open(address_);
   if (rc != 0) pilot_.on_disconnected(clock_now(), std::strerror(-rc), random_());
 }
 
 void RedisControl::on_open() {
-  candidates_.clear();
+  candidates_.on_connected();
   reader_ = make_reader();
   tap_.set_target(address_, settings_.username, settings_.password);
   login_pending_ = !settings_.password.empty();

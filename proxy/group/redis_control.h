@@ -23,7 +23,7 @@
 #include "proxy/group/redis_process.h"
 #include "proxy/group/redis_socket.h"
 #include "proxy/group/tap.h"
-#include "proxy/net/name_lookup.h"
+#include "proxy/net/address_candidates.h"
 #include "proxy/net/socket.h"
 
 namespace azimuth {
@@ -108,10 +108,8 @@ class RedisControl {
   bool carrying_out_ = false;
   bool again_ = false;  // something has come in the middle of it
 
-  NameLookup lookup_;
-  bool awaiting_address_ = false;  // the pilot waits for a connection, and that for a look-up
-  std::vector<SocketAddress> candidates_;  // tried from the back
-  SocketAddress address_;                  // of this connection
+  AddressCandidates candidates_;
+  SocketAddress address_;  // of this connection
 
   RedisSocket socket_;
   Tap tap_;

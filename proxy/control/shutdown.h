@@ -1,0 +1,57 @@
+// The phases of a node's shutdown and their deadlines. Control acts on them.
+//
+//   signal -> [stepping down, on the primary] -> workers drain -> [leaving the group] -> exit
+//
+// Invariants: a shutdown is never cancelled, and its deadline only moves closer. Pure; times are
+// the loop's milliseconds. Owned by the control thread.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+
+namespace azimuth {
+
+class Shutdown {
+ public:
+  // Call once, at the first signal.
+  void begin(uint64_t now_ms, uint64_t drain_timeout_ms) {
+    begun_ = true;
+    deadline_ms_ = now_ms + drain_timeout_ms + kGraceMs;
+  }
+  bool begun() const { return begun_; }
+  // Call at a further signal: only the grace period remains.
+  void hurry(uint64_t now_ms) { deadline_ms_ = std::min(deadline_ms_, now_ms + kGraceMs); }
+  // Returns true if the workers should have ended long ago.
+  bool stuck(uint64_t now_ms) const { return begun_ && now_ms >= deadline_ms_; }
+
+  // Returns how long the hand-over may take. At least half of the timeout is left for clients.
+  uint64_t begin_step_down(uint64_t now_ms, uint64_t drain_timeout_ms) {
+    const uint64_t within_ms = std::min(drain_timeout_ms / 2, kStepDownMsMax);
+    stepping_down_ = true;
+    step_down_deadline_ms_ = now_ms + within_ms;
+    return within_ms;
+  }
+  void end_step_down() { stepping_down_ = false; }
+  bool stepping_down() const { return stepping_down_; }
+  bool step_down_overdue(uint64_t now_ms) const {
+    return stepping_down_ && now_ms >= step_down_deadline_ms_;
+  }
+
+  // The workers have ended, and the node leaves its group.
+  void begin_departure(uint64_t now_ms) { departure_deadline_ms_ = now_ms + kDepartMsMax; }
+  bool departure_overdue(uint64_t now_ms) const { return now_ms >= departure_deadline_ms_; }
+
+ private:
+  // Workers end at drain_timeout_ms. One that still runs this much later never will.
+  static constexpr uint64_t kGraceMs = 5000;
+  static constexpr uint64_t kStepDownMsMax = 5000;
+  static constexpr uint64_t kDepartMsMax = 1000;
+
+  bool begun_ = false;
+  bool stepping_down_ = false;
+  uint64_t deadline_ms_ = 0;
+  uint64_t step_down_deadline_ms_ = 0;
+  uint64_t departure_deadline_ms_ = 0;
+};
+
+}  // namespace azimuth

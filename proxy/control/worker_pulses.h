@@ -1,0 +1,64 @@
+// Which workers are running, and whether their loops still respond, for /healthz. Once a second
+// each worker is sent a flag to set; one that leaves it unset for too long is stuck.
+//
+// Invariant: a worker has at most one unanswered request, so a stuck worker's mailbox does not fill
+// up. Owned by the control thread; workers touch only their flags.
+#pragma once
+
+#include <algorithm>
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+namespace azimuth {
+
+class WorkerPulses {
+ public:
+  using Beat = std::shared_ptr<std::atomic<bool>>;
+
+  void start(size_t workers) { pulses_.resize(workers); }
+  void on_ended(size_t worker) { pulses_[worker].ended = true; }
+  bool ended(size_t worker) const { return pulses_[worker].ended; }
+  size_t running() const {
+    return static_cast<size_t>(std::count_if(pulses_.begin(), pulses_.end(),
+                                             [](const Pulse& each) { return !each.ended; }));
+  }
+
+  // Returns the flag to send to `worker`, or null if it has ended or has yet to set the last one.
+  Beat ask(size_t worker, uint64_t now_ms) {
+    Pulse& pulse = pulses_[worker];
+    if (pulse.ended) return nullptr;
+    if (pulse.asked_ms != 0 && !pulse.beat->load(std::memory_order_relaxed)) return nullptr;
+    pulse.asked_ms = std::max<uint64_t>(now_ms, 1);
+    pulse.beat->store(false, std::memory_order_relaxed);
+    return pulse.beat;
+  }
+
+  // Describes the first stuck worker. Returns an empty string if all respond.
+  std::string why_unhealthy(uint64_t now_ms) const {
+    for (size_t i = 0; i < pulses_.size(); ++i) {
+      const Pulse& pulse = pulses_[i];
+      if (pulse.ended || pulse.beat->load(std::memory_order_relaxed)) continue;
+      const uint64_t silent_ms = now_ms - pulse.asked_ms;
+      if (silent_ms <= kSilentMsMax) continue;
+      return "worker " + std::to_string(i) + " has been silent for " + std::to_string(silent_ms) +
+             " ms";
+    }
+    return "";
+  }
+
+ private:
+  static constexpr uint64_t kSilentMsMax = 2000;
+
+  struct Pulse {
+    Beat beat = std::make_shared<std::atomic<bool>>(false);
+    uint64_t asked_ms = 0;  // 0: never asked
+    bool ended = false;
+  };
+  std::vector<Pulse> pulses_;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,120 @@
+#include "proxy/group/member_redis.h"
+
+#include <string_view>
+#include <utility>
+
+#include "proxy/base/log.h"
+#include "proxy/redis/redis_proof.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::string_view kKeepsNothingEvent = "redis_keeps_nothing";
+
+}  // namespace
+
+MemberRedis::MemberRedis(std::optional<RedisSettings> settings, const ClusterSettings& cluster,
+                         Lease& lease)
+    : settings_(std::move(settings)),
+      silence_(milliseconds(cluster.redis_silence_ms)),
+      backlog_{milliseconds(cluster.backlog_outage_ms), cluster.backlog_bytes_min,
+               cluster.backlog_bytes_max},
+      lease_(lease) {}
+
+void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, RedisControl::Hooks hooks) {
+  if (!settings_) return;
+  hooks.on_event = [](const PilotOutbox::Event& event) {
+    const LogLevel level = event.error                        ? LogLevel::kError
+                           : event.name == kKeepsNothingEvent ? LogLevel::kWarn
+                                                              : LogLevel::kInfo;
+    log_event(level, event.name, {{"text", event.text}});
+  };
+  hooks.on_want_tunnel = [this,
+                          want_tunnel = std::move(hooks.on_want_tunnel)](std::uint64_t epoch) {
+    tunnel_epoch_ = 0;
+    want_tunnel(epoch);
+  };
+  // The dead man's switch: a primary's Redis refuses writes when the tap stops acknowledging.
+  hooks.may_ack = [this] {
+    return ordered_.kind != OrderKind::kLead || lease_.holds(ordered_.epoch);
+  };
+  control_ = std::make_unique<RedisControl>(loop, *settings_, announced.host, announced.port,
+                                            std::move(hooks));
+  control_->set_silence(silence_);
+  control_->set_backlog(backlog_);
+  control_->start();
+  if (!is_loopback(settings_->address)) {
+    log_warning("redis_not_local",
+                {{"addr", to_string(settings_->address)},
+                 {"advice",
+                  "the Redis of a cluster's node is to listen on this machine's loopback "
+                  "or a UNIX socket alone: it replicates from a port on 127.0.0.1, and "
+                  "who reaches it directly goes past every fence"}});
+  }
+}
+
+bool MemberRedis::set_waits(bool waits) { return std::exchange(waits_, waits) != waits; }
+
+LocalRedis MemberRedis::current_facts() const {
+  LocalRedis facts = control_->pilot().facts();
+  facts.waits = waits_;
+  return facts;
+}
+
+MemberRedis::Changes MemberRedis::refresh_facts(const LocalRedis& facts) {
+  if (facts == reported_ && facts.asked.at == reported_.asked.at) return {};
+  Changes changed{.any = true, .release = facts.release != reported_.release};
+  reported_ = facts;
+  if (facts.done == OrderKind::kLead) {
+    const bool logs_in = settings_ && !settings_->password.empty();
+    const bool can_prove = !logs_in || has_reset(facts.release);
+    lease_.set_process(can_prove ? process_of(facts.run_id) : Lease::kAnyProcess);
+  }
+  if (facts.done == OrderKind::kFollow && facts.done_epoch != followed_epoch_) {
+    followed_epoch_ = facts.done_epoch;
+    changed.followed_epoch = true;
+  }
+  return changed;
+}
+
+bool MemberRedis::order(RedisOrder wanted) {
+  if (wanted == ordered_ && ordered_once_) return false;
+  ordered_ = std::move(wanted);
+  ordered_once_ = true;
+  log_debug("order", {{"kind", to_string(ordered_.kind)},
+                      {"epoch", ordered_.epoch},
+                      {"leader", ordered_.leader},
+                      {"replid", ordered_.replid}});
+  control_->set_order(ordered_);
+  return true;
+}
+
+bool MemberRedis::follows(std::uint64_t epoch) const {
+  return ordered_.kind == OrderKind::kFollow && ordered_.epoch == epoch && followed_epoch_ == epoch;
+}
+
+void MemberRedis::on_tunnel_port(std::uint64_t epoch, std::uint16_t port) {
+  tunnel_epoch_ = epoch;
+  tunnel_port_ = port;
+  tunnel_source_ = {};
+  TunnelPort opened;
+  opened.epoch = epoch;
+  opened.port = port;
+  control_->on_tunnel_port(opened);
+}
+
+void MemberRedis::route_tunnel(const GroupView& view, const Messenger& messenger,
+                               const SetTunnelSource& set_source) {
+  if (ordered_.kind != OrderKind::kFollow || ordered_.replid.empty()) return;
+  const bool named = ordered_.epoch == view.epoch && !view.source.empty();
+  const std::string& node = named ? view.source : ordered_.leader;
+  TunnelSource wanted{ordered_.epoch, node, messenger.address_of(node), ordered_.replid};
+  if (wanted == tunnel_source_ || wanted.address.empty() || wanted.epoch != tunnel_epoch_) return;
+  const Result<Endpoint> endpoint = parse_endpoint(wanted.address);
+  const auto address = endpoint.ok() ? numeric_address(*endpoint) : std::nullopt;
+  if (!address) return;
+  set_source(wanted.epoch, *address, wanted.node, wanted.replid);
+  tunnel_source_ = std::move(wanted);
+}
+
+}  // namespace azimuth

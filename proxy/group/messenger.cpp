@@ -1,0 +1,121 @@
+#include "proxy/group/messenger.h"
+
+#include <utility>
+
+#include "proxy/base/clock.h"
+#include "proxy/base/log.h"
+#include "proxy/group/membership.h"
+
+namespace azimuth {
+
+Messenger::Messenger(std::string cluster, Endpoint bind, const ClusterKeys& keys,
+                     const Gossip& gossip)
+    : cluster_(std::move(cluster)),
+      bind_(std::move(bind)),
+      gossip_(gossip),
+      sealed_(keys.datagram, cluster_, random_bytes(SealedDatagrams::kRandomBytes)) {}
+
+Outcome Messenger::open(uv_loop_t* loop) {
+  const Result<Endpoint> address = numeric_endpoint(bind_, "peer.address");
+  if (!address.ok()) return address.error();
+  auto opened = DatagramSocket::open(
+      loop, *address,
+      [this](std::string_view from, std::string_view datagram) { on_datagram(from, datagram); });
+  if (!opened.ok()) return opened.error();
+  socket_ = std::move(*opened);
+  return Done{};
+}
+
+void Messenger::start(Receiver receiver) {
+  receiver_ = std::move(receiver);
+  receiving_ = true;
+}
+
+void Messenger::close() {
+  receiving_ = false;
+  socket_.reset();
+}
+
+void Messenger::send(const GossipOutbox::Packet& packet) {
+  socket_->send(packet.to, sealed_.seal(gossip_envelope(packet.bytes)));
+}
+
+void Messenger::send(const std::string& node, const GroupMessage& message) {
+  const std::string address = address_of(node);
+  if (address.empty()) {
+    ++messages_unsent_;
+    return;
+  }
+  socket_->send(address, sealed_.seal(leadership_envelope(gossip_.self().id, encode(message))));
+}
+
+void Messenger::on_datagram(std::string_view from, std::string_view datagram) {
+  if (!receiving_) return;
+  const Instant now = clock_now();
+  const SealedDatagrams::Opened opened = sealed_.open(now, datagram);
+  if (opened.fault != DatagramFault::kNone) {
+    if (opened.worth_a_line) {
+      log_warning(
+          "datagram_dropped",
+          {{"from", from}, {"kind", to_string(opened.fault)}, {"reason", explain(opened.fault)}});
+    }
+    return;
+  }
+  const std::optional<Envelope> envelope = open_envelope(opened.text);
+  if (!envelope) {
+    ++messages_refused_;
+    return;
+  }
+  receiver_(now, from, *envelope);
+}
+
+std::optional<GroupMessage> Messenger::accept(std::string_view from, const Envelope& envelope) {
+  Result<GroupMessage> message = decode_group_message(envelope.body);
+  // A message with this node's own id is an echo, or an id conflict that gossip will report.
+  if (!message.ok() || envelope.sender == gossip_.self().id) {
+    ++messages_refused_;
+    return std::nullopt;
+  }
+  const std::string sender(envelope.sender);
+  const NodeRecord* record = gossip_.find(sender);
+  const bool known = record != nullptr && record->status == NodeStatus::kAlive;
+  if (!known &&
+      (sender_addresses_.size() < kCorrespondentsMax || sender_addresses_.contains(sender))) {
+    sender_addresses_[sender] = from;
+  }
+  return std::move(*message);
+}
+
+std::string Messenger::address_of(const std::string& node) const {
+  const NodeRecord* record = gossip_.find(node);
+  if (record == nullptr) return sender_address(node).value_or("");
+  const bool lives = record->status == NodeStatus::kAlive || record->status == NodeStatus::kSuspect;
+  return lives ? record->address : sender_address(node).value_or(record->address);
+}
+
+std::optional<std::string> Messenger::sender_address(const std::string& node) const {
+  const auto found = sender_addresses_.find(node);
+  if (found == sender_addresses_.end()) return std::nullopt;
+  return found->second;
+}
+
+void Messenger::describe(ClusterReport& report) const {
+  report.name = cluster_;
+  std::vector<NamedCount>& counts = report.datagrams;
+  const DatagramSocket::Counters sockets =
+      socket_ ? socket_->counters() : DatagramSocket::Counters{};
+  counts.push_back({"sent", sockets.sent});
+  counts.push_back({"received", sockets.received});
+  counts.push_back({"sent_bytes", sockets.sent_bytes});
+  counts.push_back({"received_bytes", sockets.received_bytes});
+  counts.push_back({"send_errors", sockets.send_errors});
+  counts.push_back({"receive_errors", sockets.receive_errors});
+  for (size_t i = 1; i < kDatagramFaults; ++i) {
+    counts.push_back({"dropped_" + std::string(to_string(static_cast<DatagramFault>(i))),
+                      sealed_.counters().opened[i]});
+  }
+  counts.push_back({"messages_refused", messages_refused_});
+  counts.push_back({"messages_unsent", messages_unsent_});
+}
+
+}  // namespace azimuth

@@ -1,0 +1,57 @@
+// Whether this node may take part in elections and lead: whether it "has a say". It has none while
+// its state cannot be saved, while another node uses its id, and once it leaves.
+//
+// Invariant: has_say() is false as long as a state passed to save() is not on disk, so no vote or
+// lease can rest on a promise that a restart would forget (I1). Owned by the control thread.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "conf/instant.h"
+#include "health/group_state.h"
+#include "proxy/group/state_file.h"
+
+namespace azimuth {
+
+class Participation {
+ public:
+  // `file` must outlive this object.
+  explicit Participation(StateFile& file) : file_(file) {}
+
+  bool has_say() const { return !unsaved_ && !id_taken_ && !leaving_; }
+  // For operators. Meaningful only while has_say() is false.
+  std::string why_no_say() const;
+
+  // Writes `state`, if there is one, and waits for the disk. After a failure, later calls retry
+  // at intervals, with the newest state only.
+  void save(Instant now, std::optional<GroupState> state);
+  // When save() should be called for the next retry.
+  Instant next_wakeup() const { return unsaved_ ? retry_at_ : kNever; }
+
+  // Call in every turn. `conflict` is whether gossip currently sees another node with this `id`.
+  void watch_id(Instant now, const std::string& id, bool conflict);
+  // Records gossip's description of that other node.
+  void set_id_taken_by(std::string text) { id_taken_by_ = std::move(text); }
+
+  // Shutdown has begun. The node keeps its say, which it needs to hand over.
+  void prepare_to_leave() { will_leave_ = true; }
+  bool will_leave() const { return will_leave_; }
+  // Gives up the say for good.
+  void leave() { leaving_ = true; }
+  bool leaving() const { return leaving_; }
+
+ private:
+  StateFile& file_;
+  std::optional<GroupState> unsaved_;
+  Instant retry_at_{};
+  Instant failure_logged_at_{};
+  bool id_taken_ = false;
+  Instant id_taken_until_{};
+  std::string id_taken_by_;
+  bool will_leave_ = false;
+  bool leaving_ = false;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,65 @@
+#include "proxy/group/sidecar.h"
+
+#include "proxy/base/log.h"
+#include "proxy/group/topology_of.h"
+
+namespace azimuth {
+namespace {
+
+constexpr Duration kAskWhyFirst = seconds(2);
+constexpr Duration kAskWhyAgain = seconds(5);
+
+}  // namespace
+
+void Sidecar::choose_group(GroupView& view, NodeRecord& record) {
+  if (view.leader_ready) {
+    const NodeRecord* const leader = gossip_.find(view.leader);
+    if (record.founding == 0 && leader != nullptr) record.founding = leader->founding;
+  } else if (const std::uint32_t anew = founded_anew(gossip_.nodes(), voters_, record.founding)) {
+    log_warning("follows", {{"text", "the group that most of its voters have founded anew"}});
+    record.founding = anew;
+    voters_.clear();
+    // Sessions must not mistake an epoch of the new group for one of the old. The new leader sees
+    // this epoch in gossip and moves on to a later one.
+    first_epoch_ = record.epoch = ++view.epoch;
+  }
+}
+
+void Sidecar::follow(const GroupView& view) {
+  const NodeRecord* leader = view.leader_ready ? gossip_.find(view.leader) : nullptr;
+  if (leader == nullptr) return;
+  follow_history(history_, *leader, first_epoch_);
+  voters_ = voters_by_gossip(gossip_.nodes(), leader->founding);
+}
+
+// There may be thousands of sidecars, and the voters are busy with an election. So each sidecar
+// asks only if the election takes long, and at a random moment.
+const NodeRecord* Sidecar::explain_vacancy(Instant now, GroupView& view, bool may_ask,
+                                           std::mt19937_64& random) {
+  if (view.leader_ready || view.isolated) {
+    ask_why_at_ = kNever;
+    explanation_.clear();
+    return nullptr;
+  }
+  if (ask_why_at_ == kNever) {
+    const std::uint64_t spread_ms = random() % static_cast<std::uint64_t>(kAskWhyAgain.ms);
+    ask_why_at_ = now + kAskWhyFirst + milliseconds(static_cast<std::int64_t>(spread_ms));
+  }
+  const NodeRecord* to_ask = nullptr;
+  if (now >= ask_why_at_ && may_ask) {
+    ask_why_at_ = now + kAskWhyAgain;
+    std::vector<const NodeRecord*> voters = gossip_.nodes();
+    std::erase_if(voters, [](const NodeRecord* each) {
+      return !each->wants_vote || each->status != NodeStatus::kAlive;
+    });
+    if (!voters.empty()) to_ask = voters[random() % voters.size()];
+  }
+  if (!explanation_.empty()) view.why += "; " + explanation_;
+  return to_ask;
+}
+
+void Sidecar::on_probe_reply(const std::string& voter, const ProbeReply& reply) {
+  explanation_ = reply.why.empty() ? "" : voter + " says: " + reply.why;
+}
+
+}  // namespace azimuth
