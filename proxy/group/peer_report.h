@@ -1,5 +1,5 @@
 // The traffic on this node's links to each peer, summed over all workers, for /status and /metrics.
-// Values.
+// Pure.
 #pragma once
 
 #include <array>

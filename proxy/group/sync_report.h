@@ -1,5 +1,5 @@
 // How replicas catch up, for /status and /metrics: the syncs that this node's Redis has served and
-// received, and the replication backlog that lets a replica avoid a full copy. Values.
+// received, and the replication backlog that lets a replica avoid a full copy. Pure.
 #pragma once
 
 #include <cstdint>
