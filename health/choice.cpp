@@ -164,13 +164,15 @@ std::string held_by_others(const Question& q, Position than, bool rested, bool d
 
 // Of `full`, which hold data: those that have restarted with what their disks kept, and have lost
 // the lineage (an AOF keeps none). The disk of who led last has all that was acknowledged, but what
-// no disk had yet. Where that is none of them, who has followed the latest epoch comes first.
+// no disk had yet. Where that is none of them, who has followed the latest epoch comes first,
+// and then whose AOF is known to reach furthest.
 std::string fullest(const Question& q, const Names& full) {
   if (defective(Defect::kAnyDiskWins)) return full.front();
   const std::string last = last_leader(q);
   if (std::find(full.begin(), full.end(), last) != full.end()) return last;
   return *std::max_element(full.begin(), full.end(), [&](const auto& a, const auto& b) {
-    return promise_of(q, a).accepted < promise_of(q, b).accepted;
+    const Promise &one = promise_of(q, a), &other = promise_of(q, b);
+    return std::tie(one.accepted, one.appended) < std::tie(other.accepted, other.appended);
   });
 }
 
@@ -286,6 +288,25 @@ Choice choose_by_content(const Question& q) {
           {}};
 }
 
+// All have restarted: `known` from RDB files, and `marked` from append-only files. An AOF wins only
+// if it is known to hold all that the best RDB file does. Otherwise the choice is left empty: that
+// RDB file is then no older than any mark.
+Choice choose_by_marks(const Question& q, const Names& known, const Names& marked) {
+  const std::string& best = *std::ranges::max_element(marked, {}, [&](const std::string& voter) {
+    return std::pair(promise_of(q, voter).appended, promise_of(q, voter).trouble.empty());
+  });
+  const Promise& promise = promise_of(q, best);
+  if (promise.appended <= promise_of(q, highest(q, known)).position) return {};
+  if (!promise.trouble.empty()) {
+    return {{},
+            "the Redis of " + with_troubles(q, {best}) +
+                " holds more than the others, and cannot be driven: mend that"};
+  }
+  const std::string held = held_by_others(q, promise.appended, false, true);
+  if (!held.empty()) return only_by_force(best + " is the most current of the voters; " + held);
+  return {best, {}};
+}
+
 // I3: as many as a quorum takes, or who led last, have restarted with what their disks kept, and
 // nobody can say how much that is: it may be more than those have of whom that is known. (Not so if
 // who led last is one of these, and ended in an orderly way: it has all.) Neither a winner nor a
@@ -300,8 +321,11 @@ Choice choose_beside_unplaced(const Question& q, const Names& known) {
   const bool its_disk = std::find(unplaced.begin(), unplaced.end(), last) != unplaced.end() &&
                         voters_where(q, is_whole).empty();
   if (its_disk && all_restarted(q)) return choose_by_content(q);
-  const bool few = unplaced.size() < copies_for(q.electorate, members_of(q));
-  if ((few && !its_disk) || (led_last && promise_of(q, last).rested)) return {};
+  if (led_last && promise_of(q, last).rested) return {};
+  Names marked = all_restarted(q) ? unplaced : Names();
+  std::erase_if(marked, [&](const std::string& voter) { return !promise_of(q, voter).marked; });
+  const bool few = unplaced.size() - marked.size() < copies_for(q.electorate, members_of(q));
+  if (few && !its_disk) return marked.empty() ? Choice() : choose_by_marks(q, known, marked);
   const std::string best = fullest(q, unplaced);
   return only_by_force("the Redis of " + listed(unplaced) +
                        " have restarted with data of unknown age, which may be more than that "

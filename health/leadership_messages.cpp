@@ -141,6 +141,7 @@ void fields(Codec& codec, M& m) {
     removed_fields(codec, m.electorate);
     if (codec.more()) codec(m.copy_format);
     if (codec.more()) codec(m.restarted);
+    if (codec.more()) codec(m.marked), codec(m.appended.epoch), codec(m.appended.offset);
   } else if constexpr (kIs<M, Reject>) {
     codec(m.epoch), codec(m.promised), codec.name(m.promised_to, kNameBytesMax);
     codec.choice(m.reason, RejectReason::kNotReady);

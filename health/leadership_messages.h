@@ -127,6 +127,9 @@ struct Promise {
   Electorate electorate;   // version 0: none that is newer than the coordinator's
   std::uint32_t copy_format = 0;  // as in Grant
   bool restarted = false;  // its Redis has taken no part since: it holds what its disk had kept
+  // Its Redis has restarted from an append-only file, which reaches at least to `appended`.
+  bool marked = false;
+  Position appended;
 
   friend bool operator==(const Promise&, const Promise&) = default;
 };

@@ -7,10 +7,12 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "conf/instant.h"
+#include "health/aof_mark.h"
 #include "health/server_release.h"
 
 namespace azimuth {
@@ -66,6 +68,7 @@ struct LocalRedis {
   ServerRelease release;  // which server it is, and so whose full copies it loads
   // It has a maxmemory, and evicts what is read least: reads elsewhere have to count here.
   bool counts_reads = false;
+  std::optional<AofMark> aof_mark;  // how far its append-only file reaches at least
   // The order that these facts show to be carried out, all of them measured after it was given:
   // kLead{epoch} only when promoted, its tap attached and the fence lifted; kFollow{epoch} only
   // when synced through that epoch's tunnel; kFence{epoch} and kStand{epoch} only when fenced, the

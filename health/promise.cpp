@@ -234,6 +234,11 @@ Promise Leadership::Machine::stated(bool shown) const {
   if (at) promise.position = *at;
   promise.intact = shown && intact();
   promise.restarted = shown && restarted();
+  if (const auto& mark = redis.aof_mark; mark && !at && restarted()) {
+    promise.marked = true;
+    promise.appended =
+        position_of(state.forks, mark->replid, mark->offset, {}, -1).value_or(Position{});
+  }
   promise.led = is_self(state.leader) ? state.accepted : 0;
   promise.accepted = state.accepted;
   promise.rested = promise.led != 0 && state.rested == promise.led;

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "health/info_fields.h"
 #include "health/numbers.h"
 #include "health/redis_pilot_machine.h"
 
@@ -39,38 +38,6 @@ bool mentions(std::string_view text, std::string_view word) {
 }
 
 }  // namespace
-
-RedisExtras read_extras(std::string_view info) {
-  RedisExtras extras;
-  each_info_field(info, [&](std::string_view key, std::string_view value) {
-    if (key == "number_of_functions") {
-      extras.functions = leading_number(value);
-    } else if (key == "min_slaves_good_slaves") {
-      extras.good_replicas = static_cast<std::uint32_t>(leading_number(value));
-    } else if (key == "repl_backlog_size") {
-      extras.backlog_bytes = leading_number(value);
-    } else if (key == "repl_backlog_first_byte_offset") {
-      extras.backlog_first = leading_number(value);
-    } else if (key == "repl_backlog_histlen") {
-      extras.backlog_held = leading_number(value);
-    } else if (key == "used_memory_dataset") {
-      extras.dataset_bytes = leading_number(value);
-    } else if (key == "maxmemory") {
-      extras.maxmemory = leading_number(value);
-    } else if (key == "current_save_keys_processed") {
-      extras.keys_saved = leading_number(value);
-    } else if (key == "current_save_keys_total") {
-      extras.keys_to_save = leading_number(value);
-    } else if (key == "aof_enabled") {
-      extras.appends = leading_number(value) != 0;
-    } else if (key == "master_repl_offset") {
-      extras.own_offset = leading_number(value);
-    } else if (key.starts_with("db") && value.starts_with("keys=")) {
-      extras.keys += leading_number(value.substr(5));
-    }
-  });
-  return extras;
-}
 
 RedisPilot::Machine::Machine(std::string announce_host, std::uint16_t announce_port, Instant now)
     : wakeup(now), backoff(milliseconds(10), milliseconds(200)) {
@@ -417,6 +384,8 @@ void RedisPilot::Machine::update_facts(Instant now) {
   if (!next.master) lead_done = false;
   if (leads()) lead_done = true;
   judge_done(next);
+  aof.observe(now, next, aof_state());
+  next.aof_mark = aof.mark();
   tell_persistence();
   if (std::exchange(told_down, false) || !facts.alive) {
     emit("redis_up", "it answers, " + known.version_text());

@@ -75,6 +75,9 @@ class RedisPilot {
   // So long a Redis whose connection stands may be silent before it counts as dead.
   void set_silence(Duration most);
   void set_backlog(const BacklogRules& rules);
+  // The owner saves the mark when the facts change, and restores it before the first connection.
+  void set_aof_mark(std::optional<AofMark> saved);
+  const std::optional<AofMark>& aof_mark() const;
 
   void set_order(Instant now, const RedisOrder& order);
   void on_connected(Instant now);  // and logged in

@@ -37,6 +37,7 @@ struct RedisExtras {
   // of.
   std::uint64_t own_offset = 0;
   std::optional<bool> appends;  // keeps an append-only file
+  bool rewrites = false;        // a rewrite of that file is due or running
   std::uint64_t backlog_bytes = 0, backlog_first = 0, backlog_held = 0;
   std::uint64_t maxmemory = 0;
   std::uint64_t dataset_bytes = 0;                 // in memory
@@ -101,6 +102,7 @@ struct RedisPilot::Machine {
   void tell_trouble(Instant now);
   void tell_persistence();
   std::string disk_trouble() const;
+  AofState aof_state() const;
   void disconnect(Instant now, std::string_view reason, std::uint64_t random);
   void emit(std::string name, std::string text, bool error = false);
   void publish(const LocalRedis& wanted);
@@ -133,6 +135,7 @@ struct RedisPilot::Machine {
   PilotSettings settings;
   BacklogSizer backlog;
   WriteRate writes;
+  AofTracker aof;
   std::string primary_replid;  // of whom the group has heard, and how far that is
   std::uint64_t primary_offset = 0;
   PilotOutbox out;

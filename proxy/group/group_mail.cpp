@@ -18,7 +18,7 @@ void Group::start_redis() {
     on_applied(replid, offset);
   };
   hooks.on_want_tunnel = hooks_.want_tunnel;
-  redis_.start(turns_.loop(), membership_.clients, std::move(hooks));
+  redis_.start(turns_.loop(), membership_.clients, *membership_.file, std::move(hooks));
 }
 
 // An offset means something in this epoch only if Redis follows this epoch's primary. Before it is

@@ -21,7 +21,8 @@ MemberRedis::MemberRedis(std::optional<RedisSettings> settings, const ClusterSet
                cluster.backlog_bytes_max},
       lease_(lease) {}
 
-void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, RedisControl::Hooks hooks) {
+void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateFile& state,
+                        RedisControl::Hooks hooks) {
   if (!settings_) return;
   hooks.on_event = [](const PilotOutbox::Event& event) {
     const LogLevel level = event.error                        ? LogLevel::kError
@@ -42,6 +43,8 @@ void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, RedisControl
                                             std::move(hooks));
   control_->set_silence(silence_);
   control_->set_backlog(backlog_);
+  aof_mark_ = std::make_unique<AofMarkFile>(state);
+  control_->set_aof_mark(aof_mark_->mark());
   control_->start();
   if (!is_loopback(settings_->address)) {
     log_warning("redis_not_local",
@@ -65,6 +68,7 @@ MemberRedis::Changes MemberRedis::refresh_facts(const LocalRedis& facts) {
   if (facts == reported_ && facts.asked.at == reported_.asked.at) return {};
   Changes changed{.any = true, .release = facts.release != reported_.release};
   reported_ = facts;
+  aof_mark_->set(control_->pilot().aof_mark());
   if (facts.done == OrderKind::kLead) {
     const bool logs_in = settings_ && !settings_->password.empty();
     const bool can_prove = !logs_in || has_reset(facts.release);

@@ -18,6 +18,7 @@
 #include "health/backlog_size.h"
 #include "health/leadership.h"
 #include "proxy/base/lease.h"
+#include "proxy/group/aof_mark_file.h"
 #include "proxy/group/messenger.h"
 #include "proxy/group/redis_control.h"
 #include "proxy/net/socket.h"
@@ -33,8 +34,10 @@ class MemberRedis {
   MemberRedis(std::optional<RedisSettings> settings, const ClusterSettings& cluster, Lease& lease);
 
   // Connects to Redis, unless this node has none. The primary will list this replica as
-  // `announced`. The hooks `on_event` and `may_ack` are supplied here.
-  void start(uv_loop_t* loop, const Endpoint& announced, RedisControl::Hooks hooks);
+  // `announced`. The hooks `on_event` and `may_ack` are supplied here. The AOF mark is kept beside
+  // `state`, which must outlive this object.
+  void start(uv_loop_t* loop, const Endpoint& announced, const StateFile& state,
+             RedisControl::Hooks hooks);
   // False before start(), and always on a node without a Redis.
   bool started() const { return control_ != nullptr; }
   // Requires started(), as do current_facts(), order() and on_tunnel_port().
@@ -50,7 +53,8 @@ class MemberRedis {
     bool release = false;         // Redis is a different server or version
     bool followed_epoch = false;  // it has begun to follow another epoch's primary
   };
-  // Updates reported_facts(). Once Redis is promoted, also binds the lease to its process.
+  // Updates reported_facts() and the saved AOF mark. Once Redis is promoted, also binds the lease
+  // to its process.
   Changes refresh_facts(const LocalRedis& facts);
   const LocalRedis& reported_facts() const { return reported_; }
 
@@ -85,6 +89,7 @@ class MemberRedis {
   const Duration silence_;
   const BacklogRules backlog_;
   Lease& lease_;
+  std::unique_ptr<AofMarkFile> aof_mark_;
   std::unique_ptr<RedisControl> control_;
 
   LocalRedis reported_;

@@ -63,6 +63,7 @@ class RedisControl {
     pilot_.set_silence(most);
   }
   void set_backlog(const BacklogRules& rules) { pilot_.set_backlog(rules); }
+  void set_aof_mark(const std::optional<AofMark>& saved) { pilot_.set_aof_mark(saved); }
   void start();
   void on_primary(std::string_view replid, std::uint64_t offset) {
     pilot_.on_primary(replid, offset);

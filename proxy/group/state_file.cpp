@@ -18,7 +18,6 @@ namespace azimuth {
 namespace {
 
 constexpr const char* kName = "group.state";
-constexpr const char* kNewName = "group.state.new";
 constexpr const char* kLockName = "lock";
 constexpr mode_t kFileMode = 0600;
 
@@ -139,13 +138,21 @@ Result<std::optional<GroupState>> StateFile::load(const std::string& cluster,
   return std::optional<GroupState>(std::move(*state));
 }
 
-Outcome StateFile::save(const GroupState& state) {
-  const std::string what = "cannot write " + path_;
-  if (const int error = write_file(directory_, kNewName, encode(state)); error != 0) {
-    ::unlinkat(directory_, kNewName, 0);  // a full disk needs the room
+Outcome StateFile::save(const GroupState& state) { return replace(kName, encode(state)); }
+
+std::string StateFile::read(const char* name) const {
+  std::string text;
+  return read_file(directory_, name, text) == 0 ? text : std::string();
+}
+
+Outcome StateFile::replace(const char* name, std::string_view text) const {
+  const std::string what = "cannot write " + path_.substr(0, path_.rfind('/') + 1) + name;
+  const std::string beside = std::string(name) + ".new";
+  if (const int error = write_file(directory_, beside.c_str(), text); error != 0) {
+    ::unlinkat(directory_, beside.c_str(), 0);  // a full disk needs the room
     return disk_fault(what, error);
   }
-  if (::renameat(directory_, kNewName, directory_, kName) != 0) return disk_fault(what, errno);
+  if (::renameat(directory_, beside.c_str(), directory_, name) != 0) return disk_fault(what, errno);
   if (::fsync(directory_) != 0) return disk_fault(what, errno);
   return Done{};
 }

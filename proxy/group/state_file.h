@@ -10,6 +10,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <string_view>
 
 #include "conf/result.h"
 #include "health/group_state.h"
@@ -27,6 +28,11 @@ class StateFile {
   // What was saved; nothing where there never was a file.
   Result<std::optional<GroupState>> load(const std::string& cluster, const std::string& node) const;
   Outcome save(const GroupState& state);
+
+  // For other small files in the same directory; any thread may call these. A file that cannot be
+  // read is empty. replace() is as atomic and durable as save().
+  std::string read(const char* name) const;
+  Outcome replace(const char* name, std::string_view text) const;
 
   const std::string& path() const { return path_; }
 

@@ -4,6 +4,7 @@ The group serves again without a person once the last voter is back, at its memb
 lacks nothing that the disk of the last primary held.
 """
 import os
+import pathlib
 import shutil
 import time
 
@@ -11,7 +12,7 @@ from writers import Writers
 
 import harness
 from cluster import Cluster
-from harness import RedisServer, held, only_azimuth, wait_until
+from harness import RedisServer, held, needs, only_azimuth, wait_until
 
 RDB = ("--save", "1 1")
 AOF = ("--appendonly", "yes")
@@ -46,6 +47,15 @@ def lose(node):
     shutil.rmtree(node.data_dir)
     shutil.rmtree(node.redis.dir)
     os.mkdir(node.redis.dir)
+
+
+def start_with(cluster, *persistences):
+    for node, persistence in zip(cluster.nodes, persistences):
+        node.redis.kill()
+        node.redis.options += persistence
+        node.redis.restart()
+    for node in cluster.nodes:
+        node.start()
 
 
 def serve_again(stage, cluster, writers):
@@ -104,13 +114,8 @@ def i5_no_older_rdb_file_beats_the_append_only_file_of_the_last_primary(stage):
     """Nor does a member without a vote that has one, too, keep it from leading."""
     with Cluster(stage, members=4, start=False) as cluster:
         cluster.bootstrap = 3
-        for node, persistence in zip(cluster.nodes, (AOF, OLD_RDB, OLD_RDB, AOF)):
-            node.redis.kill()
-            node.redis.options += persistence
-            node.redis.restart()
         cluster.nodes[3].voter = False
-        for node in cluster.nodes:
-            node.start()
+        start_with(cluster, AOF, OLD_RDB, OLD_RDB, AOF)
         keeper = cluster.lead_by("a1")
         with Writers(stage, cluster.nodes, 4) as writers:
             for _ in range(stage.options.rounds):
@@ -118,6 +123,70 @@ def i5_no_older_rdb_file_beats_the_append_only_file_of_the_last_primary(stage):
                 assert cluster.wait_whole() is keeper
             writers.stop()
         cluster.wait_same_data()
+
+
+def wait_marked(nodes, primary):
+    """Until those with an append-only file have recorded that it holds all that the primary has now."""
+    with primary.redis.connect() as client:
+        offset = client.cmd("ROLE")[1]
+    files = [pathlib.Path(node.data_dir, "aof.mark") for node in nodes if AOF[0] in node.redis.options]
+    wait_until(lambda: all(file.exists() and int(file.read_text().partition(" ")[0] or 0) >= offset for file in files),
+               60, "the marks of the append-only files")
+
+
+def survives_in_a_mix(stage, *persistences, saved_last=False):
+    """The first leads. Its last write is in the append-only files alone or, with `saved_last`, in its RDB file."""
+    with Cluster(stage, start=False) as cluster:
+        start_with(cluster, *persistences)
+        primary = cluster.lead_by("a1")
+        replicas = cluster.nodes[1:]
+        with primary.client() as client, primary.redis.connect() as direct:
+            def save():
+                wait_until(lambda: direct.cmd("SAVE") == "OK", what="a snapshot")
+            assert client.cmd("SET", "key", "old") == "OK"
+            if persistences[0]:
+                save()
+            assert client.cmd("SET", "key", "newer" if saved_last else "last") == "OK"
+            wait_marked(replicas, primary)
+            if saved_last:
+                for node in replicas:
+                    node.redis.freeze()
+                assert client.cmd("SET", "key", "last") == "OK"
+                save()
+        cut_power(cluster.nodes)
+        for node in stage.random.sample(cluster.nodes, 3):
+            node.redis.restart()
+            node.start()
+        with cluster.wait_whole().client() as client:
+            assert client.cmd("GET", "key") == b"last"
+        cluster.wait_same_data()
+
+
+@only_azimuth
+@needs(redis=(7, 0))  # before, a primary does not take its offset from its RDB file
+def i5_mixed_two_append_only_files_beat_the_older_rdb_file_of_the_primary(stage):
+    survives_in_a_mix(stage, OLD_RDB, AOF, AOF)
+
+
+@only_azimuth
+@needs(redis=(7, 0))
+def i5_mixed_one_append_only_file_beats_older_rdb_files(stage):
+    survives_in_a_mix(stage, OLD_RDB, OLD_RDB, AOF)
+
+
+@only_azimuth
+def i5_mixed_the_newer_rdb_file_of_the_primary_beats_append_only_files(stage):
+    survives_in_a_mix(stage, OLD_RDB, AOF, AOF, saved_last=True)
+
+
+@only_azimuth
+def i5_mixed_the_primary_and_one_replica_have_append_only_files(stage):
+    survives_in_a_mix(stage, AOF, OLD_RDB, AOF)
+
+
+@only_azimuth
+def i5_mixed_the_primary_kept_nothing(stage):
+    survives_in_a_mix(stage, (), OLD_RDB, AOF)
 
 
 @only_azimuth

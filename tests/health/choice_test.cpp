@@ -200,6 +200,53 @@ TEST_CASE("I5: no older file wins over the append-only file of who led last") {
   CHECK(chosen({{}, true, false}).empty());
 }
 
+TEST_CASE("I5: an append-only file beats the last leader's RDB file if it is known to hold more") {
+  const auto aof = [](Position reaches, bool marked = true) {
+    Promise promise = empty_one();
+    promise.empty = false;
+    promise.accepted = 5;
+    promise.restarted = true;
+    promise.marked = marked;
+    promise.appended = reaches;
+    return promise;
+  };
+  Promise rdb = restarted({5, 310});
+  rdb.restarted = true;
+  Promise last = rdb;
+  last.led = last.accepted = 5;
+  const auto winner = [&](const Promise& b2, const Promise& c3, const Holdings& others = {}) {
+    const Promises promises{{"a1", last}, {"b2", b2}, {"c3", c3}};
+    return choose({kThree, promises, kForks, {}, {}, false, others}).winner;
+  };
+  CHECK(winner(aof({5, 311}), aof({5, 320})) == "c3");
+  CHECK(winner(aof({5, 311}), rdb) == "b2");
+  CHECK(winner(aof({5, 309}), aof({3, 900})) == "a1");
+  CHECK(winner(aof({}), aof({})) == "a1");
+
+  SECTION("a newer RDB file of a replica wins") {
+    rdb.position.offset = 330;
+    CHECK(winner(aof({5, 320}), rdb) == "c3");
+  }
+  SECTION("a Redis that never stopped is not overwritten") {
+    CHECK(winner(aof({5, 320}), whole({5, 315})) == "c3");
+    CHECK(winner(aof({5, 320}), rdb, {{"d4", {{5, 330}}}}).empty());
+  }
+  SECTION("files without marks need an operator") {
+    CHECK(winner(aof({}, false), aof({}, false)).empty());
+  }
+  SECTION("the best file is not given up because its Redis refuses commands") {
+    Promise refusing = aof({5, 320});
+    refusing.trouble = "Redis refuses CONFIG";
+    CHECK(winner(refusing, aof({5, 311})).empty());
+    CHECK(winner(refusing, aof({5, 320})) == "c3");
+  }
+  SECTION("the last leader kept nothing") {
+    last.empty = true;
+    last.known = false;
+    CHECK(winner(aof({5, 311}), aof({5, 320})) == "c3");
+  }
+}
+
 TEST_CASE("who is away can be given up for the best of what is there, if that is certain") {
   const auto advised = [](const Promises& promises, const Holdings& others = {}) {
     return choose({kThree, promises, kForks, {}, {}, false, others}).without_absent;

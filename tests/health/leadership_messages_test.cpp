@@ -20,7 +20,7 @@ Electorate largest_electorate() {
 // By kind, how many bytes shorter what an older release writes may be: before each field that was
 // appended.
 const std::map<std::size_t, std::set<std::size_t>> kAppended{
-    {0, {4, 3, 1}}, {1, {8, 7, 3, 1}}, {4, {7, 5, 4, 3, 2, 1}}, {5, {2, 1}}, {6, {3, 2, 1}},
+    {0, {4, 3, 1}}, {1, {8, 7, 3, 1}}, {4, {7, 5, 4, 3, 2, 1}}, {5, {2, 1}}, {6, {3, 6, 5, 4}},
     {8, {2, 1}},    {10, {1}}};
 
 std::vector<GroupMessage> one_of_each() {
@@ -33,6 +33,8 @@ std::vector<GroupMessage> one_of_each() {
   promise.epoch = 9;
   promise.known = promise.alive = true;
   promise.position = {3, 77};
+  promise.marked = true;
+  promise.appended = {2, 55};
   promise.electorate = largest_electorate();
   return {renew,
           Grant{3, 4, 5,  true,  false, 6,    true, true, false, 7,

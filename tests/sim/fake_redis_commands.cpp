@@ -135,7 +135,8 @@ std::string FakeRedis::info(const std::string& section) const {
   }
   if (all || section == "persistence") {
     text += "# Persistence\r\nloading:" + std::string(loading() ? "1" : "0") +
-            "\r\nasync_loading:0\r\nrdb_bgsave_in_progress:0\r\naof_enabled:0\r\n";
+            "\r\nasync_loading:0\r\nrdb_bgsave_in_progress:0\r\naof_enabled:" +
+            (config_is("appendonly", "yes") ? "1" : "0") + "\r\n";
   }
   if (all || section == "replication") text += info_replication();
   if (all || section == "keyspace") {

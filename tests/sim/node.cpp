@@ -79,6 +79,7 @@ void Node::start() {
   process_->gossip.set_seeds(world_.seeds(index_));
   if (setup_.member) {
     process_->pilot = std::make_unique<RedisPilot>("10.0.0." + std::to_string(index_), 6379, now());
+    process_->pilot->set_aof_mark(aof_mark_);
   }
   world_.trace(index_, saved ? "starts" : "starts, without state");
   turn(generation_, [] {});
@@ -187,6 +188,7 @@ bool Node::feed_leadership() {
     if (process_->told_redis.done == OrderKind::kLead) {
       process_->promoted = process_->told_redis.run_id;
     }
+    if (!disk_full_) aof_mark_ = process_->pilot->aof_mark();
     process_->leadership.on_redis(now(), process_->told_redis);
     moved = true;
   }

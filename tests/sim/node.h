@@ -65,6 +65,7 @@ class Node {
   void fill_disk(bool full) { disk_full_ = full; }
   void lose_disk() {
     disk_.clear();
+    aof_mark_.reset();
     saved_.reset();
   }
   void restart_clock(NodeClock clock) { clock_ = clock; }
@@ -166,6 +167,7 @@ class Node {
   Standstill standstill_;
   std::string disk_;                 // the state file
   std::optional<GroupState> saved_;  // the same, read
+  std::optional<AofMark> aof_mark_;  // its file
   bool disk_full_ = false;
   CrashAtSave crash_at_save_ = CrashAtSave::kNo;
 };

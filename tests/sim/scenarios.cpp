@@ -57,11 +57,11 @@ void near_without_disks(Plan& plan, Random& random) {
   for (MachinePlan& machine : plan.machines) machine.redis.persistence = Persistence::kNone;
 }
 
-// One has an append-only file, the others an RDB file that is older.
-void one_append_only(Plan& plan, Random& random) {
+// Each has an append-only file or an RDB file.
+void unlike_disks(Plan& plan, Random& random) {
   near(plan, random);
-  for (MachinePlan& machine : plan.machines) machine.redis.persistence = Persistence::kRdb;
-  plan.machines[random.below(plan.machines.size())].redis.persistence = Persistence::kAof;
+  for (MachinePlan& machine : plan.machines)
+    machine.redis.persistence = random.below(2) == 0 ? Persistence::kRdb : Persistence::kAof;
 }
 
 void all_append_only_and_a_reader(Plan& plan, Random& random) {
@@ -268,6 +268,13 @@ void power_cut(Stage& stage) {
       if (i == cast->leader && persistence == Persistence::kRdb) keep();
       stage.pass(world.random.between(0, ms(200)));
     }
+    // Every other time the RDB files are old, and any AOF must bring back more.
+    if (round == 1) {
+      stage.pass(seconds_of(1));
+      for (const MachinePlan& machine : world.plan.machines)
+        if (machine.redis.persistence == Persistence::kAof) keep();
+      stage.pass(seconds_of(6));
+    }
     stage.faults.pause_redis(world.random.pick(cast->others), seconds_of(1));
     stage.pass(ms(500));
     if (world.leader() != cast->leader) continue;
@@ -344,7 +351,7 @@ const std::vector<Scenario>& scenarios() {
        beside_one_that_does_not_vote},
       {"two_want_no_vote_any_more", 6, five_and_a_sidecar, two_want_no_vote_any_more},
       {"power_cut", 3, near, power_cut},
-      {"power_cut_of_unlike_disks", 3, one_append_only, power_cut},
+      {"power_cut_of_unlike_disks", 3, unlike_disks, power_cut},
       {"power_cut_beside_a_reader", 4, all_append_only_and_a_reader, power_cut},
       {"reads_next_door", 3, far_and_uneven, reads_next_door},
       {"sessions_move_to_one_that_lags", 3, near, sessions_move_to_one_that_lags},

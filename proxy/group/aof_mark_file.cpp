@@ -1,0 +1,60 @@
+#include "proxy/group/aof_mark_file.h"
+
+#include <string>
+#include <system_error>
+#include <utility>
+
+#include "proxy/base/log.h"
+
+namespace azimuth {
+namespace {
+
+constexpr const char* kAofMarkName = "aof.mark";
+
+}  // namespace
+
+AofMarkFile::AofMarkFile(const StateFile& directory)
+    : directory_(directory), mark_(decode_aof_mark(directory.read(kAofMarkName))) {}
+
+AofMarkFile::~AofMarkFile() {
+  {
+    const std::lock_guard lock(mutex_);
+    stopping_ = true;
+  }
+  wake_.notify_one();
+  if (writer_.joinable()) writer_.join();
+}
+
+void AofMarkFile::set(const std::optional<AofMark>& mark) {
+  if (mark == mark_) return;
+  {
+    const std::lock_guard lock(mutex_);
+    mark_ = mark;
+    changed_ = true;
+  }
+  wake_.notify_one();
+  if (writer_.joinable()) return;
+  try {
+    writer_ = std::thread([this] { write_changes(); });
+  } catch (const std::system_error& no_thread) {
+    log_warning("aof_mark_not_saved", {{"reason", no_thread.what()}});
+  }
+}
+
+void AofMarkFile::write_changes() {
+  bool failing = false;
+  for (;;) {
+    std::unique_lock lock(mutex_);
+    wake_.wait(lock, [this] { return changed_ || stopping_; });
+    if (!std::exchange(changed_, false)) return;
+    const std::string text = mark_ ? encode(*mark_) : std::string();
+    lock.unlock();
+    const Outcome saved = directory_.replace(kAofMarkName, text);
+    if (!saved.ok() && !failing) {
+      log_warning("aof_mark_not_saved", {{"reason", saved.error().message}});
+    }
+    failing = !saved.ok();
+  }
+}
+
+}  // namespace azimuth

@@ -1,0 +1,78 @@
+#include "health/aof_mark.h"
+
+#include <catch2/catch.hpp>
+
+#include "health/local_redis.h"
+
+using namespace azimuth;
+
+namespace {
+
+// A replica that applies 100 bytes a second.
+struct Appending {
+  Appending() {
+    redis.alive = true;
+    redis.run_id = "first";
+    redis.replid = "r1";
+    redis.done = OrderKind::kFollow;
+  }
+
+  std::optional<AofMark> after(int count, AofState state = AofState::kCurrent) {
+    for (int i = 0; i < count; ++i) {
+      redis.asked.at = redis.asked.at + seconds(1);
+      redis.offset += 100;
+      tracker.observe(redis.asked.at, redis, state);
+    }
+    return tracker.mark();
+  }
+
+  LocalRedis redis;
+  AofTracker tracker;
+};
+
+}  // namespace
+
+TEST_CASE_METHOD(Appending, "the AOF mark trails Redis by the time a flush takes") {
+  CHECK(after(2) == AofMark{});
+  CHECK(after(1) == AofMark{"r1", 100});
+  CHECK(after(2) == AofMark{"r1", 300});
+}
+
+TEST_CASE_METHOD(Appending, "the AOF mark stands still while the file may be incomplete") {
+  after(3);
+  CHECK(after(5, AofState::kUncertain) == AofMark{"r1", 100});
+  CHECK(after(2) == AofMark{"r1", 100});
+  CHECK(after(1) == AofMark{"r1", 900});
+}
+
+TEST_CASE_METHOD(Appending, "a restart of Redis keeps the AOF mark and confirms nothing more") {
+  after(4);
+  redis.run_id = "second";
+  redis.replid = "its own";
+  redis.done = OrderKind::kFence;
+  if (GENERATE(false, true)) {
+    redis.loading = true;
+    after(3, AofState::kOff);
+    redis.loading = false;
+  }
+  CHECK(after(10) == AofMark{"r1", 100});
+}
+
+TEST_CASE_METHOD(Appending, "a Redis without an AOF, or outside the group, has no mark") {
+  after(3);
+  CHECK_FALSE(after(1, AofState::kOff));
+  redis.done = OrderKind::kFence;
+  CHECK_FALSE(after(10));
+}
+
+TEST_CASE("an AOF mark is read whole or not at all") {
+  for (const AofMark& mark : {AofMark{}, AofMark{std::string(40, 'a'), 1234}}) {
+    const std::string text = encode(mark);
+    CHECK(decode_aof_mark(text) == mark);
+    for (std::size_t size = 0; size < text.size(); ++size) {
+      CHECK_FALSE(decode_aof_mark(text.substr(0, size)));
+    }
+  }
+  CHECK_FALSE(decode_aof_mark("-1 r1\n"));
+  CHECK_FALSE(decode_aof_mark("1 " + std::string(1000, 'a') + "\n"));
+}
