@@ -42,8 +42,8 @@ constexpr Row kRows[] = {
     {"azimuth", "elect", "", {"FAILOVER", "ABORT"}, {kNoFailover, kNoPort}},
     {"azimuth", "member", "", {"FAILOVER", "ABORT"}, {kNoFailover, kNoPort}},
     // Who has logged in, and is still somebody to Redis. Whoever may not ask INFO is told less. (BUSY
-    // comes to those who may.)
-    {"azimuth", "status", "", {"INFO", "server"}, {"$", "=", "-BUSY ", "-NOPERM "}},
+    // comes to those who may.) No section is named: an ACL may allow just that one.
+    {"azimuth", "status", "", {"INFO"}, {"$", "=", "-BUSY ", "-NOPERM "}},
     // No ACL forbids HELLO.
     {"azimuth", "members", "", {"HELLO", "2"}, {"*", "%"}},
 };

@@ -56,7 +56,7 @@ Control::Control(Process& process, const RunOptions& options,
   process_.post_to_control = [this](std::function<void()> task) { post(std::move(task)); };
   process_.status_json = [this](bool with_info) {
     NodeReport node = board_.read();
-    if (!with_info) leave_out_info(node);
+    if (!with_info) return status_json_without_info(node);
     return status_json(node, metrics());
   };
   process_.info_section = [this] {

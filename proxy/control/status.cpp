@@ -299,14 +299,19 @@ uint64_t quantile_us(std::span<const uint64_t> buckets, double share) {
   return Histogram::upper_us(buckets.size() - 1);
 }
 
-void leave_out_info(NodeReport& node) {
-  node.listen.clear();
-  if (!node.redis) return;
-  RedisFacts& redis = *node.redis;
-  for (std::string* const each : {&redis.address, &redis.version, &redis.server_name,
-                                  &redis.valkey_version, &redis.run_id, &redis.replid}) {
-    each->clear();
-  }
+std::string status_json_without_info(const NodeReport& node) {
+  // Copies what may be told, so that a field added later stays hidden.
+  NodeReport told;
+  told.id = node.id;
+  told.zone = node.zone;
+  told.region = node.region;
+  told.version = node.version;
+  told.workers = node.workers;
+  told.ready = node.ready;
+  told.draining = node.draining;
+  told.not_ready_reason = "the reason is shown to users who may run INFO";
+  if (node.redis) told.redis.emplace();
+  return status_json(told, {});
 }
 
 std::string status_json(const NodeReport& node, WorkerMetricsView workers) {

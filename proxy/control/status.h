@@ -47,8 +47,9 @@ CounterTotals add_up(WorkerMetricsView workers);
 // counted; 0 if nothing was.
 uint64_t quantile_us(std::span<const uint64_t> buckets, double share);
 
-// What Redis's INFO tells, for those who may not ask it: addresses, versions, ids.
-void leave_out_info(NodeReport& node);
+// status_json() for a user who may not run INFO: which node this is, and whether it is ready. All
+// other fields are empty or zero.
+std::string status_json_without_info(const NodeReport& node);
 
 // The document of GET /status, whose fields scripts rely on; one line, no newline.
 std::string status_json(const NodeReport& node, WorkerMetricsView workers);

@@ -179,11 +179,27 @@ def what_azimuth_answers_itself(stage):
         assert reader.cmd("AZIMUTH", "SLOWLOG", "LEN") == 0
         assert refused(reader.cmd("AZIMUTH", "SLOWLOG", "GET")) and refused(reader.cmd("AZIMUTH", "SLOWLOG", "RESET"))
         assert boss.cmd("AZIMUTH", "SLOWLOG", "RESET") == "OK" and boss.cmd("GET", "k") is None
-        wait_until(lambda: json.loads(boss.cmd("AZIMUTH", "STATUS"))["redis"]["version"], what="Redis is watched")
-        told, all_of_it = (json.loads(each.cmd("AZIMUTH", "STATUS")) for each in (weak, boss))
-        assert told["role"] == told["members"][0]["role"] == "primary" and told.keys() == all_of_it.keys()
-        for field in ("address", "version", "run_id", "replid"):
-            assert all_of_it["redis"][field] and not told["redis"][field], field
+
+
+@only_azimuth
+def status_keeps_what_info_tells_from_who_may_not_ask_it(stage):
+    def values(document):
+        if isinstance(document, dict):
+            document = list(document.values())
+        return {value for each in document for value in values(each)} if isinstance(document, list) else {document}
+
+    with Cluster(stage, members=1) as cluster:
+        node = cluster.wait_whole()
+        with node.client() as boss, node.client() as weak:
+            wait_until(lambda: json.loads(boss.cmd("AZIMUTH", "STATUS"))["ready"], what="ready")
+            for rights in ("+get", "+info|server"):
+                user(boss, "weak", rights)
+                assert weak.cmd("AUTH", "weak", "weak") == "OK"
+                told, whole = (json.loads(each.cmd("AZIMUTH", "STATUS")) for each in (weak, boss))
+                assert whole["role"] and whole["redis"]["address"] and whole["counters"]["clients"]["bytes_in"]
+                for field in ("node", "zone", "region", "version", "workers", "ready"):
+                    assert told.pop(field) == whole[field]
+                assert values(told) <= {"", 0, -1, None}, told
 
 
 @only_azimuth

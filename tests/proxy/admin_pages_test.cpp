@@ -109,6 +109,12 @@ TEST_CASE("quantiles name the bucket that holds them") {
   CHECK(quantile_us(buckets, 0.99) == 1024);
 }
 
+TEST_CASE("reasons may name Redis's address, and are not for users without INFO") {
+  NodeReport node;
+  node.why = node.not_ready_reason = node.redis.emplace().reason = "Redis at 10.1.2.3 is stuck";
+  CHECK_THAT(status_json_without_info(node), !Catch::Contains("10.1.2.3"));
+}
+
 TEST_CASE("counts of all workers add up, unknown commands share a row") {
   Node node;
   const auto get = static_cast<size_t>(CommandId::kGet);

@@ -53,7 +53,7 @@ TEST_CASE("only the answer of one who may is a yes") {
   const Args switchover = {"AZIMUTH", "SWITCHOVER"};
   CHECK(question_for(switchover, false).words == Args{"REPLICAOF", "azimuth", "?"});
   CHECK(says_yes(switchover, "-ERR value is not an integer or out of range\r\n"));
-  CHECK(asked({"AZIMUTH", "STATUS"}) == "INFO server");
+  CHECK(asked({"AZIMUTH", "STATUS"}) == "INFO");
   CHECK(says_yes(Args{"AZIMUTH", "STATUS"}, "-NOPERM this user has no permissions\r\n"));
   CHECK_FALSE(says_yes(Args{"AZIMUTH", "STATUS"}, "-NOAUTH Authentication required.\r\n"));
   // Redis does not answer an empty question, and the next reply would be taken for the answer.
