@@ -15,8 +15,8 @@ struct Format {
   unsigned major, minor, number;
 };
 // From this version on.
-constexpr std::array<Format, 5> kOfRedis = {
-    {{6, 0, 9}, {7, 0, 10}, {7, 2, 11}, {7, 4, 12}, {8, 1, 0}}};
+constexpr std::array<Format, 7> kOfRedis = {
+    {{6, 0, 9}, {7, 0, 10}, {7, 2, 11}, {7, 4, 12}, {8, 6, 13}, {8, 8, 14}, {8, 9, 0}}};
 constexpr std::array<Format, 3> kOfValkey = {{{7, 2, 11}, {9, 0, 80}, {10, 0, 0}}};
 // Valkey went on from here, and Redis from 12: neither loads what the other has written since.
 constexpr unsigned kFirstOfValkey = 80;

@@ -104,7 +104,7 @@ constexpr std::uint32_t tag_of(std::size_t n, std::uint16_t container) noexcept 
 
 constexpr std::size_t slot_of(Key key, std::uint32_t tag) noexcept {
   const std::uint64_t mixed = (key.first ^ std::rotl(key.last, 23)) + tag;
-  return static_cast<std::size_t>(mixed * 0x2adf559a11cbc289U >> (64 - kSlotsLog2));
+  return static_cast<std::size_t>(mixed * 0x5d767707ac0f3e19U >> (64 - kSlotsLog2));
 }
 
 // An equal key and tag mean an equal name where the name is all letters, since only a letter of
@@ -233,12 +233,12 @@ bool asks_to_block(const CommandRow& row, std::span<const std::string_view> args
     const std::string_view option = until_nul(args[i]);
     if (equal_ignoring_case(option, "BLOCK")) return true;
     if (equal_ignoring_case(option, "STREAMS")) return false;
-    if (equal_ignoring_case(option, "COUNT")) {
+    if (equal_ignoring_case(option, "COUNT") || equal_ignoring_case(option, "CLAIM")) {
       i += 1;
     } else if (equal_ignoring_case(option, "GROUP")) {
       i += 2;
     } else if (!equal_ignoring_case(option, "NOACK")) {
-      return false;  // a syntax error, which Redis answers at once
+      return true;  // perhaps an option of a newer server, and BLOCK may follow
     }
   }
   return true;  // the options go on beyond what we were given

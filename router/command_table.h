@@ -1,4 +1,4 @@
-// The command table: what azimuth knows about each command of Redis up to 8.0 and Valkey up to 9, one
+// The command table: what azimuth knows about each command of Redis up to 8.8 and Valkey up to 9, one
 // row a command, in commands.inc. What the table does not know (modules, servers newer than these)
 // comes from the backend, as ExtraCommands (extra_commands.h).
 //

@@ -4,7 +4,7 @@
 //   ROW(Ident, "name", arity, first key, last key, key step, Place, Handling, flags)
 //
 // Arity, keys and flags are those of COMMAND in Redis 7.0.15, or for what came later (kNewer) in Redis
-// 8.0 and Valkey 9; tests/e2e/command_table_test.py compares them with a live server. Older servers
+// 8 and Valkey 9; tests/e2e/command_table_test.py compares them with a live server. Older servers
 // answer themselves that they do not know a command. Set by hand, because COMMAND does not say them:
 //   Place, Handling   what azimuth does with the command (command_table.h says what each means)
 //   kMayReplicate     which Redis hides from COMMAND on purpose (server.c): EVAL, EVALSHA, FCALL,
@@ -16,6 +16,26 @@
 // new row; its id (CommandId::kIdent) is its place in this list and is never stored anywhere.
 //
 // clang-format off
+
+// group: array
+ROW(Arcount,     "arcount",      2, 1,  1, 1, kAnywhere,  kForward, kReadonly|kFast|kNewer)
+ROW(Ardel,       "ardel",       -3, 1,  1, 1, kPrimary,   kForward, kWrite|kFast|kNewer)
+ROW(Ardelrange,  "ardelrange",  -4, 1,  1, 1, kPrimary,   kForward, kWrite|kNewer)
+ROW(Arget,       "arget",        3, 1,  1, 1, kAnywhere,  kForward, kReadonly|kFast|kNewer)
+ROW(Argetrange,  "argetrange",   4, 1,  1, 1, kAnywhere,  kForward, kReadonly|kNewer)
+ROW(Argrep,      "argrep",      -6, 1,  1, 1, kAnywhere,  kForward, kReadonly|kNewer)
+ROW(Arinfo,      "arinfo",      -2, 1,  1, 1, kNodeLocal, kForward, kReadonly|kNewer)
+ROW(Arinsert,    "arinsert",    -3, 1,  1, 1, kPrimary,   kForward, kWrite|kDenyOom|kFast|kNewer)
+ROW(Arlastitems, "arlastitems", -3, 1,  1, 1, kAnywhere,  kForward, kReadonly|kNewer)
+ROW(Arlen,       "arlen",        2, 1,  1, 1, kAnywhere,  kForward, kReadonly|kFast|kNewer)
+ROW(Armget,      "armget",      -3, 1,  1, 1, kAnywhere,  kForward, kReadonly|kFast|kNewer)
+ROW(Armset,      "armset",      -4, 1,  1, 1, kPrimary,   kForward, kWrite|kDenyOom|kFast|kNewer)
+ROW(Arnext,      "arnext",       2, 1,  1, 1, kAnywhere,  kForward, kReadonly|kFast|kNewer)
+ROW(Arop,        "arop",        -5, 1,  1, 1, kAnywhere,  kForward, kReadonly|kNewer)
+ROW(Arring,      "arring",      -4, 1,  1, 1, kPrimary,   kForward, kWrite|kDenyOom|kNewer)
+ROW(Arscan,      "arscan",      -4, 1,  1, 1, kAnywhere,  kForward, kReadonly|kNewer)
+ROW(Arseek,      "arseek",       3, 1,  1, 1, kPrimary,   kForward, kWrite|kFast|kNewer)
+ROW(Arset,       "arset",       -4, 1,  1, 1, kPrimary,   kForward, kWrite|kDenyOom|kFast|kNewer)
 
 // group: azimuth (not in Redis)
 ROW(Azimuth, "azimuth", -2, 0, 0, 0, kNodeLocal, kAzimuth, kNoScript|kLoading|kStale|kFast)
@@ -52,6 +72,7 @@ ROW(ClusterKeyslot,              "cluster|keyslot",                3, 0,  0, 0, 
 ROW(ClusterLinks,                "cluster|links",                  2, 0,  0, 0, kNodeLocal, kForward, kStale|kInquiry)
 ROW(ClusterMeet,                 "cluster|meet",                  -4, 0,  0, 0, kNodeLocal, kRefused, kAdmin|kStale|kNoAsyncLoading)
 ROW(ClusterMigrateslots,         "cluster|migrateslots",          -4, 0,  0, 0, kNodeLocal, kRefused, kAdmin|kStale|kNoAsyncLoading|kNewer)
+ROW(ClusterMigration,            "cluster|migration",             -4, 0,  0, 0, kNodeLocal, kRefused, kAdmin|kStale|kNoAsyncLoading|kNewer)
 ROW(ClusterMyid,                 "cluster|myid",                   2, 0,  0, 0, kNodeLocal, kForward, kStale|kInquiry)
 ROW(ClusterMyshardid,            "cluster|myshardid",              2, 0,  0, 0, kNodeLocal, kForward, kStale|kInquiry|kNewer)
 ROW(ClusterNodes,                "cluster|nodes",                  2, 0,  0, 0, kNodeLocal, kForward, kStale|kInquiry)
@@ -219,6 +240,7 @@ ROW(Vinfo,       "vinfo",       -1, 1,  1, 1, kNodeLocal, kForward, kReadonly|kF
 ROW(Vismember,   "vismember",   -1, 1,  1, 1, kAnywhere,  kForward, kReadonly|kNewer)
 ROW(Vlinks,      "vlinks",      -1, 1,  1, 1, kNodeLocal, kForward, kReadonly|kFast|kNewer)
 ROW(Vrandmember, "vrandmember", -1, 1,  1, 1, kAnywhere,  kForward, kReadonly|kNewer)
+ROW(Vrange,      "vrange",      -4, 1,  1, 1, kAnywhere,  kForward, kReadonly|kNewer)
 ROW(Vrem,        "vrem",        -1, 1,  1, 1, kPrimary,   kForward, kWrite|kNewer)
 ROW(Vsetattr,    "vsetattr",    -1, 1,  1, 1, kPrimary,   kForward, kWrite|kFast|kNewer)
 ROW(Vsim,        "vsim",        -1, 1,  1, 1, kNodeLocal, kForward, kReadonly|kNewer)
@@ -307,6 +329,12 @@ ROW(Debug,                  "debug",                   -2, 0,  0, 0, kNodeLocal,
 ROW(Failover,               "failover",                -1, 0,  0, 0, kNodeLocal, kRefused,   kAdmin|kNoScript|kStale)
 ROW(Flushall,               "flushall",                -1, 0,  0, 0, kPrimary,   kForward,   kWrite)
 ROW(Flushdb,                "flushdb",                 -1, 0,  0, 0, kPrimary,   kForward,   kWrite)
+ROW(Hotkeys,                "hotkeys",                 -2, 0,  0, 0, kNodeLocal, kForward,   kNewer)
+ROW(HotkeysGet,             "hotkeys|get",              2, 0,  0, 0, kNodeLocal, kForward,   kAdmin|kNoScript|kInquiry|kNewer)
+ROW(HotkeysHelp,            "hotkeys|help",             2, 0,  0, 0, kNodeLocal, kForward,   kLoading|kStale|kInquiry|kNewer)
+ROW(HotkeysReset,           "hotkeys|reset",            2, 0,  0, 0, kNodeLocal, kForward,   kAdmin|kNoScript|kNewer)
+ROW(HotkeysStart,           "hotkeys|start",           -2, 0,  0, 0, kNodeLocal, kForward,   kAdmin|kNoScript|kNewer)
+ROW(HotkeysStop,            "hotkeys|stop",             2, 0,  0, 0, kNodeLocal, kForward,   kAdmin|kNoScript|kNewer)
 ROW(Info,                   "info",                    -1, 0,  0, 0, kNodeLocal, kInfo,      kLoading|kStale|kInquiry)
 ROW(Lastsave,               "lastsave",                 1, 0,  0, 0, kNodeLocal, kForward,   kLoading|kStale|kFast|kInquiry)
 ROW(Latency,                "latency",                 -2, 0,  0, 0, kNodeLocal, kForward,   kNoFlags)
@@ -348,6 +376,7 @@ ROW(SlowlogReset,           "slowlog|reset",            2, 0,  0, 0, kNodeLocal,
 ROW(Swapdb,                 "swapdb",                   3, 0,  0, 0, kPrimary,   kForward,   kWrite|kFast)
 ROW(Sync,                   "sync",                     1, 0,  0, 0, kNodeLocal, kSync,      kAdmin|kNoScript|kNoAsyncLoading|kNoMulti)
 ROW(Time,                   "time",                     1, 0,  0, 0, kNodeLocal, kForward,   kLoading|kStale|kFast|kInquiry)
+ROW(Trimslots,              "trimslots",               -5, 0,  0, 0, kPrimary,   kRefused,   kWrite|kNewer)
 
 // group: set
 ROW(Sadd,        "sadd",        -3, 1,  1, 1, kPrimary,   kForward, kWrite|kDenyOom|kFast)
@@ -407,10 +436,13 @@ ROW(Zunionstore,      "zunionstore",      -4, 1,  1, 1, kPrimary,   kForward,  k
 
 // group: stream
 ROW(Xack,                 "xack",                  -4, 1,  1, 1, kPrimary,   kForward,         kWrite|kFast)
+ROW(Xackdel,              "xackdel",               -6, 1,  1, 1, kPrimary,   kForward,         kWrite|kFast|kNewer)
 ROW(Xadd,                 "xadd",                  -5, 1,  1, 1, kPrimary,   kForward,         kWrite|kDenyOom|kFast)
 ROW(Xautoclaim,           "xautoclaim",            -6, 1,  1, 1, kPrimary,   kForward,         kWrite|kFast)
+ROW(Xcfgset,              "xcfgset",               -2, 1,  1, 1, kPrimary,   kForward,         kWrite|kFast|kNewer)
 ROW(Xclaim,               "xclaim",                -6, 1,  1, 1, kPrimary,   kForward,         kWrite|kFast)
 ROW(Xdel,                 "xdel",                  -3, 1,  1, 1, kPrimary,   kForward,         kWrite|kFast)
+ROW(Xdelex,               "xdelex",                -5, 1,  1, 1, kPrimary,   kForward,         kWrite|kFast|kNewer)
 ROW(Xgroup,               "xgroup",                -2, 0,  0, 0, kPrimary,   kForward,         kNoFlags)
 ROW(XgroupCreate,         "xgroup|create",         -5, 2,  2, 1, kPrimary,   kForward,         kWrite|kDenyOom)
 ROW(XgroupCreateconsumer, "xgroup|createconsumer",  5, 2,  2, 1, kPrimary,   kForward,         kWrite|kDenyOom)
@@ -418,12 +450,14 @@ ROW(XgroupDelconsumer,    "xgroup|delconsumer",     5, 2,  2, 1, kPrimary,   kFo
 ROW(XgroupDestroy,        "xgroup|destroy",         4, 2,  2, 1, kPrimary,   kForward,         kWrite)
 ROW(XgroupHelp,           "xgroup|help",            2, 0,  0, 0, kNodeLocal, kForward,         kLoading|kStale|kInquiry)
 ROW(XgroupSetid,          "xgroup|setid",          -5, 2,  2, 1, kPrimary,   kForward,         kWrite)
+ROW(Xidmprecord,          "xidmprecord",            5, 1,  1, 1, kPrimary,   kForward,         kWrite|kDenyOom|kFast|kNewer)
 ROW(Xinfo,                "xinfo",                 -2, 0,  0, 0, kPrimary,   kForward,         kNoFlags)
 ROW(XinfoConsumers,       "xinfo|consumers",        4, 2,  2, 1, kNodeLocal, kForward,         kReadonly)
 ROW(XinfoGroups,          "xinfo|groups",           3, 2,  2, 1, kNodeLocal, kForward,         kReadonly)
 ROW(XinfoHelp,            "xinfo|help",             2, 0,  0, 0, kNodeLocal, kForward,         kLoading|kStale|kInquiry)
 ROW(XinfoStream,          "xinfo|stream",          -3, 2,  2, 1, kNodeLocal, kForward,         kReadonly)
 ROW(Xlen,                 "xlen",                   2, 1,  1, 1, kAnywhere,  kForward,         kReadonly|kFast)
+ROW(Xnack,                "xnack",                 -7, 1,  1, 1, kPrimary,   kForward,         kWrite|kFast|kNewer)
 ROW(Xpending,             "xpending",              -3, 1,  1, 1, kNodeLocal, kForward,         kReadonly)
 ROW(Xrange,               "xrange",                -4, 1,  1, 1, kAnywhere,  kForward,         kReadonly)
 ROW(Xread,                "xread",                 -4, 0,  0, 0, kAnywhere,  kBlockingIfAsked, kReadonly|kBlocking|kMovableKeys)
@@ -436,7 +470,9 @@ ROW(Xtrim,                "xtrim",                 -4, 1,  1, 1, kPrimary,   kFo
 ROW(Append,      "append",       3, 1,  1, 1, kPrimary,  kForward, kWrite|kDenyOom|kFast)
 ROW(Decr,        "decr",         2, 1,  1, 1, kPrimary,  kForward, kWrite|kDenyOom|kFast)
 ROW(Decrby,      "decrby",       3, 1,  1, 1, kPrimary,  kForward, kWrite|kDenyOom|kFast)
+ROW(Delex,       "delex",       -2, 1,  1, 1, kPrimary,  kForward, kWrite|kFast|kNewer)
 ROW(Delifeq,     "delifeq",      3, 1,  1, 1, kPrimary,  kForward, kWrite|kFast|kNewer)
+ROW(Digest,      "digest",       2, 1,  1, 1, kAnywhere, kForward, kReadonly|kFast|kNewer)
 ROW(Get,         "get",          2, 1,  1, 1, kAnywhere, kForward, kReadonly|kFast)
 ROW(Getdel,      "getdel",       2, 1,  1, 1, kPrimary,  kForward, kWrite|kFast)
 ROW(Getex,       "getex",       -2, 1,  1, 1, kPrimary,  kForward, kWrite|kFast)
@@ -445,6 +481,7 @@ ROW(Getset,      "getset",       3, 1,  1, 1, kPrimary,  kForward, kWrite|kDenyO
 ROW(Incr,        "incr",         2, 1,  1, 1, kPrimary,  kForward, kWrite|kDenyOom|kFast)
 ROW(Incrby,      "incrby",       3, 1,  1, 1, kPrimary,  kForward, kWrite|kDenyOom|kFast)
 ROW(Incrbyfloat, "incrbyfloat",  3, 1,  1, 1, kPrimary,  kForward, kWrite|kDenyOom|kFast)
+ROW(Increx,      "increx",      -2, 1,  1, 1, kPrimary,  kForward, kWrite|kDenyOom|kFast|kNewer)
 ROW(Lcs,         "lcs",         -3, 1,  2, 1, kAnywhere, kForward, kReadonly)
 ROW(Mget,        "mget",        -2, 1, -1, 1, kAnywhere, kForward, kReadonly|kFast)
 ROW(Mset,        "mset",        -3, 1, -1, 2, kPrimary,  kForward, kWrite|kDenyOom)

@@ -86,8 +86,8 @@ def arity_flags_and_keys_are_those_of_command(stage):
         of_redis = live[name]
         if of_the_tables_version():
             same = "newer" not in flags and (arity, flags - NOT_IN_COMMAND, keys) == of_redis
-        else:  # (WAIT blocks in Redis 7.0, too, and is not flagged so.)
-            same = keys == of_redis[2] and (name == "wait" or not (flags ^ of_redis[1]) & DECISIVE)
+        else:  # (WAIT blocks in Redis 7.0 and WAITAOF in 7.2, too, and are not flagged so.)
+            same = keys == of_redis[2] and (name in ("wait", "waitaof") or not (flags ^ of_redis[1]) & DECISIVE)
         if not same:
             wrong.append(f"{name}: the table says {table[name]}, COMMAND {live[name]}")
     assert not wrong, "\n".join(wrong)

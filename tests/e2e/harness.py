@@ -94,9 +94,9 @@ def server_has(redis, valkey=(7, 2)):
 
 
 def loses_failed_logins():
-    """Redis 8.0.2 and Valkey 8.1.1 do not answer a failed AUTH behind a reply that has not left yet."""
+    """Redis from 7.2 on and Valkey before 9 do not answer a failed AUTH behind a reply that has not left yet."""
     kind, version = server_version()
-    return version[:2] == {"redis": (8, 0), "valkey": (8, 1)}[kind]
+    return version >= (7, 2) if kind == "redis" else version < (9,)
 
 
 class Late(AssertionError):

@@ -49,5 +49,7 @@ TEST_CASE("an older server cannot load what a newer one copies, but for Valkey 9
   CHECK_FALSE(copies(kRedis70, kRedis60));
   CHECK_FALSE(copies(kRedis80, kValkey9));
   CHECK_FALSE(copies(kValkey9, kRedis70));
+  CHECK_FALSE(copies(server_release("8.6.2", "", ""), kRedis80));
+  CHECK_FALSE(copies(server_release("8.8.0", "", ""), server_release("8.6.2", "", "")));
   CHECK(copies(server_release("12.0.0", "", ""), kRedis60));  // which nobody knows
 }

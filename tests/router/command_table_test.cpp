@@ -278,7 +278,7 @@ TEST_CASE("each special handling is for exactly its commands") {
        "cluster|flushslots", "cluster|forget", "cluster|meet", "cluster|replicate", "cluster|reset",
        "cluster|saveconfig", "cluster|set-config-epoch", "cluster|setslot",
        "cluster|cancelslotmigrations", "cluster|flushslot", "cluster|migrateslots",
-       "cluster|syncslots"});
+       "cluster|syncslots", "cluster|migration", "trimslots"});
   // What Redis flags as blocking is all handled as such.
   for (const CommandRow& r : all_commands()) {
     INFO(r.name);
@@ -299,7 +299,11 @@ TEST_CASE("XREAD and XREADGROUP block when they are asked to") {
   CHECK_FALSE(blocks({"XREAD", "COUNT", "2", "STREAMS", "block", "0"}));
   CHECK_FALSE(blocks({"XREAD", "STREAMS", "s", "BLOCK"}));
   CHECK_FALSE(blocks({"XREADGROUP", "GROUP", "block", "block", "STREAMS", "s", ">"}));
-  CHECK_FALSE(blocks({"XREAD", "NONSENSE", "BLOCK", "0", "STREAMS", "s", "0"}));
+
+  // Options of newer servers do not hide BLOCK.
+  CHECK(blocks({"XREADGROUP", "GROUP", "g", "c", "CLAIM", "9", "BLOCK", "0", "STREAMS", "s", ">"}));
+  CHECK_FALSE(blocks({"XREADGROUP", "GROUP", "g", "c", "CLAIM", "9", "STREAMS", "s", ">"}));
+  CHECK(blocks({"XREAD", "UNKNOWN", "BLOCK", "0", "STREAMS", "s", "0"}));
 
   // Only the beginning is known: the option may follow.
   CHECK(blocks({"XREAD", "COUNT", "1", "COUNT", "1", "COUNT", "1"}));
