@@ -57,6 +57,7 @@ void RedisPilot::Machine::tell_trouble(Instant now) {
 }
 
 void RedisPilot::Machine::tell_persistence() {
+  if (known.loading) return;  // Redis reports aof_enabled:0 while it loads
   if (extras.appends.value_or(true) || saves.value_or(true) || told_unsaved == known.run_id) return;
   told_unsaved = known.run_id;
   emit("redis_keeps_nothing",

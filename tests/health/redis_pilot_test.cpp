@@ -731,6 +731,10 @@ TEST_CASE("a Redis that keeps nothing on its disk is told of, once a process") {
   s.pass(0);
   CHECK_FALSE(s.told("redis_keeps_nothing"));  // INFO does not say
   s.redis.extra_info = "aof_enabled:0\r\n";
+  s.redis.loading = true;
+  s.pass(20'000);
+  CHECK_FALSE(s.told("redis_keeps_nothing"));  // it may be loading its AOF
+  s.redis.loading = false;
   s.pass(20'000);
   CHECK(std::count_if(s.events.begin(), s.events.end(),
                       [](const auto& event) { return event.name == "redis_keeps_nothing"; }) == 1);
