@@ -1,6 +1,5 @@
 #include "session/own_command.h"
 
-#include <algorithm>
 #include <optional>
 #include <vector>
 
@@ -13,8 +12,7 @@ namespace {
 // socket.
 constexpr std::size_t kHeadBytesMax = 512;
 
-// What is left out of MONITOR. None of these changes data, so a client that copies the spelling
-// hides nothing that does.
+// The commands that azimuth sends on its own account, and leaves out of MONITOR.
 constexpr std::string_view kAsked[] = {
     "acl",  "auth",  "client", "command", "discard", "hello",    "info",  "multi",
     "ping", "reset", "role",   "script",  "select",  "spublish", "touch", "wait"};
@@ -30,7 +28,10 @@ std::optional<bool> is_own_line(std::string_view bytes) noexcept {
   const std::size_t before = head.find(kBegin);
   const std::size_t from = before + kBegin.size();
   const std::size_t to = before != head.npos ? head.find('"', from) : head.npos;
-  if (to != head.npos) return is_own_name(head.substr(from, to - from));
+  if (to != head.npos) {
+    // Azimuth runs no scripts, and cannot respell what a client's script calls.
+    return !head.substr(0, before).ends_with(" lua") && is_own_name(head.substr(from, to - from));
+  }
   const bool ends = head.size() == kHeadBytesMax || head.find('\r') != head.npos;
   return ends ? std::optional(false) : std::nullopt;
 }
@@ -44,13 +45,16 @@ std::string own_name(std::string_view name) {
   return out;
 }
 
-bool is_own_name(std::string_view name) noexcept {
-  if (name.size() < 2 || !is_upper(name.back())) return false;
+bool is_own_name(std::string_view name) noexcept { return forwarded_name(name) != name; }
+
+std::string_view forwarded_name(std::string_view name) noexcept {
+  if (name.size() < 2 || !is_upper(name.back())) return name;
   const std::string_view most = name.substr(0, name.size() - 1);
   const char last = static_cast<char>(name.back() + 32);
-  return std::any_of(std::begin(kAsked), std::end(kAsked), [&](std::string_view each) {
-    return each.size() == name.size() && each.starts_with(most) && each.back() == last;
-  });
+  for (const std::string_view each : kAsked) {
+    if (each.size() == name.size() && each.starts_with(most) && each.back() == last) return each;
+  }
+  return name;
 }
 
 void append_own_request(std::string& out, std::span<const std::string_view> args) {

@@ -16,6 +16,9 @@ namespace azimuth {
 std::string own_name(std::string_view name);
 // Whether azimuth asks this, and spells it so.
 bool is_own_name(std::string_view name) noexcept;
+// The name under which a client's command goes to Redis: in lower case if the client has copied
+// azimuth's spelling, which would hide the command from MONITOR. Any other name is unchanged.
+std::string_view forwarded_name(std::string_view name) noexcept;
 
 // A request as append_request() writes it, with its first word so spelled.
 void append_own_request(std::string& out, std::span<const std::string_view> args);

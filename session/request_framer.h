@@ -23,6 +23,7 @@
 #pragma once
 
 #include <array>
+#include <bit>
 #include <cstddef>
 #include <cstdint>
 #include <cstring>
@@ -87,8 +88,8 @@ struct RequestFrame {
   std::uint32_t argc = 0;    // all its arguments
   std::uint32_t stored = 0;  // those in args
   std::array<std::string_view, kFrameArgsStored> args;  // point into the block, or inline_args
-  // It goes to Redis as encode_request writes it: an inline command, or one with a wrong line end.
-  // Any other one is in that form already.
+  // It goes to Redis as encode_request writes it: an inline command, one with a wrong line end, or
+  // one whose name may be spelled like azimuth's own (own_command.h). Any other is sent as it came.
   bool rewritten = false;
   bool inlined = false;
   InlineArgs inline_args;
@@ -101,6 +102,15 @@ FrameStatus frame_request_slow(const char* begin, const char* end, const Request
 namespace framing {
 
 inline bool ends_line(const char* p) noexcept { return std::memcmp(p, "\r\n", 2) == 0; }
+
+// Whether a bulk string may end in a small letter and a capital, as "rolE" does. Only the case bits
+// are compared. Of a shorter string this reads the line end in front of it, which never matches.
+inline bool may_be_own_spelling(std::string_view bulk) noexcept {
+  using Pair = std::array<char, 2>;
+  std::uint16_t last = 0;
+  std::memcpy(&last, bulk.data() + bulk.size() - 2, 2);
+  return (last & 0x2020) == std::bit_cast<std::uint16_t>(Pair{0x20, 0});
+}
 
 // A header line's length of two or more digits; false leaves the matter to the slow path. On entry
 // p is at the first digit, on success behind the line. Needs at least 5 readable bytes.
@@ -167,7 +177,7 @@ inline FrameStatus frame_request(const char* begin, const char* end, const Reque
   out.size = static_cast<std::size_t>(p - begin);
   out.argc = static_cast<std::uint32_t>(argc);
   out.stored = argc < kFrameArgsStored ? static_cast<std::uint32_t>(argc) : kFrameArgsStored;
-  out.rewritten = false;
+  out.rewritten = framing::may_be_own_spelling(out.args[0]);
   out.inlined = false;
   return FrameStatus::kComplete;
 }

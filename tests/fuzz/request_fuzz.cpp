@@ -52,7 +52,8 @@ std::size_t one_request(const std::string& text, unsigned choice, const RequestL
     if (status == FrameStatus::kComplete) {
       const auto again = reference::read_request(encode_request(args));
       AGREE(again.args == expected.args);
-      AGREE(frame.rewritten == (encode_request(args) != text.substr(0, frame.size)));
+      const bool same = encode_request(args) == text.substr(0, frame.size);
+      AGREE(frame.rewritten == (!same || framing::may_be_own_spelling(args[0])));
     }
   }
 

@@ -31,6 +31,7 @@ TEST_CASE("azimuth's own commands are spelled as nobody spells them") {
   CHECK(azimuth::own_request(std::vector<std::string_view>{"WAIT", "1", "0"}) ==
         "*3\r\n$4\r\nwaiT\r\n$1\r\n1\r\n$1\r\n0\r\n");
   CHECK(azimuth::is_own_name("scripT"));
+  CHECK(azimuth::forwarded_name("scripT") == "script");
   for (const char* name : {"ROLE", "role", "Role", "rOLE", "roLE", "E", "", "client|lisT", "flushalL"}) {
     INFO(name);
     CHECK_FALSE(azimuth::is_own_name(name));
@@ -43,7 +44,7 @@ TEST_CASE("MONITOR shows clients' commands, however its lines are cut") {
       before + "\"set\" \"k\" \"" + std::string(3000, 'v') + "] \\\"rolE\\\"\"\r\n";
   const std::string first = "+OK\r\n" + before + "\"ROLE\"\r\n";
   const std::string last = before + "\"role\"\r\n+1.1 [3 unix:/run/r.sock] \"ping\"\r\n" +
-                           "+1.2 [0 lua] \"get\" \"a\"\r\n" + long_line +
+                           "+1.2 [0 lua] \"toucH\" \"a\"\r\n" + long_line +
                            "$12\r\n+1 [] \"rolE\"\r\n+PONG\r\n";
   const std::string said = first + before + "\"rolE\"\r\n" + before +
                            "\"hellO\" \"2\" \"AUTH\" \"(redacted)\" \"(redacted)\"\r\n" + last;

@@ -35,7 +35,8 @@ Framed frame_block(const std::string& text, const RequestLimits& limits) {
     collect_args(out, exact.data(), args);
     // What goes to Redis as it came has each byte in its place, and nothing else is written anew.
     const bool same = encode_request(args) == std::string_view(exact.data(), out.size);
-    if (out.rewritten == same) FAIL("rewritten: " << out.rewritten);
+    const bool as_it_came = same && !azimuth::framing::may_be_own_spelling(args[0]);
+    if (out.rewritten == as_it_came) FAIL("rewritten: " << out.rewritten);
   }
   return result;
 }
