@@ -87,10 +87,10 @@ def what_only_the_primary_has_is_confirmed_to_nobody(stage):
                         assert each.cmd("SET", "settled", node.id) == "OK"
                     for replica in replicas:
                         replica.redis.freeze()
-                    blocked.send("BLMOVE", "from", "to", "LEFT", "RIGHT", "20")
-                    wait_until(lambda: primary.redis_info("blocked_clients") == "1", 20, "BLMOVE")
+                    blocked.send("BRPOPLPUSH", "from", "to", "20")
+                    wait_until(lambda: primary.redis_info("blocked_clients") == "1", 20, "BRPOPLPUSH")
                     assert other.cmd("SADD", "set", node.id) == 1 and other.cmd("RPUSH", "from", "x") == 1
-                    replies = {"SADD": client.cmd("SADD", "set", node.id), "BLMOVE": blocked.reply()}
+                    replies = {"SADD": client.cmd("SADD", "set", node.id), "BRPOPLPUSH": blocked.reply()}
                     assert client.cmd("AZIMUTH", "CONSISTENCY", "strong") == "OK"
                     replies["SMEMBERS"] = client.cmd("SMEMBERS", "set")
                     for replica in replicas:
@@ -108,7 +108,8 @@ def a_clients_own_wait_counts_what_replicas_have(stage):
         primary = cluster.wait_whole()
         replicas = [node for node in cluster.nodes if node is not primary]
         with primary.redis.connect() as admin:
-            assert admin.cmd("ACL", "SETUSER", "app", "on", ">p", "~*", "+@all", "resetchannels") == "OK"
+            mute = "resetchannels" if harness.server_has(redis=(6, 2)) else "-publish"
+            assert admin.cmd("ACL", "SETUSER", "app", "on", ">p", "~*", "+@all", mute) == "OK"
         for node in (primary, replicas[0]):
             for user in ("default", "app"):
                 with node.client(timeout=30) as client:
