@@ -133,7 +133,11 @@ bool RedisPilot::Machine::hold_fence(Instant now) {
   const std::int64_t wanted = wanted_fence();
   const std::int64_t is = min_replicas.value_or(0);
   const bool held = wanted == kFencedCount ? is >= kFencedCount : is == wanted;
-  if (held || pending_refusal(now, kFenceName)) return false;
+  // A refusal keeps this Redis from being elected until an attempt succeeds, so it is retried even
+  // if the fence is right already.
+  const auto refusal = refusals.find(kFenceName);
+  const bool in_trouble = refusal != refusals.end() && !refusal->second.text.empty();
+  if ((held && !in_trouble) || pending_refusal(now, kFenceName)) return false;
   set_fence(now, wanted);
   return true;
 }

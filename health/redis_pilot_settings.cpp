@@ -26,6 +26,8 @@ bool contains(std::string_view text, std::string_view part) {
 }  // namespace
 
 std::string explain_refusal(std::string_view what, std::string_view error) {
+  // Redis 6 says this instead of LOADING.
+  if (error.starts_with("ERR Only CONFIG GET is allowed during loading")) return {};
   // The arguments tell nothing, and differ from one try to the next.
   error = error.substr(0, error.find(", with args"));
   const std::string said = std::string(error.substr(0, kErrorBytesMax));

@@ -593,6 +593,19 @@ TEST_CASE("trouble says what is refused and what to do, until it is over") {
   CHECK(s.redis.config["repl-backlog-ttl"] == "0");
 }
 
+TEST_CASE("a Redis that restarts fenced and refuses CONFIG SET for a while can lead afterwards") {
+  const bool loads = GENERATE(true, false);
+  Story s;
+  s.pass(0);
+  s.redis.errors["CONFIG SET"] = loads ? "ERR Only CONFIG GET is allowed during loading" : "NOPERM";
+  s.lose();
+  s.pass(1000);
+  CHECK(s.pilot.facts().trouble.empty() == loads);
+  s.redis.errors.clear();
+  s.pass(6000);
+  CHECK(s.pilot.facts().trouble.empty());
+}
+
 TEST_CASE("a Redis that cannot be asked is not counted on") {
   Story s;
   s.redis.errors["INFO"] = "NOAUTH Authentication required.";
