@@ -13,11 +13,10 @@ libstdc++6"
 # `azimuth dev` starts a redis-server of its own; redis-cli types the first command.
 AZIMUTH_DEV_PACKAGES="redis-server redis-tools"
 
-# What the test programs use besides: Python, its Redis clients and job queues, the Node.js clients, openssl
-# for certificates, clang for libFuzzer, the linters.
+# What the test programs use besides: Python, its Redis clients and job queues, Sidekiq, the Node.js
+# clients, openssl for certificates, clang for libFuzzer, the linters.
 AZIMUTH_TEST_PACKAGES="python3 python3-redis python3-hiredis python3-celery python3-rq python3-yaml nodejs npm \
-ca-certificates git \
-procps iproute2 openssl clang libclang-rt-14-dev clang-tidy python3-flake8"
+ruby-sidekiq ca-certificates git procps iproute2 openssl clang libclang-rt-14-dev clang-tidy python3-flake8"
 
 azimuth_say() { printf '== %s\n' "$*"; }
 azimuth_die() {

@@ -1,39 +1,39 @@
-// One part of a BullMQ application, for tests/e2e/job_queues_test.py:
-//   node bullmq.mjs HOST PORT add N | work FILE | count
-// A job is done when its name stands in FILE.
-import { appendFileSync } from "node:fs";
+// The BullMQ application of tests/e2e/queues.py:
+//   node bullmq.mjs add N | work
+import { appendFileSync, statSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Queue, Worker } from "bullmq";
 import { Redis } from "ioredis";
 
-const [host, port, part, argument] = process.argv.slice(2);
-const connect = () => new Redis({ host, port: Number(port), maxRetriesPerRequest: null });
-const heard = [];
+const { REDIS_URL, GATE_FILE, DONE_FILE } = process.env;
+const [part, count] = process.argv.slice(2);
 
+const { sendCommand } = Redis.prototype;
+Redis.prototype.sendCommand = function (command, ...rest) {
+  command.promise.catch((error) => {
+    if (error.name === "ReplyError") console.error(`error reply: ${error.message}`);
+  });
+  return sendCommand.call(this, command, ...rest);
+};
+
+async function note({ data: { number } }) {
+  await sleep(5);
+  while (statSync(GATE_FILE).size <= number) await sleep(20);
+  appendFileSync(DONE_FILE, `${number}\n`);
+}
+
+const connection = new Redis(REDIS_URL, { maxRetriesPerRequest: null });
 if (part === "work") {
-  const worker = new Worker(
-    "test",
-    async (job) => {
-      await new Promise((resolve) => setTimeout(resolve, 20));
-      appendFileSync(argument, `${job.name}\n`);
-    },
-    // What a lost connection has left behind is found again soon.
-    { connection: connect(), concurrency: 8, lockDuration: 3000, stalledInterval: 1000, maxStalledCount: 100 },
-  );
+  // What a lost connection has left behind is found again soon.
+  const stalled = { lockDuration: 3000, stalledInterval: 1000, maxStalledCount: 100 };
+  const worker = new Worker("test", note, { connection, concurrency: 4, ...stalled });
+  worker.once("ready", () => console.error("worker ready"));
   worker.on("error", (error) => console.error(String(error)));
-  worker.on("failed", (job, error) => console.error("failed", job?.name, String(error)));
-  worker.on("ready", () => console.log("ready"));
-  process.on("SIGTERM", () => process.exit(0));
+  worker.on("failed", (job, error) => console.error("failed", job?.data.number, String(error)));
 } else {
-  const connection = connect();
-  connection.on("error", (error) => heard.push(String(error)));
   const queue = new Queue("test", { connection });
-  queue.on("error", () => {});
-  if (part === "add") {
-    const jobs = Array.from({ length: Number(argument) }, (_, n) => ({ name: `job${n}`, data: { n }, opts: { attempts: 1 } }));
-    while (jobs.length > 0) await queue.addBulk(jobs.splice(0, 500));
-  }
-  const workers = await queue.getWorkers();
-  console.log(JSON.stringify({ ...(await queue.getJobCounts()), workers: workers.length }));
+  const jobs = Array.from({ length: Number(count) }, (_, number) => ({ name: "note", data: { number } }));
+  while (jobs.length > 0) await queue.addBulk(jobs.splice(0, 500));
   await queue.close();
   connection.disconnect();
 }

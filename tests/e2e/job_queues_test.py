@@ -1,14 +1,16 @@
 #!/usr/bin/python3
-"""What job queues and their dashboards rely on (BullMQ, Celery, RQ)."""
+"""What job queues and their dashboards rely on (BullMQ, Celery, RQ, Sidekiq)."""
+import contextlib
 import hashlib
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import harness
 import node_modules
 from cluster import Cluster
 from harness import needs, only_azimuth, wait_until
-from queues import BullMq, Celery, Rq
-from resp import RespError
+from queues import BullMq, Celery, Rq, Sidekiq, SupervisedRq
+from resp import Closed, RespError
 
 
 @only_azimuth
@@ -104,21 +106,41 @@ def replicas_are_named_as_clients_reach_them(stage):
                 assert {int(port) for _, port, _ in client.cmd("ROLE")[2]} == ports
 
 
-# --- real queues: no worker ends, no job that was done is recorded as failed, all are done ---------------------
+# --- real queues: a loss of Redis costs them no more workers and jobs than it does on redis-server ---------------
 
 
-def play(stage, address, trouble, losses=1, celery_address=None):
-    """Three queues at once, with `trouble` in the middle of their work, which loses Redis so many times."""
+def play(stage, address, lose_redis, losses=1, settle=lambda: None):
+    """Calls `lose_redis` so many times, each in the middle of all queues' work, and `settle` some time before."""
     jobs = stage.options.jobs
-    queues = [BullMq(address, jobs), Celery(celery_address or address, jobs // 4), Rq(address, 20)]
-    queues[0].folder = node_modules.modules_directory(stage.options)
+    busy = [BullMq(address, jobs, node_modules.modules_directory(stage.options)), Celery(address, jobs),
+            SupervisedRq(address, jobs), Sidekiq(address, jobs)]
+    idle = Rq(address, 10)
+    queues = [*busy, idle]
+
+    def work(allowed, awaited):
+        for queue in busy:
+            queue.allow(allowed)
+        for queue in busy:
+            queue.wait_for_job(awaited)
+
     try:
         for queue in queues:
-            queue.begin()
-        busy = [queue for queue in queues if not queue.waits]
-        trouble(lambda share: wait_until(lambda: all(queue.done() >= queue.jobs * share for queue in busy), 600, "half-way"))
+            queue.start_workers()
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda queue: queue.add(), busy))
         for queue in queues:
-            queue.finish(60 + jobs / 50, losses)
+            queue.wait_for_workers()
+        share = jobs // (losses + 2)  # one before the first loss, one at each, one after the last
+        for loss in range(1, losses + 1):
+            work(allowed=loss * share, awaited=loss * share - 10)  # the very last ones may have been lost
+            settle()
+            work(allowed=(loss + 1) * share, awaited=loss * share + 10)
+            lose_redis()
+        for queue in queues:
+            queue.allow(jobs)
+        idle.add()
+        for queue in queues:
+            queue.finish(losses)
     finally:
         for queue in queues:
             queue.end()
@@ -126,40 +148,43 @@ def play(stage, address, trouble, losses=1, celery_address=None):
 
 @harness.test
 def queues_outlast_a_redis_that_is_away_for_8_seconds(stage):
-    redis = stage.redis("--appendonly", "yes", "--appendfsync", "always")
+    """That is longer than azimuth lets commands wait."""
+    redis = stage.redis("--appendonly", "yes", "--appendfsync", "no")
+    front = stage.azimuth(redis)
 
-    def away(until_done):
-        until_done(0.2)
+    def serves():
+        with contextlib.suppress(OSError, Closed), front.connect() as client:
+            return client.cmd("SET", "back", "1") == "OK"
+
+    def stay_away():
         redis.kill()
         time.sleep(8)
         redis.restart()
+        wait_until(serves, what="Redis is back")
 
-    # Celery 5.2 hears nothing more of a broker that has taken its connection and closed it: this one waits for longer.
-    patient = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=15000"])
-    play(stage, stage.azimuth(redis).address, away, celery_address=patient.address)
+    play(stage, front.address, stay_away)
 
 
 @only_azimuth
 def queues_outlast_the_loss_of_primaries(stage):
-    kills = stage.options.kills
-    with Cluster(stage, 3, listen='durability = "quorum"', errors=False) as cluster:
-        cluster.wait_whole()
+    with Cluster(stage, 3, listen=f'durability = "{stage.options.durability}"', errors=False) as cluster:
+        first = cluster.wait_whole()
+        replica = next(node for node in cluster.nodes if node is not first)
 
-        def lose(until_done):
-            for number in range(kills):
-                until_done((number + 1) / (kills + 2))
-                primary = cluster.wait_whole()
-                primary.redis.kill()
-                cluster.wait_primary(but=primary)
-                primary.redis.restart()
+        def kill_primary():
+            primary = cluster.wait_primary()
+            primary.redis.kill()
+            cluster.wait_primary(but=primary)
+            primary.redis.restart()
 
-        play(stage, ("127.0.0.1", cluster.nodes[0].listen_port), lose, kills)
+        play(stage, ("127.0.0.1", replica.listen_port), kill_primary, stage.options.kills, cluster.wait_whole)
 
 
 def more_options(parser):
     node_modules.add_options(parser)
-    parser.add_argument("--jobs", type=int, default=1000, help="of BullMQ; the others have fewer")
+    parser.add_argument("--jobs", type=int, default=300, help="of each queue")
     parser.add_argument("--kills", type=int, default=1, help="of primaries")
+    parser.add_argument("--durability", choices=("async", "quorum"), default="async", help="in the cluster")
 
 
 if __name__ == "__main__":

@@ -1,124 +1,202 @@
-"""Real job queues: BullMQ, Celery and RQ, each with two workers of its own. A job writes its name into a file, so that
-what was done is known whatever the queue says."""
+"""Real job queues: BullMQ, Celery, RQ and Sidekiq, each with two workers. Their programs are in tests/clients.
+
+Jobs are numbered from 0. A job waits until GATE_FILE is longer than its number, so that a test can have all queues at
+work in the same moment, however fast each is. Then it appends its number to DONE_FILE, so that what was done is known
+whatever the queue says. Workers log every error reply, including those that their library swallows.
+"""
+import collections
+import contextlib
 import json
 import os
+import pathlib
+import re
+import signal
 import subprocess
 import sys
 import tempfile
 
 import harness
 from harness import wait_until
+from resp import Client
 
-CLIENTS = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "clients")
+CLIENTS = pathlib.Path(__file__).resolve().parents[1] / "clients"
+WORKERS = 2
+# What redis-server says too: after a restart, and to a library that is newer than it.
+USUAL_ERRORS = re.compile(r"LOADING|NOSCRIPT|ERR .*'SETINFO'")
 
 
 class JobQueue:
-    waits = False  # it is given its jobs when all is over
-    lost_max = 0  # jobs, each time that Redis is lost
+    database = 0
+    ready_line = "worker ready"
+    # What one loss of Redis may cost by the queue's own design, on redis-server too.
+    lost_max = 0
+    failed_max = 0
 
-    def __init__(self, address, jobs):
-        self.host, self.port = address
-        self.jobs = jobs
-        self.dir = tempfile.mkdtemp(prefix="queue-", dir=harness.directory())
-        self.done_file, self.log_file = os.path.join(self.dir, "done"), os.path.join(self.dir, "log")
+    def __init__(self, address, jobs, folder=CLIENTS):
+        self.name = type(self).__name__
+        self.address, self.jobs, self.folder = address, jobs, folder
+        files = pathlib.Path(tempfile.mkdtemp(prefix="queue-", dir=harness.directory()))
+        self.gate_file, self.done_file, self.log_file = files / "gate", files / "done", files / "log"
+        for file in (self.gate_file, self.done_file, self.log_file):
+            file.touch()
+        self.url = f"redis://{address[0]}:{address[1]}/{self.database}"
+        self.environment = dict(os.environ, REDIS_URL=self.url, GATE_FILE=self.gate_file, DONE_FILE=self.done_file,
+                                PYTHONPATH=CLIENTS, PYTHONDONTWRITEBYTECODE="1")
         self.workers = []
+        self.restarts = 0
 
-    def begin(self):
-        if not self.waits:
-            self.add()
-        for _ in range(2):
+    def add(self):
+        done = subprocess.run([*self.producer(), str(self.jobs)], capture_output=True, text=True, timeout=600,
+                              cwd=self.folder, env=self.environment)
+        assert done.returncode == 0, f"{self.name} adds no jobs:\n{done.stdout[-1500:]}\n{done.stderr[-2500:]}"
+
+    def start_workers(self):
+        while len(self.workers) < WORKERS:
             with open(self.log_file, "ab") as log:
-                self.workers.append(harness.spawn(self.worker(), log, stdout=log, cwd=self.folder, env=self.surroundings()))
+                self.workers.append(
+                    harness.spawn(self.worker(), log, stdout=log, cwd=self.folder, env=self.environment))
 
-    def surroundings(self):
-        return dict(os.environ)
+    def wait_for_workers(self):
+        """Some workers end if Redis is lost while they start."""
+        self._wait(lambda: self.log().count(self.ready_line) >= WORKERS, "the workers are ready")
 
-    def play(self, *argv):
-        done = subprocess.run(argv, capture_output=True, text=True, timeout=120, cwd=self.folder, env=self.surroundings())
-        assert done.returncode == 0, f"{argv}:\n{done.stdout[-1500:]}\n{done.stderr[-2500:]}"
-        return done.stdout
+    def allow(self, jobs):
+        """Lets the first so many jobs finish."""
+        os.truncate(self.gate_file, jobs)
+
+    def wait_for_job(self, number):
+        """Waits until this job or a later one is done."""
+        self._wait(lambda: max(self.done(), default=-1) >= number, f"job {number} is done")
+
+    def finish(self, losses):
+        """Waits for the remaining jobs, and checks that so many losses of Redis cost no more than on redis-server."""
+        def lost():
+            return self.jobs - len(self.done() | self.postponed())
+
+        self.wait_for_job(self.jobs - 1)
+        self._wait(lambda: self.waiting() == 0 and lost() <= self.lost_max * losses, "all jobs are done")
+        errors = collections.Counter(re.findall(r"error reply: (.*)", self.log()))
+        print(f"       {self.name}: {len(self.done())} of {self.jobs} done, {len(self.postponed() - self.done())} "
+              f"postponed, {self.failed()} failed, {self.restarts} restarts, errors {dict(errors)}", flush=True)
+        assert all(map(USUAL_ERRORS.match, errors)), f"{self.name} has heard {errors}"
+        assert self.failed() <= self.failed_max * losses, f"{self.name}: jobs have failed:\n{self.log()[-4000:]}"
+        assert self.restarts <= WORKERS * losses, f"{self.name}: workers end too often:\n{self.log()[-4000:]}"
+
+    def _wait(self, condition, what):
+        def holds():
+            for worker in [each for each in self.workers if each.poll() is not None]:
+                self.on_exit(worker)
+            return condition()
+
+        wait_until(holds, 90 + self.jobs / 25, f"{self.name}: {what}")
+
+    def on_exit(self, worker):
+        raise AssertionError(f"{self.name}: a worker has ended with {worker.returncode}:\n{self.log()[-4000:]}")
 
     def done(self):
-        try:
-            with open(self.done_file) as done:
-                return len(set(done.read().split()))
-        except FileNotFoundError:
-            return 0
+        return set(map(int, self.done_file.read_text().split()))
 
-    def finish(self, seconds, losses):
-        """All jobs are done, none of them is said to have failed, and the workers are still there."""
-        name = type(self).__name__
-        if self.waits:
-            self.add()
-        wait_until(lambda: self.done() >= self.jobs - self.lost_max * losses or self.ended(), seconds, f"{name}: {self.jobs} jobs are done")
-        assert not self.ended(), f"{name}: a worker has ended:\n{self.log()[-4000:]}"
-        failed = self.failed()
-        assert failed == 0, f"{name}: {failed} jobs that were done are recorded as failed:\n{self.log()[-4000:]}"
+    def postponed(self):
+        """Jobs that Redis still has, but that the queue delivers again only after minutes."""
+        return set()
 
-    def ended(self):
-        return any(worker.poll() is not None for worker in self.workers)
+    def ask(self, *command):
+        with Client(self.address, 30) as client:
+            return client.pipeline(["SELECT", self.database], command)[1]
 
     def log(self):
-        with open(self.log_file, errors="replace") as log:
-            return log.read()
+        return self.log_file.read_text(errors="replace")
 
     def end(self):
         for worker in self.workers:
-            worker.kill()
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(worker.pid, signal.SIGKILL)
             worker.wait(20)
 
 
 class BullMq(JobQueue):
-    folder = None  # where its modules are installed
-
-    def part(self, *what):
-        return ["node", "bullmq.mjs", self.host, str(self.port), *map(str, what)]
-
-    def add(self):
-        self.play(*self.part("add", self.jobs))
+    def producer(self):
+        return ["node", "bullmq.mjs", "add"]
 
     def worker(self):
-        return self.part("work", self.done_file)
+        return ["node", "bullmq.mjs", "work"]
+
+    def waiting(self):
+        return self.ask("LLEN", "bull:test:wait") + self.ask("LLEN", "bull:test:active")
 
     def failed(self):
-        return json.loads(self.play(*self.part("count")))["failed"]
+        return self.ask("ZCARD", "bull:test:failed")
 
 
-class PythonQueue(JobQueue):
-    folder = CLIENTS
+class Celery(JobQueue):
+    """A worker takes a job by BRPOP and only then records it in `unacked`. A job between the two is lost."""
 
-    def surroundings(self):
-        return dict(os.environ, REDIS_URL=f"redis://{self.host}:{self.port}/{self.database}", DONE_FILE=self.done_file,
-                    PYTHONPATH=CLIENTS, PYTHONDONTWRITEBYTECODE="1")
+    database, lost_max = 1, WORKERS
 
-    def part(self, *what):
-        return [sys.executable, "queue_tasks.py", *map(str, what)]
-
-    def add(self):
-        self.play(*self.part(f"add_{self.kind}", self.jobs))
-
-
-
-class Celery(PythonQueue):
-    """What Redis has taken off the list for a worker whose connection is lost at that moment is gone: on plain Redis, too."""
-
-    kind, database, lost_max = "celery", 1, 2
+    def producer(self):
+        return [sys.executable, "celery_tasks.py"]
 
     def worker(self):
-        return [sys.executable, "-m", "celery", "-A", "queue_tasks", "worker", "-c", "2", "-l", "warning",
+        return [sys.executable, "-m", "celery", "-A", "celery_tasks", "worker", "-c", "2", "-l", "warning",
                 "-n", f"worker{len(self.workers)}@test"]
+
+    def waiting(self):
+        return self.ask("LLEN", "celery")
+
+    def postponed(self):
+        return {int(json.loads(entry)[0]["headers"]["id"]) for entry in self.ask("HVALS", "unacked")}
 
     def failed(self):
         return self.log().count("raised unexpected")
 
 
-class Rq(PythonQueue):
-    """On plain Redis, too, a worker ends if the connection is lost while it has a job: these have none then."""
+class Rq(JobQueue):
+    """RQ reconnects only while it waits for a job, so its workers survive a loss only if they are idle."""
 
-    kind, database, waits = "rq", 2, True
+    database = 2
+    ready_line = "Listening on"
+
+    def producer(self):
+        return [sys.executable, "rq_tasks.py"]
 
     def worker(self):
-        return [sys.executable, "-m", "rq.cli", "worker", "--url", self.surroundings()["REDIS_URL"]]
+        return [sys.executable, "-m", "rq.cli", "worker", "--url", self.url, "--config", "rq_tasks"]
+
+    def waiting(self):
+        return self.ask("LLEN", "rq:queue:default")
 
     def failed(self):
-        return int(self.play(*self.part("failed_rq")))
+        return self.ask("ZCARD", "rq:failed:default")
+
+
+class SupervisedRq(Rq):
+    """A busy worker that loses its connection drops its job or records it as failed, and may end. It is restarted."""
+
+    database, lost_max, failed_max = 3, WORKERS, WORKERS
+
+    def worker(self):
+        return [*super().worker(), "--worker-class", "rq.SimpleWorker"]  # no fork for each job
+
+    def on_exit(self, worker):
+        self.workers.remove(worker)
+        self.restarts += 1
+        self.start_workers()
+
+
+class Sidekiq(JobQueue):
+    """Each thread takes its job by BRPOP and records it nowhere. A job whose reply does not arrive is lost."""
+
+    threads = 3
+    database, lost_max = 4, WORKERS * threads
+
+    def producer(self):
+        return ["ruby", "sidekiq_jobs.rb"]
+
+    def worker(self):
+        return ["sidekiq", "--require", "./sidekiq_jobs.rb", "--concurrency", str(self.threads)]
+
+    def waiting(self):
+        return self.ask("LLEN", "queue:default")
+
+    def failed(self):
+        return self.ask("ZCARD", "retry") + self.ask("ZCARD", "dead")

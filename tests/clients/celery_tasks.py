@@ -1,0 +1,39 @@
+"""The Celery application of tests/e2e/queues.py. Run with a number, it adds so many jobs."""
+import os
+import sys
+
+from celery import Celery, signals
+from kombu.transport import redis as transport
+
+import queue_tasks
+
+
+class Channel(transport.Channel):
+    """Avoids a bug of kombu 5.2 that strikes on redis-server too (github.com/celery/kombu/pull/2007): when the garbage
+    collector frees a channel that failed to connect, the worker stops polling the channel that replaced it."""
+
+    def __init__(self, *args, **kwargs):
+        try:
+            super().__init__(*args, **kwargs)
+        except Exception:
+            self.connection = None
+            raise
+
+
+transport.Transport.Channel = Channel
+
+app = Celery("celery_tasks", broker=os.environ["REDIS_URL"])
+app.conf.broker_transport_options = {"visibility_timeout": 5}
+app.conf.broker_connection_max_retries = None
+app.conf.worker_prefetch_multiplier = 1
+note = app.task(name="note")(queue_tasks.note)
+
+
+@signals.worker_ready.connect
+def say_ready(**_):
+    os.write(2, b"worker ready\n")
+
+
+if __name__ == "__main__":
+    for number in range(int(sys.argv[1])):
+        note.apply_async([number], task_id=str(number))
