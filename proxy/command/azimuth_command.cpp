@@ -2,7 +2,9 @@
 #include <charconv>
 
 #include "conf/consistency.h"
-#include "proxy/command/dispatch.h"
+#include "proxy/command/ask_all.h"
+#include "proxy/command/handlers.h"
+#include "proxy/command/permission.h"
 #include "session/reply_writer.h"
 #include "session/strict_integer.h"
 #include "session/words.h"
@@ -55,22 +57,23 @@ std::string set_scope(Worker& worker, Client& client, std::string_view wanted) {
     return level_help("session scope: write connection, user, client-name or node");
   }
   client.session.scope = *scope;
-  worker.enter_scope(client);
+  worker.backend().floors().enter_scope(client);
   return std::string(kOkReply);
 }
 
 // The floor rises to what the token says, and that of those who share the session.
 std::string take_token(Worker& worker, Client& client, const Result<Position>& position) {
   if (!position.ok()) return error_line("azimuth: " + position.error().message);
-  if (position->epoch > worker.topology().epoch) {
+  if (position->epoch > worker.backend().topology().epoch) {
     return "-TRYAGAIN azimuth: the token is of epoch " + std::to_string(position->epoch) +
-           ", and this node knows of " + std::to_string(worker.topology().epoch) + " yet\r\n";
+           ", and this node knows of " + std::to_string(worker.backend().topology().epoch) +
+           " yet\r\n";
   }
   Position& floor = client.session.floor;
-  worker.carry_floor(client);
+  worker.backend().floors().carry(client);
   const Position before = floor;
   floor = *position;
-  worker.carry_floor(client);
+  worker.backend().floors().carry(client);
   // (What this connection has seen itself may have no position yet, and is its own.)
   if (client.scope != nullptr) client.scope->raise(floor);
   floor = with_token(before, floor);
@@ -98,39 +101,30 @@ std::string_view connection_of(const SessionView& view, const CommandRow* row, b
       return to_string(channel_of(view, row, blocks));
   }
   if (view.in_multi || view.watching) return "dedicated";
-  switch (role_for(view, row)) {
-    case Role::kReads:
-      return "reads";
-    case Role::kScripts:
-      return "scripts";
-    case Role::kWrites:
-    case Role::kQuorum:
-    case Role::kReplica:
-    case Role::kDedicated:
-    case Role::kAuth:
-      break;
-  }
-  return "writes";
+  const Role role = role_for(view, row);
+  return role == Role::kReads ? "reads" : role == Role::kScripts ? "scripts" : "writes";
 }
 
-void append_route(std::string& out, const Worker& worker, Client& client,
+void append_route(std::string& out, Worker& worker, Client& client,
                   std::span<const std::string_view> command) {
   const CommandRow* row = resolve(command, worker.extra_commands());
   const bool blocks = row != nullptr && asks_to_block(*row, command);
   // A transaction's own connection, or another that it keeps, decides before the gate does.
   const bool own = client.pinned() && !client.session.in_multi && !client.session.watching;
-  const Scope::Sight shared = worker.shared_sight(client);
-  const SessionView view = worker.view_of(client, shared);
+  const Scope::Sight shared = Floors::shared_sight(client);
+  const SessionView view = worker.backend().floors().view_of(client, shared);
   const Route route =
-      own ? decide(worker.topology(), view, row, {}, blocks)
-          : worker.replica()
+      own ? decide(worker.backend().topology(), view, row, {}, blocks)
+          : worker.backend()
+                .replica()
                 .pick(client, row, view, shared, blocks, encode_request(command).size())
                 .route;
   const bool somebody = route.member >= 0;
   append_map(out, client.session.protocol, 4);
   append_bulk(out, "node");
-  append_bulk(out, somebody ? worker.topology().members[static_cast<size_t>(route.member)].id
-                            : std::string());
+  append_bulk(out, somebody
+                       ? worker.backend().topology().members[static_cast<size_t>(route.member)].id
+                       : std::string());
   append_bulk(out, "connection");
   append_bulk(out, connection_of(view, row, blocks));
   append_bulk(out, "reason");
@@ -197,8 +191,8 @@ bool needs_right(std::span<const std::string_view> args) {
   const std::string_view sub = args.size() > 1 ? args[1] : std::string_view();
   if (same_word(sub, "status") || same_word(sub, "members")) return args.size() == 2;
   if (same_word(sub, "slowlog")) {
-    return args.size() >= 3 && (same_word(args[2], "get") || same_word(args[2], "len") ||
-                                same_word(args[2], "reset"));
+    return args.size() >= 3 &&
+           (same_word(args[2], "get") || same_word(args[2], "len") || same_word(args[2], "reset"));
   }
   return (same_word(sub, "switchover") && args.size() <= 3) ||
          (same_word(sub, "elect") && args.size() == 4 && same_word(args[2], "force")) ||
@@ -215,7 +209,7 @@ Step ask_right(Worker& worker, Client& client, const Request& request) {
   std::string why_not;
   if (is_group_wish(request.args()[1]) && !worker.process().ask_group) {
     why_not = "azimuth: this node is in no cluster";
-  } else if (worker.topology().vacant() && !worker.settings().redis) {
+  } else if (worker.backend().topology().vacant() && !worker.settings().redis) {
     why_not =
         "azimuth: there is no primary and no Redis here that could allow it: ask a member, or the "
         "admin listener";
@@ -237,11 +231,11 @@ void perform_slowlog(Worker& worker, Client& client, std::span<const std::string
     }
     count = *asked;
   }
-  struct Gathered {
+  struct Logs {
     std::mutex mutex;
     std::vector<std::vector<SlowlogEntry>> logs;
   };
-  const auto gathered = std::make_shared<Gathered>();
+  const auto gathered = std::make_shared<Logs>();
   const bool reset = same_word(what, "reset");
   const auto ask = [gathered, reset](Worker& each, std::string&) {
     if (reset) each.slowlog().reset();
@@ -249,30 +243,32 @@ void perform_slowlog(Worker& worker, Client& client, std::span<const std::string
     gathered->logs.push_back(each.slowlog().copy());
   };
   const std::string word(what);
-  worker.ask_all(client, ask, [gathered, count, word](Client& asking, const std::string&) {
-    std::string out;
-    const bool all = !same_word(word, "get") || count < 0;
-    const size_t most = all ? SIZE_MAX : static_cast<size_t>(count);
-    const std::vector<SlowlogEntry> entries = merge_slowlogs(std::move(gathered->logs), most);
-    if (same_word(word, "reset")) {
-      out = kOkReply;
-    } else if (same_word(word, "len")) {
-      append_integer(out, static_cast<int64_t>(entries.size()));
-    } else {
-      append_array(out, entries.size());
-      for (const SlowlogEntry& entry : entries) {
-        append_array(out, 6);
-        append_integer(out, static_cast<int64_t>(entry.id));
-        append_integer(out, entry.unix_time_s);
-        append_integer(out, static_cast<int64_t>(entry.duration_us));
-        append_array(out, entry.args.size());
-        for (const std::string& arg : entry.args) append_bulk(out, arg);
-        append_bulk(out, entry.client_address);
-        append_bulk(out, entry.client_name);
-      }
-    }
-    answer(*asking.worker, asking, out);
-  });
+  ask_all(worker, client, ask,
+          [gathered, count, word](Worker& home, Client& asking, const std::string&) {
+            std::string out;
+            const bool all = !same_word(word, "get") || count < 0;
+            const size_t most = all ? SIZE_MAX : static_cast<size_t>(count);
+            const std::vector<SlowlogEntry> entries =
+                merge_slowlogs(std::move(gathered->logs), most);
+            if (same_word(word, "reset")) {
+              out = kOkReply;
+            } else if (same_word(word, "len")) {
+              append_integer(out, static_cast<int64_t>(entries.size()));
+            } else {
+              append_array(out, entries.size());
+              for (const SlowlogEntry& entry : entries) {
+                append_array(out, 6);
+                append_integer(out, static_cast<int64_t>(entry.id));
+                append_integer(out, entry.unix_time_s);
+                append_integer(out, static_cast<int64_t>(entry.duration_us));
+                append_array(out, entry.args.size());
+                for (const std::string& arg : entry.args) append_bulk(out, arg);
+                append_bulk(out, entry.client_address);
+                append_bulk(out, entry.client_name);
+              }
+            }
+            answer(home, asking, out);
+          });
 }
 
 // The control thread answers, when the new primary is ready or cannot be had. The client may be
@@ -292,10 +288,27 @@ void perform_group_wish(Worker& worker, Client& client, std::span<const std::str
       asking->wait = Wait::kNone;
       answer(home, *asking,
              why_not.empty() ? std::string(kOkReply) : error_line("azimuth: " + why_not));
-      home.answered(*asking);
+      home.clients().answered(*asking);
     });
   };
   worker.process().ask_group(kind, node, tell);
+}
+
+void finish_token(Worker& worker, Client& client, const std::string& reply) {
+  const std::optional<uint64_t> offset = primary_offset(reply);
+  if (!offset) {
+    return answer(worker, client,
+                  reply.starts_with('-') ? reply : error_line("azimuth: the primary has moved"));
+  }
+  Position position{worker.backend().topology().epoch, *offset};
+  for (const Position& floor :
+       {client.session.floor, client.scope ? client.scope->sight().floor : Position{}}) {
+    const bool placed = floor.epoch == position.epoch && floor.offset != kUnplaced;
+    if (placed) position.offset = std::max(position.offset, floor.offset);
+  }
+  std::string out;
+  append_bulk(out, worker.process().tokens.make(position));
+  answer(worker, client, out);
 }
 
 }  // namespace
@@ -334,7 +347,7 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
   } else if (same_word(sub, "errors") && args.size() <= 3) {
     const bool on = args.size() == 3 && same_word(args[2], "on");
     if (args.size() == 2) {
-      append_bulk(out, worker.losses().hears_errors(client) ? "on" : "off");
+      append_bulk(out, worker.backend().losses().hears_errors(client) ? "on" : "off");
     } else if (on || same_word(args[2], "off")) {
       client.session.errors_set = true;
       client.session.errors_on_loss = on;
@@ -350,17 +363,18 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
     }
   } else if (same_word(sub, "token") && args.size() == 2) {
     // (Of what is left, a token would say nothing of what was lost.)
-    if (worker.tags() && !worker.carry_floor(client) && tell_lost_write(worker, client)) {
+    if (worker.backend().clustered() && !worker.backend().floors().carry(client) &&
+        tell_lost_write(worker, client)) {
       return Step::kDone;
     }
     // The primary's own offset is at or beyond all that this session has done and seen.
     const CommandRow* const role = &command_row(CommandId::kRole);
-    return ask_redis(worker, client, role, kAskRole, Topic::kToken);
+    return ask_redis(worker, client, role, kAskRole, finish_token, Topic::kToken);
   } else if (same_word(sub, "token") && args.size() == 3) {
     const Result<Position> position = worker.process().tokens.read(args[2]);
-    if (position.ok() && position->epoch > worker.topology().epoch && !client.waited) {
+    if (position.ok() && position->epoch > worker.backend().topology().epoch && !client.waited) {
       client.waited = true;
-      worker.replica().wait_for_epoch(client, position->epoch);
+      worker.backend().replica().wait_for_epoch(client, position->epoch);
       return Step::kWait;
     }
     client.waited = false;
@@ -374,23 +388,6 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
   return Step::kDone;
 }
 
-void finish_token(Worker& worker, Client& client, const std::string& reply) {
-  const std::optional<uint64_t> offset = primary_offset(reply);
-  if (!offset) {
-    return answer(worker, client,
-                  reply.starts_with('-') ? reply : error_line("azimuth: the primary has moved"));
-  }
-  Position position{worker.topology().epoch, *offset};
-  for (const Position& floor :
-       {client.session.floor, client.scope ? client.scope->sight().floor : Position{}}) {
-    const bool placed = floor.epoch == position.epoch && floor.offset != kUnplaced;
-    if (placed) position.offset = std::max(position.offset, floor.offset);
-  }
-  std::string out;
-  append_bulk(out, worker.process().tokens.make(position));
-  answer(worker, client, out);
-}
-
 void perform_azimuth(Worker& worker, Client& client, std::span<const std::string_view> args,
                      std::string_view reply) {
   std::string out;
@@ -400,7 +397,7 @@ void perform_azimuth(Worker& worker, Client& client, std::span<const std::string
     append_verbatim(out, client.session.protocol, "txt",
                     worker.process().status_json(!reply.starts_with("-NOPERM")));
   } else {
-    append_members(out, worker.topology(), client.session.protocol);
+    append_members(out, worker.backend().topology(), client.session.protocol);
   }
   answer(worker, client, out);
 }

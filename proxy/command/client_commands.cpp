@@ -4,7 +4,9 @@
 #include <charconv>
 #include <map>
 
-#include "proxy/command/dispatch.h"
+#include "proxy/command/ask_all.h"
+#include "proxy/command/handlers.h"
+#include "proxy/command/permission.h"
 #include "session/client_command.h"
 #include "session/permission.h"
 #include "session/reply_writer.h"
@@ -27,22 +29,22 @@ struct Described {
 void describe(Worker& worker, Client& client, Described& out) {
   const Session& session = client.session;
   ClientDescription& line = out.line;
-  out.addr = peer_text(client.fd);
-  out.laddr = local_text(client.fd);
+  out.addr = peer_text(client.wire.fd());
+  out.laddr = local_text(client.wire.fd());
   const auto now_s = static_cast<int64_t>(worker.now_ms() / 1000);
   line.id = client.id;
   line.addr = out.addr;
   line.laddr = out.laddr;
-  line.fd = client.fd;
+  line.fd = client.wire.fd();
   line.name = session.name();
   line.age = now_s - client.created_s;
   line.idle = std::max<int64_t>(0, now_s - client.active_s);
   line.db = session.db;
   line.multi = session.in_multi ? static_cast<int>(session.multi_commands) : -1;
   if (client.extra_) {
-    line.sub = client.extra_->channels;
-    line.psub = client.extra_->patterns;
-    line.ssub = client.extra_->shard_channels;
+    line.sub = client.extra_->subscriptions.count(PubsubFamily::kChannel);
+    line.psub = client.extra_->subscriptions.count(PubsubFamily::kPattern);
+    line.ssub = client.extra_->subscriptions.count(PubsubFamily::kShard);
   }
   line.resp = session.protocol;
   const ExtraCommands* const server = worker.extra_commands();
@@ -87,7 +89,7 @@ uint64_t leading_id(std::string_view line) {
 
 void list_clients(Worker& worker, Client& client, const ClientListRequest& request) {
   const auto ask = [filter = request.filter, self = client.id](Worker& each, std::string& out) {
-    each.for_each_client([&](Client& one) {
+    each.clients().for_each([&](Client& one) {
       Described described;
       describe(each, one, described);
       if (!filter.matches(described.line, self)) return;
@@ -95,7 +97,7 @@ void list_clients(Worker& worker, Client& client, const ClientListRequest& reque
       out += '\n';
     });
   };
-  worker.ask_all(client, ask, [request](Client& asking, const std::string& all) {
+  ask_all(worker, client, ask, [request](Worker& home, Client& asking, const std::string& all) {
     std::map<uint64_t, std::string_view> lines;  // by id, as Redis lists them
     for (std::string_view rest = all; !rest.empty();) {
       const size_t end = rest.find('\n') + 1;
@@ -113,7 +115,7 @@ void list_clients(Worker& worker, Client& client, const ClientListRequest& reque
     }
     std::string out;
     append_verbatim(out, asking.session.protocol, "txt", text);
-    answer(*asking.worker, asking, out);
+    answer(home, asking, out);
   });
 }
 
@@ -121,43 +123,43 @@ void kill_clients(Worker& worker, Client& client, const ClientFilter& filter) {
   const uint64_t self = client.id;
   const auto ask = [filter, self](Worker& each, std::string& out) {
     std::vector<Client*> doomed;
-    each.for_each_client([&](Client& one) {
+    each.clients().for_each([&](Client& one) {
       if (means(each, one, filter, self)) doomed.push_back(&one);
     });
     for (Client* one : doomed) {
       out += one->id == self ? 'S' : 'k';
-      if (one->id != self) each.cut(*one, CutReason::kKilled);
+      if (one->id != self) each.clients().cut(*one, CutReason::kKilled);
     }
   };
-  worker.ask_all(client, ask, [filter](Client& asking, const std::string& all) {
+  ask_all(worker, client, ask, [filter](Worker& home, Client& asking, const std::string& all) {
     std::string out;
     append_kill_reply(out, filter, all.size());
-    answer(*asking.worker, asking, out);
+    answer(home, asking, out);
     if (all.find('S') == std::string::npos) return;
-    asking.close_after_flush = true;
-    asking.worker->mark_dirty(asking);  // it may want no answer
+    home.clients().close_when_flushed(asking);
   });
 }
 
 // The id that Redis knows a blocked client by, or nothing.
 void unblock_client(Worker& worker, Client& client, const UnblockRequest& request) {
   const auto ask = [id = request.id](Worker& each, std::string& out) {
-    Client* one = each.find_client(static_cast<uint64_t>(id));
+    Client* one = each.clients().find_by_id(static_cast<uint64_t>(id));
     if (one == nullptr || one->wait != Wait::kBlocked || one->dedicated == nullptr) return;
     if (one->dedicated->parked()) return;  // the present primary does not know it
-    one->dedicated->tainted = true;  // so that the id means nobody else when Redis is told it
-    out = std::to_string(one->dedicated->redis_client_id());
+    one->dedicated->taint();               // so that the id means nobody else when Redis is told it
+    out = std::to_string(one->dedicated->connector().client_id());
   };
-  worker.ask_all(client, ask, [request](Client& asking, const std::string& redis_id) {
-    if (redis_id.empty()) return answer(*asking.worker, asking, ":0\r\n");
-    const std::vector<std::string_view> command = {"CLIENT", "UNBLOCK", redis_id,
-                                                   request.with_error ? "ERROR" : "TIMEOUT"};
-    Worker& home = *asking.worker;
-    Upstream& asked = asking.pinned() && asking.dedicated != nullptr
-                          ? *asking.dedicated
-                          : home.shared(*asking.identity, Role::kReads);
-    home.forward(asking, asked, entry_of_ours(asking), {}, encode_request(command));
-  });
+  ask_all(worker, client, ask,
+          [request](Worker& home, Client& asking, const std::string& redis_id) {
+            if (redis_id.empty()) return answer(home, asking, ":0\r\n");
+            const std::vector<std::string_view> command = {
+                "CLIENT", "UNBLOCK", redis_id, request.with_error ? "ERROR" : "TIMEOUT"};
+
+            Upstream& asked = asking.pinned() && asking.dedicated != nullptr
+                                  ? *asking.dedicated
+                                  : home.backend().pool().shared(*asking.identity, Role::kReads);
+            asked.forward(asking, entry_of_ours(asking), {}, encode_request(command));
+          });
 }
 
 // Whom CLIENT KILL or UNBLOCK means.
@@ -182,10 +184,31 @@ struct Meant {
 
 // --- CLIENT TRACKING ---------------------------------------------------------------------------
 
-void send_tracking(Worker& worker, Client& client, const std::vector<std::string_view>& args) {
-  client.dedicated->tainted = true;
-  await_reply(worker, client, *client.dedicated, entry_of_ours(client), Topic::kTracking,
-              encode_request(args));
+void finish_tracking(Worker& worker, Client& client, const std::string& reply) {
+  const std::vector<std::string> args = take_deferred(client);
+  if (reply.starts_with("+OK")) {
+    TrackingState& state = client.session.extra().tracking;
+    const auto request = parse_client_tracking(views(args), state, [](int64_t) { return true; });
+    if (request) {
+      apply_tracking(state, *request);
+      client.session.tracking = state.on;
+    }
+  }
+  answer(worker, client, reply);
+}
+
+// CLIENT GETREDIR and TRACKINGINFO must name azimuth's id for the target, not Redis's.
+void finish_redirect(Worker& worker, Client& client, const std::string& reply) {
+  const auto id = static_cast<uint64_t>(tracking_redirect(client.session.extra().tracking));
+  answer(worker, client,
+         reply.starts_with(':') ? ":" + std::to_string(id) + "\r\n"
+                                : with_client_id(reply, "redirect", id));
+}
+
+void send_tracking(Client& client, const std::vector<std::string_view>& args) {
+  client.dedicated->taint();
+  await_reply(client, *client.dedicated, entry_of_ours(client), encode_request(args),
+              finish_tracking, Topic::kSessionChange);
 }
 
 std::optional<size_t> redirect_position(std::span<const std::string_view> args) {
@@ -203,19 +226,20 @@ std::optional<size_t> redirect_position(std::span<const std::string_view> args) 
 void track_with_redirect(Worker& worker, Client& client, std::string_view id_text) {
   uint64_t id = 0;
   std::from_chars(id_text.data(), id_text.data() + id_text.size(), id);
-  const auto ask = [id](Worker& each, const Worker::Tell& tell) {
-    Client* one = each.find_client(id);
+  const auto ask = [id](Worker& each, const Tell& tell) {
+    Client* one = each.clients().find_by_id(id);
     if (one == nullptr) return tell({});
-    if (one->dedicated == nullptr) each.attach_dedicated(*one);
-    one->keep_dedicated = one->dedicated->tainted = true;
+    if (one->dedicated == nullptr) each.backend().pool().lend(*one);
+    one->keep_dedicated = true;
+    one->dedicated->taint();
     one->dedicated->when_ready(tell);
   };
-  worker.ask_all_later(client, ask, [](Client& asking, const std::string& redis_id) {
+  ask_all_later(worker, client, ask, [](Worker& home, Client& asking, const std::string& redis_id) {
     const std::vector<std::string> args = take_deferred(asking);
     std::vector<std::string_view> sent = views(args);
     const std::string_view target = redis_id.empty() ? std::string_view("0") : redis_id;
     if (const auto at = redirect_position(sent)) sent[*at] = target;
-    Worker& home = *asking.worker;
+
     if (asking.close_after_flush) return answer(home, asking, kConnectionGone);  // lost meanwhile
     const TrackingState none;
     const TrackingState& now = asking.session.extra_ ? asking.session.extra_->tracking : none;
@@ -224,7 +248,7 @@ void track_with_redirect(Worker& worker, Client& client, std::string_view id_tex
     if (!request) return answer(home, asking, request.error().message);
     own_connection(home, asking);  // nothing is outstanding
     asking.extra().deferred = encode_request(views(args));
-    send_tracking(home, asking, sent);
+    send_tracking(asking, sent);
   });
 }
 
@@ -238,7 +262,7 @@ Step handle_tracking(Worker& worker, Client& client, const Request& request,
   if (!own_connection(worker, client)) return Step::kWait;
   worker.record_command(&row, CommandRoute::kDedicated);
   defer(client, request);
-  send_tracking(worker, client, words);
+  send_tracking(client, words);
   return Step::kDone;
 }
 
@@ -250,6 +274,21 @@ bool is_ours(std::string_view sub) {
   return false;
 }
 
+void finish_queued(Worker& worker, Client& client, const std::string& reply) {
+  const std::vector<std::string> args = take_deferred(client);
+  if (!reply.starts_with("+QUEUED")) return answer(worker, client, reply);
+  const uint64_t self = client.id;
+  const auto ask = [meant = Meant(views(args)), self](Worker& each, std::string& out) {
+    each.clients().for_each([&](Client& one) {
+      if (meant.is(each, one, self)) out += 'x';
+    });
+  };
+  ask_all(worker, client, ask, [reply](Worker& home, Client& asking, const std::string& found) {
+    if (found.empty() || asking.dedicated == nullptr) return answer(home, asking, reply);
+    poison(asking);
+  });
+}
+
 }  // namespace
 
 bool names_clients(const CommandRow& row, std::span<const std::string_view> args) {
@@ -257,32 +296,16 @@ bool names_clients(const CommandRow& row, std::span<const std::string_view> args
          (is(row, CommandId::kClientUnblock) && parse_client_unblock(args));
 }
 
-// Redis judges first, and has queued the question if the user may. Whom azimuth would have to kill is
-// no part of a transaction.
-Step queue_if_nobody(Worker& worker, Client& client, const Request& request) {
+// Redis judges first, and has queued the question if the user may. Whom azimuth would have to kill
+// is no part of a transaction.
+Step queue_if_nobody(Client& client, const Request& request) {
   if (!drained_or_wait(client)) return Step::kWait;
   defer(client, request);
   ++client.session.multi_commands;
   const AclQuestion question = question_for(all_args(request));
-  client.extra().inquiry = Inquiry::kPermission;
-  await_reply(worker, client, *client.dedicated, entry_of_ours(client), Topic::kProbe,
-              encode_request(question.words));
+  await_reply(client, *client.dedicated, entry_of_ours(client), encode_request(question.words),
+              finish_queued);
   return Step::kDone;
-}
-
-void finish_queued(Worker& worker, Client& client, const std::string& reply) {
-  const std::vector<std::string> args = take_deferred(client);
-  if (!reply.starts_with("+QUEUED")) return answer(worker, client, reply);
-  const uint64_t self = client.id;
-  const auto ask = [meant = Meant(views(args)), self](Worker& each, std::string& out) {
-    each.for_each_client([&](Client& one) {
-      if (meant.is(each, one, self)) out += 'x';
-    });
-  };
-  worker.ask_all(client, ask, [reply](Client& asking, const std::string& found) {
-    if (found.empty() || asking.dedicated == nullptr) return answer(*asking.worker, asking, reply);
-    poison(*asking.worker, asking);
-  });
 }
 
 Step handle_client(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
@@ -290,7 +313,7 @@ Step handle_client(Worker& worker, Client& client, const Request& request, const
   if (is(row, CommandId::kClientTracking)) return handle_tracking(worker, client, request, row);
   if ((is(row, CommandId::kClientGetredir) || is(row, CommandId::kClientTrackinginfo)) &&
       client.session.tracking && tracking_redirect(client.session.extra().tracking) > 0) {
-    return ask_redis(worker, client, &row, request.bytes, Topic::kRedirect);
+    return ask_redis(worker, client, &row, request.bytes, finish_redirect);
   }
   // One that azimuth does not know, and Redis perhaps, may change the connection.
   if (row.container == row.id) return forward_alone(worker, client, request, row);
@@ -314,8 +337,8 @@ void perform_client(Worker& worker, Client& client, std::span<const std::string_
   } else if (same_word(sub, "setname")) {
     if (valid_client_name(args[2])) {
       client.session.set_name(args[2]);
-      worker.enter_scope(client);
-      wear_name(worker, client);
+      worker.backend().floors().enter_scope(client);
+      if (client.dedicated != nullptr) client.dedicated->wear_name();
       out = kOkReply;
     } else {
       out = kClientNameErrorReply;
@@ -364,19 +387,6 @@ void perform_client(Worker& worker, Client& client, std::span<const std::string_
     out = kOkReply;
   }
   answer(worker, client, out);
-}
-
-void finish_tracking(Worker& worker, Client& client, const std::string& reply) {
-  const std::vector<std::string> args = take_deferred(client);
-  if (reply.starts_with("+OK")) {
-    TrackingState& state = client.session.extra().tracking;
-    const auto request = parse_client_tracking(views(args), state, [](int64_t) { return true; });
-    if (request) {
-      apply_tracking(state, *request);
-      client.session.tracking = state.on;
-    }
-  }
-  answer(worker, client, reply);
 }
 
 }  // namespace azimuth

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "proxy/command/handlers.h"
+#include "proxy/command/permission.h"
 #include "session/reply_writer.h"
 #include "session/words.h"
 
@@ -40,14 +42,14 @@ Step before_login(Worker& worker, Client& client, const Request& request, const 
   if (!drained_or_wait(client)) return Step::kWait;
   if (!known && (row == nullptr || !has_flag(*row, kNoAuth))) {
     const bool blocks = row != nullptr && asks_to_block(*row, request.args());
-    if (!worker.losses().ends_unknown(client, client.last_command, blocks)) {
-      answer(worker, client, why_not_known(worker));
+    if (!worker.backend().losses().ends_unknown(client, client.last_command, blocks)) {
+      answer(worker, client, worker.backend().login().why_not_known());
     }
     return Step::kDone;
   }
   const bool unknown = row == nullptr || (row->has_subcommands && request.frame.argc > 1);
   if (row == nullptr && is_cross_protocol(request.frame.args[0])) {
-    worker.cut(client, CutReason::kCrossProtocol);
+    worker.clients().cut(client, CutReason::kCrossProtocol);
   } else if (unknown) {
     answer(worker, client, unknown_command(request.args()));
   } else if (!arity_ok(*row, request.frame.argc)) {
@@ -67,8 +69,7 @@ Step before_login(Worker& worker, Client& client, const Request& request, const 
         return handle_reset(worker, client);
       default:
         answer(worker, client, "+OK\r\n");
-        client.close_after_flush = true;
-        worker.mark_dirty(client);
+        worker.clients().close_when_flushed(client);
     }
   }
   return Step::kDone;
@@ -80,29 +81,28 @@ Step blocking(Worker& worker, Client& client, const Request& request, const Comm
   // As Redis, which forgets a client that has gone: it takes nothing any more.
   if (client.eof || client.hung_up) {
     if (!drained_or_wait(client)) return Step::kWait;
-    client.close_after_flush = true;
-    worker.mark_dirty(client);
+    worker.clients().close_when_flushed(client);
     return Step::kDone;
   }
   if (!own_connection(worker, client)) return Step::kWait;
   const bool waits = row.handling == Handling::kWait || is(row, CommandId::kWaitaof);
-  if (waits) client.dedicated->cover_writes(request.args());
+  if (waits) client.dedicated->prepare_wait(request.args());
   Entry entry = entry_for(client, &row);
   entry.kind = EntryKind::kNotify;
-  entry.topic = Topic::kUnblocked;
+  entry.topic = Topic::kBlocking;
   entry.repeatable = false;
   worker.record_command(&row, CommandRoute::kDedicated);
   client.wait = Wait::kBlocked;
-  worker.forward(client, *client.dedicated, entry, request.block, request.bytes);
+  client.dedicated->forward(client, entry, request.block, request.bytes);
   return Step::kDone;
 }
 
 Step subscribe(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   if (!own_connection(worker, client)) return Step::kWait;
-  Upstream& own = *client.dedicated;
+  DedicatedUpstream& own = *client.dedicated;
   // (From then on a reply may be taken for a message.)
-  if (!own.pubsub && !drained_or_wait(client)) return Step::kWait;
-  own.pubsub = own.tainted = true;
+  if (!own.subscribed() && !drained_or_wait(client)) return Step::kWait;
+  own.begin_pubsub();
   client.session.subscribed = true;
   Entry entry = entry_for(client, &row);
   entry.topic = Topic::kSubscribe;
@@ -110,7 +110,7 @@ Step subscribe(Worker& worker, Client& client, const Request& request, const Com
   const bool all = request.frame.argc == 1;   // UNSUBSCRIBE: from however many there are
   entry.replies = all ? UINT32_MAX : request.frame.argc - 1;
   worker.record_command(&row, CommandRoute::kDedicated);
-  worker.forward(client, own, entry, request.block, request.bytes);
+  own.forward(client, entry, request.block, request.bytes);
   if (all) {
     // Its confirmations are over when this is answered.
     own.send(own_entry(), {}, "*1\r\n$4\r\npinG\r\n");
@@ -126,19 +126,28 @@ Step opaque(Worker& worker, Client& client, const Request& request, const Comman
   // (Of a transaction that logs in, nobody will hear either.)
   if (client.extra_ && !client.extra_->login_in_multi.empty()) client.nameless = true;
   client.session.monitoring = row.handling == Handling::kMonitor;
-  client.dedicated->tainted = true;
   client.dedicated->make_opaque(client.session.monitoring);
   client.dedicated->send_more(request.block, request.bytes);
   return Step::kDone;
 }
 
-// Redis has just let this very user SELECT that database, and a connection to it stands: it need not
-// be asked again. Some clients SELECT in front of every few commands.
-bool has_just_selected(Worker& worker, const Identity& there) {
-  const Upstream* const reads = there.shared[static_cast<size_t>(Role::kReads)];
+// Redis has just let this very user SELECT that database, and a connection to it stands: it need
+// not be asked again. Some clients SELECT in front of every few commands.
+bool has_just_selected(Worker& worker, Identity& there) {
+  const Upstream* const reads = there.slot(Role::kReads);
   return reads != nullptr && reads->ready() && !reads->retired() && there.selected_ms != 0 &&
          there.selected_changes == LoginRule::changes() &&
          worker.now_ms() - there.selected_ms < kAnswerMsMax;
+}
+
+void finish_select(Worker& worker, Client& client, const std::string& reply) {
+  if (!reply.starts_with('-')) {
+    client.session.db = client.extra().select_db;
+    worker.backend().pool().renew_identity(client);
+    client.identity->selected_ms = worker.now_ms();
+    client.identity->selected_changes = client.extra().select_changes;
+  }
+  answer(worker, client, reply);
 }
 
 Step select_database(Worker& worker, Client& client, const Request& request,
@@ -156,7 +165,8 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   if (wanted == client.session.db) return forward_plain(worker, client, request, &row);
   if (client.session.in_multi) {
     // It takes effect at EXEC, or not: only that connection knows. The client keeps it.
-    client.keep_dedicated = client.dedicated->tainted = true;
+    client.keep_dedicated = true;
+    client.dedicated->taint();
     return forward_plain(worker, client, request, &row);
   }
   if (!drained_or_wait(client)) return Step::kWait;
@@ -164,33 +174,34 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   // already, and that could only be made if Redis allows it. What is no small number is asked on
   // the client's own.
   // (Nor can azimuth select one where SELECT has another name.)
-  const bool shared = wanted >= 0 && wanted < kSharedDatabasesMax &&
-                      same_word(request.frame.args[0], row.name);
+  const bool shared =
+      wanted >= 0 && wanted < kSharedDatabasesMax && same_word(request.frame.args[0], row.name);
   if (!client.pinned() && !shared) {
-    worker.attach_dedicated(client);
-    client.keep_dedicated = client.dedicated->tainted = true;
+    worker.backend().pool().lend(client);
+    client.keep_dedicated = true;
+    client.dedicated->taint();
   }
   client.extra().select_db = wanted;
   client.extra().select_changes = LoginRule::changes();
   if (client.pinned()) {
-    client.dedicated->tainted = true;
-    return ask_redis(worker, client, &row, request.bytes, Topic::kSelect);
+    client.dedicated->taint();
+    return ask_redis(worker, client, &row, request.bytes, finish_select, Topic::kSessionChange);
   }
   const Identity& now = *client.identity;
-  Identity& there =
-      worker.identity(now.logged_in, now.user, now.secret, client.session.protocol, wanted);
+  Identity& there = worker.backend().pool().identity(now.logged_in, now.user, now.secret,
+                                                     client.session.protocol, wanted);
   // (Of "01" Redis says that it is no number.)
   if (has_just_selected(worker, there) && request.frame.args[1] == std::to_string(wanted)) {
     client.session.db = wanted;
-    worker.renew_identity(client);
+    worker.backend().pool().renew_identity(client);
     answer(worker, client, kOkReply);
     return Step::kDone;
   }
   Entry entry = entry_for(client, &row);
   entry.repeatable = true;
   worker.record_command(&row, CommandRoute::kReads);
-  await_reply(worker, client, worker.shared(there, Role::kReads), entry, Topic::kSelect,
-              request.bytes, request.block);
+  await_reply(client, worker.backend().pool().shared(there, Role::kReads), entry, request.bytes,
+              finish_select, Topic::kSessionChange);
   return Step::kDone;
 }
 
@@ -205,7 +216,7 @@ Step info(Worker& worker, Client& client, const Request& request, const CommandR
     }
     replicas = replicas || same_word(request.frame.args[i], "replication");
   }
-  const bool collects = ours || (replicas && worker.tags());
+  const bool collects = ours || (replicas && worker.backend().clustered());
   if (!collects || client.session.in_multi) return forward_plain(worker, client, request, &row);
   return forward_plain(worker, client, request, &row, EntryKind::kCollect,
                        ours ? Topic::kInfo : Topic::kReplicas);
@@ -216,7 +227,7 @@ bool sync_allowed(Worker& worker, const Client& client) {
 }
 
 Step refuse(Worker& worker, Client& client, const CommandRow& row) {
-  if (client.session.in_multi) return poison(worker, client);
+  if (client.session.in_multi) return poison(client);
   if (!drained_or_wait(client)) return Step::kWait;
   std::string name = upper(row.name);
   std::replace(name.begin(), name.end(), '|', ' ');
@@ -226,14 +237,23 @@ Step refuse(Worker& worker, Client& client, const CommandRow& row) {
   return Step::kDone;
 }
 
+void finish_acl_change(Worker& worker, Client& client, const std::string& reply) {
+  LoginRule::on_change();
+  answer(worker, client, reply);
+}
+
+// The client has waited, because the connection for SCRIPT KILL may be on another database.
+void finish_urgent(Worker& worker, Client& client, const std::string& reply) {
+  answer(worker, client, reply);
+}
+
 Step special(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   const bool in_multi = client.session.in_multi;
   switch (row.handling) {
     case Handling::kQuit:
       if (!drained_or_wait(client)) return Step::kWait;
       answer(worker, client, "+OK\r\n");
-      client.close_after_flush = true;
-      worker.mark_dirty(client);  // it may want no answer
+      worker.clients().close_when_flushed(client);
       return Step::kDone;
     case Handling::kAuth:
       return in_multi ? queue_local(worker, client, request, row)
@@ -295,10 +315,11 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
         client.extra().changes_users = true;
         break;
       }
-      return ask_redis(worker, client, &row, request.bytes, Topic::kAclChange);
+      return ask_redis(worker, client, &row, request.bytes, finish_acl_change);
     case Handling::kPinned:
       if (!own_connection(worker, client)) return Step::kWait;
-      client.keep_dedicated = client.dedicated->tainted = true;
+      client.keep_dedicated = true;
+      client.dedicated->taint();
       break;
     case Handling::kForward:
     case Handling::kPing:  // Redis's own answer: -BUSY, -LOADING and -MISCONF are news
@@ -306,13 +327,13 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
       break;
     case Handling::kUrgent:
       if (in_multi) break;
-      return ask_redis(worker, client, &row, request.bytes, Topic::kUrgent);
+      return ask_redis(worker, client, &row, request.bytes, finish_urgent);
   }
   return forward_plain(worker, client, request, &row);
 }
 
 Step refuse_name(Worker& worker, Client& client, const Request& request) {
-  if (client.session.in_multi) return poison(worker, client);
+  if (client.session.in_multi) return poison(client);
   if (!drained_or_wait(client)) return Step::kWait;
   worker.metrics().count_error(ErrorKind::kRefused);
   answer(worker, client, unknown_command(request.args()));
@@ -337,7 +358,7 @@ Step pass_on(Worker& worker, Client& client, const Request& request, const Comma
   if (refused || (replicates && !sync_allowed(worker, client))) {
     // Where our answer would stand among Redis's is not known.
     worker.metrics().count_error(ErrorKind::kRefused);
-    worker.cut(client, CutReason::kProtocol);
+    worker.clients().cut(client, CutReason::kProtocol);
   } else if (!room_or_wait(client, *client.dedicated)) {
     return Step::kWait;
   } else {
@@ -362,15 +383,16 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
   if (client.opaque) [[unlikely]]
     return pass_on(worker, client, request, row);
   if (!client.session.authenticated) [[unlikely]] {
-    if (worker.login().awaits(client)) return Step::kWait;
-    const std::optional<bool> lets = worker.login().lets(client);
+    if (worker.backend().login().awaits(client)) return Step::kWait;
+    const std::optional<bool> lets = worker.backend().login().lets(client);
     if (lets != true) return before_login(worker, client, request, row, lets.has_value());
   }
   const bool queues = client.inflight != 0 && client.upstream == client.dedicated;
   if (queues && !room_or_wait(client, *client.dedicated)) return Step::kWait;
   if (hides_a_name(request.args(), row)) [[unlikely]]
     return refuse_name(worker, client, request);
-  if (worker.pace().on() && slowed(worker, client, row, request.bytes.size())) [[unlikely]]
+  if (worker.backend().pace().on() && slowed(worker, client, row, request.bytes.size()))
+      [[unlikely]]
     return Step::kWait;
   if (row == nullptr && !is_cross_protocol(request.frame.args[0])) [[unlikely]] {
     if (!find_real_name(worker, client, request.args(), row)) return Step::kWait;
@@ -378,7 +400,8 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
       return forward_unnamed(worker, client, request);
     }
   }
-  if (row != nullptr && has_flag(*row, kNoScript) && needs_look(*row, request.args())) [[unlikely]] {
+  if (row != nullptr && has_flag(*row, kNoScript) && needs_look(*row, request.args()))
+      [[unlikely]] {
     if (const std::optional<Step> step = look_closer(worker, client, request, *row)) return *step;
   }
   if (row != nullptr && (row->handling == Handling::kForward || row->handling == Handling::kPing))
@@ -388,7 +411,7 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
   if (row == nullptr) {
     if (is_cross_protocol(request.frame.args[0])) {
       if (!drained_or_wait(client)) return Step::kWait;
-      worker.cut(client, CutReason::kCrossProtocol);
+      worker.clients().cut(client, CutReason::kCrossProtocol);
       return Step::kDone;
     }
     return forward_plain(worker, client, request, row);

@@ -1,13 +1,9 @@
-// Every decision about rights that azimuth takes itself, and what Redis is asked first. (Whether a
-// client may come in without AUTH: login_rule.h. All that is forwarded Redis judges itself.)
-//
-// The one rule: what is not known is not allowed. A yes is an answer that Redis has given to this
-// question, for this user; no answer, an old one and one that nobody here knows are a no.
-#include "session/permission.h"
+#include "proxy/command/permission.h"
 
-#include "proxy/command/dispatch.h"
+#include "proxy/command/handlers.h"
 #include "session/hello.h"
 #include "session/own_command.h"
+#include "session/permission.h"
 #include "session/reply_framer.h"
 #include "session/words.h"
 
@@ -20,18 +16,19 @@ constexpr size_t kCommandNameBytesMax = 128;
 // On a connection that only asks: it leads to a Redis without a primary, too, whoever is subscribed
 // or inside MULTI can ask there, and it selects no database.
 Upstream& asker(Worker& worker, Client& client) {
-  return worker.shared(*client.identity, Role::kAuth);
+  return worker.backend().pool().shared(*client.identity, Role::kAuth);
 }
 
 // Azimuth's own login, which may be told more than the users.
 Upstream& own_asker(Worker& worker) {
   const auto& redis = worker.settings().redis;
   if (!redis || redis->password.empty()) {
-    return worker.shared(worker.default_identity(), Role::kAuth);
+    return worker.backend().pool().shared(worker.backend().pool().default_identity(), Role::kAuth);
   }
   const std::string_view user =
       redis->username.empty() ? std::string_view("default") : redis->username;
-  return worker.shared(worker.identity(true, user, redis->password, 2, 0), Role::kAuth);
+  return worker.backend().pool().shared(
+      worker.backend().pool().identity(true, user, redis->password, 2, 0), Role::kAuth);
 }
 
 // RESET came with it. (Where only FAILOVER is missing it was renamed, to keep it from people.)
@@ -49,7 +46,6 @@ std::string not_permitted(std::string_view reply) {
 }
 
 void finish_permission(Worker& worker, Client& client, const std::string& reply) {
-  if (client.session.in_multi) return finish_queued(worker, client, reply);
   const std::vector<std::string> owned = take_deferred(client);
   const std::vector<std::string_view> args = views(owned);
   const bool about_azimuth = same_word(args[0], "azimuth");
@@ -68,17 +64,13 @@ void finish_permission(Worker& worker, Client& client, const std::string& reply)
 
 // --- a command under another name --------------------------------------------------------------
 
-void ask_name(Worker& worker, Client& client, Upstream& asked, Inquiry about) {
+void ask_name(Worker& worker, Client& client, Upstream& asked, Continuation then) {
   const std::vector<std::string_view> question = {"COMMAND", "INFO", client.extra().deferred};
-  inquire(worker, client, asked, command_row(CommandId::kCommandInfo), about,
-          own_request(question));
+  inquire(worker, client, asked, command_row(CommandId::kCommandInfo), own_request(question), then);
 }
 
 // COMMAND INFO tells the name that the command was born with.
 void finish_name(Worker& worker, Client& client, const std::string& reply) {
-  if (reply.starts_with('-') && client.extra().inquiry == Inquiry::kName) {
-    return ask_name(worker, client, asker(worker, client), Inquiry::kNameAsUser);
-  }
   const std::string name = std::exchange(client.extra().deferred, {});
   auto& names = client.identity->names;
   if (names.size() >= kCommandNamesMax) names.clear();
@@ -90,11 +82,18 @@ void finish_name(Worker& worker, Client& client, const std::string& reply) {
     if (element.is_aggregate() && !element.null && reader.next(element)) {
       const std::string real = lower_case(element.text);
       if (real != name) told = find_command(real);
-      if (real != name && *told == nullptr) told.reset();  // nor does anybody here know what it does
+      if (real != name && *told == nullptr)
+        told.reset();  // nor does anybody here know what it does
     }
   }
   names.emplace(name, told);
-  worker.resume(client);  // the command comes again
+  worker.clients().resume(client);  // the command comes again
+}
+
+// If azimuth's own login may not ask, the user perhaps may.
+void finish_own_name(Worker& worker, Client& client, const std::string& reply) {
+  if (reply.starts_with('-')) return ask_name(worker, client, asker(worker, client), finish_name);
+  finish_name(worker, client, reply);
 }
 
 // --- a transaction that logs in ----------------------------------------------------------------
@@ -115,30 +114,33 @@ void finish_who(Worker& worker, Client& client, const std::string& reply) {
   }
   // Somebody else, whose password is not known here: its own connection keeps that user.
   if (!user.text.empty()) return lose_name(client);
-  client.close_after_flush = true;
-  worker.mark_dirty(client);
+  worker.clients().close_when_flushed(client);
 }
 
 // --- what Redis keeps for its own machine ------------------------------------------------------
 
 // As Redis sees it: from this very machine, where the primary is.
 bool is_local(Worker& worker, const Client& client) {
-  const std::string peer = peer_text(client.fd);
+  const std::string peer = peer_text(client.wire.fd());
   const std::string_view host = std::string_view(peer).substr(0, peer.rfind(':'));
-  return worker.target().kind == TargetKind::kNear &&
+  return worker.backend().target().kind == TargetKind::kNear &&
          (host == "127.0.0.1" || host == "::1" || host == "[::1]" || host.starts_with('/'));
+}
+
+void finish_local_only(Worker& worker, Client& client, const std::string& reply) {
+  client.extra().open_to_all = opens_to_all(reply);
+  worker.clients().resume(client);  // the command is dispatched again
 }
 
 }  // namespace
 
 void inquire(Worker& worker, Client& client, Upstream& upstream, const CommandRow& row,
-             Inquiry about, std::string_view bytes) {
-  client.extra().inquiry = about;
+             std::string_view bytes, Continuation then) {
   worker.record_command(&row, CommandRoute::kLocal);
   Entry entry = entry_for(client, &row);
   entry.repeatable = true;
   entry.write = entry.bound = false;
-  await_reply(worker, client, upstream, entry, Topic::kProbe, bytes);
+  await_reply(client, upstream, entry, bytes, then);
 }
 
 Step ask_permission(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
@@ -146,40 +148,32 @@ Step ask_permission(Worker& worker, Client& client, const Request& request, cons
   const AclQuestion question = question_for(all_args(request), has_failover(worker));
   const std::string bytes = encode_request(question.words);
   defer(client, request);
-  client.extra().inquiry = Inquiry::kPermission;
   if (row.handling == Handling::kClient) {
     if (client.pinned()) client.dedicated->prove_in_step();
-    return ask_redis(worker, client, &row, bytes, Topic::kProbe);
+    const bool changes = is(row, CommandId::kClientReply) || is(row, CommandId::kClientSetname);
+    return ask_redis(worker, client, &row, bytes, finish_permission,
+                     changes ? Topic::kSessionChange : Topic::kAwaited);
   }
   // (Of one that is nameless, only its own connection knows the user.)
   const bool own = client.nameless && client.pinned();
   Upstream& asked = own ? *client.dedicated : asker(worker, client);
-  asked.prove_in_step();
+  if (own) client.dedicated->prove_in_step();
   // (Nothing of azimuth's own stands in front of an answer that is there at once.)
-  const bool queued = question.queued && !asked.failing_fast();
+  const bool queued = question.queued && !asked.connector().failing_fast();
   if (queued) asked.send(own_entry(), {}, "*1\r\n$5\r\nmultI\r\n");
-  inquire(worker, client, asked, row, Inquiry::kPermission, bytes);
+  inquire(worker, client, asked, row, bytes, finish_permission);
   if (queued) asked.send(own_entry(), {}, "*1\r\n$7\r\ndiscarD\r\n");
   return Step::kDone;
 }
 
-void finish_probe(Worker& worker, Client& client, const std::string& reply) {
-  switch (client.extra().inquiry) {
-    case Inquiry::kPermission:
-      return finish_permission(worker, client, reply);
-    case Inquiry::kWho:
-      return finish_who(worker, client, reply);
-    case Inquiry::kName:
-    case Inquiry::kNameAsUser:
-      return finish_name(worker, client, reply);
-    case Inquiry::kLocalOnly:
-      client.extra().open_to_all = opens_to_all(reply);
-      break;
-    case Inquiry::kScript:
-      finish_script(worker, client, reply);
-      break;
-  }
-  worker.resume(client);  // the command comes again
+// One that azimuth does not know might change the connection, which others share, or be one that
+// nobody may send.
+bool hides_a_name(std::span<const std::string_view> args, const CommandRow* row) {
+  const auto holds_nul = [](std::string_view name) {
+    return until_nul(name).size() != name.size();
+  };
+  if (row == nullptr) return holds_nul(args[0]);
+  return row->has_subcommands && args.size() > 1 && holds_nul(args[1]);
 }
 
 bool find_real_name(Worker& worker, Client& client, std::span<const std::string_view> args,
@@ -190,7 +184,7 @@ bool find_real_name(Worker& worker, Client& client, std::span<const std::string_
   if (found == names.end()) {
     if (!drained_or_wait(client)) return false;
     client.extra().deferred = name;
-    ask_name(worker, client, own_asker(worker), Inquiry::kName);
+    ask_name(worker, client, own_asker(worker), finish_own_name);
     return false;
   }
   if (!found->second || *found->second == nullptr) return true;
@@ -208,7 +202,8 @@ bool is_unnamed(const Client& client, std::string_view name) {
 
 Step forward_unnamed(Worker& worker, Client& client, const Request& request) {
   if (!own_connection(worker, client)) return Step::kWait;
-  client.keep_dedicated = client.dedicated->tainted = client.nameless = true;
+  client.keep_dedicated = client.nameless = true;
+  client.dedicated->taint();
   return forward_plain(worker, client, request, nullptr);
 }
 
@@ -234,22 +229,36 @@ std::optional<Step> keep_local(Worker& worker, Client& client, const Request& re
   if (!open) {
     const std::vector<std::string_view> question = {"CONFIG", "GET", setting};
     inquire(worker, client, asker(worker, client), command_row(CommandId::kConfigGet),
-            Inquiry::kLocalOnly, encode_request(question));
+            encode_request(question), finish_local_only);
     return Step::kWait;
   }
-  if (client.session.in_multi) return poison(worker, client);
+  if (client.session.in_multi) return poison(client);
   answer(worker, client,
-         error_line("azimuth: this is for clients of the primary's own machine, unless its Redis has " +
-                    std::string(setting) + " yes and this user may read that"));
+         error_line(
+             "azimuth: this is for clients of the primary's own machine, unless its Redis has " +
+             std::string(setting) + " yes and this user may read that"));
   return Step::kDone;
+}
+
+bool may_forge(const CommandRow& row, std::span<const std::string_view> args) {
+  const auto odd = [](std::string_view script) {
+    return script.starts_with("#!") &&
+           script.substr(0, script.find('\n')).find_first_of("\"'") != std::string_view::npos;
+  };
+  // (A library that does not compile is repeated as well, wherever that is; a dump is packed.)
+  if (is(row, CommandId::kFunctionLoad) || is(row, CommandId::kFunctionRestore)) return true;
+  if (is(row, CommandId::kFunctionList)) return args.size() > 2;
+  if (is(row, CommandId::kScriptLoad)) return args.size() > 2 && odd(args[2]);
+  const bool evaluates = is(row, CommandId::kEval) || is(row, CommandId::kEvalRo);
+  return evaluates && args.size() > 1 && odd(args[1]);
 }
 
 void ask_who(Worker& worker, Client& client) {
   client.extra().deferred = std::exchange(client.extra().login_in_multi, {});
   if (client.extra().deferred.empty()) return;
   client.dedicated->prove_in_step();
-  inquire(worker, client, *client.dedicated, command_row(CommandId::kAclWhoami), Inquiry::kWho,
-          "*2\r\n$3\r\nACL\r\n$6\r\nWHOAMI\r\n");
+  inquire(worker, client, *client.dedicated, command_row(CommandId::kAclWhoami),
+          "*2\r\n$3\r\nACL\r\n$6\r\nWHOAMI\r\n", finish_who);
 }
 
 }  // namespace azimuth

@@ -4,7 +4,8 @@
 
 #include <openssl/evp.h>
 
-#include "proxy/command/dispatch.h"
+#include "proxy/command/handlers.h"
+#include "proxy/command/permission.h"
 #include "session/own_command.h"
 #include "session/reply_framer.h"
 
@@ -25,35 +26,64 @@ std::string sha1_name(std::string_view body) {
   return name;
 }
 
-// Redis keeps what it evaluates, and libraries count on that: they send EVAL once, and then its
-// name.
-void note_evaluated(Worker& worker, std::string_view body) {
-  if (worker.scripts().has_evaluated(body)) return;
-  const std::string name = sha1_name(body);
-  if (name.empty()) return;
-  const auto copy = std::make_shared<const std::string>(body);
-  const auto remember = [=](Worker& each) {
-    each.scripts().remember(name, copy, ScriptCache::Origin::kEvaluated);
-  };
-  remember(worker);
+void on_all_workers(Worker& worker, const Mailbox<Worker>::Task& task) {
+  task(worker);
   for (const auto& other : worker.process().workers) {
-    if (other.get() != &worker) other->post(remember);
+    if (other.get() != &worker) other->post(task);
   }
 }
 
-// In front of any other EVALSHA stands its SCRIPT LOAD (Worker::load_lost_script). Inside MULTI that
-// would be queued as well, and NOSCRIPT would come with EXEC: so the script is loaded on a shared
-// connection first. False: the client waits for that.
+void remember_script(Worker& worker, const std::string& name, std::string_view body,
+                     ScriptCache::Origin origin) {
+  const auto copy = std::make_shared<const std::string>(body);
+  on_all_workers(worker,
+                 [=](Worker& each) { each.backend().scripts().remember(name, copy, origin); });
+}
+
+// Redis keeps what it evaluates, and libraries count on that: they send EVAL once, and then its
+// name.
+void note_evaluated(Worker& worker, std::string_view body) {
+  if (worker.backend().scripts().has_evaluated(body)) return;
+  const std::string name = sha1_name(body);
+  if (!name.empty()) remember_script(worker, name, body, ScriptCache::Origin::kEvaluated);
+}
+
+// Whatever Redis has said, the command goes on: Redis has the words for what is wrong.
+void finish_script(Worker& worker, Client& client, const std::string& reply) {
+  ReplyElement sha;
+  if (ReplyReader(reply).next(sha) && !sha.is_error()) worker.backend().scripts().confirm(sha.text);
+  client.extra().script_tried = true;
+  worker.clients().resume(client);
+}
+
+// In front of any other EVALSHA stands its SCRIPT LOAD (Upstream::load_lost_script). Inside MULTI
+// that would be queued as well, and NOSCRIPT would come with EXEC: so the script is loaded on a
+// shared connection first. False: the client waits for that.
 bool script_is_there(Worker& worker, Client& client, std::string_view sha) {
   const bool tried = client.extra_ && std::exchange(client.extra_->script_tried, false);
-  const ScriptCache::Body body = worker.scripts().lost(sha);
+  const ScriptCache::Body body = worker.backend().scripts().lost(sha);
   if (!body || tried) return true;
   if (!drained_or_wait(client)) return false;
-  inquire(worker, client, worker.shared(*client.identity, Role::kReads),
-          command_row(CommandId::kScriptLoad), Inquiry::kScript,
-          own_request(std::vector<std::string_view>{"SCRIPT", "LOAD", *body}));
+  inquire(worker, client, worker.backend().pool().shared(*client.identity, Role::kReads),
+          command_row(CommandId::kScriptLoad),
+          own_request(std::vector<std::string_view>{"SCRIPT", "LOAD", *body}), finish_script);
   worker.metrics().scripts_reloaded.add();
   return false;
+}
+
+void finish_load(Worker& worker, Client& client, const std::string& reply) {
+  ReplyElement sha;
+  const std::vector<std::string> args = take_deferred(client);
+  if (ReplyReader(reply).next(sha) && !sha.is_error() && args.size() == 3) {
+    remember_script(worker, std::string(sha.text), args[2], ScriptCache::Origin::kLoaded);
+  }
+  answer(worker, client, reply);
+}
+
+void finish_flush(Worker& worker, Client& client, const std::string& reply) {
+  if (!reply.starts_with('-'))
+    on_all_workers(worker, [](Worker& each) { each.backend().scripts().clear(); });
+  answer(worker, client, reply);
 }
 
 }  // namespace
@@ -71,21 +101,14 @@ Step handle_script(Worker& worker, Client& client, const Request& request, const
       if (in_multi) break;
       if (!drained_or_wait(client)) return Step::kWait;
       defer(client, request);
-      return ask_redis(worker, client, &row, request.bytes, Topic::kScriptLoad);
+      return ask_redis(worker, client, &row, request.bytes, finish_load);
     case Handling::kScriptFlush:
       if (in_multi) break;
-      return ask_redis(worker, client, &row, request.bytes, Topic::kScriptFlush);
+      return ask_redis(worker, client, &row, request.bytes, finish_flush);
     default:
       break;
   }
   return forward_plain(worker, client, request, &row);
-}
-
-// Whatever Redis has said, the command goes on: Redis has the words for what is wrong.
-void finish_script(Worker& worker, Client& client, const std::string& reply) {
-  ReplyElement sha;
-  if (ReplyReader(reply).next(sha) && !sha.is_error()) worker.scripts().confirm(sha.text);
-  client.extra().script_tried = true;
 }
 
 }  // namespace azimuth

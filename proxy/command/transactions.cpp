@@ -1,6 +1,7 @@
 // MULTI, EXEC, DISCARD, WATCH and UNWATCH, and what azimuth answers itself when it comes inside
 // MULTI.
-#include "proxy/command/dispatch.h"
+#include "proxy/command/handlers.h"
+#include "proxy/command/permission.h"
 #include "session/hello.h"
 #include "session/words.h"
 
@@ -9,12 +10,12 @@ namespace azimuth {
 // Inside MULTI, what would act on Redis's connections instead of azimuth's clients, or leave
 // replies out, cannot be queued. Redis must abort the transaction, so it is sent something that it
 // refuses; the client gets our words.
-Step poison(Worker& worker, Client& client) {
+Step poison(Client& client) {
   Entry entry = entry_of_ours(client);
   entry.kind = EntryKind::kCollect;
   entry.topic = Topic::kPoison;
   entry.repeatable = false;
-  worker.forward(client, *client.dedicated, entry, {}, "*1\r\n$6\r\nclient\r\n");
+  client.dedicated->forward(client, entry, {}, "*1\r\n$6\r\nclient\r\n");
   return Step::kDone;
 }
 
@@ -24,15 +25,15 @@ Step queue_local(Worker& worker, Client& client, const Request& request, const C
   // Has Redis taken the MULTI? If not, this runs at once, and the state is no transaction's.
   if (!drained_or_wait(client)) return Step::kWait;
   const std::vector<std::string_view> args = all_args(request);
-  if (row.handling == Handling::kAzimuth) return poison(worker, client);
-  if (names_clients(row, args)) return queue_if_nobody(worker, client, request);
+  if (row.handling == Handling::kAzimuth) return poison(client);
+  if (names_clients(row, args)) return queue_if_nobody(client, request);
   const bool mutes =
       is(row, CommandId::kClientReply) && (same_word(args[2], "off") || same_word(args[2], "skip"));
   const bool redirects = is(row, CommandId::kClientTracking) && args.size() > 4;
-  if (mutes || redirects) return poison(worker, client);
+  if (mutes || redirects) return poison(client);
   const bool hello = row.handling == Handling::kHello;
-  const bool names = is(row, CommandId::kClientSetname) ||
-                     (hello && parse_hello(args).set_name() != nullptr);
+  const bool names =
+      is(row, CommandId::kClientSetname) || (hello && parse_hello(args).set_name() != nullptr);
   if (names || hello) {
     client.extra().ask_after_exec = true;
     client.extra().ask_name = client.extra().ask_name || names;
@@ -40,30 +41,13 @@ Step queue_local(Worker& worker, Client& client, const Request& request, const C
   if (row.handling == Handling::kAuth || (hello && parse_hello(args).auth() != nullptr)) {
     client.extra().login_in_multi = request.bytes;
   }
-  client.keep_dedicated = client.dedicated->tainted = true;
+  client.keep_dedicated = true;
+  client.dedicated->taint();
   ++client.session.multi_commands;
   return forward_own(worker, client, request, row);
 }
 
-// What the client watches was on a primary that is gone, and may have changed unseen, or the
-// transaction had begun there: the new one forgets it. The client is told what Redis says when a
-// watched key has changed, or why it did not run.
-void make_abort(Entry& exec, std::string& bytes, LostState lost) {
-  exec.kind = EntryKind::kCollect;
-  exec.topic = lost == LostState::kWatched ? Topic::kExecLost : Topic::kExecBroken;
-  exec.quorum = false;
-  bytes = "*1\r\n$7\r\nDISCARD\r\n";
-}
-
-void abort_exec(Worker& worker, Client& client, const CommandRow& row, LostState lost) {
-  Entry entry = entry_for(client, &row);
-  entry.bound = true;
-  std::string bytes;
-  make_abort(entry, bytes, lost);
-  worker.forward(client, *client.dedicated, entry, {}, bytes);
-}
-
-void ask_state(Worker& worker, Client& client, bool name) {
+void ask_state(Client& client, bool name) {
   // Redis 6.0 refuses HELLO without a protocol, and an ACL may forbid COMMAND: one of them tells.
   const std::pair<Topic, std::string_view> questions[] = {
       {Topic::kProtocolNow, "*1\r\n$5\r\nhellO\r\n"},
@@ -74,11 +58,19 @@ void ask_state(Worker& worker, Client& client, bool name) {
     Entry entry = entry_of_ours(client);
     entry.kind = EntryKind::kCollect;
     entry.topic = topic;
-    worker.forward(client, *client.dedicated, entry, {}, question);
+    client.dedicated->forward(client, entry, {}, question);
   }
 }
 
 namespace {
+
+// The primary that knew the client's watched keys or its open transaction is gone.
+void abort_exec(Client& client, const CommandRow& row, LostState lost) {
+  Entry entry = entry_for(client, &row);
+  entry.bound = true;
+  entry.abort_exec(abort_topic(lost));
+  client.dedicated->forward(client, entry, {}, kDiscardRequest);
+}
 
 LostState take_lost(Client& client) {
   return client.extra_ ? std::exchange(client.extra_->lost, LostState::kNothing)
@@ -100,7 +92,8 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
         session.multi_commands = 0;
         session.multi_writes = false;
       } else {
-        session.watching = client.dedicated->watched = true;
+        session.watching = true;
+        client.dedicated->set_watched(true);
       }
       return forward_own(worker, client, request, row, EntryKind::kReply, Topic::kBegin);
     case Handling::kUnwatch:
@@ -116,12 +109,12 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
       session.in_multi = session.watching = false;
       ++client.ending;
       if (const LostState lost = take_lost(client); lost != LostState::kNothing) {
-        abort_exec(worker, client, row, lost);
+        abort_exec(client, row, lost);
       } else {
         forward_own(worker, client, request, row, EntryKind::kNotify, Topic::kExec);
       }
       if (client.extra_ && std::exchange(client.extra_->ask_after_exec, false)) {
-        ask_state(worker, client, std::exchange(client.extra_->ask_name, false));
+        ask_state(client, std::exchange(client.extra_->ask_name, false));
       }
       if (client.extra_) ask_who(worker, client);
       return Step::kDone;

@@ -217,7 +217,7 @@ void Control::watch_machine() {
   if (silent_ms == 0 || silent_ms + kTickMs <= settings_->hold.timeout_ms) return;
   watch_->give_up_machine("its machine has not answered for " + std::to_string(silent_ms) + " ms");
   for_each_live_worker([silent_ms](Worker& worker) {
-    worker.post([silent_ms](Worker& each) { each.on_machine_gone(silent_ms); });
+    worker.post([silent_ms](Worker& each) { each.backend().on_machine_gone(silent_ms); });
   });
 }
 
@@ -279,7 +279,7 @@ void Control::set_certificates(std::shared_ptr<const LinkCertificates> certifica
   if (!certificates_.replace(std::move(certificates))) return;
   for_each_live_worker([this](Worker& worker) {
     worker.post([fresh = certificates_.current()](Worker& each) {
-      if (each.links() != nullptr) each.links()->set_certificates(fresh);
+      if (each.peers().links() != nullptr) each.peers().links()->set_certificates(fresh);
     });
   });
   certificates_.log_current();
@@ -309,7 +309,8 @@ void Control::drain(int number) {
   shutdown_.hurry(now_ms);
   for_each_live_worker([](Worker& worker) {
     worker.post([](Worker& each) {
-      each.for_each_client([&each](Client& client) { each.cut(client, CutReason::kDrain); });
+      each.clients().for_each(
+          [&each](Client& client) { each.clients().cut(client, CutReason::kDrain); });
     });
   });
 }

@@ -46,7 +46,7 @@ void Control::make_group(Membership membership) {
   };
   hooks.on_write_delay = [this](std::uint32_t delay_us) {
     for_each_live_worker([delay_us](Worker& worker) {
-      worker.post([delay_us](Worker& each) { each.set_pace(delay_us); });
+      worker.post([delay_us](Worker& each) { each.backend().pace().set_own(delay_us); });
     });
   };
   hooks.on_elsewhere = [this](const std::set<std::string>& nodes) {
@@ -63,7 +63,7 @@ void Control::make_group(Membership membership) {
   hooks.on_release = [this](const ServerRelease& release) {
     if (pulses_.ended(0)) return;
     process_.workers[0]->post([release](Worker& worker) {
-      if (worker.tunnel() != nullptr) worker.tunnel()->set_release(release);
+      if (worker.peers().tunnel() != nullptr) worker.peers().tunnel()->set_release(release);
     });
   };
   group_ = std::make_unique<Group>(&loop_, *settings_, std::move(membership), process_.lease,
@@ -86,7 +86,7 @@ void Control::set_topology(const std::shared_ptr<const Topology>& topology) {
   topology_ = topology;
   for_each_live_worker([this](Worker& worker) {
     worker.post([topology = topology_, address = redis_address_, hand_over = quiet_.hand_over()](
-                    Worker& each) { each.set_topology(topology, address, hand_over); });
+                    Worker& each) { each.backend().set_topology(topology, address, hand_over); });
   });
 }
 
@@ -98,15 +98,15 @@ void Control::want_tunnel(std::uint64_t epoch) {
   if (pulses_.ended(0)) return;
   process_.workers[0]->post([this, epoch, announced = group_->announced(),
                              release = group_->redis_release()](Worker& worker) {
-    worker.tunnel().reset();
-    if (epoch == 0 || worker.links() == nullptr) return;
+    worker.peers().tunnel().reset();
+    if (epoch == 0 || worker.peers().links() == nullptr) return;
     TunnelListener::Hooks hooks;
     hooks.on_refused = [](std::uint64_t of, const std::string& why) {
       log_error("sync_refused", {{"epoch", of}, {"reason", why}});
     };
     hooks.on_sync = [this](const SyncNews& news) { on_sync(news); };
-    auto tunnel =
-        std::make_unique<TunnelListener>(*worker.links(), epoch, announced, std::move(hooks));
+    auto tunnel = std::make_unique<TunnelListener>(*worker.peers().links(), epoch, announced,
+                                                   std::move(hooks));
     tunnel->set_release(release);
     const Result<std::uint16_t> port = tunnel->open();
     if (!port.ok()) {
@@ -115,7 +115,7 @@ void Control::want_tunnel(std::uint64_t epoch) {
         if (epoch == tunnel_wanted_) tunnel_to_retry_ = epoch;
       });
     }
-    worker.tunnel() = std::move(tunnel);
+    worker.peers().tunnel() = std::move(tunnel);
     post([this, epoch, port = *port] { group_->on_tunnel_port(epoch, port); });
   });
 }
@@ -124,8 +124,8 @@ void Control::set_tunnel_source(std::uint64_t epoch, const SocketAddress& source
                                 const std::string& node, const std::string& replid) {
   if (pulses_.ended(0)) return;
   process_.workers[0]->post([=, this](Worker& worker) {
-    if (worker.tunnel() == nullptr || worker.tunnel()->epoch() != epoch) return;
-    worker.tunnel()->set_source(source, node, replid);
+    if (worker.peers().tunnel() == nullptr || worker.peers().tunnel()->epoch() != epoch) return;
+    worker.peers().tunnel()->set_source(source, node, replid);
     post([this, epoch, node] { group_->on_tunnel_source(epoch, node); });
   });
 }

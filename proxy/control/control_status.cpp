@@ -150,7 +150,7 @@ void Control::append_links(ClusterReport& report) const {
   uint64_t up = 0, streams = 0, made = 0, accepted = 0, lost = 0, failed = 0, refused = 0;
   uint64_t relays = 0, in = 0, out = 0, corrupt = 0;
   for (const auto& worker : process_.workers) {
-    const LinkMetrics& each = worker->link_metrics();
+    const LinkMetrics& each = worker->peers().metrics();
     up += static_cast<uint64_t>(std::max<int64_t>(each.links.get(), 0));
     streams += static_cast<uint64_t>(std::max<int64_t>(each.streams.get(), 0));
     relays += static_cast<uint64_t>(std::max<int64_t>(each.relays.get(), 0));

@@ -11,9 +11,9 @@ void Control::make_syncs() {
   syncs_ = std::make_unique<Syncs>([this](const CopyId& to, const SyncNote& note, bool go) {
     if (to.worker >= process_.workers.size() || pulses_.ended(to.worker)) return;
     process_.workers[to.worker]->post([relay = to.relay, note, go](Worker& worker) {
-      if (worker.relays() == nullptr) return;
-      worker.relays()->tell(relay, note);
-      if (go) worker.relays()->let_copy(relay);
+      if (worker.peers().relays() == nullptr) return;
+      worker.peers().relays()->tell(relay, note);
+      if (go) worker.peers().relays()->let_copy(relay);
     });
   });
   process_.on_copy = [this](unsigned worker, CopyNews news) {

@@ -16,6 +16,7 @@
 #include "proxy/control/listening.h"
 #include "proxy/control/supervisor.h"
 #include "proxy/data/worker.h"
+#include "proxy/front/resp.h"
 #include "proxy/group/group.h"
 #include "proxy/net/socket.h"
 
@@ -150,9 +151,9 @@ int run_proxy(const RunOptions& options) {
         std::make_unique<Worker>(process, i, settings, control.topology(), redis));
     Worker& worker = *process.workers.back();
     for (size_t j = 0; j < endpoints.size(); ++j) {
-      worker.add_listener(listening[j].sockets[i], j);
+      worker.add_listener(listening[j].sockets[i], j, std::make_unique<RespFront>(worker));
     }
-    if (settings->peer) worker.add_peer_listener(listening.back().sockets[i]);
+    if (settings->peer) worker.peers().links()->listen(listening.back().sockets[i]);
   }
 
   process.applied.set_workers(settings->node.workers,

@@ -10,10 +10,10 @@ namespace azimuth {
 
 // This worker's part of what Redis's kernel keeps.
 size_t ConnectQueue::most() const {
-  return std::max<size_t>(kConnectsAtOnceMax / worker_.process().workers.size(), 1);
+  return std::max<size_t>(kConnectsAtOnceMax / backend_.worker().process().workers.size(), 1);
 }
 
-bool ConnectQueue::enter(Upstream& upstream) {
+bool ConnectQueue::enter(DedicatedUpstream& upstream) {
   if (upstream.turn == Turn::kNone && making_ < most()) {
     ++making_;
     upstream.turn = Turn::kMakes;
@@ -24,8 +24,7 @@ bool ConnectQueue::enter(Upstream& upstream) {
   return upstream.turn == Turn::kMakes;
 }
 
-void ConnectQueue::leave(Upstream& upstream, bool stands) {
-  if (stands) served_ms_ = worker_.now_ms();
+void ConnectQueue::leave(DedicatedUpstream& upstream) {
   const Turn turn = std::exchange(upstream.turn, Turn::kNone);
   if (turn == Turn::kWaits) std::erase(waiting_, &upstream);
   if (turn != Turn::kMakes) return;
@@ -33,10 +32,12 @@ void ConnectQueue::leave(Upstream& upstream, bool stands) {
     --making_;
     return;
   }
-  Upstream& next = *waiting_.front();
+  DedicatedUpstream& next = *waiting_.front();
   waiting_.pop_front();
   next.turn = Turn::kMakes;
-  worker_.mark_dirty(next);
+  backend_.pool().mark_dirty(next);
 }
+
+void ConnectQueue::note_served() { served_ms_ = backend_.worker().now_ms(); }
 
 }  // namespace azimuth

@@ -13,29 +13,31 @@
 
 namespace azimuth {
 
-class Upstream;
-class Worker;
+class Backend;
+class DedicatedUpstream;
 
 class ConnectQueue {
  public:
   // Where a connection stands here.
   enum class Turn : uint8_t { kNone, kWaits, kMakes };
 
-  explicit ConnectQueue(Worker& worker) : worker_(worker) {}
+  explicit ConnectQueue(Backend& backend) : backend_(backend) {}
 
   // May it be made now? Else it waits, and is flushed when its turn has come.
-  bool enter(Upstream& upstream);
+  bool enter(DedicatedUpstream& upstream);
   // It stands, or it will not; or nobody wants it any more.
-  void leave(Upstream& upstream, bool stands);
+  void leave(DedicatedUpstream& upstream);
+  // Some connection, of any kind, has become ready.
+  void note_served();
   // When one got through last: whoever waits here has waited for Redis since then, not longer.
   uint64_t served_ms() const { return served_ms_; }
 
  private:
   size_t most() const;
 
-  Worker& worker_;
+  Backend& backend_;
   size_t making_ = 0;
-  std::deque<Upstream*> waiting_;
+  std::deque<DedicatedUpstream*> waiting_;
   uint64_t served_ms_ = 0;
 };
 

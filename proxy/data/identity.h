@@ -1,6 +1,5 @@
-// On whose behalf a connection to Redis speaks: user, secret, RESP version; and the connections
-// that do. Every command runs as its client's user, so users never share a connection. Owned by one
-// worker.
+// On whose behalf a connection to Redis speaks, and the connections that do. Every command runs as
+// its client's user, so two users never share a connection (I9). Owned by one worker.
 #pragma once
 
 #include <array>
@@ -9,50 +8,49 @@
 #include <map>
 #include <optional>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
-#include "proxy/data/upstream.h"
+#include "conf/limits.h"
+#include "proxy/data/role.h"
 #include "router/command_table.h"
 
 namespace azimuth {
 
+class DedicatedUpstream;
+class Upstream;
+
 struct Identity {
-  // Logged in without AUTH: Redis's default user, where it is open.
-  bool logged_in = false;
+  bool logged_in = false;  // false: Redis's default user, without AUTH
   std::string user = "default";
   std::string secret;
   uint8_t protocol = 2;
-  // Each connection is on one database for good. Were a shared one switched by SELECT in front of a
-  // command, and that SELECT refused (BUSY, an ACL that changed), the command would run on another
-  // client's database.
+  // A shared connection never changes its database. If a SELECT in front of a command were refused,
+  // the command would run on another client's database.
   int32_t db = 0;
 
-  // Shared, made when first needed: reads, writes, scripts, what needs a quorum, reads at each
-  // replica that is read (by its seat), and questions about rights. Apart, since CLIENT PAUSE WRITE stops a whole connection,
-  // and so does a script that does not end.
-  std::array<Upstream*, static_cast<size_t>(Role::kAuth) + 1> shared{};
-  static_assert(static_cast<size_t>(Role::kReplica) + kReplicasReadMax <=
-                static_cast<size_t>(Role::kAuth));
-  // Its user may not ask ROLE: what it does has no position, and it reads at the primary. Until
-  // then; then it is asked again, since the right may have been given.
+  // The connection of that role, which may be retired; null until it is first needed.
+  Upstream*& slot(Role role, uint8_t seat = 0) { return slots[static_cast<size_t>(role) + seat]; }
+  std::array<Upstream*, static_cast<size_t>(Role::kReplica) + kReplicasReadMax> slots{};
+  std::vector<DedicatedUpstream*> idle;  // ready to be lent; the longest unused first
+  uint32_t clients = 0;
+  uint64_t unused_since_ms = 0;
+
+  // A user who may not ask ROLE has no positions and reads at the primary. The question is repeated
+  // after a while, because the right may have been granted.
   uint64_t role_denied_until_ms = 0;
   bool denies_role(uint64_t now_ms) const { return now_ms < role_denied_until_ms; }
-  // True: for the first time.
+  // Returns true the first time.
   bool deny_role(uint64_t now_ms) {
     return std::exchange(role_denied_until_ms, now_ms + kRoleDeniedMs) == 0;
   }
-  // The same of TOUCH, by which its reads at replicas count at the primary.
+  // Likewise for TOUCH, by which reads at replicas count at the primary.
   uint64_t touch_denied_until_ms = 0;
-  // When Redis last let its user SELECT its database, and LoginRule::changes() at that time.
+  // When Redis last let the user SELECT this database, and LoginRule::changes() at that time.
   uint64_t selected_ms = 0, selected_changes = 0;
-  // Commands that azimuth does not know, by the name that they have here: what Redis says they are.
-  // Null: what their name says. Nothing: it does not say.
+  // What Redis says about command names that azimuth does not know. A row: it is that command,
+  // renamed. Null: it is not renamed. No value: Redis does not say.
   std::map<std::string, std::optional<const CommandRow*>, std::less<>> names;
-  std::vector<Upstream*> idle;  // dedicated, ready to be lent
-  uint32_t clients = 0;
-  uint64_t unused_since_ms = 0;
 };
 
 }  // namespace azimuth

@@ -2,18 +2,30 @@
 
 #include <utility>
 
+#include "proxy/data/canned.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {
 namespace {
 
-constexpr uint64_t kAskEveryMs = 800;     // so that there is always one that counts
+constexpr uint64_t kAskEveryMs = 800;  // so that there is always one that counts
 
 }  // namespace
 
-void LoginRule::set_connection(Upstream& connection) {
-  connection_ = &connection;
+LoginRule::LoginRule(Backend& backend) : worker_(backend.worker()), backend_(backend) {}
+
+void LoginRule::start() {
   ask();
+  backend_.pool().login_judge().connect();
+}
+
+LoginUpstream& LoginRule::asker() {
+  Pool& pool = backend_.pool();
+  return static_cast<LoginUpstream&>(pool.shared(pool.default_identity(), Role::kAuth));
+}
+
+std::string LoginRule::why_not_known() {
+  return canned_text(Canned::kClusterDown, backend_.topology(), asker().connector());
 }
 
 std::optional<bool> LoginRule::open() const {
@@ -28,7 +40,7 @@ std::optional<bool> LoginRule::lets(Client& client) {
   if (now && client.undecided) {
     client.undecided = false;
     client.session.authenticated = *now;
-    worker_.enter_scope(client);
+    backend_.floors().enter_scope(client);
   }
   return now;
 }
@@ -52,8 +64,7 @@ bool LoginRule::awaits(Client& client) {
 void LoginRule::ask() {
   if (std::exchange(asking_, true)) return;
   asked_ms_ = worker_.now_ms();
-  Upstream& asker = worker_.shared(worker_.default_identity(), Role::kAuth);
-  if (!asker.reconnect()) asker.connect();
+  asker().reconnect();
 }
 
 void LoginRule::heard(bool open) {
@@ -64,11 +75,11 @@ void LoginRule::heard(bool open) {
   asking_ = false;
   on_back();
   if (!first && !changed) return;
-  worker_.for_each_client([&](Client& each) {
+  worker_.clients().for_each([&](Client& each) {
     if (each.identity->logged_in) return;
     // Redis keeps those who are in, and so do we; but not over the loss of a connection.
     if (first && !open) each.session.authenticated = false;
-    if (changed) worker_.enter_scope(each);
+    if (changed) backend_.floors().enter_scope(each);
   });
 }
 
@@ -84,8 +95,8 @@ void LoginRule::tell_why(std::string why) {
 
 void LoginRule::give_up() {
   given_up_ = true;
-  const std::string& said = worker_.shared(worker_.default_identity(), Role::kAuth).handshake_error();
-  if (!said.empty()) tell_why(said.substr(1, said.find('\r') - 1));
+  const std::string& said = asker().connector().refusal();
+  if (!said.empty()) tell_why(std::string(error_text(said)));
   tell_known();
 }
 
@@ -94,7 +105,7 @@ void LoginRule::tell_known() {
     Client* const client = worker_.client(ref);
     if (client == nullptr) continue;
     lets(*client);
-    worker_.resume(*client);
+    worker_.clients().resume(*client);
   }
 }
 
@@ -112,12 +123,13 @@ void LoginRule::on_tick(uint64_t now_ms) {
   // ready, and new ones may be kept from it: then it looks by itself when there is one again.
   const auto away_ms = static_cast<uint64_t>(worker_.metrics().upstream_away_ms.get());
   const bool again = now_ms - asked_ms_ >= kAskEveryMs;
-  const bool due = worker_.sparing()
+  const bool due = backend_.sparing()
                        ? away_ms > worker_.settings().hold.timeout_ms || (given_up_ && again)
                        : heard_ms_ == 0 || again;
   if (due) ask();
   // One that answers no more is no use.
-  if (connection_->front_age_us(worker_.now_us()) > kStuckMsMax * 1000) connection_->reconnect();
+  LoginUpstream& judge = backend_.pool().login_judge();
+  if (judge.front_age_us() > kStuckMsMax * 1000) judge.reconnect();
 }
 
 }  // namespace azimuth

@@ -26,21 +26,20 @@
 
 namespace azimuth {
 
-class Upstream;
-class Worker;
+class LoginUpstream;
+class Backend;
 
 // What Redis has said of a right counts for so long.
 inline constexpr uint64_t kAnswerMsMax = 1'000;
 
 class LoginRule {
  public:
-  explicit LoginRule(Worker& worker) : worker_(worker) {}
+  explicit LoginRule(Backend& backend);
   LoginRule(const LoginRule&) = delete;
   LoginRule& operator=(const LoginRule&) = delete;
 
-  // AUTH and HELLO AUTH of all clients are judged there. The first question leaves with it.
-  void set_connection(Upstream& connection);
-  Upstream& connection() const { return *connection_; }
+  // Asks for the first time.
+  void start();
 
   // Is the default user open? By an answer that counts.
   std::optional<bool> open() const;
@@ -68,12 +67,14 @@ class LoginRule {
   }
   // A connection was lost: what is known may be another Redis's.
   void doubt() { heard_ms_ = 0; }
-  // Users or settings have changed, perhaps. What follows the reply, anywhere in this process, meets
-  // the new rule.
+  // Users or settings have changed, perhaps. What follows the reply, anywhere in this process,
+  // meets the new rule.
   static void on_change() { ++changes_; }
   // How often that has been.
   static uint64_t changes() { return changes_.load(); }
 
+  // The reply for a client of whom nobody can say whether it needs AUTH.
+  std::string why_not_known();
   // Why nobody can come in, in Redis's words; empty: they can, or it is not known why. Any thread.
   static std::string why_shut();
 
@@ -81,6 +82,7 @@ class LoginRule {
   void on_tick(uint64_t now_ms);
 
  private:
+  LoginUpstream& asker();
   void ask();
 
   static void tell_why(std::string why);
@@ -89,7 +91,7 @@ class LoginRule {
   inline static std::mutex why_mutex_;
   inline static std::string why_;
   Worker& worker_;
-  Upstream* connection_ = nullptr;
+  Backend& backend_;
   bool open_ = false;
   bool asking_ = false;
   bool given_up_ = false;

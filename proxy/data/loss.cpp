@@ -26,6 +26,17 @@ bool asks_azimuth(uint16_t command) {
 
 }  // namespace
 
+void disown_requests(Client& client) {
+  ++client.self.generation;  // replies that still come find no client
+  client.resuming = false;
+  client.refused.reset();
+  client.stream.reset();
+  if (client.inflight != 0 && client.upstream != nullptr) client.upstream->pause_reading(false);
+  client.upstream = nullptr;
+  client.inflight = client.ending = 0;
+  if (client.dedicated != nullptr) std::exchange(client.dedicated, nullptr)->close();
+}
+
 bool Losses::hears_errors(const Client& client) const {
   const Session& session = client.session;
   return session.errors_set ? session.errors_on_loss
@@ -39,9 +50,9 @@ bool Losses::tells(const Client& client, uint16_t command, bool blocks) const {
 bool Losses::ends(const Upstream& upstream, const Entry& entry, Canned canned) {
   Client* const client = worker_.client(entry.client);
   // (That the primary's node has no connection left is a limit, as Redis's `maxclients`: an error.)
-  const bool limited = canned == Canned::kClusterDown && upstream.one_too_many();
+  const bool limited = canned == Canned::kClusterDown && upstream.connector().over_limit();
   if (client == nullptr || !means_loss(canned) || limited ||
-      tells(*client, entry.command, entry.topic == Topic::kUnblocked)) {
+      tells(*client, entry.command, entry.topic == Topic::kBlocking)) {
     return false;
   }
   canned == Canned::kClusterDown ? end_later(*client) : end(*client);
@@ -55,40 +66,25 @@ bool Losses::ends_unknown(Client& client, uint16_t command, bool blocks) {
 }
 
 void Losses::end(Client& client) {
-  let_go(client);
+  worker_.metrics().count_cut(CutReason::kUpstream);
+  disown_requests(client);
   client.wait = Wait::kNone;
-  client.close_after_flush = true;
-  worker_.mark_dirty(client);
+  worker_.clients().close_when_flushed(client);
 }
 
 void Losses::end_later(Client& client) {
-  let_go(client);
+  worker_.metrics().count_cut(CutReason::kUpstream);
+  disown_requests(client);
   client.wait = Wait::kAnswer;  // that nobody gives: it is not read any more
   leaving_.push_back(client.self);
-}
-
-// Nothing is outstanding for it any more, wherever that is.
-void Losses::let_go(Client& client) {
-  worker_.metrics().count_cut(CutReason::kUpstream);
-  ++client.self.generation;
-  client.resuming = false;
-  client.refused.reset();
-  client.stream.reset();
-  if (client.inflight != 0 && client.upstream != nullptr) client.upstream->pause_reading(false);
-  client.upstream = nullptr;
-  client.inflight = client.ending = 0;
-  if (Upstream* const own = std::exchange(client.dedicated, nullptr)) {
-    own->owner = ClientRef();
-    own->begin_close();
-  }
 }
 
 void Losses::drop_gone(uint64_t away_ms) {
   // (One that has only finished sending looks the same, and a connection to Redis that is lost may
   // stand again at once.)
   if (away_ms < kAwayMsMin) return;
-  worker_.for_each_client([this](Client& each) {
-    if (each.hung_up) worker_.cut(each, CutReason::kClosed);
+  worker_.clients().for_each([this](Client& each) {
+    if (each.hung_up) worker_.clients().cut(each, CutReason::kClosed);
   });
 }
 
@@ -102,8 +98,7 @@ void Losses::on_tick() {
     leaving_.pop_front();
     if (client == nullptr) continue;
     client->wait = Wait::kNone;
-    client->close_after_flush = true;
-    worker_.mark_dirty(*client);
+    worker_.clients().close_when_flushed(*client);
   }
 }
 

@@ -24,6 +24,10 @@ namespace azimuth {
 class Upstream;
 class Worker;
 
+// Gives up all that is outstanding for the client, wherever it is. Its own connection is closed, so
+// that Redis forgets a partial request, an open transaction or a blocked command.
+void disown_requests(Client& client);
+
 class Losses {
  public:
   explicit Losses(Worker& worker) : worker_(worker) {}
@@ -40,15 +44,14 @@ class Losses {
   // It is disconnected when it has taken what was answered.
   void end(Client& client);
 
-  // Redis has been away for so long. Whoever has hung up has given up: nothing that he has asked for
-  // is to run when it is back.
+  // Redis has been away for so long. Whoever has hung up has given up: nothing that he has asked
+  // for is to run when it is back.
   void drop_gone(uint64_t away_ms);
 
   void on_tick();
 
  private:
   bool tells(const Client& client, uint16_t command, bool blocks) const;
-  void let_go(Client& client);
   void end_later(Client& client);
 
   Worker& worker_;

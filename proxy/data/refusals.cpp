@@ -12,91 +12,113 @@ namespace {
 constexpr uint64_t kAgainMsLeast = 5;
 constexpr uint64_t kAgainMsMost = 100;
 
-// By their first word: the others are each server's own ("Valkey is loading").
-bool is_loading(std::string_view reply) { return reply.starts_with("-LOADING "); }
+// The first word of an error; the others differ between servers. A refused EXEC has it further
+// back.
+std::string_view error_code(std::string_view reply) {
+  constexpr std::string_view kRefusedExec = "-EXECABORT Transaction discarded because of: ";
+  if (!reply.starts_with('-')) return {};
+  reply.remove_prefix(reply.starts_with(kRefusedExec) ? kRefusedExec.size() : 1);
+  return reply.substr(0, reply.find(' '));
+}
 
-bool is_refused_write(std::string_view reply) {
-  return reply.starts_with("-NOREPLICAS ") || reply.starts_with("-READONLY ");
+// Whether the state on the client's own connection survives a second try of this request.
+bool state_allows_retry(const Client& client, const Upstream& from, const Entry& entry) {
+  const Session& session = client.session;
+  const bool other_state =
+      session.subscribed || session.tracking || client.opaque || client.keep_dedicated;
+  // The client's last reply might not come before it has seen the earlier ones.
+  const bool open_ended =
+      client.stream || client.wait == Wait::kBlocked || client.wait == Wait::kAnswer;
+  if (&from != client.dedicated || other_state || open_ended) return false;
+  if (!entry.bound) return !session.in_multi && client.ending == 0;
+  // Redis forgets the watched keys when it aborts a transaction.
+  return !session.watching && !client.dedicated->watched() &&
+         client.dedicated->transaction().complete();
 }
 
 }  // namespace
 
+Refusals::Refusals(Backend& backend) : worker_(backend.worker()), backend_(backend) {}
+
 bool Refusals::holds(ClientRef ref) const {
-  if (!any()) return false;
-  const Client* const client = worker_.client(ref);
+  const Client* const client = any() ? worker_.client(ref) : nullptr;
   return client != nullptr && client->refused && !client->refused->replies.empty();
 }
 
-// Is it a refusal that passes, and has not lasted for too long?
-bool Refusals::waits(const Client& client, const Reply& reply) const {
-  const uint64_t most_ms = worker_.settings().hold.timeout_ms;
+// Whether the reply is a refusal that is expected to end, and has not lasted too long.
+bool Refusals::is_temporary(const Client& client, const Reply& reply) const {
   if (reply.request.empty()) return false;
-  if (is_loading(reply.text)) {
-    return loading_since_ms_ == 0 || worker_.now_ms() - loading_since_ms_ < most_ms;
+  const uint64_t timeout_ms = worker_.settings().hold.timeout_ms;
+  const std::string_view code = error_code(reply.text);
+  if (code == "LOADING") {
+    return loading_since_ms_ == 0 || worker_.now_ms() - loading_since_ms_ < timeout_ms;
   }
-  // Without a group that is Redis's last word: its operator has made it a replica, or fenced it.
-  if (worker_.links() == nullptr) return false;
-  // (A script has begun, and may have published something.)
+  // A single Redis is fenced or made a replica only by its operator, so that refusal is final.
+  if (!worker_.process().link || (code != "NOREPLICAS" && code != "READONLY")) return false;
+  // A script is refused at its first write, and may have published something by then.
+  if (reply.entry.runs_script() && !reply.entry.bound) return false;
   const uint32_t since_us = client.refused ? client.refused->since_us : reply.entry.start_us;
-  return is_refused_write(reply.text) && !runs_script(reply.entry) &&
-         worker_.now_us() - since_us < most_ms * 1000;
+  return worker_.now_us() - since_us < timeout_ms * 1000;
 }
 
 bool Refusals::take(Upstream& from, Reply& reply) {
   Client* const client = worker_.client(reply.entry.client);
   if (client == nullptr) return false;
-  if (!client->refused || client->refused->replies.empty()) {
-    if (!reply.entry.refused) client->refused.reset();  // that was another one
-    if (is_loading(reply.text) && loading_since_ms_ == 0) loading_since_ms_ = worker_.now_ms();
-    // (Of a transaction more than this command would have to be sent again.)
-    if (reply.entry.pinned || !waits(*client, reply)) {
-      client->refused.reset();
-      return false;
-    }
-    // What waits for an answer, or for all of them, goes on waiting for it.
-    const bool awaits = client->wait == Wait::kAnswer || client->wait == Wait::kBlocked;
-    if (!awaits) client->wait = Wait::kDrain;
-    if (!client->refused) {
-      client->refused = std::make_unique<Refused>();
-      client->refused->since_us = reply.entry.start_us;
-    }
-    client->refused->due_ms = 0;
-    client->refused->role = from.role();
-    clients_.push_back(client->self);
-  }
-  client->refused->bytes += sizeof(reply) + reply.text.size() + reply.request.size();
-  client->refused->replies.push_back(std::move(reply));
-  if (client->refused->bytes > kCollectedBytesMax) {
+  const bool first = !client->refused || client->refused->replies.empty();
+  if (first && !begin(from, *client, reply)) return false;
+  Refused& refused = *client->refused;
+  refused.bytes += sizeof(reply) + reply.text.size() + reply.request.size();
+  refused.replies.push_back(std::move(reply));
+  if (refused.bytes > kCollectedBytesMax) {
     let_go(from, *client);
-  } else if (client->refused->replies.size() == client->inflight) {
+  } else if (refused.replies.size() == client->inflight) {
     settle(from, *client);
   }
   return true;
 }
 
-// All are in. What stands behind the last request that ran can be sent again.
+// True: `reply` is worth another try, and the client's replies are kept from now on.
+bool Refusals::begin(Upstream& from, Client& client, const Reply& reply) {
+  const Entry& entry = reply.entry;
+  if (!entry.refused) client.refused.reset();  // left over from an earlier request
+  if (loading_since_ms_ == 0 && error_code(reply.text) == "LOADING") {
+    loading_since_ms_ = worker_.now_ms();
+  }
+  if (!is_temporary(client, reply) || (entry.pinned && !state_allows_retry(client, from, entry))) {
+    client.refused.reset();
+    return false;
+  }
+  if (client.wait != Wait::kAnswer && client.wait != Wait::kBlocked) client.wait = Wait::kDrain;
+  if (!client.refused) {
+    client.refused = std::make_unique<Refused>();
+    client.refused->since_us = entry.start_us;
+  }
+  client.refused->due_ms = 0;
+  client.refused->role = from.role();
+  if (entry.bound) {  // the answered part of the transaction is outstanding again
+    client.refused->replies = client.dedicated->transaction().take();
+    client.inflight += static_cast<uint32_t>(client.refused->replies.size());
+  }
+  clients_.push_back(client.self);
+  return true;
+}
+
+// All of the client's replies are in.
 void Refusals::settle(Upstream& from, Client& client) {
-  std::vector<Reply> replies = std::exchange(client.refused->replies, {});
-  auto first = replies.end();  // of those that are sent again
-  for (auto each = replies.end(); each != replies.begin();) {
-    --each;
-    const bool refused = waits(client, *each);
-    const Entry& entry = each->entry;
-    if (!refused && (!entry.repeatable || entry.answered() || each->request.empty())) break;
-    if (refused) first = each;
-  }
-  if (first == replies.end()) {
-    client.refused->replies = std::move(replies);
-    return let_go(from, client);
-  }
-  const uint64_t age_ms = (worker_.now_us() - client.refused->since_us) / 1000;
+  Refused& refused = *client.refused;
+  const auto temporary = [&](const Reply& each) { return is_temporary(client, each); };
+  const size_t first = first_to_resend(refused.replies, temporary);
+  if (first == refused.replies.size()) return let_go(from, client);
+  const uint64_t age_ms = (worker_.now_us() - refused.since_us) / 1000;
   const uint64_t delay_ms = std::clamp(age_ms / 4, kAgainMsLeast, kAgainMsMost);
-  client.refused->due_ms = worker_.now_ms() + delay_ms;
-  client.refused->replies.assign(std::make_move_iterator(first),
-                                 std::make_move_iterator(replies.end()));
-  client.upstream = client.dedicated;  // a shared one may close meanwhile
-  worker_.retry_in(delay_ms);
-  for (auto each = replies.begin(); each != first; ++each) from.pass_on(*each);
+  refused.due_ms = worker_.now_ms() + delay_ms;
+  backend_.retry_in(delay_ms);
+  client.upstream = client.dedicated;  // a shared connection may close meanwhile
+  const auto end = refused.replies.begin() + static_cast<ptrdiff_t>(first);
+  const std::vector<Reply> final(std::make_move_iterator(refused.replies.begin()),
+                                 std::make_move_iterator(end));
+  refused.replies.erase(refused.replies.begin(), end);
+  for (const Reply& each : final) from.pass_on(each);
 }
 
 void Refusals::let_go(Upstream& from, Client& client) {
@@ -105,41 +127,43 @@ void Refusals::let_go(Upstream& from, Client& client) {
 }
 
 void Refusals::on_tick() {
-  const uint64_t now = worker_.now_ms();
+  const uint64_t now_ms = worker_.now_ms();
   for (const ClientRef ref : std::exchange(clients_, {})) {
     Client* const client = worker_.client(ref);
     if (client == nullptr || !client->refused || client->refused->replies.empty()) continue;
-    const uint64_t due = client->refused->due_ms;
-    if (due != 0 && due <= now && send_again(*client)) continue;
+    const uint64_t due_ms = client->refused->due_ms;
+    if (due_ms != 0 && due_ms <= now_ms && send_again(*client)) continue;
     clients_.push_back(ref);
-    if (due > now) worker_.retry_in(due - now);
+    if (due_ms > now_ms) backend_.retry_in(due_ms - now_ms);
   }
 }
 
-// False: its connection has no room now.
+// False: the connection has no room now.
 bool Refusals::send_again(Client& client) {
-  Upstream* to = client.dedicated;
-  if (to == nullptr) {
-    to = client.refused->role == Role::kDedicated
-             ? &worker_.attach_dedicated(client)
-             : &worker_.shared(*client.identity, client.refused->role);
-  }
-  if (to->full()) return false;
-  client.upstream = to;
+  const Role role = client.refused->role;
+  if (client.dedicated == nullptr && role == Role::kDedicated) backend_.pool().lend(client);
+  Upstream& to = client.dedicated != nullptr ? *client.dedicated
+                                             : backend_.pool().shared(*client.identity, role);
+  if (to.full()) return false;
+  client.upstream = &to;
   const uint32_t age_us = worker_.now_us() - client.refused->since_us;
-  if (worker_.has_left(client.self) && age_us >= kAbandonedMsMin * 1000) {
-    // It may have written something newer elsewhere (upstream_unsent.cpp).
+  if (client.hung_up && age_us >= kAbandonedMsMin * 1000) {  // as in Upstream::drop_abandoned
     client.close_after_flush = true;
-    let_go(*to, client);
+    let_go(to, client);
     return true;
   }
   client.refused->bytes = 0;
-  for (Reply& each : std::exchange(client.refused->replies, {})) {
+  std::vector<Reply> replies = std::exchange(client.refused->replies, {});
+  if (client.session.in_multi) to.send(own_entry(), {}, kDiscardRequest);
+  for (const Reply& each : replies) {
+    if (each.entry.queues_evalsha()) to.load_lost_script(each.request);
+  }
+  for (Reply& each : replies) {
     each.entry.start_us = worker_.now_us();
     each.entry.refused = true;
-    to->take_over({each.entry, std::move(each.request)});
+    to.take_over({each.entry, std::move(each.request)});
   }
-  to->deliver_canned();
+  to.deliver_canned();
   return true;
 }
 

@@ -22,12 +22,17 @@ constexpr uint32_t kBusyUs = 20'000;
 // How long a user who may not TOUCH is not tried again.
 constexpr uint64_t kTouchDeniedMs = 60'000;
 
+// 0 for a connection to the primary.
+uint8_t seat_of(const Upstream& upstream) {
+  return upstream.role() == Role::kReplica ? static_cast<const ReplicaUpstream&>(upstream).seat()
+                                           : 0;
+}
+
 }  // namespace
 
-Replica::Replica(Worker& worker) : worker_(worker), sample_(std::random_device()()) {}
-
-void Replica::open(uv_loop_t* loop) {
-  uv_timer_init(loop, &timer_);
+Replica::Replica(Backend& backend)
+    : worker_(backend.worker()), backend_(backend), sample_(std::random_device()()) {
+  uv_timer_init(worker_.loop(), &timer_);
   timer_.data = this;
 }
 
@@ -91,9 +96,9 @@ void Replica::move(uint8_t seat, Place place) {
   places_[seat] = std::move(place);
   said_[seat] = 0;
   ++generation_;
-  const std::vector<Upstream*> all = connections_;  // some may close
-  for (Upstream* each : all) {
-    if (each->seat() == seat) each->leave_replica();
+  const std::vector<ReplicaUpstream*> all = connections_;  // some may close
+  for (ReplicaUpstream* each : all) {
+    if (each->seat() == seat) each->leave();
   }
 }
 
@@ -116,13 +121,13 @@ uint64_t Replica::applied(uint8_t seat) const {
   return places_[seat].near ? worker_.process().applied.of(epoch_) : said_[seat];
 }
 
-Upstream* Replica::connection(const Client& client, uint8_t seat) const {
-  return client.identity->shared[static_cast<size_t>(Role::kReplica) + seat];
+ReplicaUpstream* Replica::connection(const Client& client, uint8_t seat) const {
+  return static_cast<ReplicaUpstream*>(client.identity->slot(Role::kReplica, seat));
 }
 
 ReplicaSight Replica::sight(const Client& client, uint8_t seat, const Scope::Sight& shared,
                             size_t bytes) const {
-  const Upstream* const upstream = connection(client, seat);
+  const ReplicaUpstream* const upstream = connection(client, seat);
   const Settings& settings = worker_.settings();
   const uint64_t now = worker_.now_ms();
   ReplicaSight sight;
@@ -148,7 +153,7 @@ Replica::Pick Replica::look(const Client& client, uint8_t seat, const CommandRow
                             const SessionView& view, const Scope::Sight& shared, bool blocks,
                             size_t bytes) const {
   Pick pick{seat, {}, sight(client, seat, shared, bytes)};
-  pick.route = decide(worker_.topology(), view, row, pick.seen, blocks);
+  pick.route = decide(backend_.topology(), view, row, pick.seen, blocks);
   return pick;
 }
 
@@ -157,16 +162,16 @@ Replica::Pick Replica::pick(const Client& client, const CommandRow* row, const S
   const bool goes_on = client.inflight != 0 && client.upstream->role() == Role::kReplica;
   const bool roams = client.scope != nullptr || !minds_floor(view.consistency);
   uint8_t bound = roams ? kNoSeat : client.seat;
-  if (goes_on) bound = client.upstream->seat();  // I7
+  if (goes_on) bound = seat_of(*client.upstream);  // I7
   if (bound == kNoSeat && !several()) bound = home_;
   if (bound != kNoSeat) return look(client, bound, row, view, shared, blocks, bytes);
   // (Those that will stay where they read first are spread: they cannot be moved when need be.)
   const size_t home = roams ? home_ : client.id % kReplicasReadMax;
   std::array<Equal, kReplicasReadMax> equals{};
   for (uint8_t seat = 0; seat < places_.size(); ++seat) {
-    const Upstream* const upstream = connection(client, seat);
+    const ReplicaUpstream* const upstream = connection(client, seat);
     if (upstream == nullptr) continue;
-    equals[seat] = {there(seat), upstream->batch_open(), upstream->batches_owed(),
+    equals[seat] = {there(seat), upstream->gates().batch_open(), upstream->gates().owed(),
                     upstream->outstanding()};
   }
   std::optional<Pick> instead;  // where nobody may: the reason, a replica's that may soon
@@ -184,9 +189,9 @@ Replica::Pick Replica::pick(const Client& client, const CommandRow* row, const S
 Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   const bool goes_on = client.inflight != 0;
   // I7. (One that did not read is left on a connection that has retired.)
-  if (goes_on && client.upstream != connection(client, client.upstream->seat())) return nullptr;
-  const Scope::Sight shared = worker_.shared_sight(client);
-  const SessionView view = worker_.view_of(client, shared);
+  if (goes_on && client.upstream != connection(client, seat_of(*client.upstream))) return nullptr;
+  const Scope::Sight shared = Floors::shared_sight(client);
+  const SessionView view = backend_.floors().view_of(client, shared);
   const Pick pick = this->pick(client, &row, view, shared, false, bytes);
   const Reason reason = pick.route.reason;
   if (there() && row.place == azimuth::Place::kAnywhere) {
@@ -209,7 +214,7 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   client.waited = false;
   worker_.metrics().count_read(reason);
   if (!leads_there(pick)) return nullptr;
-  Upstream& upstream = *connection(client, pick.seat);
+  ReplicaUpstream& upstream = *connection(client, pick.seat);
   if (goes_on && client.upstream != &upstream)
     return nullptr;  // it is owed replies by a retired one
   // (What it sees at a level that minds no floor, none tells of, should it come to mind one.)
@@ -244,7 +249,7 @@ void Replica::wait(Client& client, const CommandRow& row, const SessionView& vie
       continue;
     }
     const ReplicaSight seen = sight(client, seat, shared);
-    if (decide(worker_.topology(), view, &row, seen).reason == Reason::kBehindFloor) {
+    if (decide(backend_.topology(), view, &row, seen).reason == Reason::kBehindFloor) {
       connection(client, seat)->require(0, true);  // it is asked
     }
   }
@@ -272,7 +277,7 @@ void Replica::on_applied() {
     if (waiting == nullptr || waiting->wait != Wait::kApplied) return true;
     const bool over = now >= each.until_ms || each.floor.epoch < epoch_;
     if (!over && !has_reached(each.seat, each.floor)) return false;
-    worker_.resume(*waiting);
+    worker_.clients().resume(*waiting);
     return true;
   });
   const bool near =
@@ -284,7 +289,7 @@ void Replica::on_applied() {
 }
 
 void Replica::start_timer(bool anew) {
-  if (uv_is_active(timer()) != 0 && !anew) return;
+  if (awake() && !anew) return;
   ticked_ms_ = worker_.now_ms();
   uv_timer_start(
       &timer_, [](uv_timer_t* handle) { static_cast<Replica*>(handle->data)->on_timer(); }, 0,
@@ -297,13 +302,13 @@ void Replica::on_timer() {
     avoided_ = -1;
     choose_anew_ = true;
   }
-  if (std::exchange(choose_anew_, false)) set_topology(worker_.topology());
+  if (std::exchange(choose_anew_, false)) set_topology(backend_.topology());
   if (!waiters_.empty()) on_applied();
   // A worker that stood still itself takes no replica for silent: the answers may be there.
   const bool stood_still = now - std::exchange(ticked_ms_, now) > 5 * kTendMs;
   if (!stood_still) {
-    const std::vector<Upstream*> all = connections_;  // some may close
-    for (Upstream* each : all) each->tend_replica();
+    const std::vector<ReplicaUpstream*> all = connections_;  // some may close
+    for (ReplicaUpstream* each : all) each->tend();
   }
   if (now - read_ms_ > kReadsComeMs && waiters_.empty() && avoided_ < 0) {
     shortest_ms_ = 0;
@@ -327,37 +332,35 @@ void Replica::on_touch_denied(Identity& reader) {
 void Replica::count_reads() {
   const uint64_t now = worker_.now_ms();
   for (const ReadSample::Touch& each : sample_.take(now)) {
-    Identity* const reader = worker_.known(static_cast<const Identity*>(each.reader));
+    Identity* const reader = backend_.pool().known(static_cast<const Identity*>(each.reader));
     if (reader == nullptr || now < reader->touch_denied_until_ms) continue;
-    Upstream& primary = worker_.shared(*reader, Role::kReads);
-    if (!primary.ready() || primary.front_age_us(worker_.now_us()) > kBusyUs) continue;
-    Entry entry = own_entry();
-    entry.command = static_cast<uint16_t>(CommandId::kTouch);
-    entry.start_us = worker_.now_us();
-    primary.send(entry, {}, each.command());
+    Upstream& primary = backend_.pool().shared(*reader, Role::kReads);
+    if (!primary.ready() || primary.front_age_us() > kBusyUs) continue;
+    primary.send(own_entry(Topic::kTouch, worker_.now_us()), {}, each.command());
   }
 }
 
 void Replica::ask_for_proof() {
   const uint64_t now = worker_.now_ms();
   // (An identity may be gone by now; then another reader will come.)
-  Identity* const reader = worker_.known(reader_);
+  Identity* const reader = backend_.pool().known(reader_);
   if (reader == nullptr) return;
   uint64_t every = kProofEveryMs;
   if (shortest_ms_ != 0) every = std::clamp<uint64_t>(shortest_ms_ / 2, kProofEveryMsLeast, every);
   const bool due = !reader->denies_role(now) && now - asked_ms_ >= every;
   for (uint8_t seat = 0; seat < places_.size(); ++seat) {
     if (!there(seat)) continue;
-    Upstream& replica = worker_.shared(*reader, Role::kReplica, seat);
-    if (!replica.ready()) replica.tend_replica();
+    auto& replica =
+        static_cast<ReplicaUpstream&>(backend_.pool().shared(*reader, Role::kReplica, seat));
+    if (!replica.ready()) replica.tend();
     // How far it is: nobody pushes it.
     if (due && !places_[seat].near && replica.ready()) replica.require(0, true);
   }
   if (!due) return;
-  Upstream& primary = worker_.shared(*reader, Role::kReads);
+  Upstream& primary = backend_.pool().shared(*reader, Role::kReads);
   if (!primary.ready()) return;
   asked_ms_ = now;
-  primary.ask_proof();
+  primary.ask_offset();
 }
 
 }  // namespace azimuth

@@ -48,11 +48,13 @@
 
 namespace azimuth {
 
+class Backend;
+class ReplicaUpstream;
+
 class Replica {
  public:
-  explicit Replica(Worker& worker);
-  void open(uv_loop_t* loop);
-  uv_handle_t* timer() { return reinterpret_cast<uv_handle_t*>(&timer_); }
+  explicit Replica(Backend& backend);
+  void close() { uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr); }
 
   // Where it is.
   struct Place {
@@ -105,14 +107,14 @@ class Replica {
   // Whoever waits for what is applied by now goes on.
   void on_applied();
   // All connections to replicas, also of those that are read no more.
-  std::vector<Upstream*>& connections() { return connections_; }
+  std::vector<ReplicaUpstream*>& connections() { return connections_; }
   // The timer runs, and looks after the connections.
   bool awake() const { return uv_is_active(reinterpret_cast<const uv_handle_t*>(&timer_)) != 0; }
   // The client waits (Wait::kApplied) until this node has heard of `epoch`, for a little while.
   void wait_for_epoch(Client& client, std::uint64_t epoch);
 
  private:
-  Upstream* connection(const Client& client, std::uint8_t seat) const;
+  ReplicaUpstream* connection(const Client& client, std::uint8_t seat) const;
   std::uint64_t applied(std::uint8_t seat) const;
   ReplicaSight sight(const Client& client, std::uint8_t seat, const Scope::Sight& shared,
                      std::size_t bytes = 0) const;
@@ -133,6 +135,7 @@ class Replica {
   void count_reads();
 
   Worker& worker_;
+  Backend& backend_;
   uv_timer_t timer_{};
   std::uint64_t epoch_ = 0;
   std::array<Place, kReplicasReadMax> places_;  // by seat
@@ -157,7 +160,7 @@ class Replica {
     std::uint8_t seat;  // kNoSeat: any will do
   };
   std::vector<Waiter> waiters_;
-  std::vector<Upstream*> connections_;
+  std::vector<ReplicaUpstream*> connections_;
 };
 
 }  // namespace azimuth

@@ -43,12 +43,7 @@ class ScriptCache {
   // EVAL has brought it before.
   bool has_evaluated(std::string_view body) const { return evaluated_.bodies.contains(body); }
 
-  // The body, if it is known; else null.
-  Body known(std::string_view sha) const {
-    const Script* const script = find(sha);
-    return script != nullptr ? script->body : nullptr;
-  }
-  // The same, if the primary's Redis may have lost this script.
+  // The body, if the primary's Redis may have lost this script.
   Body lost(std::string_view sha) const {
     const Script* const script = find(sha);
     return script != nullptr && script->loaded_in_run != redis_run_ ? script->body : nullptr;

@@ -1,7 +1,5 @@
 #include "proxy/data/unread.h"
 
-#include <sys/ioctl.h>
-
 #include <utility>
 #include <vector>
 
@@ -13,16 +11,13 @@ namespace {
 
 // It cannot go on before it has read: a request of its own waits, or the kernel holds one.
 bool has_more_to_say(const Client& client) {
-  int waiting = 0;
-  return client.wait != Wait::kNone &&
-         (client.input != nullptr || (::ioctl(client.fd, FIONREAD, &waiting) == 0 && waiting > 0));
+  return client.wait != Wait::kNone && (client.input != nullptr || client.wire.has_input());
 }
 
 }  // namespace
 
 uint64_t Unread::now_ms() const { return worker_.now_ms(); }
 
-// This worker's part of limits.buffered_bytes_max, above which the largest is cut.
 uint64_t Unread::share() const {
   return worker_.settings().limits.buffered_bytes_max / worker_.process().workers.size();
 }
@@ -82,9 +77,7 @@ bool Unread::admits(Client& client) {
 
 void Unread::read_on(Client& client) const {
   if (client.dedicated != nullptr) client.dedicated->pause_reading(!keeps_more(client));
-  if (client.inflight != 0 && client.upstream != nullptr && client.upstream != client.dedicated) {
-    client.upstream->check_front_reads();
-  }
+  if (client.inflight != 0 && client.upstream != nullptr) client.upstream->check_front_reads();
 }
 
 // Those that wait go on where there is room by now, or have waited in vain.
@@ -99,11 +92,11 @@ void Unread::on_timer() {
     if (client == nullptr) continue;
     if (keeps_more(*client)) {
       read_on(*client);
-      if (client->wait == Wait::kOutput) worker_.resume(*client);
+      if (client->wait == Wait::kOutput) worker_.clients().resume(*client);
     } else if (now_ms() - slow.taken_ms >= kDeafMsMax && has_more_to_say(*client)) {
       log_warning("client_cut",
                   {{"reason", "output-limit"}, {"id", client->id}, {"bytes", client->unread}});
-      worker_.cut(*client, CutReason::kOutputLimit);
+      worker_.clients().cut(*client, CutReason::kOutputLimit);
     }
   }
 }

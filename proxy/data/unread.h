@@ -50,6 +50,9 @@ class Unread {
   // waits, and so does the client.
   bool admits(Client& client);
 
+  // This worker's part of limits.buffered_bytes_max.
+  uint64_t share() const;
+
  private:
   // Has left more than kClientOutputHighBytes, and not come below the half of it since.
   struct Slow {
@@ -59,7 +62,6 @@ class Unread {
   };
 
   uint64_t now_ms() const;
-  uint64_t share() const;
   void watch(const Client& client);
   bool keeps_more_for(const Client& slow) const;
   bool absorbs(const Client& slow) const;

@@ -1,205 +1,147 @@
-// What becomes of the requests of a connection that is lost (I6): sent again, answered, or unknown.
+// Requests that Redis will not answer: their connection is lost, or their client has given up.
+// redis/salvage.h decides which are sent again, and loss.h what a client sees of the others.
 #include <algorithm>
-#include <unordered_set>
+#include <set>
 
 #include "proxy/base/log.h"
-#include "proxy/data/identity.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {
-namespace {
-
-// Of a script that has run for so long it may be the script that its connection was lost for: sent
-// again, one that does not end would take Redis after Redis out of service.
-constexpr uint64_t kLongScriptUs = 1'000'000;
-
-bool reads_keys(const Entry& entry) {
-  return entry.command >= kCommandCount || has_flag(all_commands()[entry.command], kReadonly);
-}
-
-}  // namespace
 
 void Upstream::lost(std::string_view why, bool planned) {
-  if (state_ == State::kClosed) return;
-  if (role_ == Role::kReplica) return give_up_replica(why);
-  const bool was_ready = state_ == State::kReady;
-  if (was_ready || down_since_ms_ == 0) {
+  if (closed()) return;
+  const bool was_ready = ready();
+  if (was_ready || !connector_.down()) {
+    loss_logged_ = !planned;
     if (planned) {
-      worker_.tell_planned_loss(why);
+      backend_.log_planned_loss(why);
     } else {
       log_warning("upstream_lost", {{"reason", why}, {"outstanding", queue_.size()}});
     }
-    told_lost_ = !planned;
   }
-  close_socket();
-  state_ = State::kIdle;
-  if (!worker_.holding()) release();  // who has asked for it is gone with the connection
-  worker_.scripts().doubt_all();      // first: what is sent again may need its script again
-  if (role_ == Role::kDedicated && (was_ready || queue_.empty())) {
-    return worker_.on_dedicated_lost(*this);
-  }
-  if (was_ready) rebuild_after_loss();
-  if (retired_ && queue_.empty()) return begin_close();
-  worker_.on_upstream_lost(*this);
+  disconnect();
+  if (!backend_.holding()) release();  // a far node's hold ends with its stream
+  backend_.scripts().doubt_all();      // before anything is queued again
+  recover(was_ready);
+}
+
+void Upstream::recover(bool was_ready) {
+  if (was_ready) requeue_outstanding();
+  if (retired_ && queue_.empty()) return close();
+  backend_.on_upstream_lost(*this);
   schedule_connect();
 }
 
-// Queues again what may be sent, and answers the rest, each in its turn.
-void Upstream::rebuild_after_loss() {
-  const std::vector<Settled> all = settle_outstanding(false);
-  for (const Settled& each : all) queue_settled(each);
-  deliver_canned();
-}
-
-// The history that goes on may end before what its client has seen: it was looked at when the
-// request came, and that may have been in another epoch.
-bool Upstream::is_lost(const Entry& entry) {
-  Client* const client = worker_.client(entry.client);
-  const bool plain = entry.topic == Topic::kNone || entry.topic == Topic::kToken;
-  // (Who wants no answer leaves the word to the others of its session.)
-  if (client == nullptr || !plain || entry.bound || entry.silent || !worker_.tags()) return false;
-  return !worker_.carry_floor(*client) && worker_.take_word_of_loss(*client);
-}
-
-void Upstream::queue_settled(const Settled& settled) {
-  if (settled.answered() || is_lost(settled.entry)) {
-    Entry& queued = queue_.push(settled.entry, {}, {}, false);
-    if (!settled.answered()) {
-      queued.answer_with(Canned::kLostFloor);
-    }
-    return worker_.mark_dirty(*this);  // deliver_canned()
+void Upstream::end_replies() {
+  if (intake_.partly_delivered())
+    worker_.clients().cut(queue_.front().client, CutReason::kUpstream);
+  intake_ = ReplyIntake();
+  // A write that too few voters are known to have may be lost with the primary.
+  for (const Reply& each : quorum_.replies()) {
+    const bool ran = !each.entry.answered() && !each.text.starts_with('-');
+    if (ran && each.entry.quorum) backend_.losses().ends(*this, each.entry, Canned::kUncertain);
   }
-  if (settled.entry.evalsha) worker_.load_lost_script(*this, settled.bytes);
-  send(settled.entry, {}, settled.bytes);
-  if (role_ == Role::kDedicated) ask_tag();
-  worker_.metrics().commands_resent.add();
+  release_withheld(false);
+  quorum_.forget_question();
+  if (const auto unplaced = tags_.drop()) backend_.floors().on_tag_lost(*unplaced);
+  loaded_scripts_.clear();
 }
 
-// Which requests may be sent again. Looked at from the end, since what stands behind one decides,
-// too: the transaction whose EXEC may have run is not repeated, one whose EXEC has not come to
-// Redis whole did not run, however much of it had left. And a read is not repeated in front of a
-// write of the same client that may have run: it would be shown its own future.
-std::vector<bool> Upstream::may_repeat(const std::vector<RequestQueue::Outstanding>& outstanding,
-                                       bool keep_bound) const {
-  using Left = RequestQueue::Left;
-  std::vector<bool> may(outstanding.size());
-  std::unordered_set<uint32_t> wrote;  // clients that have such a write further back
-  bool executed = false;
-  const bool aged =
-      !outstanding.empty() && worker_.now_us() - outstanding.front().entry.start_us > kLongScriptUs;
-  for (size_t i = outstanding.size(); i-- > 0;) {
-    const Entry& entry = outstanding[i].entry;
-    const Left left = outstanding[i].left;  // what has not left whole did not run
-    if (entry.topic == Topic::kExec || entry.topic == Topic::kDiscard) {
-      executed = left == Left::kWhole;
-    }
-    if (entry.bound) {
-      may[i] = keep_bound && (left == Left::kNothing || (entry.retained && !executed));
-    } else {
-      const bool sees_its_future =
-          !wrote.empty() && wrote.contains(entry.client.index) && reads_keys(entry);
-      const bool fatal = runs_script(entry) && (entry.tried || aged);
-      may[i] = left != Left::kWhole ||
-               (entry.retained && entry.repeatable && !sees_its_future && !fatal);
-    }
-    const bool writes = (entry.write && !entry.bound) || entry.topic == Topic::kExec;
-    if (writes && left == Left::kWhole && !entry.answered()) wrote.insert(entry.client.index);
+std::vector<Salvaged> Upstream::salvage_outstanding(bool transactions) {
+  end_replies();
+  std::vector<Salvaged> all =
+      salvage(queue_, {transactions, unfinished().request, worker_.now_us()});
+  hand_over_.on_emptied();
+  for (const Salvaged& each : all) {
+    if (each.lost) backend_.losses().ends(*this, each.entry, each.entry.canned);
   }
-  return may;
-}
-
-// Decides for each outstanding request what is known of it: to be sent again, or an answer of ours
-// where it has run, may have, or means nothing any more. `keep_bound`: what belongs to a
-// transaction that has not been executed may be sent, too.
-std::vector<Upstream::Settled> Upstream::settle_outstanding(bool keep_bound) {
-  using Left = RequestQueue::Left;
-  end_answers();
-  Losses& losses = worker_.losses();
-  std::vector<RequestQueue::Outstanding> outstanding = queue_.take_all();
-  if (held_) send_until_ = 0;
-  const std::vector<bool> may = may_repeat(outstanding, keep_bound);
-  // Of a request that streams, the last one, all that has come may have left.
-  const Client* const lent_to = worker_.client(owner);
-  const bool streams = lent_to != nullptr && lent_to->stream;
-  std::vector<Settled> all;
-  bool lost = false;
-  for (size_t i = 0; i < outstanding.size(); ++i) {
-    RequestQueue::Outstanding& each = outstanding[i];
-    const Entry& entry = each.entry;
-    if (entry.injected) continue;
-    if (!entry.answered() && worker_.client(entry.client) == nullptr) continue;  // nobody waits
-    Settled settled{entry, {}};
-    if (!entry.answered() && each.here && may[i]) {
-      settled.bytes = std::move(each.bytes);
-      settled.entry.tried = entry.tried || (runs_script(entry) && each.left != Left::kNothing);
-    } else if (!entry.answered()) {
-      const bool whole = each.left == Left::kWhole && !(streams && i + 1 == outstanding.size());
-      settled.entry.answer_with(whole ? Canned::kUncertain : Canned::kNotSent);
-      lost = losses.ends(*this, entry, settled.entry.canned) || lost;
-    }
-    all.push_back(std::move(settled));
-  }
-  // Nothing is sent any more for a client that has lost something, whatever stood in front of it.
-  const auto forsaken = [this](const Settled& each) { return !worker_.client(each.entry.client); };
-  if (lost) std::erase_if(all, forsaken);
+  // Nothing is sent for a client that has gone, or that has just been disconnected.
+  std::erase_if(all, [this](const Salvaged& each) { return !worker_.client(each.entry.client); });
   return all;
 }
 
-// No reply comes any more to what has been asked here.
-void Upstream::end_answers() {
-  // A client that has part of a reply cannot be given the rest: its connection ends.
-  if (reply_started_ && !queue_.empty()) {
-    const Entry& front = queue_.front();
-    if (front.kind != EntryKind::kCollect && front.kind != EntryKind::kDiscard && !front.silent &&
-        !looked_at_ && !withholds(front)) {
-      if (Client* client = worker_.client(front.client)) worker_.cut(*client, CutReason::kUpstream);
-    }
-  }
-  // What has run there, and not enough voters are known to have, may be lost with it.
-  Losses& losses = worker_.losses();
-  for (const Reply& each : withheld_) {
-    const bool ran = !each.entry.answered() && !each.text.starts_with('-');
-    if (ran && each.entry.quorum) losses.ends(*this, each.entry, Canned::kUncertain);
-  }
-  if (!withheld_.empty()) release_quorum(false);
-  if (own_wait_.counted) {
-    if (Client* const client = worker_.client(own_wait_.counted->client)) {
-      worker_.cut(*client, CutReason::kUpstream);
-    }
-  }
-  own_wait_ = OwnWait();
-  drop_tags();  // whoever waits for one asks again, at the primary
-  gates_.clear();
-  loaded_.clear();
-  gate_open_ = false;
-  batch_until_ = waits_ = quorum_since_ = 0;
-  awaited_ = Position{};
-  quorum_due_ = reply_started_ = in_push_ = looked_at_ = false;
-  reply_bytes_ = 0;
-  confirmations_due_ = 0;
-  cursor_ = ReplyCursor();
-  collected_.clear();
-  carry_.clear();
+void Upstream::requeue_outstanding() {
+  for (const Salvaged& each : salvage_outstanding(false)) requeue(each);
+  deliver_canned();
 }
 
-// Nothing that waits can be sent: every request answers `canned`.
+void Upstream::take_over(const Salvaged& request) {
+  if (!connector_.failing_fast() || request.entry.answered()) return requeue(request);
+  answer_in_turn(request.entry, Canned::kClusterDown);
+}
+
+void Upstream::requeue(const Salvaged& request) {
+  Entry entry = request.entry;
+  if (!entry.answered() && owes_loss_notice(entry)) entry.answer_with(Canned::kLostFloor);
+  if (entry.answered()) {
+    queue_.push(entry, {}, {}, false);
+    return mark_dirty();
+  }
+  if (entry.evalsha) load_lost_script(request.bytes);
+  send(entry, {}, request.bytes);
+  if (!traits_.shared) ask_tag();
+  worker_.metrics().commands_resent.add();
+}
+
+// The client's floor was checked when the request came, but a failover may have lost it since.
+bool Upstream::owes_loss_notice(const Entry& entry) {
+  Client* const client = worker_.client(entry.client);
+  const bool plain = entry.topic == Topic::kNone || entry.topic == Topic::kToken;
+  if (client == nullptr || !plain || entry.bound || entry.silent) return false;
+  Floors& floors = backend_.floors();
+  return backend_.clustered() && !floors.carry(*client) && floors.take_loss_notice(*client);
+}
+
 void Upstream::answer_all(Canned canned) {
-  end_answers();
-  std::vector<Entry> outstanding = queue_.take_entries();
-  if (held_) send_until_ = 0;
-  for (Entry& entry : outstanding) {
+  end_replies();
+  for (Entry& entry : queue_.take_entries()) {
     if (entry.injected) continue;
     entry.answer_with(entry.answered() ? entry.canned : canned);
     queue_.push(entry, {}, {}, false);
   }
+  hand_over_.on_emptied();
   deliver_canned();
-  worker_.resume_all(waiting);
+  resume_waiting();
 }
 
-void Upstream::fail_outstanding() {
-  rebuild_after_loss();
-  answer_all(Canned::kNotSent);
+// A client that has given up may have written something newer elsewhere, which a late write would
+// undo. Redis also runs the last commands of a client that has closed, but at once.
+void Upstream::drop_abandoned() {
+  const bool leaving = ready() && path_.full();
+  if (queue_.unsent_bytes() == 0 || leaving || !traits_.leased) return;
+  const auto orphaned = [this](const Entry& entry) {
+    return entry.changes_data() && !entry.injected && !entry.answered() &&
+           worker_.clients().has_left(entry.client);
+  };
+  // During an outage a client that hangs up is cut (Losses::drop_gone), and the age does not
+  // matter.
+  const bool outage = !ready() || queue_.sent() == path_.first_place();
+  const auto late = [&](const Entry& entry) {
+    return worker_.now_us() - entry.start_us >= kAbandonedMsMin * 1000 ||
+           (outage && worker_.client(entry.client) == nullptr);
+  };
+  const uint64_t from = std::max(queue_.taken(), hand_over_.held() ? queue_.fence() : 0);
+  const auto first = queue_.find([&](const Entry& entry, uint64_t place) {
+    return place >= from && late(entry) && orphaned(entry);
+  });
+  if (first.index == queue_.size()) return;
+  log_info("writes_abandoned",
+           {{"reason", "they could not be sent, and their clients have closed"}});
+  if (abandon_whole()) return;
+  // The same client's later writes are dropped as well, however young: they must not run alone.
+  std::set<ClientRef> given_up;
+  size_t index = 0;
+  queue_.rebuild([&](Entry& entry, bool, std::string& bytes) {
+    if (index++ < first.index || !orphaned(entry)) return false;
+    if (!late(entry) && !given_up.contains(entry.client)) return false;
+    given_up.insert(entry.client);
+    if (Client* const client = worker_.client(entry.client)) client->close_after_flush = true;
+    entry.answer_with(Canned::kAbandoned);
+    bytes.clear();
+    return true;
+  });
+  after_replies();
 }
 
 }  // namespace azimuth

@@ -19,7 +19,23 @@ uint64_t now_us() { return uv_hrtime() / 1000; }
 
 }  // namespace
 
-void WritePace::set(uint32_t delay_us) {
+WritePace::WritePace(Backend& backend) : worker_(backend.worker()), backend_(backend) {}
+
+void WritePace::set_own(uint32_t delay_us) {
+  own_delay_us_ = delay_us;
+  if (Links* const links = worker_.peers().links()) links->set_pace(delay_us);
+  renew();
+}
+
+void WritePace::renew() {
+  const Target& target = backend_.target();
+  uint32_t delay_us = target.kind == TargetKind::kNear && !backend_.holding() ? own_delay_us_ : 0;
+  if (target.kind == TargetKind::kFar) {
+    // The primary's settings may differ. No write waits longer than this node's hold timeout.
+    const uint64_t most_us = uint64_t{worker_.settings().hold.timeout_ms} * 1000;
+    delay_us = static_cast<uint32_t>(
+        std::min<uint64_t>(worker_.peers().links()->pace_us(target.address), most_us));
+  }
   if (std::exchange(delay_us_, delay_us) == delay_us) return;
   worker_.metrics().write_delay_now_us.set(delay_us);
   release_due(now_us());
@@ -51,7 +67,7 @@ void WritePace::release_due(uint64_t now) {
     worker_.metrics().writes_delayed.add();
     worker_.metrics().write_delay_us.add(now - next.began_us);
     client->paced_bytes = kPacedBytesMax;
-    worker_.resume(*client);
+    worker_.clients().resume(*client);
   }
   if (!waiting_.empty()) arm(now);
 }
@@ -91,25 +107,6 @@ void WritePace::close() {
   uv_close(reinterpret_cast<uv_handle_t*>(std::exchange(poll_, nullptr)),
            [](uv_handle_t* handle) { delete reinterpret_cast<uv_poll_t*>(handle); });
   ::close(std::exchange(timer_fd_, -1));
-}
-
-// --- the worker ----------------------------------------------------------------------------------
-
-void Worker::set_pace(uint32_t delay_us) {
-  own_pace_us_ = delay_us;
-  if (links_) links_->set_pace(delay_us);
-  renew_pace();
-}
-
-// The primary's word: this node's own where it leads, else what its node says on the link to it.
-void Worker::renew_pace() {
-  uint32_t delay_us = 0;
-  if (target_.kind == TargetKind::kNear && !holding_) delay_us = own_pace_us_;
-  // (The primary's settings may be others: nobody waits here for longer than this node holds.)
-  if (target_.kind == TargetKind::kFar)
-    delay_us = static_cast<uint32_t>(std::min<uint64_t>(
-        links_->pace_us(target_.address), uint64_t{settings_->hold.timeout_ms} * 1000));
-  pace_.set(delay_us);
 }
 
 }  // namespace azimuth

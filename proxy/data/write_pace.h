@@ -21,15 +21,18 @@
 
 namespace azimuth {
 
-class Worker;
+class Backend;
 
 class WritePace {
  public:
-  explicit WritePace(Worker& worker) : worker_(worker) {}
+  explicit WritePace(Backend& backend);
   WritePace(const WritePace&) = delete;
   WritePace& operator=(const WritePace&) = delete;
 
-  void set(uint32_t delay_us);
+  // The delay that applies while this node leads, here and at the nodes that send it their writes.
+  void set_own(uint32_t delay_us);
+  // Adopts the present primary's delay.
+  void renew();
   bool on() const { return delay_us_ != 0; }
   bool admits(const Client& client) const { return delay_us_ == 0 || client.paced_bytes != 0; }
   // The client has sent so many bytes on.
@@ -55,6 +58,8 @@ class WritePace {
   bool open();
 
   Worker& worker_;
+  Backend& backend_;
+  uint32_t own_delay_us_ = 0;
   uint32_t delay_us_ = 0;
   std::deque<Waiter> waiting_;  // by when they came, which is the order in which they are due
   uv_poll_t* poll_ = nullptr;

@@ -1,128 +1,158 @@
 // One request on a connection to Redis, from when it is queued until it is answered: whose it is,
-// what becomes of its reply, and what may be done with it should the connection be lost.
+// what its reply means, and what may be done with it if the connection is lost. Pure.
 #pragma once
 
+#include <compare>
 #include <cstdint>
 #include <string>
+#include <string_view>
 
-#include "proxy/data/client.h"
+#include "router/command_table.h"
+#include "router/route.h"
 
 namespace azimuth {
 
-enum class EntryKind : uint8_t {
-  kReply,    // the reply's bytes go to the client
-  kDiscard,  // the reply is dropped: an injected command, or CLIENT REPLY OFF
-  kNotify,   // as kReply, and the worker is told when it is complete
-  kCollect,  // the whole reply goes to the worker, which answers the client
+// Names a client and may outlive it: a stale reference resolves to null.
+struct ClientRef {
+  uint32_t index = UINT32_MAX;
+  uint32_t generation = 0;
+
+  friend auto operator<=>(const ClientRef&, const ClientRef&) = default;
 };
 
-// What a kNotify or kCollect entry is about.
+// Whom the reply is for.
+enum class EntryKind : uint8_t {
+  kReply,    // the client
+  kDiscard,  // nobody
+  kNotify,   // the client; the session's state changes when the reply is complete
+  kCollect,  // azimuth, which reads the whole reply
+};
+
+// What a request is about, where that matters after it is queued.
 enum class Topic : uint8_t {
   kNone,
-  kSubscribe,
-  kUnblocked,  // a blocking command is answered
+  // Commands that change the state of the client's own connection.
+  kSubscribe,  // SUBSCRIBE, UNSUBSCRIBE and their kin
+  kBlocking,   // BLPOP, WAIT and their kin
   kBegin,      // MULTI, or a WATCH in front of it
   kExec,
-  kProtocolNow,
-  kNameNow,
   kDiscard,
   kUnwatch,
-  kPoison,  // what makes Redis abort a transaction
-  kSelect,
-  kAuth,
-  kHello,       // AUTH on behalf of HELLO
-  kLoggedIn,    // the first connection of the identity stands: AUTH is answered
-  kServerInfo,  // HELLO's own reply
-  kProbe,       // Redis says whether the user may do what azimuth does itself
-  kInStep,      // a word that nobody can know, in front of an answer that has to be Redis's
-  kInfo,
-  kUrgent,    // SCRIPT KILL and the like: the connection may be to another database
-  kReplicas,  // INFO and ROLE of a cluster, which name replicas
-  kScriptLoad,
-  kScriptFlush,
-  kScriptAgain,  // SCRIPT LOAD in front of an EVALSHA, since Redis may have forgotten the script
-  kAclChange,
-  kTracking,    // CLIENT TRACKING
-  kExecLost,    // DISCARD in EXEC's place, since what was watched may have changed
-  kExecBroken,  // the same, since the transaction had begun at a primary that is gone
-  kUncounted,   // the same, since the primary does not say how many a quorum takes
-  kQuorum,      // ROLE or WAIT behind writes of durability `quorum`: do enough voters have them?
-  kVersion,     // HELLO in front of a client's own WAIT: how does this server count?
-  kMark,        // SPUBLISH there: something that the connection itself has replicated
-  kCopies,      // ROLE in the place of that WAIT, where nothing could be replicated
-  kTag,         // ROLE behind requests to the primary: the position that they had got to
-  kGate,        // ROLE in front of reads at a replica: may they be believed?
-  kToken,       // ROLE on behalf of AZIMUTH TOKEN
-  kRedirect,    // CLIENT TRACKINGINFO, GETREDIR: Redis's client id becomes azimuth's
+  // A DISCARD that is sent instead of the client's EXEC, because ...
+  kExecLost,    // the watched keys may have changed unseen
+  kExecBroken,  // the transaction began at a primary that is gone
+  kUncounted,   // the primary does not say how many replicas a quorum takes
+  // The client waits for this reply, and its continuation reads it (ClientExtra::then).
+  kAwaited,
+  kSessionChange,  // later requests depend on its success: AUTH, SELECT ...
+  kToken,          // ROLE for AZIMUTH TOKEN
+  // Replies that azimuth reads while the client goes on.
+  kInfo,         // INFO, which gets azimuth's section
+  kReplicas,     // INFO replication and ROLE, which must not list taps
+  kPoison,       // a malformed command that makes Redis abort a transaction
+  kProtocolNow,  // which RESP version does the connection speak?
+  kNameNow,      // which name does it have?
+  // The connection's own questions.
+  kTag,          // ROLE behind a batch (position_tags.h)
+  kGate,         // ROLE in front of reads at a replica (read_gates.h)
+  kQuorum,       // ROLE or WAIT behind `quorum` writes (quorum_hold.h)
+  kVersion,      // HELLO in front of a client's WAIT (client_wait.h)
+  kMark,         // SPUBLISH in front of a client's WAIT
+  kCopies,       // ROLE instead of a client's WAIT
+  kScriptAgain,  // SCRIPT LOAD in front of an EVALSHA whose script Redis may have forgotten
+  kTouch,        // TOUCH, by which reads at a replica count at the primary
+  kInStep,       // a random word, whose echo shows that no reply was forged
 };
 
-// A reply of azimuth's own that takes its turn among Redis's.
+// An error of azimuth's own that takes its turn among Redis's replies.
 enum class Canned : uint8_t {
   kNone,
   kUncertain,    // the connection was lost after the request was sent
-  kNotSent,      // the connection was lost while it was being sent: it did not run
-  kNoQuorum,     // it ran, and not enough voters had it in time
-  kNotShown,     // a `strong` read: not enough voters had what it read in time
-  kNotCounted,   // the primary does not say how many a quorum takes: it was not sent
-  kClusterDown,  // no connection for too long
-  kHandshake,    // Redis refused the connection: the text is Redis's own
-  kLostFloor,    // what its session had seen was lost while it waited: it did not run
-  kAbandoned,    // its client has closed, and it could not be sent by then
+  kNotSent,      // the connection was lost before the request was sent whole
+  kNoQuorum,     // the write ran, but too few voters had it in time
+  kNotShown,     // too few voters had the data of a `strong` read in time
+  kNotCounted,   // not sent: the primary does not say how many replicas a quorum takes
+  kClusterDown,  // not sent: there was no connection for hold_timeout_ms
+  kHandshake,    // not sent: Redis refused the connection; the text is Redis's
+  kLostFloor,    // not sent: a failover lost data that the session had seen
+  kAbandoned,    // not sent: the client closed while the request waited
 };
 
 struct Entry {
   ClientRef client;
-  uint64_t size = 0;      // bytes on the wire, so far
-  uint32_t start_us = 0;  // the worker's clock
-  uint32_t replies = 1;   // frames that answer it; SUBSCRIBE a b c: three
-  uint16_t command = 0;   // row of the command table; of kQuorum, the replicas that WAIT asks for
+  uint64_t size = 0;      // bytes of the request, so far
+  uint32_t start_us = 0;  // when it was queued, by the worker's clock
+  uint32_t replies = 1;   // frames that answer it: three for SUBSCRIBE a b c
+  uint16_t command = 0;   // row of the command table; for kQuorum, the replicas that WAIT asks for
   EntryKind kind = EntryKind::kReply;
   Topic topic = Topic::kNone;
   Canned canned = Canned::kNone;
-  bool repeatable : 1 = false;  // may be sent again though it may have run
-  bool retained : 1 = false;    // a copy of its bytes is kept
-  bool injected : 1 = false;    // SELECT and the like, made again when needed
-  bool silent : 1 = false;      // the client wants no reply
-  bool awaited : 1 = false;     // the client's Wait::kAnswer is for this one
   bool write : 1 = false;
-  bool bound : 1 = false;      // of a transaction: it means nothing on another connection
-  bool pinned : 1 = false;     // its client was: what came behind did not wait for the reply
-  bool confirmed : 1 = false;  // SUBSCRIBE: the first confirmation is there
-  bool moved : 1 = false;      // handed over once: move_others()
-  bool tried : 1 = false;      // a script that was outstanding when a connection was lost
-  bool refused : 1 = false;    // Redis would not run it, or what stood in front: sent again
-  bool quorum : 1 = false;     // its reply waits until enough voters have what is before WAIT
-  bool strong : 1 = false;     // a read that shows only what enough voters have
-  bool evalsha : 1 = false;    // needs its script: Worker::load_lost_script
-  bool plain : 1 = false;      // nothing but its bytes matters of the reply
-  bool tags : 1 = false;       // of kQuorum: this ROLE is the one of a BatchTag, too
+  bool repeatable : 1 = false;  // running it twice does no harm
+  bool retained : 1 = false;    // the queue keeps a copy of its bytes
+  bool injected : 1 = false;    // azimuth's own: dropped when the connection is lost
+  bool silent : 1 = false;      // the client wants no reply
+  bool bound : 1 = false;       // part of a transaction, and meaningless on another connection
+  bool pinned : 1 = false;      // sent while the client had state on its own connection
+  bool confirmed : 1 = false;   // SUBSCRIBE: the first confirmation has come
+  bool moved : 1 = false;       // already moved once out of a slow reader's way
+  bool tried : 1 = false;       // a script that was already running when a connection was lost
+  bool refused : 1 = false;     // sent again after Redis refused it, or a request in front of it
+  bool quorum : 1 = false;      // the reply is withheld until enough voters have caught up
+  bool strong : 1 = false;      // a read at level `strong`
+  bool evalsha : 1 = false;     // may need SCRIPT LOAD in front
+  bool plain : 1 = false;       // the reply only has to be passed on: the fast path may take it
+  bool tags : 1 = false;        // kQuorum: this ROLE is a position tag, too
 
+  bool is(CommandId id) const { return command == static_cast<uint16_t>(id); }
+  // Null for injected requests, and for commands that are not in the table.
+  const CommandRow* row() const {
+    return injected || command >= kCommandCount ? nullptr : &all_commands()[command];
+  }
+  bool runs_script() const {
+    const CommandRow* const known = row();
+    return known != nullptr && is_script(*known);
+  }
+  bool opens_transaction() const { return topic == Topic::kBegin && is(CommandId::kMulti); }
+  // Its SCRIPT LOAD must stand in front of the MULTI, or Redis would only queue it.
+  bool queues_evalsha() const {
+    return bound && !answered() && row() != nullptr && row()->handling == Handling::kEvalsha;
+  }
+  bool changes_data() const { return write || topic == Topic::kExec; }
+
+  // Azimuth answers it, and nothing is sent for it.
   bool answered() const { return canned != Canned::kNone; }
-  // Nothing is sent for it: in its turn it is answered so.
   void answer_with(Canned answer) {
     canned = answer;
     size = 0;
     plain = retained = false;
   }
+  // Turns an EXEC into the entry of the kDiscardRequest that is sent instead.
+  void abort_exec(Topic why) {
+    kind = EntryKind::kCollect;
+    topic = why;
+    quorum = false;
+  }
 };
 
-// One that is whole, and not its client's yet.
+// A complete reply that its client does not have yet.
 struct Reply {
   Entry entry;
-  std::string text;     // nothing where the entry says what is answered
-  std::string request;  // where it may have to be sent again
+  std::string text;     // empty if the entry is answered()
+  std::string request;  // empty unless the request may have to be sent again
 };
 
-// Of what azimuth asks for itself, and again where that is needed: the reply is dropped, or is read
-// under `topic`.
-inline Entry own_entry(Topic topic = Topic::kNone) {
+// The entry of one of azimuth's own requests. Without a topic its reply is dropped.
+inline Entry own_entry(Topic topic = Topic::kNone, uint32_t start_us = 0) {
   Entry entry;
   entry.kind = topic == Topic::kNone ? EntryKind::kDiscard : EntryKind::kCollect;
   entry.topic = topic;
+  entry.start_us = start_us;
   entry.injected = true;
   return entry;
 }
 
-bool runs_script(const Entry& entry);
+inline constexpr std::string_view kAskRole = "*1\r\n$4\r\nrolE\r\n";
+inline constexpr std::string_view kDiscardRequest = "*1\r\n$7\r\nDISCARD\r\n";
 
 }  // namespace azimuth

@@ -43,7 +43,7 @@ void RequestQueue::add_to_last(const BlockRef& block, std::string_view bytes, si
     last.retained = false;
     last.size += sent + bytes.size();
   } else {
-    begin_ = end_;  // it was answered early, by an error, and has no entry any more
+    begin_ = end_;  // Redis has answered the request early, or its replies pass unread
   }
 }
 
@@ -54,7 +54,13 @@ uint64_t RequestQueue::place_of(size_t index) {
 }
 
 void RequestQueue::insert(size_t index, const Entry& entry, std::string_view bytes) {
-  const uint64_t place = place_of(index);
+  const bool last = index == entries_.size();
+  const uint64_t place = last ? end_ : place_of(index);
+  if (fence_ != kNoFence && place <= fence_) fence_ += bytes.size();
+  if (last) {
+    push(entry, {}, bytes, false);
+    return;
+  }
   std::vector<Entry> behind;
   for (size_t i = index; i < entries_.size(); ++i) behind.push_back(entries_[i]);
   entries_.drop_back(behind.size());
@@ -99,9 +105,9 @@ std::vector<RequestQueue::Outstanding> RequestQueue::take_all() {
     const size_t size = each.entry.size;
     const uint64_t begin = std::exchange(end, end + size);
     each.left = begin >= sent_ ? Left::kNothing : end > sent_ ? Left::kPart : Left::kWhole;
-    // Of what was taken there are no bytes here any more, but for a copy.
+    // Bytes that the socket has taken survive only as a copy.
     const std::string unsent = unsent_.take_front(end - std::min(end, std::max(begin, taken_)));
-    each.here = each.entry.retained || begin >= taken_;
+    each.complete = each.entry.retained || begin >= taken_;
     each.bytes = each.entry.retained ? std::string(copies_.front(size)) : unsent;
     if (each.entry.retained) copies_.pop(size);
   }

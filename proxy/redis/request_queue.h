@@ -3,12 +3,12 @@
 //
 //   push() -> its bytes wait -> took(): the socket or the stream has them -> pop(): it is answered
 //
-// Where the connection may be lost, copies are kept of what may have to be sent again. A place in
-// the queue is a number of bytes, counted from when it was last emptied; an entry begins at one.
+// The queue keeps copies of requests that may have to be sent again. A place in the queue is a byte
+// offset, counted from when the queue was last emptied. An entry that azimuth answers itself has a
+// place but no bytes.
 //
-// Invariants: sent() <= taken() <= end(), and begin() <= sent(), but where a request was answered
-// before all of it had left. An entry without bytes, since azimuth answers it itself, has a place
-// all the same. Owned by one worker.
+// Invariants: sent() <= taken() <= end(). begin() <= sent(), unless Redis has answered a request
+// before all of it had left. Pure.
 #pragma once
 
 #include <sys/uio.h>
@@ -29,13 +29,15 @@ namespace azimuth {
 
 class RequestQueue {
  public:
+  static constexpr uint64_t kNoFence = UINT64_MAX;
+
   // How much of a request Redis may have seen.
   enum class Left : uint8_t { kNothing, kPart, kWhole };
-  // One that was outstanding when the queue was emptied.
+  // A request that was unanswered when the queue was emptied.
   struct Outstanding {
     Entry entry;
     Left left = Left::kNothing;
-    bool here = false;  // `bytes` are all that has come of it
+    bool complete = false;  // `bytes` hold all of it that was queued
     std::string bytes;
   };
   // An entry's place, or the end.
@@ -50,7 +52,7 @@ class RequestQueue {
   Entry& front() { return entries_.front(); }
   Entry& back() { return entries_.back(); }
   Entry& operator[](size_t i) { return entries_[i]; }
-  // The first for which is_it(entry, place) holds.
+  // The first entry for which is_it(entry, place) holds.
   template <typename Is>
   Spot find(Is is_it) {
     uint64_t place = begin_;
@@ -61,7 +63,7 @@ class RequestQueue {
     return {index, place};
   }
   uint64_t place_of(size_t index);
-  // visit(entry, copy): `copy` is empty where none is kept. May change the entry, but for its size.
+  // visit(entry, copy): `copy` is empty where none is kept. It must not change the size.
   template <typename Visit>
   void for_each(Visit visit) {
     size_t offset = 0;
@@ -77,9 +79,10 @@ class RequestQueue {
     return bytes <= kRetainedRequestBytesMax &&
            copies_.size() + run_size_ + bytes < kRetainedBytesMax;
   }
-  // `bytes` stand in `block`, or anywhere where that is empty. `keep`: a copy of them.
+  // Queues a request. `bytes` lie in `block`, or are copied if that is empty. `keep`: retain a
+  // copy.
   Entry& push(const Entry& entry, const BlockRef& block, std::string_view bytes, bool keep);
-  // Several side by side: an entry each, which says its size, then the bytes of all.
+  // Queues adjacent requests: first an entry for each, with its size set, then all their bytes.
   Entry& push_of_run(const Entry& entry, bool keep) {
     Entry& queued = entries_.push(entry);
     queued.retained = keep;
@@ -87,10 +90,11 @@ class RequestQueue {
     return queued;
   }
   void end_run(const BlockRef& block, std::string_view bytes);
-  // More of the last one, which has not come whole; of which `sent` bytes have left already. No
-  // copy of it is kept from now on.
+  // Extends the last request, which streams, by `sent` bytes that were spliced and then by `bytes`.
+  // Its copy is dropped.
   void add_to_last(const BlockRef& block, std::string_view bytes, size_t sent = 0);
-  // In front of another one, of which nothing has left.
+  // Queues a request in front of the unsent one at `index`, or at the end. A fence at or behind
+  // that place moves along.
   void insert(size_t index, const Entry& entry, std::string_view bytes);
 
   // --- out
@@ -102,9 +106,9 @@ class RequestQueue {
     unsent_.consume(bytes);
   }
   void settle() { unsent_.settle(); }
-  // What was taken beyond that place has not come to Redis.
+  // A far node reports that Redis got nothing beyond `place`.
   void sent_only_to(uint64_t place) { sent_ = std::min(sent_, place); }
-  // The front is answered.
+  // Empty if no copy is kept.
   std::string_view copy_of_front() { return copies_.front(front().retained ? front().size : 0); }
   void pop() {
     const size_t size = entries_.front().size;
@@ -118,14 +122,17 @@ class RequestQueue {
   uint64_t sent() const { return sent_; }
   uint64_t taken() const { return taken_; }
   uint64_t end() const { return end_; }
+  // Nothing behind this place is to be sent (hand_over_hold.h).
+  uint64_t fence() const { return fence_; }
+  void set_fence(uint64_t place) { fence_ = place; }
 
-  // --- taken apart: rare
-  // `change` is shown every request, from the front; one that is `unsent`, not a byte of it, it may
-  // make another one, or none (no bytes), and says so by true.
+  // --- rare operations, which copy the whole queue
+  // Shows `change` every request, from the front. It may replace or clear the bytes of a request
+  // that is wholly `unsent`, and returns true if it did.
   using Change = std::function<bool(Entry& entry, bool unsent, std::string& bytes)>;
   void rebuild(const Change& change);
+  // Both empty the queue and lift the fence.
   std::vector<Outstanding> take_all();
-  // The same without their bytes.
   std::vector<Entry> take_entries();
 
  private:
@@ -146,6 +153,7 @@ class RequestQueue {
   uint64_t sent_ = 0;   // Redis may have seen what is in front of it
   uint64_t taken_ = 0;  // the socket, or the stream to a far node, has taken it
   uint64_t end_ = 0;
+  uint64_t fence_ = kNoFence;
 };
 
 }  // namespace azimuth

@@ -131,8 +131,8 @@ struct Both {
                         : end <= model.sent ? Left::kWhole
                                             : Left::kPart;
       CHECK(all[i].left == left);
-      CHECK(all[i].here == (wanted.kept || left == Left::kNothing));
-      if (all[i].here) CHECK(all[i].bytes == wanted.bytes);
+      CHECK(all[i].complete == (wanted.kept || left == Left::kNothing));
+      if (all[i].complete) CHECK(all[i].bytes == wanted.bytes);
     }
     CHECK(queue.empty());
     model = Model();
@@ -211,7 +211,7 @@ TEST_CASE("a far node may say that Redis has seen less than its stream has taken
   const auto all = queue.take_all();
   CHECK(all[0].left == Left::kWhole);
   CHECK(all[1].left == Left::kNothing);
-  CHECK(all[1].here);
+  CHECK(all[1].complete);
   CHECK(all[1].bytes == "second");
 }
 

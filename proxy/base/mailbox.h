@@ -1,0 +1,59 @@
+// Tasks that other threads post to the owner of a loop.
+//
+// Invariant: every task that post() has accepted runs, in the order of posting. post() and wake()
+// may be called on any thread, the rest on the loop's.
+#pragma once
+
+#include <uv.h>
+
+#include <functional>
+#include <mutex>
+#include <utility>
+#include <vector>
+
+namespace azimuth {
+
+template <typename Owner>
+class Mailbox {
+ public:
+  using Task = std::function<void(Owner&)>;
+
+  // The loop calls `on_mail` after each post() or wake(); it must call run().
+  void open(uv_loop_t* loop, uv_async_cb on_mail) { uv_async_init(loop, &signal_, on_mail); }
+  // Accepts no more tasks. The owner calls run() once more.
+  void close() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    closed_ = true;
+    uv_close(reinterpret_cast<uv_handle_t*>(&signal_), nullptr);
+  }
+
+  // False: the mailbox is closed, and the task will not run.
+  bool post(Task task) {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (closed_) return false;
+    tasks_.push_back(std::move(task));
+    uv_async_send(&signal_);
+    return true;
+  }
+  void wake() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    if (!closed_) uv_async_send(&signal_);
+  }
+
+  void run(Owner& owner) {
+    std::vector<Task> tasks;
+    {
+      const std::lock_guard<std::mutex> lock(mutex_);
+      tasks.swap(tasks_);
+    }
+    for (Task& task : tasks) task(owner);
+  }
+
+ private:
+  uv_async_t signal_{};
+  std::mutex mutex_;
+  std::vector<Task> tasks_;
+  bool closed_ = false;
+};
+
+}  // namespace azimuth

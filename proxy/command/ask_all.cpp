@@ -1,0 +1,50 @@
+#include "proxy/command/ask_all.h"
+
+#include <memory>
+#include <mutex>
+#include <utility>
+
+#include "proxy/data/worker.h"
+
+namespace azimuth {
+
+void ask_all(Worker& worker, Client& client, Ask ask, Gathered done) {
+  const auto at_once = [ask = std::move(ask)](Worker& each, const Tell& tell) {
+    std::string found;
+    ask(each, found);
+    tell(found);
+  };
+  ask_all_later(worker, client, at_once, std::move(done));
+}
+
+void ask_all_later(Worker& worker, Client& client, const AskLater& ask, Gathered done) {
+  struct Gathering {
+    std::mutex mutex;
+    std::string all;
+    size_t missing = 0;
+  };
+  const auto gathering = std::make_shared<Gathering>();
+  gathering->missing = worker.process().workers.size();
+  client.wait = Wait::kAnswer;
+  const auto finish = [gathering, ref = client.self, done = std::move(done)](Worker& home) {
+    Client* const asking = home.client(ref);
+    if (asking == nullptr) return;
+    asking->wait = Wait::kNone;
+    done(home, *asking, gathering->all);
+    if (!asking->closing && asking->wait == Wait::kNone) home.clients().answered(*asking);
+  };
+  const Tell tell = [gathering, finish, &worker](std::string_view found) {
+    {
+      const std::lock_guard<std::mutex> lock(gathering->mutex);
+      gathering->all += found;
+      if (--gathering->missing != 0) return;
+    }
+    worker.post(finish);
+  };
+  for (const auto& each : worker.process().workers) {
+    // A worker that has ended has no clients.
+    if (!each->post([=](Worker& asked) { ask(asked, tell); })) tell({});
+  }
+}
+
+}  // namespace azimuth

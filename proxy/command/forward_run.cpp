@@ -1,0 +1,81 @@
+// The fast path for pipelines: the plain commands behind one that was just forwarded follow it in
+// one piece, without going through dispatch().
+#include "proxy/command/dispatch.h"
+#include "proxy/command/permission.h"
+
+namespace azimuth {
+namespace {
+
+bool may_begin_run(Backend& backend, Client& client, const Upstream& upstream) {
+  if (!reply_wanted(client.session) || client.session.in_multi || upstream.retired() ||
+      upstream.connector().failing_fast() || upstream.full()) {
+    return false;
+  }
+  if (backend.clustered() && !backend.floors().carry(client)) return false;
+  // On the client's own connection, each request decides whether it needs a quorum.
+  return upstream.role() != Role::kDedicated || !backend.wants_quorum(client);
+}
+
+bool is_plain(const CommandRow& row, const RequestFrame& frame) {
+  return row.handling == Handling::kForward && !row.has_subcommands &&
+         !(has_flag(row, kNoScript) && needs_look(row, {frame.args.data(), frame.stored}));
+}
+
+}  // namespace
+
+const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, const BlockRef& block,
+                        const char* p, const char* end) {
+  Backend& backend = worker.backend();
+  Upstream& upstream = *client.upstream;
+  if (!may_begin_run(backend, client, upstream)) return p;
+  const RoleTraits traits = upstream.traits();
+  const auto* const replica =
+      upstream.role() == Role::kReplica ? static_cast<ReplicaUpstream*>(&upstream) : nullptr;
+  const bool strong = traits.quorum && backend.is_strong(client);
+  const bool no_reads = traits.quorum && !strong;
+  const bool paced = backend.pace().on();
+  const bool clustered = backend.clustered();
+  const char* const begin = p;
+  const uint32_t inflight_before = client.inflight;
+  bool writes = false;
+  Entry entry;
+  entry.client = client.self;
+  entry.start_us = worker.now_us();
+  entry.pinned = client.pinned();
+  ProtocolError error;
+  while (p != end && client.inflight < kClientInflightMax) {
+    const FrameStatus status = frame_request(p, end, kAuthenticatedLimits, frame, error);
+    if (status != FrameStatus::kComplete || frame.rewritten) break;
+    const CommandRow* const row = find_command(frame.args[0]);
+    if (row == nullptr || !is_plain(*row, frame)) break;
+    if (backend.plain_role(*row) == Role::kReads ? no_reads : traits.reads_only()) break;
+    if (replica != nullptr && (row->place != Place::kAnywhere || !replica->can_retain(frame.size)))
+      break;
+    if (paced && is_slowed(row)) {
+      if (client.paced_bytes < frame.size) break;
+      backend.pace().spend(client, frame.size);
+    }
+    const bool write = (row->flags & (kWrite | kMayReplicate)) != 0;
+    writes |= write;
+    entry.size = frame.size;
+    entry.command = row->id;
+    entry.repeatable = repeatable(*row);
+    entry.write = write;
+    entry.strong = strong && !write;
+    upstream.add_to_run(entry, clustered);
+    worker.metrics().count_command(row->id, traits.route);
+    ++client.inflight;
+    p += frame.size;
+  }
+  if (p == begin) return p;
+  if (replica != nullptr) {
+    const bool near = backend.replica().place(replica->seat()).near;
+    worker.metrics().count_read(near ? Reason::kReadLocal : Reason::kReadRegion,
+                                client.inflight - inflight_before);
+  }
+  client.last_command = entry.command;
+  upstream.end_run(block, {begin, static_cast<size_t>(p - begin)}, writes);
+  return p;
+}
+
+}  // namespace azimuth

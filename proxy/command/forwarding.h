@@ -1,0 +1,78 @@
+// The steps that commands are made of: wait, forward, ask Redis, answer. A `row` that may be null
+// stands for a command that is not in the table. Called on the thread that owns the client.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "proxy/data/worker.h"
+
+namespace azimuth {
+
+struct Request {
+  const RequestFrame& frame;
+  std::string_view bytes;
+  const BlockRef& block;  // holds `bytes`; empty if they lie elsewhere
+  bool more;              // the client has sent more behind it
+
+  // The first few arguments; all_args() has the rest.
+  std::span<const std::string_view> args() const { return {frame.args.data(), frame.stored}; }
+};
+std::vector<std::string_view> all_args(const Request& request);
+
+// After kWait, client.wait says for what, and the same request is dispatched again later.
+enum class Step : uint8_t { kDone, kWait };
+
+// --- waiting: each returns true if the client may go on, and otherwise makes it wait
+// Nothing is outstanding for the client.
+bool drained_or_wait(Client& client);
+inline bool room_or_wait(Client& client, Upstream& upstream) {
+  if (!upstream.full()) return true;
+  upstream.wait_for_room(client);
+  return false;
+}
+// The client has a connection of its own, and nothing outstanding on any other.
+bool own_connection(Worker& worker, Client& client);
+
+// --- back-pressure from a replica that does not keep up (data/write_pace.h)
+// The command may write. PFCOUNT counts as a read, though it may store its result.
+bool is_slowed(const CommandRow* row);
+// True: the client waits. Commands inside MULTI wait with their EXEC.
+bool slowed(Worker& worker, Client& client, const CommandRow* row, uint64_t bytes);
+
+// --- forwarding
+Entry entry_for(Client& client, const CommandRow* row);
+// For a request that azimuth makes on the client's behalf, and that writes nothing.
+Entry entry_of_ours(Client& client);
+// On the client's own connection if it must keep one, otherwise on a shared one.
+Step forward_plain(Worker& worker, Client& client, const Request& request, const CommandRow* row,
+                   EntryKind kind = EntryKind::kReply, Topic topic = Topic::kNone);
+// On the connection that the client has for itself already.
+Step forward_own(Worker& worker, Client& client, const Request& request, const CommandRow& row,
+                 EntryKind kind = EntryKind::kReply, Topic topic = Topic::kNone);
+// On a connection of the client's own that is closed afterwards.
+Step forward_alone(Worker& worker, Client& client, const Request& request, const CommandRow& row);
+
+// --- asking Redis
+// Sends `bytes`, and makes the client wait until `then` has read the reply.
+void await_reply(Client& client, Upstream& upstream, Entry entry, std::string_view bytes,
+                 Continuation then, Topic topic = Topic::kAwaited);
+// The same on the connection where the command `row` would go.
+Step ask_redis(Worker& worker, Client& client, const CommandRow* row, std::string_view bytes,
+               Continuation then, Topic topic = Topic::kAwaited);
+// Keeps the client's request for a continuation, which gets its words from take_deferred().
+void defer(Client& client, const Request& request);
+std::vector<std::string> take_deferred(Client& client);
+std::vector<std::string_view> views(const std::vector<std::string>& args);
+
+// --- answering
+// A reply of azimuth's own, unless CLIENT REPLY has turned replies off. Nothing may be outstanding.
+void answer(Worker& worker, Client& client, std::string_view text);
+// Answers that a failover has lost data which the session has seen. False: another connection of
+// the session has just been told, and the command may run.
+bool tell_lost_write(Worker& worker, Client& client);
+
+}  // namespace azimuth

@@ -1,0 +1,54 @@
+// The commands that azimuth does more with than forward, by the file that holds each family.
+// Called on the thread that owns the client.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "proxy/command/forwarding.h"
+
+namespace azimuth {
+
+// --- login.cpp
+Step handle_auth(Worker& worker, Client& client, const Request& request);
+Step handle_hello(Worker& worker, Client& client, const Request& request);
+Step handle_reset(Worker& worker, Client& client);
+// Redis has accepted this login.
+void log_in(Worker& worker, Client& client, std::string_view user, std::string_view secret);
+// Only the client's own connection knows which user it is now.
+void lose_name(Client& client);
+// A reply of names and values, with `id` instead of Redis's client id behind the name `key`.
+std::string with_client_id(const std::string& reply, std::string_view key, uint64_t id);
+
+// --- transactions.cpp
+// MULTI, EXEC, DISCARD, WATCH and UNWATCH.
+Step handle_transaction(Worker& worker, Client& client, const Request& request,
+                        const CommandRow& row);
+// Inside MULTI: a command that azimuth would answer itself outside.
+Step queue_local(Worker& worker, Client& client, const Request& request, const CommandRow& row);
+// Refuses a command inside MULTI, and makes Redis abort the transaction.
+Step poison(Client& client);
+// Asks the client's own connection for its protocol, and for its `name`, which may have changed.
+void ask_state(Client& client, bool name);
+
+// --- client_commands.cpp
+Step handle_client(Worker& worker, Client& client, const Request& request, const CommandRow& row);
+// Redis has allowed it.
+void perform_client(Worker& worker, Client& client, std::span<const std::string_view> args);
+// CLIENT KILL and UNBLOCK are queued inside MULTI only if they match no client.
+bool names_clients(const CommandRow& row, std::span<const std::string_view> args);
+Step queue_if_nobody(Client& client, const Request& request);
+
+// --- azimuth_command.cpp
+Step handle_azimuth(Worker& worker, Client& client, const Request& request);
+// Redis has allowed it, by `reply`.
+void perform_azimuth(Worker& worker, Client& client, std::span<const std::string_view> args,
+                     std::string_view reply);
+
+// --- scripts.cpp
+// EVAL, EVALSHA, SCRIPT LOAD and SCRIPT FLUSH.
+Step handle_script(Worker& worker, Client& client, const Request& request, const CommandRow& row);
+
+}  // namespace azimuth

@@ -1,0 +1,53 @@
+// Every decision about rights that azimuth takes itself, except whether a client needs AUTH
+// (data/login_rule.h). Redis judges all that is forwarded.
+//
+// Invariant: what is not known is not allowed. A yes is Redis's answer to this question for this
+// user; a missing, old or unrecognised answer is a no. Called on the thread that owns the client.
+#pragma once
+
+#include <optional>
+#include <span>
+#include <string_view>
+
+#include "proxy/command/forwarding.h"
+
+namespace azimuth {
+
+// Asks Redis a harmless question on the client's behalf. The client waits for `then`.
+void inquire(Worker& worker, Client& client, Upstream& upstream, const CommandRow& row,
+             std::string_view bytes, Continuation then);
+// Asks whether the user may run this CLIENT or AZIMUTH command, and performs it if so.
+Step ask_permission(Worker& worker, Client& client, const Request& request, const CommandRow& row);
+// Behind the EXEC of a transaction that logs in: asks who the client is now.
+void ask_who(Worker& worker, Client& client);
+
+// --- commands under another name (rename-command)
+// Redis compares a name only up to its first NUL, and might take it for another command.
+bool hides_a_name(std::span<const std::string_view> args, const CommandRow* row);
+// Sets `row` if the unknown command is a known one, renamed. False: the client waits for Redis.
+bool find_real_name(Worker& worker, Client& client, std::span<const std::string_view> args,
+                    const CommandRow*& row);
+// Redis does not say what this command is, so it may be anything, even AUTH.
+bool is_unnamed(const Client& client, std::string_view name);
+// Such a command goes on a connection that the client keeps from then on.
+Step forward_unnamed(Worker& worker, Client& client, const Request& request);
+
+// --- commands that Redis may reserve for its own machine, where it believes all clients to be
+bool is_local_only(const CommandRow& row);
+// The Redis setting that decides whether this client may run it; empty if it needs none.
+std::string_view kept_by(Worker& worker, const Client& client, const CommandRow& row,
+                         const Request& request);
+// Nothing: the command may go on.
+std::optional<Step> keep_local(Worker& worker, Client& client, const Request& request,
+                               const CommandRow& row);
+
+// Whether Redis's error might hold a line break of the client's choice, and so seem to answer the
+// next request, too. Redis echoes what it cannot parse of a library or of a script's first line
+// (functionsCreateWithLibraryCtx, evalExtractShebangFlags); Valkey also FUNCTION LIST's arguments.
+bool may_forge(const CommandRow& row, std::span<const std::string_view> args);
+// True for the few kNoScript commands that cannot simply be forwarded.
+inline bool needs_look(const CommandRow& row, std::span<const std::string_view> args) {
+  return may_forge(row, args) || is_local_only(row);
+}
+
+}  // namespace azimuth

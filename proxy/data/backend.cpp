@@ -1,0 +1,171 @@
+#include "proxy/data/backend.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "proxy/base/log.h"
+#include "proxy/data/worker.h"
+
+namespace azimuth {
+
+Backend::Backend(Worker& worker, std::shared_ptr<const Topology> topology,
+                 const SocketAddress& redis_address)
+    : worker_(worker),
+      lease_(worker.process().lease),
+      topology_(std::move(topology)),
+      target_(target_of(*topology_)),
+      redis_address_(redis_address) {
+  uv_timer_init(worker.loop(), &retry_);
+  retry_.data = this;
+  for (const CommandRow& row : all_commands()) plain_roles_[row.id] = role_for({}, &row);
+  plain_roles_[kExtraCommandId] = Role::kWrites;
+}
+
+bool Backend::sparing() const { return worker_.process().link && !worker_.settings().redis; }
+
+void Backend::start() {
+  login_.start();
+  if (sparing()) return;
+  pool_.shared(pool_.default_identity(), Role::kReads).connect();
+  pool_.shared(pool_.default_identity(), Role::kWrites).connect();
+}
+
+void Backend::close() {
+  pool_.for_each([](Upstream& each) { each.close(); });
+  pace_.close();
+  replica_.close();
+  uv_close(reinterpret_cast<uv_handle_t*>(&retry_), nullptr);
+}
+
+void Backend::on_tick(uint64_t now_ms) {
+  pool_.on_tick(now_ms);
+  refusals_.on_tick();
+  measure_outage(now_ms);
+  losses_.on_tick();
+  login_.on_tick(now_ms);
+}
+
+void Backend::retry_in(uint64_t delay_ms) {
+  const bool armed = uv_is_active(reinterpret_cast<uv_handle_t*>(&retry_)) != 0;
+  if (armed && uv_timer_get_due_in(&retry_) <= delay_ms) return;
+  const auto retry = [](uv_timer_t* handle) {
+    auto& self = *static_cast<Backend*>(handle->data);
+    self.pool_.for_each([&](Upstream& each) { each.on_tick(self.worker_.now_ms()); });
+    self.refusals_.on_tick();
+  };
+  uv_timer_start(&retry_, retry, delay_ms, 0);
+}
+
+// --- where the primary is ----------------------------------------------------------------------
+
+void Backend::set_topology(std::shared_ptr<const Topology> topology,
+                           const SocketAddress& redis_address, uint64_t hand_over) {
+  topology_ = std::move(topology);
+  redis_address_ = redis_address;
+  hand_over_ = hand_over;
+  floors_.carry_scopes();
+  set_holding(topology_->holding);
+  const Target before = std::exchange(target_, target_of(*topology_));
+  worker_.peers().set_topology(*topology_, before, target_);
+  if (!target_.same_place(before)) {
+    login_.doubt();
+    away_since_ms_ = 0;  // the new primary gets the full hold timeout
+    logged_losses_.clear();
+    pool_.retarget();
+  }
+  replica_.set_topology(*topology_);
+  pace_.renew();
+  voters_.count();
+}
+
+void Backend::set_holding(bool holding) {
+  if (std::exchange(holding_, holding) == holding) return;
+  reported_quiet_ = false;
+  holding_since_ms_ = worker_.now_ms();
+  if (holding) retry_in(kStragglersMsMax);
+  if (Relays* const relays = worker_.peers().relays()) relays->hold(holding);
+  pool_.for_each([holding](Upstream& each) { holding ? each.hold() : each.release(); });
+}
+
+void Backend::check_quiet() {
+  if (reported_quiet_) return;
+  Relays* const relays = worker_.peers().relays();
+  // After this time a transaction that its client does not end is broken off.
+  if (worker_.now_ms() - holding_since_ms_ < kStragglersMsMax) {
+    if (relays != nullptr && relays->open_commands() != 0) return;
+    if (pool_.any_of([](Upstream& each) { return !each.quiet(); })) return;
+  }
+  reported_quiet_ = true;
+  pool_.for_each([](Upstream& each) { each.break_off(); });
+  if (relays != nullptr) relays->break_off();
+  worker_.process().worker_quiet(worker_.index(), hand_over_);
+}
+
+// --- clients -----------------------------------------------------------------------------------
+
+void Backend::enter(Client& client) {
+  client.sightings = replica_.generation();
+  pool_.adopt(client, pool_.default_identity());
+  login_.begin(client);
+}
+
+void Backend::leave(Client& client) {
+  disown_requests(client);
+  --std::exchange(client.identity, nullptr)->clients;
+  floors_.leave_scope(client);
+}
+
+// --- outages -----------------------------------------------------------------------------------
+
+void Backend::on_upstream_ready(Upstream& upstream) {
+  pool_.connects().note_served();
+  if (upstream.role() == Role::kReplica) return;
+  Identity* const identity = upstream.identity();
+  if (upstream.role() == Role::kAuth && identity == &pool_.default_identity()) login_.on_answered();
+  if (target_.kind == TargetKind::kNone) return;  // the Redis that it has reached is no primary
+  if (const uint64_t since_ms = std::exchange(away_since_ms_, 0); since_ms != 0) {
+    losses_.drop_gone(worker_.now_ms() - since_ms);
+    login_.on_back();
+    pool_.forget_command_names();
+    pool_.for_each([](Upstream& each) { each.on_redis_back(); });
+  }
+  if (upstream.role() == Role::kReads && identity->clients != 0) pool_.keep_spare(*identity);
+}
+
+// Redis may have restarted with other rules. A user's connection is no sign of that, because it
+// also ends when the user is deleted.
+void Backend::on_upstream_lost(const Upstream& upstream) {
+  if (upstream.identity() == nullptr || upstream.identity()->logged_in) return;
+  login_.doubt();
+  pool_.forget_command_names();
+}
+
+void Backend::on_machine_gone(uint64_t silent_ms) {
+  const uint64_t now_ms = worker_.now_ms();
+  const uint64_t since_ms = now_ms - std::min(silent_ms, now_ms - 1);
+  if (target_.kind == TargetKind::kNear) away_since_ms_ = std::min(away_since_ms(), since_ms);
+  pool_.for_each([](Upstream& each) { each.on_machine_gone(); });
+  if (Relays* const relays = worker_.peers().relays()) relays->on_machine_gone();
+}
+
+void Backend::note_redis_away() { away_since_ms_ = away_since_ms(); }
+
+uint64_t Backend::away_since_ms() const {
+  return away_since_ms_ != 0 ? away_since_ms_ : worker_.now_ms();
+}
+
+// One connection may be lost long before the others, so the outage counts from the last of them.
+void Backend::measure_outage(uint64_t now_ms) {
+  const auto reaches = [](Upstream& each) { return each.ready() && each.role() != Role::kReplica; };
+  if (away_since_ms_ == 0 || pool_.any_of(reaches)) reached_ms_ = now_ms;
+  const uint64_t away_ms = now_ms - std::max(away_since_ms_, reached_ms_);
+  worker_.metrics().upstream_away_ms.set(static_cast<int64_t>(away_ms));
+}
+
+void Backend::log_planned_loss(std::string_view why) {
+  if (std::find(logged_losses_.begin(), logged_losses_.end(), why) != logged_losses_.end()) return;
+  logged_losses_.emplace_back(why);
+  log_info("upstream_lost", {{"reason", why}});
+}
+
+}  // namespace azimuth

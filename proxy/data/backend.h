@@ -1,0 +1,135 @@
+// One data set as one worker reaches it: where its primary is, the connections to it, and the rules
+// that depend on its state. Today a worker has one.
+//
+// Invariant: target() follows from the topology alone, and when it changes every connection
+// follows. Owned by one worker.
+#pragma once
+
+#include <uv.h>
+
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "proxy/base/lease.h"
+#include "proxy/data/floors.h"
+#include "proxy/data/login_rule.h"
+#include "proxy/data/loss.h"
+#include "proxy/data/pool.h"
+#include "proxy/data/refusals.h"
+#include "proxy/data/replica.h"
+#include "proxy/data/scripts.h"
+#include "proxy/data/target.h"
+#include "proxy/data/voters.h"
+#include "proxy/data/write_pace.h"
+#include "router/topology.h"
+
+namespace azimuth {
+
+class Backend {
+ public:
+  Backend(Worker& worker, std::shared_ptr<const Topology> topology,
+          const SocketAddress& redis_address);
+  Backend(const Backend&) = delete;
+  Backend& operator=(const Backend&) = delete;
+
+  // Makes the first connections, so that the first client need not wait for them.
+  void start();
+  void on_tick(uint64_t now_ms);
+  // Looks at connections and refusals again after at most `delay_ms`, ahead of the next tick.
+  void retry_in(uint64_t delay_ms);
+  void close();
+
+  // --- its parts
+  Worker& worker() { return worker_; }
+  Pool& pool() { return pool_; }
+  LoginRule& login() { return login_; }
+  Replica& replica() { return replica_; }
+  Floors& floors() { return floors_; }
+  Voters& voters() { return voters_; }
+  WritePace& pace() { return pace_; }
+  Refusals& refusals() { return refusals_; }
+  Losses& losses() { return losses_; }
+  ScriptCache& scripts() { return scripts_; }
+
+  // --- where the primary is
+  // `hand_over` numbers the hand-over that the topology is holding for.
+  void set_topology(std::shared_ptr<const Topology> topology, const SocketAddress& redis_address,
+                    uint64_t hand_over);
+  const Topology& topology() const { return *topology_; }
+  const Target& target() const { return target_; }
+  // Of this node's own Redis.
+  const SocketAddress& redis_address() const { return redis_address_; }
+  // There are epochs and positions, as opposed to a single Redis.
+  bool clustered() const { return topology_->epoch != 0; }
+  // This node's Redis is the primary, and the lease holds at this moment (I2).
+  bool leads() const { return target_.kind == TargetKind::kNear && lease_.holds(target_.epoch); }
+  // This node is a sidecar. It may be one of thousands, so it keeps no connections in store.
+  bool sparing() const;
+  // A hand-over is under way, and nothing new is sent.
+  bool holding() const { return holding_; }
+  // Tells the control thread once everything that was sent before the hand-over is answered.
+  void check_quiet();
+
+  // --- clients
+  // A new client begins as the default user.
+  void enter(Client& client);
+  void leave(Client& client);
+  // role_for() in a session without special state.
+  Role plain_role(const CommandRow& row) const { return plain_roles_[row.id]; }
+  // A `strong` session sees only what every later primary has. A single Redis has no later one.
+  bool is_strong(const Client& client) const {
+    return client.session.consistency == Consistency::kStrong && clustered();
+  }
+  bool wants_quorum(const Client& client) const {
+    return client.session.durability == Durability::kQuorum || is_strong(client);
+  }
+
+  // --- outages
+  void on_upstream_ready(Upstream& upstream);
+  void on_upstream_lost(const Upstream& upstream);
+  // The machine of this node's Redis has been silent for `silent_ms`, and is taken for gone.
+  void on_machine_gone(uint64_t silent_ms);
+  void note_redis_away();
+  // When Redis stopped accepting connections; now, if it has not. Requests that wait for a
+  // connection time out counting from here.
+  uint64_t away_since_ms() const;
+  // Every connection follows a primary that moves, but each reason is logged once.
+  void log_planned_loss(std::string_view why);
+
+ private:
+  void set_holding(bool holding);
+  void measure_outage(uint64_t now_ms);
+
+  Worker& worker_;
+  const Lease& lease_;
+  std::shared_ptr<const Topology> topology_;
+  Target target_;
+  SocketAddress redis_address_;
+  std::array<Role, kCommandIdCount> plain_roles_{};
+
+  bool holding_ = false;
+  bool reported_quiet_ = false;
+  uint64_t holding_since_ms_ = 0;
+  uint64_t hand_over_ = 0;
+
+  uint64_t away_since_ms_ = 0;              // 0: Redis is not known to be away
+  uint64_t reached_ms_ = 0;                 // when a connection to the primary was last ready
+  std::vector<std::string> logged_losses_;  // since the primary last changed
+  uv_timer_t retry_{};
+
+  Pool pool_{*this};
+  LoginRule login_{*this};
+  Replica replica_{*this};
+  Floors floors_{*this};
+  Voters voters_{*this};
+  WritePace pace_{*this};
+  Refusals refusals_{*this};
+  Losses losses_{worker_};
+  ScriptCache scripts_;
+};
+
+}  // namespace azimuth

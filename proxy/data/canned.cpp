@@ -1,0 +1,64 @@
+#include "proxy/data/canned.h"
+
+namespace azimuth {
+namespace {
+
+std::string why_unreachable(Canned canned, const Topology& topology, const Connector& connector) {
+  const auto aside = [](std::string_view text) { return " (" + std::string(text) + ")"; };
+  if (topology.vacant()) {
+    return "there is no primary" + (topology.why.empty() ? "" : aside(topology.why));
+  }
+  const std::string primary =
+      topology.members[static_cast<size_t>(topology.primary)].id + ", the primary,";
+  if (canned == Canned::kNotCounted) {
+    return primary + " has not said how many copies a quorum takes: its azimuth may be too old";
+  }
+  if (connector.over_limit()) {
+    return primary +
+           " has no connection left for this node (limits.peer_connections_max there; clients that "
+           "block or have a connection of their own take one each)";
+  }
+  return (topology.primary == topology.local ? "Redis" : primary) +
+         " has been out of reach for longer than hold_timeout_ms" +
+         (connector.refusal().empty() ? "" : aside(error_text(connector.refusal())));
+}
+
+}  // namespace
+
+std::string canned_text(Canned canned, const Topology& topology, const Connector& connector) {
+  switch (canned) {
+    case Canned::kUncertain:
+      return "-UNCERTAIN azimuth: the connection to Redis was lost after the command was sent; it "
+             "may have run\r\n";
+    case Canned::kNotSent:
+      return "-CLUSTERDOWN azimuth: the connection to Redis was lost before the command was sent "
+             "whole; it did not run\r\n";
+    case Canned::kNoQuorum:
+      return "-UNCERTAIN azimuth: the command ran, but not enough voters were seen to have it in "
+             "time\r\n";
+    case Canned::kNotShown:
+      return "-CLUSTERDOWN azimuth: not enough voters were seen to have what was read, and it may "
+             "be lost: read again\r\n";
+    case Canned::kHandshake:
+      return connector.refusal();
+    case Canned::kLostFloor:
+      return std::string(kLostFloorReply);
+    case Canned::kAbandoned:
+      return "-CLUSTERDOWN azimuth: the command could not be sent before its client had closed; it "
+             "did not run\r\n";
+    case Canned::kClusterDown:
+    case Canned::kNotCounted:
+    case Canned::kNone:
+      break;
+  }
+  return "-CLUSTERDOWN azimuth: " + why_unreachable(canned, topology, connector) +
+         "; the command did not run\r\n";
+}
+
+ErrorKind error_kind(Canned canned) {
+  if (canned == Canned::kHandshake) return ErrorKind::kRedis;
+  const bool uncertain = canned == Canned::kUncertain || canned == Canned::kNoQuorum;
+  return uncertain ? ErrorKind::kUncertain : ErrorKind::kClusterDown;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,23 @@
+// The words of the errors that azimuth gives instead of Redis's reply. Pure.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "proxy/base/metrics.h"
+#include "proxy/redis/connector.h"
+#include "proxy/redis/entry.h"
+#include "router/topology.h"
+
+namespace azimuth {
+
+inline constexpr std::string_view kLostFloorReply =
+    "-TRYAGAIN azimuth: something that this session has written or read was lost in a failover; "
+    "this command did not run\r\n";
+
+// The whole RESP reply. `connector` belongs to the connection that the request was queued on.
+std::string canned_text(Canned canned, const Topology& topology, const Connector& connector);
+// Its label in azimuth_errors_total.
+ErrorKind error_kind(Canned canned);
+
+}  // namespace azimuth

@@ -1,0 +1,312 @@
+#include "proxy/data/clients.h"
+
+#include <unistd.h>
+
+#include <utility>
+
+#include "proxy/base/log.h"
+#include "proxy/data/front.h"
+#include "proxy/data/worker.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::string_view kFullReply = "-ERR max number of clients reached\r\n";
+constexpr std::string_view kCutShortReply =
+    "-CLUSTERDOWN azimuth: this node stops; the command had not come whole and did not run\r\n";
+
+size_t bytes_held(const Client& client) {
+  return client.output_size() + (client.input ? client.input->bytes.capacity() : 0) +
+         (client.refused ? client.refused->bytes : 0);
+}
+
+}  // namespace
+
+// --- who is there ------------------------------------------------------------------------------
+
+void Clients::admit(int fd, size_t listener, Front& front) {
+  Process& process = worker_.process();
+  const LimitSettings& limits = worker_.settings().limits;
+  if (process.clients.load(std::memory_order_relaxed) >= limits.clients_max) {
+    [[maybe_unused]] const ssize_t n =
+        ::send(fd, kFullReply.data(), kFullReply.size(), MSG_NOSIGNAL);
+    ::close(fd);
+    return worker_.metrics().count_cut(CutReason::kTooManyClients);
+  }
+  tune(fd, limits.tcp_keepalive_s);
+  Client& client = take_free();
+  client.wire.open(worker_.loop(), fd, &client);
+  client.front = &front;
+  client.translated = front.translates();
+  client.id = process.next_client_id.fetch_add(1, std::memory_order_relaxed);
+  client.created_s = client.active_s = static_cast<uint32_t>(worker_.now_ms() / 1000);
+  client.listener = static_cast<uint8_t>(listener);
+  apply_listener(client);
+  set_reading(client, true);
+  process.clients.fetch_add(1, std::memory_order_relaxed);
+  worker_.metrics().connections_accepted.add();
+  worker_.metrics().connections_current.set(++connected_);
+  worker_.backend().enter(client);
+}
+
+Client& Clients::take_free() {
+  if (free_.empty()) {
+    chunks_.push_back(std::make_unique<Chunk>());
+    for (uint32_t i = kChunkClients; i-- > 0;) free_.push_back(capacity_ + i);
+    capacity_ += kChunkClients;
+  }
+  Client& client = at(free_.back());
+  client.self.index = free_.back();
+  free_.pop_back();
+  return client;
+}
+
+void Clients::apply_listener(Client& client) {
+  const ListenSettings& endpoint = worker_.settings().listen[client.listener];
+  client.session.consistency = endpoint.consistency;
+  client.session.staleness_bound = endpoint.staleness_ms;
+  client.session.bound_in_writes = false;
+  client.session.durability = endpoint.durability;
+  client.session.scope = session_scope(worker_.settings(), endpoint);
+}
+
+void Clients::for_each(const std::function<void(Client&)>& visit) {
+  for (const auto& chunk : chunks_) {
+    for (Client& each : *chunk) {
+      if (each.wire.is_open() && !each.closing) visit(each);
+    }
+  }
+}
+
+Client* Clients::find_by_id(uint64_t id) {
+  Client* found = nullptr;
+  for_each([&](Client& each) {
+    if (each.id == id) found = &each;
+  });
+  return found;
+}
+
+// --- reading -----------------------------------------------------------------------------------
+
+void Clients::on_poll(uv_poll_t* handle, int status, int events) {
+  auto& client = *static_cast<Client*>(handle->data);
+  Clients& self = Worker::of(handle->loop).clients();
+  if (client.closing) return;
+  if (status < 0 || (events & UV_DISCONNECT) != 0) [[unlikely]] {
+    const bool blocks = client.wait == Wait::kBlocked;
+    if (status < 0 && (client.reading || client.want_write || blocks)) {
+      return self.cut(client, CutReason::kReset);
+    }
+    // The client is waiting. What it sent before it left is read when the wait is over.
+    client.hung_up = true;
+    return blocks ? self.on_eof(client) : self.update_watch(client);
+  }
+  if ((events & UV_WRITABLE) != 0) {
+    client.want_write = false;
+    self.flush(client);
+    self.update_watch(client);
+  }
+  if ((events & UV_READABLE) != 0) self.on_readable(client);
+}
+
+void Clients::on_readable(Client& client) {
+  if (client.resuming || client.closing) return;  // go_on() takes the earlier bytes first
+  if (client.wait == Wait::kNone && !client.close_after_flush) {
+    return client.front->on_readable(client);
+  }
+  // A blocked client that has left must not be given an element.
+  if (client.wait == Wait::kBlocked && client.wire.at_end()) return on_eof(client);
+  set_reading(client, false);
+}
+
+size_t Clients::receive(Client& client, char* to, size_t most) {
+  const ssize_t n = client.wire.read(to, most);
+  if (n > 0) {
+    note_received(client, static_cast<size_t>(n));
+    return static_cast<size_t>(n);
+  }
+  if (n != -EAGAIN) n == 0 ? on_eof(client) : cut(client, CutReason::kReset);
+  return 0;
+}
+
+void Clients::note_received(Client& client, size_t bytes) {
+  worker_.metrics().client_bytes_in.add(bytes);
+  client.active_s = static_cast<uint32_t>(worker_.now_ms() / 1000);
+}
+
+// A client may only have finished sending (printf | nc), so it still gets the replies it is owed.
+void Clients::on_eof(Client& client) {
+  const bool unfinished = client.wait == Wait::kBlocked || client.opaque || client.stream;
+  if (!client.is_owed() || unfinished || client.eof) return cut(client, CutReason::kClosed);
+  client.eof = client.hung_up = true;
+  set_reading(client, false);
+  close_if_done(client);
+}
+
+void Clients::set_reading(Client& client, bool reading) {
+  client.reading = reading;
+  update_watch(client);
+}
+
+void Clients::update_watch(Client& client) {
+  if (client.closing) return;
+  int events = (client.reading ? UV_READABLE : 0) | (client.want_write ? UV_WRITABLE : 0);
+  // A hang-up is noticed even while nothing is read: once, and again if the client blocks after it.
+  if (!client.reading && (!client.hung_up || client.wait == Wait::kBlocked)) {
+    events |= UV_DISCONNECT;
+  }
+  client.wire.watch(events, on_poll);
+}
+
+// --- waiting -----------------------------------------------------------------------------------
+
+void Clients::resume(Client& client) {
+  client.wait = Wait::kNone;
+  if (client.resuming || client.closing) return;
+  client.resuming = true;
+  resumed_.push_back(client.self);
+}
+
+void Clients::answered(Client& client) {
+  end_request(client.session);
+  resume(client);
+}
+
+void Clients::wait_for_room(Client& client, std::vector<ClientRef>& waiting) {
+  client.wait = Wait::kUpstream;
+  waiting.push_back(client.self);
+  crowded_ = true;
+}
+
+void Clients::on_room(std::vector<ClientRef>& waiting) {
+  crowded_ = false;
+  for (const ClientRef ref : std::exchange(waiting, {})) {
+    Client* const client = find(ref);
+    if (client != nullptr && client->wait == Wait::kUpstream) resume(*client);
+  }
+}
+
+void Clients::run_resumed() {
+  // By index, because a client that goes on may resume others.
+  for (size_t i = 0; i < resumed_.size(); ++i) {
+    if (Client* const client = find(resumed_[i])) go_on(*client);
+  }
+  resumed_.clear();
+}
+
+void Clients::go_on(Client& client) {
+  client.resuming = false;
+  if (client.closing || client.wait != Wait::kNone) return;
+  client.front->on_resume(client);
+  if (client.closing || client.close_after_flush) return;
+  if (client.wait == Wait::kBlocked && !client.reading) update_watch(client);
+  if (client.wait != Wait::kNone) return;
+  if (client.eof) return close_if_done(client);
+  if (!client.reading) set_reading(client, true);
+}
+
+// --- ending ------------------------------------------------------------------------------------
+
+void Clients::close_when_flushed(Client& client) {
+  client.close_after_flush = true;
+  if (!client.closing) mark_dirty(client);
+}
+
+void Clients::close_if_done(Client& client) {
+  const bool done =
+      client.eof && client.inflight == 0 && client.wait == Wait::kNone && !client.resuming;
+  if (done || client.close_after_flush) close_when_flushed(client);
+}
+
+void Clients::cut(ClientRef ref, CutReason reason) {
+  if (Client* const client = find(ref)) cut(*client, reason);
+}
+
+void Clients::cut(Client& client, CutReason reason) {
+  if (client.closing) return;
+  client.closing = true;
+  worker_.metrics().count_cut(reason);
+  log_debug("client_closed",
+            {{"id", client.id}, {"reason", kCutReasonNames[static_cast<size_t>(reason)]}});
+  unread_.note(client, 0);
+  client.span_size = 0;
+  client.output.reset();
+  client.input.reset();
+  worker_.backend().leave(client);
+  worker_.process().clients.fetch_sub(1, std::memory_order_relaxed);
+  worker_.metrics().connections_current.set(--connected_);
+  client.wire.close(on_closed);
+}
+
+void Clients::on_closed(uv_handle_t* handle) {
+  auto& client = *static_cast<Client*>(handle->data);
+  Worker& worker = Worker::of(handle->loop);
+  const ClientRef self = client.self;
+  client = Client();
+  client.self = self;
+  worker.clients().free_.push_back(self.index);
+  worker.end_if_drained();
+}
+
+void Clients::drain() {
+  drain_deadline_ms_ = worker_.now_ms() + worker_.settings().limits.drain_timeout_ms;
+  for_each([this](Client& each) {
+    if (each.resuming) go_on(each);
+    if (!each.pinned() && !each.stream && each.wait == Wait::kNone) on_readable(each);
+    // A request that streams may come to its end, as long as its client keeps sending.
+    if (each.stream) each.stream->heard_ms = worker_.now_ms();
+    if (each.closing || each.stream) return;
+    if (each.wait == Wait::kBlocked || !each.is_owed()) return cut(each, CutReason::kDrain);
+    each.eof = true;
+    set_reading(each, false);
+    close_if_done(each);
+  });
+}
+
+void Clients::on_tick(uint64_t now_ms) {
+  crowded_ = false;
+  uint64_t held = 0;
+  Client* largest = nullptr;
+  size_t largest_bytes = 0;
+  for_each([&](Client& each) {
+    const size_t bytes = bytes_held(each);
+    held += bytes;
+    if (bytes > largest_bytes) {
+      largest = &each;
+      largest_bytes = bytes;
+    }
+    cut_if_late(each, now_ms);
+  });
+  worker_.metrics().buffered_bytes.set(static_cast<int64_t>(held));
+  if (held <= unread_.share() || largest == nullptr || largest->closing) return;
+  log_warning("client_cut", {{"reason", "buffered-limit"},
+                             {"id", largest->id},
+                             {"bytes", largest_bytes},
+                             {"held", held}});
+  cut(*largest, CutReason::kBufferedLimit);
+}
+
+void Clients::cut_if_late(Client& client, uint64_t now_ms) {
+  const Settings& settings = worker_.settings();
+  const uint32_t idle_s = settings.limits.client_idle_timeout_s;
+  const bool idle = !client.pinned() && client.wait == Wait::kNone && client.inflight == 0;
+  if (idle_s != 0 && idle && now_ms / 1000 - client.active_s > idle_s) {
+    return cut(client, CutReason::kIdle);
+  }
+  if (!worker_.draining()) {
+    // A silent Redis must not keep the descriptor of a client that has closed.
+    const uint64_t silent_ms = now_ms - uint64_t{client.active_s} * 1000;
+    if (client.eof && silent_ms > settings.hold.timeout_ms + 1000) cut(client, CutReason::kClosed);
+    return;
+  }
+  const bool stalls = client.stream && client.wait == Wait::kNone &&
+                      now_ms - client.stream->heard_ms >= kDrainStallMsMax;
+  if (now_ms < drain_deadline_ms_ && !stalls) return;
+  if (client.stream && client.inflight == 1 && worker_.backend().losses().hears_errors(client)) {
+    reply(client, kCutShortReply);
+    flush(client);
+  }
+  cut(client, CutReason::kDrain);
+}
+
+}  // namespace azimuth

@@ -1,0 +1,130 @@
+// The clients of one worker: who they are, when they are read, what is written to them, and their
+// end. Every client leaves through cut().
+//
+// Invariants: a Client does not move, and its memory stays valid until the end of the loop's turn,
+// even if it is cut. From then on its ClientRef resolves to null. Owned by one worker.
+#pragma once
+
+#include <uv.h>
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string_view>
+#include <vector>
+
+#include "proxy/base/metrics.h"
+#include "proxy/data/client.h"
+#include "proxy/data/unread.h"
+
+namespace azimuth {
+
+class Clients {
+ public:
+  explicit Clients(Worker& worker) : worker_(worker), unread_(worker) {}
+  Clients(const Clients&) = delete;
+  Clients& operator=(const Clients&) = delete;
+
+  // --- who is there
+  // Takes over the accepted socket `fd`, or turns it away. `listener` indexes Settings::listen.
+  void admit(int fd, size_t listener, Front& front);
+  // Gives the session the consistency, durability and scope of its listener.
+  void apply_listener(Client& client);
+  Client* find(ClientRef ref) {
+    if (ref.index >= capacity_) return nullptr;
+    Client& found = at(ref.index);
+    return found.self.generation == ref.generation && found.wire.is_open() ? &found : nullptr;
+  }
+  Client* find_by_id(uint64_t id);
+  void for_each(const std::function<void(Client&)>& visit);
+  // The client has gone or has closed its side, which cannot be told apart.
+  bool has_left(ClientRef ref) {
+    const Client* const found = find(ref);
+    return found == nullptr || found->hung_up;
+  }
+  // No client is left, not even one that is closing.
+  bool empty() const { return free_.size() == capacity_; }
+
+  // --- reading
+  // Returns the bytes read. After 0 the client may have been cut.
+  size_t receive(Client& client, char* to, size_t most);
+  // Counts bytes that were taken from the socket in another way.
+  void note_received(Client& client, size_t bytes);
+  // Some upstream's queue is full. Clients should be read in small pieces, so that requests that
+  // have to wait stay in the kernel's buffers.
+  bool crowded() const { return crowded_; }
+
+  // --- waiting
+  // Ends the client's wait. It goes on before the loop sleeps.
+  void resume(Client& client);
+  // The same, and the request that it waited on is finished.
+  void answered(Client& client);
+  // `waiting` is the list of an upstream whose queue is full.
+  void wait_for_room(Client& client, std::vector<ClientRef>& waiting);
+  void on_room(std::vector<ClientRef>& waiting);
+  bool any_resumed() const { return !resumed_.empty(); }
+  void run_resumed();
+
+  // --- writing
+  // Adds bytes of a reply that lie in `block`. flush() must follow before another block is used.
+  void deliver(Client& client, const BlockRef& block, std::string_view bytes);
+  // Adds a copy of a RESP reply.
+  void reply(Client& client, std::string_view text);
+  // Adds a copy of bytes in the client's own protocol.
+  void write(Client& client, std::string_view bytes);
+  // Moves up to `most` bytes of a reply from the socket `from`. Returns how many; 0: read them.
+  size_t splice(Client& client, int from, size_t most);
+  // Writes to every client that has got something new.
+  void flush();
+  Unread& unread() { return unread_; }
+
+  // --- ending
+  // No more requests are read, and the client is cut once it has taken all of its replies.
+  void close_when_flushed(Client& client);
+  // Does that if the client has finished sending and is owed nothing more.
+  void close_if_done(Client& client);
+  // Closes the connection at once. Outstanding replies are dropped.
+  void cut(Client& client, CutReason reason);
+  void cut(ClientRef ref, CutReason reason);
+  // The node stops: requests that have arrived are answered, and then all clients are cut.
+  void drain();
+  // Cuts clients that are idle, that hold too much memory (I8), or that delay the drain.
+  void on_tick(uint64_t now_ms);
+
+ private:
+  static constexpr uint32_t kChunkClients = 64;
+  using Chunk = std::array<Client, kChunkClients>;
+
+  Client& at(uint32_t index) { return (*chunks_[index / kChunkClients])[index % kChunkClients]; }
+  Client& take_free();
+  static void on_poll(uv_poll_t* handle, int status, int events);
+  static void on_closed(uv_handle_t* handle);
+  void on_readable(Client& client);
+  void on_eof(Client& client);
+  void go_on(Client& client);
+  void set_reading(Client& client, bool reading);
+  void update_watch(Client& client);
+  void cut_if_late(Client& client, uint64_t now_ms);
+
+  // clients_output.cpp
+  void mark_dirty(Client& client);
+  OutQueue& output_of(Client& client);
+  void flush(Client& client);
+  void after_flush(Client& client);
+
+  Worker& worker_;
+  std::vector<std::unique_ptr<Chunk>> chunks_;
+  std::vector<uint32_t> free_;
+  uint32_t capacity_ = 0;
+  uint32_t connected_ = 0;
+  bool crowded_ = false;
+  std::vector<ClientRef> resumed_;
+  std::vector<Client*> dirty_;
+  BlockRef span_block_;  // holds every Client::span
+  Unread unread_;
+  uint64_t drain_deadline_ms_ = 0;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,126 @@
+// Writing to clients. Most replies are sent straight from the receive block (Client::span); only
+// what the socket does not take at once is queued.
+#include <utility>
+
+#include "proxy/base/log.h"
+#include "proxy/data/clients.h"
+#include "proxy/data/front.h"
+#include "proxy/data/worker.h"
+
+namespace azimuth {
+
+void Clients::mark_dirty(Client& client) {
+  if (client.dirty) return;
+  client.dirty = true;
+  dirty_.push_back(&client);
+}
+
+// The client's queue, with the span moved into it so that the order holds.
+OutQueue& Clients::output_of(Client& client) {
+  if (!client.output) client.output = std::make_unique<OutQueue>();
+  if (client.span_size != 0) {
+    client.output->append_shared(span_block_, {client.span, std::exchange(client.span_size, 0)});
+  }
+  return *client.output;
+}
+
+void Clients::deliver(Client& client, const BlockRef& block, std::string_view bytes) {
+  if (client.span_size != 0 && client.span + client.span_size == bytes.data()) {
+    client.span_size += static_cast<uint32_t>(bytes.size());
+    return;
+  }
+  if (client.closing || client.translated) return reply(client, bytes);
+  if (client.span_size != 0) output_of(client);
+  client.span = bytes.data();
+  client.span_size = static_cast<uint32_t>(bytes.size());
+  if (span_block_.get() != block.get()) span_block_ = block;
+  mark_dirty(client);
+}
+
+void Clients::reply(Client& client, std::string_view text) {
+  if (client.closing) return;
+  client.translated ? client.front->on_reply(client, text) : write(client, text);
+}
+
+void Clients::write(Client& client, std::string_view bytes) {
+  output_of(client).append(bytes);
+  mark_dirty(client);
+}
+
+// What the socket does not take is queued, so all bounds hold as for replies that were read.
+size_t Clients::splice(Client& client, int from, size_t most) {
+  const int to = client.translated ? -1 : client.wire.splice_fd();
+  if (to < 0 || client.output_size() != 0 || client.want_write) return 0;
+  const SplicePipe::Moved moved = worker_.splice().move(from, to, most);
+  if (moved.taken == 0) return 0;
+  worker_.metrics().client_bytes_out.add(moved.sent);
+  if (moved.rest) deliver(client, moved.rest, moved.rest_bytes());
+  mark_dirty(client);
+  return moved.taken;
+}
+
+void Clients::flush() {
+  if (dirty_.empty()) return;
+  // By index, because flushing one client may give others something to send.
+  for (size_t i = 0; i < dirty_.size(); ++i) {
+    Client& client = *dirty_[i];
+    client.dirty = false;
+    if (client.wire.is_open()) flush(client);
+  }
+  dirty_.clear();
+  span_block_ = BlockRef();  // lets the receive block be used again from its start
+}
+
+void Clients::flush(Client& client) {
+  const bool backlog = client.output && !client.output->empty();
+  if (!backlog && !client.want_write && client.span_size != 0) {
+    const ssize_t n = client.wire.write({client.span, client.span_size});
+    if (n < 0) return cut(client, CutReason::kReset);
+    worker_.metrics().client_bytes_out.add(static_cast<uint64_t>(n));
+    client.span += n;
+    client.span_size -= static_cast<uint32_t>(n);
+    if (client.span_size != 0) client.want_write = true;
+  }
+  if (client.span_size != 0) output_of(client);
+  while (client.output && !client.output->empty() && !client.want_write) {
+    iovec pieces[kIovecsMax];
+    const ssize_t n = client.wire.write(pieces, client.output->fill(pieces, kIovecsMax));
+    if (n < 0) return cut(client, CutReason::kReset);
+    client.want_write = n == 0;
+    if (n == 0) break;
+    worker_.metrics().client_bytes_out.add(static_cast<uint64_t>(n));
+    client.output->consume(static_cast<size_t>(n));
+    unread_.on_taken(client);
+  }
+  after_flush(client);
+}
+
+void Clients::after_flush(Client& client) {
+  const size_t left = client.output ? client.output->size() : 0;
+  if (left == 0) {
+    client.output.reset();
+    if (client.close_after_flush && client.inflight == 0) return cut(client, CutReason::kClosed);
+    if (client.unread == 0) [[likely]] {
+      if (client.wait == Wait::kOutput) resume(client);
+      return;
+    }
+  } else {
+    client.output->settle();
+  }
+  unread_.note(client, left);
+  if (left > worker_.settings().limits.client_output_bytes_max) {
+    log_warning("client_cut", {{"reason", "output-limit"}, {"id", client.id}, {"bytes", left}});
+    return cut(client, CutReason::kOutputLimit);
+  }
+  if (client.want_write) update_watch(client);
+  // Redis is read no faster than the client reads.
+  const bool keeps_more = unread_.keeps_more(client);
+  if (client.dedicated != nullptr) {
+    if (!keeps_more) client.dedicated->pause_reading(true);
+    if (left < kClientOutputLowBytes) client.dedicated->pause_reading(false);
+  }
+  if (client.inflight != 0 && client.upstream != nullptr) client.upstream->check_front_reads();
+  if (client.wait == Wait::kOutput && keeps_more) resume(client);
+}
+
+}  // namespace azimuth

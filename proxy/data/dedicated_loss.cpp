@@ -1,0 +1,191 @@
+// A client's own connection is lost, and with it the state that Redis kept for the client. In a
+// cluster, subscriptions and transactions are carried over to the next primary where that is safe.
+// Otherwise the client is disconnected, as by a Redis that restarts.
+#include <algorithm>
+#include <utility>
+
+#include "proxy/data/dedicated_upstream.h"
+#include "proxy/data/worker.h"
+
+namespace azimuth {
+namespace {
+
+Handling handling_of(const Salvaged& request) {
+  const CommandRow* const row = request.entry.answered() ? nullptr : request.entry.row();
+  return row != nullptr ? row->handling : Handling::kForward;
+}
+
+bool ends_transaction(Handling handling) {
+  return handling == Handling::kExec || handling == Handling::kDiscard;
+}
+
+// Whether a transaction's MULTI was answered on the lost connection, and its end was not.
+bool transaction_is_open(const Session& session, std::span<const Salvaged> requests) {
+  for (const Salvaged& each : requests) {
+    if (!each.entry.answered() && each.entry.opens_transaction()) return false;
+    if (ends_transaction(handling_of(each))) return true;
+  }
+  return session.in_multi;
+}
+
+bool can_carry_over(const Client& client) {
+  const Session& session = client.session;
+  if (!client.pinned() || client.stream || client.keep_dedicated || session.tracking) return false;
+  return !session.subscribed || !client.extra_ || client.extra_->subscriptions.complete();
+}
+
+}  // namespace
+
+void DedicatedUpstream::retarget() {
+  const Client* const client = owner();
+  if (client == nullptr) return close();
+  if (!blocks()) return follow_primary(!client->pinned() && !client->stream, false);
+  parked_since_ms_ = worker_.now_ms();
+  tainted_ = true;
+  needs_lease_ = false;
+  path_.await_lease(false);
+}
+
+// A client that blocks or subscribes stays with the far node for as long as it may hear something.
+void DedicatedUpstream::leave_far_node() {
+  if (owner() == nullptr) return Upstream::leave_far_node();
+  if (!std::exchange(reported_quiet_, true)) path_.stream()->hold();
+}
+
+void DedicatedUpstream::end_replies() {
+  // Nobody can supply the rest of a message that the client has in part.
+  const ReplyIntake::Frame frame = intake_.frame();
+  const bool torn = frame == ReplyIntake::Frame::kMessage ||
+                    (frame == ReplyIntake::Frame::kConfirmation && own_confirmations_ == 0);
+  if (torn) worker_.clients().cut(owner_, CutReason::kUpstream);
+  transaction_.clear();
+  Upstream::end_replies();
+  if (const auto counting = wait_.drop()) worker_.clients().cut(*counting, CutReason::kUpstream);
+  own_confirmations_ = 0;
+}
+
+void DedicatedUpstream::recover(bool was_ready) {
+  if (!was_ready && !queue_.empty()) return Upstream::recover(false);  // nothing has been sent
+  Client* const client = owner();
+  if (client == nullptr) return close();
+  if (client->opaque) return worker_.clients().cut(*client, CutReason::kUpstream);
+  if (client->pinned() && backend_.refusals().holds(owner_)) {
+    // Refused transactions that are complete will be sent again on another connection.
+    const bool complete = client->refused->due_ms != 0 && !client->holds_state();
+    return complete ? close() : backend_.losses().end(*client);
+  }
+  identity_ = client->identity;  // the client may have logged in anew on this connection
+  if (worker_.process().link && can_carry_over(*client)) return carry_over(*client);
+  if (client->holds_state() || client->stream) return end_with_owner();
+  requeue_outstanding();
+  if (!closed()) queue_.empty() ? close() : schedule_connect();
+}
+
+bool DedicatedUpstream::abandon_whole() {
+  if (owner() == nullptr) return false;
+  disconnect();
+  end_with_owner();
+  return true;
+}
+
+// The owner learns what became of each request, and is then disconnected.
+void DedicatedUpstream::end_with_owner() {
+  owner()->close_after_flush = true;
+  requeue_outstanding();
+  answer_all(Canned::kNotSent);
+  Client* const client = owner();
+  if (client == nullptr) return;
+  client->stream.reset();
+  client->ending = 0;
+  // The target of a REDIRECT may be owed replies by another connection.
+  if (client->upstream == this) client->inflight = 0;
+  worker_.clients().close_when_flushed(*client);
+  worker_.metrics().count_cut(CutReason::kUpstream);
+  close();
+}
+
+// The connection could not be made, and its requests have got errors. Commands behind a MULTI or a
+// WATCH must not run without it.
+void DedicatedUpstream::on_given_up() {
+  Client* const client = owner();
+  close();
+  if (client == nullptr) return;
+  Clients& clients = worker_.clients();
+  if (client->session.subscribed && client->extra().subscriptions.any()) {
+    return clients.cut(*client, CutReason::kUpstream);
+  }
+  client->ending = 0;
+  if (client->holds_state() || client->stream) {
+    client->stream.reset();
+    clients.close_when_flushed(*client);
+  } else if (client->wait == Wait::kDrain) {
+    clients.resume(*client);
+  }
+}
+
+// --- carrying state over to the next primary ---------------------------------------------------
+
+void DedicatedUpstream::carry_over(Client& client) {
+  const bool watched = std::exchange(watched_, false);
+  std::vector<Salvaged> salvaged = salvage_outstanding(true);
+  std::span<Salvaged> rest = salvaged;
+  for (; !rest.empty() && rest.front().entry.answered(); rest = rest.subspan(1)) requeue(rest[0]);
+  deliver_canned();
+  if (owner() == nullptr) return;
+  const bool open = transaction_is_open(client.session, rest);
+  if (open && !backend_.losses().hears_errors(client)) return backend_.losses().end(client);
+  wear_name();
+  if (client.session.subscribed) subscribe_again(client);
+  requeue_transactions(client, rest, open, watched);
+  if (queue_.empty()) return resume_waiting();  // it connects when there is something to send
+  schedule_connect();
+  connector_.retry_at(worker_.now_ms());
+  mark_dirty();
+}
+
+void DedicatedUpstream::subscribe_again(Client& client) {
+  for (const auto& [family, command] : {std::pair(PubsubFamily::kChannel, "SUBSCRIBE"),
+                                        std::pair(PubsubFamily::kPattern, "PSUBSCRIBE"),
+                                        std::pair(PubsubFamily::kShard, "SSUBSCRIBE")}) {
+    const auto& names = client.extra().subscriptions.names(family);
+    if (names.empty()) continue;
+    std::vector<std::string_view> args = {command};
+    args.insert(args.end(), names.begin(), names.end());
+    Entry entry = own_entry();
+    entry.topic = Topic::kSubscribe;
+    entry.replies = static_cast<uint32_t>(names.size());
+    own_confirmations_ += entry.replies;
+    begin_pubsub();
+    send(entry, {}, encode_request(args));
+  }
+}
+
+// A transaction that had no reply yet is sent as it is. One that was `open` cannot be begun again,
+// and `watched` keys may have changed unseen: in both cases DISCARD is sent instead of EXEC.
+void DedicatedUpstream::requeue_transactions(Client& client, std::span<Salvaged> requests,
+                                             bool open, bool watched) {
+  LostState lost = client.extra().lost;
+  if (watched) lost = std::max(lost, LostState::kWatched);
+  for (const Salvaged& each : requests) {
+    if (each.entry.queues_evalsha()) load_lost_script(each.bytes);
+  }
+  if (open) {
+    send(own_entry(), {}, "*1\r\n$5\r\nMULTI\r\n");
+    lost = LostState::kTransaction;
+  }
+  for (Salvaged& each : requests) {
+    const Handling handling = handling_of(each);
+    if (lost != LostState::kNothing && handling == Handling::kExec) {
+      each.entry.abort_exec(abort_topic(lost));
+      each.bytes = kDiscardRequest;
+    }
+    if (ends_transaction(handling) || each.entry.topic == Topic::kUnwatch) {
+      lost = LostState::kNothing;
+    }
+    if (handling == Handling::kWatch && each.entry.topic == Topic::kBegin) watched_ = true;
+    requeue(each);
+  }
+  client.extra().lost = lost;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,320 @@
+#include "proxy/data/dedicated_upstream.h"
+
+#include <utility>
+
+#include "proxy/data/worker.h"
+#include "session/pubsub.h"
+
+namespace azimuth {
+namespace {
+
+// Tracking without BCAST reports only keys that were read on this very connection. RESP2 clients
+// hear of changes on a channel, by REDIRECT.
+bool hears_of_all_changes(const Client& client) {
+  const Session& session = client.session;
+  if (session.tracking && session.extra_) return session.extra_->tracking.bcast;
+  return session.subscribed && client.extra_ &&
+         client.extra_->subscriptions.names(PubsubFamily::kChannel)
+             .contains("__redis__:invalidate");
+}
+
+}  // namespace
+
+DedicatedUpstream::DedicatedUpstream(Backend& backend, Identity& identity)
+    : Upstream(backend, &identity, Role::kDedicated), idle_since_ms_(worker_.now_ms()) {
+  queue_high_bytes_ = kDedicatedQueueHighBytes;
+}
+
+// --- the loan ----------------------------------------------------------------------------------
+
+Client* DedicatedUpstream::owner() { return worker_.client(owner_); }
+
+void DedicatedUpstream::lend_to(Client& client) {
+  owner_ = client.self;
+  client.dedicated = this;
+}
+
+void DedicatedUpstream::end_loan() {
+  if (Client* const client = owner()) {
+    client->dedicated = nullptr;
+    if (client->upstream == this) client->upstream = nullptr;
+  }
+  owner_ = ClientRef();
+}
+
+bool DedicatedUpstream::take_back(bool pool_has_room) {
+  end_loan();
+  pause_reading(false);
+  idle_since_ms_ = worker_.now_ms();
+  const auto of_client = [](const Entry& entry, uint64_t) { return !entry.injected; };
+  const bool done = ready() && !quorum_.asking() && queue_.find(of_client).index == queue_.size();
+  if (done && !tainted_ && pool_has_room) return true;
+  // The position of the client's last write may still be on its way.
+  done && !queue_.empty() ? retire() : close();
+  return false;
+}
+
+// --- connecting and closing --------------------------------------------------------------------
+
+void DedicatedUpstream::dial() {
+  if (backend_.pool().connects().enter(*this)) return Upstream::dial();
+  if (!connector_.down()) connector_.count_outage_from(backend_.away_since_ms());
+}
+
+void DedicatedUpstream::on_greeting(Greeting greeting, const std::string& reply) {
+  backend_.pool().connects().leave(*this);
+  Upstream::on_greeting(greeting, reply);
+  if (ready()) {
+    for (TellId& tell : std::exchange(awaiting_id_, {})) when_ready(std::move(tell));
+  } else if (greeting != Greeting::kUnavailable) {
+    on_given_up();
+  }
+}
+
+void DedicatedUpstream::when_ready(TellId tell) {
+  if (ready()) return tell(std::to_string(connector_.client_id()));
+  awaiting_id_.push_back(std::move(tell));
+  connect();
+}
+
+void DedicatedUpstream::disconnect() {
+  backend_.pool().connects().leave(*this);
+  Upstream::disconnect();
+  parked_since_ms_ = 0;
+  needs_lease_ = true;
+  reported_quiet_ = false;
+  name_.clear();
+}
+
+void DedicatedUpstream::close() {
+  if (blocks() && !parked()) unblock();  // at the new primary a parked one's id means somebody else
+  end_loan();
+  Upstream::close();
+  for (const TellId& tell : std::exchange(awaiting_id_, {})) tell({});
+}
+
+bool DedicatedUpstream::blocks() {
+  return ready() && !queue_.empty() && queue_.front().topic == Topic::kBlocking &&
+         queue_.place_of(1) <= queue_.sent();
+}
+
+// Redis forgets a closed connection only at the end of its loop's turn, and would still give it an
+// element that is pushed in that turn. So CLIENT UNBLOCK goes in front of this worker's next
+// writes.
+void DedicatedUpstream::unblock() {
+  Upstream* const writes = identity_->slot(Role::kWrites);
+  if (connector_.client_id() == 0 || writes == nullptr || !writes->ready()) return;
+  const std::string id = std::to_string(connector_.client_id());
+  writes->send(own_entry(), {},
+               own_request(std::vector<std::string_view>{"CLIENT", "UNBLOCK", id}));
+}
+
+void DedicatedUpstream::on_tick(uint64_t now_ms) {
+  if (parked() && now_ms - parked_since_ms_ > kHandOverMsMax) {
+    return lost("its redis leads no longer, and is silent", false);
+  }
+  // As long as other connections get through, waiting for one's turn is no outage.
+  if (turn == ConnectQueue::Turn::kWaits) {
+    connector_.count_outage_from(backend_.pool().connects().served_ms());
+  }
+  Upstream::on_tick(now_ms);
+}
+
+// --- requests ----------------------------------------------------------------------------------
+
+Upstream::Unfinished DedicatedUpstream::unfinished() {
+  const Client* const client = owner();
+  if (client == nullptr) return {};
+  return {.request = client->stream != nullptr, .transaction = client->session.in_multi};
+}
+
+void DedicatedUpstream::note_sent(const Entry& entry) {
+  // Nothing of a transaction happens before its EXEC.
+  if (opaque_ || (entry.bound && entry.topic != Topic::kExec)) return;
+  if (!subscribed_ || protocol_ != 2) return Upstream::note_sent(entry);
+  // A RESP2 subscriber cannot ask ROLE, yet a write may follow its UNSUBSCRIBE.
+  if (Client* const client = worker_.client(entry.client)) backend_.floors().on_untaggable(*client);
+}
+
+void DedicatedUpstream::wear_name() {
+  const Session& session = owner()->session;
+  if (name_ == session.name() || session.in_multi) return;
+  name_ = session.name();
+  // An ACL may forbid CLIENT SETNAME, but not HELLO.
+  const std::vector<std::string_view> hello = {"HELLO", protocol_ == 3 ? "3" : "2", "SETNAME",
+                                               name_};
+  send(own_entry(), {}, own_request(hello));
+}
+
+void DedicatedUpstream::make_opaque(bool monitors) {
+  opaque_ = tainted_ = true;
+  if (monitors) monitor_.emplace();
+}
+
+void DedicatedUpstream::prepare_wait(std::span<const std::string_view> args) {
+  wait_.prepare(args, protocol_, worker_.now_ms());
+  mark_dirty();
+}
+
+// Redis echoes the name of an unknown command, whatever the user's rights are.
+void DedicatedUpstream::prove_in_step() {
+  if (!distrusted_) return;
+  secret_word_ = "azimuth-" + std::to_string(worker_.random());
+  send(own_entry(Topic::kInStep), {}, encode_request(std::vector<std::string_view>{secret_word_}));
+}
+
+void DedicatedUpstream::send_more(const BlockRef& block, std::string_view bytes) {
+  queue_.add_to_last(block, bytes);
+  mark_dirty();
+}
+
+// Bytes are only spliced where they would have been written at once.
+size_t DedicatedUpstream::splice_request(const Wire& from, size_t most) {
+  const bool clear = ready() && !path_.full() && !hand_over_.held() && !parked() &&
+                     !quorum_.asking() && queue_.unsent_bytes() == 0;
+  if (from.splice_fd() < 0 || path_.splice_fd() < 0 || !clear || !may_use_redis()) return 0;
+  const SplicePipe::Moved moved = worker_.splice().move(from.splice_fd(), path_.splice_fd(), most);
+  if (moved.taken == 0) return 0;
+  worker_.metrics().upstream_bytes_out.add(moved.sent);
+  queue_.add_to_last(moved.rest, moved.rest_bytes(), moved.sent);
+  if (moved.rest) mark_dirty();
+  return moved.taken;
+}
+
+void DedicatedUpstream::end_stream() {
+  ask_tag();
+  mark_dirty();
+}
+
+void DedicatedUpstream::flush() {
+  parked() && !blocks() ? lost("the primary has moved", true) : Upstream::flush();
+}
+
+// --- replies -----------------------------------------------------------------------------------
+
+const char* DedicatedUpstream::consume_next(const BlockRef& block, const char* p, const char* end) {
+  if (opaque_ && queue_.empty()) return consume_opaque(block, p, end);
+  return subscribed_ ? consume_frame(block, p, end, true) : Upstream::consume_next(block, p, end);
+}
+
+const char* DedicatedUpstream::consume_opaque(const BlockRef& block, const char* p,
+                                              const char* end) {
+  const std::string_view bytes(p, static_cast<size_t>(end - p));
+  const MonitorFilter::Piece piece =
+      monitor_ ? monitor_->next(bytes) : MonitorFilter::Piece{bytes.size(), true};
+  if (piece.size == 0) {
+    intake_.put_back(p, end);
+    return end;
+  }
+  Client* const client = owner();
+  if (client != nullptr && piece.shown) worker_.clients().deliver(*client, block, {p, piece.size});
+  return p + piece.size;
+}
+
+Moment DedicatedUpstream::moment_for(const Entry& entry) {
+  Moment now = Upstream::moment_for(entry);
+  now.inspects_all = now.inspects_all || (entry.topic == Topic::kBlocking && !wait_.trusted());
+  return now;
+}
+
+void DedicatedUpstream::begin_reply(char type) {
+  // SUBSCRIBE has no reply but its confirmations. Any other frame ends it, unless it is its error.
+  while (!queue_.empty() && queue_.front().topic == Topic::kSubscribe &&
+         (type != '-' || queue_.front().confirmed)) {
+    finish_subscribe();
+  }
+  Upstream::begin_reply(type);
+}
+
+void DedicatedUpstream::finish_reply() {
+  const Entry& entry = queue_.front();
+  if (!entry.injected && !is_kept(intake_.fate())) {
+    transaction_.note(entry, intake_.type(), queue_.copy_of_front());
+  }
+  if (entry.topic == Topic::kSubscribe) {
+    // If a restored subscription is refused, the client would wait for messages that never come.
+    if (entry.injected && intake_.type() == '-')
+      worker_.clients().cut(owner_, CutReason::kUpstream);
+    end_pubsub(1);
+  }
+  Upstream::finish_reply();
+  if (parked()) mark_dirty();
+}
+
+void DedicatedUpstream::pass_on(const Reply& reply) {
+  transaction_.clear();
+  Client* const client = worker_.client(reply.entry.client);
+  if (client != nullptr && reply.entry.topic == Topic::kBlocking && !reply.entry.answered()) {
+    // Redis has become a replica, and would close its client's connection now.
+    if (reply.text.starts_with("-UNBLOCKED force ")) return backend_.losses().end(*client);
+    if (!wait_.trusted()) return pass_on_count(wait_.on_untrusted(reply));
+  }
+  Upstream::pass_on(reply);
+}
+
+void DedicatedUpstream::pass_on_count(const std::optional<Reply>& reply) {
+  reply ? Upstream::pass_on(*reply) : mark_dirty();
+}
+
+void DedicatedUpstream::take_answer(const Entry& question, const std::string& text) {
+  switch (question.topic) {
+    case Topic::kInStep:
+      if (text.find(secret_word_) != std::string::npos) return;
+      return worker_.clients().cut(owner_, CutReason::kUpstream);
+    case Topic::kVersion:
+      return wait_.on_version(text);
+    case Topic::kMark:
+      return wait_.on_mark(text);
+    case Topic::kCopies:
+      return pass_on_count(wait_.on_copies(text, worker_.now_ms()));
+    default:
+      return Upstream::take_answer(question, text);
+  }
+}
+
+// An invalidation is recorded before it leaves, so that the read it causes finds the change.
+void DedicatedUpstream::flush_replies() {
+  const Client* const client = owner();
+  if (client != nullptr && hears_of_all_changes(*client)) {
+    worker_.process().scopes.told.tell(client->identity->user, uv_hrtime() / 1'000'000 + 1);
+  }
+  Upstream::flush_replies();
+}
+
+// --- pub/sub -----------------------------------------------------------------------------------
+
+void DedicatedUpstream::on_push(const BlockRef& block, std::string_view bytes, bool last) {
+  const bool confirms = intake_.frame() == ReplyIntake::Frame::kConfirmation;
+  const bool restored = confirms && own_confirmations_ != 0;
+  Client* const client = restored ? nullptr : owner();
+  if (client != nullptr) worker_.clients().deliver(*client, block, bytes);
+  if (!last) return;
+  const std::string frame = intake_.finish().text;
+  if (!confirms) return;
+  if (restored) --own_confirmations_;
+  if (client != nullptr) client->extra().subscriptions.apply(classify_pubsub(frame, protocol_));
+  if (!queue_.empty() && queue_.front().topic == Topic::kSubscribe) {
+    queue_.front().confirmed = true;
+    if (--queue_.front().replies == 0) finish_subscribe();
+  }
+  end_pubsub(0);
+}
+
+// Ends the SUBSCRIBE at the front as if it had an empty reply.
+void DedicatedUpstream::finish_subscribe() {
+  Upstream::begin_reply(0);
+  finish_reply();
+}
+
+// With no subscription left, and no SUBSCRIBE queued at or behind `from_index`, every frame is a
+// reply again.
+void DedicatedUpstream::end_pubsub(size_t from_index) {
+  Client* const client = owner();
+  if (client == nullptr || client->extra().subscriptions.any()) return;
+  for (size_t i = from_index; i < queue_.size(); ++i) {
+    if (queue_[i].topic == Topic::kSubscribe) return;
+  }
+  subscribed_ = client->session.subscribed = false;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,136 @@
+// A connection that is lent to one client: for a transaction, a blocking command, subscriptions, a
+// large value, or any other state that Redis keeps for a connection.
+//
+// Invariants: owner() and the client's `dedicated` point at each other. A connection that may still
+// have state in Redis (taint()) is closed instead of being lent again. If it is lost, its state is
+// restored at the next primary or its client is disconnected (dedicated_loss.cpp).
+// Owned by one worker.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "proxy/data/connect_queue.h"
+#include "proxy/data/upstream.h"
+#include "proxy/redis/client_wait.h"
+#include "session/own_command.h"
+
+namespace azimuth {
+
+class DedicatedUpstream final : public Upstream {
+ public:
+  DedicatedUpstream(Backend& backend, Identity& identity);
+
+  // --- the loan
+  // Null while the connection is in the pool.
+  Client* owner();
+  void lend_to(Client& client);
+  // Ends the loan. True: it can be lent again. Otherwise it closes.
+  bool take_back(bool pool_has_room);
+  uint64_t idle_since_ms() const { return idle_since_ms_; }
+  void taint() { tainted_ = true; }
+
+  // --- state in Redis
+  // Gives the connection its owner's name, which Redis shows in SLOWLOG and the like.
+  void wear_name();
+  // The owner has changed name or protocol on this very connection.
+  void on_named(std::string_view name) { name_ = name; }
+  void set_protocol(uint8_t protocol) { protocol_ = protocol; }
+  // From when WATCH is sent until the command that ends it is answered.
+  bool watched() const { return watched_; }
+  void set_watched(bool watched) { watched_ = watched; }
+  TransactionLog& transaction() { return transaction_; }
+  // SUBSCRIBE is about to be sent: frames may be messages from now on.
+  void begin_pubsub() { subscribed_ = tainted_ = true; }
+  bool subscribed() const { return subscribed_; }
+  // After the outstanding replies, everything from Redis goes to the owner unread. With `monitors`,
+  // azimuth's own commands are filtered out.
+  void make_opaque(bool monitors);
+  // Queues what must stand in front of the owner's WAIT or WAITAOF.
+  void prepare_wait(std::span<const std::string_view> args);
+  // A command is blocked at a former primary, which will end it when it is demoted.
+  bool parked() const { return parked_since_ms_ != 0; }
+  // Calls `tell` with Redis's id for the connection once it is ready, or with "" if it closes
+  // first.
+  using TellId = std::function<void(std::string_view id)>;
+  void when_ready(TellId tell);
+
+  // --- forged replies
+  // Redis may echo line breaks of the owner's choice, and so seem to answer the next request, too.
+  void distrust() { tainted_ = distrusted_ = true; }
+  // Goes in front of a question about rights: an owner who has forged a reply is disconnected.
+  void prove_in_step();
+
+  // --- a request that streams
+  void send_more(const BlockRef& block, std::string_view bytes);
+  // Moves up to `most` bytes from `from` without a copy. Returns how many; 0: read them as usual.
+  size_t splice_request(const Wire& from, size_t most);
+  void end_stream();
+
+  void flush() override;
+  void pass_on(const Reply& reply) override;
+  void retarget() override;
+  void on_tick(uint64_t now_ms) override;
+  void close() override;
+
+  ConnectQueue::Turn turn = ConnectQueue::Turn::kNone;
+
+ private:
+  Unfinished unfinished() override;
+  void note_sent(const Entry& entry) override;
+  bool may_ask_role() const override { return !distrusted_ && Upstream::may_ask_role(); }
+  const char* consume_next(const BlockRef& block, const char* p, const char* end) override;
+  void on_push(const BlockRef& block, std::string_view bytes, bool last) override;
+  Moment moment_for(const Entry& entry) override;
+  void begin_reply(char type) override;
+  void finish_reply() override;
+  void take_answer(const Entry& question, const std::string& text) override;
+  void flush_replies() override;
+  void dial() override;
+  void on_greeting(Greeting greeting, const std::string& reply) override;
+  void disconnect() override;
+  bool wanted() const override { return turn == ConnectQueue::Turn::kMakes; }
+  bool blocks() override;
+  const char* consume_opaque(const BlockRef& block, const char* p, const char* end);
+  void finish_subscribe();
+  void end_pubsub(size_t from_index);
+  void pass_on_count(const std::optional<Reply>& reply);
+  void end_loan();
+  void unblock();
+
+  // dedicated_loss.cpp
+  void leave_far_node() override;
+  void recover(bool was_ready) override;
+  void end_replies() override;
+  void on_given_up() override;
+  bool abandon_whole() override;
+  void end_with_owner();
+  void carry_over(Client& client);
+  void subscribe_again(Client& client);
+  void requeue_transactions(Client& client, std::span<Salvaged> requests, bool open, bool watched);
+
+  ClientRef owner_;
+  bool tainted_ = false;
+  bool distrusted_ = false;
+  bool watched_ = false;
+  bool subscribed_ = false;
+  bool opaque_ = false;
+  bool reported_quiet_ = false;     // to the far node that is handing over
+  uint32_t own_confirmations_ = 0;  // still to come for subscriptions that azimuth has restored
+  uint64_t idle_since_ms_ = 0;
+  uint64_t parked_since_ms_ = 0;
+  std::string name_;
+  std::string secret_word_;  // of prove_in_step()
+  std::optional<MonitorFilter> monitor_;
+  TransactionLog transaction_;
+  ClientWait wait_{queue_};
+  std::vector<TellId> awaiting_id_;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,183 @@
+#include "proxy/data/floors.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "proxy/base/log.h"
+#include "proxy/data/worker.h"
+
+namespace azimuth {
+
+Floors::Floors(Backend& backend) : worker_(backend.worker()), backend_(backend) {}
+
+// --- requests and their positions --------------------------------------------------------------
+
+void Floors::on_sent(PositionTags& tags, const Entry& entry) {
+  // Reads need a position only at a far primary, which can be lost while this node lives on.
+  const bool needs_tag = entry.changes_data() || backend_.target().kind == TargetKind::kFar;
+  if (!needs_tag && scoped_clients_ == 0) return;
+  Client* const client = worker_.client(entry.client);
+  if (client == nullptr) return;
+  if (!needs_tag) {
+    if (client->scope != nullptr) client->unplaced = true;
+    return;
+  }
+  if (client->scope != nullptr) tags.add_scope(client->scope, client->scope->last());
+  BatchTag& tag = tags.open();
+  if (tag.batch == 0) tag.batch = ++batches_;
+  if (std::exchange(client->batch, tag.batch) == tag.batch) return;
+  client->tagged = false;
+  tag.clients.push_back(entry.client);
+}
+
+// A session of one connection needs no position here: it keeps reading at the same replica.
+void Floors::on_sent_to_replica(PositionTags& tags, const Entry& entry) {
+  const Client* const client = scoped_clients_ != 0 ? worker_.client(entry.client) : nullptr;
+  if (client != nullptr && client->scope != nullptr && minds_floor(client->session.consistency)) {
+    tags.add_scope(client->scope, 0);
+  }
+}
+
+void Floors::on_tag(const BatchTag& tag, uint64_t offset) {
+  const Position position{backend_.target().epoch, offset};
+  backend_.replica().freshness().add(tag.asked_ms, position);
+  for (const ScopePart& part : tag.parts) part.scope->place(position, part.number, part.asked);
+  for (const ClientRef ref : tag.clients) {
+    Client* const client = worker_.client(ref);
+    if (client == nullptr) continue;
+    carry(*client);
+    Position& floor = client->session.floor;
+    if (floor.epoch > position.epoch) continue;  // from a token of an epoch that is new here
+    const bool covers_all = client->batch == tag.batch;
+    if (floor < position || (floor.offset == kUnplaced && covers_all)) floor = position;
+    if (!covers_all) continue;
+    client->tagged = true;
+    client->sightings = backend_.replica().generation();
+    client->seat = kNoSeat;
+  }
+}
+
+void Floors::on_untagged(const BatchTag& tag) {
+  for (const ClientRef ref : tag.clients) {
+    if (Client* const client = worker_.client(ref)) client->unplaced = client->scope != nullptr;
+  }
+}
+
+void Floors::on_untaggable(Client& client) {
+  client.batch = ++batches_;  // a number that no tag has
+  client.tagged = false;
+  client.unplaced = client.scope != nullptr;
+}
+
+void Floors::on_tag_lost(const BatchTag& tag) {
+  for (const ClientRef ref : tag.clients) {
+    Client* const client = worker_.client(ref);
+    if (client == nullptr || client->tagged) continue;  // a later tag has covered it
+    client->session.floor = std::max(client->session.floor, Position{tag.epoch, kUnplaced});
+  }
+}
+
+// --- reads -------------------------------------------------------------------------------------
+
+Scope::Sight Floors::shared_sight(const Client& client) {
+  // A read that has waited keeps the floor of the moment when it came.
+  const bool alone =
+      client.scope == nullptr || client.waited || !minds_floor(client.session.consistency);
+  return alone ? Scope::Sight() : client.scope->sight();
+}
+
+SessionView Floors::view_of(const Client& client, const Scope::Sight& shared) const {
+  SessionView view;
+  view.in_multi = client.session.in_multi;
+  view.watching = client.session.watching;
+  view.consistency = client.session.consistency;
+  view.floor = client.session.floor;
+  view.untagged =
+      !client.tagged || !shared.whole || client.sightings != backend_.replica().generation();
+  if (shared.floor != Position{}) {
+    const bool comparable = view.floor == Position{} || view.floor.epoch == shared.floor.epoch;
+    view.untagged = view.untagged || !comparable;
+    view.floor = std::max(view.floor, shared.floor);
+  }
+  if (!minds_floor(view.consistency) || client.waited) return view;
+  const uint64_t told_ms = worker_.process().scopes.told.last(client.identity->user);
+  if (told_ms != 0) reach_invalidations(view, told_ms);
+  return view;
+}
+
+// Raises the view to what the primary had written when its user last got an invalidation.
+void Floors::reach_invalidations(SessionView& view, uint64_t told_ms) const {
+  const uint64_t now_ms = worker_.now_ms();  // of the turn's start, so it may lie before told_ms
+  const uint64_t epoch = backend_.topology().epoch;
+  std::optional<uint64_t> offset;
+  if (told_ms <= now_ms)
+    offset = backend_.replica().freshness().needed(epoch, now_ms, now_ms - told_ms);
+  if (!offset || (view.floor != Position{} && view.floor.epoch != epoch)) {
+    view.untagged = true;
+  } else {
+    view.floor = std::max(view.floor, Position{epoch, *offset});
+  }
+}
+
+// --- failovers ---------------------------------------------------------------------------------
+
+bool Floors::carry(Client& client) {
+  const Topology& topology = backend_.topology();
+  Position& floor = client.session.floor;
+  const bool clear = !client.lost_floor && (client.scope == nullptr || !client.scope->owes_word());
+  if (floor.epoch == topology.epoch || floor == Position{}) [[likely]]
+    return clear;
+  const Position before = floor;
+  if (azimuth::carry(floor, topology.starts) != FloorFate::kLost) return clear;
+  if (client.scope != nullptr && !client.scope->loses(before)) return clear;  // reported already
+  worker_.metrics().floors_lost.add();
+  const std::string offset = before.offset != kUnplaced ? std::to_string(before.offset) : "unknown";
+  log_warning("floor_lost", {{"client", client.id},
+                             {"epoch", before.epoch},
+                             {"offset", offset},
+                             {"kept", floor.offset},
+                             {"now", floor.epoch}});
+  client.lost_floor = worker_.settings().reads.on_lost_write == OnLostWrite::kError;
+  return clear && !client.lost_floor;
+}
+
+bool Floors::take_loss_notice(Client& client) {
+  const bool of_scope = client.scope != nullptr && client.scope->take_word();
+  if (!client.lost_floor && !of_scope) return false;
+  client.lost_floor = client.waited = false;
+  return true;
+}
+
+void Floors::carry_scopes() {
+  const Topology& topology = backend_.topology();
+  worker_.process().scopes.carry(topology.starts, [&](Scope& scope) {
+    worker_.metrics().floors_lost.add();
+    log_warning("floor_lost", {{"scope", scope.name()}, {"now", topology.epoch}});
+    if (worker_.settings().reads.on_lost_write == OnLostWrite::kError) scope.owe_word();
+  });
+}
+
+// --- sessions of several connections -----------------------------------------------------------
+
+void Floors::enter_scope(Client& client) {
+  const Session& session = client.session;
+  std::shared_ptr<Scope> scope;
+  // A single Redis needs no scopes, and a client that is not logged in must not use any up.
+  if (worker_.process().link && (session.authenticated || backend_.login().seemed_open())) {
+    scope = worker_.process().scopes.of(session.scope, client.identity->user, session.name());
+  }
+  if (scope == client.scope) return;
+  // The client may now read at another replica, which may lack what it has seen at this one.
+  if (client.seat != kNoSeat && backend_.replica().several()) client.sightings = 0;
+  leave_scope(client);
+  scoped_clients_ += scope != nullptr;
+  client.scope = std::move(scope);
+}
+
+void Floors::leave_scope(Client& client) {
+  scoped_clients_ -= client.scope != nullptr;
+  client.scope.reset();
+}
+
+}  // namespace azimuth

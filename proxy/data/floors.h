@@ -1,0 +1,61 @@
+// Keeps the sessions' floors. A floor is the position in the primary's history that a session's
+// next read must reach; it rises with the tag of each batch (redis/position_tags.h).
+//
+// Invariant (I4): while a floor may not cover all that its session has written or seen, view_of()
+// says `untagged`, and the session reads at the primary. Owned by one worker.
+#pragma once
+
+#include <cstdint>
+
+#include "proxy/data/client.h"
+#include "proxy/redis/position_tags.h"
+#include "router/route.h"
+
+namespace azimuth {
+
+class Backend;
+
+class Floors {
+ public:
+  explicit Floors(Backend& backend);
+
+  // --- requests and their positions
+  // Enters a client's request into the open batch of `tags`, if it needs a position.
+  void on_sent(PositionTags& tags, const Entry& entry);
+  void on_sent_to_replica(PositionTags& tags, const Entry& entry);
+  // The primary had written up to `offset` when the batch was done.
+  void on_tag(const BatchTag& tag, uint64_t offset);
+  // No ROLE can be asked for this batch, or for this client's last request.
+  void on_untagged(const BatchTag& tag);
+  void on_untaggable(Client& client);
+  // Replies to the batch were shown, and its position is lost with the connection.
+  void on_tag_lost(const BatchTag& tag);
+
+  // --- reads
+  // What the client's read must reach for the sake of its session's other connections.
+  static Scope::Sight shared_sight(const Client& client);
+  SessionView view_of(const Client& client, const Scope::Sight& shared) const;
+
+  // --- failovers
+  // Brings the client's floor into the present epoch. False: data that the session has seen is
+  // lost, and it is owed a notice.
+  bool carry(Client& client);
+  // Claims that notice. False: another connection of the session has just had it.
+  bool take_loss_notice(Client& client);
+  void carry_scopes();
+
+  // --- sessions of several connections (base/scopes.h)
+  // Call this whenever the client's user, name or wanted scope has changed.
+  void enter_scope(Client& client);
+  void leave_scope(Client& client);
+
+ private:
+  void reach_invalidations(SessionView& view, uint64_t told_ms) const;
+
+  Worker& worker_;
+  Backend& backend_;
+  uint32_t batches_ = 0;
+  uint32_t scoped_clients_ = 0;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,62 @@
+#include "proxy/data/login_upstream.h"
+
+#include "proxy/data/worker.h"
+#include "session/reply_writer.h"
+
+namespace azimuth {
+
+bool LoginUpstream::asks_login_rule() const {
+  return identity_ == &backend_.pool().default_identity();
+}
+
+void LoginUpstream::dial() {
+  asleep_ = false;
+  if (asks_login_rule()) backend_.login().on_asked();
+  Upstream::dial();
+}
+
+void LoginUpstream::reconnect() {
+  if (ready() || connector_.opening()) {
+    disconnect();
+    requeue_outstanding();
+    connector_.retry_at(0);
+  }
+  connect();
+}
+
+void LoginUpstream::on_greeting(Greeting greeting, const std::string& reply) {
+  const bool accepted = greeting == Greeting::kAccepted;
+  const bool needs_login = greeting == Greeting::kNeedsLogin;
+  const bool shows_rule = asks_login_rule() && (accepted || needs_login);
+  if (shows_rule) backend_.login().heard(accepted);
+  // The connection that judges logins need not be logged in itself.
+  if (accepted || (needs_login && identity_ == nullptr)) return become_ready();
+  if (shows_rule) {
+    disconnect();  // the expected answer where Redis has a password, and no failure
+    connector_.set_refusal(std::string(kNoAuthReply));
+  } else {
+    fail_greeting(greeting, reply);
+    if (greeting == Greeting::kUnavailable) return;
+  }
+  asleep_ = true;
+  answer_all(Canned::kHandshake);
+  if (asks_login_rule()) backend_.login().on_answered();
+}
+
+void LoginUpstream::on_given_up() {
+  if (asks_login_rule()) backend_.login().give_up();
+}
+
+void LoginUpstream::on_redis_back() {
+  if (!asleep_) connect();
+}
+
+void LoginUpstream::on_tick(uint64_t now_ms) {
+  Upstream::on_tick(now_ms);
+  const bool answered = identity_ != nullptr && ready() && queue_.empty() && !hand_over_.held();
+  if (!answered && !long_unused(now_ms)) return;
+  disconnect();
+  asleep_ = true;
+}
+
+}  // namespace azimuth

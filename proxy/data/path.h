@@ -1,0 +1,75 @@
+// The way from an upstream to its Redis: a socket of its own, or a stream of a peer link that ends
+// in a socket of another node's. At most one of the two is open. Owned by one worker.
+#pragma once
+
+#include <uv.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <memory>
+
+#include "proxy/net/wire.h"
+#include "proxy/peer/link.h"
+
+namespace azimuth {
+
+class Path {
+ public:
+  // Takes a socket that is connecting. `on_event` first reports that it is writable.
+  void open(uv_loop_t* loop, int fd, uv_poll_cb on_event, void* owner);
+  void open(Stream* stream) { stream_ = stream; }
+  // The link has freed the stream.
+  void on_stream_end() { stream_ = nullptr; }
+  void close();
+
+  Wire* wire() const { return wire_.get(); }
+  Stream* stream() const { return stream_; }
+  // -1 unless payload may be spliced.
+  int splice_fd() const { return wire_ ? wire_->splice_fd() : -1; }
+
+  // Returns the bytes taken, or -errno. After 0 the path is full() until on_writable().
+  ssize_t write(iovec* pieces, int count) {
+    const ssize_t n =
+        wire_ ? wire_->write(pieces, count) : static_cast<ssize_t>(stream_->send(pieces, count));
+    if (n == 0) {
+      full_ = true;
+      update_watch();
+    }
+    return n;
+  }
+  bool full() const { return full_; }
+  // The caller writes what it has and then calls update_watch(), which saves two system calls if
+  // the path fills up again.
+  void on_writable() { full_ = false; }
+  void update_watch();
+
+  // The path is not read while a client is too slow for its replies, or while the lease is missing.
+  void pause(bool paused);
+  bool paused() const { return paused_; }
+  void await_lease(bool awaits);
+  bool awaits_lease() const { return awaits_lease_; }
+
+  // The handshake took `bytes`; requests follow from `place` of the queue on.
+  void begin_requests(uint64_t bytes, uint64_t place) {
+    handshake_bytes_ = bytes;
+    first_place_ = place;
+  }
+  uint64_t first_place() const { return first_place_; }
+  // The place in the queue that is reached when `bytes` have gone through the path.
+  uint64_t place_after(uint64_t bytes) const {
+    return first_place_ + bytes - std::min(bytes, handshake_bytes_);
+  }
+
+ private:
+  std::unique_ptr<Wire> wire_;
+  Stream* stream_ = nullptr;
+  uv_poll_cb on_event_ = nullptr;
+  int watched_events_ = 0;
+  bool full_ = false;
+  bool paused_ = false;
+  bool awaits_lease_ = false;
+  uint64_t handshake_bytes_ = 0;
+  uint64_t first_place_ = 0;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,71 @@
+#include "proxy/data/peers.h"
+
+#include <algorithm>
+
+#include "proxy/data/worker.h"
+
+namespace azimuth {
+
+Peers::Peers(Worker& worker) : worker_(worker) {
+  Process& process = worker.process();
+  Backend& backend = worker.backend();
+  if (!process.link) return;
+  if (worker.settings().redis) {
+    relays_.emplace(worker.loop(), metrics_, process.lease, backend.redis_address());
+    relays_->set_on_copy([&](const CopyNews& news) { process.on_copy(worker.index(), news); });
+    apply_settings();
+  }
+  links_.emplace(worker.loop(), *process.link, relays(), metrics_, [&] { return worker.random(); });
+  links_->set_places([&](std::string_view node) -> std::optional<PeerPlace> {
+    for (const Member& each : backend.topology().members) {
+      if (each.id == node) return PeerPlace{each.zone, each.region};
+    }
+    return std::nullopt;
+  });
+  links_->on_pace_changed([&] { backend.pace().renew(); });
+  links_->set_quorum(process.lease.quorum);
+  links_->set_safe(process.lease, [&] {
+    backend.voters().prompt();
+    worker.wake();
+  });
+  links_->on_safe_changed([&] { worker.wake(); });
+}
+
+void Peers::apply_settings() {
+  const Settings& settings = worker_.settings();
+  if (!relays_ || !settings.redis) return;
+  relays_->set_login(settings.redis->username, settings.redis->password);
+  // The kernel spreads other nodes' links over the workers, so each takes an equal share.
+  const size_t workers = settings.node.workers;
+  relays_->set_most((settings.limits.peer_connections_max + workers - 1) / workers);
+}
+
+void Peers::set_topology(const Topology& topology, const Target& before, const Target& now) {
+  if (!relays_) return;
+  relays_->set_redis(worker_.backend().redis_address());
+  relays_->set_fed_epoch(topology.fed_epoch);
+  const bool leads = now.kind == TargetKind::kNear;
+  if (leads) relays_->set_tunnel_epoch(now.epoch);
+  // Nodes that still send to an epoch that has ended must look for its successor.
+  const uint64_t ended = leads ? now.epoch - 1 : std::max(before.epoch, now.epoch);
+  relays_->refuse(StreamKind::kCommands, ended);
+  relays_->refuse(StreamKind::kTunnel, ended);
+  relays_->refuse_tunnels_of(topology.removed);
+  const bool readable =
+      topology.local >= 0 && topology.local != topology.primary &&
+      topology.members[static_cast<size_t>(topology.local)].readiness == Readiness::kReady;
+  relays_->set_reads_epoch(readable ? topology.epoch : 0);
+}
+
+void Peers::on_tick() {
+  if (relays_) relays_->on_tick();
+  if (tunnel_) tunnel_->accept_again();
+}
+
+void Peers::close() {
+  tunnel_.reset();
+  if (links_) links_->close();
+  if (relays_) relays_->close();
+}
+
+}  // namespace azimuth

@@ -1,0 +1,47 @@
+// A worker's side of proxy/peer: its links to other nodes, the relays that take their requests to
+// the local Redis, and on worker 0 the tunnel that the local Redis replicates through.
+// Owned by one worker.
+#pragma once
+
+#include <memory>
+#include <optional>
+
+#include "proxy/data/target.h"
+#include "proxy/peer/links.h"
+#include "proxy/peer/relay.h"
+#include "proxy/peer/tunnel.h"
+#include "router/topology.h"
+
+namespace azimuth {
+
+class Worker;
+
+class Peers {
+ public:
+  // The worker's loop and backend must exist.
+  explicit Peers(Worker& worker);
+
+  // Null without a cluster.
+  Links* links() { return links_ ? &*links_ : nullptr; }
+  // Null without a cluster, or without a Redis.
+  Relays* relays() { return relays_ ? &*relays_ : nullptr; }
+  std::unique_ptr<TunnelListener>& tunnel() { return tunnel_; }
+  // Any thread.
+  const LinkMetrics& metrics() const { return metrics_; }
+
+  void apply_settings();
+  // Tells the relays what they may let through. `before` and `now` say where the primary was and
+  // is.
+  void set_topology(const Topology& topology, const Target& before, const Target& now);
+  void on_tick();
+  void close();
+
+ private:
+  Worker& worker_;
+  LinkMetrics metrics_;
+  std::optional<Relays> relays_;
+  std::optional<Links> links_;
+  std::unique_ptr<TunnelListener> tunnel_;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,250 @@
+#include "proxy/data/pool.h"
+
+#include <algorithm>
+
+#include "proxy/data/worker.h"
+
+namespace azimuth {
+namespace {
+
+bool is_lent(Upstream& upstream) {
+  return upstream.role() == Role::kDedicated &&
+         static_cast<DedicatedUpstream&>(upstream).owner() != nullptr;
+}
+
+void close_idle(Identity& identity) {
+  for (Upstream* each : std::exchange(identity.idle, {})) each->close();
+}
+
+}  // namespace
+
+Pool::Pool(Backend& backend) : worker_(backend.worker()), backend_(backend), connects_(backend) {
+  identities_.push_back(std::make_unique<Identity>());
+}
+
+// --- identities --------------------------------------------------------------------------------
+
+Identity& Pool::identity(bool logged_in, std::string_view user, std::string_view secret,
+                         uint8_t protocol, int32_t db) {
+  for (const auto& each : identities_) {
+    if (each->logged_in == logged_in && each->protocol == protocol && each->db == db &&
+        each->user == user && each->secret == secret) {
+      return *each;
+    }
+  }
+  Identity& fresh = *identities_.emplace_back(std::make_unique<Identity>());
+  fresh.logged_in = logged_in;
+  fresh.user = user;
+  fresh.secret = secret;
+  fresh.protocol = protocol;
+  fresh.db = db;
+  return fresh;
+}
+
+Identity* Pool::known(const Identity* identity) {
+  for (const auto& each : identities_) {
+    if (each.get() == identity) return each.get();
+  }
+  return nullptr;
+}
+
+void Pool::adopt(Client& client, Identity& identity) {
+  if (client.identity != nullptr) --client.identity->clients;
+  client.identity = &identity;
+  ++identity.clients;
+  backend_.floors().enter_scope(client);
+  // Every user keeps a connection, whose end shows when Redis throws that user out.
+  if (identity.logged_in && client.dedicated == nullptr) shared(identity, Role::kReads).connect();
+}
+
+void Pool::renew_identity(Client& client) {
+  const Identity& now = *client.identity;
+  adopt(client,
+        identity(now.logged_in, now.user, now.secret, client.session.protocol, client.session.db));
+}
+
+// As in Redis: after a change of password, clients that are logged in stay. If Redis has closed the
+// user's connections (ACL DELUSER), azimuth closes the clients'.
+void Pool::on_identity_refused(Identity& identity, bool needs_login) {
+  const auto serves = [&](Upstream& each) {
+    return each.identity() == &identity && each.traits().leased && each.ready();
+  };
+  if (any_of(serves)) return;
+  worker_.clients().for_each([&](Client& each) {
+    if (each.identity != &identity) return;
+    if (!needs_login) return worker_.clients().close_when_flushed(each);
+    each.session.authenticated = false;
+  });
+}
+
+void Pool::forget_command_names() {
+  for (const auto& each : identities_) each->names.clear();
+}
+
+// --- connections -------------------------------------------------------------------------------
+
+Upstream& Pool::make(Identity* identity, Role role, uint8_t seat) {
+  std::unique_ptr<Upstream> fresh;
+  if (role == Role::kAuth) {
+    fresh = std::make_unique<LoginUpstream>(backend_, identity);
+  } else if (role == Role::kDedicated) {
+    fresh = std::make_unique<DedicatedUpstream>(backend_, *identity);
+  } else if (role == Role::kReplica) {
+    auto replica = std::make_unique<ReplicaUpstream>(backend_, *identity, seat);
+    backend_.replica().connections().push_back(replica.get());
+    fresh = std::move(replica);
+  } else {
+    fresh = std::make_unique<SharedUpstream>(backend_, *identity, role);
+  }
+  Upstream& made = *fresh;
+  open_.emplace(&made, std::move(fresh));
+  if (backend_.holding()) made.hold();
+  return made;
+}
+
+DedicatedUpstream& Pool::make_dedicated(Identity& identity) {
+  return static_cast<DedicatedUpstream&>(make(&identity, Role::kDedicated));
+}
+
+LoginUpstream& Pool::login_judge() {
+  if (login_judge_ == nullptr)
+    login_judge_ = &static_cast<LoginUpstream&>(make(nullptr, Role::kAuth));
+  return *login_judge_;
+}
+
+DedicatedUpstream& Pool::lend(Client& client) {
+  take_back(client);
+  Identity& identity = *client.identity;
+  if (identity.idle.empty()) identity.idle.push_back(&make_dedicated(identity));
+  // The most recently used one: its buffers are warm, and the others may expire.
+  DedicatedUpstream& own = *identity.idle.back();
+  identity.idle.pop_back();
+  own.lend_to(client);
+  keep_spare(identity);
+  return own;
+}
+
+void Pool::take_back(Client& client) {
+  DedicatedUpstream* const own = client.dedicated;
+  if (own == nullptr) return;
+  auto& idle = own->identity()->idle;
+  if (own->take_back(idle.size() < kDedicatedIdleMax)) idle.push_back(own);
+}
+
+void Pool::keep_spare(Identity& identity) {
+  if (!identity.idle.empty() || worker_.draining() || backend_.sparing()) return;
+  identity.idle.push_back(&make_dedicated(identity));
+  identity.idle.back()->connect();  // may fail at once, and leave the pool
+}
+
+void Pool::for_each(const std::function<void(Upstream&)>& visit) {
+  std::vector<Upstream*> all;
+  all.reserve(open_.size());
+  for (const auto& each : open_) all.push_back(each.first);
+  for (Upstream* each : all) {
+    if (!each->closed()) visit(*each);
+  }
+}
+
+bool Pool::any_of(const std::function<bool(Upstream&)>& test) const {
+  return std::any_of(open_.begin(), open_.end(),
+                     [&](const auto& each) { return test(*each.first); });
+}
+
+void Pool::retarget() {
+  for (const auto& each : identities_) close_idle(*each);
+  for_each([](Upstream& each) { each.retarget(); });
+}
+
+// --- the turn ----------------------------------------------------------------------------------
+
+void Pool::flush() {
+  if (dirty_.empty()) return;
+  flushing_.swap(dirty_);
+  for (Upstream* each : flushing_) {
+    each->dirty = false;
+    if (!each->closed()) each->flush();
+  }
+  flushing_.clear();
+}
+
+void Pool::bury(Upstream& upstream) {
+  std::erase(dirty_, &upstream);
+  backend_.voters().forget(upstream);
+  std::erase(backend_.replica().connections(), &upstream);
+  if (Identity* const identity = upstream.identity()) {
+    std::erase(identity->idle, &upstream);
+    for (Upstream*& slot : identity->slots) slot = slot == &upstream ? nullptr : slot;
+  }
+  closed_.push_back(std::move(open_.extract(&upstream).mapped()));
+}
+
+// --- time --------------------------------------------------------------------------------------
+
+void Pool::on_tick(uint64_t now_ms) {
+  for_each([now_ms](Upstream& each) { each.on_tick(now_ms); });
+  retire_stuck();
+  publish_counts();
+  for (auto each = identities_.begin(); each != identities_.end();) {
+    each = expire(**each, now_ms) ? identities_.erase(each) : each + 1;
+  }
+}
+
+// A connection that makes no progress (a script, CLIENT PAUSE) is left to the clients that wait on
+// it. Later ones get a fresh connection, and there Redis's own answer.
+void Pool::retire_stuck() {
+  size_t retired = 0;
+  for (const auto& [each, owned] : open_) retired += each->retired() && !each->paused();
+  for (const auto& [each, owned] : open_) {
+    if (retired >= kRetiredConnectionsMax) return;
+    if (!each->traits().shares_primary() || each->retired()) continue;
+    if (each->front_age_us() <= kStuckMsMax * 1000) continue;
+    each->retire();
+    ++retired;
+  }
+}
+
+void Pool::publish_counts() {
+  int64_t awake = 0, queued = 0, in_flight = 0, lent = 0, idle = 0;
+  for (const auto& [each, owned] : open_) {
+    awake += each->role() != Role::kAuth || !static_cast<LoginUpstream*>(each)->asleep();
+    (each->ready() ? in_flight : queued) += static_cast<int64_t>(each->outstanding());
+    if (each->role() == Role::kDedicated) ++(is_lent(*each) ? lent : idle);
+  }
+  WorkerMetrics& metrics = worker_.metrics();
+  metrics.upstream_connections.set(awake);
+  metrics.upstream_queued.set(queued);
+  metrics.upstream_in_flight.set(in_flight);
+  metrics.dedicated_in_use.set(lent);
+  metrics.dedicated_idle.set(idle);
+}
+
+// Closes the identity's connections that have been unused for long. True: the identity may go, too.
+bool Pool::expire(Identity& identity, uint64_t now_ms) {
+  const size_t spares = backend_.sparing() ? 0 : 1;
+  while (identity.idle.size() > spares &&
+         now_ms - identity.idle.front()->idle_since_ms() > kDedicatedIdleMsMax) {
+    identity.idle.front()->close();
+  }
+  if (identity.clients != 0 || &identity == &default_identity()) {
+    identity.unused_since_ms = 0;
+    return false;
+  }
+  if (identity.unused_since_ms == 0) identity.unused_since_ms = now_ms;
+  const uint64_t grace_ms = identities_.size() <= kIdentitiesUnusedMax ? kIdentityUnusedMsMax : 0;
+  if (now_ms - identity.unused_since_ms <= grace_ms) return false;
+  const auto its = [&](Upstream& each) { return each.identity() == &identity; };
+  // A client of another identity may wait for a SELECT there, or still hold one of its connections.
+  if (any_of([&](Upstream& each) {
+        return its(each) && (each.outstanding() != 0 || is_lent(each));
+      })) {
+    return false;
+  }
+  for (Upstream* each : identity.slots) {
+    if (each != nullptr) each->close();
+  }
+  close_idle(identity);
+  return !any_of(its);  // a retired one closes by itself
+}
+
+}  // namespace azimuth

@@ -1,0 +1,95 @@
+// A backend's connections to Redis, and the identities that they speak for. Connections are made
+// when first needed and closed when unused.
+//
+// Invariant: a closed connection stays in memory until the end of the loop's turn, so code that has
+// just closed one may still look at it. Owned by one worker.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string_view>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "proxy/data/connect_queue.h"
+#include "proxy/data/dedicated_upstream.h"
+#include "proxy/data/identity.h"
+#include "proxy/data/login_upstream.h"
+#include "proxy/data/replica_upstream.h"
+
+namespace azimuth {
+
+class Pool {
+ public:
+  explicit Pool(Backend& backend);
+  Pool(const Pool&) = delete;
+  Pool& operator=(const Pool&) = delete;
+
+  // --- identities
+  // Finds or makes one. Without clients it lives for at least one more tick.
+  Identity& identity(bool logged_in, std::string_view user, std::string_view secret,
+                     uint8_t protocol, int32_t db);
+  Identity& default_identity() { return *identities_.front(); }
+  // Returns `identity` if it still exists, else null.
+  Identity* known(const Identity* identity);
+  void adopt(Client& client, Identity& identity);
+  // The client's protocol or database has changed.
+  void renew_identity(Client& client);
+  // Redis refuses new connections of this identity. `needs_login`: it is the default user.
+  void on_identity_refused(Identity& identity, bool needs_login);
+  void forget_command_names();
+
+  // --- connections
+  // The identity's connection of that role, which must not be kDedicated. `seat` is for kReplica.
+  Upstream& shared(Identity& identity, Role role, uint8_t seat = 0) {
+    Upstream*& slot = identity.slot(role, seat);
+    if (slot == nullptr || slot->retired()) slot = &make(&identity, role, seat);
+    return *slot;
+  }
+  // The connection that judges every client's AUTH.
+  LoginUpstream& login_judge();
+  // Gives the client a connection of its own, in exchange for the one it may have.
+  DedicatedUpstream& lend(Client& client);
+  void take_back(Client& client);
+  // Connects a dedicated connection ahead of need, unless one is idle.
+  void keep_spare(Identity& identity);
+  ConnectQueue& connects() { return connects_; }
+
+  // Visits the connections that are not closed. `visit` may make and close connections.
+  void for_each(const std::function<void(Upstream&)>& visit);
+  bool any_of(const std::function<bool(Upstream&)>& test) const;
+  // The primary has changed.
+  void retarget();
+  void on_tick(uint64_t now_ms);
+
+  // --- the turn
+  void mark_dirty(Upstream& upstream) {
+    if (!upstream.dirty) dirty_.push_back(&upstream);
+    upstream.dirty = true;
+  }
+  bool any_dirty() const { return !dirty_.empty(); }
+  void flush();
+  // Called by a connection that has closed.
+  void bury(Upstream& upstream);
+  void free_closed() { closed_.clear(); }
+
+ private:
+  Upstream& make(Identity* identity, Role role, uint8_t seat = 0);
+  DedicatedUpstream& make_dedicated(Identity& identity);
+  void retire_stuck();
+  void publish_counts();
+  bool expire(Identity& identity, uint64_t now_ms);
+
+  Worker& worker_;
+  Backend& backend_;
+  std::vector<std::unique_ptr<Identity>> identities_;  // the default user's first
+  std::unordered_map<Upstream*, std::unique_ptr<Upstream>> open_;
+  std::vector<std::unique_ptr<Upstream>> closed_;
+  std::vector<Upstream*> dirty_, flushing_;
+  LoginUpstream* login_judge_ = nullptr;
+  ConnectQueue connects_;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,57 @@
+// What the workers of a process share with each other and with the control thread. It is set up
+// before the workers run; after that every member may be used on any thread.
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "health/leadership_messages.h"
+#include "proxy/base/applied.h"
+#include "proxy/base/lease.h"
+#include "proxy/base/scopes.h"
+#include "proxy/data/token.h"
+#include "proxy/peer/links.h"
+#include "proxy/peer/relay.h"
+
+namespace azimuth {
+
+class Worker;
+
+struct Process {
+  std::vector<std::unique_ptr<Worker>> workers;
+  std::atomic<uint64_t> next_client_id{1};
+  std::atomic<int64_t> clients{0};
+  std::atomic<uint64_t> slowlog_ids{0};
+  Lease lease;
+  Applied applied;
+  Scopes scopes;
+  Tokens tokens;
+  std::optional<LinkSettings> link;  // none without a cluster
+
+  // --- calls into the control thread
+  std::function<void(std::function<void()>)> post_to_control;
+  // AZIMUTH STATUS. `with_info`: the user may ask INFO.
+  std::function<std::string(bool with_info)> status_json;
+  // Azimuth's section of INFO.
+  std::function<std::string()> info_section;
+
+  // --- the same; unset without a cluster
+  // A worker has nothing in flight any more, so this hand-over may go on.
+  std::function<void(unsigned worker, uint64_t hand_over)> worker_quiet;
+  // `quorum` writes are waiting: the voters should report their progress without delay.
+  std::function<void()> await_copies;
+  // News of a replication tunnel that ends at the local Redis.
+  std::function<void(unsigned worker, CopyNews news)> on_copy;
+  // AZIMUTH SWITCHOVER, ELECT FORCE and MEMBER. `answer` runs on the control thread, with an empty
+  // text on success and with the reason otherwise.
+  std::function<void(Wish::Kind kind, std::string node,
+                     std::function<void(const std::string&)> answer)>
+      ask_group;
+};
+
+}  // namespace azimuth

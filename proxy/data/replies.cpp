@@ -1,0 +1,194 @@
+#include "proxy/data/replies.h"
+
+#include <utility>
+
+#include "proxy/data/canned.h"
+#include "proxy/data/worker.h"
+#include "session/replica_list.h"
+#include "session/reply_writer.h"
+
+namespace azimuth {
+namespace {
+
+// After a reply this large, a client's next reads go on a connection of its own.
+constexpr size_t kLargeReplyBytes = kStreamThresholdBytes;
+constexpr uint8_t kLargeCredit = 16;
+
+void count_off(Client& client, uint32_t replies) {
+  client.inflight -= replies;
+  if (!client.unplaced) [[likely]]
+    return;
+  if (client.scope != nullptr) client.scope->show_unplaced();
+  client.unplaced = client.inflight != 0;
+}
+
+void record_latency(Worker& worker, const Client& client, const Entry& first, uint32_t reads,
+                    uint32_t writes) {
+  const uint32_t took_us = worker.now_us() - first.start_us;
+  if (reads != 0) worker.metrics().read_latency.record(took_us, reads);
+  if (writes != 0) worker.metrics().write_latency.record(took_us, writes);
+  if (worker.slowlog().is_slow(took_us)) [[unlikely]]
+    worker.record_slow(client, first, took_us);
+}
+
+void count_reply(Worker& worker, Client& client, const Entry& entry, bool error) {
+  if (error && !entry.answered()) worker.metrics().count_error(ErrorKind::kRedis);
+  // As in Redis, the time that a command blocks is no latency.
+  if (entry.topic != Topic::kBlocking)
+    record_latency(worker, client, entry, !entry.write, entry.write);
+  count_off(client, 1);
+}
+
+// EXEC, DISCARD or UNWATCH is answered. A WATCH that was sent behind it is still in force.
+void end_transaction(Client& client) {
+  if (--client.ending == 0 && !client.session.watching && client.dedicated != nullptr) {
+    client.dedicated->set_watched(false);
+  }
+}
+
+void change_session(Client& client, const Entry& entry, bool error) {
+  Session& session = client.session;
+  if (entry.topic == Topic::kBlocking) {
+    end_request(session);
+    client.wait = Wait::kDrain;  // on_drained() ends it
+    return;
+  }
+  if (entry.topic == Topic::kExec && client.extra_ && client.extra_->changes_users) {
+    LoginRule::on_change();
+  }
+  // Redis has refused DISCARD or UNWATCH, so the state is still there.
+  if (error && !entry.answered() && client.dedicated != nullptr) {
+    session.in_multi = session.in_multi || entry.topic == Topic::kDiscard;
+    session.watching = session.watching || entry.topic == Topic::kUnwatch;
+  }
+  end_transaction(client);
+}
+
+// --- replies that azimuth reads ----------------------------------------------------------------
+
+void continue_command(Worker& worker, Client& client, const std::string& text) {
+  const bool waited = client.wait == Wait::kAnswer;
+  if (waited) client.wait = Wait::kNone;
+  client.extra().then(worker, client, text);
+  // The continuation may have asked again, or have had the request dispatched anew.
+  if (waited && client.wait == Wait::kNone && !client.resuming) worker.clients().answered(client);
+}
+
+// What HELLO or CLIENT SETNAME has done on the client's own connection, for example inside MULTI.
+void adopt_state(Worker& worker, Client& client, Topic topic, std::string_view text) {
+  ReplyElement name;
+  if (text.starts_with('-') || client.dedicated == nullptr) return;
+  if (topic == Topic::kProtocolNow) {
+    // RESP3 shows in HELLO's map, or in COMMAND INFO's null.
+    client.session.protocol = text.starts_with('%') || text == "*1\r\n_\r\n" ? 3 : 2;
+    client.dedicated->set_protocol(client.session.protocol);
+  } else if (ReplyReader(text).next(name)) {
+    client.session.set_name(name.null ? std::string_view() : name.text);
+    client.dedicated->on_named(client.session.name());
+    worker.backend().floors().enter_scope(client);
+  }
+}
+
+// INFO without the taps among its replicas, and with `section` at its end.
+std::string rewrite_info(const std::string& reply, const std::string& section, int protocol) {
+  ReplyElement element;
+  if (!ReplyReader(reply).next(element) || element.is_error()) return reply;
+  std::string text = info_without_taps(element.text);
+  if (!text.empty() && !section.empty()) text += "\r\n";
+  std::string out;
+  append_verbatim(out, protocol, "txt", text + section);
+  return out;
+}
+
+// The client's reply to an EXEC for which Redis got a DISCARD, and answered `text`.
+std::string end_aborted(Worker& worker, Client& client, Topic why, const std::string& text) {
+  const bool failed = text.starts_with('-');
+  if (failed && client.dedicated != nullptr) client.dedicated->taint();  // still inside MULTI
+  end_transaction(client);
+  if (why == Topic::kExecLost)
+    return failed ? text : client.session.protocol == 3 ? "_\r\n" : "*-1\r\n";
+  if (why == Topic::kUncounted)
+    return canned_text(Canned::kNotCounted, worker.backend().topology(), Connector());
+  return "-EXECABORT azimuth: the primary moved while this transaction was open; it did not "
+         "run\r\n";
+}
+
+void read_reply(Worker& worker, Client& client, const Entry& entry, const std::string& text) {
+  const auto reply = [&](std::string_view own) {
+    if (!entry.silent) worker.clients().reply(client, own);
+  };
+  const int protocol = client.session.protocol;
+  switch (entry.topic) {
+    case Topic::kInfo:
+      return reply(rewrite_info(text, worker.process().info_section(), protocol));
+    case Topic::kReplicas:
+      return reply(entry.is(CommandId::kRole) ? role_without_taps(text)
+                                              : rewrite_info(text, {}, protocol));
+    case Topic::kPoison:
+      return reply("-ERR azimuth: this command is not allowed inside a transaction\r\n");
+    case Topic::kExecLost:
+    case Topic::kExecBroken:
+    case Topic::kUncounted:
+      return reply(end_aborted(worker, client, entry.topic, text));
+    case Topic::kProtocolNow:
+    case Topic::kNameNow:
+      return adopt_state(worker, client, entry.topic, text);
+    default:
+      return continue_command(worker, client, text);
+  }
+}
+
+}  // namespace
+
+void on_run_replied(Worker& worker, Client& client, const Entry& first, const ReplyRun& run) {
+  record_latency(worker, client, first, run.replies - run.writes, run.writes);
+  count_off(client, run.replies);
+  if (client.inflight == 0) on_drained(worker, client);
+}
+
+void on_replied(Worker& worker, const Entry& entry, char type, size_t bytes) {
+  Client* const client = worker.client(entry.client);
+  if (client == nullptr) return;
+  const bool error = type == '-';
+  count_reply(worker, *client, entry, error);
+  if (entry.opens_transaction()) client->no_multi = error;
+  if (bytes > kLargeReplyBytes && !entry.write) client->large_credit = kLargeCredit;
+  if (entry.kind == EntryKind::kNotify) change_session(*client, entry, error);
+  if (client->inflight == 0) on_drained(worker, *client);
+}
+
+void on_whole_reply(Worker& worker, const Entry& entry, const std::string& text) {
+  Client* const client = worker.client(entry.client);
+  if (client == nullptr) return;
+  if (entry.kind != EntryKind::kCollect) {
+    if (!entry.silent) worker.clients().reply(*client, text);
+    return on_replied(worker, entry, text[0], text.size());
+  }
+  count_reply(worker, *client, entry, text.starts_with('-'));
+  read_reply(worker, *client, entry, text);
+  if (!client->closing && client->inflight == 0) on_drained(worker, *client);
+}
+
+void on_canned(Worker& worker, const Connector& connector, const Entry& entry) {
+  worker.metrics().count_error(error_kind(entry.canned));
+  Client* const client = worker.client(entry.client);
+  if (client == nullptr) return;
+  // Libraries know how to go on from Redis's own refusal. After one of azimuth's they would go on
+  // in a session that is not what they asked for.
+  const Session& session = client->session;
+  const bool relied_on = entry.topic == Topic::kSessionChange ||
+                         (entry.topic == Topic::kBegin && (session.in_multi || session.watching));
+  if (relied_on && entry.canned != Canned::kHandshake) worker.clients().close_when_flushed(*client);
+  on_whole_reply(worker, entry, canned_text(entry.canned, worker.backend().topology(), connector));
+}
+
+void on_drained(Worker& worker, Client& client) {
+  if (client.dedicated != nullptr) {
+    if (client.no_multi) client.no_multi = client.session.in_multi = false;
+    if (!client.pinned() && !client.stream) worker.backend().pool().take_back(client);
+  }
+  if (client.wait == Wait::kDrain) worker.clients().resume(client);
+  if (client.close_after_flush || client.eof) worker.clients().close_if_done(client);
+}
+
+}  // namespace azimuth

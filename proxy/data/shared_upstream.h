@@ -1,0 +1,34 @@
+// A connection that pipelines the commands of many clients.
+//
+// Invariant: a client that does not read its replies holds up nobody else for long. The connection
+// retires and goes on at that client's pace, while the others' reads are asked again elsewhere.
+// Owned by one worker.
+#pragma once
+
+#include <cstdint>
+
+#include "proxy/data/upstream.h"
+
+namespace azimuth {
+
+class SharedUpstream : public Upstream {
+ public:
+  SharedUpstream(Backend& backend, Identity& identity, Role role)
+      : Upstream(backend, &identity, role) {}
+
+  void check_front_reads() override;
+  void on_redis_back() override;
+  void retarget() override;
+  void on_tick(uint64_t now_ms) override;
+
+ protected:
+  bool wanted() const override { return identity_->clients != 0; }
+  // Asks again on other connections what every client but `staying` is owed here.
+  virtual void move_others(const Client& staying);
+
+ private:
+  // Since when a request that cannot be moved has been stuck behind a slow reader; 0: none is.
+  uint64_t stuck_since_ms_ = 0;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,274 @@
+// Replies: read from Redis, and taken where their fate says (redis/fate.h).
+#include <cstring>
+
+#include "proxy/base/log.h"
+#include "proxy/data/replies.h"
+#include "proxy/data/upstream.h"
+#include "proxy/data/worker.h"
+#include "session/role_reply.h"
+
+namespace azimuth {
+
+// --- reading -----------------------------------------------------------------------------------
+
+void Upstream::on_readable() {
+  if (!may_use_redis() || (intake_.partly_delivered() && splice_reply())) return;
+  // After a large body only the head of the next reply is read, so that its body can be spliced.
+  const bool head_only = bulky_ && intake_.body_left() == 0;
+  bulky_ = bulky_ && !head_only;
+  const ReceiveBuffer::Space space = worker_.receive_buffer().space();
+  const ssize_t n = path_.wire()->read(space.data, head_only ? kSmallReceiveBytes : space.size);
+  if (n == -EAGAIN) return;
+  if (n <= 0) return lost(n == 0 ? "closed by redis" : std::strerror(static_cast<int>(-n)), false);
+  worker_.receive_buffer().received(static_cast<size_t>(n));
+  // The count must be looked up after WAIT's answer was read (base/quorum_count.h).
+  if (quorum_.asking()) backend_.voters().count();
+  Upstream::on_stream_data(space.block, {space.data, static_cast<size_t>(n)});
+  if (head_only && intake_.partly_delivered()) splice_reply();
+}
+
+void Upstream::on_stream_data(const BlockRef& block, std::string_view bytes) {
+  worker_.metrics().upstream_bytes_in.add(bytes.size());
+  heard_ms_ = worker_.now_ms();
+  if (intake_.has_undecided()) [[unlikely]] {
+    const std::string joined = intake_.take_undecided().append(bytes);
+    const BlockRef copy(Block::make(static_cast<uint32_t>(joined.size())));
+    consume(copy, copy->data(), copy->data() + joined.copy(copy->data(), joined.size()));
+  } else {
+    consume(block, bytes.data(), bytes.data() + bytes.size());
+  }
+  flush_replies();
+  check_front_reads();
+}
+
+void Upstream::consume(const BlockRef& block, const char* p, const char* end) {
+  while (p != end && connector_.state() == Connector::State::kHandshake) {
+    p = consume_handshake(p, end);
+  }
+  deliver_canned();
+  while (p != end && ready()) p = consume_next(block, p, end);
+}
+
+const char* Upstream::consume_next(const BlockRef& block, const char* p, const char* end) {
+  const char* const run_end = consume_run(block, p, end);
+  return run_end != p ? run_end : consume_frame(block, p, end, false);
+}
+
+// The shortcut for whole replies whose fate can only be kPass.
+const char* Upstream::consume_run(const BlockRef& block, const char* p, const char* end) {
+  if (intake_.frame() != ReplyIntake::Frame::kNone || queue_.empty() || !quorum_.empty() ||
+      backend_.refusals().any()) {
+    return p;
+  }
+  const Entry first = queue_.front();
+  const ReplyRun run = take_run(queue_, first, p, end, [this](const Entry& entry) {
+    if (may_load_) [[unlikely]]
+      note_served(entry);
+  });
+  if (run.replies == 0) return p;
+  tags_.on_reply();
+  if (Client* const client = worker_.client(first.client)) {
+    worker_.clients().deliver(*client, block, {p, run.size});
+    on_run_replied(worker_, *client, first, run);
+  }
+  after_replies();
+  return p + run.size;
+}
+
+const char* Upstream::consume_frame(const BlockRef& block, const char* p, const char* end,
+                                    bool subscribed) {
+  using Frame = ReplyIntake::Frame;
+  if (intake_.frame() == Frame::kNone) {
+    const Frame frame = ReplyIntake::classify(p, end, subscribed, protocol_);
+    if (frame == Frame::kNone) {
+      intake_.put_back(p, end);
+      return end;
+    }
+    frame == Frame::kReply ? begin_reply(*p) : intake_.begin_push(frame);
+    if (!ready()) return end;
+  }
+  const std::optional<ReplyIntake::Piece> piece = intake_.feed(p, end);
+  if (!piece) {
+    lost("the peer does not speak RESP", false);
+    return end;
+  }
+  if (intake_.frame() != Frame::kReply) {
+    on_push(block, {p, piece->size}, piece->last);
+  } else if (!take_piece(block, {p, piece->size})) {
+    lost("a reply longer than it may be", false);
+  } else if (piece->last) {
+    finish_reply();
+  }
+  return p + piece->size;
+}
+
+void Upstream::on_push(const BlockRef&, std::string_view, bool last) {
+  if (last) intake_.finish();
+}
+
+// --- one reply ---------------------------------------------------------------------------------
+
+Moment Upstream::moment_for(const Entry& entry) {
+  return {.withholding = !quorum_.empty(),
+          .withheld_error = quorum_.has_error(),
+          .may_refuse = may_load_ || backend_.clustered(),
+          .inspects_all = backend_.refusals().holds(entry.client)};
+}
+
+void Upstream::begin_reply(char type) {
+  if (queue_.empty()) return lost("a reply that nobody asked for", false);
+  const Entry& entry = queue_.front();
+  intake_.begin_reply(type, plan_reply(entry, type, moment_for(entry)));
+}
+
+// False: the reply has to be whole, and is too long for that.
+bool Upstream::take_piece(const BlockRef& block, std::string_view bytes) {
+  const Entry& entry = queue_.front();
+  const bool unblocked = entry.topic == Topic::kBlocking && intake_.type() == '-';  // shows no data
+  if (!entry.injected && !unblocked) tags_.on_reply();
+  switch (intake_.fate()) {
+    case Fate::kPass:
+      if (Client* const client = worker_.client(entry.client)) {
+        worker_.clients().deliver(*client, block, bytes);
+      }
+      break;
+    case Fate::kDrop:
+      break;
+    case Fate::kWithhold:
+      bound_withheld();
+      break;
+    case Fate::kCollect:
+    case Fate::kInspect:
+    case Fate::kJudge:
+      return intake_.kept_bytes() <= kCollectedBytesMax || pass_on_long_reply();
+  }
+  return true;
+}
+
+// A reply that long is no refusal, and an INFO that long can do without azimuth's section.
+bool Upstream::pass_on_long_reply() {
+  Entry& entry = queue_.front();
+  if (entry.topic == Topic::kInfo) {
+    entry.kind = EntryKind::kReply;
+    entry.topic = Topic::kNone;
+  } else if (intake_.fate() != Fate::kInspect) {
+    return false;
+  }
+  const bool silent = entry.silent;
+  const std::string begun = intake_.stop_keeping(silent ? Fate::kDrop : Fate::kPass);
+  Client* const client = worker_.client(entry.client);
+  if (client == nullptr) return true;
+  if (backend_.refusals().holds(client->self)) backend_.refusals().let_go(*this, *client);
+  if (!silent) worker_.clients().reply(*client, begun);
+  return true;
+}
+
+// Moves the rest of a large body to its client without a copy. False: it has to be read as usual.
+bool Upstream::splice_reply() {
+  const uint64_t left = intake_.body_left();
+  if (path_.splice_fd() < 0 || left < kSpliceLeftMin) return false;
+  Client* const client = worker_.client(queue_.front().client);
+  const size_t taken =
+      client != nullptr ? worker_.clients().splice(*client, path_.splice_fd(), left) : 0;
+  if (taken == 0) return false;
+  worker_.metrics().upstream_bytes_in.add(taken);
+  heard_ms_ = worker_.now_ms();
+  bulky_ = bulky_ || left >= SplicePipe::kBulkyBytes;
+  if (intake_.skip_body(taken)) finish_reply();
+  flush_replies();
+  check_front_reads();
+  return true;
+}
+
+void Upstream::finish_reply() {
+  auto [plan, type, size, text] = intake_.finish();
+  if (plan.fate == Fate::kJudge) judge_error(text);
+  const Entry entry = queue_.front();
+  if (may_load_ && type != '-') note_served(entry);
+  std::string request(plan.keeps_request ? queue_.copy_of_front() : std::string_view());
+  queue_.pop();
+  switch (plan.fate) {
+    case Fate::kPass:
+    case Fate::kDrop:
+    case Fate::kJudge:
+      if (!entry.injected) on_replied(worker_, entry, type, size);
+      break;
+    case Fate::kCollect:
+    case Fate::kInspect:
+      entry.injected ? take_answer(entry, text)
+                     : offer({entry, std::move(text), std::move(request)});
+      break;
+    case Fate::kWithhold:
+      quorum_.keep({entry, std::move(text), std::move(request)});
+      break;
+  }
+  after_replies();
+}
+
+// Redis answers no command that touches data while it is loading.
+void Upstream::note_served(const Entry& entry) {
+  const CommandRow* const row = entry.row();
+  if (row == nullptr || ((row->flags & (kReadonly | kWrite)) == 0 && !is_script(*row))) return;
+  may_load_ = false;
+  backend_.refusals().on_loaded();
+}
+
+void Upstream::after_replies() {
+  deliver_canned();
+  if (hand_over_.held() || traits_.one_at_a_time) mark_dirty();
+  if (!waiting_.empty() && has_room()) resume_waiting();
+}
+
+void Upstream::flush_replies() {
+  tags_.announce();
+  worker_.clients().flush();
+}
+
+// --- whole replies -----------------------------------------------------------------------------
+
+void Upstream::deliver_canned_front() {
+  Reply reply{queue_.front(), {}, {}};
+  queue_.pop();
+  quorum_.empty() ? offer(std::move(reply)) : quorum_.keep(std::move(reply));
+}
+
+void Upstream::offer(Reply reply) {
+  if (!backend_.refusals().take(*this, reply)) pass_on(reply);
+}
+
+void Upstream::pass_on(const Reply& reply) {
+  const Entry& entry = reply.entry;
+  if (!entry.answered()) return on_whole_reply(worker_, entry, reply.text);
+  if (!backend_.losses().ends(*this, entry, entry.canned)) on_canned(worker_, connector_, entry);
+}
+
+// --- answers to the connection's own questions -------------------------------------------------
+
+void Upstream::take_answer(const Entry& question, const std::string& text) {
+  if (question.topic == Topic::kTag || question.tags) take_tag(text);
+  if (question.topic == Topic::kQuorum) take_quorum_answer(question, text);
+  if (question.topic == Topic::kTouch && text.starts_with("-NOPERM")) {
+    backend_.replica().on_touch_denied(*identity_);
+  }
+  if (question.topic != Topic::kScriptAgain) return;
+  ReplyElement sha;
+  if (ReplyReader(text).next(sha) && !sha.is_error()) return backend_.scripts().confirm(sha.text);
+  if (!text.starts_with("-NOPERM")) loaded_scripts_.clear();  // loading or busy: try again later
+}
+
+void Upstream::take_tag(std::string_view role) {
+  std::optional<BatchTag> tag = tags_.take();
+  if (!tag) return;
+  if (const auto offset = primary_offset(role)) return backend_.floors().on_tag(*tag, *offset);
+  tag->lose();
+  note_role_denied(role);
+}
+
+void Upstream::note_role_denied(std::string_view role) {
+  if (!role.starts_with("-NOPERM") || !identity_->deny_role(worker_.now_ms())) return;
+  log_warning("role_denied", {{"user", identity_->user},
+                              {"effect", "its reads go to the primary"},
+                              {"advice", "ACL SETUSER " + identity_->user + " +role"}});
+}
+
+}  // namespace azimuth

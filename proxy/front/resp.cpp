@@ -1,0 +1,155 @@
+#include "proxy/front/resp.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace azimuth {
+namespace {
+
+// Judging by its last command.
+bool is_writer(const Client& client) {
+  return client.last_command >= kCommandCount || is_slowed(&all_commands()[client.last_command]);
+}
+
+}  // namespace
+
+const RequestLimits& RespFront::limits(const Client& client) const {
+  const bool trusted = client.session.authenticated || worker_.backend().login().seemed_open();
+  return trusted ? kAuthenticatedLimits : kUnauthenticatedLimits;
+}
+
+void RespFront::on_readable(Client& client) {
+  if (client.stream && splice_stream(client)) return;
+  Clients& clients = worker_.clients();
+  // Little is read if the requests will have to wait, or if a large body can be spliced instead.
+  const bool will_wait = clients.crowded() || (worker_.backend().pace().on() && is_writer(client));
+  const bool little =
+      (client.bulky || will_wait) && (!client.stream || client.stream->cursor.body_left() == 0);
+  if (little) client.bulky = false;
+  const ReceiveBuffer::Space space = worker_.receive_buffer().space();
+  const size_t n = clients.receive(client, space.data, little ? kSmallReceiveBytes : space.size);
+  if (n == 0) return;
+  client.paced_bytes = 0;
+  worker_.receive_buffer().received(n);
+  on_bytes(client, space.block, space.data, space.data + n);
+  if (little && client.stream && client.wait == Wait::kNone) splice_stream(client);
+}
+
+void RespFront::on_bytes(Client& client, const BlockRef& block, const char* p, const char* end) {
+  if (client.stream) {
+    p = continue_stream(client, block, p, end);
+  } else if (client.input) {
+    p = finish_partial(client, p, end);
+  }
+  if (!client.input) p = dispatch_all(client, block, p, end);
+  if (p != end && !client.closing) keep_input(client, block, {p, static_cast<size_t>(end - p)});
+}
+
+void RespFront::on_resume(Client& client) {
+  if (!client.input || client.stream) return;
+  if (!client.input->scanned) {
+    if (client.paced_bytes == kPacedBytesMax) read_along(client);
+    dispatch_input(client);
+  }
+  if (client.input && client.wait == Wait::kNone) scan_partial(client);
+}
+
+// The delay of the client's writes is over. What it has sent meanwhile goes along with them.
+void RespFront::read_along(Client& client) {
+  std::string& bytes = client.input->bytes;
+  if (client.eof || worker_.clients().crowded() || bytes.size() >= kPacedBytesMax) return;
+  const ReceiveBuffer::Space space = worker_.receive_buffer().space();
+  const ssize_t n =
+      client.wire.read(space.data, std::min(space.size, kPacedBytesMax - bytes.size()));
+  if (n <= 0) return;  // the next read meets the end or the error again
+  worker_.clients().note_received(client, static_cast<size_t>(n));
+  bytes.append(space.data, static_cast<size_t>(n));
+}
+
+// Completes the request whose beginning waits in `input`.
+const char* RespFront::finish_partial(Client& client, const char* p, const char* end) {
+  const auto fed = client.input->cursor.feed(p, static_cast<size_t>(end - p), limits(client));
+  client.input->bytes.append(p, fed.consumed);
+  p += fed.consumed;
+  if (fed.status == FrameStatus::kNeedMore) {
+    stream_input(client);
+    return p;
+  }
+  dispatch_input(client);
+  if (!client.input) return p;
+  client.input->bytes.append(p, end);
+  return end;
+}
+
+void RespFront::dispatch_input(Client& client) {
+  // Taken from the client, because a request may cut it, and that frees its input.
+  std::unique_ptr<Input> input = std::move(client.input);
+  const char* const data = input->bytes.data();
+  const char* const end = data + input->bytes.size();
+  const char* const stopped = dispatch_all(client, {}, data + input->offset, end);
+  if (client.closing || stopped == end) return;
+  input->offset = static_cast<size_t>(stopped - data);
+  input->scanned = false;
+  if (input->offset >= kSmallReceiveBytes && input->offset * 2 >= input->bytes.size()) {
+    // The rest may wait for long, so it keeps no more memory than it needs.
+    input->bytes = std::string(input->bytes, std::exchange(input->offset, 0));
+  }
+  client.input = std::move(input);
+}
+
+const char* RespFront::dispatch_all(Client& client, const BlockRef& block, const char* p,
+                                    const char* end) {
+  while (p != end && client.wait == Wait::kNone && !client.closing && !client.close_after_flush &&
+         !client.stream) {
+    const bool backed_up = client.output_size() > kClientOutputHighBytes;
+    if (backed_up && !worker_.clients().unread().admits(client)) return p;
+    ProtocolError error;
+    switch (frame_request(p, end, limits(client), frame_, error)) {
+      case FrameStatus::kComplete: {
+        const size_t size = frame_.size;
+        const Step step = frame_.rewritten ? dispatch_rewritten(client, p)
+                                           : dispatch(worker_, client,
+                                                      {frame_, {p, size}, block, p + size != end});
+        if (step == Step::kWait) return p;
+        p += size;
+        if (client.wait != Wait::kAnswer && client.wait != Wait::kBlocked) {
+          end_request(client.session);
+        }
+        if (p != end && client.inflight != 0 && client.wait == Wait::kNone) {
+          p = forward_run(worker_, client, frame_, block, p, end);
+        }
+        break;
+      }
+      case FrameStatus::kEmpty:
+        p += frame_.size;
+        end_request(client.session);
+        break;
+      case FrameStatus::kNeedMore:
+        return p;
+      case FrameStatus::kError:
+        if (!drained_or_wait(client)) return p;  // the earlier replies come first
+        protocol_error(client, protocol_error_reply(error));
+        return end;
+    }
+  }
+  return client.close_after_flush ? end : p;  // nothing behind QUIT is looked at
+}
+
+// Inline commands and odd line ends are encoded anew: on a shared connection, every server must
+// agree with azimuth on where a request ends.
+Step RespFront::dispatch_rewritten(Client& client, const char* begin) {
+  std::vector<std::string_view> args;
+  collect_args(frame_, begin, args);
+  return dispatch(worker_, client, {frame_, encode_request(args), BlockRef(), true});
+}
+
+void RespFront::protocol_error(Client& client, std::string_view reply) {
+  worker_.metrics().count_error(ErrorKind::kProtocol);
+  answer(worker_, client, reply);
+  client.input.reset();
+  worker_.clients().close_when_flushed(client);
+}
+
+}  // namespace azimuth

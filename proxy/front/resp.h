@@ -1,0 +1,50 @@
+// The front for clients that speak RESP: reads them, frames their requests and dispatches each.
+//
+// Requests are dispatched where they lie in the worker's receive block. Only those that are partial
+// or have to wait are copied, to `client.input`. Requests above kStreamThresholdBytes are not
+// gathered but streamed (resp_stream.cpp). Owned by one worker.
+#pragma once
+
+#include <memory>
+#include <string_view>
+
+#include "proxy/command/dispatch.h"
+#include "proxy/data/front.h"
+#include "session/request_framer.h"
+
+namespace azimuth {
+
+class RespFront final : public Front {
+ public:
+  explicit RespFront(Worker& worker) : worker_(worker) {}
+
+  void on_readable(Client& client) override;
+  void on_resume(Client& client) override;
+
+ private:
+  const RequestLimits& limits(const Client& client) const;
+  void on_bytes(Client& client, const BlockRef& block, const char* p, const char* end);
+  // Each of these returns where it stopped.
+  const char* dispatch_all(Client& client, const BlockRef& block, const char* p, const char* end);
+  const char* finish_partial(Client& client, const char* p, const char* end);
+  Step dispatch_rewritten(Client& client, const char* begin);
+  void dispatch_input(Client& client);
+  void read_along(Client& client);
+  void protocol_error(Client& client, std::string_view reply);
+
+  // resp_stream.cpp
+  void keep_input(Client& client, const BlockRef& block, std::string_view bytes);
+  void scan_partial(Client& client);
+  void stream_input(Client& client);
+  bool begin_stream(Client& client, const RequestCursor& cursor, const BlockRef& block,
+                    std::string_view bytes);
+  const char* continue_stream(Client& client, const BlockRef& block, const char* p,
+                              const char* end);
+  bool splice_stream(Client& client);
+  void end_stream(Client& client);
+
+  Worker& worker_;
+  RequestFrame frame_;  // of the request that is being dispatched
+};
+
+}  // namespace azimuth

@@ -1,0 +1,82 @@
+#include "proxy/redis/client_wait.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "session/own_command.h"
+#include "session/reply_framer.h"
+#include "session/role_reply.h"
+#include "session/strict_integer.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::string_view kMark = "*3\r\n$8\r\nspublisH\r\n$7\r\nazimuth\r\n$0\r\n\r\n";
+constexpr std::string_view kNoMark =
+    "-NOPERM azimuth: WAITAOF needs the right to publish on the channel azimuth here (ACL SETUSER "
+    "... +spublish &azimuth)\r\n";
+constexpr uint64_t kPollMs = 20;
+
+}  // namespace
+
+void ClientWait::prepare(std::span<const std::string_view> args, int protocol, uint64_t now_ms) {
+  wait_ = {};
+  wait_.aof = args.size() == 4;
+  wait_.replicas = parse_integer(args[args.size() - 2]).value_or(0);
+  const int64_t timeout_ms = parse_integer(args.back()).value_or(0);
+  if (timeout_ms > 0) wait_.until_ms = now_ms + static_cast<uint64_t>(timeout_ms);
+  // HELLO names the server's version, and no ACL can forbid it.
+  ask(Topic::kVersion,
+      own_request(std::vector<std::string_view>{"HELLO", protocol == 3 ? "3" : "2"}));
+  ask(Topic::kMark, kMark);
+}
+
+void ClientWait::on_version(std::string_view hello) {
+  ReplyReader reader(hello);
+  ReplyElement element;
+  std::string_view server, version;
+  while (reader.next(element)) {
+    if (element.text == "server" && reader.next(element)) server = element.text;
+    if (element.text == "version" && reader.next(element)) version = element.text;
+  }
+  wait_.trusted = server == "redis" && (version.starts_with("6.") || version.starts_with("7.0."));
+}
+
+void ClientWait::on_mark(std::string_view answer) {
+  wait_.trusted = wait_.trusted || answer.starts_with(':');
+}
+
+std::optional<Reply> ClientWait::on_untrusted(const Reply& reply) {
+  const bool error = reply.text.starts_with('-');
+  if (error || wait_.aof) {
+    wait_ = {};
+    return Reply{reply.entry, error ? reply.text : std::string(kNoMark), {}};
+  }
+  wait_.counted = reply.entry;
+  ask(Topic::kCopies, kAskRole);
+  return std::nullopt;
+}
+
+std::optional<Reply> ClientWait::on_copies(std::string_view role, uint64_t now_ms) {
+  if (!wait_.counted) return std::nullopt;
+  const std::optional<uint64_t> offset = primary_offset(role);
+  if (!wait_.offset) wait_.offset = offset;
+  const int64_t copies = offset ? copies_at(role, *wait_.offset) : 0;  // 0: ROLE is forbidden, too
+  if (!offset || copies >= wait_.replicas || now_ms >= wait_.until_ms) {
+    return Reply{*std::exchange(wait_, {}).counted, ":" + std::to_string(copies) + "\r\n", {}};
+  }
+  // A WAIT for more replicas than exist makes all of them acknowledge, and paces the polling.
+  const std::string pause_ms = std::to_string(std::min(kPollMs, wait_.until_ms - now_ms));
+  ask(Topic::kNone, own_request(std::vector<std::string_view>{"WAIT", "1000000", pause_ms}));
+  ask(Topic::kCopies, kAskRole);
+  return std::nullopt;
+}
+
+std::optional<ClientRef> ClientWait::drop() {
+  const State dropped = std::exchange(wait_, {});
+  return dropped.counted ? std::optional(dropped.counted->client) : std::nullopt;
+}
+
+}  // namespace azimuth

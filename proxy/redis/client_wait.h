@@ -1,0 +1,54 @@
+// Makes a client's own WAIT and WAITAOF tell the truth. Redis counts the copies of what the waiting
+// connection has written, but azimuth has sent the client's writes on other connections.
+//
+// Up to Redis 7.0, any command in front makes WAIT cover the whole stream. In later servers only a
+// command that replicates does. SPUBLISH replicates and changes no data, so it goes in front. If
+// the user may not publish, azimuth polls ROLE and counts the replicas itself. Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string_view>
+
+#include "proxy/redis/request_queue.h"
+
+namespace azimuth {
+
+class ClientWait {
+ public:
+  explicit ClientWait(RequestQueue& queue) : queue_(queue) {}
+
+  // Queues what must stand in front of the WAIT or WAITAOF whose words are `args`.
+  void prepare(std::span<const std::string_view> args, int protocol, uint64_t now_ms);
+  // The answers to that.
+  void on_version(std::string_view hello);
+  void on_mark(std::string_view answer);
+
+  // Redis's count covers the client's writes.
+  bool trusted() const { return wait_.trusted; }
+  // Takes Redis's reply to a wait that is not trusted. This and on_copies() return the client's
+  // reply, or nothing if they have queued a question for it.
+  std::optional<Reply> on_untrusted(const Reply& reply);
+  std::optional<Reply> on_copies(std::string_view role, uint64_t now_ms);
+
+  // The connection is lost. Returns the client whose reply was still being worked out, if any.
+  std::optional<ClientRef> drop();
+
+ private:
+  struct State {
+    int64_t replicas = 0;
+    uint64_t until_ms = UINT64_MAX;
+    bool aof = false;
+    bool trusted = true;
+    std::optional<Entry> counted;    // the client's request, while azimuth counts
+    std::optional<uint64_t> offset;  // that the replicas must reach
+  };
+
+  void ask(Topic topic, std::string_view bytes) { queue_.push(own_entry(topic), {}, bytes, false); }
+
+  RequestQueue& queue_;
+  State wait_;
+};
+
+}  // namespace azimuth

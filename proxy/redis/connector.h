@@ -1,0 +1,85 @@
+// The life cycle of a connection to Redis: its state, its deadlines, and when to try again.
+//
+//   kIdle -> kConnecting -> kHandshake -> kReady
+//     ^___________|______________|__________|         kClosed is final
+//
+// An outage lasts from the first failure until the connection is ready again. Once it has lasted
+// for the hold timeout the connector fails fast: requests are refused instead of queued. All times
+// are milliseconds of the worker's clock, which never reads 0. Pure.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "health/backoff.h"
+#include "proxy/redis/handshake.h"
+
+namespace azimuth {
+
+class Connector {
+ public:
+  enum class State : uint8_t { kIdle, kConnecting, kHandshake, kReady, kClosed };
+
+  State state() const { return state_; }
+  bool idle() const { return state_ == State::kIdle; }
+  bool opening() const { return state_ == State::kConnecting || state_ == State::kHandshake; }
+
+  // --- transitions
+  // The connection has to be ready by `deadline_ms`.
+  void on_dialed(uint64_t deadline_ms);
+  void on_connected(Handshake handshake);
+  void on_ready();
+  void on_disconnected();
+  void close() { state_ = State::kClosed; }
+
+  // In kHandshake only.
+  Handshake& handshake() { return *handshake_; }
+  // Redis's id for the connection; 0 unless it is ready.
+  uint64_t client_id() const { return client_id_; }
+  // Whether the attempt under way has missed its deadline. A caller that is itself late gets one
+  // more turn, because the answer may be waiting in the socket.
+  bool timed_out(uint64_t now_ms);
+
+  // --- the next attempt
+  // Schedules it after a growing delay, which is returned.
+  uint64_t back_off(uint64_t now_ms, uint64_t random);
+  void reset_backoff() { backoff_.reset(); }
+  void retry_at(uint64_t when_ms) { retry_at_ms_ = when_ms; }
+  bool may_retry(uint64_t now_ms) const { return idle() && now_ms >= retry_at_ms_; }
+
+  // --- the outage
+  bool down() const { return down_since_ms_ != 0; }
+  uint64_t down_since_ms() const { return down_since_ms_; }
+  // Begins an outage, or moves its beginning forward.
+  void count_outage_from(uint64_t since_ms) { down_since_ms_ = std::max(down_since_ms_, since_ms); }
+  // True once in an outage, when it has lasted for `timeout_ms`.
+  bool gives_up(uint64_t now_ms, uint64_t timeout_ms);
+  bool failing_fast() const { return failing_fast_; }
+  void end_outage();
+
+  // --- why the last attempt failed
+  // Redis's error reply, whole; empty if it gave none.
+  const std::string& refusal() const { return refusal_; }
+  void set_refusal(std::string reply) { refusal_ = std::move(reply); }
+  // The primary's node had no connection left (limits.peer_connections_max).
+  bool over_limit() const { return over_limit_; }
+  void set_over_limit(bool over) { over_limit_ = over; }
+
+ private:
+  State state_ = State::kIdle;
+  bool deadline_extended_ = false;
+  bool failing_fast_ = false;
+  bool over_limit_ = false;
+  uint64_t deadline_ms_ = 0;
+  uint64_t retry_at_ms_ = 0;
+  uint64_t down_since_ms_ = 0;  // 0: no outage
+  uint64_t client_id_ = 0;
+  std::unique_ptr<Handshake> handshake_;
+  Backoff backoff_;
+  std::string refusal_;
+};
+
+}  // namespace azimuth

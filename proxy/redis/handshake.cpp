@@ -1,0 +1,66 @@
+#include "proxy/redis/handshake.h"
+
+#include <utility>
+#include <vector>
+
+#include "conf/limits.h"
+#include "session/own_command.h"
+
+namespace azimuth {
+namespace {
+
+uint64_t id_in_hello(std::string_view reply) {
+  ReplyReader reader(reply);
+  ReplyElement element;
+  while (reader.next(element)) {
+    if (element.text == "id" && reader.next(element)) return static_cast<uint64_t>(element.integer);
+  }
+  return 0;
+}
+
+}  // namespace
+
+Greeting greeting_of(std::string_view reply) {
+  if (!reply.starts_with('-')) return Greeting::kAccepted;
+  if (reply.starts_with("-NOAUTH")) return Greeting::kNeedsLogin;
+  if (reply.starts_with("-WRONGPASS")) return Greeting::kWrongPassword;
+  if (reply.starts_with("-BUSY")) return Greeting::kBusy;
+  const bool forbidden = reply.starts_with("-DENIED") || reply.starts_with("-NOPERM") ||
+                         reply.starts_with("-ERR DB index");
+  return forbidden ? Greeting::kForbidden : Greeting::kUnavailable;
+}
+
+Handshake::Handshake(const Terms& terms, std::optional<RedisProof> proof)
+    : proof_(std::move(proof)) {
+  if (proof_) request_ = proof_->request();
+  std::vector<std::string_view> hello = {"HELLO", terms.protocol == 3 ? "3" : "2"};
+  if (terms.logs_in) hello.insert(hello.end(), {"AUTH", terms.user, terms.secret});
+  append_own_request(request_, hello);
+  if (terms.db == 0) return;
+  const std::string number = std::to_string(terms.db);
+  append_own_request(request_, std::vector<std::string_view>{"SELECT", number});
+  ++replies_due_;
+}
+
+Handshake::Progress Handshake::feed(const char*& p, const char* end) {
+  if (proof_ && proof_->state() == RedisProof::State::kAsked) {
+    p += proof_->feed(p, static_cast<size_t>(end - p));
+    const bool ended = proof_->state() != RedisProof::State::kAsked;
+    return ended ? Progress::kProofEnded : Progress::kNeedMore;
+  }
+  while (p != end) {
+    bool whole = false;
+    const size_t taken = cursor_.feed(p, static_cast<size_t>(end - p), whole);
+    reply_.append(p, taken);
+    p += taken;
+    if (cursor_.failed() || reply_.size() > kCollectedBytesMax) return Progress::kGarbage;
+    if (!whole) continue;
+    if (client_id_ == 0) client_id_ = id_in_hello(reply_);
+    if (--replies_due_ == 0 || reply_.starts_with('-')) return Progress::kAnswered;
+    reply_.clear();
+    cursor_.reset();
+  }
+  return Progress::kNeedMore;
+}
+
+}  // namespace azimuth

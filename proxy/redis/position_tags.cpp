@@ -1,0 +1,63 @@
+#include "proxy/redis/position_tags.h"
+
+#include <algorithm>
+
+namespace azimuth {
+
+void BatchTag::lose() {
+  for (ScopePart& part : parts) {
+    if (unannounced) part.number = part.scope->show(part.number);
+    if (part.number != 0) part.scope->lose(part.number);
+  }
+}
+
+void PositionTags::add_scope(const std::shared_ptr<Scope>& scope, uint64_t asked) {
+  std::vector<ScopePart>& parts = open().parts;
+  const auto same = [&](const ScopePart& each) { return each.scope == scope; };
+  if (std::none_of(parts.begin(), parts.end(), same)) parts.push_back({scope, asked});
+}
+
+void PositionTags::ask(uint64_t epoch, uint64_t now_ms, uint32_t now_us) {
+  open_.epoch = epoch;
+  open_.asked_ms = now_ms;
+  asked_.push_back(skip());
+  queue_.push(own_entry(Topic::kTag, now_us), {}, kAskRole, false);
+}
+
+BatchTag PositionTags::skip() {
+  due_ = false;
+  return std::exchange(open_, {});
+}
+
+void PositionTags::show_oldest() {
+  BatchTag& batch = asked_.empty() ? open_ : asked_.front();
+  batch.shown = true;
+  for (ScopePart& part : batch.parts) part.number = part.scope->show(part.number);
+}
+
+std::optional<BatchTag> PositionTags::take() {
+  if (asked_.empty()) return std::nullopt;
+  std::optional<BatchTag> tag = std::move(asked_.front());
+  asked_.pop_front();
+  tag->unannounced = std::exchange(unannounced_, false);
+  return tag;
+}
+
+// A ROLE that was never sent was held back by a hand-over, which loses nothing.
+bool PositionTags::oldest_was_sent() {
+  const auto role = queue_.find(
+      [](const Entry& entry, uint64_t) { return entry.topic == Topic::kTag || entry.tags; });
+  return role.index != queue_.size() && role.place < queue_.sent();
+}
+
+std::optional<BatchTag> PositionTags::drop() {
+  announce();
+  for (BatchTag& tag : asked_) tag.lose();
+  skip().lose();
+  std::optional<BatchTag> unplaced;
+  if (!asked_.empty() && asked_.front().shown && oldest_was_sent()) unplaced = take();
+  asked_.clear();
+  return unplaced;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,205 @@
+#include "proxy/redis/quorum_hold.h"
+
+#include <algorithm>
+#include <map>
+#include <string>
+#include <utility>
+
+#include "conf/result.h"
+#include "session/reply_framer.h"
+#include "session/request_framer.h"
+
+namespace azimuth {
+namespace {
+
+bool unpins(const Entry& entry) {
+  return entry.topic == Topic::kExec || entry.topic == Topic::kExecLost ||
+         entry.topic == Topic::kExecBroken || entry.topic == Topic::kUncounted ||
+         entry.topic == Topic::kDiscard || entry.topic == Topic::kUnwatch;
+}
+
+}  // namespace
+
+// --- the question ------------------------------------------------------------------------------
+
+void QuorumHold::ask_offset(Line line, uint32_t now_us) {
+  stalled_since_ms_ = 0;
+  const std::optional<size_t> index = question_index(line);
+  if (!index) return;
+  if (*index != queue_.size() || queue_.empty() || queue_.back().topic != Topic::kTag) {
+    put(*index, kAsksOffset, now_us, kAskRole);
+    return;
+  }
+  // The batch's position tag asks the same, so one ROLE serves both.
+  Entry& tag = queue_.back();
+  tag.topic = Topic::kQuorum;
+  tag.command = kAsksOffset;
+  tag.tags = true;
+  on_asked(*index - 1);
+}
+
+void QuorumHold::ask_wait(Line line, unsigned replicas, uint32_t now_us) {
+  stalled_since_ms_ = 0;
+  if (const std::optional<size_t> index = question_index(line)) put_wait(*index, replicas, now_us);
+}
+
+// The question stands as far back as it can, so that it covers most. It cannot stand inside a
+// transaction, where Redis would queue it, nor between CLIENT CACHING and the next command. It must
+// not stand behind a request that the client may only complete or unblock after it has seen the
+// withheld replies.
+std::optional<size_t> QuorumHold::question_index(Line line) {
+  const size_t end = queue_.size();
+  if (line == Line::kShared) return end;
+  const bool streams = line == Line::kStreaming;
+  bool needed = false;
+  size_t open_transaction = end;
+  for (size_t i = 0; i < end; ++i) {
+    const Entry& entry = queue_[i];
+    const bool barrier = entry.topic == Topic::kBlocking || entry.topic == Topic::kSubscribe ||
+                         entry.is(CommandId::kClientCaching) || (streams && i + 1 == end);
+    if (needed && barrier) return i;
+    if (!entry.bound || unpins(entry)) {
+      open_transaction = end;
+    } else if (open_transaction == end) {
+      open_transaction = i;
+    }
+    needed = needed || entry.quorum;
+  }
+  if (streams) return std::nullopt;
+  return open_transaction;
+}
+
+// WAIT blocks for a short slice only, because the number of replicas needed may fall meanwhile.
+bool QuorumHold::put_wait(size_t index, unsigned replicas, uint32_t since_us) {
+  const std::string count = std::to_string(replicas);
+  const std::string timeout_ms = std::to_string(kQuorumSliceMs);
+  return put(index, static_cast<uint16_t>(replicas), since_us,
+             encode_request(std::vector<std::string_view>{"WAIT", count, timeout_ms}));
+}
+
+// False: the request at `index` has begun to leave, so nothing can be put in front of it.
+bool QuorumHold::put(size_t index, uint16_t asks, uint32_t since_us, std::string_view bytes) {
+  if (index < queue_.size() && queue_.place_of(index) < queue_.taken()) return false;
+  Entry question = own_entry(Topic::kQuorum, since_us);
+  question.command = asks;
+  queue_.insert(index, question, bytes);
+  on_asked(index);
+  return true;
+}
+
+void QuorumHold::on_asked(size_t index) {
+  uncovered_ = false;
+  for (size_t i = index; i < queue_.size(); ++i) on_queued(queue_[i]);
+  asking_ = true;
+  count_max_ = 0;
+}
+
+uint64_t QuorumHold::find_limit() {
+  if (!asking_) {
+    return queue_.find([](const Entry& each, uint64_t) { return each.quorum && !each.answered(); })
+        .place;
+  }
+  const auto [index, place] =
+      queue_.find([](const Entry& each, uint64_t) { return each.topic == Topic::kQuorum; });
+  return index == queue_.size() ? place : place + queue_[index].size;
+}
+
+uint64_t QuorumHold::stall(uint64_t now_ms) {
+  if (!stalled()) stalled_since_ms_ = now_ms;
+  return now_ms - stalled_since_ms_;
+}
+
+void QuorumHold::refuse_uncovered() {
+  queue_.rebuild([](Entry& entry, bool unsent, std::string& bytes) {
+    const bool refused = entry.quorum && !entry.answered();
+    entry.quorum = false;
+    if (!refused) return false;
+    AZIMUTH_CHECK(unsent);
+    if (entry.topic == Topic::kExec) {
+      entry.abort_exec(Topic::kUncounted);
+      bytes = kDiscardRequest;
+    } else {
+      entry.answer_with(Canned::kNotCounted);
+      bytes.clear();
+    }
+    return true;
+  });
+  uncovered_ = false;
+}
+
+void QuorumHold::forget_question() {
+  uncovered_ = asking_ = false;
+  awaited_.reset();
+}
+
+// --- the answer --------------------------------------------------------------------------------
+
+// An entry without bytes keeps the question's place at the front, so nothing is sent meanwhile.
+void QuorumHold::on_offset(const Entry& question, Position written) {
+  queue_.insert(0, question, {});
+  queue_.front().tags = false;
+  awaited_ = written;
+}
+
+void QuorumHold::end_wait() {
+  AZIMUTH_CHECK(queue_.front().topic == Topic::kQuorum);
+  queue_.pop();
+  awaited_.reset();
+  asking_ = false;
+}
+
+QuorumHold::Verdict QuorumHold::on_no_offset(const Entry& question,
+                                             std::optional<unsigned> replicas) {
+  asking_ = false;
+  const bool asked = replicas && put_wait(0, *replicas, question.start_us);
+  return asked ? Verdict::kAskedAgain : Verdict::kTooFew;
+}
+
+QuorumHold::Verdict QuorumHold::on_wait(const Entry& question, std::string_view answer,
+                                        std::optional<unsigned> again) {
+  asking_ = false;
+  ReplyElement copies;
+  if (!answer.starts_with(':') || !ReplyReader(answer).next(copies)) return Verdict::kTooFew;
+  if (copies.integer >= std::max<int64_t>(question.command, count_max_)) return Verdict::kEnough;
+  return again && put_wait(0, *again, question.start_us) ? Verdict::kAskedAgain : Verdict::kTooFew;
+}
+
+void QuorumHold::on_count(unsigned replicas) {
+  if (asking_) count_max_ = std::max(count_max_, replicas);
+}
+
+// --- the replies -------------------------------------------------------------------------------
+
+void QuorumHold::keep(Reply reply) {
+  bytes_ += reply.text.size();
+  has_error_ = has_error_ || reply.text.starts_with('-');
+  replies_.push_back(std::move(reply));
+}
+
+ClientRef QuorumHold::drop_largest(ClientRef arriving_for, size_t arriving_bytes) {
+  std::map<ClientRef, size_t> held = {{arriving_for, arriving_bytes}};
+  for (const Reply& each : replies_) held[each.entry.client] += each.text.size();
+  const auto fewer = [](const auto& a, const auto& b) { return a.second < b.second; };
+  const ClientRef largest = std::max_element(held.begin(), held.end(), fewer)->first;
+  for (Reply& each : replies_) {
+    if (each.entry.client == largest) bytes_ -= std::exchange(each.text, {}).size();
+  }
+  return largest;
+}
+
+std::vector<Reply> QuorumHold::release(bool enough) {
+  bytes_ = 0;
+  has_error_ = false;
+  for (Reply& each : replies_) {
+    Entry& entry = each.entry;
+    if (enough || entry.answered() || each.text.starts_with('-')) continue;
+    if (entry.changes_data()) {
+      entry.canned = Canned::kNoQuorum;
+    } else if (entry.strong) {
+      entry.canned = Canned::kNotShown;
+    }
+  }
+  return std::exchange(replies_, {});
+}
+
+}  // namespace azimuth

@@ -1,0 +1,110 @@
+// Withholds replies until enough voters have what the primary had written when it gave them (I3).
+//
+// One question follows each batch of `quorum` requests. Normally it is ROLE: the answer names the
+// primary's offset, and the replies wait until the voters have reached it. Where that cannot be
+// done the question is WAIT, and Redis counts the copies.
+//
+//   on_queued() -> ask_offset() -> keep()... -> on_offset() -> end_wait() -> release()
+//               -> ask_wait()   -> keep()... -> on_wait()...              -> release()
+//
+// Invariants: at most one question is open, and it has an entry in the queue for as long. Nothing
+// behind it is sent, so those requests can still go to another primary. Pure.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "conf/position.h"
+#include "proxy/redis/request_queue.h"
+
+namespace azimuth {
+
+class QuorumHold {
+ public:
+  enum class Verdict : uint8_t { kAskedAgain, kEnough, kTooFew };
+  // What limits the place of a question.
+  enum class Line : uint8_t {
+    kShared,     // nothing
+    kOwn,        // a client's own connection: transactions, blocking commands, SUBSCRIBE
+    kStreaming,  // the same, and the last request is still arriving
+  };
+
+  explicit QuorumHold(RequestQueue& queue) : queue_(queue) {}
+
+  // --- the question
+  void on_queued(const Entry& entry) { uncovered_ = uncovered_ || entry.quorum; }
+  // Requests need a question, and none is open.
+  bool due() const { return uncovered_ && !asking_; }
+  bool asking() const { return asking_; }
+  // Both queue the question. It stays due() if there is no place for it yet.
+  void ask_offset(Line line, uint32_t now_us);
+  void ask_wait(Line line, unsigned replicas, uint32_t now_us);
+  // The place in the queue up to which requests may be sent.
+  uint64_t send_limit() { return asking_ || stalled() ? find_limit() : RequestQueue::kNoFence; }
+
+  // --- a primary that says neither how far its voters are nor how many a quorum takes
+  // No question can be asked. Returns for how many milliseconds that has been so.
+  uint64_t stall(uint64_t now_ms);
+  bool stalled() const { return stalled_since_ms_ != 0; }
+  // Answers the requests that need a question with Canned::kNotCounted; an EXEC becomes DISCARD.
+  void refuse_uncovered();
+
+  // --- the answer, once `question` has been popped from the queue
+  static bool asks_offset(const Entry& question) { return question.command == kAsksOffset; }
+  // ROLE has named the position that the voters must reach.
+  void on_offset(const Entry& question, Position written);
+  const std::optional<Position>& awaited() const { return awaited_; }
+  bool is_reached_by(Position safe) const {
+    return safe.epoch >= awaited_->epoch && safe.offset >= awaited_->offset;
+  }
+  // The awaited position is reached, or the time is up.
+  void end_wait();
+  // ROLE was refused, so WAIT is asked instead, if the primary has said for how many `replicas`.
+  Verdict on_no_offset(const Entry& question, std::optional<unsigned> replicas);
+  // WAIT has answered. If it counted too few it is asked again for `again` replicas; pass nothing
+  // when the time is up.
+  Verdict on_wait(const Entry& question, std::string_view answer, std::optional<unsigned> again);
+  // A quorum takes `replicas` now. An open WAIT is judged by the largest number since it was asked,
+  // because it may have counted a voter that joined meanwhile (base/quorum_count.h).
+  void on_count(unsigned replicas);
+
+  // --- the replies
+  void keep(Reply reply);
+  const std::vector<Reply>& replies() const { return replies_; }
+  bool empty() const { return replies_.empty(); }
+  bool has_error() const { return has_error_; }
+  size_t bytes() const { return bytes_; }
+  // Frees the texts of the client that holds the most bytes, and returns that client. A reply that
+  // is still arriving counts, too.
+  ClientRef drop_largest(ClientRef arriving_for, size_t arriving_bytes);
+  // Returns all replies in order. Without `enough` copies, writes and `strong` reads get a canned
+  // error. Redis's own errors stay: they say that the command did not run.
+  std::vector<Reply> release(bool enough);
+
+  // The queue has been emptied, or is about to be.
+  void forget_question();
+
+ private:
+  static constexpr uint16_t kAsksOffset = UINT16_MAX;  // in place of WAIT's number of replicas
+
+  std::optional<size_t> question_index(Line line);
+  bool put_wait(size_t index, unsigned replicas, uint32_t since_us);
+  bool put(size_t index, uint16_t asks, uint32_t since_us, std::string_view bytes);
+  void on_asked(size_t index);
+  uint64_t find_limit();
+
+  RequestQueue& queue_;
+  bool uncovered_ = false;  // a `quorum` request has no question behind it
+  bool asking_ = false;
+  bool has_error_ = false;
+  unsigned count_max_ = 0;  // the largest on_count() since the question was asked
+  uint64_t stalled_since_ms_ = 0;
+  std::optional<Position> awaited_;
+  std::vector<Reply> replies_;
+  size_t bytes_ = 0;
+};
+
+}  // namespace azimuth

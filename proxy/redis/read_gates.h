@@ -1,0 +1,57 @@
+// Puts one ROLE in front of each batch of reads at a replica. Its answer proves whose history the
+// replica followed when it read, and how much of it the replica had applied (I4).
+//
+// Invariant: each gate has one ROLE in the queue, in the same order. Pure.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <string_view>
+#include <utility>
+
+#include "proxy/redis/request_queue.h"
+#include "session/role_reply.h"
+
+namespace azimuth {
+
+class ReadGates {
+ public:
+  explicit ReadGates(RequestQueue& queue) : queue_(queue) {}
+
+  // Call this before a read is queued: its batch is only believed if the replica has applied
+  // `offset`. With `any`, this read accepts every state.
+  void require(uint64_t offset, bool any, uint32_t now_us) {
+    if (!std::exchange(batch_open_, true)) {
+      gates_.emplace_back();
+      queue_.push(own_entry(Topic::kGate, now_us), {}, kAskRole, false);
+    }
+    gates_.back().require(offset, any);
+  }
+  // The queue is about to be sent, so later reads need a gate of their own.
+  void end_batch() { batch_open_ = false; }
+  bool batch_open() const { return batch_open_; }
+  // Batches whose ROLE has not been answered.
+  size_t owed() const { return gates_.size(); }
+
+  // Judges the answer to the oldest ROLE. Replicas of the present epoch replicate from `port`.
+  GateVerdict check(std::string_view role, uint16_t port) {
+    if (gates_.empty()) return {};
+    const GateVerdict verdict = judge(role, gates_.front(), port);
+    gates_.pop_front();
+    return verdict;
+  }
+
+  // The queue has been emptied, or is about to be.
+  void clear() {
+    gates_.clear();
+    batch_open_ = false;
+  }
+
+ private:
+  RequestQueue& queue_;
+  std::deque<ReadGate> gates_;
+  bool batch_open_ = false;
+};
+
+}  // namespace azimuth

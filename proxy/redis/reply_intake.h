@@ -1,0 +1,109 @@
+// Cuts the bytes from Redis into frames, and keeps those that are needed whole.
+//
+//   begin_reply() or begin_push() -> feed() until a piece is the last -> finish()
+//
+// Invariant: nothing of a frame, neither its type nor its fate, outlives finish(). Pure.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "proxy/redis/fate.h"
+#include "proxy/redis/request_queue.h"
+#include "session/reply_framer.h"
+
+namespace azimuth {
+
+class ReplyIntake {
+ public:
+  enum class Frame : uint8_t {
+    kNone,          // between frames
+    kReply,         // answers the request at the front of the queue
+    kMessage,       // a published message or an invalidation
+    kConfirmation,  // of SUBSCRIBE or UNSUBSCRIBE; kept whole
+  };
+  struct Piece {
+    size_t size = 0;
+    bool last = false;
+  };
+  struct Finished {
+    ReplyPlan plan;
+    char type = 0;
+    size_t size = 0;
+    std::string text;  // empty unless the frame was kept
+  };
+
+  // The kind of the frame that begins at `p`; kNone if too few bytes have come to tell.
+  static Frame classify(const char* p, const char* end, bool subscribed, int protocol);
+
+  void begin_reply(char type, ReplyPlan plan) {
+    frame_ = Frame::kReply;
+    current_.type = type;
+    current_.plan = plan;
+  }
+  void begin_push(Frame frame);
+  // Takes the bytes that belong to the current frame. Nothing: they are not RESP.
+  std::optional<Piece> feed(const char* p, const char* end);
+  // Accounts for `bytes` (at most body_left()) that were spliced. True: they end the frame.
+  bool skip_body(size_t bytes);
+  Finished finish();
+
+  Frame frame() const { return frame_; }
+  Fate fate() const { return current_.plan.fate; }
+  char type() const { return current_.type; }
+  uint64_t body_left() const { return cursor_.body_left(); }
+  // A client has the beginning of this reply, and nobody else can supply the rest.
+  bool partly_delivered() const { return frame_ == Frame::kReply && fate() == Fate::kPass; }
+
+  size_t kept_bytes() const { return current_.text.size(); }
+  // The one way in which a fate changes: the reply is too long to keep, so the rest of it is passed
+  // or dropped. Returns what was kept so far.
+  std::string stop_keeping(Fate rest);
+
+  // The first bytes of a frame that could not be classified wait here for the next read.
+  void put_back(const char* p, const char* end) { undecided_.assign(p, end); }
+  bool has_undecided() const { return !undecided_.empty(); }
+  std::string take_undecided() { return std::exchange(undecided_, {}); }
+
+ private:
+  Frame frame_ = Frame::kNone;
+  ReplyCursor cursor_;
+  Finished current_;
+  std::string undecided_;
+};
+
+// Adjacent replies for one client that need no closer look.
+struct ReplyRun {
+  size_t size = 0;
+  uint32_t replies = 0, writes = 0;
+};
+
+// The fast path for most traffic: pops the plain requests that `first`'s client sent in one turn,
+// as long as their replies are whole, short and no errors. `visit` sees each entry before it is
+// popped.
+template <typename Visit>
+ReplyRun take_run(RequestQueue& queue, const Entry& first, const char* p, const char* end,
+                  Visit visit) {
+  ReplyRun run;
+  const char* const begin = p;
+  while (p != end && !queue.empty()) {
+    const Entry& entry = queue.front();
+    const bool alike = entry.client == first.client && entry.start_us == first.start_us;
+    if (!entry.plain || !alike || *p == '-' || *p == '>') break;
+    const size_t size = ReplyCursor::quick(p, end);
+    if (size == 0 || size > kStreamThresholdBytes) break;
+    p += size;
+    ++run.replies;
+    run.writes += entry.write;
+    visit(entry);
+    queue.pop();
+  }
+  run.size = static_cast<size_t>(p - begin);
+  return run;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,138 @@
+#include "proxy/redis/salvage.h"
+
+#include <algorithm>
+#include <optional>
+#include <unordered_set>
+#include <utility>
+
+namespace azimuth {
+namespace {
+
+using Left = RequestQueue::Left;
+
+// A script that has run for this long may be why the connection was lost. Sent again, an endless
+// one would take one Redis after the other out of service.
+constexpr uint32_t kLongScriptUs = 1'000'000;
+constexpr size_t kTransactionLogBytesMax = 64 * kKiB;
+
+bool reads_keys(const Entry& entry) {
+  const CommandRow* const row = entry.row();
+  return row == nullptr || has_flag(*row, kReadonly);
+}
+
+// Goes from the back, because later requests decide about earlier ones. A transaction has not run
+// unless its EXEC left whole. A read is not repeated in front of its client's uncertain write,
+// since it might then show the effect of that later write.
+std::vector<bool> may_repeat(const std::vector<RequestQueue::Outstanding>& all,
+                             const SalvageRules& rules) {
+  std::vector<bool> may(all.size());
+  std::unordered_set<uint32_t> writes_later;
+  bool executed = false;
+  const bool stuck = !all.empty() && rules.now_us - all.front().entry.start_us > kLongScriptUs;
+  for (size_t i = all.size(); i-- > 0;) {
+    const Entry& entry = all[i].entry;
+    const bool may_have_run = all[i].left == Left::kWhole;
+    if (entry.topic == Topic::kExec || entry.topic == Topic::kDiscard) executed = may_have_run;
+    if (entry.bound) {
+      may[i] =
+          rules.transactions && (all[i].left == Left::kNothing || (entry.retained && !executed));
+    } else {
+      const bool sees_future = writes_later.contains(entry.client.index) && reads_keys(entry);
+      const bool suspect = entry.runs_script() && (entry.tried || stuck);
+      may[i] = !may_have_run || (entry.retained && entry.repeatable && !sees_future && !suspect);
+    }
+    const bool writes = (entry.write && !entry.bound) || entry.topic == Topic::kExec;
+    if (writes && may_have_run && !entry.answered()) writes_later.insert(entry.client.index);
+  }
+  return may;
+}
+
+bool has_request(const Reply& reply) { return !reply.entry.answered() && !reply.request.empty(); }
+
+// The index of the MULTI whose transaction reaches to replies[last], if all of that transaction is
+// here and Redis has aborted it or has it still open.
+std::optional<size_t> unexecuted_transaction(std::span<const Reply> replies, size_t last) {
+  const bool aborted =
+      replies[last].entry.topic == Topic::kExec && replies[last].text.starts_with("-EXECABORT ");
+  if (!aborted && last + 1 != replies.size()) return std::nullopt;
+  for (size_t i = last + 1; i-- > 0;) {
+    const Entry& entry = replies[i].entry;
+    if (!entry.bound || !has_request(replies[i])) break;
+    if (entry.opens_transaction() && replies[i].text.starts_with('+')) return i;
+    if (entry.topic != Topic::kNone && !(aborted && i == last)) break;
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+std::vector<Salvaged> salvage(RequestQueue& queue, const SalvageRules& rules) {
+  std::vector<RequestQueue::Outstanding> all = queue.take_all();
+  const std::vector<bool> may = may_repeat(all, rules);
+  std::vector<Salvaged> salvaged;
+  for (size_t i = 0; i < all.size(); ++i) {
+    if (all[i].entry.injected) continue;
+    Salvaged& each = salvaged.emplace_back();
+    Entry& entry = each.entry = all[i].entry;
+    if (entry.answered()) continue;
+    if (all[i].complete && may[i]) {
+      each.bytes = std::move(all[i].bytes);
+      entry.tried = entry.tried || (entry.runs_script() && all[i].left != Left::kNothing);
+    } else {
+      const bool whole =
+          all[i].left == Left::kWhole && !(rules.last_streams && i + 1 == all.size());
+      entry.answer_with(whole ? Canned::kUncertain : Canned::kNotSent);
+      each.lost = true;
+    }
+  }
+  return salvaged;
+}
+
+size_t first_to_resend(std::span<const Reply> replies,
+                       const std::function<bool(const Reply&)>& is_refusal) {
+  size_t first = replies.size();
+  for (size_t end = replies.size(); end != 0;) {
+    const Reply& last = replies[end - 1];
+    const std::optional<size_t> begin =
+        last.entry.bound ? unexecuted_transaction(replies, end - 1) : end - 1;
+    if (!begin) break;
+    const std::span<const Reply> unit = replies.subspan(*begin, end - *begin);
+    if (std::any_of(unit.begin(), unit.end(), is_refusal)) {
+      first = *begin;
+    } else if (!last.entry.bound && !(last.entry.repeatable && has_request(last))) {
+      break;
+    }
+    end = *begin;
+  }
+  return first;
+}
+
+void TransactionLog::note(const Entry& entry, char type, std::string_view request) {
+  const bool opens = entry.opens_transaction();
+  if (opens) clear();
+  const bool belongs = opens || (complete() && entry.bound && entry.topic == Topic::kNone);
+  if (!belongs || type != '+' || request.empty() || bytes_.size() > kTransactionLogBytesMax) {
+    return clear();
+  }
+  entries_.push_back(entry);
+  bytes_ += request;
+}
+
+void TransactionLog::clear() {
+  entries_.clear();
+  bytes_.clear();
+}
+
+std::vector<Reply> TransactionLog::take() {
+  std::vector<Reply> replies;
+  size_t offset = 0;
+  for (Entry entry : entries_) {
+    entry.silent = true;
+    replies.push_back({entry, "+OK\r\n", bytes_.substr(offset, entry.size)});
+    offset += entry.size;
+  }
+  clear();
+  return replies;
+}
+
+}  // namespace azimuth
