@@ -4,6 +4,7 @@
 #include "proxy/command/dispatch.h"
 #include "proxy/command/permission.h"
 #include "proxy/data/canned.h"
+#include "session/own_command.h"
 
 namespace azimuth {
 namespace {
@@ -250,6 +251,7 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   const CommandRow* row =
       resolve({beginning.args.data(), beginning.stored}, worker.extra_commands());
   const std::span<const std::string_view> args(beginning.args.data(), beginning.stored);
+  if (is_own_name(args[0])) return StreamDecision::kGather;  // to be respelled
   const bool begins_only = row != nullptr && row->has_subcommands && args.size() < 2;
   if (begins_only || hides_a_name(args, row)) return StreamDecision::kGather;
   if (client.opaque) {  // what is looked at there has to be whole (pass_on)

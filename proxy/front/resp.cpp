@@ -5,6 +5,8 @@
 #include <utility>
 #include <vector>
 
+#include "session/own_command.h"
+
 namespace azimuth {
 namespace {
 
@@ -142,6 +144,7 @@ const char* RespFront::dispatch_all(Client& client, const BlockRef& block, const
 Step RespFront::dispatch_rewritten(Client& client, const char* begin) {
   std::vector<std::string_view> args;
   collect_args(frame_, begin, args);
+  args[0] = frame_.args[0] = forwarded_name(args[0]);
   return dispatch(worker_, client, {frame_, encode_request(args), BlockRef(), true});
 }
 

@@ -203,6 +203,24 @@ def status_keeps_what_info_tells_from_who_may_not_ask_it(stage):
 
 
 @only_azimuth
+def azimuths_own_spelling_hides_nothing_from_a_monitor(stage):
+    front = stage.azimuth(stage.redis())
+    with front.connect() as watcher, front.connect() as client:
+        assert watcher.cmd("MONITOR") == "OK"
+        client.cmd("scripT", "FLUSH")
+        client.pipeline(["SET", "k", "v"], ["toucH", "pipelined"], ["MULTI"], ["toucH", "queued"], ["EXEC"])
+        client.cmd("toucH", "large", "x" * 500_000)
+        client.cmd("EVAL", "redis.call('toucH', 'scripted')", 0)
+        client.send_raw(b"toucH inline\r\nECHO over\r\n")
+        seen = ""
+        while '"over"' not in seen:
+            seen += str(watcher.read())[:100].lower()
+        assert '"script" "flush"' in seen, seen
+        for way in ("pipelined", "queued", "large", "scripted", "inline"):
+            assert f'"touch" "{way}"' in seen, (way, seen)
+
+
+@only_azimuth
 def renamed_commands(stage):
     names = {"SELECT": "pick", "AUTH": "login", "REPLICAOF": "follow", "CONFIG": "tune", "GET": "fetch", "SLOWLOG": ""}
     redis = stage.redis(*[word for pair in names.items() for word in ("--rename-command", *pair)])
