@@ -38,6 +38,7 @@ void LoginUpstream::on_greeting(Greeting greeting, const std::string& reply) {
     fail_greeting(greeting, reply);
     if (greeting == Greeting::kUnavailable) return;
   }
+  connector_.on_refused();
   asleep_ = true;
   answer_all(Canned::kHandshake);
   if (asks_login_rule()) backend_.login().on_answered();

@@ -268,6 +268,7 @@ class Upstream : private StreamUser {
   void on_stream_end(StreamEnd end, uint64_t delivered) override;
   bool has_destination() const;
   void start_handshake();
+  void send_handshake(std::string request);
   const char* consume_handshake(const char* p, const char* end);
   void check_proof(const RedisProof& proof);
   void find_fence();

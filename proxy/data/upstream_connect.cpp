@@ -147,14 +147,19 @@ void Upstream::start_handshake() {
   Handshake handshake(terms, std::move(proof));
   std::string request = handshake.request();
   if (stream != nullptr && stream->room() < request.size()) return stream->await_room();
+  const size_t size = request.size() + handshake.after_proof().size();
   connector_.on_connected(std::move(handshake));
   path_.on_writable();
+  path_.begin_requests(size, queue_.sent());
+  send_handshake(std::move(request));
+}
+
+void Upstream::send_handshake(std::string request) {
   iovec piece{request.data(), request.size()};
   const ssize_t sent = path_.write(&piece, 1);
   if (sent < 0) return on_socket_error(std::strerror(static_cast<int>(-sent)));
   // A fresh socket that cannot take a few hundred bytes is of no use.
   if (sent != static_cast<ssize_t>(request.size())) return lost("handshake not sent", false);
-  path_.begin_requests(request.size(), queue_.sent());
   path_.update_watch();
 }
 
@@ -187,6 +192,8 @@ void Upstream::check_proof(const RedisProof& proof) {
     connector_.set_refusal(error_line("-" + why));
   } else if (!worker_.process().lease.is_promoted(proof.process())) {
     lost("it is another redis-server than the one that leads", false);
+  } else if (const std::string& rest = connector_.handshake().after_proof(); !rest.empty()) {
+    send_handshake(rest);
   }
 }
 
@@ -194,6 +201,7 @@ void Upstream::on_greeting(Greeting greeting, const std::string& reply) {
   if (greeting == Greeting::kAccepted) return become_ready();
   fail_greeting(greeting, reply);
   if (greeting == Greeting::kUnavailable) return;
+  connector_.on_refused();
   const bool busy = greeting == Greeting::kBusy;
   connector_.retry_at(worker_.now_ms() + (busy ? kReconnectDelayLeastMs : kReconnectDelayMostMs));
   answer_all(Canned::kHandshake);

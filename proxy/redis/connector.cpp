@@ -29,6 +29,11 @@ void Connector::on_ready() {
   reset_backoff();
 }
 
+void Connector::on_refused() {
+  end_outage();
+  reset_backoff();
+}
+
 void Connector::on_disconnected() {
   if (state_ != State::kClosed) state_ = State::kIdle;
   handshake_.reset();

@@ -32,6 +32,8 @@ class Connector {
   void on_dialed(uint64_t deadline_ms);
   void on_connected(Handshake handshake);
   void on_ready();
+  // Redis has refused the user or the database. It is reachable, so the outage is over.
+  void on_refused();
   void on_disconnected();
   void close() { state_ = State::kClosed; }
 

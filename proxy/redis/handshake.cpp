@@ -35,10 +35,11 @@ Handshake::Handshake(const Terms& terms, std::optional<RedisProof> proof)
   if (proof_) request_ = proof_->request();
   std::vector<std::string_view> hello = {"HELLO", terms.protocol == 3 ? "3" : "2"};
   if (terms.logs_in) hello.insert(hello.end(), {"AUTH", terms.user, terms.secret});
-  append_own_request(request_, hello);
+  std::string& out = proof_ && terms.logs_in ? after_proof_ : request_;
+  append_own_request(out, hello);
   if (terms.db == 0) return;
   const std::string number = std::to_string(terms.db);
-  append_own_request(request_, std::vector<std::string_view>{"SELECT", number});
+  append_own_request(out, std::vector<std::string_view>{"SELECT", number});
   ++replies_due_;
 }
 

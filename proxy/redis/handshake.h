@@ -1,5 +1,5 @@
 // The first exchange on a connection to Redis: the proof of the process where one is wanted
-// (redis_proof.h), HELLO with the login, and SELECT. All of it leaves in one write. Pure.
+// (redis_proof.h), HELLO with the login, and SELECT. Pure.
 #pragma once
 
 #include <cstdint>
@@ -46,6 +46,9 @@ class Handshake {
   Handshake(const Terms& terms, std::optional<RedisProof> proof);
 
   const std::string& request() const { return request_; }
+  // To be sent once the proof is accepted; may be empty. A login waits for that, because Redis from
+  // 7.2 on does not answer a failed one behind a reply that has not left yet.
+  const std::string& after_proof() const { return after_proof_; }
   // Advances `p` over bytes that answer the handshake, and never beyond them.
   Progress feed(const char*& p, const char* end);
 
@@ -56,7 +59,7 @@ class Handshake {
 
  private:
   std::optional<RedisProof> proof_;
-  std::string request_, reply_;
+  std::string request_, after_proof_, reply_;
   ReplyCursor cursor_;
   int replies_due_ = 1;
   uint64_t client_id_ = 0;

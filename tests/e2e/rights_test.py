@@ -360,5 +360,33 @@ def a_node_without_a_primary(stage):
             assert time.monotonic() - began < 20
 
 
+@only_azimuth
+def a_changed_password_is_told_at_the_primary(stage):
+    """Newer servers do not answer a failed login that is pipelined behind another command."""
+    with Cluster(stage, members=1) as cluster:
+        node = cluster.wait_whole()
+        with node.redis.connect() as boss, node.client() as client:
+            user(boss, "app", "+@all")
+            assert client.cmd("AUTH", "app", "app") == "OK"
+            assert boss.cmd("ACL", "SETUSER", "app", "resetpass", ">other") == "OK"
+            reply = client.cmd("SELECT", 5)  # needs a new connection
+            assert refused(reply, "WRONGPASS"), reply
+
+
+@only_azimuth
+def each_outage_of_a_redis_with_a_password_ends_the_wait_of_new_clients(stage):
+    redis = stage.redis("--requirepass", "sesame")
+    front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=300"])
+
+    def answer():
+        with front.connect() as client:
+            return str(client.cmd("AZIMUTH", "STATUS"))
+    for _ in range(2):
+        wait_until(lambda: answer().startswith("NOAUTH"), what="Redis is there")
+        redis.kill()
+        wait_until(lambda: answer().startswith("CLUSTERDOWN"), what="Redis is given up")
+        redis.restart()
+
+
 if __name__ == "__main__":
     harness.run(__doc__)
