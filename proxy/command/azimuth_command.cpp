@@ -1,4 +1,4 @@
-// AZIMUTH: what azimuth says of itself and of a session, and what the group is asked for.
+// The AZIMUTH command: the node's state, a session's settings, and requests to the group.
 #include <charconv>
 
 #include "conf/consistency.h"
@@ -12,7 +12,7 @@
 namespace azimuth {
 namespace {
 
-std::string level_help(std::string_view what) {
+std::string unknown_error(std::string_view what) {
   return error_line("azimuth: unknown " + std::string(what));
 }
 
@@ -22,17 +22,17 @@ std::string set_consistency(Session& session, Consistency level,
   const bool bounded = level == Consistency::kBoundedStaleness;
   uint32_t value = 0;
   if (!bound.empty()) {
-    if (!bounded) return level_help("bound: only bounded-staleness takes one");
+    if (!bounded) return unknown_error("bound: only bounded-staleness takes one");
     const char* const end = bound[0].data() + bound[0].size();
     const auto parsed = std::from_chars(bound[0].data(), end, value);
     const bool unit_ok = bound.size() == 1 || same_word(bound[1], "writes");
     if (parsed.ec != std::errc() || parsed.ptr != end || value == 0 || !unit_ok) {
-      return level_help(
+      return unknown_error(
           "bound: write a number of milliseconds from 1 to 4294967295, or a number and the word "
           "writes");
     }
   } else if (bounded) {
-    return level_help(
+    return unknown_error(
         "bound: bounded-staleness needs one, milliseconds, or a number and the word "
         "writes");
   }
@@ -54,14 +54,14 @@ std::string consistency_of(const Session& session) {
 std::string set_scope(Worker& worker, Client& client, std::string_view wanted) {
   const auto scope = parse_session_scope(lower_case(wanted));
   if (!scope || *scope == SessionScope::kByRole) {
-    return level_help("session scope: write connection, user, client-name or node");
+    return unknown_error("session scope: write connection, user, client-name or node");
   }
   client.session.scope = *scope;
   worker.backend().floors().enter_scope(client);
   return std::string(kOkReply);
 }
 
-// The floor rises to what the token says, and that of those who share the session.
+// Raises the floor of the client, and of its scope, to the token's position.
 std::string take_token(Worker& worker, Client& client, const Result<Position>& position) {
   if (!position.ok()) return error_line("azimuth: " + position.error().message);
   if (position->epoch > worker.backend().topology().epoch) {
@@ -74,7 +74,7 @@ std::string take_token(Worker& worker, Client& client, const Result<Position>& p
   const Position before = floor;
   floor = *position;
   worker.backend().floors().carry(client);
-  // (What this connection has seen itself may have no position yet, and is its own.)
+  // Only the token enters the scope. The connection's own floor may have no position yet.
   if (client.scope != nullptr) client.scope->raise(floor);
   floor = with_token(before, floor);
   return std::string(kOkReply);
@@ -109,7 +109,7 @@ void append_route(std::string& out, Worker& worker, Client& client,
                   std::span<const std::string_view> command) {
   const CommandRow* row = resolve(command, worker.extra_commands());
   const bool blocks = row != nullptr && asks_to_block(*row, command);
-  // A transaction's own connection, or another that it keeps, decides before the gate does.
+  // A client that is pinned to its own connection reads at no replica.
   const bool own = client.pinned() && !client.session.in_multi && !client.session.watching;
   const Scope::Sight shared = Floors::shared_sight(client);
   const SessionView view = worker.backend().floors().view_of(client, shared);
@@ -186,7 +186,7 @@ constexpr std::string_view kHelp[] = {
     "    This text.",
 };
 
-// Whoever may ask for the right to these (session/permission.h) is told what they are, or why not.
+// True for the subcommands that Redis's ACL must allow first (session/permission.h).
 bool needs_right(std::span<const std::string_view> args) {
   const std::string_view sub = args.size() > 1 ? args[1] : std::string_view();
   if (same_word(sub, "status") || same_word(sub, "members")) return args.size() == 2;
@@ -204,7 +204,7 @@ bool is_group_wish(std::string_view sub) {
   return same_word(sub, "switchover") || same_word(sub, "elect") || same_word(sub, "member");
 }
 
-// The primary's Redis is asked, or, where there is none, this node's own.
+// Asks the primary's Redis for permission, or the local Redis if there is no primary.
 Step ask_right(Worker& worker, Client& client, const Request& request) {
   std::string why_not;
   if (is_group_wish(request.args()[1]) && !worker.process().ask_group) {
@@ -271,8 +271,8 @@ void perform_slowlog(Worker& worker, Client& client, std::span<const std::string
           });
 }
 
-// The control thread answers, when the new primary is ready or cannot be had. The client may be
-// gone by then.
+// Passes the request to the control thread, which answers when it has succeeded or failed. The
+// client may have left by then.
 void perform_group_wish(Worker& worker, Client& client, std::span<const std::string_view> args) {
   Wish::Kind kind = Wish::Kind::kSwitchOver;
   if (same_word(args[1], "elect"))
@@ -331,7 +331,7 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
     } else if (const auto level = parse_consistency(lower_case(args[2]))) {
       out = set_consistency(client.session, *level, args.subspan(3));
     } else {
-      out = level_help(
+      out = unknown_error(
           "consistency level: write strong, bounded-staleness, consistent-prefix, "
           "monotonic-reads, read-my-writes, causal or eventual");
     }
@@ -342,7 +342,7 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
       client.session.durability = *level;
       out = kOkReply;
     } else {
-      out = level_help("durability: write async or quorum");
+      out = unknown_error("durability: write async or quorum");
     }
   } else if (same_word(sub, "errors") && args.size() <= 3) {
     const bool on = args.size() == 3 && same_word(args[2], "on");
@@ -353,7 +353,7 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
       client.session.errors_on_loss = on;
       out = kOkReply;
     } else {
-      out = level_help("word: write on or off");
+      out = unknown_error("word: write on or off");
     }
   } else if (same_word(sub, "session") && args.size() <= 3) {
     if (args.size() == 2) {
@@ -362,7 +362,7 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
       out = set_scope(worker, client, args[2]);
     }
   } else if (same_word(sub, "token") && args.size() == 2) {
-    // (Of what is left, a token would say nothing of what was lost.)
+    // Report a lost write first: a token for the surviving history would hide it.
     if (worker.backend().clustered() && !worker.backend().floors().carry(client) &&
         tell_lost_write(worker, client)) {
       return Step::kDone;

@@ -16,7 +16,7 @@ std::string upper(std::string_view text) {
   return out;
 }
 
-// Redis's words for a command that it does not know (server.c, commandCheckExistence).
+// Redis's error for an unknown command (server.c, commandCheckExistence).
 std::string unknown_command(std::span<const std::string_view> args) {
   const CommandRow* container = find_command(args[0]);
   if (container != nullptr && container->has_subcommands && args.size() > 1) {
@@ -35,8 +35,8 @@ std::string wrong_arity(const CommandRow& row) {
   return error_line("wrong number of arguments for '" + std::string(row.name) + "' command");
 }
 
-// `known`: Redis's default user needs a password. Else nobody knows, and the client is
-// disconnected, or told why.
+// Handles a request of a client that has not logged in. If `known`, the default user needs a
+// password. Otherwise Redis has not said so yet, and the client is disconnected or told why.
 Step before_login(Worker& worker, Client& client, const Request& request, const CommandRow* row,
                   bool known) {
   if (!drained_or_wait(client)) return Step::kWait;
@@ -75,10 +75,9 @@ Step before_login(Worker& worker, Client& client, const Request& request, const 
   return Step::kDone;
 }
 
-// A command whose reply may be long in coming: on the client's own connection, and the client's
-// next requests wait for it, as they do in Redis.
+// A blocking command takes the client's own connection. Later requests wait for it, as in Redis.
 Step blocking(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
-  // As Redis, which forgets a client that has gone: it takes nothing any more.
+  // As in Redis, a client that has left must not pop an element that nobody would receive.
   if (client.eof || client.hung_up) {
     if (!drained_or_wait(client)) return Step::kWait;
     worker.clients().close_when_flushed(client);
@@ -100,30 +99,30 @@ Step blocking(Worker& worker, Client& client, const Request& request, const Comm
 Step subscribe(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   if (!own_connection(worker, client)) return Step::kWait;
   DedicatedUpstream& own = *client.dedicated;
-  // (From then on a reply may be taken for a message.)
+  // Drain first: once subscribed, an outstanding reply could be mistaken for a message.
   if (!own.subscribed() && !drained_or_wait(client)) return Step::kWait;
   own.begin_pubsub();
   client.session.subscribed = true;
   Entry entry = entry_for(client, &row);
   entry.topic = Topic::kSubscribe;
-  entry.repeatable = request.frame.argc > 1;  // twice does no harm
-  const bool all = request.frame.argc == 1;   // UNSUBSCRIBE: from however many there are
+  entry.repeatable = request.frame.argc > 1;  // idempotent
+  const bool all = request.frame.argc == 1;   // UNSUBSCRIBE from an unknown number of channels
   entry.replies = all ? UINT32_MAX : request.frame.argc - 1;
   worker.record_command(&row, CommandRoute::kDedicated);
   own.forward(client, entry, request.block, request.bytes);
   if (all) {
-    // Its confirmations are over when this is answered.
+    // The reply to this PING marks the end of the confirmations.
     own.send(own_entry(), {}, "*1\r\n$4\r\npinG\r\n");
   }
   return Step::kDone;
 }
 
-// From here on the bytes of this client and its own connection pass unread, both ways.
+// From this request on, replies on the client's own connection pass unparsed (see pass_on).
 Step opaque(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   if (!own_connection(worker, client) || !drained_or_wait(client)) return Step::kWait;
   worker.record_command(&row, CommandRoute::kDedicated);
   client.opaque = true;
-  // (Of a transaction that logs in, nobody will hear either.)
+  // The result of an AUTH queued in MULTI will pass unparsed, too.
   if (client.extra_ && !client.extra_->login_in_multi.empty()) client.nameless = true;
   client.session.monitoring = row.handling == Handling::kMonitor;
   client.dedicated->make_opaque(client.session.monitoring);
@@ -131,8 +130,8 @@ Step opaque(Worker& worker, Client& client, const Request& request, const Comman
   return Step::kDone;
 }
 
-// Redis has just let this very user SELECT that database, and a connection to it stands: it need
-// not be asked again. Some clients SELECT in front of every few commands.
+// True if Redis has just allowed this user to SELECT that database, and a connection to it is
+// ready. Saves a round trip for clients that SELECT before every few commands.
 bool has_just_selected(Worker& worker, Identity& there) {
   const Upstream* const reads = there.slot(Role::kReads);
   return reads != nullptr && reads->ready() && !reads->retired() && there.selected_ms != 0 &&
@@ -155,25 +154,25 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   int32_t wanted = 0;
   for (char c : request.frame.args[1]) {
     if (c < '0' || c > '9' || wanted > 100000) {
-      wanted = -1;  // whatever Redis makes of it, it is no database
+      wanted = -1;  // not a database number; Redis words the error
       break;
     }
     wanted = wanted * 10 + (c - '0');
   }
   if (request.frame.args[1].empty()) wanted = -1;
-  // Whatever Redis says, nothing changes, so nothing has to wait for it.
+  // Selecting the current database changes nothing, so later requests need not wait.
   if (wanted == client.session.db) return forward_plain(worker, client, request, &row);
   if (client.session.in_multi) {
-    // It takes effect at EXEC, or not: only that connection knows. The client keeps it.
+    // Only this connection will know whether EXEC has run the SELECT, so the client keeps it.
     client.keep_dedicated = true;
     client.dedicated->taint();
     return forward_plain(worker, client, request, &row);
   }
   if (!drained_or_wait(client)) return Step::kWait;
-  // A shared connection stays on one database: it is asked on one that is on the wanted database
-  // already, and that could only be made if Redis allows it. What is no small number is asked on
-  // the client's own.
-  // (Nor can azimuth select one where SELECT has another name.)
+  // A shared connection never changes its database. SELECT goes to one that is on the wanted
+  // database already, whose handshake fails if Redis forbids it. The client needs its own
+  // connection for a high or malformed number, and if SELECT is renamed, which breaks that
+  // handshake.
   const bool shared =
       wanted >= 0 && wanted < kSharedDatabasesMax && same_word(request.frame.args[0], row.name);
   if (!client.pinned() && !shared) {
@@ -190,7 +189,7 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   const Identity& now = *client.identity;
   Identity& there = worker.backend().pool().identity(now.logged_in, now.user, now.secret,
                                                      client.session.protocol, wanted);
-  // (Of "01" Redis says that it is no number.)
+  // Compare the text, too: Redis rejects "01".
   if (has_just_selected(worker, there) && request.frame.args[1] == std::to_string(wanted)) {
     client.session.db = wanted;
     worker.backend().pool().renew_identity(client);
@@ -205,8 +204,8 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   return Step::kDone;
 }
 
-// INFO has a section of azimuth's. And of a cluster's primary, INFO and ROLE name replicas that are
-// none (session/replica_list.h).
+// INFO gets a section about azimuth. In a cluster, INFO and ROLE of the primary also list entries
+// that are not real replicas, so their replies are rewritten (session/replica_list.h).
 Step info(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   const bool role = is(row, CommandId::kRole);
   bool ours = request.frame.argc == 1 && !role, replicas = role;
@@ -267,7 +266,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
       return in_multi ? queue_local(worker, client, request, row)
                       : handle_client(worker, client, request, row);
     case Handling::kAzimuth: {
-      // (Of a transaction, too, it can be asked where it goes: at once, and it is no part of it.)
+      // AZIMUTH ROUTE is answered at once inside MULTI, and is not part of the transaction.
       const bool asks = request.args().size() > 2 && same_word(request.args()[1], "route");
       return in_multi && !asks ? queue_local(worker, client, request, row)
                                : handle_azimuth(worker, client, request);
@@ -293,7 +292,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
       return blocking(worker, client, request, row);
     case Handling::kSubscribe:
     case Handling::kUnsubscribe:
-      // Inside MULTI its confirmations stand inside EXEC's reply, which is no RESP any more.
+      // Inside MULTI the confirmations come within EXEC's reply, which is then invalid RESP.
       return in_multi ? opaque(worker, client, request, row)
                       : subscribe(worker, client, request, row);
     case Handling::kSync:
@@ -301,7 +300,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
       [[fallthrough]];
     case Handling::kMonitor:
       if (!in_multi) return opaque(worker, client, request, row);
-      // Redis refuses it there. But has it taken the MULTI?
+      // Redis refuses these inside MULTI. Wait to learn whether it has accepted the MULTI.
       if (!drained_or_wait(client)) return Step::kWait;
       break;
     case Handling::kScriptLoad:
@@ -311,7 +310,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
       return handle_script(worker, client, request, row);
     case Handling::kAclChange:
       if (in_multi) {
-        if (!drained_or_wait(client)) return Step::kWait;  // the same question
+        if (!drained_or_wait(client)) return Step::kWait;  // MULTI may yet be refused
         client.extra().changes_users = true;
         break;
       }
@@ -322,7 +321,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
       client.dedicated->taint();
       break;
     case Handling::kForward:
-    case Handling::kPing:  // Redis's own answer: -BUSY, -LOADING and -MISCONF are news
+    case Handling::kPing:  // forwarded, so that clients see -BUSY, -LOADING and -MISCONF
     case Handling::kEcho:
       break;
     case Handling::kUrgent:
@@ -346,17 +345,17 @@ bool may_log_in(const Client& client, const Request& request, const CommandRow* 
          row->handling == Handling::kReset;
 }
 
-// A client whose replies pass unread (MONITOR, SYNC): its requests pass too, RESET and QUIT among
-// them, but for those that nobody may send.
+// Forwards a request of an opaque client (MONITOR, SYNC) as it is, even RESET and QUIT. A forbidden
+// command disconnects the client.
 Step pass_on(Worker& worker, Client& client, const Request& request, const CommandRow* row) {
-  // (An unknown name may be the new one of a command that is refused.)
+  // An unknown name may be a forbidden command, renamed.
   if (row == nullptr && !find_real_name(worker, client, request.args(), row)) return Step::kWait;
   const bool replicates = row != nullptr && row->handling == Handling::kSync;
   const bool refused = hides_a_name(request.args(), row) ||
                        (row != nullptr && (row->handling == Handling::kRefused ||
                                            !kept_by(worker, client, *row, request).empty()));
   if (refused || (replicates && !sync_allowed(worker, client))) {
-    // Where our answer would stand among Redis's is not known.
+    // Replies are not parsed, so an error could not be inserted at the right place.
     worker.metrics().count_error(ErrorKind::kRefused);
     worker.clients().cut(client, CutReason::kProtocol);
   } else if (!room_or_wait(client, *client.dedicated)) {
@@ -368,9 +367,9 @@ Step pass_on(Worker& worker, Client& client, const Request& request, const Comma
   return Step::kDone;
 }
 
-// What is rare of commands, and has to be looked at closer; nothing: it goes on as any other.
-std::optional<Step> look_closer(Worker& worker, Client& client, const Request& request,
-                                const CommandRow& row) {
+// Handles the rare commands of needs_look(). Returns nothing if dispatch is to continue as usual.
+std::optional<Step> handle_guarded(Worker& worker, Client& client, const Request& request,
+                                   const CommandRow& row) {
   if (may_forge(row, request.args())) return forward_alone(worker, client, request, row);
   return keep_local(worker, client, request, row);
 }
@@ -402,7 +401,8 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
   }
   if (row != nullptr && has_flag(*row, kNoScript) && needs_look(*row, request.args()))
       [[unlikely]] {
-    if (const std::optional<Step> step = look_closer(worker, client, request, *row)) return *step;
+    if (const std::optional<Step> step = handle_guarded(worker, client, request, *row))
+      return *step;
   }
   if (row != nullptr && (row->handling == Handling::kForward || row->handling == Handling::kPing))
       [[likely]] {
@@ -416,8 +416,8 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
     }
     return forward_plain(worker, client, request, row);
   }
-  // Redis answers what is malformed.
-  const bool ends = row->handling == Handling::kExec && client.session.in_multi;  // even so
+  // A wrong arity is forwarded for Redis to answer. A malformed EXEC still ends the transaction.
+  const bool ends = row->handling == Handling::kExec && client.session.in_multi;
   if (!arity_ok(*row, request.frame.argc) && !ends) {
     return forward_plain(worker, client, request, row);
   }

@@ -1,4 +1,3 @@
-// Where a request goes, and its way there: the entry, the connection, the wait.
 #include "proxy/command/forwarding.h"
 
 #include "proxy/command/dispatch.h"
@@ -11,9 +10,8 @@ namespace {
 
 constexpr uint8_t kMixedCredit = 64;
 
-// For SCRIPT KILL and the like, which mean no database. While a script hangs Redis takes new
-// connections, and no SELECT: where the one of the client's database is gone, only one that needs
-// none can be made.
+// The connection for SCRIPT KILL and the like, always on database 0. While a script hangs, Redis
+// accepts connections but refuses SELECT, so no other could be opened.
 Upstream& urgent_connection(Worker& worker, const Client& client) {
   const Identity& now = *client.identity;
   return worker.backend().pool().shared(
@@ -39,8 +37,8 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   if (client.inflight != 0) {
     Upstream* current = client.upstream;
     if (current == client.dedicated) return current;
-    // What follows a write or a script goes where that went; what follows a read must be one.
-    // (A reply that a quorum is awaited for is held, and a read is not to be held with it.)
+    // A request may follow a write or a script on its connection; only a read may follow a read.
+    // With `quorum`, a read does not follow a write, because its reply would be withheld, too.
     if (!current->retired() &&
         (current->role() == role ||
          (!quorum && (current->role() == Role::kWrites || current->role() == Role::kScripts)))) {
@@ -54,7 +52,7 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   }
   if (row != nullptr && row->handling == Handling::kUrgent) [[unlikely]]
     return &urgent_connection(worker, client);
-  // Behind what is long, or is left unread, nobody else is to wait.
+  // Keep large or unread replies off shared connections, where they would delay other clients.
   if (client.large_credit != 0 && (reads || client.unread > kClientOutputHighBytes)) {
     --client.large_credit;
     return &worker.backend().pool().lend(client);
@@ -66,9 +64,10 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   return &worker.backend().pool().shared(*client.identity, role);
 }
 
-// Nothing: the command may go on.
+// Tells the client if a failover has lost what its session has seen. Returns nothing if the command
+// may run.
 std::optional<Step> tell_of_loss(Worker& worker, Client& client) {
-  // (Not inside a transaction, which would go on without the command.)
+  // Not inside MULTI: the transaction would continue without this command.
   if (!worker.backend().clustered() || client.session.in_multi ||
       worker.backend().floors().carry(client) || !reply_wanted(client.session)) [[likely]] {
     return std::nullopt;
@@ -79,13 +78,12 @@ std::optional<Step> tell_of_loss(Worker& worker, Client& client) {
 
 }  // namespace
 
-// On the connection that is the client's own already.
 Step forward_own(Worker& worker, Client& client, const Request& request, const CommandRow& row,
                  EntryKind kind, Topic topic) {
   Entry entry = entry_for(client, &row);
   entry.kind = kind;
   entry.topic = topic;
-  // EXEC, DISCARD, UNWATCH; and WATCH, which would stay behind on another connection.
+  // WATCH, UNWATCH, EXEC and DISCARD make sense on this connection only.
   entry.bound = entry.bound || topic != Topic::kNone;
   worker.record_command(&row, CommandRoute::kDedicated);
   client.dedicated->forward(client, entry, request.block, request.bytes);
@@ -110,13 +108,12 @@ Step forward_plain(Worker& worker, Client& client, const Request& request, const
   if (const std::optional<Step> told = tell_of_loss(worker, client)) [[unlikely]]
     return *told;
   Upstream* upstream = client.dedicated;
-  // Replies may be outstanding on a shared connection yet.
+  // Replies may still be outstanding on a shared connection.
   if (upstream != nullptr && client.upstream != upstream && !drained_or_wait(client)) {
     return Step::kWait;
   }
   if (upstream == nullptr || (client.inflight == 0 && !client.pinned())) {
-    if (upstream != nullptr)
-      worker.backend().pool().take_back(client);  // nothing keeps it any more
+    if (upstream != nullptr) worker.backend().pool().take_back(client);  // no longer pinned
     upstream = pick(worker, client, row, request.bytes.size(), request.more);
     if (upstream == nullptr) return Step::kWait;
   }
@@ -136,7 +133,7 @@ void await_reply(Client& client, Upstream& upstream, Entry entry, std::string_vi
   entry.kind = EntryKind::kCollect;
   entry.topic = topic;
   client.extra().then = then;
-  client.wait = Wait::kAnswer;  // first: while Redis is away the answer is there at once
+  client.wait = Wait::kAnswer;  // before forward(), which answers at once if Redis is away
   upstream.forward(client, entry, {}, bytes);
 }
 
@@ -226,8 +223,8 @@ std::vector<std::string_view> views(const std::vector<std::string>& args) {
 
 namespace {
 
-// Nothing but its reply comes of it, or of what azimuth would make of it much less than of its
-// size.
+// True if the request may be forwarded before it has arrived whole. For scripts, not buffering a
+// large request is worth more than remembering its body.
 bool may_stream(const CommandRow* row) {
   if (row == nullptr) return true;
   switch (row->handling) {
@@ -247,14 +244,14 @@ bool may_stream(const CommandRow* row) {
 
 StreamDecision stream_decision(Worker& worker, Client& client, const RequestFrame& beginning,
                                uint64_t needed) {
-  if (beginning.stored == 0) return StreamDecision::kGather;  // not even its name is there
+  if (beginning.stored == 0) return StreamDecision::kGather;  // the name has not arrived
   const CommandRow* row =
       resolve({beginning.args.data(), beginning.stored}, worker.extra_commands());
   const std::span<const std::string_view> args(beginning.args.data(), beginning.stored);
   if (is_own_name(args[0])) return StreamDecision::kGather;  // to be respelled
   const bool begins_only = row != nullptr && row->has_subcommands && args.size() < 2;
   if (begins_only || hides_a_name(args, row)) return StreamDecision::kGather;
-  if (client.opaque) {  // what is looked at there has to be whole (pass_on)
+  if (client.opaque) {  // pass_on() can only check whole requests
     const bool passes = row != nullptr && may_stream(row) && !is_local_only(*row);
     return passes ? StreamDecision::kStream : StreamDecision::kGather;
   }
@@ -265,7 +262,7 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   if (worker.backend().pace().on() && slowed(worker, client, row, needed))
     return StreamDecision::kWait;
   if (!own_connection(worker, client)) return StreamDecision::kWait;
-  // (Of a script that has not come whole, nobody can say.)
+  // Distrust a script of which too little has arrived for may_forge() to judge.
   const bool may =
       row != nullptr && has_flag(*row, kNoScript) && (args.size() < 3 || may_forge(*row, args));
   if (may) client.dedicated->distrust();
@@ -277,7 +274,7 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   entry.repeatable = false;
   worker.record_command(row, CommandRoute::kDedicated);
   client.dedicated->forward(client, entry, {}, {});
-  client.paced_bytes = 0;  // it has waited for itself alone
+  client.paced_bytes = 0;  // the delay covered this request only
   return StreamDecision::kStream;
 }
 

@@ -1,4 +1,4 @@
-// AUTH, HELLO and RESET: what a session is.
+// AUTH, HELLO and RESET: the commands that change a client's user or protocol.
 #include "proxy/command/handlers.h"
 #include "session/hello.h"
 #include "session/reply_writer.h"
@@ -6,15 +6,15 @@
 namespace azimuth {
 namespace {
 
-// As the server in use does it; where that is not known, as Redis 7.0.
+// Parses HELLO as the server in use does, or as Redis 7.0 if the server is not known yet.
 HelloRequest read_hello(const Worker& worker, std::span<const std::string_view> args) {
   const ExtraCommands* const server = worker.extra_commands();
   const bool whole = server != nullptr && server->lists(CommandId::kClientSetinfo);  // since 7.2
   return parse_hello(args, whole ? HelloManner::kWhole : HelloManner::kStepByStep);
 }
 
-// A request without a mistake that is read in either manner as this one was: by the time that
-// finish_hello reads it the server may be another one.
+// Encodes a valid HELLO so that both HelloManners parse it into the same steps. The server's
+// version may have changed by the time finish_hello() parses it again.
 std::string encode_steps(const HelloRequest& hello) {
   std::vector<std::string_view> words = {"HELLO", hello.protocol == 3 ? "3" : "2"};
   for (const HelloStep& step : hello.steps) {
@@ -27,17 +27,17 @@ std::string encode_steps(const HelloRequest& hello) {
   return encode_request(words);
 }
 
-// AUTH is judged by Redis, on a connection that only ever logs in: every user's name and password
-// are checked there, and logging in there changes nothing for anybody else.
+// Lets Redis check a password on the connection reserved for logins, where a change of user affects
+// no other client.
 Step ask_login(Worker& worker, Client& client, std::string_view bytes, Continuation then) {
   Entry entry = entry_of_ours(client);
-  entry.repeatable = true;  // who logs in twice is logged in
+  entry.repeatable = true;  // logging in is idempotent
   await_reply(client, worker.backend().pool().login_judge(), entry, bytes, then,
               Topic::kSessionChange);
   return Step::kDone;
 }
 
-// On a connection of its own the client's login must change there too; Redis does both at once.
+// Sends AUTH or HELLO on the client's own connection, whose user must change as well.
 Step ask_own(Client& client, const Request& request, Continuation then) {
   client.dedicated->taint();
   client.dedicated->wear_name();
@@ -47,9 +47,8 @@ Step ask_own(Client& client, const Request& request, Continuation then) {
   return Step::kDone;
 }
 
-// Redis keeps the database when the user changes, even one that the new user may not SELECT: only a
-// connection that changes its user in the same way can do that. (The same login again changes
-// none.)
+// Pins a client that changes its user outside database 0. Redis keeps the database even if the new
+// user may not SELECT it, which only a connection that changes its user can reproduce.
 void keep_database(Worker& worker, Client& client, std::string_view user, std::string_view secret) {
   const Identity& now = *client.identity;
   const bool same = now.logged_in && now.user == user && now.secret == secret;
@@ -58,7 +57,8 @@ void keep_database(Worker& worker, Client& client, std::string_view user, std::s
   client.keep_dedicated = true;
 }
 
-// The reply to HELLO. On a connection of the client's own, Redis has done what it asked.
+// Handles HELLO's reply. If HELLO ran on the client's own connection, the session adopts its
+// effect.
 void finish_server_info(Worker& worker, Client& client, const std::string& reply) {
   if (client.dedicated != nullptr && !client.extra().deferred.empty()) {
     const std::vector<std::string> args = take_deferred(client);
@@ -71,7 +71,7 @@ void finish_server_info(Worker& worker, Client& client, const std::string& reply
       worker.backend().pool().renew_identity(client);
     }
     if (login != nullptr) {
-      // (An error may mean that Redis has not looked at the password.)
+      // After an error it is unknown whether the login took effect.
       failed ? lose_name(client) : log_in(worker, client, login->user, login->password);
     }
   }
@@ -85,7 +85,7 @@ Step hello_on_own(Client& client, const Request& request) {
   return Step::kDone;
 }
 
-// The end of HELLO: the protocol changes, and Redis tells about itself in it.
+// HELLO's last step: changes the protocol, and fetches the server's description in that protocol.
 void switch_protocol(Worker& worker, Client& client, const HelloRequest& hello) {
   if (!hello.error.empty()) return answer(worker, client, hello.error);
   if (const std::optional<bool> lets = worker.backend().login().lets(client); lets != true) {
@@ -103,9 +103,9 @@ void switch_protocol(Worker& worker, Client& client, const HelloRequest& hello) 
 
 void finish_hello(Worker& worker, Client& client, const std::string& reply);
 
-// HELLO's steps take effect in their order, each before the next is looked at. AUTH needs Redis's
-// word: finish_hello comes back here with the step behind it.
-void take_steps(Worker& worker, Client& client, const HelloRequest& hello, size_t first) {
+// Applies HELLO's options in order, starting at `first`. AUTH has to wait for Redis, after which
+// finish_hello() continues with the next option.
+void apply_hello_steps(Worker& worker, Client& client, const HelloRequest& hello, size_t first) {
   for (size_t i = first; i < hello.steps.size(); ++i) {
     const HelloStep& step = hello.steps[i];
     if (step.kind == HelloStep::Kind::kSetName) {
@@ -119,7 +119,7 @@ void take_steps(Worker& worker, Client& client, const HelloRequest& hello, size_
       client.extra().deferred.clear();
       return answer(worker, client, kWrongPassReply);  // as handle_auth()
     }
-    // (As HELLO: AUTH may have been renamed.)
+    // Sent as HELLO, because AUTH may have been renamed.
     const std::vector<std::string_view> auth = {"HELLO", "2", "AUTH", step.user, step.password};
     ask_login(worker, client, encode_request(auth), finish_hello);
     return;
@@ -136,14 +136,14 @@ void finish_hello(Worker& worker, Client& client, const std::string& reply) {
   const size_t step = client.extra().hello_step;
   const HelloStep& login = hello.steps[step];
   log_in(worker, client, login.user, login.password);
-  take_steps(worker, client, hello, step + 1);
+  apply_hello_steps(worker, client, hello, step + 1);
 }
 
-std::string_view or_user(std::span<const std::string_view> args) {
+std::string_view auth_user(std::span<const std::string_view> args) {
   return args.size() == 3 ? args[1] : std::string_view("default");
 }
 
-// Redis has accepted name and password, whatever else may have failed since.
+// Redis has accepted the password already, so only -WRONGPASS can still fail the login.
 void confirm_login(Worker& worker, Client& client, const std::string& reply) {
   answer(worker, client, reply.starts_with("-WRONGPASS") ? std::string_view(reply) : kOkReply);
 }
@@ -151,13 +151,13 @@ void confirm_login(Worker& worker, Client& client, const std::string& reply) {
 void finish_auth(Worker& worker, Client& client, const std::string& reply) {
   const std::vector<std::string> args = take_deferred(client);
   if (!reply.starts_with("+OK")) return answer(worker, client, reply);
-  log_in(worker, client, or_user(views(args)), args.back());
+  log_in(worker, client, auth_user(views(args)), args.back());
   if (client.dedicated != nullptr) return answer(worker, client, reply);
   Upstream& reads = worker.backend().pool().shared(*client.identity, Role::kReads);
-  // (Without a primary it was this node's own Redis that has judged, and there is nobody else.)
+  // Without a primary the local Redis has checked the password, and there is nothing to connect to.
   if (reads.ready() || worker.backend().topology().vacant()) return answer(worker, client, reply);
-  // Not before the new identity has a connection: the password may change behind this answer, and
-  // who is in stays in.
+  // Answer only when the new identity has a connection. The password may change right afterwards,
+  // and a client that has logged in must stay logged in.
   Entry entry = entry_of_ours(client);
   entry.repeatable = true;
   await_reply(client, reads, entry, hello_again(client.session.protocol), confirm_login);
@@ -190,17 +190,18 @@ void log_in(Worker& worker, Client& client, std::string_view user, std::string_v
 }
 
 Step handle_auth(Worker& worker, Client& client, const Request& request) {
-  // Redis 7.0 takes AUTH with one or two arguments; more is a syntax error, and its to answer.
+  // Too many arguments are not checked here: Redis answers with its syntax error.
   if (!drained_or_wait(client)) return Step::kWait;
   for (std::string_view arg : request.args()) {
-    // The connection that asks may not be logged in itself, and Redis would cut it.
+    // The login connection may be unauthenticated, and Redis would close it for so long an
+    // argument.
     if (arg.size() > kUnauthBulkBytesMax) {
       answer(worker, client, kWrongPassReply);
       return Step::kDone;
     }
   }
   const std::span<const std::string_view> args = request.args();
-  keep_database(worker, client, or_user(args), args.back());
+  keep_database(worker, client, auth_user(args), args.back());
   defer(client, request);
   if (client.dedicated != nullptr) return ask_own(client, request, finish_auth);
   return ask_login(worker, client, request.bytes, finish_auth);
@@ -218,14 +219,14 @@ Step handle_hello(Worker& worker, Client& client, const Request& request) {
     if (client.dedicated != nullptr) return hello_on_own(client, request);
   }
   if (hello.whole && hello.auth() != nullptr) client.extra().deferred = encode_steps(hello);
-  take_steps(worker, client, hello, 0);
+  apply_hello_steps(worker, client, hello, 0);
   return Step::kDone;
 }
 
 Step handle_reset(Worker& worker, Client& client) {
   if (!drained_or_wait(client)) return Step::kWait;
   if (client.dedicated != nullptr) {
-    client.dedicated->taint();  // Redis forgets its state by closing it
+    client.dedicated->taint();  // closing the connection resets its state in Redis
     worker.backend().pool().take_back(client);
   }
   apply_reset(client.session);

@@ -10,16 +10,16 @@
 namespace azimuth {
 namespace {
 
-constexpr size_t kCommandNamesMax = 1024;  // of unknown commands, for each identity
+constexpr size_t kCommandNamesMax = 1024;  // unknown names cached for each identity
 constexpr size_t kCommandNameBytesMax = 128;
 
-// On a connection that only asks: it leads to a Redis without a primary, too, whoever is subscribed
-// or inside MULTI can ask there, and it selects no database.
+// The user's connection for questions about rights. It works without a primary and while the client
+// is subscribed or inside MULTI, and it selects no database.
 Upstream& asker(Worker& worker, Client& client) {
   return worker.backend().pool().shared(*client.identity, Role::kAuth);
 }
 
-// Azimuth's own login, which may be told more than the users.
+// The same for azimuth's own login, which may have more rights than the user.
 Upstream& own_asker(Worker& worker) {
   const auto& redis = worker.settings().redis;
   if (!redis || redis->password.empty()) {
@@ -31,14 +31,15 @@ Upstream& own_asker(Worker& worker) {
       worker.backend().pool().identity(true, user, redis->password, 2, 0), Role::kAuth);
 }
 
-// RESET came with it. (Where only FAILOVER is missing it was renamed, to keep it from people.)
+// Whether the server is new enough for FAILOVER. RESET came in the same release, and shows that
+// even if FAILOVER was renamed to hide it.
 bool has_failover(const Worker& worker) {
   const ExtraCommands* const server = worker.extra_commands();
   return server == nullptr || server->lists(CommandId::kFailover) ||
          server->lists(CommandId::kReset);
 }
 
-// Neither a yes nor a no of Redis's: a command that is renamed, or one that it does not have.
+// The error for a reply that is neither yes nor no: the command asked is renamed or missing.
 std::string not_permitted(std::string_view reply) {
   return error_line("-NOPERM azimuth: Redis has not said that this user may do this, but: " +
                     std::string(reply.substr(0, reply.find('\r'))) +
@@ -53,7 +54,7 @@ void finish_permission(Worker& worker, Client& client, const std::string& reply)
     return about_azimuth ? perform_azimuth(worker, client, args, reply)
                          : perform_client(worker, client, args);
   }
-  // Redis has the words. (What it was asked for a malformed KILL is not what was sent.)
+  // Pass Redis's error on, except for a malformed KILL, where Redis was asked something else.
   if (same_word(args[1], "kill") && reply.starts_with("-ERR ")) {
     const auto filter = parse_client_kill(args);
     if (!filter) return answer(worker, client, filter.error().message);
@@ -69,28 +70,28 @@ void ask_name(Worker& worker, Client& client, Upstream& asked, Continuation then
   inquire(worker, client, asked, command_row(CommandId::kCommandInfo), own_request(question), then);
 }
 
-// COMMAND INFO tells the name that the command was born with.
+// COMMAND INFO gives a renamed command's original name.
 void finish_name(Worker& worker, Client& client, const std::string& reply) {
   const std::string name = std::exchange(client.extra().deferred, {});
   auto& names = client.identity->names;
   if (names.size() >= kCommandNamesMax) names.clear();
   ReplyReader reader(reply);
   ReplyElement element;
-  std::optional<const CommandRow*> told;
+  std::optional<const CommandRow*> real_row;
   if (reader.next(element) && element.is_aggregate() && reader.next(element)) {
-    told = nullptr;  // a module's or a newer server's; or nobody's, and Redis says so
+    real_row = nullptr;  // of a module or a newer server, or no command at all: safe to forward
     if (element.is_aggregate() && !element.null && reader.next(element)) {
       const std::string real = lower_case(element.text);
-      if (real != name) told = find_command(real);
-      if (real != name && *told == nullptr)
-        told.reset();  // nor does anybody here know what it does
+      if (real != name) real_row = find_command(real);
+      if (real != name && *real_row == nullptr)
+        real_row.reset();  // renamed, and the original is unknown, too
     }
   }
-  names.emplace(name, told);
-  worker.clients().resume(client);  // the command comes again
+  names.emplace(name, real_row);
+  worker.clients().resume(client);  // the command is dispatched again
 }
 
-// If azimuth's own login may not ask, the user perhaps may.
+// If azimuth's own login was refused, ask as the client's user.
 void finish_own_name(Worker& worker, Client& client, const std::string& reply) {
   if (reply.starts_with('-')) return ask_name(worker, client, asker(worker, client), finish_name);
   finish_name(worker, client, reply);
@@ -112,14 +113,14 @@ void finish_who(Worker& worker, Client& client, const std::string& reply) {
   if (!user.text.empty() && user.text == name) {
     return log_in(worker, client, name, login != nullptr ? login->password : args.back());
   }
-  // Somebody else, whose password is not known here: its own connection keeps that user.
+  // A user whose password azimuth has not seen: only the client's own connection can act as it.
   if (!user.text.empty()) return lose_name(client);
   worker.clients().close_when_flushed(client);
 }
 
 // --- what Redis keeps for its own machine ------------------------------------------------------
 
-// As Redis sees it: from this very machine, where the primary is.
+// True if Redis would call the client local: it connects from the primary's own machine.
 bool is_local(Worker& worker, const Client& client) {
   const std::string peer = peer_text(client.wire.fd());
   const std::string_view host = std::string_view(peer).substr(0, peer.rfind(':'));
@@ -154,11 +155,11 @@ Step ask_permission(Worker& worker, Client& client, const Request& request, cons
     return ask_redis(worker, client, &row, bytes, finish_permission,
                      changes ? Topic::kSessionChange : Topic::kAwaited);
   }
-  // (Of one that is nameless, only its own connection knows the user.)
+  // Only a nameless client's own connection knows its user.
   const bool own = client.nameless && client.pinned();
   Upstream& asked = own ? *client.dedicated : asker(worker, client);
   if (own) client.dedicated->prove_in_step();
-  // (Nothing of azimuth's own stands in front of an answer that is there at once.)
+  // While failing fast the question is answered at once, so no MULTI may be queued before it.
   const bool queued = question.queued && !asked.connector().failing_fast();
   if (queued) asked.send(own_entry(), {}, "*1\r\n$5\r\nmultI\r\n");
   inquire(worker, client, asked, row, bytes, finish_permission);
@@ -166,8 +167,7 @@ Step ask_permission(Worker& worker, Client& client, const Request& request, cons
   return Step::kDone;
 }
 
-// One that azimuth does not know might change the connection, which others share, or be one that
-// nobody may send.
+// The hidden command might be forbidden, or change the state of a shared connection.
 bool hides_a_name(std::span<const std::string_view> args, const CommandRow* row) {
   const auto holds_nul = [](std::string_view name) {
     return until_nul(name).size() != name.size();
@@ -245,7 +245,7 @@ bool may_forge(const CommandRow& row, std::span<const std::string_view> args) {
     return script.starts_with("#!") &&
            script.substr(0, script.find('\n')).find_first_of("\"'") != std::string_view::npos;
   };
-  // (A library that does not compile is repeated as well, wherever that is; a dump is packed.)
+  // A compile error can echo any part of a library, and a dump is packed and cannot be inspected.
   if (is(row, CommandId::kFunctionLoad) || is(row, CommandId::kFunctionRestore)) return true;
   if (is(row, CommandId::kFunctionList)) return args.size() > 2;
   if (is(row, CommandId::kScriptLoad)) return args.size() > 2 && odd(args[2]);

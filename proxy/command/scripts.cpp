@@ -1,5 +1,5 @@
-// EVAL, EVALSHA, SCRIPT LOAD and FLUSH: azimuth remembers what Redis forgets when it restarts, and
-// what the next primary has never heard of.
+// EVAL, EVALSHA, SCRIPT LOAD and SCRIPT FLUSH. Azimuth remembers scripts, because a restarted Redis
+// or a new primary does not have them (data/scripts.h).
 #include "proxy/data/scripts.h"
 
 #include <openssl/evp.h>
@@ -12,7 +12,7 @@
 namespace azimuth {
 namespace {
 
-// The name that Redis gives a script.
+// The script's SHA-1 in hex, as EVALSHA takes it.
 std::string sha1_name(std::string_view body) {
   unsigned char digest[EVP_MAX_MD_SIZE];
   unsigned int size = 0;
@@ -40,15 +40,14 @@ void remember_script(Worker& worker, const std::string& name, std::string_view b
                  [=](Worker& each) { each.backend().scripts().remember(name, copy, origin); });
 }
 
-// Redis keeps what it evaluates, and libraries count on that: they send EVAL once, and then its
-// name.
+// Redis caches what EVAL runs, and libraries rely on it: they send EVAL once, then EVALSHA.
 void note_evaluated(Worker& worker, std::string_view body) {
   if (worker.backend().scripts().has_evaluated(body)) return;
   const std::string name = sha1_name(body);
   if (!name.empty()) remember_script(worker, name, body, ScriptCache::Origin::kEvaluated);
 }
 
-// Whatever Redis has said, the command goes on: Redis has the words for what is wrong.
+// The EVALSHA continues even if the load has failed; Redis then reports the error.
 void finish_script(Worker& worker, Client& client, const std::string& reply) {
   ReplyElement sha;
   if (ReplyReader(reply).next(sha) && !sha.is_error()) worker.backend().scripts().confirm(sha.text);
@@ -56,10 +55,10 @@ void finish_script(Worker& worker, Client& client, const std::string& reply) {
   worker.clients().resume(client);
 }
 
-// In front of any other EVALSHA stands its SCRIPT LOAD (Upstream::load_lost_script). Inside MULTI
-// that would be queued as well, and NOSCRIPT would come with EXEC: so the script is loaded on a
-// shared connection first. False: the client waits for that.
-bool script_is_there(Worker& worker, Client& client, std::string_view sha) {
+// Reloads a lost script for an EVALSHA inside MULTI. The usual SCRIPT LOAD in front of it would be
+// queued in the transaction, and without one EXEC would yield NOSCRIPT. So the script is loaded on
+// a shared connection first. Returns false while the client waits for that.
+bool script_loaded_or_wait(Worker& worker, Client& client, std::string_view sha) {
   const bool tried = client.extra_ && std::exchange(client.extra_->script_tried, false);
   const ScriptCache::Body body = worker.backend().scripts().lost(sha);
   if (!body || tried) return true;
@@ -95,7 +94,7 @@ Step handle_script(Worker& worker, Client& client, const Request& request, const
       note_evaluated(worker, request.args()[1]);
       break;
     case Handling::kEvalsha:
-      if (in_multi && !script_is_there(worker, client, request.args()[1])) return Step::kWait;
+      if (in_multi && !script_loaded_or_wait(worker, client, request.args()[1])) return Step::kWait;
       break;
     case Handling::kScriptLoad:
       if (in_multi) break;

@@ -1,5 +1,4 @@
-// MULTI, EXEC, DISCARD, WATCH and UNWATCH, and what azimuth answers itself when it comes inside
-// MULTI.
+// MULTI, EXEC, DISCARD, WATCH and UNWATCH, and azimuth's own commands inside a transaction.
 #include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
 #include "session/hello.h"
@@ -7,9 +6,8 @@
 
 namespace azimuth {
 
-// Inside MULTI, what would act on Redis's connections instead of azimuth's clients, or leave
-// replies out, cannot be queued. Redis must abort the transaction, so it is sent something that it
-// refuses; the client gets our words.
+// For commands that would act on Redis's connections instead of azimuth's clients, or suppress
+// replies. Redis gets a malformed command instead, and the client gets azimuth's error.
 Step poison(Client& client) {
   Entry entry = entry_of_ours(client);
   entry.kind = EntryKind::kCollect;
@@ -19,10 +17,9 @@ Step poison(Client& client) {
   return Step::kDone;
 }
 
-// What azimuth answers itself outside MULTI. Inside, Redis queues it, and the client keeps the
-// connection that it takes effect on.
+// Redis queues the command, and the client keeps the connection on which it takes effect.
 Step queue_local(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
-  // Has Redis taken the MULTI? If not, this runs at once, and the state is no transaction's.
+  // Wait for MULTI's reply: if Redis has refused it, this command would run at once.
   if (!drained_or_wait(client)) return Step::kWait;
   const std::vector<std::string_view> args = all_args(request);
   if (row.handling == Handling::kAzimuth) return poison(client);
@@ -48,7 +45,7 @@ Step queue_local(Worker& worker, Client& client, const Request& request, const C
 }
 
 void ask_state(Client& client, bool name) {
-  // Redis 6.0 refuses HELLO without a protocol, and an ACL may forbid COMMAND: one of them tells.
+  // Ask in two ways: Redis 6.0 refuses HELLO without a version, and an ACL may forbid COMMAND.
   const std::pair<Topic, std::string_view> questions[] = {
       {Topic::kProtocolNow, "*1\r\n$5\r\nhellO\r\n"},
       {Topic::kProtocolNow, "*3\r\n$7\r\ncommanD\r\n$4\r\nINFO\r\n$1\r\n?\r\n"},
@@ -64,7 +61,7 @@ void ask_state(Client& client, bool name) {
 
 namespace {
 
-// The primary that knew the client's watched keys or its open transaction is gone.
+// Sends DISCARD in place of EXEC: the primary that had the watched keys or the transaction is gone.
 void abort_exec(Client& client, const CommandRow& row, LostState lost) {
   Entry entry = entry_for(client, &row);
   entry.bound = true;

@@ -8,14 +8,14 @@
 
 namespace azimuth {
 
-// This worker's part of what Redis's kernel keeps.
-size_t ConnectQueue::most() const {
+// This worker's share of Redis's accept backlog.
+size_t ConnectQueue::connecting_max() const {
   return std::max<size_t>(kConnectsAtOnceMax / backend_.worker().process().workers.size(), 1);
 }
 
 bool ConnectQueue::enter(DedicatedUpstream& upstream) {
-  if (upstream.turn == Turn::kNone && making_ < most()) {
-    ++making_;
+  if (upstream.turn == Turn::kNone && connecting_ < connecting_max()) {
+    ++connecting_;
     upstream.turn = Turn::kMakes;
   } else if (upstream.turn == Turn::kNone) {
     waiting_.push_back(&upstream);
@@ -29,7 +29,7 @@ void ConnectQueue::leave(DedicatedUpstream& upstream) {
   if (turn == Turn::kWaits) std::erase(waiting_, &upstream);
   if (turn != Turn::kMakes) return;
   if (waiting_.empty()) {
-    --making_;
+    --connecting_;
     return;
   }
   DedicatedUpstream& next = *waiting_.front();

@@ -1,8 +1,8 @@
-// Clients' own connections to Redis, while they are made: only so many at once.
+// Limits how many dedicated connections to Redis are being opened at once.
 //
-// The kernel keeps a few hundred that Redis has not accepted yet (tcp-backlog: 511), and is deaf to
-// any more for a second. Thousands of clients that block in one moment would fill it again and
-// again, and nearly all of them wait in vain. One after the other, each takes a few milliseconds.
+// Redis's accept backlog holds a few hundred (tcp-backlog: 511); a connection beyond that is
+// retried only after a second. Thousands of clients that block at the same moment would overflow it
+// again and again. Taking turns, each needs a few milliseconds.
 //
 // Owned by one worker.
 #pragma once
@@ -18,25 +18,25 @@ class DedicatedUpstream;
 
 class ConnectQueue {
  public:
-  // Where a connection stands here.
+  // Whether a connection is outside the queue, waiting in it, or connecting.
   enum class Turn : uint8_t { kNone, kWaits, kMakes };
 
   explicit ConnectQueue(Backend& backend) : backend_(backend) {}
 
-  // May it be made now? Else it waits, and is flushed when its turn has come.
+  // True if `upstream` may connect now. Otherwise it is queued, and flushed when its turn comes.
   bool enter(DedicatedUpstream& upstream);
-  // It stands, or it will not; or nobody wants it any more.
+  // Passes the turn on: `upstream` is ready, has failed, or is no longer needed.
   void leave(DedicatedUpstream& upstream);
   // Some connection, of any kind, has become ready.
   void note_served();
-  // When one got through last: whoever waits here has waited for Redis since then, not longer.
+  // When a connection last became ready. Queued connections time out counting from here.
   uint64_t served_ms() const { return served_ms_; }
 
  private:
-  size_t most() const;
+  size_t connecting_max() const;
 
   Backend& backend_;
-  size_t making_ = 0;
+  size_t connecting_ = 0;
   std::deque<DedicatedUpstream*> waiting_;
   uint64_t served_ms_ = 0;
 };

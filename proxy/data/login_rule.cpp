@@ -8,7 +8,7 @@
 namespace azimuth {
 namespace {
 
-constexpr uint64_t kAskEveryMs = 800;  // so that there is always one that counts
+constexpr uint64_t kAskEveryMs = 800;  // renews the answer before kAnswerMsMax expires it
 
 }  // namespace
 
@@ -30,7 +30,7 @@ std::string LoginRule::why_not_known() {
 
 std::optional<bool> LoginRule::open() const {
   const bool counts = heard_ms_ != 0 && worker_.now_ms() - heard_ms_ <= kAnswerMsMax &&
-                      heard_changes_ == changes_.load(std::memory_order_relaxed);
+                      changes_at_answer_ == changes_.load(std::memory_order_relaxed);
   return counts ? std::optional(open_) : std::nullopt;
 }
 
@@ -60,7 +60,7 @@ bool LoginRule::awaits(Client& client) {
   return true;
 }
 
-// The connection that asks speaks for the default user, and rests in between.
+// Asking means reconnecting as the default user. The connection rests between questions.
 void LoginRule::ask() {
   if (std::exchange(asking_, true)) return;
   asked_ms_ = worker_.now_ms();
@@ -71,13 +71,13 @@ void LoginRule::heard(bool open) {
   const bool first = heard_ms_ == 0;
   const bool changed = std::exchange(open_, open) != open;
   heard_ms_ = worker_.now_ms();
-  heard_changes_ = asked_changes_;
+  changes_at_answer_ = changes_at_question_;
   asking_ = false;
   on_back();
   if (!first && !changed) return;
   worker_.clients().for_each([&](Client& each) {
     if (each.identity->logged_in) return;
-    // Redis keeps those who are in, and so do we; but not over the loss of a connection.
+    // As in Redis, admitted clients stay logged in, unless the connection to Redis was lost.
     if (first && !open) each.session.authenticated = false;
     if (changed) backend_.floors().enter_scope(each);
   });
@@ -85,18 +85,18 @@ void LoginRule::heard(bool open) {
 
 std::string LoginRule::why_shut() {
   const std::lock_guard<std::mutex> lock(why_mutex_);
-  return why_;
+  return why_shut_;
 }
 
-void LoginRule::tell_why(std::string why) {
+void LoginRule::set_why_shut(std::string why) {
   const std::lock_guard<std::mutex> lock(why_mutex_);
-  why_ = std::move(why);
+  why_shut_ = std::move(why);
 }
 
 void LoginRule::give_up() {
   given_up_ = true;
   const std::string& said = asker().connector().refusal();
-  if (!said.empty()) tell_why(std::string(error_text(said)));
+  if (!said.empty()) set_why_shut(std::string(error_text(said)));
   tell_known();
 }
 
@@ -110,24 +110,24 @@ void LoginRule::tell_known() {
 }
 
 void LoginRule::on_answered() {
-  if (std::exchange(asking_, false)) return give_up();  // Redis has answered, and nobody knows what
+  if (std::exchange(asking_, false)) return give_up();  // the reply was neither yes nor no
   if (waiting_.empty()) return;
-  // Something has changed since it was asked: once more.
+  // Users or settings have changed since the question: ask again.
   if (!open() && !given_up_) return ask();
   tell_known();
 }
 
 void LoginRule::on_tick(uint64_t now_ms) {
   if (worker_.draining()) return;
-  // A sidecar asks when somebody comes. But if its clients have found no way for so long, it is not
-  // ready, and new ones may be kept from it: then it looks by itself when there is one again.
+  // A sidecar asks only when a client arrives. But after a long outage it reports not ready and may
+  // get no new clients, so then it probes by itself.
   const auto away_ms = static_cast<uint64_t>(worker_.metrics().upstream_away_ms.get());
   const bool again = now_ms - asked_ms_ >= kAskEveryMs;
   const bool due = backend_.sparing()
                        ? away_ms > worker_.settings().hold.timeout_ms || (given_up_ && again)
                        : heard_ms_ == 0 || again;
   if (due) ask();
-  // One that answers no more is no use.
+  // Replace a login connection that has stopped answering.
   LoginUpstream& judge = backend_.pool().login_judge();
   if (judge.front_age_us() > kStuckMsMax * 1000) judge.reconnect();
 }

@@ -1,17 +1,16 @@
-// Who may come in without AUTH: whether Redis's default user is open. Only a new connection shows
-// that, so one is made for each question: once a second, or, at a sidecar, when somebody comes.
+// Decides whether a client needs AUTH, that is, whether Redis's default user is open. Only a new
+// connection shows that, so each question makes one: once a second, or at a sidecar when a client
+// arrives.
 //
-// An answer counts for a second, and only until a connection to Redis was lost or somebody has
-// changed users or settings through this azimuth. Without one that counts nobody is let in: whoever
-// comes waits for the next.
+// An answer is valid for a second, until a connection to Redis is lost, or until users or settings
+// are changed through this process. Without a valid answer, new clients wait for the next.
 //
-//   ask() -> a connection is made, or refused (-NOAUTH) -> heard() -> whoever has waited goes on
+//   ask() -> the handshake succeeds or gets -NOAUTH -> heard() -> waiting clients continue
 //
-// As in Redis, who was let in stays in, and who was not may do what the rule allows now. What is
-// asked of Redis for a client's rights to what azimuth does itself: session/permission.h, and
-// client_commands.cpp:ask_permission.
+// As in Redis, an admitted client stays logged in, and the others follow the current rule. All
+// other rights are decided in command/permission.h.
 //
-// Invariant: nobody waits for a question that is not being asked. Owned by one worker.
+// Invariant: a client waits only while a question is open. Owned by one worker.
 #pragma once
 
 #include <atomic>
@@ -29,7 +28,7 @@ namespace azimuth {
 class LoginUpstream;
 class Backend;
 
-// What Redis has said of a right counts for so long.
+// How long Redis's answer about a right stays valid.
 inline constexpr uint64_t kAnswerMsMax = 1'000;
 
 class LoginRule {
@@ -41,63 +40,63 @@ class LoginRule {
   // Asks for the first time.
   void start();
 
-  // Is the default user open? By an answer that counts.
+  // Whether the default user is open; nothing without a valid answer.
   std::optional<bool> open() const;
-  // May this client go on without AUTH? Nothing: nobody knows.
+  // Whether this client may run commands; nothing if that is not known.
   std::optional<bool> lets(Client& client);
-  // Somebody begins: he has connected, or sent RESET. He waits until it is known whether he is in.
+  // The client has connected or sent RESET. It waits until there is a valid answer.
   void begin(Client& client);
-  // The same in front of a command. True: the client waits, and comes again.
+  // The same before a command. True: the client waits, and the command is dispatched again.
   bool awaits(Client& client);
-  // How much a client may send before it is known: what it could if the last answer held.
+  // The last answer, even if expired. It sets the request size limits of undecided clients.
   bool seemed_open() const { return open_; }
 
-  // A new connection is on its way to Redis; it has said whether the default user is open.
-  void on_asked() { asked_changes_ = changes_.load(); }
+  // The asking connection begins its handshake; heard() brings the result.
+  void on_asked() { changes_at_question_ = changes_.load(); }
   void heard(bool open);
-  // ... and whoever has waited for that goes on.
+  // The handshake is over: waiting clients continue, or the question is repeated.
   void on_answered();
-  // What is known is as fresh as it will be: nobody waits any longer.
+  // Resumes all waiting clients, with or without a valid answer.
   void tell_known();
-  // There will be no answer for long.
+  // No answer is to be expected soon. Clients do not wait until on_back().
   void give_up();
-  // Redis is there again: who comes now waits for its answer.
+  // Redis is reachable again, so new clients wait for its answer.
   void on_back() {
-    if (std::exchange(given_up_, false)) tell_why({});
+    if (std::exchange(given_up_, false)) set_why_shut({});
   }
-  // A connection was lost: what is known may be another Redis's.
+  // A connection was lost, so the last answer may be from another Redis process.
   void doubt() { heard_ms_ = 0; }
-  // Users or settings have changed, perhaps. What follows the reply, anywhere in this process,
-  // meets the new rule.
+  // Users or settings may have changed: expires every worker's answer. Call it before replying, so
+  // that whatever follows the reply meets the new rule.
   static void on_change() { ++changes_; }
-  // How often that has been.
+  // The number of on_change() calls so far.
   static uint64_t changes() { return changes_.load(); }
 
-  // The reply for a client of whom nobody can say whether it needs AUTH.
+  // The error for a client while it is unknown whether it needs AUTH.
   std::string why_not_known();
-  // Why nobody can come in, in Redis's words; empty: they can, or it is not known why. Any thread.
+  // Redis's reason for turning connections away; empty if it gave none. Any thread may call it.
   static std::string why_shut();
 
-  // A password may be set by anyone, not only through azimuth.
+  // Asks again periodically, because a password can also be set directly at Redis.
   void on_tick(uint64_t now_ms);
 
  private:
   LoginUpstream& asker();
   void ask();
 
-  static void tell_why(std::string why);
+  static void set_why_shut(std::string why);
 
   inline static std::atomic<uint64_t> changes_{0};
   inline static std::mutex why_mutex_;
-  inline static std::string why_;
+  inline static std::string why_shut_;
   Worker& worker_;
   Backend& backend_;
   bool open_ = false;
   bool asking_ = false;
   bool given_up_ = false;
-  uint64_t asked_changes_ = 0;  // how many there had been when it was asked
-  uint64_t heard_changes_ = 0;
-  uint64_t heard_ms_ = 0;  // 0: no answer counts
+  uint64_t changes_at_question_ = 0;  // changes() when the question was sent
+  uint64_t changes_at_answer_ = 0;
+  uint64_t heard_ms_ = 0;  // 0: no valid answer
   uint64_t asked_ms_ = 0;
   std::vector<ClientRef> waiting_;
 };

@@ -9,8 +9,8 @@
 namespace azimuth {
 namespace {
 
-// Each 100 ms. Ten thousand clients that come back at once wait for five seconds each time, and
-// take less than a quarter of a core; a few hardly wait.
+// A tick is 100 ms. Ten thousand clients that reconnect at once then wait five seconds each time
+// and cost less than a quarter of a core, while a few hardly wait.
 constexpr size_t kDisconnectedPerTickMax = 200;
 
 constexpr uint64_t kAwayMsMin = 50;
@@ -43,16 +43,16 @@ bool Losses::hears_errors(const Client& client) const {
                             : worker_.settings().listen[client.listener].on_loss == OnLoss::kError;
 }
 
-bool Losses::tells(const Client& client, uint16_t command, bool blocks) const {
+bool Losses::gets_error(const Client& client, uint16_t command, bool blocks) const {
   return !blocks && (asks_azimuth(command) || hears_errors(client));
 }
 
 bool Losses::ends(const Upstream& upstream, const Entry& entry, Canned canned) {
   Client* const client = worker_.client(entry.client);
-  // (That the primary's node has no connection left is a limit, as Redis's `maxclients`: an error.)
+  // The connection limit of the primary's node is reported as an error, like Redis's `maxclients`.
   const bool limited = canned == Canned::kClusterDown && upstream.connector().over_limit();
   if (client == nullptr || !means_loss(canned) || limited ||
-      tells(*client, entry.command, entry.topic == Topic::kBlocking)) {
+      gets_error(*client, entry.command, entry.topic == Topic::kBlocking)) {
     return false;
   }
   canned == Canned::kClusterDown ? end_later(*client) : end(*client);
@@ -60,7 +60,7 @@ bool Losses::ends(const Upstream& upstream, const Entry& entry, Canned canned) {
 }
 
 bool Losses::ends_unknown(Client& client, uint16_t command, bool blocks) {
-  if (tells(client, command, blocks)) return false;
+  if (gets_error(client, command, blocks)) return false;
   end_later(client);
   return true;
 }
@@ -75,13 +75,12 @@ void Losses::end(Client& client) {
 void Losses::end_later(Client& client) {
   worker_.metrics().count_cut(CutReason::kUpstream);
   disown_requests(client);
-  client.wait = Wait::kAnswer;  // that nobody gives: it is not read any more
+  client.wait = Wait::kAnswer;  // no answer will come; this only stops reading
   leaving_.push_back(client.self);
 }
 
 void Losses::drop_gone(uint64_t away_ms) {
-  // (One that has only finished sending looks the same, and a connection to Redis that is lost may
-  // stand again at once.)
+  // Spare them in a brief outage: a client that has only shut down its sending side looks the same.
   if (away_ms < kAwayMsMin) return;
   worker_.clients().for_each([this](Client& each) {
     if (each.hung_up) worker_.clients().cut(each, CutReason::kClosed);
@@ -89,7 +88,7 @@ void Losses::drop_gone(uint64_t away_ms) {
 }
 
 void Losses::on_tick() {
-  // Clients that come back at once are no burden once Redis is there: then nobody is kept waiting.
+  // The rate is limited only while Redis is away; afterwards reconnecting clients are served.
   const auto away_ms = static_cast<uint64_t>(worker_.metrics().upstream_away_ms.get());
   drop_gone(away_ms);
   size_t most = away_ms != 0 ? kDisconnectedPerTickMax : leaving_.size();

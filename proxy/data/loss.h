@@ -1,14 +1,13 @@
-// What a client sees of a request that Redis has not answered and never will: their connection was
-// lost, or there has been no Redis for hold_timeout_ms.
+// Decides what a client sees of a request that Redis will never answer, because the connection was
+// lost or Redis has been away for hold_timeout_ms.
 //
-// As with a redis-server that dies or is not there: the client's connection ends. Libraries and job
-// queues know how to go on from that, while they take an error for Redis's verdict on the command.
-// The client gets what was answered before; of what it has asked for besides, nothing is sent any
-// more. An error tells those who want one (listen.on_loss, AZIMUTH ERRORS) and those who ask
-// azimuth itself; but nobody who blocks.
+// By default the client is disconnected, as by a redis-server that dies. Libraries and job queues
+// recover from that, whereas they take an error for Redis's verdict on the command. Earlier replies
+// are delivered, and its other requests are dropped. Clients that asked for errors (listen.on_loss,
+// AZIMUTH ERRORS) and AZIMUTH commands get an error instead; blocking commands never do.
 //
-// Clients that find no Redis may come back at once. So they are disconnected on the worker's ticks,
-// a limited number each time.
+// Clients that find no Redis may reconnect at once, so only a limited number are disconnected on
+// each tick.
 //
 // Owned by one worker.
 #pragma once
@@ -34,28 +33,28 @@ class Losses {
   Losses(const Losses&) = delete;
   Losses& operator=(const Losses&) = delete;
 
-  // Wants the client an error where Redis is lost?
+  // True if the client has asked for errors instead of being disconnected.
   bool hears_errors(const Client& client) const;
-  // Ends the connection of the request's client, if it is to hear in this way of the loss that
-  // `canned` stands for. False: the client is answered `canned`, or has gone.
+  // Disconnects the entry's client if that is how it learns of the loss `canned`. False: the client
+  // is to be answered `canned`, or has left.
   bool ends(const Upstream& upstream, const Entry& entry, Canned canned);
-  // The same for a client that nobody can let in: no Redis says whether it needs AUTH.
+  // The same for a client that cannot be admitted, because no Redis says whether it needs AUTH.
   bool ends_unknown(Client& client, uint16_t command, bool blocks);
-  // It is disconnected when it has taken what was answered.
+  // Disconnects the client once its earlier replies are flushed.
   void end(Client& client);
 
-  // Redis has been away for so long. Whoever has hung up has given up: nothing that he has asked
-  // for is to run when it is back.
+  // Cuts the clients that have hung up while Redis has been away for `away_ms`, so that their
+  // requests do not run when it returns.
   void drop_gone(uint64_t away_ms);
 
   void on_tick();
 
  private:
-  bool tells(const Client& client, uint16_t command, bool blocks) const;
+  bool gets_error(const Client& client, uint16_t command, bool blocks) const;
   void end_later(Client& client);
 
   Worker& worker_;
-  std::deque<ClientRef> leaving_;  // found no Redis, and wait for their end; some may have gone
+  std::deque<ClientRef> leaving_;  // to be disconnected on a tick; some may have left
 };
 
 }  // namespace azimuth

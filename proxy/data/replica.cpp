@@ -10,14 +10,14 @@
 namespace azimuth {
 namespace {
 
-// The timer runs while reads come, and for so long after.
+// The timer's period, and how long it keeps running after the last read.
 constexpr uint64_t kTendMs = 5;
-constexpr uint64_t kReadsComeMs = 2000;
-// A token may be ahead of the news that its epoch has begun.
+constexpr uint64_t kIdleAfterMs = 2000;
+// How long a token waits for this node to learn of its epoch.
 constexpr uint64_t kEpochWaitMs = 1000;
-// How long a replica elsewhere that did not answer is not tried again.
+// How long a remote replica is avoided after it failed to answer.
 constexpr uint64_t kAvoidMs = 1000;
-// A primary that has owed an answer for so long is busy, and no reads are counted there.
+// A primary that has owed a reply for this long is busy, and is sent no TOUCH.
 constexpr uint32_t kBusyUs = 20'000;
 // How long a user who may not TOUCH is not tried again.
 constexpr uint64_t kTouchDeniedMs = 60'000;
@@ -43,8 +43,8 @@ bool Replica::there() const {
 
 std::vector<Replica::Place> Replica::places_of(const Topology& topology) const {
   const NodeSettings& self = worker_.settings().node;
-  // (The same for all workers: a session that spans them need not wait for one replica to catch up
-  // with another.)
+  // All workers choose alike, so a session that spans them need not wait for one replica to catch
+  // up with another.
   const size_t salt = std::hash<std::string>{}(self.id);
   std::vector<Place> places;
   for (const int index : replicas_for(topology, self.zone, self.region, salt, avoided_)) {
@@ -68,7 +68,7 @@ std::vector<Replica::Place> Replica::places_of(const Topology& topology) const {
   return places;
 }
 
-// Who is read already keeps its seat.
+// A replica that is still wanted keeps its seat.
 void Replica::set_topology(const Topology& topology) {
   epoch_ = topology.epoch;
   const auto workers = static_cast<uint32_t>(worker_.settings().node.workers);
@@ -94,7 +94,7 @@ void Replica::set_topology(const Topology& topology) {
 
 void Replica::move(uint8_t seat, Place place) {
   places_[seat] = std::move(place);
-  said_[seat] = 0;
+  reported_offsets_[seat] = 0;
   ++generation_;
   const std::vector<ReplicaUpstream*> all = connections_;  // some may close
   for (ReplicaUpstream* each : all) {
@@ -107,18 +107,18 @@ void Replica::on_lost(uint8_t seat, bool failed) {
   if (!failed || places_[seat].near || !there(seat)) return;
   avoided_ = places_[seat].member;
   avoided_until_ms_ = worker_.now_ms() + kAvoidMs;
-  choose_anew_ = true;  // not here: whoever calls is in the middle of giving a connection up
+  choose_anew_ = true;  // on the timer: the caller is still closing a connection
   start_timer(true);
 }
 
 void Replica::on_offset(uint8_t seat, uint64_t offset) {
-  if (places_[seat].near || offset <= said_[seat]) return;
-  said_[seat] = offset;
+  if (places_[seat].near || offset <= reported_offsets_[seat]) return;
+  reported_offsets_[seat] = offset;
   on_applied();
 }
 
 uint64_t Replica::applied(uint8_t seat) const {
-  return places_[seat].near ? worker_.process().applied.of(epoch_) : said_[seat];
+  return places_[seat].near ? worker_.process().applied.of(epoch_) : reported_offsets_[seat];
 }
 
 ReplicaUpstream* Replica::connection(const Client& client, uint8_t seat) const {
@@ -134,14 +134,14 @@ ReplicaSight Replica::sight(const Client& client, uint8_t seat, const Scope::Sig
   sight.member = places_[seat].member;
   sight.reachable = there(seat) && upstream != nullptr && upstream->ready() &&
                     !upstream->retired() && !client.identity->denies_role(worker_.now_ms());
-  // (It is repeated at the primary should the replica fail.)
+  // A read must be retained, to be repeated at the primary if the replica fails.
   sight.too_long = bytes > kRetainedRequestBytesMax;
   if (!sight.too_long && sight.reachable) sight.reachable = upstream->can_retain(bytes);
   sight.applied = applied(seat);
   if (shared.replica == places_[seat].key) sight.applied = std::max(sight.applied, shared.applied);
   sight.current = freshness_.needed(epoch_, now, settings.reads.lag_ms_max);
   if (sight.current) *sight.current -= std::min(*sight.current, settings.reads.lag_bytes_max);
-  // (How many writes the primary has taken by this moment, only the primary knows.)
+  // A bound in writes cannot be checked here: only the primary knows its current count.
   if (client.session.consistency == Consistency::kBoundedStaleness &&
       !client.session.bound_in_writes) {
     sight.bound = freshness_.needed(epoch_, now, client.session.staleness_bound);
@@ -159,13 +159,13 @@ Replica::Pick Replica::look(const Client& client, uint8_t seat, const CommandRow
 
 Replica::Pick Replica::pick(const Client& client, const CommandRow* row, const SessionView& view,
                             const Scope::Sight& shared, bool blocks, size_t bytes) const {
-  const bool goes_on = client.inflight != 0 && client.upstream->role() == Role::kReplica;
+  const bool in_flight = client.inflight != 0 && client.upstream->role() == Role::kReplica;
   const bool roams = client.scope != nullptr || !minds_floor(view.consistency);
   uint8_t bound = roams ? kNoSeat : client.seat;
-  if (goes_on) bound = seat_of(*client.upstream);  // I7
+  if (in_flight) bound = seat_of(*client.upstream);  // I7
   if (bound == kNoSeat && !several()) bound = home_;
   if (bound != kNoSeat) return look(client, bound, row, view, shared, blocks, bytes);
-  // (Those that will stay where they read first are spread: they cannot be moved when need be.)
+  // Clients that will be bound to their first seat are spread by id, since they cannot move later.
   const size_t home = roams ? home_ : client.id % kReplicasReadMax;
   std::array<Equal, kReplicasReadMax> equals{};
   for (uint8_t seat = 0; seat < places_.size(); ++seat) {
@@ -174,50 +174,51 @@ Replica::Pick Replica::pick(const Client& client, const CommandRow* row, const S
     equals[seat] = {there(seat), upstream->gates().batch_open(), upstream->gates().owed(),
                     upstream->outstanding()};
   }
-  std::optional<Pick> instead;  // where nobody may: the reason, a replica's that may soon
+  std::optional<Pick> fallback;  // if no replica qualifies; preferably one that is only behind
   for (;;) {
     const int seat = least_outstanding(equals, home);
     if (seat < 0) break;
     const Pick each = look(client, static_cast<uint8_t>(seat), row, view, shared, blocks, bytes);
-    if (leads_there(each)) return each;
-    if (!instead || each.route.reason == Reason::kBehindFloor) instead = each;
+    if (goes_to_replica(each)) return each;
+    if (!fallback || each.route.reason == Reason::kBehindFloor) fallback = each;
     equals[static_cast<size_t>(seat)].may = false;
   }
-  return instead ? *instead : look(client, home_, row, view, shared, blocks, bytes);
+  return fallback ? *fallback : look(client, home_, row, view, shared, blocks, bytes);
 }
 
 Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
-  const bool goes_on = client.inflight != 0;
-  // I7. (One that did not read is left on a connection that has retired.)
-  if (goes_on && client.upstream != connection(client, seat_of(*client.upstream))) return nullptr;
+  const bool in_flight = client.inflight != 0;
+  // Replies are outstanding elsewhere (I7), perhaps on a connection retired for a slow reader.
+  if (in_flight && client.upstream != connection(client, seat_of(*client.upstream))) return nullptr;
   const Scope::Sight shared = Floors::shared_sight(client);
   const SessionView view = backend_.floors().view_of(client, shared);
   const Pick pick = this->pick(client, &row, view, shared, false, bytes);
   const Reason reason = pick.route.reason;
   if (there() && row.place == azimuth::Place::kAnywhere) {
-    read_ms_ = worker_.now_ms();
-    reader_ = client.identity;
+    last_read_ms_ = worker_.now_ms();
+    last_reader_ = client.identity;
     if (client.session.consistency == Consistency::kBoundedStaleness &&
         !client.session.bound_in_writes) {
-      shortest_ms_ = shortest_ms_ == 0 ? client.session.staleness_bound
-                                       : std::min(shortest_ms_, client.session.staleness_bound);
+      tightest_bound_ms_ = tightest_bound_ms_ == 0
+                               ? client.session.staleness_bound
+                               : std::min(tightest_bound_ms_, client.session.staleness_bound);
     }
     start_timer();
   }
-  // What others of its session had been shown when the read came is its own affair from now on.
+  // Adopt the scope's floor as of the read's arrival, so that a wait has a fixed goal.
   if (!view.untagged) client.session.floor = view.floor;
-  if (reason == Reason::kBehindFloor && !goes_on && !client.waited &&
+  if (reason == Reason::kBehindFloor && !in_flight && !client.waited &&
       worker_.settings().reads.wait_ms != 0) {
     wait(client, row, view, shared);
     return nullptr;
   }
   client.waited = false;
   worker_.metrics().count_read(reason);
-  if (!leads_there(pick)) return nullptr;
+  if (!goes_to_replica(pick)) return nullptr;
   ReplicaUpstream& upstream = *connection(client, pick.seat);
-  if (goes_on && client.upstream != &upstream)
-    return nullptr;  // it is owed replies by a retired one
-  // (What it sees at a level that minds no floor, none tells of, should it come to mind one.)
+  if (in_flight && client.upstream != &upstream)
+    return nullptr;  // a retired connection still owes it replies
+  // No floor records this read. Mark the floor incomplete, in case the client changes its level.
   if (several() && !minds_floor(view.consistency)) client.sightings = 0;
   client.seat = pick.seat;
   const bool any = client.session.consistency == Consistency::kEventual;
@@ -232,7 +233,7 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   return &upstream;
 }
 
-// Until a replica is at the read's floor, for a little while.
+// Makes the client wait until a replica has reached its floor, for at most reads.wait_ms.
 void Replica::wait(Client& client, const CommandRow& row, const SessionView& view,
                    const Scope::Sight& shared) {
   const uint8_t bound = client.scope != nullptr ? kNoSeat : client.seat;
@@ -244,13 +245,13 @@ void Replica::wait(Client& client, const CommandRow& row, const SessionView& vie
     if (!there(seat) || (bound != kNoSeat && seat != bound)) continue;
     if (places_[seat].near) {
       worker_.process().applied.want(worker_.index(), view.floor.offset);
-      // It may have been applied in between, and nobody would wake us.
+      // If the offset was applied just before want(), nobody else would wake this worker.
       if (worker_.process().applied.of(epoch_) >= view.floor.offset) worker_.wake();
       continue;
     }
     const ReplicaSight seen = sight(client, seat, shared);
     if (decide(backend_.topology(), view, &row, seen).reason == Reason::kBehindFloor) {
-      connection(client, seat)->require(0, true);  // it is asked
+      connection(client, seat)->require(0, true);  // asks for its offset
     }
   }
 }
@@ -261,7 +262,7 @@ void Replica::wait_for_epoch(Client& client, uint64_t epoch) {
   start_timer();
 }
 
-// Behind a floor of another epoch nobody waits: it is carried over, or the primary is asked.
+// False for a floor of another epoch: that is carried over, or the read goes to the primary.
 bool Replica::has_reached(uint8_t seat, const Position& floor) const {
   if (seat != kNoSeat) return floor.epoch == epoch_ && floor.offset <= applied(seat);
   for (uint8_t each = 0; each < places_.size(); ++each) {
@@ -304,14 +305,14 @@ void Replica::on_timer() {
   }
   if (std::exchange(choose_anew_, false)) set_topology(backend_.topology());
   if (!waiters_.empty()) on_applied();
-  // A worker that stood still itself takes no replica for silent: the answers may be there.
+  // After this worker has stalled, a replica may only seem silent: its replies may be unread.
   const bool stood_still = now - std::exchange(ticked_ms_, now) > 5 * kTendMs;
   if (!stood_still) {
     const std::vector<ReplicaUpstream*> all = connections_;  // some may close
     for (ReplicaUpstream* each : all) each->tend();
   }
-  if (now - read_ms_ > kReadsComeMs && waiters_.empty() && avoided_ < 0) {
-    shortest_ms_ = 0;
+  if (now - last_read_ms_ > kIdleAfterMs && waiters_.empty() && avoided_ < 0) {
+    tightest_bound_ms_ = 0;
     uv_timer_stop(&timer_);
     return;
   }
@@ -319,7 +320,7 @@ void Replica::on_timer() {
   if (there()) ask_for_proof();
 }
 
-// Those whom their user's rights forbid it count nowhere: it is told once.
+// Reads of a user who may not TOUCH are not counted for eviction. Logged once.
 void Replica::on_touch_denied(Identity& reader) {
   if (std::exchange(reader.touch_denied_until_ms, worker_.now_ms() + kTouchDeniedMs) != 0) return;
   log_warning("touch_denied", {{"user", reader.user},
@@ -342,18 +343,19 @@ void Replica::count_reads() {
 
 void Replica::ask_for_proof() {
   const uint64_t now = worker_.now_ms();
-  // (An identity may be gone by now; then another reader will come.)
-  Identity* const reader = backend_.pool().known(reader_);
+  // If the identity is gone, the next read names another.
+  Identity* const reader = backend_.pool().known(last_reader_);
   if (reader == nullptr) return;
   uint64_t every = kProofEveryMs;
-  if (shortest_ms_ != 0) every = std::clamp<uint64_t>(shortest_ms_ / 2, kProofEveryMsLeast, every);
+  if (tightest_bound_ms_ != 0)
+    every = std::clamp<uint64_t>(tightest_bound_ms_ / 2, kProofEveryMsLeast, every);
   const bool due = !reader->denies_role(now) && now - asked_ms_ >= every;
   for (uint8_t seat = 0; seat < places_.size(); ++seat) {
     if (!there(seat)) continue;
     auto& replica =
         static_cast<ReplicaUpstream&>(backend_.pool().shared(*reader, Role::kReplica, seat));
     if (!replica.ready()) replica.tend();
-    // How far it is: nobody pushes it.
+    // A remote replica's offset is not pushed, so poll it.
     if (due && !places_[seat].near && replica.ready()) replica.require(0, true);
   }
   if (!due) return;

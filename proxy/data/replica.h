@@ -56,15 +56,15 @@ class Replica {
   explicit Replica(Backend& backend);
   void close() { uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr); }
 
-  // Where it is.
+  // The replica in one seat.
   struct Place {
-    int member = -1;  // of the topology; -1: there is none
+    int member = -1;  // index in the topology; -1: the seat is empty
     bool near = false;
     std::uint64_t epoch = 0;
     std::uint16_t port = 0;  // that its Redis replicates from in this epoch
-    std::uint64_t key = 0;   // of all these: what one of its sessions has seen, another can name
-    std::string node;        // not near
-    SocketAddress address;   // ... of its node's peer endpoint
+    std::uint64_t key = 0;   // hash of member, port and epoch; the same on all workers
+    std::string node;        // if not near: the node's id
+    SocketAddress address;   // if not near: the node's peer endpoint
 
     friend bool operator==(const Place& a, const Place& b) {
       return a.member == b.member && a.near == b.near && a.epoch == b.epoch && a.port == b.port &&
@@ -76,15 +76,14 @@ class Replica {
   const Place& place(std::uint8_t seat) const { return places_[seat]; }
   bool there(std::uint8_t seat) const { return places_[seat].member >= 0; }
   bool there() const;
-  // Several are read, and what was seen at one need not be applied at the other.
+  // Two replicas are in use, so one may lack what a client has seen at the other.
   bool several() const { return there(0) && there(1); }
   std::uint32_t generation() const { return generation_; }
 
-  // The connection for a read of `bytes`: null where it goes to the primary. Or the client waits
-  // (Wait::kApplied) until its floor is applied here, for a little while. Counts the reason.
+  // Returns the connection for a read of `bytes`, and counts the reason. Null: the read goes to the
+  // primary, or the client now waits briefly (Wait::kApplied) for a replica to reach its floor.
   Upstream* choose(Client& client, const CommandRow& row, std::size_t bytes);
-  // Where a client's read would go by what is known at this moment (`row`: null where the command
-  // is not known).
+  // Where a read would go right now. pick() changes nothing; `row` is null for an unknown command.
   struct Pick {
     std::uint8_t seat = 0;
     Route route;
@@ -95,22 +94,22 @@ class Replica {
 
   Freshness& freshness() { return freshness_; }
   const Freshness& freshness() const { return freshness_; }
-  // Which reads are to count at the primary as well.
+  // The reads that are reported to the primary by TOUCH, for its eviction policy.
   ReadSample& sample() { return sample_; }
-  // A connection to it has ended: the next one may be to another process. `failed`: it did not
-  // answer; for a second another one of the region is read.
+  // A connection to the replica has ended, so the next may reach another process. If it `failed` to
+  // answer, a remote replica is avoided for a second.
   void on_lost(std::uint8_t seat, bool failed);
-  // It says how far it is.
+  // The replica has reported its offset.
   void on_offset(std::uint8_t seat, std::uint64_t offset);
-  // The primary's Redis has refused it that its reads count.
+  // The primary has refused this user's TOUCH.
   void on_touch_denied(Identity& reader);
-  // Whoever waits for what is applied by now goes on.
+  // Resumes the clients whose floor has been applied, or whose time is up.
   void on_applied();
-  // All connections to replicas, also of those that are read no more.
+  // All connections to replicas, including replicas that have lost their seat.
   std::vector<ReplicaUpstream*>& connections() { return connections_; }
-  // The timer runs, and looks after the connections.
+  // True while the timer that tends the connections is running.
   bool awake() const { return uv_is_active(reinterpret_cast<const uv_handle_t*>(&timer_)) != 0; }
-  // The client waits (Wait::kApplied) until this node has heard of `epoch`, for a little while.
+  // Makes the client wait briefly (Wait::kApplied) for this node to learn of `epoch`.
   void wait_for_epoch(Client& client, std::uint64_t epoch);
 
  private:
@@ -120,8 +119,8 @@ class Replica {
                      std::size_t bytes = 0) const;
   Pick look(const Client& client, std::uint8_t seat, const CommandRow* row, const SessionView& view,
             const Scope::Sight& shared, bool blocks, std::size_t bytes) const;
-  // Its read is answered by the replica itself.
-  bool leads_there(const Pick& pick) const {
+  // True if the route leads to the seat's replica.
+  bool goes_to_replica(const Pick& pick) const {
     return there(pick.seat) && pick.route.member == places_[pick.seat].member;
   }
   std::vector<Place> places_of(const Topology& topology) const;
@@ -139,9 +138,9 @@ class Replica {
   uv_timer_t timer_{};
   std::uint64_t epoch_ = 0;
   std::array<Place, kReplicasReadMax> places_;  // by seat
-  std::uint8_t home_ = 0;                       // the seat of the one that this node prefers
-  // The offset that another node's has shown, in this epoch.
-  std::array<std::uint64_t, kReplicasReadMax> said_{};
+  std::uint8_t home_ = 0;                       // the seat that this node prefers
+  // By seat: the highest offset that a remote replica has reported in this epoch.
+  std::array<std::uint64_t, kReplicasReadMax> reported_offsets_{};
   std::uint32_t generation_ = 1;
   int avoided_ = -1;
   std::uint64_t avoided_until_ms_ = 0;
@@ -149,10 +148,10 @@ class Replica {
   Freshness freshness_;
   ReadSample sample_;
   std::uint64_t ticked_ms_ = 0;
-  std::uint64_t read_ms_ = 0;      // when a read last came that could have gone here
-  Identity* reader_ = nullptr;     // on whose behalf
-  std::uint64_t asked_ms_ = 0;     // for a proof
-  std::uint32_t shortest_ms_ = 0;  // staleness bound of late; 0: none
+  std::uint64_t last_read_ms_ = 0;       // of a read that a replica could have answered
+  Identity* last_reader_ = nullptr;      // that read's identity
+  std::uint64_t asked_ms_ = 0;           // when the primary was last asked for its offset
+  std::uint32_t tightest_bound_ms_ = 0;  // of recent bounded-staleness reads; 0: none
   struct Waiter {
     ClientRef client;
     Position floor;

@@ -18,12 +18,12 @@ namespace azimuth {
 class ScriptCache {
  public:
   using Body = std::shared_ptr<const std::string>;
-  // How a script came to Redis. Some programs write a new text for each EVAL: those take no room
-  // from what was loaded on purpose.
+  // Each origin has its own budget, so that programs that generate a new text for every EVAL do not
+  // evict what SCRIPT LOAD brought.
   enum class Origin : uint8_t { kLoaded, kEvaluated };
 
-  // The primary's Redis has this script. The oldest are forgotten beyond
-  // kRememberedScriptsBytesMax, or kEvaluatedScriptsBytesMax.
+  // Records a script that the primary has. The oldest are evicted above kRememberedScriptsBytesMax
+  // or kEvaluatedScriptsBytesMax.
   void remember(std::string_view sha, Body body, Origin origin = Origin::kLoaded) {
     const std::string key = lower(sha);
     Shelf& shelf = origin == Origin::kLoaded ? loaded_ : evaluated_;
@@ -31,7 +31,7 @@ class ScriptCache {
     shelf.put(key, std::move(body), redis_run_);
   }
 
-  // SCRIPT FLUSH: they are gone because somebody wanted that.
+  // For SCRIPT FLUSH: flushed scripts must not be loaded again.
   void clear() {
     loaded_.clear();
     evaluated_.clear();
@@ -40,7 +40,7 @@ class ScriptCache {
   // A connection was lost: Redis may be another process now, with no scripts.
   void doubt_all() { ++redis_run_; }
 
-  // EVAL has brought it before.
+  // True if this text is remembered from an earlier EVAL.
   bool has_evaluated(std::string_view body) const { return evaluated_.bodies.contains(body); }
 
   // The body, if the primary's Redis may have lost this script.
@@ -83,11 +83,11 @@ class ScriptCache {
       order.clear();
       bytes = 0;
     }
-    // (A short one takes more room than its text.)
+    // Includes the bookkeeping, which dominates for short scripts.
     static size_t cost(const std::string& body) { return body.size() + 256; }
 
     std::unordered_map<std::string, Script> scripts;
-    std::unordered_set<std::string_view> bodies;  // the same, by their text
+    std::unordered_set<std::string_view> bodies;  // the texts of `scripts`
     std::deque<std::string> order;
     size_t bytes = 0;
     size_t bytes_max;

@@ -9,8 +9,8 @@
 namespace azimuth {
 namespace {
 
-// It cannot go on before it has read: a request of its own waits, or the kernel holds one.
-bool has_more_to_say(const Client& client) {
+// True if the client waits with further requests pending, in our buffer or the kernel's.
+bool has_pending_requests(const Client& client) {
   return client.wait != Wait::kNone && (client.input != nullptr || client.wire.has_input());
 }
 
@@ -49,10 +49,10 @@ void Unread::stop_timer() {
 bool Unread::keeps_more_for(const Client& client) const {
   const auto found = slow_.find(client.self.index);
   if (found == slow_.end() || (!found->second.sends && client.wait == Wait::kNone)) return false;
-  // What is on its way when reading stops has to find room, too.
+  // Leave room for replies that are under way when reading stops.
   const uint64_t most = worker_.settings().limits.client_output_bytes_max;
   if (client.unread >= most - std::min(most / 4, uint64_t{kClientOutputHighBytes})) return false;
-  // Most of the room is for those who take nothing: others go on without it, if more slowly.
+  // Clients that read nothing get most of the room. The others progress without it, only slower.
   const bool stands_still = now_ms() - found->second.taken_ms >= kStandsStillMs;
   return bytes_ < (stands_still ? share() / 4 * 3 : share() / 4);
 }
@@ -64,23 +64,23 @@ bool Unread::absorbs(const Client& client) const {
 
 bool Unread::admits(Client& client) {
   client.wait = Wait::kOutput;
-  if (client.unread <= kClientOutputHighBytes) return false;  // the rest may leave with this turn
+  if (client.unread <= kClientOutputHighBytes) return false;  // this turn's flush may clear it
   slow_[client.self.index].sends = true;
   if (!keeps_more(client)) return false;
-  read_on(client);
-  // What it is owed from now on is to be in nobody else's way: it gets a connection of its own.
+  resume_reading(client);
+  // Move the client to its own connection, where its replies delay nobody else.
   client.large_credit = std::max<uint8_t>(client.large_credit, 1);
   const bool shares = client.inflight != 0 && client.upstream != client.dedicated;
   client.wait = shares ? Wait::kDrain : Wait::kNone;
   return !shares;
 }
 
-void Unread::read_on(Client& client) const {
+void Unread::resume_reading(Client& client) const {
   if (client.dedicated != nullptr) client.dedicated->pause_reading(!keeps_more(client));
   if (client.inflight != 0 && client.upstream != nullptr) client.upstream->check_front_reads();
 }
 
-// Those that wait go on where there is room by now, or have waited in vain.
+// Resumes the waiting clients for which there is room now, and cuts those that are deadlocked.
 void Unread::on_timer() {
   std::vector<Slow> waiting;
   for (const auto& [index, slow] : slow_) {
@@ -91,9 +91,9 @@ void Unread::on_timer() {
     Client* const client = worker_.client(slow.client);
     if (client == nullptr) continue;
     if (keeps_more(*client)) {
-      read_on(*client);
+      resume_reading(*client);
       if (client->wait == Wait::kOutput) worker_.clients().resume(*client);
-    } else if (now_ms() - slow.taken_ms >= kDeafMsMax && has_more_to_say(*client)) {
+    } else if (now_ms() - slow.taken_ms >= kDeafMsMax && has_pending_requests(*client)) {
       log_warning("client_cut",
                   {{"reason", "output-limit"}, {"id", client->id}, {"bytes", client->unread}});
       worker_.clients().cut(*client, CutReason::kOutputLimit);

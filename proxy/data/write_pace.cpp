@@ -51,7 +51,7 @@ bool WritePace::wait(Client& client, uint64_t bytes) {
   return true;
 }
 
-// Those that are due within an eighth of the delay go along: one turn of the loop for many.
+// Clients that are due within an eighth of the delay are released too, to save wake-ups.
 void WritePace::release_due(uint64_t now) {
   const uint64_t by = now + delay_us_ / 8;
   while (!waiting_.empty() && waiting_.front().since_us + delay_us_ <= by) {

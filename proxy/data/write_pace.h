@@ -35,22 +35,22 @@ class WritePace {
   void renew();
   bool on() const { return delay_us_ != 0; }
   bool admits(const Client& client) const { return delay_us_ == 0 || client.paced_bytes != 0; }
-  // The client has sent so many bytes on.
+  // Deducts forwarded bytes from what the client's last wait has earned it.
   void spend(Client& client, size_t bytes) const {
     client.paced_bytes -=
         bytes < client.paced_bytes ? static_cast<uint32_t>(bytes) : client.paced_bytes;
   }
-  // Its Wait::kPace begins, for a request of so many bytes. False: there is no timer to be had, and
-  // so no wait.
+  // Makes the client wait (Wait::kPace) for a request of `bytes`. False: no timer is available, and
+  // the client continues.
   bool wait(Client& client, uint64_t bytes);
-  // Before the loop ends.
+  // Must be called before the loop ends.
   void close();
 
  private:
   struct Waiter {
     ClientRef client;
-    uint64_t began_us, since_us;  // its wait, and that of this piece
-    uint64_t pieces;              // to be waited for, with this one
+    uint64_t began_us, since_us;  // start of the whole wait, and of the current piece's
+    uint64_t pieces;              // left to wait for, including the current one
   };
 
   void release_due(uint64_t now_us);
@@ -61,9 +61,9 @@ class WritePace {
   Backend& backend_;
   uint32_t own_delay_us_ = 0;
   uint32_t delay_us_ = 0;
-  std::deque<Waiter> waiting_;  // by when they came, which is the order in which they are due
+  std::deque<Waiter> waiting_;  // in order of arrival, and so of deadline
   uv_poll_t* poll_ = nullptr;
-  int timer_fd_ = -1;  // the loop's own timers know no less than a millisecond
+  int timer_fd_ = -1;  // libuv's timers cannot go below a millisecond
   bool closed_ = false;
 };
 

@@ -1,15 +1,14 @@
-// Asks a fresh connection to this node's own Redis which process is at its other end, before
-// anything of a client's goes there: a redis-server that a supervisor has started again at once
-// listens where the promoted one did, and may be empty (I3). A connection stays with its process,
-// so it is asked once.
+// Finds out which process a new connection to the local Redis has reached, before any client's
+// request is sent on it. A redis-server that a supervisor has restarted listens at the promoted
+// one's address, and may be empty (I3). A connection never changes its process, so one check is
+// enough.
 //
-// The question is this node's, so it is asked as this node's own user; RESET then makes the
-// connection what a fresh one is, whatever its client may do (server.c, resetCommand, of Redis 7).
-// Redis 6.0 has no RESET: where it takes a login nobody is asked (Lease::kAnyProcess), and what
-// keeps writes out of a Redis that has started again is the fence that it starts with.
+// The node's own user asks INFO, which a client's may not be allowed. RESET then logs it out (Redis
+// 7, server.c, resetCommand). Redis 6.0 has no RESET, so with a password the check is skipped
+// (Lease::kAnyProcess), and only the fence that Redis starts with keeps writes out.
 //
-// Invariants: proven only if INFO names a run_id and RESET, where one was sent, was not refused; a
-// login of this node's is never left to a client. Owned by whoever made the connection.
+// Invariant: kAnswered only if INFO named a run_id and any RESET succeeded, so no client inherits
+// the node's login. Pure; owned by whoever made the connection.
 #pragma once
 
 #include <cstddef>
@@ -21,32 +20,32 @@
 
 namespace azimuth {
 
-// A run_id as the lease has it.
+// Hashes a run_id into the process number that the lease stores.
 std::uint64_t process_of(std::string_view run_id);
 
 class RedisProof {
  public:
   enum class State : std::uint8_t { kAsked, kAnswered, kRefused };
 
-  // An empty password: Redis's default user asks.
+  // With an empty password, the default user asks.
   RedisProof(std::string_view username, std::string_view password);
 
-  // What goes in front of everything else.
+  // The first bytes to send on the connection.
   const std::string& request() const { return request_; }
-  // Takes what answers it, and no byte more; how many.
+  // Consumes the replies to request() and nothing behind them. Returns the bytes used.
   std::size_t feed(const char* p, std::size_t n);
 
   State state() const { return state_; }
-  // kAnswered: who it is.
+  // In kAnswered: process_of() the server's run_id.
   std::uint64_t process() const { return process_; }
-  // kRefused: in Redis's words.
+  // In kRefused: the reason, usually Redis's error.
   const std::string& why() const { return why_; }
 
  private:
   void take(std::string_view reply);
 
   bool logs_in_;
-  std::uint8_t replies_ = 0;  // that have come
+  std::uint8_t replies_ = 0;  // received so far
   State state_ = State::kAsked;
   std::uint64_t process_ = 0;
   ReplyCursor cursor_;
