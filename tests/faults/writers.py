@@ -63,6 +63,9 @@ class Writer(threading.Thread):
             try:
                 self.client = node.client(timeout=self.patience)
                 reply = self.client.cmd("AZIMUTH", "DURABILITY", self.durability)
+                if str(reply).startswith("CLUSTERDOWN"):  # the outage has outlasted hold_timeout_ms
+                    self.client.close()
+                    raise ConnectionRefusedError(reply)
                 assert reply == "OK", f"writer {self.number}: AZIMUTH DURABILITY: {reply!r}"
                 return
             except (OSError, Closed):
