@@ -22,13 +22,13 @@ Peers::Peers(Worker& worker) : worker_(worker) {
     }
     return std::nullopt;
   });
-  links_->on_pace_changed([&] { backend.pace().renew(); });
-  links_->set_quorum(process.lease.quorum);
-  links_->set_safe(process.lease, [&] {
+  links_->news().on_pace_changed([&] { backend.pace().renew(); });
+  links_->news().set_quorum(process.lease.quorum);
+  links_->news().set_safe(process.lease, [&] {
     backend.voters().prompt();
     worker.wake();
   });
-  links_->on_safe_changed([&] { worker.wake(); });
+  links_->news().on_safe_changed([&] { worker.wake(); });
 }
 
 void Peers::apply_settings() {

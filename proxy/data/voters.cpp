@@ -25,7 +25,7 @@ std::optional<unsigned> Voters::count() {
   if (seen != seen_) {
     const unsigned largest = seen.since(std::exchange(seen_, seen));
     backend_.pool().for_each([largest](Upstream& each) { each.on_quorum_count(largest); });
-    if (Links* const links = worker_.peers().links()) links->look_at_quorum();
+    if (Links* const links = worker_.peers().links()) links->news().look_at_quorum();
   }
   if (seen.raises == 0 && backend_.clustered()) return std::nullopt;
   return seen.now;
@@ -50,7 +50,7 @@ void Voters::await(Upstream& upstream, uint64_t offset) {
 
 void Voters::on_progress() {
   Links* const links = worker_.peers().links();
-  if (links != nullptr && links->tell_safe()) {  // other nodes wait for the next step
+  if (links != nullptr && links->news().tell_safe()) {  // other nodes wait for the next step
     Applied& safe = worker_.process().lease.safe;
     const Position reported = safe.get();
     safe.want(worker_.index(), reported.offset + 1);

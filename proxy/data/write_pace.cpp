@@ -23,7 +23,7 @@ WritePace::WritePace(Backend& backend) : worker_(backend.worker()), backend_(bac
 
 void WritePace::set_own(uint32_t delay_us) {
   own_delay_us_ = delay_us;
-  if (Links* const links = worker_.peers().links()) links->set_pace(delay_us);
+  if (Links* const links = worker_.peers().links()) links->news().set_pace(delay_us);
   renew();
 }
 
@@ -34,7 +34,7 @@ void WritePace::renew() {
     // The primary's settings may differ. No write waits longer than this node's hold timeout.
     const uint64_t most_us = uint64_t{worker_.settings().hold.timeout_ms} * 1000;
     delay_us = static_cast<uint32_t>(
-        std::min<uint64_t>(worker_.peers().links()->pace_us(target.address), most_us));
+        std::min<uint64_t>(worker_.peers().links()->news().pace_us(target.address), most_us));
   }
   if (std::exchange(delay_us_, delay_us) == delay_us) return;
   worker_.metrics().write_delay_now_us.set(delay_us);

@@ -17,10 +17,6 @@
 namespace azimuth {
 namespace {
 
-// A link that has heard nothing for so long gives its buffers back. Less than the time between two
-// pings, so that streams that wait for something do not keep them.
-constexpr std::uint64_t kQuietMs = kLinkPingMs / 2;
-
 void set_unsent_mark(int fd) {
   // The kernel takes no more than this beyond what is on its way: what waits waits here, where
   // streams take turns.
@@ -33,17 +29,11 @@ void set_unsent_mark(int fd) {
 Link::Link(Links& links, std::string name, bool opener)
     : links_(links), name_(std::move(name)), opener_(opener) {}
 
-Link::~Link() { close_socket(); }
-
 void Link::start(int fd, std::uint64_t now_ms) {
-  fd_ = fd;
-  tune(fd_, 0);  // the link's own heartbeat is quicker than the kernel's
-  set_unsent_mark(fd_);
-  poll_ = new uv_poll_t;
-  poll_->data = this;
-  uv_poll_init(links_.loop(), poll_, fd_);
-  deadline_ms_ = now_ms + (opener_ ? kLinkMakeMsMax : kLinkAcceptMsMax);
-  heard_ms_ = used_ms_ = now_ms;
+  tune(fd, 0);  // the link's own heartbeat is quicker than the kernel's
+  set_unsent_mark(fd);
+  socket_.open(links_.loop(), fd, this);
+  timeouts_.start(opener_, now_ms);
   if (!opener_) {
     secure();
   }
@@ -55,13 +45,13 @@ void Link::start(int fd, std::uint64_t now_ms) {
 void Link::on_poll(uv_poll_t* handle, int status, int events) {
   auto* self = static_cast<Link*>(handle->data);
   if (self->state_ == State::kConnecting) {
-    const int known = connect_result(self->fd_);
+    const int known = connect_result(self->socket_.fd());
     const int rc = known != 0 || status >= 0 ? known : status;
     if (rc != 0) return self->die(LinkFault::kConnect, std::strerror(-rc));
     return self->on_connected();
   }
   if (status < 0) {
-    const int known = connect_result(self->fd_);
+    const int known = connect_result(self->socket_.fd());
     return self->die(LinkFault::kClosed, known != 0 ? std::strerror(-known) : uv_strerror(status));
   }
   if ((events & UV_READABLE) != 0) self->on_readable();
@@ -82,18 +72,16 @@ void Link::secure() {
 
 void Link::on_readable() {
   std::vector<char>& wire = links_.wire_;
-  const ssize_t n = ::recv(fd_, wire.data(), wire.size(), 0);
+  const ssize_t n = ::recv(socket_.fd(), wire.data(), wire.size(), 0);
   if (n <= 0) {
     if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR)) return;
     // Who connects and goes without a word is a probe of the port, or was in a crowd.
-    const bool stranger = state_ == State::kSecuring && heard_;
+    const bool stranger = state_ == State::kSecuring && timeouts_.ever_heard();
     return die(stranger ? LinkFault::kUnsafe : LinkFault::kClosed,
                n == 0 ? "closed by the peer" : std::strerror(errno));
   }
-  heard_ = grown_ = true;
-  heard_ms_ = links_.now_ms();
+  timeouts_.on_bytes(links_.now_ms());
   links_.metrics().bytes_in.add(static_cast<std::uint64_t>(n));
-  wire_in_ += static_cast<std::size_t>(n);
   channel_->receive({wire.data(), static_cast<std::size_t>(n)});
   while (!dead()) {
     if (unpacking_ != nullptr) {
@@ -107,9 +95,7 @@ void Link::on_readable() {
     links_.receive_buffer().received(got);
     consume(space.block, space.data, space.data + got);
   }
-  if (traffic_ == nullptr) return;
-  traffic_->in.add(turn_in_, std::exchange(wire_in_, 0));
-  turn_in_ = {};
+  meter_.book_in(static_cast<std::size_t>(n));
 }
 
 // The channel's state may have changed, and it may have something to say.
@@ -130,10 +116,9 @@ void Link::after_channel() {
         offered_ = offers_packing();
         hello.packs = offered_ ? kPackFormat : 0;
         // Straight to the channel: what waits in plain_ waits for the answer to this.
-        const std::string payload = encode(hello);
-        std::string frame(kFrameHeaderBytes, '\0');
-        write_frame_header(frame.data(), FrameType::kHello, 0, payload.size());
-        channel_->write(frame + payload);
+        FrameWriter frame;
+        frame.put(FrameType::kHello, 0, encode(hello));
+        channel_->write(frame.bytes());
       }
       break;
     case SecureChannel::State::kFailed:
@@ -153,7 +138,7 @@ void Link::flush() {
     if (channel_->wire().empty() && up() && !plain_.empty()) put_on_channel();
     const std::string_view wire = channel_->wire();
     if (wire.empty()) break;
-    const ssize_t n = ::send(fd_, wire.data(), wire.size(), MSG_NOSIGNAL);
+    const ssize_t n = ::send(socket_.fd(), wire.data(), wire.size(), MSG_NOSIGNAL);
     if (n < 0) {
       if (errno == EINTR) continue;
       if (errno != EAGAIN && errno != EWOULDBLOCK) {
@@ -176,12 +161,10 @@ void Link::put_on_channel() {
   if (packing_ != nullptr) {
     pack_turn();
   } else {
-    channel_->write(plain_);
+    channel_->write(plain_.bytes());
   }
-  traffic_->out.add(turn_out_, channel_->wire().size());
-  turn_out_ = {};
+  meter_.book_out(channel_->wire().size());
   plain_.clear();
-  last_data_at_ = SIZE_MAX;
 }
 
 void Link::on_writable() {
@@ -199,26 +182,11 @@ void Link::mark_dirty() {
 }
 
 void Link::update_poll() {
-  if (poll_ == nullptr) return;
   const bool connecting = state_ == State::kConnecting;
   const bool feed = up() && !starving_.empty();
   const int events = (connecting || reading_stopped_ ? 0 : UV_READABLE) |
                      (connecting || want_write_ || feed ? UV_WRITABLE : 0);
-  if (events == poll_events_) return;
-  poll_events_ = events;
-  if (events == 0) {
-    uv_poll_stop(poll_);
-  } else {
-    uv_poll_start(poll_, events, on_poll);
-  }
-}
-
-void Link::close_socket() {
-  if (poll_ != nullptr) {
-    uv_close(reinterpret_cast<uv_handle_t*>(std::exchange(poll_, nullptr)),
-             [](uv_handle_t* handle) { delete reinterpret_cast<uv_poll_t*>(handle); });
-  }
-  if (fd_ >= 0) ::close(std::exchange(fd_, -1));
+  socket_.watch(events, on_poll);
 }
 
 // --- time --------------------------------------------------------------------------------------
@@ -226,27 +194,23 @@ void Link::close_socket() {
 void Link::on_tick(std::uint64_t now_ms) {
   if (packing_ != nullptr || unpacking_ != nullptr) tick_packing(now_ms);
   if (unfinished()) {
-    if (now_ms >= deadline_ms_) die(LinkFault::kTimeout, "no answer in time");
+    if (timeouts_.handshake_overdue(now_ms)) die(LinkFault::kTimeout, "no answer in time");
     return;
   }
-  if (streams_.empty()) {
-    // The side that made the link ends it; the other one only when that does not happen.
-    const std::uint64_t idle_max = opener_ ? kLinkIdleMsMax : kLinkIdleMsMax * 2;
-    if (now_ms - used_ms_ >= idle_max) return die(LinkFault::kIdle, "no streams");
-  } else {
-    used_ms_ = now_ms;
-    // (While it had no streams it said nothing, and that was no silence.)
-    const std::uint64_t silent_ms = now_ms - std::max(heard_ms_, asked_ms_);
-    if (silent_ms >= kLinkSilentMsMax) return die(LinkFault::kTimeout, "silent");
-    if (silent_ms >= kLinkPingMs && now_ms - pinged_ms_ >= kLinkPingMs) {
-      pinged_ms_ = now_ms;
+  switch (timeouts_.on_tick(now_ms, !streams_.empty())) {
+    case LinkTimeouts::Due::kCloseIdle:
+      return die(LinkFault::kIdle, "no streams");
+    case LinkTimeouts::Due::kCloseSilent:
+      return die(LinkFault::kTimeout, "silent");
+    case LinkTimeouts::Due::kPing:
       put_frame(FrameType::kPing, 0, {});
-    }
+      break;
+    case LinkTimeouts::Due::kNothing:
+      break;
   }
-  if (!opener_) tell_pace(now_ms);
-  if (grown_ && plain_.empty() && now_ms - heard_ms_ >= kQuietMs) {
-    grown_ = false;
-    std::string().swap(plain_);
+  if (!opener_) links_.news().tell_pace(*this);
+  if (plain_.empty() && timeouts_.fell_quiet(now_ms)) {
+    plain_.shrink();
     channel_->shrink();
   }
 }
@@ -255,7 +219,7 @@ void Link::die(LinkFault fault, std::string_view why) {
   if (dead()) return;
   const bool was_up = up();
   state_ = State::kDead;
-  close_socket();
+  socket_.close();
   end_packing();
   last_found_ = nullptr;
   starving_.clear();

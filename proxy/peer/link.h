@@ -27,8 +27,12 @@
 
 #include "proxy/base/buffer.h"
 #include "proxy/peer/frame.h"
+#include "proxy/peer/frame_writer.h"
 #include "proxy/peer/link_packing.h"
+#include "proxy/peer/link_timeouts.h"
 #include "proxy/peer/link_traffic.h"
+#include "proxy/peer/polled_socket.h"
+#include "proxy/peer/primary_news.h"
 #include "proxy/peer/tls.h"
 
 namespace azimuth {
@@ -152,7 +156,6 @@ enum class LinkFault : std::uint8_t {
 class Link {
  public:
   Link(Links& links, std::string name, bool opener);
-  ~Link();
   Link(const Link&) = delete;
   Link& operator=(const Link&) = delete;
 
@@ -166,17 +169,7 @@ class Link {
   // Ends the link and its streams; their users hear of it a moment later.
   void die(LinkFault fault, std::string_view why);
   // This process stood still: its peers were not silent.
-  void excuse_silence(std::uint64_t now_ms) { heard_ms_ = now_ms; }
-  // How long the peer, as the primary, wants each write to wait.
-  std::uint32_t pace_us() const { return pace_us_; }
-  // What links that the peer has made are told of the primary here, as long as they carry commands:
-  // the delay, where it is news; how many replicas a quorum takes, `since` it was last told and
-  // now.
-  void tell_pace(std::uint64_t now_ms);
-  void tell_quorum(std::uint16_t since, std::uint16_t now);
-  // ... and how far enough voters hold the history, where that is news.
-  void tell_safe(Position safe);
-  bool awaits_safe(std::uint64_t now_ms) const { return now_ms < safe_awaited_until_ms_; }
+  void excuse_silence(std::uint64_t now_ms) { timeouts_.excuse_silence(now_ms); }
 
   bool up() const { return state_ == State::kUp; }
   bool dead() const { return state_ == State::kDead; }
@@ -190,6 +183,7 @@ class Link {
  private:
   friend class Stream;
   friend class Links;
+  friend class PrimaryNews;
   enum class State : std::uint8_t { kConnecting, kSecuring, kGreeting, kUp, kDead };
 
   static void on_poll(uv_poll_t* handle, int status, int events);
@@ -204,10 +198,7 @@ class Link {
   void on_open(std::uint32_t id, std::string_view payload);
   void on_end(Stream& stream, std::string_view payload);
   void on_window(Stream& stream, std::string_view payload);
-  void on_pace(std::string_view payload);
-  void on_quorum(std::string_view payload);
-  void on_await();
-  void on_safe(std::string_view payload);
+  void pass_quorum_to_streams(std::uint16_t replicas);
   void on_data(const BlockRef& block, std::uint32_t id, std::string_view bytes);
   void feed_starved();
   Stream* find(std::uint32_t id);
@@ -219,7 +210,6 @@ class Link {
   void put_on_channel();
   void mark_dirty();
   void update_poll();
-  void close_socket();
   void protocol_error(std::string_view why) { die(LinkFault::kProtocol, why); }
 
   // --- between zones: link_zones.cpp
@@ -232,7 +222,6 @@ class Link {
   void note_tunnel();
   bool read_packed();
   void unpack(std::string_view wire);
-  std::size_t paid_in() const;
   void end_packing();
 
   Links& links_;
@@ -242,42 +231,24 @@ class Link {
   bool dirty_ = false;
   bool want_write_ = false;
   bool reading_stopped_ = false;  // the peer does not take what its frames make us answer
-  int poll_events_ = 0;
-  int fd_ = -1;
-  uv_poll_t* poll_ = nullptr;
+  PolledSocket socket_;
   std::shared_ptr<SecureChannelMaker> maker_;  // outlives its channel, whatever a reload brings
   std::unique_ptr<SecureChannel> channel_;
   FrameReader reader_;
   HelloFrame peer_;
-  std::string plain_;                    // frames of this turn
-  std::size_t last_data_at_ = SIZE_MAX;  // in plain_, the DATA frame that ends it
-  std::uint32_t last_data_stream_ = 0;
+  FrameWriter plain_;  // frames of this turn
   std::uint64_t turn_ = 1;
   std::unordered_map<std::uint32_t, std::unique_ptr<Stream>> streams_;
   Stream* last_found_ = nullptr;
   std::vector<std::uint32_t> starving_;
-  std::uint32_t pace_us_ = 0;            // that the peer has told, or has been told
-  std::uint64_t pace_told_ms_ = 0;       // when it was told
-  std::optional<std::uint16_t> quorum_;  // that the peer has told
-  std::optional<Position> safe_;         // that the peer has told, or has been told
-  std::uint64_t safe_awaited_until_ms_ = 0;  // by the peer
-  std::uint64_t safe_asked_ms_ = 0;          // when the peer was last asked to tell it at once
-  std::size_t commands_ = 0;             // streams of that kind that the peer has opened
-  std::uint32_t last_id_ = 0;            // the highest stream number so far
-  std::uint64_t deadline_ms_ = 0;        // of the handshake
-  bool heard_ = false;                   // anything at all
-  bool grown_ = true;                    // its buffers may be large
-  std::uint64_t heard_ms_ = 0;
-  std::uint64_t asked_ms_ = 0;  // when the first of its streams was opened since it was heard
-  std::uint64_t pinged_ms_ = 0;
-  std::uint64_t used_ms_ = 0;                 // when it last had a stream
+  std::uint32_t last_id_ = 0;  // the highest stream number so far
+  LinkTimeouts timeouts_;
+  LinkNews news_;
+  LinkMeter meter_;
   bool offered_ = false;                      // our HELLO said that we read packed bytes
   bool tunnels_ = false;                      // it carries, or has carried, replication
   std::unique_ptr<LinkPacking> packing_;      // null: what goes out is not packed
   std::unique_ptr<LinkUnpacking> unpacking_;  // null: what comes in is not packed
-  PeerTraffic* traffic_ = nullptr;            // from HELLO on
-  KindBytes turn_out_{}, turn_in_{};          // not yet counted there
-  std::size_t wire_in_ = 0;
 };
 
 }  // namespace azimuth

@@ -12,6 +12,7 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "conf/limits.h"
 #include "proxy/peer/frame.h"
@@ -29,8 +30,10 @@ struct PackWork {
   explicit PackWork(std::size_t bytes_max) : memory(bytes_max), promised(bytes_max) {}
 
   PackMemory memory;
-  PackMemory promised;        // what it takes to read from all peers that pack, all at once
-  std::uint64_t zstd_ns = 0;  // that all compressors have taken
+  PackMemory promised;          // what it takes to read from all peers that pack, all at once
+  std::uint64_t zstd_ns = 0;    // that all compressors have taken
+  std::vector<char> packed_in;  // scratch: bytes from a channel, before they are unpacked
+  std::string packed_out;       // scratch: one turn, packed
 };
 
 // Sending.

@@ -14,24 +14,16 @@ std::int64_t window_of(StreamKind kind) {
   return kind == StreamKind::kTunnel ? kTunnelWindowBytes : kStreamWindowBytes;
 }
 
-std::size_t counted_as(StreamKind kind) {
+LinkKind counted_as(StreamKind kind) {
   switch (kind) {
     case StreamKind::kCommands:
-      return static_cast<std::size_t>(LinkKind::kCommands);
+      return LinkKind::kCommands;
     case StreamKind::kReads:
-      return static_cast<std::size_t>(LinkKind::kReads);
+      return LinkKind::kReads;
     case StreamKind::kTunnel:
-      return static_cast<std::size_t>(LinkKind::kTunnels);
+      return LinkKind::kTunnels;
   }
-  return static_cast<std::size_t>(LinkKind::kControl);
-}
-
-constexpr auto kControlFrames = static_cast<std::size_t>(LinkKind::kControl);
-
-bool is_news(std::uint32_t told_us, std::uint32_t delay_us) {
-  if (told_us == 0 || delay_us == 0) return told_us != delay_us;
-  const std::uint64_t by = told_us > delay_us ? told_us - delay_us : delay_us - told_us;
-  return by * kPaceNewsParts >= told_us;
+  return LinkKind::kControl;
 }
 
 }  // namespace
@@ -68,7 +60,9 @@ std::size_t Stream::send(const iovec* pieces, int count) {
   // not where it is read, since all that is read is sent at once (Pipe keeps nothing back): so the
   // frame takes nothing of the room for which it was read.
   const std::size_t room_before = room();
-  if (!gone_ && kind_ == StreamKind::kCommands && !link_->opener_) link_->links_.look_at_quorum();
+  if (!gone_ && kind_ == StreamKind::kCommands && !link_->opener_) {
+    link_->links_.news().look_at_quorum();
+  }
   std::size_t wanted = 0;
   for (int i = 0; i < count; ++i) wanted += pieces[i].iov_len;
   const std::size_t n = gone_ ? 0 : std::min(wanted, room_before);
@@ -109,18 +103,15 @@ void Stream::note_consumed(std::size_t n) {
 const std::string& Stream::peer_node() const { return link_->peer().node; }
 
 std::optional<std::uint16_t> Stream::quorum() const {
-  return link_ != nullptr ? link_->quorum_ : std::nullopt;
+  return link_ != nullptr ? link_->news_.quorum() : std::nullopt;
 }
 
 std::optional<Position> Stream::safe() const {
-  return link_ != nullptr ? link_->safe_ : std::nullopt;
+  return link_ != nullptr ? link_->news_.safe() : std::nullopt;
 }
 
 void Stream::await_safe() {
-  const std::uint64_t now_ms = gone_ ? 0 : link_->links_.now_ms();
-  if (gone_ || now_ms - link_->safe_asked_ms_ < kTellCopiesMs / 4) return;
-  link_->safe_asked_ms_ = now_ms;
-  link_->put_frame(FrameType::kAwait, 0, {});
+  if (!gone_) link_->links_.news().await_safe(*link_);
 }
 
 void Stream::opened() {
@@ -157,36 +148,16 @@ std::size_t Link::room() const {
 }
 
 void Link::put_data(Stream& stream, const iovec* pieces, int count, std::size_t n) {
-  // What a stream sends in several pieces in one turn goes in one frame where it can.
-  const std::size_t taken = n;
-  std::size_t size = n;
-  if (last_data_at_ != SIZE_MAX && last_data_stream_ == stream.id_ &&
-      plain_.size() - last_data_at_ - kFrameHeaderBytes + n <= kLinkFrameBytesMax) {
-    size += plain_.size() - last_data_at_ - kFrameHeaderBytes;
-  } else {
-    last_data_at_ = plain_.size();
-    last_data_stream_ = stream.id_;
-    plain_.append(kFrameHeaderBytes, '\0');
-  }
-  write_frame_header(plain_.data() + last_data_at_, FrameType::kData, stream.id_, size);
-  for (int i = 0; i < count && n != 0; ++i) {
-    const std::size_t part = std::min(n, pieces[i].iov_len);
-    plain_.append(static_cast<const char*>(pieces[i].iov_base), part);
-    n -= part;
-  }
-  turn_out_[counted_as(stream.kind_)] += taken;
-  if (packing_ != nullptr) packing_->note(stream.kind_, links_.now_ms(), plain_, taken);
+  plain_.put_data(stream.id_, pieces, count, n);
+  meter_.count_out(counted_as(stream.kind_), n);
+  if (packing_ != nullptr) packing_->note(stream.kind_, links_.now_ms(), plain_.bytes(), n);
   mark_dirty();
 }
 
 void Link::put_frame(FrameType type, std::uint32_t stream, std::string_view payload) {
   if (dead()) return;
-  char header[kFrameHeaderBytes];
-  write_frame_header(header, type, stream, payload.size());
-  plain_.append(header, kFrameHeaderBytes);
-  plain_ += payload;
-  last_data_at_ = SIZE_MAX;
-  turn_out_[kControlFrames] += kFrameHeaderBytes + payload.size();
+  plain_.put(type, stream, payload);
+  meter_.count_out(LinkKind::kControl, kFrameHeaderBytes + payload.size());
   mark_dirty();
   if (!reading_stopped_ && up() && plain_.size() > kLinkAnswerBytesMax) {
     reading_stopped_ = true;
@@ -227,7 +198,7 @@ void Link::feed_starved() {
 Stream& Link::open(std::string_view node, StreamKind kind, std::uint64_t epoch, StreamUser& user,
                    bool shared) {
   AZIMUTH_CHECK(opener_ && !dead());
-  if (streams_.empty() && asked_ms_ <= heard_ms_) asked_ms_ = links_.now_ms();
+  if (streams_.empty()) timeouts_.on_first_stream(links_.now_ms());
   const std::uint32_t id = ++last_id_;
   std::unique_ptr<Stream> stream(new Stream(*this, id, kind, epoch, &user));
   Stream& opened = *stream;
@@ -257,11 +228,11 @@ void Link::forget(Stream& stream) {
   if (last_found_ == &stream) last_found_ = nullptr;
   const auto at = streams_.find(stream.id_);
   AZIMUTH_CHECK(at != streams_.end());
-  commands_ -= !opener_ && stream.kind_ == StreamKind::kCommands;
+  if (!opener_ && stream.kind_ == StreamKind::kCommands) PrimaryNews::on_commands_closed(*this);
   links_.bury(std::move(at->second));
   streams_.erase(at);
   links_.metrics().streams.add(-1);
-  used_ms_ = links_.now_ms();
+  timeouts_.on_stream_closed(links_.now_ms());
 }
 
 // --- frames in ---------------------------------------------------------------------------------
@@ -295,21 +266,21 @@ void Link::on_data(const BlockRef& block, std::uint32_t id, std::string_view byt
   }
   stream->receive_window_ -= static_cast<std::int64_t>(bytes.size());
   if (stream->receive_window_ < 0) return protocol_error("DATA beyond the window");
-  turn_in_[counted_as(stream->kind_)] += bytes.size();
+  meter_.count_in(counted_as(stream->kind_), bytes.size());
   stream->user_->on_stream_data(block, bytes);
   stream->note_consumed(bytes.size());
 }
 
 void Link::on_frame(const FrameView& frame) {
   links_.metrics().frames_in.add();
-  turn_in_[kControlFrames] += kFrameHeaderBytes + frame.bytes.size();
+  meter_.count_in(LinkKind::kControl, kFrameHeaderBytes + frame.bytes.size());
   if (frame.type == FrameType::kHello) return on_hello(frame.bytes);
   if (!up()) return protocol_error("a frame before HELLO");
   if (frame.type == FrameType::kOpen) return on_open(frame.stream, frame.bytes);
-  if (frame.type == FrameType::kPace) return on_pace(frame.bytes);
-  if (frame.type == FrameType::kQuorum) return on_quorum(frame.bytes);
-  if (frame.type == FrameType::kAwait) return on_await();
-  if (frame.type == FrameType::kSafe) return on_safe(frame.bytes);
+  if (frame.type == FrameType::kPace) return links_.news().on_pace(*this, frame.bytes);
+  if (frame.type == FrameType::kQuorum) return PrimaryNews::on_quorum(*this, frame.bytes);
+  if (frame.type == FrameType::kAwait) return links_.news().on_await(*this);
+  if (frame.type == FrameType::kSafe) return links_.news().on_safe(*this, frame.bytes);
   if (frame.type == FrameType::kPing) return put_frame(FrameType::kPong, 0, {});
   if (frame.type == FrameType::kPong) return;
   if (frame.type == FrameType::kPacked) return on_packed(frame.bytes);
@@ -346,64 +317,15 @@ void Link::on_frame(const FrameView& frame) {
   }
 }
 
-void Link::on_pace(std::string_view payload) {
-  const auto delay_us = decode_pace(payload);
-  if (!delay_us) return protocol_error("a PACE that makes no sense");
-  if (!opener_ || std::exchange(pace_us_, *delay_us) == *delay_us) return;
-  links_.tell_pace_changed();
-}
-
-void Link::tell_pace(std::uint64_t now_ms) {
-  const std::uint32_t delay_us = links_.own_pace_us_;
-  if (commands_ == 0 || !is_news(pace_us_, delay_us)) return;
-  if (delay_us != 0 && now_ms - pace_told_ms_ < kPaceTellMs) return;  // the next tick is soon
-  pace_us_ = delay_us;
-  pace_told_ms_ = now_ms;
-  put_frame(FrameType::kPace, 0, encode_pace(delay_us));
-}
-
-// Nothing on a link overtakes: DATA that was put in front of it is in front of it. What still comes
-// behind it though it was read of Redis earlier is none, or harmless: it is judged by more than it
-// need be, and never by less, since who has asked goes by the largest number since.
-void Link::tell_quorum(std::uint16_t since, std::uint16_t now) {
-  if (commands_ == 0) return;
-  put_frame(FrameType::kQuorum, 0, encode_quorum(since));
-  if (now != since) put_frame(FrameType::kQuorum, 0, encode_quorum(now));
-}
-
-void Link::on_quorum(std::string_view payload) {
-  const auto replicas = decode_quorum(payload);
-  if (!replicas) return protocol_error("a QUORUM that makes no sense");
-  if (!opener_ || quorum_ == *replicas) return;
-  quorum_ = *replicas;
+void Link::pass_quorum_to_streams(std::uint16_t replicas) {
   std::vector<std::uint32_t> told;
   for (const auto& [id, stream] : streams_) {
     if (stream->kind_ == StreamKind::kCommands) told.push_back(id);
   }
   for (const std::uint32_t id : told) {
     Stream* const stream = dead() ? nullptr : find(id);
-    if (stream != nullptr) stream->user_->on_stream_quorum(*replicas);
+    if (stream != nullptr) stream->user_->on_stream_quorum(replicas);
   }
-}
-
-void Link::tell_safe(Position safe) {
-  if (commands_ == 0 || safe_ == safe) return;
-  safe_ = safe;
-  put_frame(FrameType::kSafe, 0, encode_safe(safe));
-}
-
-void Link::on_await() {
-  if (opener_) return;
-  safe_awaited_until_ms_ = links_.now_ms() + kTellCopiesMs;
-  if (links_.awaited_) links_.awaited_();
-}
-
-void Link::on_safe(std::string_view payload) {
-  const auto safe = decode_safe(payload);
-  if (!safe) return protocol_error("a SAFE that makes no sense");
-  if (!opener_ || safe_ == *safe) return;
-  safe_ = *safe;
-  if (links_.safe_changed_) links_.safe_changed_();
 }
 
 void Link::on_hello(std::string_view payload) {
@@ -443,11 +365,7 @@ void Link::on_open(std::uint32_t id, std::string_view payload) {
   streams_.emplace(id, std::move(stream));
   links_.metrics().streams.add(1);
   if (frame->kind == StreamKind::kTunnel) note_tunnel();
-  if (frame->kind == StreamKind::kCommands) {
-    links_.look_at_quorum();
-    // Changes since the last one of these ended were not told; nobody waits for an answer here.
-    if (++commands_ == 1) links_.tell_primary(*this);
-  }
+  if (frame->kind == StreamKind::kCommands) links_.news().on_commands_opened(*this);
   links_.host_->on_stream_offered(offered);
   AZIMUTH_CHECK(offered.gone_ || offered.user_ != nullptr);
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <numeric>
+#include <utility>
 
 namespace azimuth {
 
@@ -44,6 +45,20 @@ PeerTraffic& LinkTraffic::add(std::string_view node, std::string_view zone) {
   peers_[n] = std::make_unique<PeerTraffic>(std::string(node), std::string(zone));
   size_.store(n + 1, std::memory_order_release);
   return *peers_[n];
+}
+
+void LinkMeter::book_out(std::size_t wire_bytes) {
+  peer_->out.add(std::exchange(out_, {}), wire_bytes);
+}
+
+void LinkMeter::book_in(std::size_t wire_bytes) {
+  wire_in_ += wire_bytes;
+  if (peer_ != nullptr) peer_->in.add(std::exchange(in_, {}), std::exchange(wire_in_, 0));
+}
+
+std::size_t LinkMeter::stream_bytes_in() const {
+  static_assert(static_cast<std::size_t>(LinkKind::kControl) == 0);
+  return std::accumulate(in_.begin() + 1, in_.end(), std::size_t{0});
 }
 
 }  // namespace azimuth

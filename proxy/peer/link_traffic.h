@@ -72,4 +72,28 @@ class LinkTraffic {
   std::atomic<std::size_t> size_{0};
 };
 
+// Counts the bytes of one link. Plain bytes are gathered by kind until their size on the wire is
+// known, and then booked to the peer exactly once.
+class LinkMeter {
+ public:
+  // The peer is known from its HELLO on. The handshake's bytes are booked then.
+  void set_peer(PeerTraffic& peer) { peer_ = &peer; }
+  PeerTraffic& peer() const { return *peer_; }
+
+  void count_out(LinkKind kind, std::size_t n) { out_[static_cast<std::size_t>(kind)] += n; }
+  void count_in(LinkKind kind, std::size_t n) { in_[static_cast<std::size_t>(kind)] += n; }
+  // The plain bytes counted since the last call took `wire_bytes` on the wire.
+  void book_out(std::size_t wire_bytes);
+  void book_in(std::size_t wire_bytes);
+
+  const KindBytes& unbooked_out() const { return out_; }
+  // Unbooked bytes that came as data of streams, and so were limited by a window.
+  std::size_t stream_bytes_in() const;
+
+ private:
+  PeerTraffic* peer_ = nullptr;
+  KindBytes out_{}, in_{};
+  std::size_t wire_in_ = 0;
+};
+
 }  // namespace azimuth

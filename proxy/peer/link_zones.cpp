@@ -1,6 +1,5 @@
 // A link where it leaves its zone: whether it packs, and its turns and bytes on their way through
 // link_packing.h. A link inside a zone comes here once, when it meets its peer.
-#include <numeric>
 #include <utility>
 
 #include "proxy/base/log.h"
@@ -32,15 +31,15 @@ void Link::meet_peer() {
     log_warning("zone_mismatch",
                 {{"peer", name_}, {"node", peer_.node}, {"says", peer_.zone}, {"record", zone}});
   }
-  traffic_ = &links_.metrics().traffic.of(peer_.node, zone, place.has_value());
+  meter_.set_peer(links_.metrics().traffic.of(peer_.node, zone, place.has_value()));
   const bool crosses = zone != own.zone || region != own.region;
   if (!crosses || own.compression == Compression::kOff || (peer_.packs & kPackFormat) == 0) return;
-  packing_ = std::make_unique<LinkPacking>(own, opener_, links_.pack_, *traffic_, links_.now_ms());
+  packing_ =
+      std::make_unique<LinkPacking>(own, opener_, links_.pack_, meter_.peer(), links_.now_ms());
   // Straight to the channel: what waits in plain_ is the first to be packed.
-  const std::string payload = encode_packed(kPackFormat);
-  std::string frame(kFrameHeaderBytes, '\0');
-  write_frame_header(frame.data(), FrameType::kPacked, 0, payload.size());
-  channel_->write(frame + payload);
+  FrameWriter frame;
+  frame.put(FrameType::kPacked, 0, encode_packed(kPackFormat));
+  channel_->write(frame.bytes());
   mark_dirty();
 }
 
@@ -49,7 +48,7 @@ void Link::on_packed(std::string_view payload) {
   if (!offered_ || unpacking_ != nullptr || !format || *format != kPackFormat) {
     return protocol_error("a PACKED that makes no sense");
   }
-  unpacking_ = std::make_unique<LinkUnpacking>(links_.pack_, *traffic_);
+  unpacking_ = std::make_unique<LinkUnpacking>(links_.pack_, meter_.peer());
   if (tunnels_) note_tunnel();
 }
 
@@ -69,16 +68,16 @@ void Link::end_packing() {
 // Whether this turn's bytes wait for more.
 bool Link::holds_back() {
   const bool waits =
-      packing_->holds_back(links_.now_ms(), turn_out_, plain_.size(),
-                           channel_->wire().empty() && !links_.awaits_copies());
+      packing_->holds_back(links_.now_ms(), meter_.unbooked_out(), plain_.size(),
+                           channel_->wire().empty() && !links_.news().awaits_copies());
   if (waits) links_.wake_at(*this, packing_->due_ms());
   return waits;
 }
 
 void Link::pack_turn() {
-  std::string& out = links_.packed_out_;
+  std::string& out = links_.pack_.packed_out;
   out.clear();
-  packing_->pack(links_.now_ms(), plain_, out);
+  packing_->pack(links_.now_ms(), plain_.bytes(), out);
   channel_->write(out);
   if (packing_->takes_note_of_starving()) {
     log_warning("packing_without_memory",
@@ -89,7 +88,7 @@ void Link::pack_turn() {
 void Link::tick_packing(std::uint64_t now_ms) {
   if (unpacking_ != nullptr) unpacking_->on_tick();
   if (packing_ == nullptr) return;
-  std::string& out = links_.packed_out_;
+  std::string& out = links_.pack_.packed_out;
   out.clear();
   packing_->on_tick(now_ms, want_write_, out);
   if (out.empty()) return;
@@ -99,7 +98,7 @@ void Link::tick_packing(std::uint64_t now_ms) {
 
 // Whether there was anything.
 bool Link::read_packed() {
-  std::vector<char>& packed = links_.packed_in_;
+  std::vector<char>& packed = links_.pack_.packed_in;
   packed.resize(kReceiveBlockBytes);
   const std::size_t got = channel_->read(packed.data(), packed.size());
   after_channel();
@@ -116,20 +115,14 @@ void Link::unpack(std::string_view wire) {
     const ReceiveBuffer::Space space = links_.receive_buffer().space();
     const std::size_t got = unpacking.read(space.data, space.size);
     links_.receive_buffer().received(got);
-    const std::size_t paid_before = paid_in();
+    const std::size_t paid_before = meter_.stream_bytes_in();
     consume(space.block, space.data, space.data + got);
     if (dead()) return;
-    if (!unpacking.cover(got - (paid_in() - paid_before))) {
+    if (!unpacking.cover(got - (meter_.stream_bytes_in() - paid_before))) {
       return die(LinkFault::kCorrupt, "it unpacks to more than any stream's window allows");
     }
   }
   if (unpacking.failed()) die(LinkFault::kCorrupt, unpacking.why());
-}
-
-// What has come for streams, since it was last counted: their windows have let it.
-std::size_t Link::paid_in() const {
-  static_assert(static_cast<std::size_t>(LinkKind::kControl) == 0);
-  return std::accumulate(turn_in_.begin() + 1, turn_in_.end(), std::size_t{0});
 }
 
 }  // namespace azimuth

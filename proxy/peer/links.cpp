@@ -15,13 +15,6 @@ namespace {
 constexpr std::uint64_t kTickMs = 100;
 constexpr std::size_t kAcceptsPerTurnMax = 64;
 
-template <class Handle>
-void close_and_free(Handle*& handle) {
-  if (handle == nullptr) return;
-  uv_close(reinterpret_cast<uv_handle_t*>(std::exchange(handle, nullptr)),
-           [](uv_handle_t* closed) { delete reinterpret_cast<Handle*>(closed); });
-}
-
 std::string_view fault_name(LinkFault fault) {
   switch (fault) {
     case LinkFault::kConnect:
@@ -153,7 +146,7 @@ void Links::on_link_dead(Link& link, bool was_up, LinkFault fault, std::string_v
     AZIMUTH_CHECK(at != peers_.end() && at->second.link.get() == &link);
     if (!was_up) note_failure(at->second, link.name(), why);
     buried_links_.push_back(std::move(at->second.link));
-    pace_lost_ = pace_lost_ || link.pace_us() != 0;
+    news_.on_link_dead(link);
   } else {
     const auto at = std::find_if(accepted_.begin(), accepted_.end(),
                                  [&](const auto& each) { return each.get() == &link; });
@@ -200,79 +193,24 @@ void Links::count_fault(LinkFault fault, bool was_up) {
   if (was_up) metrics_.links_lost.add();
 }
 
-// --- what the primary says ---------------------------------------------------------------------
-
-void Links::set_pace(std::uint32_t delay_us) {
-  if (std::exchange(own_pace_us_, delay_us) == delay_us) return;
-  for (const auto& link : accepted_) link->tell_pace(now_ms());
-}
-
-void Links::look_at_quorum() {
-  if (quorum_ == nullptr) return;
-  const QuorumCount::Seen seen = quorum_->seen();
-  if (seen == quorum_told_) return;
-  const std::uint16_t since = seen.since(std::exchange(quorum_told_, seen));
-  for (const auto& link : accepted_) link->tell_quorum(since, seen.now);
-}
-
-// To one that had nothing to do with it so far.
-void Links::tell_primary(Link& link) {
-  if (quorum_told_.raises != 0) link.tell_quorum(quorum_told_.now, quorum_told_.now);
-  if (lease_ != nullptr) link.tell_safe(lease_->safe.get());
-  link.tell_pace(now_ms());
-}
-
-bool Links::tell_safe() {
-  bool awaited = false;
-  if (lease_ == nullptr) return false;
-  const Position safe = lease_->safe.get();
-  for (const auto& link : accepted_) {
-    if (!link->awaits_safe(now_ms())) continue;
-    awaited = true;
-    link->tell_safe(safe);
-  }
-  return awaited;
-}
-
-std::uint32_t Links::pace_us(const SocketAddress& address) const {
-  const auto at = peers_.find(address_text(address, false));
-  return at != peers_.end() && at->second.link != nullptr ? at->second.link->pace_us() : 0;
-}
-
 // --- links that others make --------------------------------------------------------------------
 
 void Links::listen(int listener) {
-  AZIMUTH_CHECK(!closed_ && listener_ == nullptr);
-  listener_fd_ = listener;
-  listener_ = new uv_poll_t;
-  listener_->data = this;
-  uv_poll_init(loop_, listener_, listener_fd_);
-  watch_listener(true);
+  AZIMUTH_CHECK(!closed_ && !listener_.is_open());
+  listener_.open(loop_, listener, this);
+  listener_.watch(UV_READABLE, on_listener);
 }
 
-void Links::stop_listening() {
-  close_and_free(listener_);
-  if (listener_fd_ >= 0) ::close(std::exchange(listener_fd_, -1));
-}
-
-void Links::watch_listener(bool on) {
-  if (listener_ == nullptr) return;
-  accepting_ = on;
-  if (on) {
-    uv_poll_start(listener_, UV_READABLE, on_listener);
-  } else {
-    uv_poll_stop(listener_);
-    want_tick();  // which begins again
-  }
-}
+void Links::stop_listening() { listener_.close(); }
 
 void Links::on_listener(uv_poll_t* handle, int, int) {
   auto* self = static_cast<Links*>(handle->data);
-  for (std::size_t i = 0; i < kAcceptsPerTurnMax && self->listener_fd_ >= 0; ++i) {
-    const int fd = accept_from(self->listener_fd_);
+  for (std::size_t i = 0; i < kAcceptsPerTurnMax && self->listener_.is_open(); ++i) {
+    const int fd = accept_from(self->listener_.fd());
     if (fd == -EAGAIN || fd == -EWOULDBLOCK) return;
     if (fd == -EMFILE || fd == -ENFILE || fd == -ENOBUFS || fd == -ENOMEM) {
-      return self->watch_listener(false);
+      self->listener_.watch(0, on_listener);
+      return self->want_tick();
     }
     if (fd >= 0) self->accept(fd);
   }
@@ -328,7 +266,7 @@ void Links::soon() {
 }
 
 void Links::on_soon() {
-  if (std::exchange(pace_lost_, false)) tell_pace_changed();
+  news_.report_lost_pace();
   std::vector<Ended> ended;
   ended.swap(ended_);
   for (Ended& each : ended) {
@@ -370,7 +308,7 @@ void Links::on_tick() {
   std::erase_if(peers_, [&](const auto& each) {
     return each.second.link == nullptr && now > each.second.retry_at_ms + kLinkIdleMsMax;
   });
-  if (listener_ != nullptr && !accepting_) watch_listener(true);
+  listener_.watch(UV_READABLE, on_listener);  // it pauses when descriptors run out
   if (peers_.empty() && accepted_.empty()) uv_timer_stop(tick_);
 }
 

@@ -5,6 +5,9 @@
 // kLinksMax in all (I8, I9); a stream that is asked for always ends or opens, within kLinkMakeMs.
 //
 // Owned by one worker, which calls flush() in each turn of its loop before it sleeps (uv_prepare).
+//
+// Large because it also holds what all links of a worker share: settings, buffers, and the parts
+// that keep their own state (PrimaryNews, Asker, Answerer, PackWork).
 #pragma once
 
 #include <uv.h>
@@ -20,9 +23,7 @@
 
 #include "conf/settings.h"
 #include "health/backoff.h"
-#include "proxy/base/lease.h"
 #include "proxy/base/metrics.h"
-#include "proxy/base/quorum_count.h"
 #include "proxy/net/socket.h"
 #include "proxy/peer/certificates.h"
 #include "proxy/peer/link.h"
@@ -102,34 +103,8 @@ class Links {
   // A connection that was accepted elsewhere.
   void accept(int fd);
 
-  // As the primary: tells all that send commands here, now and later, how long each write of theirs
-  // is to wait before it is sent. 0: not at all.
-  void set_pace(std::uint32_t delay_us);
-  // ... and what the node at `address` has told us; 0 where there is no link. `changed` is called
-  // when it may be another.
-  std::uint32_t pace_us(const SocketAddress& address) const;
-  void on_pace_changed(std::function<void()> changed) { pace_changed_ = std::move(changed); }
-
-  // As the primary: tells the same ones how many replicas must hold a `quorum` write, in front of
-  // all that the streams of theirs are sent from then on. `count` outlives this.
-  void set_quorum(const QuorumCount& count) { quorum_ = &count; }
-  // It may have changed.
-  void look_at_quorum();
-  // ... and how far enough voters hold the history: always when they begin to send commands, and at
-  // once while `quorum` writes of theirs are under way, of which `awaited` is told. `lease` outlives
-  // this.
-  void set_safe(const Lease& lease, std::function<void()> awaited) {
-    lease_ = &lease;
-    awaited_ = std::move(awaited);
-  }
-  // Somebody waits for copies of what this node's Redis writes: replication is not held back.
-  bool awaits_copies() const {
-    return lease_ != nullptr && now_ms() < lease_->copies_awaited_ms.load() + kTellCopiesMs;
-  }
-  // It may have changed. True: somebody there still waits for the next change.
-  bool tell_safe();
-  // The same from other nodes' primaries: `changed` is called when one has told another offset.
-  void on_safe_changed(std::function<void()> changed) { safe_changed_ = std::move(changed); }
+  // The write delay, the quorum and the safe offset, as sent and received on these links.
+  PrimaryNews& news() { return news_; }
 
   // One write for each link. Calls no user.
   void flush();
@@ -147,6 +122,7 @@ class Links {
 
  private:
   friend class Link;
+  friend class PrimaryNews;
   friend class Stream;
   struct Ended {  // to be told to its user
     std::unique_ptr<Stream> stream;
@@ -162,7 +138,6 @@ class Links {
   static void on_listener(uv_poll_t* handle, int status, int events);
   Stream* refused(StreamKind kind, std::uint64_t epoch, StreamUser& user);
   void note_failure(Peer& peer, const std::string& name, std::string_view why);
-  void watch_listener(bool on);
   void on_tick();
   void on_soon();
   void soon();
@@ -173,10 +148,6 @@ class Links {
   // The link is dead: takes it out of the tables, frees it later.
   void on_link_dead(Link& link, bool was_up, LinkFault fault, std::string_view why);
   void on_link_up(Link& link);
-  void tell_pace_changed() {
-    if (pace_changed_) pace_changed_();
-  }
-  void tell_primary(Link& link);
   void count_fault(LinkFault fault, bool was_up);
   void make_room_for_handshake();
   std::optional<PeerPlace> place_of(std::string_view node) const;
@@ -192,20 +163,12 @@ class Links {
   LinkMetrics& metrics_;
   PackWork pack_;  // before the links, which give back what they have of it
   std::function<std::uint64_t()> random_;
-  std::function<void()> pace_changed_;
-  bool pace_lost_ = false;         // with a link: on_pace_changed() is due
-  std::uint32_t own_pace_us_ = 0;  // that the others are told
-  const QuorumCount* quorum_ = nullptr;
-  QuorumCount::Seen quorum_told_;
-  const Lease* lease_ = nullptr;
-  std::function<void()> awaited_, safe_changed_;
+  PrimaryNews news_{*this};
   std::shared_ptr<SecureChannelMaker> channels_;
   uv_timer_t* tick_ = nullptr;
   uv_timer_t* soon_ = nullptr;
   uv_timer_t* wake_ = nullptr;  // for links that hold replication back
-  uv_poll_t* listener_ = nullptr;
-  int listener_fd_ = -1;
-  bool accepting_ = false;  // false while this process has no descriptors left
+  PolledSocket listener_;
   bool closed_ = false;
   std::uint64_t ticked_ms_ = 0;
   std::unordered_map<std::string, Peer> peers_;  // by address
@@ -217,9 +180,7 @@ class Links {
   std::vector<std::unique_ptr<Stream>> buried_streams_;
   std::vector<char> wire_;  // what a recv brings, before it is deciphered
   std::function<std::optional<PeerPlace>(std::string_view)> places_;
-  std::vector<Link*> waiting_;   // that hold replication back
-  std::vector<char> packed_in_;  // what a channel brings, before it is unpacked
-  std::string packed_out_;       // a turn, packed
+  std::vector<Link*> waiting_;  // that hold replication back
   ReceiveBuffer receive_buffer_;
 };
 

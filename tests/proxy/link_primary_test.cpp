@@ -63,7 +63,7 @@ TEST_CASE("I3: an answer of Redis comes behind the number that was in force when
   Pair pair;
   QuorumCount count;
   count.set(1, 1, {});
-  pair.far.links.set_quorum(count);
+  pair.far.links.news().set_quorum(count);
   Near user;
   pair.open(user);
   // Known before a byte may be asked of Redis.
@@ -83,7 +83,7 @@ TEST_CASE("I3: an answer of Redis comes behind the number that was in force when
   CHECK(user.stream->quorum() == 3);
   SECTION("and a change is told without an answer, too") {
     count.set(1, 1, {});
-    pair.far.links.look_at_quorum();
+    pair.far.links.news().look_at_quorum();
     REQUIRE(pair.loop.until([&] { return user.stream->quorum() == 1; }));
   }
   SECTION("one that is raised on another stream of the link counts for all of them") {
@@ -102,7 +102,7 @@ TEST_CASE("I7: a number takes nothing of the room for which an answer was read")
   Pair pair;
   QuorumCount count;
   count.set(1, 1, {});
-  pair.far.links.set_quorum(count);
+  pair.far.links.news().set_quorum(count);
   std::vector<Near> users(6);
   for (Near& user : users) pair.open(user);
   REQUIRE(pair.loop.until([&] { return pair.host.users.size() == users.size(); }));
@@ -132,8 +132,8 @@ TEST_CASE("a link that carries no commands hears neither pace nor quorum, until 
   Pair pair;
   QuorumCount count;
   count.set(1, 2, {});
-  pair.far.links.set_quorum(count);
-  pair.far.links.set_pace(5000);
+  pair.far.links.news().set_quorum(count);
+  pair.far.links.news().set_pace(5000);
   Near reads;
   pair.open(reads, StreamKind::kReads);
   REQUIRE(pair.loop.until([&] { return reads.opens == 1; }));
@@ -141,17 +141,17 @@ TEST_CASE("a link that carries no commands hears neither pace nor quorum, until 
   REQUIRE(pair.loop.until([&] { return reads.heard == "x"; }));
   CHECK(reads.told == 0);
   CHECK_FALSE(reads.stream->quorum());
-  CHECK(pair.near.links.pace_us(pair.far.address) == 0);
+  CHECK(pair.near.links.news().pace_us(pair.far.address) == 0);
   Near commands;
   pair.open(commands);
   REQUIRE(pair.loop.until([&] { return commands.opens == 1; }));
   CHECK(commands.stream->quorum() == 2);
-  CHECK(pair.near.links.pace_us(pair.far.address) == 5000);
+  CHECK(pair.near.links.news().pace_us(pair.far.address) == 5000);
   // The last one has gone, and it changes: the next one is told.
   commands.close();
   REQUIRE(pair.loop.until([&] { return pair.host.users.back()->ends == 1; }));
   count.set(1, 3, {});
-  pair.far.links.look_at_quorum();
+  pair.far.links.news().look_at_quorum();
   Near next;
   pair.open(next);
   REQUIRE(pair.loop.until([&] { return next.opens == 1; }));
@@ -187,21 +187,21 @@ TEST_CASE("a pressure that trembles is a frame now and then on each of many link
   };
   const std::uint64_t before = frames();
   // Up and down, each of 400 steps by some 3 %: less than a tenth in all.
-  far.links.set_pace(20'000);
+  far.links.news().set_pace(20'000);
   for (int step = 0; step < 400; ++step) {
-    far.links.set_pace(20'000 + static_cast<std::uint32_t>(step * 7 % 3 - 1) * 600);
+    far.links.news().set_pace(20'000 + static_cast<std::uint32_t>(step * 7 % 3 - 1) * 600);
     if (step % 10 == 0) loop.turn();
   }
-  REQUIRE(all([&](int i) { return nodes[i]->links.pace_us(far.address) != 0; }));
+  REQUIRE(all([&](int i) { return nodes[i]->links.news().pace_us(far.address) != 0; }));
   CHECK(frames() - before <= kLinks * 3);  // one; and heartbeats
   // It doubles at each step, all within a moment: the last one is heard, those between need not be.
   const std::uint64_t then = frames();
   for (std::uint32_t delay_us = 1000; delay_us <= 512'000; delay_us *= 2)
-    far.links.set_pace(delay_us);
-  REQUIRE(all([&](int i) { return nodes[i]->links.pace_us(far.address) == 512'000; }));
+    far.links.news().set_pace(delay_us);
+  REQUIRE(all([&](int i) { return nodes[i]->links.news().pace_us(far.address) == 512'000; }));
   CHECK(frames() - then <= kLinks * 4);
   // That writes need not wait any more is heard at once.
-  far.links.set_pace(0);
-  REQUIRE(all([&](int i) { return nodes[i]->links.pace_us(far.address) == 0; }));
+  far.links.news().set_pace(0);
+  REQUIRE(all([&](int i) { return nodes[i]->links.news().pace_us(far.address) == 0; }));
   for (auto& user : users) user->close();
 }

@@ -1,0 +1,101 @@
+// What the primary's node tells the nodes that send it commands: the write delay (PACE), how many
+// replicas a `quorum` write needs (QUORUM), and the offset that enough voters hold (SAFE).
+//
+// Invariants: a link is told all three before its first command stream opens, and nothing while it
+// has none. A new quorum is sent ahead of every reply that Redis gave after the change (I3). Only
+// the side that made a link believes what it is told. Used on the worker's thread.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <utility>
+
+#include "proxy/base/lease.h"
+#include "proxy/base/quorum_count.h"
+#include "proxy/net/socket.h"
+#include "proxy/peer/frame.h"
+
+namespace azimuth {
+
+class Link;
+class Links;
+
+// The state of one link: what the peer has told if we made the link, else what it has been told.
+class LinkNews {
+ public:
+  std::optional<std::uint16_t> quorum() const { return quorum_; }
+  std::optional<Position> safe() const { return safe_; }
+
+ private:
+  friend class PrimaryNews;
+  std::uint32_t pace_us_ = 0;
+  std::uint64_t pace_sent_ms_ = 0;
+  std::optional<std::uint16_t> quorum_;
+  std::optional<Position> safe_;
+  std::uint64_t safe_awaited_until_ms_ = 0;  // the peer wants each new offset until then
+  std::uint64_t await_sent_ms_ = 0;
+  std::size_t command_streams_ = 0;  // opened by the peer
+};
+
+// Sends and receives the news on all links of one worker. Owned by its Links.
+class PrimaryNews {
+ public:
+  explicit PrimaryNews(Links& links) : links_(links) {}
+
+  // --- at the primary's node
+  // How long other nodes are to delay each write; 0: not at all.
+  void set_pace(std::uint32_t delay_us);
+  // Where the quorum is looked up. `count` outlives this object.
+  void set_quorum(const QuorumCount& count) { quorum_ = &count; }
+  // Sends the quorum if it has changed.
+  void look_at_quorum();
+  // Where the safe offset is looked up. `awaited` is called when a peer has `quorum` writes under
+  // way. `lease` outlives this object.
+  void set_safe(const Lease& lease, std::function<void()> awaited) {
+    lease_ = &lease;
+    awaited_ = std::move(awaited);
+  }
+  // Sends the safe offset, if it has changed, to the peers that await it. False: there are none.
+  bool tell_safe();
+  // Whether a `quorum` write waits for replicas, so that replication must not be delayed.
+  bool awaits_copies() const;
+
+  // --- at the other nodes
+  // The write delay that the node at `address` asks for; 0 without a link to it.
+  std::uint32_t pace_us(const SocketAddress& address) const;
+  void on_pace_changed(std::function<void()> changed) { pace_changed_ = std::move(changed); }
+  void on_safe_changed(std::function<void()> changed) { safe_changed_ = std::move(changed); }
+
+  // --- called by links
+  // The peer has opened or closed a command stream.
+  void on_commands_opened(Link& link);
+  static void on_commands_closed(Link& link);
+  // Sends the write delay if it has changed enough and was not sent a moment ago.
+  void tell_pace(Link& link);
+  // Asks the peer to send each new safe offset at once, for a while.
+  void await_safe(Link& link);
+  void on_pace(Link& link, std::string_view payload);
+  static void on_quorum(Link& link, std::string_view payload);
+  void on_await(Link& link);
+  void on_safe(Link& link, std::string_view payload);
+  // A link that we made has died, and its write delay with it. Links die where no callback may run,
+  // so report_lost_pace() follows in the next turn.
+  void on_link_dead(const Link& link);
+  void report_lost_pace();
+
+ private:
+  static void send_quorum(Link& link, std::uint16_t since, std::uint16_t now);
+  static void send_safe(Link& link, Position safe);
+
+  Links& links_;
+  std::uint32_t own_pace_us_ = 0;
+  bool pace_lost_ = false;
+  const QuorumCount* quorum_ = nullptr;
+  QuorumCount::Seen quorum_sent_;
+  const Lease* lease_ = nullptr;
+  std::function<void()> awaited_, pace_changed_, safe_changed_;
+};
+
+}  // namespace azimuth
