@@ -17,6 +17,7 @@ std::int64_t window_of(StreamKind kind) {
 LinkKind counted_as(StreamKind kind) {
   switch (kind) {
     case StreamKind::kCommands:
+    case StreamKind::kQuestion:  // asked for a client's command
       return LinkKind::kCommands;
     case StreamKind::kReads:
       return LinkKind::kReads;
@@ -350,10 +351,11 @@ void Link::on_open(std::uint32_t id, std::string_view payload) {
   const auto frame = decode_open(payload);
   if (opener_ || !frame || id <= last_id_) return protocol_error("an OPEN that makes no sense");
   last_id_ = id;
-  const bool known = frame->kind == StreamKind::kCommands || frame->kind == StreamKind::kTunnel ||
-                     frame->kind == StreamKind::kReads;
+  const bool to_redis = frame->kind == StreamKind::kCommands ||
+                        frame->kind == StreamKind::kTunnel || frame->kind == StreamKind::kReads;
+  const bool served = to_redis ? links_.host_ != nullptr : frame->kind == StreamKind::kQuestion;
   const bool ours = frame->node.empty() || frame->node == links_.settings().node;
-  if (!known || !ours || links_.host_ == nullptr || streams_.size() >= kStreamsPerLinkMax) {
+  if (!served || !ours || streams_.size() >= kStreamsPerLinkMax) {
     links_.metrics().relays_refused.add();
     EndFrame end;
     end.end = StreamEnd::kRefused;
@@ -366,7 +368,11 @@ void Link::on_open(std::uint32_t id, std::string_view payload) {
   links_.metrics().streams.add(1);
   if (frame->kind == StreamKind::kTunnel) note_tunnel();
   if (frame->kind == StreamKind::kCommands) links_.news().on_commands_opened(*this);
-  links_.host_->on_stream_offered(offered);
+  if (to_redis) {
+    links_.host_->on_stream_offered(offered);
+  } else {
+    links_.answerer().accept(offered);
+  }
   AZIMUTH_CHECK(offered.gone_ || offered.user_ != nullptr);
 }
 

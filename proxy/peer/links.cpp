@@ -66,6 +66,7 @@ void Links::close() {
   if (closed_) return;
   closed_ = true;
   stop_listening();
+  asker_.close();
   for (Link* link : all_links()) link->die(LinkFault::kClosed, "this node stops");
   on_soon();
   close_and_free(tick_);

@@ -27,6 +27,7 @@
 #include "proxy/net/socket.h"
 #include "proxy/peer/certificates.h"
 #include "proxy/peer/link.h"
+#include "proxy/peer/questions.h"
 
 namespace azimuth {
 
@@ -75,7 +76,7 @@ struct LinkMetrics {
 
 class Links {
  public:
-  // `host`: null refuses every stream that is offered (a sidecar). `random`: for back-off.
+  // `host`: null refuses every stream to Redis (a sidecar). `random`: for back-off.
   Links(uv_loop_t* loop, LinkSettings settings, StreamHost* host, LinkMetrics& metrics,
         std::function<std::uint64_t()> random);
   // The loop has to turn once more after it, for libuv to close the handles.
@@ -105,6 +106,9 @@ class Links {
 
   // The write delay, the quorum and the safe offset, as sent and received on these links.
   PrimaryNews& news() { return news_; }
+  // Questions to other nodes, and theirs to this one.
+  Asker& asker() { return asker_; }
+  Answerer& answerer() { return answerer_; }
 
   // One write for each link. Calls no user.
   void flush();
@@ -164,6 +168,8 @@ class Links {
   PackWork pack_;  // before the links, which give back what they have of it
   std::function<std::uint64_t()> random_;
   PrimaryNews news_{*this};
+  Asker asker_{*this};
+  Answerer answerer_;
   std::shared_ptr<SecureChannelMaker> channels_;
   uv_timer_t* tick_ = nullptr;
   uv_timer_t* soon_ = nullptr;

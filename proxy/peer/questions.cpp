@@ -1,0 +1,231 @@
+#include "proxy/peer/questions.h"
+
+#include <iterator>
+
+#include "conf/endpoint.h"
+#include "conf/limits.h"
+#include "proxy/peer/links.h"
+
+namespace azimuth {
+namespace {
+
+// An answer this short is always taken: long lists must not crowd out the result of a CLIENT KILL.
+constexpr std::size_t kShortAnswerBytes = 256;
+
+// Sends as much of `text` as the stream takes now. True: all of it has been sent.
+bool send_rest(Stream& stream, std::string& text) {
+  const iovec rest{text.data() + stream.sent(), text.size() - stream.sent()};
+  return stream.send(&rest, 1) == rest.iov_len;
+}
+
+// An address that cannot be read comes back empty, and Links::open() refuses it.
+SocketAddress link_address(const PeerNode& node) {
+  const auto endpoint = parse_endpoint(node.address);
+  return endpoint.ok() ? numeric_address(*endpoint).value_or(SocketAddress{}) : SocketAddress{};
+}
+
+}  // namespace
+
+// --- asking ------------------------------------------------------------------------------------
+
+// One ask(), shared by its calls.
+struct Asker::Round {
+  std::string question;
+  Finished finished;
+  std::size_t open_calls = 0;
+  NodeAnswers answers = {};
+};
+
+// The question to one node.
+class Asker::Call final : public StreamUser {
+ public:
+  Call(Asker& asker, std::shared_ptr<Round> round, PeerNode node)
+      : asker_(asker), round_(std::move(round)), node_(std::move(node)) {}
+  ~Call() override {
+    if (stream_ != nullptr) stream_->close();
+  }
+
+  void start(std::list<Call>::iterator self) {
+    self_ = self;
+    deadline_ms_ = asker_.links_.now_ms() + kQuestionWaitMsMax;
+    stream_ = asker_.links_.open(link_address(node_), node_.id, StreamKind::kQuestion, 0, *this);
+  }
+  bool overdue() const { return asker_.links_.now_ms() >= deadline_ms_; }
+
+  // Destroys this call.
+  void finish(bool answered) {
+    Asker& asker = asker_;
+    const std::shared_ptr<Round> round = round_;
+    if (answered) {
+      round->answers.given.push_back({std::move(node_), std::move(answer_)});
+    } else {
+      round->answers.missing.push_back(std::move(node_.id));
+      asker.answer_bytes_ -= answer_.size();
+    }
+    asker.started_.erase(self_);
+    if (--round->open_calls != 0) return;
+    for (const NodeAnswer& each : round->answers.given) asker.answer_bytes_ -= each.text.size();
+    round->finished(std::move(round->answers));
+  }
+
+ private:
+  // The question waits for OPENED, so that a frozen node does not act on it when it wakes up.
+  void on_stream_open() override { on_stream_writable(); }
+  void on_stream_writable() override {
+    if (send_rest(*stream_, round_->question)) stream_->hold();
+  }
+  void on_stream_data(const BlockRef&, std::string_view bytes) override {
+    if (asker_.answer_bytes_ + bytes.size() > kAnswersBytesMax &&
+        answer_.size() + bytes.size() > kShortAnswerBytes) {
+      round_->answers.over_limit = true;
+      return finish(false);
+    }
+    asker_.answer_bytes_ += bytes.size();
+    answer_ += bytes;
+  }
+  void on_stream_hold() override {}
+  void on_stream_end(StreamEnd end, std::uint64_t) override {
+    stream_ = nullptr;
+    finish(end == StreamEnd::kDone);
+  }
+
+  Asker& asker_;
+  std::shared_ptr<Round> round_;
+  PeerNode node_;
+  std::list<Call>::iterator self_;  // in started_
+  Stream* stream_ = nullptr;
+  std::uint64_t deadline_ms_ = 0;
+  std::string answer_;
+};
+
+Asker::Asker(Links& links) : links_(links), tick_(new uv_timer_t) {
+  uv_timer_init(links.loop(), tick_);
+  tick_->data = this;
+}
+
+Asker::~Asker() { close(); }
+
+void Asker::close() {
+  queued_.clear();
+  started_.clear();
+  close_and_free(tick_);
+}
+
+void Asker::ask(std::vector<PeerNode> nodes, std::string question, Finished finished) {
+  if (tick_ == nullptr) return;
+  if (nodes.empty()) return finished({});
+  if (question.size() > kQuestionBytesMax ||
+      queued_.size() + started_.size() + nodes.size() > kOpenQuestionsMax) {
+    NodeAnswers none;
+    none.over_limit = true;
+    for (PeerNode& node : nodes) none.missing.push_back(std::move(node.id));
+    return finished(std::move(none));
+  }
+  const auto round =
+      std::make_shared<Round>(Round{std::move(question), std::move(finished), nodes.size()});
+  for (PeerNode& node : nodes) queued_.emplace_back(*this, round, std::move(node));
+  start_calls();
+  if (uv_is_active(reinterpret_cast<uv_handle_t*>(tick_)) != 0) return;
+  const auto tick = [](uv_timer_t* timer) { static_cast<Asker*>(timer->data)->on_tick(); };
+  uv_timer_start(tick_, tick, kQuestionTickMs, kQuestionTickMs);
+}
+
+// Calls are paced, not limited to a few at a time: silent nodes would take all the places.
+void Asker::start_calls() {
+  for (; !queued_.empty() && starts_in_tick_ < kQuestionsPerTickMax; ++starts_in_tick_) {
+    started_.splice(started_.end(), queued_, queued_.begin());
+    started_.back().start(std::prev(started_.end()));
+  }
+}
+
+void Asker::on_tick() {
+  starts_in_tick_ = 0;
+  start_calls();
+  if (started_.empty()) uv_timer_stop(tick_);
+  while (!started_.empty() && started_.front().overdue()) started_.front().finish(false);
+}
+
+// --- answering ---------------------------------------------------------------------------------
+
+// One question of a peer. It needs no deadline: the asker closes the stream, or the link dies.
+class Answerer::Call final : public StreamUser {
+ public:
+  Call(Answerer& answerer, Stream& stream, std::list<std::shared_ptr<Call>>::iterator self)
+      : answerer_(answerer), stream_(&stream), self_(self) {}
+
+  bool waits() const { return state_ == State::kWaiting && !stream_->gone(); }
+  std::string take_question() {
+    state_ = State::kTaken;
+    return std::move(question_);
+  }
+  // May destroy this call.
+  void respond(std::string answer) {
+    answer_ = std::move(answer);
+    answerer_.answer_bytes_ += answer_.size();
+    if (send_rest(*stream_, answer_)) finish(StreamEnd::kDone);
+  }
+  // Destroys this call.
+  void finish(StreamEnd end) {
+    if (stream_ != nullptr) stream_->end(end, 0);
+    answerer_.answer_bytes_ -= answer_.size();
+    answerer_.calls_.erase(self_);
+  }
+
+ private:
+  enum class State : std::uint8_t { kReading, kWaiting, kTaken };
+
+  void finish_and_go_on(StreamEnd end) {
+    Answerer& answerer = answerer_;
+    finish(end);
+    answerer.answer_next();
+  }
+  void on_stream_open() override {}
+  void on_stream_data(const BlockRef&, std::string_view bytes) override {
+    if (state_ != State::kReading || question_.size() + bytes.size() > kQuestionBytesMax) {
+      return finish_and_go_on(StreamEnd::kRefused);
+    }
+    question_ += bytes;
+  }
+  void on_stream_hold() override {
+    if (state_ == State::kReading) state_ = State::kWaiting;
+    answerer_.answer_next();
+  }
+  void on_stream_writable() override {
+    if (send_rest(*stream_, answer_)) finish_and_go_on(StreamEnd::kDone);
+  }
+  void on_stream_end(StreamEnd end, std::uint64_t) override {
+    stream_ = nullptr;
+    finish_and_go_on(end);
+  }
+
+  Answerer& answerer_;
+  Stream* stream_;
+  std::list<std::shared_ptr<Call>>::iterator self_;
+  State state_ = State::kReading;
+  std::string question_, answer_;
+};
+
+void Answerer::accept(Stream& stream) {
+  if (!handler_ || calls_.size() >= kOpenQuestionsMax) return stream.end(StreamEnd::kRefused, 0);
+  const auto place = calls_.emplace(calls_.end());
+  *place = std::make_shared<Call>(*this, stream, place);
+  stream.set_user(**place);
+  stream.opened();
+}
+
+void Answerer::answer_next() {
+  auto next = calls_.begin();
+  while (next != calls_.end() && !handler_busy_ && answer_bytes_ < kAnswersBytesMax) {
+    const std::shared_ptr<Call>& call = *next++;
+    if (!call->waits()) continue;
+    const auto respond = [this, weak = std::weak_ptr(call)](std::string answer) {
+      handler_busy_ = false;
+      if (const auto still_open = weak.lock()) still_open->respond(std::move(answer));
+      answer_next();
+    };
+    handler_busy_ = handler_(call->take_question(), respond);
+    if (!handler_busy_) call->finish(StreamEnd::kRefused);
+  }
+}
+
+}  // namespace azimuth

@@ -1,0 +1,109 @@
+// Questions that this node asks other nodes, and its answers to theirs. Each question and its
+// answer take one stream. Both are opaque bytes here; proxy/peer/README.md has the exchange.
+//
+// Invariants: a node is asked at most once, and its answer counts only if it is whole. Every ask()
+// ends in bounded time, whatever the nodes do. Open questions and buffered answers are bounded for
+// all askers together (I8). Nothing here ends a link.
+//
+// Owned by a worker's Links, and used on its thread.
+#pragma once
+
+#include <uv.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "conf/limits.h"
+#include "proxy/peer/peer_node.h"
+
+namespace azimuth {
+
+class Links;
+class Stream;
+
+// The limits of one worker, for each direction. A question may cost a TLS handshake, so only a few
+// start in one tick.
+inline constexpr std::size_t kQuestionBytesMax = 64 * kKiB;
+inline constexpr std::size_t kOpenQuestionsMax = 8192;
+inline constexpr std::size_t kAnswersBytesMax = 32 * kMiB;
+inline constexpr std::size_t kQuestionsPerTickMax = 16;
+inline constexpr std::uint32_t kQuestionTickMs = 5;
+inline constexpr std::uint32_t kQuestionWaitMsMax = 3000;
+static_assert(kGossipNodesMax <= kOpenQuestionsMax, "all nodes can be asked");
+static_assert(kOpenQuestionsMax < kStreamsPerLinkMax, "questions leave room for commands");
+
+struct NodeAnswer {
+  PeerNode node;
+  std::string text;
+};
+
+struct NodeAnswers {
+  std::vector<NodeAnswer> given;
+  std::vector<std::string> missing;  // ids of the nodes without an answer
+  bool over_limit = false;           // some are missing because a limit of this node was reached
+};
+
+// The asking side.
+class Asker {
+ public:
+  using Finished = std::function<void(NodeAnswers)>;
+
+  explicit Asker(Links& links);
+  ~Asker();
+  Asker(const Asker&) = delete;
+  Asker& operator=(const Asker&) = delete;
+
+  // Asks all `nodes`. Calls `finished` once, from inside this call if no node is asked.
+  void ask(std::vector<PeerNode> nodes, std::string question, Finished finished);
+  // Drops all open questions without calling back, and ignores later ones.
+  void close();
+
+ private:
+  struct Round;
+  class Call;
+  void start_calls();
+  void on_tick();
+
+  Links& links_;
+  uv_timer_t* tick_;                // runs while there are calls; null when closed
+  std::list<Call> queued_;          // oldest first
+  std::list<Call> started_;         // oldest first, and so by deadline
+  std::size_t starts_in_tick_ = 0;  // calls started since the last tick
+  std::size_t answer_bytes_ = 0;    // received for rounds that are not finished
+};
+
+// The answering side. It works on one question at a time, so that many askers neither multiply the
+// memory for answers nor keep the workers from their clients.
+class Answerer {
+ public:
+  using Respond = std::function<void(std::string answer)>;
+  // Returns false to refuse the question. Otherwise it calls `respond` once, after it has returned.
+  using Handler = std::function<bool(std::string_view question, Respond respond)>;
+
+  Answerer() = default;
+  Answerer(const Answerer&) = delete;
+  Answerer& operator=(const Answerer&) = delete;
+
+  // Without a handler every question is refused.
+  void set_handler(Handler handler) { handler_ = std::move(handler); }
+  // Takes a stream of kind kQuestion that a peer has opened.
+  void accept(Stream& stream);
+
+ private:
+  class Call;
+  void answer_next();
+
+  Handler handler_;
+  std::list<std::shared_ptr<Call>> calls_;  // oldest first
+  std::size_t answer_bytes_ = 0;            // of answers that are being sent
+  bool handler_busy_ = false;
+};
+
+}  // namespace azimuth
