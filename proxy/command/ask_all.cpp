@@ -18,6 +18,23 @@ void ask_all(Worker& worker, Client& client, Ask ask, Gathered done) {
 }
 
 void ask_all_later(Worker& worker, Client& client, const AskLater& ask, Gathered done) {
+  client.wait = Wait::kAnswer;
+  const auto finish = [&worker, ref = client.self, done = std::move(done)](const std::string& all) {
+    end_wait(worker, ref, [&](Client& asking) { done(worker, asking, all); });
+  };
+  gather_from_workers(worker, ask, finish);
+}
+
+void end_wait(Worker& worker, ClientRef ref, const std::function<void(Client&)>& finish) {
+  Client* const client = worker.client(ref);
+  if (client == nullptr) return;
+  client->wait = Wait::kNone;
+  finish(*client);
+  if (!client->closing && client->wait == Wait::kNone) worker.clients().answered(*client);
+}
+
+void gather_from_workers(Worker& worker, const AskLater& ask,
+                         std::function<void(std::string all)> done) {
   struct Gathering {
     std::mutex mutex;
     std::string all;
@@ -25,13 +42,8 @@ void ask_all_later(Worker& worker, Client& client, const AskLater& ask, Gathered
   };
   const auto gathering = std::make_shared<Gathering>();
   gathering->missing = worker.process().workers.size();
-  client.wait = Wait::kAnswer;
-  const auto finish = [gathering, ref = client.self, done = std::move(done)](Worker& home) {
-    Client* const asking = home.client(ref);
-    if (asking == nullptr) return;
-    asking->wait = Wait::kNone;
-    done(home, *asking, gathering->all);
-    if (!asking->closing && asking->wait == Wait::kNone) home.clients().answered(*asking);
+  const auto finish = [gathering, done = std::move(done)](Worker&) {
+    done(std::move(gathering->all));
   };
   const Tell tell = [gathering, finish, &worker](std::string_view found) {
     {

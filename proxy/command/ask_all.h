@@ -21,4 +21,11 @@ using Tell = std::function<void(std::string_view found)>;
 using AskLater = std::function<void(Worker& worker, const Tell& tell)>;
 void ask_all_later(Worker& worker, Client& client, const AskLater& ask, Gathered done);
 
+// The two halves of ask_all_later(), for a question that has several steps or no client here.
+// `done` runs later, on the thread of `worker`.
+void gather_from_workers(Worker& worker, const AskLater& ask,
+                         std::function<void(std::string all)> done);
+// Ends a client's Wait::kAnswer: `finish` replies to it, unless it has gone.
+void end_wait(Worker& worker, ClientRef ref, const std::function<void(Client&)>& finish);
+
 }  // namespace azimuth

@@ -1,10 +1,11 @@
-// CLIENT: its subcommands are about azimuth's own clients, on all workers. Before azimuth does one,
-// Redis is asked, as the user, for a harmless form of the same subcommand: its ACL decides.
+// The subcommands of CLIENT. They are about azimuth's clients, which Redis does not see, so azimuth
+// performs them. Redis's ACL still decides: it is first sent a harmless form of the same
+// subcommand, as the same user (permission.cpp).
 #include <algorithm>
 #include <charconv>
-#include <map>
 
 #include "proxy/command/ask_all.h"
+#include "proxy/command/client_search.h"
 #include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
 #include "session/client_command.h"
@@ -20,167 +21,61 @@ namespace {
 constexpr std::string_view kConnectionGone =
     "-CLUSTERDOWN azimuth: the connection to Redis was lost; the command did not run\r\n";
 
-// A client as CLIENT LIST shows it; the texts are borrowed from the second.
-struct Described {
-  ClientDescription line;
-  std::string addr, laddr, cmd;
-};
+// --- CLIENT LIST, KILL and UNBLOCK -------------------------------------------------------------
 
-void describe(Worker& worker, Client& client, Described& out) {
-  const Session& session = client.session;
-  ClientDescription& line = out.line;
-  out.addr = peer_text(client.wire.fd());
-  out.laddr = local_text(client.wire.fd());
-  const auto now_s = static_cast<int64_t>(worker.now_ms() / 1000);
-  line.id = client.id;
-  line.addr = out.addr;
-  line.laddr = out.laddr;
-  line.fd = client.wire.fd();
-  line.name = session.name();
-  line.age = now_s - client.created_s;
-  line.idle = std::max<int64_t>(0, now_s - client.active_s);
-  line.db = session.db;
-  line.multi = session.in_multi ? static_cast<int>(session.multi_commands) : -1;
-  if (client.extra_) {
-    line.sub = client.extra_->subscriptions.count(PubsubFamily::kChannel);
-    line.psub = client.extra_->subscriptions.count(PubsubFamily::kPattern);
-    line.ssub = client.extra_->subscriptions.count(PubsubFamily::kShard);
+void finish_list(Worker& worker, Client& client, const ClientQuery& query,
+                 const FoundClients& found) {
+  if (!found.error.empty()) return answer(worker, client, found.error);
+  const auto request = parse_client_list(views(query.words));
+  std::string out;
+  append_verbatim(out, client.session.protocol, "txt",
+                  order_client_list(found.lines, request->ids));
+  answer(worker, client, out);
+}
+
+void finish_kill(Worker& worker, Client& client, const ClientQuery& query,
+                 const FoundClients& found) {
+  const std::vector<std::string_view> ids = answer_lines(found.lines);
+  std::string out = found.error;
+  if (out.empty()) append_kill_reply(out, query.filter, ids.size());
+  answer(worker, client, out);
+  if (std::find(ids.begin(), ids.end(), std::to_string(client.id) + '\n') == ids.end()) return;
+  worker.clients().close_when_flushed(client);  // it has killed itself
+}
+
+// Redis does the unblocking, given its own id for the blocked connection.
+void finish_unblock(Worker& worker, Client& client, const ClientQuery& query,
+                    const FoundClients& found) {
+  if (!found.error.empty()) return answer(worker, client, found.error);
+  if (found.lines.empty() || worker.backend().target().epoch != query.epoch) {
+    return answer(worker, client, ":0\r\n");
   }
-  line.resp = session.protocol;
-  const ExtraCommands* const server = worker.extra_commands();
-  line.shows_library = server != nullptr && server->lists(CommandId::kClientSetinfo);
-  line.shows_capa = server != nullptr && server->lists(CommandId::kClientCapa);
-  if (session.extra_) {
-    line.lib_name = session.extra_->lib_name;
-    line.lib_ver = session.extra_->lib_ver;
-    if (session.extra_->capa_redirect) line.capa = "r";
-  }
-  line.user = client.identity != nullptr ? std::string_view(client.identity->user) : "default";
-  if (client.last_command < kCommandCount) line.cmd = all_commands()[client.last_command].name;
-  line.qbuf = client.input ? client.input->bytes.size() : 0;
-  line.omem = client.output_size();
-  line.tot_mem = sizeof(Client) + line.qbuf + line.omem;
-  if (session.monitoring) line.flags |= kClientMonitor;
-  if (line.sub + line.psub + line.ssub != 0) line.flags |= kClientPubsub;
-  if (session.in_multi) line.flags |= kClientMulti;
-  if (session.tracking) line.flags |= kClientTracking;
-  if (session.no_evict) line.flags |= kClientNoEvict;
-  if (client.wait == Wait::kBlocked) line.flags |= kClientBlocked;
-  if (out.addr.find('/') != std::string::npos) line.flags |= kClientUnixSocket;
-  if (session.tracking && session.extra_) {
-    line.redir = tracking_redirect(session.extra_->tracking);
-    if (session.extra_->tracking.bcast) line.flags |= kClientBcast;
-  }
+  std::vector<std::string_view> command = views(query.words);
+  command[2] = std::string_view(found.lines).substr(0, found.lines.find('\n'));
+  Upstream& asked = client.pinned() && client.dedicated != nullptr
+                        ? *client.dedicated
+                        : worker.backend().pool().shared(*client.identity, Role::kReads);
+  asked.forward(client, entry_of_ours(client), {}, encode_request(command));
 }
 
-// Whom nobody can name is whoever is meant: else there would be a place to hide.
-bool means(Worker& worker, Client& client, const ClientFilter& filter, uint64_t self) {
-  Described described;
-  describe(worker, client, described);
-  if (client.nameless && filter.user) described.line.user = *filter.user;
-  return filter.matches(described.line, self);
+// Makes `client` wait for the search. `finish` runs only if the client is still connected.
+template <class Finish>
+void await_search(Worker& worker, Client& client, const ClientQuery& query, Finish finish) {
+  client.wait = Wait::kAnswer;
+  search_clients(
+      worker, query, [&worker, ref = client.self, query, finish](const FoundClients& found) {
+        end_wait(worker, ref, [&](Client& asking) { finish(worker, asking, query, found); });
+      });
 }
 
-uint64_t leading_id(std::string_view line) {
-  uint64_t id = 0;
-  std::from_chars(line.data() + 3, line.data() + line.size(), id);  // behind "id="
-  return id;
+void perform_query(Worker& worker, Client& client, std::span<const std::string_view> args) {
+  const auto query = parse_client_query(args, client.id, worker.backend().target().epoch);
+  if (!query) return answer(worker, client, query.error().message);
+  const auto finish = query->action == ClientAction::kList   ? finish_list
+                      : query->action == ClientAction::kKill ? finish_kill
+                                                             : finish_unblock;
+  await_search(worker, client, *query, finish);
 }
-
-void list_clients(Worker& worker, Client& client, const ClientListRequest& request) {
-  const auto ask = [filter = request.filter, self = client.id](Worker& each, std::string& out) {
-    each.clients().for_each([&](Client& one) {
-      Described described;
-      describe(each, one, described);
-      if (!filter.matches(described.line, self)) return;
-      append_client_line(out, described.line);
-      out += '\n';
-    });
-  };
-  ask_all(worker, client, ask, [request](Worker& home, Client& asking, const std::string& all) {
-    std::map<uint64_t, std::string_view> lines;  // by id, as Redis lists them
-    for (std::string_view rest = all; !rest.empty();) {
-      const size_t end = rest.find('\n') + 1;
-      lines.emplace(leading_id(rest), rest.substr(0, end));
-      rest.remove_prefix(end);
-    }
-    std::string text;
-    if (!request.ids.empty()) {
-      for (int64_t id : request.ids) {
-        const auto found = lines.find(static_cast<uint64_t>(id));
-        if (found != lines.end()) text += found->second;
-      }
-    } else {
-      for (const auto& [id, line] : lines) text += line;
-    }
-    std::string out;
-    append_verbatim(out, asking.session.protocol, "txt", text);
-    answer(home, asking, out);
-  });
-}
-
-void kill_clients(Worker& worker, Client& client, const ClientFilter& filter) {
-  const uint64_t self = client.id;
-  const auto ask = [filter, self](Worker& each, std::string& out) {
-    std::vector<Client*> doomed;
-    each.clients().for_each([&](Client& one) {
-      if (means(each, one, filter, self)) doomed.push_back(&one);
-    });
-    for (Client* one : doomed) {
-      out += one->id == self ? 'S' : 'k';
-      if (one->id != self) each.clients().cut(*one, CutReason::kKilled);
-    }
-  };
-  ask_all(worker, client, ask, [filter](Worker& home, Client& asking, const std::string& all) {
-    std::string out;
-    append_kill_reply(out, filter, all.size());
-    answer(home, asking, out);
-    if (all.find('S') == std::string::npos) return;
-    home.clients().close_when_flushed(asking);
-  });
-}
-
-// The id that Redis knows a blocked client by, or nothing.
-void unblock_client(Worker& worker, Client& client, const UnblockRequest& request) {
-  const auto ask = [id = request.id](Worker& each, std::string& out) {
-    Client* one = each.clients().find_by_id(static_cast<uint64_t>(id));
-    if (one == nullptr || one->wait != Wait::kBlocked || one->dedicated == nullptr) return;
-    if (one->dedicated->parked()) return;  // the present primary does not know it
-    one->dedicated->taint();               // so that the id means nobody else when Redis is told it
-    out = std::to_string(one->dedicated->connector().client_id());
-  };
-  ask_all(worker, client, ask,
-          [request](Worker& home, Client& asking, const std::string& redis_id) {
-            if (redis_id.empty()) return answer(home, asking, ":0\r\n");
-            const std::vector<std::string_view> command = {
-                "CLIENT", "UNBLOCK", redis_id, request.with_error ? "ERROR" : "TIMEOUT"};
-
-            Upstream& asked = asking.pinned() && asking.dedicated != nullptr
-                                  ? *asking.dedicated
-                                  : home.backend().pool().shared(*asking.identity, Role::kReads);
-            asked.forward(asking, entry_of_ours(asking), {}, encode_request(command));
-          });
-}
-
-// Whom CLIENT KILL or UNBLOCK means.
-struct Meant {
-  explicit Meant(std::span<const std::string_view> args) {
-    if (same_word(args[1], "unblock")) {
-      if (const auto request = parse_client_unblock(args)) blocked = request->id;
-    } else if (const auto filter = parse_client_kill(args)) {
-      killed = *filter;
-    }
-  }
-  bool is(Worker& worker, Client& client, uint64_t self) const {
-    if (blocked) {
-      return static_cast<uint64_t>(*blocked) == client.id && client.wait == Wait::kBlocked;
-    }
-    return killed && means(worker, client, *killed, self);
-  }
-
-  std::optional<int64_t> blocked;  // by its id
-  std::optional<ClientFilter> killed;
-};
 
 // --- CLIENT TRACKING ---------------------------------------------------------------------------
 
@@ -222,7 +117,8 @@ std::optional<size_t> redirect_position(std::span<const std::string_view> args) 
   return std::nullopt;
 }
 
-// REDIRECT names one of our clients; Redis must be told its connection, which it needs one for.
+// REDIRECT names a client of this node. That client gets a connection of its own, and Redis is told
+// the id of that connection.
 void track_with_redirect(Worker& worker, Client& client, std::string_view id_text) {
   uint64_t id = 0;
   std::from_chars(id_text.data(), id_text.data() + id_text.size(), id);
@@ -240,13 +136,13 @@ void track_with_redirect(Worker& worker, Client& client, std::string_view id_tex
     const std::string_view target = redis_id.empty() ? std::string_view("0") : redis_id;
     if (const auto at = redirect_position(sent)) sent[*at] = target;
 
-    if (asking.close_after_flush) return answer(home, asking, kConnectionGone);  // lost meanwhile
+    if (asking.close_after_flush) return answer(home, asking, kConnectionGone);
     const TrackingState none;
     const TrackingState& now = asking.session.extra_ ? asking.session.extra_->tracking : none;
     const auto request =
         parse_client_tracking(views(args), now, [&](int64_t) { return !redis_id.empty(); });
     if (!request) return answer(home, asking, request.error().message);
-    own_connection(home, asking);  // nothing is outstanding
+    own_connection(home, asking);  // succeeds, since no reply is outstanding
     asking.extra().deferred = encode_request(views(args));
     send_tracking(asking, sent);
   });
@@ -257,7 +153,7 @@ Step handle_tracking(Worker& worker, Client& client, const Request& request,
   std::vector<std::string_view> words;
   collect_args(request.bytes.data(), request.bytes.data() + request.bytes.size(), words);
   const auto at = redirect_position(words);
-  // (It is another client that gets a connection for it.)
+  // REDIRECT gives another client a connection, so the user's right is checked first.
   if (at && words[*at] != "0") return ask_permission(worker, client, request, row);
   if (!own_connection(worker, client)) return Step::kWait;
   worker.record_command(&row, CommandRoute::kDedicated);
@@ -277,16 +173,15 @@ bool is_ours(std::string_view sub) {
 void finish_queued(Worker& worker, Client& client, const std::string& reply) {
   const std::vector<std::string> args = take_deferred(client);
   if (!reply.starts_with("+QUEUED")) return answer(worker, client, reply);
-  const uint64_t self = client.id;
-  const auto ask = [meant = Meant(views(args)), self](Worker& each, std::string& out) {
-    each.clients().for_each([&](Client& one) {
-      if (meant.is(each, one, self)) out += 'x';
-    });
-  };
-  ask_all(worker, client, ask, [reply](Worker& home, Client& asking, const std::string& found) {
-    if (found.empty() || asking.dedicated == nullptr) return answer(home, asking, reply);
+  const auto finish = [reply](Worker& home, Client& asking, const ClientQuery&,
+                              const FoundClients& found) {
+    const bool nobody = found.lines.empty() && found.error.empty();
+    if (nobody || asking.dedicated == nullptr) return answer(home, asking, reply);
     poison(asking);
-  });
+  };
+  const auto query = parse_client_query(views(args), client.id, worker.backend().target().epoch);
+  if (!query) return answer(worker, client, reply);
+  await_search(worker, client, query->with(ClientAction::kFind), finish);
 }
 
 }  // namespace
@@ -296,8 +191,9 @@ bool names_clients(const CommandRow& row, std::span<const std::string_view> args
          (is(row, CommandId::kClientUnblock) && parse_client_unblock(args));
 }
 
-// Redis judges first, and has queued the question if the user may. Whom azimuth would have to kill
-// is no part of a transaction.
+// CLIENT KILL or UNBLOCK inside MULTI. Redis queues the harmless form if the user has the right.
+// That gives the true reply only if nobody matches; otherwise finish_queued() aborts the
+// transaction.
 Step queue_if_nobody(Client& client, const Request& request) {
   if (!drained_or_wait(client)) return Step::kWait;
   defer(client, request);
@@ -315,7 +211,7 @@ Step handle_client(Worker& worker, Client& client, const Request& request, const
       client.session.tracking && tracking_redirect(client.session.extra().tracking) > 0) {
     return ask_redis(worker, client, &row, request.bytes, finish_redirect);
   }
-  // One that azimuth does not know, and Redis perhaps, may change the connection.
+  // An unknown subcommand may change the connection's state, so it must not run on a shared one.
   if (row.container == row.id) return forward_alone(worker, client, request, row);
   if (!is_ours(sub)) return forward_plain(worker, client, request, &row);
   return ask_permission(worker, client, request, row);
@@ -344,23 +240,9 @@ void perform_client(Worker& worker, Client& client, std::span<const std::string_
       out = kClientNameErrorReply;
     }
   } else if (same_word(sub, "info")) {
-    Described described;
-    describe(worker, client, described);
-    std::string line;
-    append_client_line(line, described.line);
-    append_verbatim(out, client.session.protocol, "txt", line + "\n");
-  } else if (same_word(sub, "list")) {
-    const auto request = parse_client_list(args);
-    if (request) return list_clients(worker, client, *request);
-    out = request.error().message;
-  } else if (same_word(sub, "kill")) {
-    const auto filter = parse_client_kill(args);
-    if (filter) return kill_clients(worker, client, *filter);
-    out = filter.error().message;
-  } else if (same_word(sub, "unblock")) {
-    const auto request = parse_client_unblock(args);
-    if (request) return unblock_client(worker, client, *request);
-    out = request.error().message;
+    append_verbatim(out, client.session.protocol, "txt", client_line(worker, client));
+  } else if (same_word(sub, "list") || same_word(sub, "kill") || same_word(sub, "unblock")) {
+    return perform_query(worker, client, args);
   } else if (same_word(sub, "no-evict")) {
     const auto wanted = parse_client_no_evict(args);
     if (wanted) client.session.no_evict = *wanted;
@@ -380,7 +262,7 @@ void perform_client(Worker& worker, Client& client, std::span<const std::string_
     }
     out = info ? std::string(kOkReply) : info.error().message;
   } else if (same_word(sub, "capa")) {
-    // It finds the primary by azimuth: what it says is shown, and Redis is not told.
+    // Only recorded for CLIENT LIST: azimuth finds the primary, so Redis must not redirect.
     for (const std::string_view capability : args.subspan(2)) {
       if (same_word(capability, "redirect")) client.session.extra().capa_redirect = true;
     }

@@ -74,6 +74,9 @@ void Control::make_group(Membership membership) {
   process_.worker_quiet = [this](unsigned index, std::uint64_t hand_over) {
     post([this, index, hand_over] { on_worker_quiet(index, hand_over); });
   };
+  process_.list_peers = [this](std::function<void(std::vector<PeerNode>)> take) {
+    post([this, take = std::move(take)] { take(group_->peers()); });
+  };
   process_.ask_group = [this](Wish::Kind kind, std::string node, Wishes::Answer answer) {
     post([this, kind, node = std::move(node), answer = std::move(answer)] {
       ask_group(kind, node, answer);

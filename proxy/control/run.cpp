@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "proxy/base/log.h"
+#include "proxy/command/client_search.h"
 #include "proxy/control/control.h"
 #include "proxy/control/listening.h"
 #include "proxy/control/supervisor.h"
@@ -156,6 +157,7 @@ int run_proxy(const RunOptions& options) {
     if (settings->peer) worker.peers().links()->listen(listening.back().sockets[i]);
   }
 
+  share_clients_with_cluster(process);
   process.applied.set_workers(settings->node.workers,
                               [&process](unsigned i) { process.workers[i]->wake(); });
 

@@ -52,6 +52,8 @@ struct Process {
   std::function<void(Wish::Kind kind, std::string node,
                      std::function<void(const std::string&)> answer)>
       ask_group;
+  // Gives `take` the other living nodes, sidecars included. It runs on the control thread.
+  std::function<void(std::function<void(std::vector<PeerNode>)> take)> list_peers;
 };
 
 }  // namespace azimuth

@@ -73,6 +73,7 @@ class Group {
   // Binds the UDP address. An error means that the node cannot start.
   Outcome open();
   void start();
+  std::vector<PeerNode> peers() const { return living_peers(sight()); }
   // The tunnel port requested by `want_tunnel` is listening.
   void on_tunnel_port(std::uint64_t epoch, std::uint16_t port);
   // That tunnel leads to `node` now, and nowhere else any more.

@@ -127,6 +127,15 @@ Topology topology_of(const GroupSight& sight) {
   return topology;
 }
 
+std::vector<PeerNode> living_peers(const GroupSight& sight) {
+  std::vector<PeerNode> peers;
+  for (const NodeRecord* each : sight.others) {
+    if (!lives(*each) || is_foreign(sight.self.founding, *each)) continue;
+    peers.push_back({each->id, each->address, each->boot});
+  }
+  return peers;
+}
+
 GroupView view_by_gossip(const std::vector<const NodeRecord*>& others, std::uint64_t known,
                          std::uint32_t founding) {
   GroupView view;

@@ -14,6 +14,7 @@
 #include "health/leadership.h"
 #include "health/local_redis.h"
 #include "proxy/group/report.h"
+#include "proxy/peer/peer_node.h"
 #include "router/topology.h"
 
 namespace azimuth {
@@ -29,6 +30,8 @@ struct GroupSight {
 };
 
 Topology topology_of(const GroupSight& sight);
+// The other nodes of this group that are not known to be dead, sidecars included.
+std::vector<PeerNode> living_peers(const GroupSight& sight);
 // Who leads, for a node that neither votes nor has a Redis: leaders do not write to it, there may
 // be thousands. What the newest epoch's leader says of itself. `known`: the newest epoch that it
 // has heard of until now; it does not go back behind that.
