@@ -120,15 +120,16 @@ struct HoldSettings {
 };
 
 // What happens to a session of which a failover has lost something that it had written or read.
-enum class OnLostWrite : std::uint8_t { kError, kContinue };
-inline constexpr std::array<std::string_view, 2> kOnLostWriteNames = {"error", "continue"};
+enum class OnLostWrite : std::uint8_t { kDisconnect, kError, kContinue };
+inline constexpr std::array<std::string_view, 3> kOnLostWriteNames = {"disconnect", "error",
+                                                                      "continue"};
 
 // Reads at the replica next door, in a cluster.
 struct ReadSettings {
   std::uint32_t wait_ms = 5;
   std::uint32_t lag_ms_max = 1000;
   std::uint64_t lag_bytes_max = 16 * kMiB;
-  OnLostWrite on_lost_write = OnLostWrite::kError;
+  OnLostWrite on_lost_write = OnLostWrite::kDisconnect;
 
   friend bool operator==(const ReadSettings&, const ReadSettings&) = default;
 };

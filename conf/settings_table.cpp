@@ -501,7 +501,8 @@ constexpr SettingRow kRows[] = {
      .key = "on_lost_write",
      .field = field<&Settings::reads, &ReadSettings::on_lost_write>,
      .doc = "Where a failover has lost something that a session had written or read: error tells "
-            "it so in the place of its next command, continue does not. Both log it."},
+            "it so in the place of its next command; disconnect ends the connection there, unless "
+            "the client asks for errors (listen.on_loss); continue only logs it, as all do."},
 
     // [back_pressure]
     {.section = "back_pressure",

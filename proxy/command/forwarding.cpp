@@ -92,7 +92,9 @@ Step forward_own(Worker& worker, Client& client, const Request& request, const C
 
 bool tell_lost_write(Worker& worker, Client& client) {
   if (!worker.backend().floors().take_loss_notice(client)) return false;
-  answer(worker, client, kLostFloorReply);
+  if (!worker.backend().losses().ends_for_lost_write(client, client.last_command)) {
+    answer(worker, client, kLostFloorReply);
+  }
   return true;
 }
 

@@ -137,6 +137,7 @@ void DedicatedUpstream::carry_over(Client& client) {
   wear_name();
   if (client.session.subscribed) subscribe_again(client);
   requeue_transactions(client, rest, open, watched);
+  if (closed()) return;                         // the client has lost a write, and was disconnected
   if (queue_.empty()) return resume_waiting();  // it connects when there is something to send
   schedule_connect();
   connector_.retry_at(worker_.now_ms());

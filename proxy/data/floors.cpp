@@ -138,7 +138,7 @@ bool Floors::carry(Client& client) {
                              {"offset", offset},
                              {"kept", floor.offset},
                              {"now", floor.epoch}});
-  client.lost_floor = worker_.settings().reads.on_lost_write == OnLostWrite::kError;
+  client.lost_floor = worker_.settings().reads.on_lost_write != OnLostWrite::kContinue;
   return clear && !client.lost_floor;
 }
 
@@ -154,7 +154,7 @@ void Floors::carry_scopes() {
   worker_.process().scopes.carry(topology.starts, [&](Scope& scope) {
     worker_.metrics().floors_lost.add();
     log_warning("floor_lost", {{"scope", scope.name()}, {"now", topology.epoch}});
-    if (worker_.settings().reads.on_lost_write == OnLostWrite::kError) scope.owe_word();
+    if (worker_.settings().reads.on_lost_write != OnLostWrite::kContinue) scope.owe_word();
   });
 }
 

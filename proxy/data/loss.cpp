@@ -65,6 +65,13 @@ bool Losses::ends_unknown(Client& client, uint16_t command, bool blocks) {
   return true;
 }
 
+bool Losses::ends_for_lost_write(Client& client, uint16_t command) {
+  if (worker_.settings().reads.on_lost_write == OnLostWrite::kError) return false;
+  if (gets_error(client, command, false)) return false;
+  end(client);
+  return true;
+}
+
 void Losses::end(Client& client) {
   worker_.metrics().count_cut(CutReason::kUpstream);
   disown_requests(client);

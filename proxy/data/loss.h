@@ -40,6 +40,8 @@ class Losses {
   bool ends(const Upstream& upstream, const Entry& entry, Canned canned);
   // The same for a client that cannot be admitted, because no Redis says whether it needs AUTH.
   bool ends_unknown(Client& client, uint16_t command, bool blocks);
+  // The same for a client whose session has lost a write in a failover.
+  bool ends_for_lost_write(Client& client, uint16_t command);
   // Disconnects the client once its earlier replies are flushed.
   void end(Client& client);
 

@@ -73,7 +73,12 @@ void Upstream::take_over(const Salvaged& request) {
 
 void Upstream::requeue(const Salvaged& request) {
   Entry entry = request.entry;
-  if (!entry.answered() && owes_loss_notice(entry)) entry.answer_with(Canned::kLostFloor);
+  Client* const client = worker_.client(entry.client);
+  if (client == nullptr) return;  // disconnected at an earlier request
+  if (!entry.answered() && owes_loss_notice(entry)) {
+    if (backend_.losses().ends_for_lost_write(*client, entry.command)) return;
+    entry.answer_with(Canned::kLostFloor);
+  }
   if (entry.answered()) {
     queue_.push(entry, {}, {}, false);
     return mark_dirty();

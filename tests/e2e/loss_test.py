@@ -8,6 +8,7 @@ import harness
 from cluster import Cluster
 from harness import held, only_azimuth, test, wait_until
 from node import get_page
+from reading import lose_a_write, replicas_of
 from resp import Closed, encode
 
 DURABLE = ("--appendonly", "yes", "--appendfsync", "always")
@@ -200,6 +201,34 @@ def the_primary_of_another_node_dies(stage):
         cluster.wait_primary(but=primary)
         for node in others:
             cluster.write(node, "after", "1")
+
+
+@only_azimuth
+def i4_a_session_that_has_lost_a_write_is_disconnected(stage):
+    """Job queues take -TRYAGAIN for Redis's verdict. Nothing runs of what the client has sent since the loss."""
+    with Cluster(stage, text="hold_timeout_ms = 20000\n", errors=False) as cluster:
+        primary = cluster.wait_whole()
+        near = replicas_of(cluster, primary)[0]
+        later, waits, token, told = clients = [near.client(timeout=60) for _ in range(4)]
+        assert told.cmd("AZIMUTH", "ERRORS", "on") == "OK"
+        writes = requests(["INCR", "n"], ["INCR", "n"])
+        lose_a_write(cluster, later, primary, repeated_by=clients[1:], meanwhile=lambda: waits.send_raw(writes))
+        later.send_raw(writes)
+        assert later.read_to_end() == b""
+        assert waits.read_to_end() == b""
+        assert token.cmd("AZIMUTH", "TOKEN").startswith("TRYAGAIN azimuth: ")
+        assert told.cmd("INCR", "n").startswith("TRYAGAIN azimuth: ")
+        assert told.cmd("INCR", "n") == 1
+
+
+@only_azimuth
+def i4_a_setting_tells_every_client_of_its_lost_write(stage):
+    with Cluster(stage, text='[reads]\non_lost_write = "error"\n', errors=False) as cluster:
+        primary = cluster.wait_whole()
+        with replicas_of(cluster, primary)[0].client(timeout=60) as client:
+            lose_a_write(cluster, client, primary)
+            assert client.cmd("GET", "k").startswith("TRYAGAIN azimuth: ")
+            assert client.cmd("GET", "k") == b"kept"
 
 
 if __name__ == "__main__":

@@ -41,9 +41,9 @@ def reads_the_past(client, key="k", value=b"old"):
         raise Late(f"{got!r} is not from the replica that lags")
 
 
-def lose_a_write(cluster, client, primary, seen_by=(), meanwhile=None):
+def lose_a_write(cluster, client, primary, seen_by=(), meanwhile=None, repeated_by=()):
     """The primary dies with a write of `client`'s that it has acknowledged, `seen_by` have read, and nobody has.
-    `meanwhile`: done while there is no primary."""
+    `meanwhile`: done while there is no primary. `repeated_by`: clients that lose the same write."""
     client.cmd("SET", "k", "kept")
     cluster.wait_same_data()
     others = replicas_of(cluster, primary)
@@ -53,7 +53,8 @@ def lose_a_write(cluster, client, primary, seen_by=(), meanwhile=None):
         # What is on its way to them would reach them yet. (Its own azimuth's tap, of port 0, comes back.)
         direct.cmd("CLIENT", "KILL", "TYPE", "replica")
         wait_until(lambda: [port for _, port, _ in direct.cmd("ROLE")[2]] == [b"0"], what="its tap alone")
-    assert client.cmd("SET", "k", "lost") == "OK"
+    for each in (client, *repeated_by):
+        assert each.cmd("SET", "k", "lost") == "OK"
     for each in seen_by:
         assert each.cmd("GET", "k") == b"lost"
     primary.redis.kill()
