@@ -1,0 +1,251 @@
+// Which requests are sent a second time: salvage, first_to_resend and TransactionLog.
+#include "proxy/redis/salvage.h"
+
+#include <catch2/catch.hpp>
+#include <random>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "tests/proxy/queue_stage.h"
+
+namespace azimuth::queue_stage {
+namespace {
+
+// --- salvage
+
+// The bytes that are sent again, or the error that the client gets.
+std::string outcome(const Salvaged& request) {
+  if (!request.entry.answered()) return request.bytes;
+  if (!request.lost) return "ANSWERED;";
+  return request.entry.canned == Canned::kUncertain ? "UNCERTAIN;" : "NOT-SENT;";
+}
+
+struct Losing : Queued {
+  std::string lose(const SalvageRules& rules = {}) {
+    std::string all;
+    for (const Salvaged& each : salvage(queue, rules)) all += outcome(each);
+    return all;
+  }
+};
+
+TEST_CASE("salvage goes by how much of a request has left, and whether a copy was kept") {
+  const struct {
+    Entry entry;
+    bool copy;
+    std::string unsent, partly_sent, sent;
+  } rows[] = {
+      {a_read(), true, "cmd;", "cmd;", "cmd;"},
+      {a_read(), false, "cmd;", "NOT-SENT;", "UNCERTAIN;"},
+      {a_write(), true, "cmd;", "cmd;", "UNCERTAIN;"},
+      {a_write(), false, "cmd;", "NOT-SENT;", "UNCERTAIN;"},
+      {own_entry(), true, "", "", ""},
+  };
+  for (const auto& row : rows) {
+    for (size_t sent = 0; sent <= 4; ++sent) {
+      CAPTURE(&row - rows, sent);
+      Losing line;
+      line.push(row.entry, "cmd;", row.copy);
+      line.send(sent);
+      CHECK(line.lose() == (sent == 0 ? row.unsent : sent < 4 ? row.partly_sent : row.sent));
+    }
+  }
+}
+
+TEST_CASE_METHOD(Losing, "salvage repeats no read that might see its client's later write") {
+  push(a_read(1), "before;");
+  push(a_read(2), "other;");
+  push(a_write(1), "set;");
+  push(a_read(1), "after;");
+  send();
+  CHECK(lose() == "UNCERTAIN;other;UNCERTAIN;after;");
+}
+
+TEST_CASE_METHOD(Losing, "salvage knows that a refused or unfinished write has not run") {
+  Entry refused = a_write();
+  refused.answer_with(Canned::kNotCounted);
+  push(a_read(), "get;");
+  push(refused, "", false);
+  push(a_write(2), "se", false);
+  send();
+  CHECK(lose({.last_streams = true}) == "get;ANSWERED;NOT-SENT;");
+}
+
+TEST_CASE_METHOD(Losing, "salvage repeats a transaction unless its EXEC has left whole") {
+  const auto lose_after = [this](std::string_view sent, bool transactions) {
+    push(a_multi(), "multi;");
+    push(in_multi(a_write()), "set;");
+    push(an_exec(), "exec;");
+    send(sent.size());
+    return lose({.transactions = transactions});
+  };
+  CHECK(lose_after("multi;set;exec", true) == "multi;set;exec;");
+  CHECK(lose_after("multi;set;exec;", true) == "UNCERTAIN;UNCERTAIN;UNCERTAIN;");
+  CHECK(lose_after("", false) == "NOT-SENT;NOT-SENT;NOT-SENT;");
+}
+
+TEST_CASE_METHOD(Losing, "salvage does not pass an endless script from Redis to Redis") {
+  Entry script = command(CommandId::kEvalRo);
+  script.repeatable = true;
+  script.start_us = UINT32_MAX - 5;  // the clock wraps meanwhile
+  push(script, "eval;");
+  send();
+
+  SECTION("one that has run for long is not repeated") {
+    CHECK(lose({.now_us = 2'000'000}) == "UNCERTAIN;");
+  }
+  SECTION("any other is repeated once") {
+    const Salvaged again = salvage(queue, {.now_us = 5}).at(0);
+    REQUIRE(outcome(again) == "eval;");
+    push(again.entry, again.bytes);
+    send();
+    CHECK(lose({.now_us = 5}) == "UNCERTAIN;");
+  }
+}
+
+// A random pipeline of distinct requests, and a model of the Redis that receives it.
+struct Pipeline : Queued {
+  struct Sent {
+    Entry entry;
+    std::string bytes;
+  };
+  std::mt19937 random;
+  std::vector<Sent> requests;
+
+  explicit Pipeline(unsigned seed) : random(seed) {
+    for (size_t left = 1 + below(8); left != 0; --left) {
+      if (below(4) == 0) push(own_entry(Topic::kTag), "role;", false);
+      if (below(3) != 0) {
+        add(below(2) == 0 ? a_read(below(3)) : a_write(below(3)));
+        continue;
+      }
+      add(a_multi());
+      for (size_t writes = below(4); writes != 0; --writes) add(in_multi(a_write()));
+      add(below(4) != 0 ? an_exec() : in_multi(command(CommandId::kDiscard, Topic::kDiscard)));
+    }
+  }
+  uint32_t below(uint64_t bound) { return static_cast<uint32_t>(random() % bound); }
+  void add(const Entry& entry) {
+    requests.push_back({entry, "<" + std::to_string(requests.size()) + ">"});
+    push(entry, requests.back().bytes, below(4) != 0);
+  }
+  // The indexes of the writes and EXECs that Redis runs when it gets `received`.
+  std::set<size_t> run(const std::string& received) const {
+    std::set<size_t> ran, queued;
+    for (size_t i = 0; i < requests.size(); ++i) {
+      if (received.find(requests[i].bytes) == std::string::npos) break;
+      const Entry& entry = requests[i].entry;
+      if (entry.changes_data()) (entry.bound ? queued : ran).insert(i);
+      if (entry.topic == Topic::kExec) ran.merge(queued);
+      if (entry.topic == Topic::kDiscard) queued.clear();
+    }
+    return ran;
+  }
+};
+
+TEST_CASE("I6: salvage neither repeats nor denies a write that may have run") {
+  size_t uncertain = 0, repeated = 0;
+  for (unsigned seed = 1; seed <= 2000; ++seed) {
+    Pipeline line(seed);
+    std::string received = line.send(line.below(line.queue.end() + 1));
+    if (line.below(3) == 0) {  // a far node passed on less than it was sent
+      received.resize(line.below(received.size() + 1));
+      line.queue.sent_only_to(received.size());
+    }
+    CAPTURE(seed, received);
+    const std::set<size_t> ran = line.run(received);
+    const auto salvaged = salvage(line.queue, {.transactions = line.below(2) == 0});
+    REQUIRE(line.queue.empty());
+    REQUIRE(salvaged.size() == line.requests.size());
+    for (size_t i = 0; i < salvaged.size(); ++i) {
+      if (ran.contains(i)) {
+        REQUIRE(outcome(salvaged[i]) == "UNCERTAIN;");
+        ++uncertain;
+      } else if (!salvaged[i].entry.answered()) {
+        REQUIRE(salvaged[i].bytes == line.requests[i].bytes);
+        repeated += salvaged[i].entry.write;
+      }
+    }
+  }
+  CHECK(uncertain > 1000);
+  CHECK(repeated > 1000);
+}
+
+// --- first_to_resend
+
+TEST_CASE("first_to_resend repeats refused requests in order, and no write that ran") {
+  const std::string refusal = "-LOADING\r\n";
+  const Reply wrote{a_write(), "+OK\r\n", "set;"}, refused{a_write(), refusal, "set;"};
+  const Reply read{a_read(), ":1\r\n", "get;"}, read_uncopied{a_read(), ":1\r\n", ""};
+  const Reply multi{a_multi(), "+OK\r\n", "multi;"}, multi_refused{a_multi(), refusal, "multi;"};
+  const Reply queued{in_multi(a_write()), "+QUEUED\r\n", "set;"};
+  const Reply queued_uncopied{queued.entry, queued.text, ""},
+      unqueued{queued.entry, refusal, "set;"};
+  const Reply executed{an_exec(), "*1\r\n+OK\r\n", "exec;"};
+  const Reply aborted{an_exec(), "-EXECABORT Transaction discarded\r\n", "exec;"};
+  const auto resent = [&](std::initializer_list<Reply> replies) {
+    return replies.size() -
+           first_to_resend(replies, [&](const Reply& each) { return each.text == refusal; });
+  };
+
+  CHECK(resent({wrote, read}) == 0);
+  CHECK(resent({wrote, read, refused}) == 1);
+  CHECK(resent({refused, read, refused, read}) == 4);
+  CHECK(resent({refused, wrote}) == 0);
+  CHECK(resent({refused, wrote, refused}) == 1);
+  CHECK(resent({refused, read_uncopied}) == 0);
+  // A transaction goes whole or not at all.
+  CHECK(resent({wrote, multi, queued, unqueued, aborted, read}) == 5);
+  CHECK(resent({multi, unqueued, queued}) == 3);
+  CHECK(resent({refused, multi, queued}) == 3);
+  CHECK(resent({refused, multi, queued, executed}) == 0);
+  CHECK(resent({unqueued, aborted}) == 0);
+  CHECK(resent({multi, queued_uncopied, unqueued, aborted}) == 0);
+  CHECK(resent({multi_refused, {queued.entry, "+OK\r\n", "set;"}}) == 0);  // the SET has run
+}
+
+// --- TransactionLog
+
+struct Logged {
+  TransactionLog log;
+
+  Logged() {
+    note(a_multi(), '+', "multi;");
+    note(in_multi(a_write()), '+', "set a;");
+  }
+  void note(Entry entry, char type, std::string_view request) {
+    entry.size = request.size();
+    log.note(entry, type, request);
+  }
+};
+
+TEST_CASE_METHOD(Logged, "TransactionLog gives the open transaction back once, silenced") {
+  REQUIRE(log.complete());
+  note(in_multi(a_read()), '+', "get;");
+  std::string requests;
+  for (const Reply& each : log.take()) {
+    CHECK(each.entry.silent);
+    requests += each.request + " ";
+  }
+  CHECK(requests == "multi; set a; get; ");
+  CHECK(log.take().empty());
+}
+
+TEST_CASE_METHOD(Logged, "TransactionLog is empty until the next MULTI after") {
+  const Entry queued = in_multi(a_write());
+  SECTION("EXEC") { note(an_exec(), '*', "exec;"); }
+  SECTION("DISCARD") {
+    note(in_multi(command(CommandId::kDiscard, Topic::kDiscard)), '+', "discard;");
+  }
+  SECTION("an error that the client has seen") { note(queued, '-', "set;"); }
+  SECTION("a nested MULTI") { note(a_multi(), '-', "multi;"); }
+  SECTION("a request without a copy") { note(queued, '+', ""); }
+  SECTION("too many bytes") { note(queued, '+', std::string(64 * kKiB, 'x')); }
+  note(queued, '+', "set b;");
+  CHECK_FALSE(log.complete());
+  note(a_multi(), '+', "multi;");
+  CHECK(log.take().size() == 1);
+}
+
+}  // namespace
+}  // namespace azimuth::queue_stage
