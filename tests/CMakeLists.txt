@@ -144,17 +144,19 @@ if(TEST packaging.image)
 endif()
 
 # The simulator: the pure rooms once more, with the defects' switch in them; and what is pure in
-# proxy/group.
+# proxy/group and proxy/redis.
 file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cpp)
 file(GLOB sim_machines CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/session/*.cpp
      ${PROJECT_SOURCE_DIR}/router/*.cpp ${PROJECT_SOURCE_DIR}/health/*.cpp)
-list(APPEND sim_machines ${PROJECT_SOURCE_DIR}/proxy/group/topology_of.cpp
-     ${PROJECT_SOURCE_DIR}/proxy/group/copies.cpp)
+foreach(part group/topology_of group/copies redis/request_queue redis/position_tags redis/salvage
+        redis/hand_over_hold base/scopes base/log)
+  list(APPEND sim_machines ${PROJECT_SOURCE_DIR}/proxy/${part}.cpp)
+endforeach()
 if(NOT AZIMUTH_SANITIZE STREQUAL "thread")  # it has one
   add_executable(sim ${sim_sources} ${sim_machines})
   target_compile_definitions(sim PRIVATE AZIMUTH_DEFECTS)
   azimuth_by_folder(sim ${sim_sources} ${sim_machines})
-  target_link_libraries(sim PRIVATE azimuth_conf)
+  target_link_libraries(sim PRIVATE azimuth_conf spdlog::spdlog)
   # Under a sanitizer it is twenty times as slow, and a few seeds pass everywhere in the code; that
   # each defect is caught need not be shown again there.
   set(sim_seeds 10)

@@ -1,7 +1,8 @@
 // Connections: what is sent, what comes back, what becomes of it when one is lost (I6).
 #include <algorithm>
-#include <set>
+#include <cstring>
 
+#include "conf/defects.h"
 #include "tests/sim/data_path.h"
 #include "tests/sim/world.h"
 
@@ -11,6 +12,14 @@ namespace {
 
 constexpr Time kLinkSilence = seconds_of(2);
 constexpr Time kHold = seconds_of(5);
+
+// `copy` is what the queue has kept: every session's request, and nothing of the worker's own ROLE.
+Request request_in(std::string_view copy) {
+  Request request;
+  request.kind = Request::Kind::kToken;
+  if (!copy.empty()) std::memcpy(&request, copy.data(), sizeof request);
+  return request;
+}
 
 void pump_hop(World& world, const LinkRef& link, bool up);
 
@@ -64,11 +73,23 @@ Lane* DataPath::lane_of(const LinkRef& link) {
 
 // --- the near end --------------------------------------------------------------------------------
 
-void DataPath::send(Lane& lane, Command command) {
-  command.place = 0;
-  if (command.queued == 0) command.queued = world_.scheduler.now();
-  if (!command.canned) note_sent(lane, command);
-  lane.entries.push_back(std::move(command));
+void DataPath::forward(Client& client, Lane& lane, const Request& request) {
+  ++client.inflight;
+  client.forwarded = request.number;
+  client.lane = &lane;
+  Entry entry;
+  entry.client.index = static_cast<std::uint32_t>(client.id);
+  entry.start_us = now_us();
+  entry.write = request.kind == Request::Kind::kWrite;
+  entry.repeatable = !entry.write;
+  entry.command = static_cast<std::uint16_t>(entry.write ? CommandId::kSet : CommandId::kGet);
+  send(lane, entry, {reinterpret_cast<const char*>(&request), sizeof request});
+}
+
+void DataPath::send(Lane& lane, const Entry& entry, std::string_view bytes) {
+  note_sent(lane, entry);
+  if (defective(Defect::kTagBeforeWrite)) ask_tag(lane);
+  lane.queue.push(entry, {}, bytes, true);
   flush_due_ = true;
 }
 
@@ -80,41 +101,49 @@ void DataPath::flush() {
 }
 
 void DataPath::flush(Lane& lane) {
-  const bool replica = lane.role == Lane::Role::kReplica;
-  if (!replica) ask_tag(lane);
-  lane.gate_open = false;
-  if (lane.entries.empty()) return;
-  while (!replica && !lane.unread.empty() && leads()) {
+  const bool replica = &lane == &replica_;
+  while (!lane.unread.empty() && leads()) {
     const Answer answer = std::move(lane.unread.front());
     lane.unread.pop_front();
     consume(lane, answer);
   }
+  replica ? gates_.end_batch() : ask_tag(lane);
+  if (lane.hand_over.held()) lane.hand_over.find_fence(false);
+  RequestQueue& queue = lane.queue;
+  if (queue.unsent_bytes() == 0) return;
   const bool stands = lane.link || (!replica && connect(lane));
-  for (std::size_t i = 0; stands && i < lane.entries.size(); ++i) {
-    Command& command = lane.entries[i];
-    if (command.place != 0 || command.canned) continue;
-    // The moment of the flush: the lease is read right before the bytes go to Redis (I2).
-    const bool may = replica || !lane.link->local() || (leads() && !node_.view().handing_over);
-    if (!may) break;
-    transmit(lane, command);
+  // The moment of the flush: the lease is read right before the bytes go to Redis (I2).
+  if (stands && (replica || !lane.link->local() || leads())) {
+    if (replica) mind_silence();
+    std::uint64_t end = queue.begin();
+    queue.for_each([&](const Entry& entry, std::string_view copy) {
+      end += entry.size;
+      if (end <= queue.sent() || end > queue.fence()) return;
+      queue.took(entry.size);
+      transmit(lane.link, {request_in(copy), end});
+    });
   }
   refuse_stale(lane);
 }
 
 // Nothing can be sent for too long: every request that waits is answered.
 void DataPath::refuse_stale(Lane& lane) {
-  bool stale = false;
-  for (Command& each : lane.entries) {
-    if (each.place != 0 || each.canned || each.client == 0) continue;
-    stale = stale || world_.scheduler.now() - each.queued > kHold;
-    if (stale) each.canned = Reply{.kind = Reply::Kind::kError, .number = each.request.number};
-  }
-  if (stale) deliver_canned(lane);
+  const auto stale = lane.queue.find([&](const Entry& entry, std::uint64_t place) {
+    return place >= lane.queue.sent() && entry.retained && now_us() - entry.start_us > kHold;
+  });
+  if (stale.index == lane.queue.size()) return;
+  lane.queue.rebuild([](Entry& entry, bool unsent, std::string& bytes) {
+    if (!unsent || !entry.retained) return false;
+    entry.answer_with(Canned::kClusterDown);
+    bytes.clear();
+    return true;
+  });
+  deliver_canned(lane);
 }
 
 bool DataPath::connect(Lane& lane) {
   const Time now = world_.scheduler.now();
-  const bool replica = lane.role == Lane::Role::kReplica;
+  const bool replica = &lane == &replica_;
   if ((!replica && target_.kind == Target::Kind::kNone) || now < lane.retry_at) return false;
   auto link = std::make_shared<Link>();
   link->kind = replica ? Link::Kind::kReads : Link::Kind::kCommands;
@@ -138,10 +167,7 @@ bool DataPath::connect(Lane& lane) {
   return true;
 }
 
-void DataPath::transmit(Lane& lane, Command& command) {
-  const LinkRef link = lane.link;
-  command.place = ++link->sent;
-  if (lane.role == Lane::Role::kReplica) mind_silence();
+void DataPath::transmit(const LinkRef& link, const Command& command) {
   if (link->local()) return give(link, command);
   push_hop(world_, link, true, [&world = world_, link, command] {
     if (!world.node(link->far).running()) return world.break_link(link);  // nobody listens
@@ -152,7 +178,7 @@ void DataPath::transmit(Lane& lane, Command& command) {
 void DataPath::on_answer(const LinkRef& link, const Answer& answer) {
   Lane* const lane = lane_of(link);
   if (lane == nullptr) return;
-  if (lane->role == Lane::Role::kReplica) {
+  if (lane == &replica_) {
     heard_ = world_.scheduler.now();
   } else if (link->local() && (!leads() || !lane->unread.empty())) {
     // What came back without a lease is not believed: somebody else may lead by now.
@@ -164,37 +190,44 @@ void DataPath::on_answer(const LinkRef& link, const Answer& answer) {
 
 void DataPath::consume(Lane& lane, const Answer& answer) {
   deliver_canned(lane);
-  if (lane.entries.empty() || lane.entries.front().place == 0) return;
-  const Command front = std::move(lane.entries.front());
-  lane.entries.pop_front();
-  switch (front.topic) {
-    case Command::Topic::kTag:
-      take_tag(lane, answer.role);
-      break;
-    case Command::Topic::kGate:
-      check_gate(answer.role);
-      break;
-    case Command::Topic::kRead:
-    case Command::Topic::kWrite:
-    case Command::Topic::kToken:
-      if (!lane.tags.empty()) lane.tags.front().shown = true;
-      finish(lane, front, answer);
-      break;
+  if (lane.queue.begin() >= lane.queue.sent()) {
+    return world_.fail(index_, "I7", "a reply that nobody asked for");
+  }
+  const Entry entry = lane.queue.front();
+  const Request request = request_in(lane.queue.copy_of_front());
+  lane.queue.pop();
+  if (entry.topic == Topic::kTag) {
+    take_tag(lane, answer.role);
+  } else if (entry.topic == Topic::kGate) {
+    check_gate(answer.role);
+  } else {
+    lane.tags.on_reply();
+    lane.tags.announce();
+    if (Client* const found = client(entry.client.index)) finish(*found, request, answer);
   }
   deliver_canned(lane);
 }
 
+// An error does not name its request, so it counts for the client's oldest.
 void DataPath::deliver_canned(Lane& lane) {
-  while (!lane.entries.empty() && lane.entries.front().canned) {
-    const Command front = std::move(lane.entries.front());
-    lane.entries.pop_front();
-    finish(lane, front, {});
+  while (!lane.queue.empty() && lane.queue.front().answered()) {
+    const Entry entry = lane.queue.front();
+    lane.queue.pop();
+    Client* const found = client(entry.client.index);
+    if (found == nullptr) continue;
+    --found->inflight;
+    Reply out{.kind = Reply::Kind::kError, .number = found->forwarded - found->inflight};
+    if (entry.canned == Canned::kUncertain) out.kind = Reply::Kind::kUncertain;
+    if (entry.canned == Canned::kLostFloor) out.kind = Reply::Kind::kLost;
+    out.epoch = topology_->epoch;
+    reply(*found, out);
+    go_on(*found);
   }
 }
 
 void DataPath::on_redis_gone() {
   for (Lane* each : {&reads_, &writes_, &replica_}) {
-    if (each->link && each->link->local()) lost(*each, each->link->sent);
+    if (each->link && each->link->local()) lost(*each);
   }
   const RedisServer& server = world_.server(index_);
   for (const auto& each : std::vector(relayed_)) {
@@ -204,59 +237,39 @@ void DataPath::on_redis_gone() {
 }
 
 void DataPath::on_link_end(const LinkRef& link, std::uint64_t given) {
-  if (Lane* const lane = lane_of(link)) lost(*lane, given);
+  Lane* const lane = lane_of(link);
+  if (lane == nullptr) return;
+  lane->queue.sent_only_to(given);
+  lost(*lane);
 }
 
-void DataPath::lost(Lane& lane, std::uint64_t given) {
-  if (lane.role == Lane::Role::kReplica) return give_up_replica();
-  for (Command& each : settle(lane, given)) send_again(lane, std::move(each));
-  deliver_canned(lane);
+void DataPath::lost(Lane& lane) {
+  &lane == &replica_ ? give_up_replica() : requeue_outstanding(lane, lane);
 }
 
-// The history that goes on may end before what its session has seen.
-void DataPath::send_again(Lane& lane, Command command) {
-  Client* const found = client(command.client);
-  const bool told = !command.canned && found != nullptr && tags() && !carry_floor(*found);
-  if (told) {
-    found->lost_floor = false;
-    command.canned = Reply{
-        .kind = Reply::Kind::kLost, .number = command.request.number, .epoch = topology_->epoch};
-  }
-  send(lane, std::move(command));
-}
-
-// What is outstanding, to be sent again or with an answer of ours. A read is not repeated in front
-// of a write of the same client that may have run.
-std::vector<Command> DataPath::settle(Lane& lane, std::uint64_t given) {
-  if (lane.link) lane.link->near_gone = true;
-  lane.link.reset();
-  if (lane.role != Lane::Role::kReplica && !lane.tags.empty() && lane.tags.front().shown) {
-    for (const std::uint64_t id : lane.tags.front().clients) {
-      Client* const each = client(id);
-      if (each == nullptr) continue;
-      each->floor = std::max(each->floor, Position{lane.tags.front().epoch, kUnplaced});
+// Ends the connection of `from`. Its requests are sent again on `to`, or answered there in turn.
+void DataPath::requeue_outstanding(Lane& from, Lane& to) {
+  from.link.reset();
+  from.unread.clear();
+  drop_tags(from);
+  std::vector<Salvaged> all = salvage(from.queue, {.now_us = now_us()});
+  from.hand_over.on_emptied();
+  for (Salvaged& each : all) {
+    Client* const found = client(each.entry.client.index);
+    if (found == nullptr) continue;
+    found->lane = &to;
+    // A failover may have lost the client's floor since the request came.
+    if (!each.entry.answered() && tags() && !carry_floor(*found)) {
+      found->lost_floor = false;
+      each.entry.answer_with(Canned::kLostFloor);
+    }
+    if (each.entry.answered()) {
+      to.queue.push(each.entry, {}, {}, false);
+    } else {
+      send(to, each.entry, each.bytes);
     }
   }
-  std::deque<Command> outstanding = std::exchange(lane.entries, {});
-  lane.unread.clear();
-  lane.tags.clear();
-  lane.open_tag = {};
-  lane.gates.clear();
-  lane.tag_due = lane.gate_open = false;
-  std::set<std::uint64_t> wrote;
-  std::vector<Command> all;
-  for (auto each = outstanding.rbegin(); each != outstanding.rend(); ++each) {
-    if (client(each->client) == nullptr) continue;
-    const bool left = each->place != 0 && each->place <= given;
-    const bool write = each->topic == Command::Topic::kWrite;
-    if (!each->canned && left && (write || wrote.contains(each->client))) {
-      if (write) wrote.insert(each->client);
-      each->canned = Reply{.kind = Reply::Kind::kUncertain, .number = each->request.number};
-    }
-    all.push_back(std::move(*each));
-  }
-  std::reverse(all.begin(), all.end());
-  return all;
+  deliver_canned(to);
 }
 
 // --- the end next to Redis -----------------------------------------------------------------------
@@ -287,9 +300,10 @@ void DataPath::relay(const LinkRef& link, const Command& command) {
 
 // To Redis, which reads it even if this process has ended by then.
 void DataPath::give(const LinkRef& link, const Command& command) {
-  ++link->given;
+  link->given = command.end;
+  ++link->unanswered;
   const std::uint64_t epoch = link->local() ? target_.epoch : link->epoch;
-  if (command.topic == Command::Topic::kWrite) world_.on_flush(index_, epoch);
+  if (command.request.kind == Request::Kind::kWrite) world_.on_flush(index_, epoch);
   RedisServer& server = world_.server(index_);
   if (link->redis != server.generation()) return;  // into a connection that has ended
   const Time now = world_.scheduler.now();
@@ -297,9 +311,9 @@ void DataPath::give(const LinkRef& link, const Command& command) {
   server.post(link->to_redis - now, [&world = world_, index = index_, boot = node_.boot(), link,
                                      command, epoch](FakeRedis& redis) {
     Answer answer;
-    if (command.topic == Command::Topic::kRead) {
+    if (command.request.kind == Request::Kind::kRead) {
       answer.value = redis.read(command.request.key);
-    } else if (command.topic == Command::Topic::kWrite) {
+    } else if (command.request.kind == Request::Kind::kWrite) {
       const Values before = redis.data().values;
       answer.written = redis.write(command.request.id, command.request.bytes);
       if (answer.written == WriteResult::kDone) {
@@ -319,7 +333,7 @@ void DataPath::give(const LinkRef& link, const Command& command) {
 }
 
 void DataPath::on_answered(const LinkRef& link, const Answer& answer) {
-  ++link->answered;
+  --link->unanswered;
   if (link->local()) return on_answer(link, answer);
   if (link->far_gone) return;
   if (link->kind == Link::Kind::kCommands && !node_.lease_holds(link->epoch)) return end_far(link);

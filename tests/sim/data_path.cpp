@@ -3,7 +3,6 @@
 
 #include <algorithm>
 
-#include "conf/defects.h"
 #include "session/role_reply.h"
 #include "tests/sim/world.h"
 
@@ -18,13 +17,14 @@ constexpr std::uint64_t kEpochWaitMs = 1000;
 
 DataPath::DataPath(World& world, Node& node, std::size_t index)
     : world_(world), node_(node), index_(index) {
-  reads_.role = Lane::Role::kReads;
-  writes_.role = Lane::Role::kWrites;
-  replica_.role = Lane::Role::kReplica;
   applied_.set_workers(1, [this](unsigned) { node_.work_later(us(30), [this] { on_applied(); }); });
 }
 
 std::uint64_t DataPath::now_ms() const { return static_cast<std::uint64_t>(node_.now().ms); }
+
+std::uint32_t DataPath::now_us() const {
+  return static_cast<std::uint32_t>(world_.scheduler.now());
+}
 
 DataPath::Client* DataPath::client(std::uint64_t id) {
   const auto found = clients_.find(id);
@@ -36,6 +36,7 @@ bool DataPath::leads() const {
 }
 
 void DataPath::set_topology(std::shared_ptr<const Topology> topology) {
+  const bool held = topology_->holding;
   topology_ = std::move(topology);
   Target target;
   if (!topology_->vacant()) {
@@ -48,23 +49,24 @@ void DataPath::set_topology(std::shared_ptr<const Topology> topology) {
   const bool same_place = before.kind == target.kind &&
                           (target.kind != Target::Kind::kFar ||
                            (before.epoch == target.epoch && before.machine == target.machine));
-  if (!same_place) {
-    // What was sent to the old primary has its answer, is sent again, or is uncertain.
-    for (Lane* each : {&reads_, &writes_}) lost(*each, each->link ? each->link->sent : 0);
+  for (Lane* each : {&reads_, &writes_}) {
+    if (topology_->holding && !held) each->hand_over.hold(now_ms());
+    if (!topology_->holding || !same_place) each->hand_over.release();
+    if (!same_place) lost(*each);
   }
   place_replica();
   flush_due_ = true;
 }
 
-bool DataPath::quiet() const {
-  for (const Lane* each : {&reads_, &writes_}) {
-    const bool near = each->link && each->link->local();
-    if (near && each->link->given != each->link->answered) return false;
+bool DataPath::quiet() {
+  if (!topology_->holding) return false;
+  for (Lane* each : {&reads_, &writes_}) {
+    if (each->link && !each->hand_over.quiet(QuorumHold(each->queue))) return false;
   }
   for (const auto& each : relayed_) {
     const LinkRef link = each.lock();
     const bool waits = link && link->kind == Link::Kind::kCommands && !link->far_gone;
-    if (waits && link->given != link->answered) return false;
+    if (waits && link->unanswered != 0) return false;
   }
   return true;
 }
@@ -125,21 +127,9 @@ Lane* DataPath::pick(Client& client, const Request& request) {
   }
   Lane* const wanted = request.kind == Request::Kind::kWrite ? &writes_ : &reads_;
   if (client.inflight == 0 || client.lane == wanted) return wanted;
-  if (client.lane->role == Lane::Role::kWrites) return client.lane;
+  if (client.lane == &writes_) return client.lane;
   client.wait = Wait::kDrain;
   return nullptr;
-}
-
-void DataPath::forward(Client& client, Lane& lane, const Request& request) {
-  ++client.inflight;
-  client.lane = &lane;
-  Command command;
-  command.client = client.id;
-  command.request = request;
-  command.topic = request.kind == Request::Kind::kWrite  ? Command::Topic::kWrite
-                  : request.kind == Request::Kind::kRead ? Command::Topic::kRead
-                                                         : Command::Topic::kToken;
-  send(lane, std::move(command));
 }
 
 void DataPath::reply(Client& client, Reply reply) {
@@ -170,85 +160,70 @@ bool DataPath::take_token(Client& client, const Request& request) {
   return true;
 }
 
-// The answer to the command at the front of `lane`, which has left it.
-void DataPath::finish(Lane& lane, const Command& command, const Answer& answer) {
-  Client* const found = client(command.client);
-  if (found == nullptr) return;
-  --found->inflight;
-  Reply out{.kind = Reply::Kind::kDone, .number = command.request.number};
-  if (command.canned) {
-    out = *command.canned;
-  } else if (command.topic == Command::Topic::kRead) {
-    out.kind = answer.value ? Reply::Kind::kValue : Reply::Kind::kError;
+void DataPath::finish(Client& client, const Request& request, const Answer& answer) {
+  --client.inflight;
+  Reply out{.kind = Reply::Kind::kError, .number = request.number};
+  if (request.kind == Request::Kind::kRead) {
+    if (answer.value) out.kind = Reply::Kind::kValue;
     out.value = answer.value.value_or(0);
-    out.replica = lane.role == Lane::Role::kReplica;
-  } else if (command.topic == Command::Topic::kWrite) {
-    if (answer.written != WriteResult::kDone) out.kind = Reply::Kind::kError;
-    if (answer.written == WriteResult::kDone) world_.on_acked(index_, command.request.id, false);
+    out.replica = client.lane == &replica_;
+  } else if (request.kind == Request::Kind::kWrite && answer.written == WriteResult::kDone) {
+    out.kind = Reply::Kind::kDone;
+    world_.on_acked(index_, request.id, false);
   } else if (const auto offset = primary_offset(answer.role)) {
     out.kind = Reply::Kind::kToken;
     out.token = {topology_->epoch, *offset};
-    const bool placed = found->floor.epoch == out.token.epoch && found->floor.offset != kUnplaced;
-    if (placed) out.token = std::max(out.token, found->floor);
-  } else {
-    out.kind = Reply::Kind::kError;
+    const bool placed = client.floor.epoch == out.token.epoch && client.floor.offset != kUnplaced;
+    if (placed) out.token = std::max(out.token, client.floor);
   }
-  reply(*found, out);
-  go_on(*found);
+  reply(client, out);
+  go_on(client);
 }
 
-// --- positions -----------------------------------------------------------------------------------
+// --- positions, as in proxy/data/floors.cpp ------------------------------------------------------
 
-void DataPath::note_sent(Lane& lane, const Command& command) {
-  if (lane.role == Lane::Role::kReplica || command.client == 0) return;
-  if (command.topic != Command::Topic::kWrite && !tags_reads()) return;
-  Client* const found = client(command.client);
-  if (found == nullptr) return;
-  if (lane.open_tag.batch == 0) lane.open_tag.batch = ++batches_;
-  lane.tag_due = true;
-  if (found->batch == lane.open_tag.batch) return;
-  found->batch = lane.open_tag.batch;
-  found->tagged = false;
-  lane.open_tag.clients.push_back(found->id);
+void DataPath::note_sent(Lane& lane, const Entry& entry) {
+  if (&lane == &replica_ || (!entry.write && target_.kind != Target::Kind::kFar)) return;
+  Client& sender = *client(entry.client.index);
+  BatchTag& tag = lane.tags.open();
+  if (tag.batch == 0) tag.batch = ++batches_;
+  if (std::exchange(sender.batch, tag.batch) == tag.batch) return;
+  sender.tagged = false;
+  tag.clients.push_back(entry.client);
 }
 
 void DataPath::ask_tag(Lane& lane) {
-  if (!std::exchange(lane.tag_due, false)) return;
-  Lane::Tag tag = std::exchange(lane.open_tag, Lane::Tag());
-  tag.asked_ms = now_ms();
-  tag.epoch = target_.epoch;
-  lane.tags.push_back(std::move(tag));
-  Command role;
-  role.topic = Command::Topic::kTag;
-  role.queued = world_.scheduler.now();
-  // The batch are those that have not left yet.
-  auto at = lane.entries.end();
-  if (defective(Defect::kTagBeforeWrite)) {
-    while (at != lane.entries.begin() && std::prev(at)->place == 0) --at;
-  }
-  lane.entries.insert(at, std::move(role));
+  if (lane.tags.due()) lane.tags.ask(target_.epoch, now_ms(), now_us());
 }
 
 void DataPath::take_tag(Lane& lane, const std::string& role) {
-  if (lane.tags.empty()) return;
-  const Lane::Tag tag = std::move(lane.tags.front());
-  lane.tags.pop_front();
+  const std::optional<BatchTag> tag = lane.tags.take();
   const std::optional<std::uint64_t> offset = primary_offset(role);
-  if (!offset) return;
+  if (!tag || !offset) return;
   const Position position{target_.epoch, *offset};
-  freshness_.add(tag.asked_ms, position);
-  for (const std::uint64_t id : tag.clients) {
-    Client* const each = client(id);
+  freshness_.add(tag->asked_ms, position);
+  for (const ClientRef ref : tag->clients) {
+    Client* const each = client(ref.index);
     if (each == nullptr) continue;
     carry_floor(*each);
     if (each->floor.epoch > position.epoch) continue;  // a token's, of an epoch that is new here
-    const bool covers_all = each->batch == tag.batch;
+    const bool covers_all = each->batch == tag->batch;
     if (each->floor < position || (each->floor.offset == kUnplaced && covers_all)) {
       each->floor = position;
     }
     if (!covers_all) continue;
     each->tagged = true;
     each->sightings = generation_;
+  }
+}
+
+void DataPath::drop_tags(Lane& lane) {
+  const std::optional<BatchTag> unplaced = lane.tags.drop();
+  if (!unplaced) return;
+  for (const ClientRef ref : unplaced->clients) {
+    Client* const each = client(ref.index);
+    if (each == nullptr || each->tagged) continue;
+    each->floor = std::max(each->floor, Position{unplaced->epoch, kUnplaced});
   }
 }
 

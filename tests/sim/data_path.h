@@ -1,8 +1,8 @@
 // What proxy/data does with reads and with the writes of those who read: where each goes, what
 // becomes of it when a connection is lost, the floors of sessions, the proof in front of reads at a
 // replica. The decisions are the real ones (router/route.h, session/floor.h, session/freshness.h,
-// session/role_reply.h, base/applied.h, group/topology_of.h); what is here stands for the I/O
-// around them, in the same order and under the same names.
+// session/role_reply.h, base/applied.h, group/topology_of.h), and so are the parts of a
+// connection (proxy/redis). What is here stands for the I/O around them, in the same order.
 //
 // Invariants: all that a client waits for is on one lane, in order (I7); nothing happens in it
 // while its process is paused. Owned by one process of a node.
@@ -13,10 +13,12 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <string_view>
 #include <vector>
 
 #include "conf/consistency.h"
 #include "proxy/base/applied.h"
+#include "proxy/redis/salvage.h"
 #include "router/route.h"
 #include "router/topology.h"
 #include "session/freshness.h"
@@ -33,8 +35,8 @@ class DataPath {
   // What the control thread posts.
   void set_topology(std::shared_ptr<const Topology> topology);
   void set_applied(Position position) { applied_.set(position); }
-  // No write of a session's is under way to this node's Redis.
-  bool quiet() const;
+  // The worker holds for a hand-over, and no request is under way to this node's Redis.
+  bool quiet();
 
   void on_connect(std::uint64_t client, std::size_t session, Consistency level,
                   std::uint32_t bound_ms);
@@ -45,7 +47,7 @@ class DataPath {
 
   // The process at the near end of `link` has ended, or its node has.
   void on_redis_gone();
-  // From the far end: an answer; or the end, and how many commands Redis was given.
+  // From the far end: an answer; or the end, and how many bytes Redis was given at most.
   void on_answer(const LinkRef& link, const Answer& answer);
   void on_link_end(const LinkRef& link, std::uint64_t given);
   // The end next to Redis: what comes in from another node, and what Redis has answered.
@@ -64,6 +66,7 @@ class DataPath {
     bool tagged = true, lost_floor = false, waited = false;
     Wait wait = Wait::kNone;
     unsigned inflight = 0;
+    std::uint64_t forwarded = 0;  // the number of the last request in flight
     Lane* lane = nullptr;
     std::deque<Request> input;
     Time replied = 0;
@@ -88,26 +91,26 @@ class DataPath {
   };
 
   std::uint64_t now_ms() const;
+  std::uint32_t now_us() const;  // true time, for time-outs alone
   Client* client(std::uint64_t id);
   bool leads() const;
   bool tags() const { return topology_->epoch != 0; }
-  bool tags_reads() const { return target_.kind == Target::Kind::kFar && place_.member >= 0; }
 
   // Requests (data_path.cpp).
   void go_on(Client& client);
   bool dispatch(Client& client);
   bool take_token(Client& client, const Request& request);
   Lane* pick(Client& client, const Request& request);
-  void forward(Client& client, Lane& lane, const Request& request);
   void reply(Client& client, Reply reply);
-  void finish(Lane& lane, const Command& command, const Answer& answer);
+  void finish(Client& client, const Request& request, const Answer& answer);
   void wait_until(Client& client, Position floor, std::uint64_t for_ms);
   void on_applied();
 
   // Positions (data_path.cpp).
-  void note_sent(Lane& lane, const Command& command);
+  void note_sent(Lane& lane, const Entry& entry);
   void ask_tag(Lane& lane);
   void take_tag(Lane& lane, const std::string& role);
+  void drop_tags(Lane& lane);
   bool carry_floor(Client& client);
 
   // The replica (data_replica.cpp).
@@ -124,17 +127,17 @@ class DataPath {
   void mind_proofs();
 
   // Connections (data_lane.cpp).
-  void send(Lane& lane, Command command);
+  void forward(Client& client, Lane& lane, const Request& request);
+  void send(Lane& lane, const Entry& entry, std::string_view bytes);
   void flush(Lane& lane);
   bool connect(Lane& lane);
-  void transmit(Lane& lane, Command& command);
+  void transmit(const LinkRef& link, const Command& command);
   void give(const LinkRef& link, const Command& command);
   void end_far(const LinkRef& link);
   void consume(Lane& lane, const Answer& answer);
   void deliver_canned(Lane& lane);
-  void lost(Lane& lane, std::uint64_t given);
-  void send_again(Lane& lane, Command command);
-  std::vector<Command> settle(Lane& lane, std::uint64_t given);
+  void lost(Lane& lane);
+  void requeue_outstanding(Lane& from, Lane& to);
   void refuse_stale(Lane& lane);
   Lane* lane_of(const LinkRef& link);
 
@@ -145,6 +148,7 @@ class DataPath {
   Target target_;
   std::map<std::uint64_t, Client> clients_;
   Lane reads_, writes_, replica_;
+  ReadGates gates_{replica_.queue};
   std::uint32_t batches_ = 0;
   bool flush_due_ = false;
   std::vector<std::weak_ptr<Link>> relayed_;

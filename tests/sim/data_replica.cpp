@@ -31,7 +31,7 @@ void DataPath::place_replica() {
     place_ = place;
     said_ = 0;
     ++generation_;
-    if (replica_.link || !replica_.entries.empty()) give_up_replica();
+    if (replica_.link || !replica_.queue.empty()) give_up_replica();
     replica_.retry_at = 0;
   }
   on_applied();
@@ -102,20 +102,12 @@ Lane* DataPath::choose(Client& client) {
 }
 
 void DataPath::require(std::uint64_t offset, bool any) {
-  if (!std::exchange(replica_.gate_open, true)) {
-    replica_.gates.push_back({});
-    Command role;
-    role.topic = Command::Topic::kGate;
-    send(replica_, std::move(role));
-  }
-  replica_.gates.back().require(offset, any);
+  gates_.require(offset, any, now_us());
+  flush_due_ = true;
 }
 
 void DataPath::check_gate(const std::string& role) {
-  if (replica_.gates.empty()) return;
-  const ReadGate gate = replica_.gates.front();
-  replica_.gates.pop_front();
-  const GateVerdict verdict = judge(role, gate, place_.port);
+  const GateVerdict verdict = gates_.check(role, place_.port);
   if (verdict.applied && !place_.near && *verdict.applied > said_) {
     said_ = *verdict.applied;
     on_applied();
@@ -126,18 +118,14 @@ void DataPath::check_gate(const std::string& role) {
 // To the primary with all that is outstanding here.
 void DataPath::give_up_replica() {
   const bool stood = replica_.link != nullptr;
-  const std::vector<Command> all = settle(replica_, 0);
+  gates_.clear();
   replica_.retry_at = world_.scheduler.now() + world_.random.between(ms(10), ms(20));
   ++generation_;
   if (stood && !place_.near && place_.member >= 0) {
     avoided_ = place_.member;
     avoided_until_ms_ = now_ms() + kAvoidMs;
   }
-  for (const Command& each : all) {
-    if (Client* const found = client(each.client)) found->lane = &reads_;
-    send_again(reads_, each);
-  }
-  deliver_canned(reads_);
+  requeue_outstanding(replica_, reads_);
 }
 
 // A connection is made ahead of the reads.
@@ -164,9 +152,9 @@ void DataPath::mind_silence() {
   if (std::exchange(minds_silence_, true)) return;
   node_.work_later(ms(5) + ms(kReplicaSilenceMsMax), [this] {
     minds_silence_ = false;
-    if (replica_.entries.empty()) return;
-    const Time limit = world_.scheduler.now() - ms(kReplicaSilenceMsMax);
-    if (replica_.entries.front().queued < limit && heard_ < limit) {
+    if (replica_.queue.empty()) return;
+    const Time age = now_us() - replica_.queue.front().start_us;
+    if (std::min(age, world_.scheduler.now() - heard_) > ms(kReplicaSilenceMsMax)) {
       give_up_replica();
     } else {
       mind_silence();
@@ -183,7 +171,7 @@ void DataPath::mind_proofs() {
   if (now_ms() - asked_ms_ >= every && reads_.link) {
     asked_ms_ = now_ms();
     if (!place_.near && replica_.link) require(0, true);  // how far it is: nobody pushes it
-    reads_.tag_due = true;
+    reads_.tags.open();
     ask_tag(reads_);
     flush_due_ = true;
   }

@@ -6,7 +6,7 @@
 //
 // Invariants: commands and answers keep their order; a connection stays with the process of Redis
 // that it reached first; the far relay passes nothing on, either way, unless it may (the lease, or
-// being a replica of the epoch). When it ends the connection it says how many commands Redis was
+// being a replica of the epoch). When it ends the connection it says how many bytes Redis was
 // given; otherwise all that have left may have run. Owned by one simulation.
 #pragma once
 
@@ -17,10 +17,12 @@
 #include <optional>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "conf/position.h"
-#include "session/role_reply.h"
+#include "proxy/redis/hand_over_hold.h"
+#include "proxy/redis/position_tags.h"
+#include "proxy/redis/read_gates.h"
+#include "proxy/redis/request_queue.h"
 #include "tests/sim/fake_redis.h"
 #include "tests/sim/scheduler.h"
 
@@ -28,7 +30,8 @@ namespace azimuth::sim {
 
 class World;
 
-// What a session asks of its node, and what it gets.
+// What a session asks of its node, and what it gets. A RequestQueue holds a Request's raw bytes
+// where the proxy has RESP.
 struct Request {
   enum class Kind : std::uint8_t { kRead, kWrite, kToken, kTakeToken } kind = Kind::kRead;
   std::uint64_t number = 0;  // of the session's
@@ -54,14 +57,10 @@ struct Reply {
   bool replica = false;     // a replica has answered
 };
 
-// One command on its way: a session's, or the worker's own ROLE.
+// One request on its way to Redis. The worker's own ROLE travels as kToken, which is a ROLE too.
 struct Command {
-  enum class Topic : std::uint8_t { kRead, kWrite, kToken, kTag, kGate } topic = Topic::kRead;
-  std::uint64_t client = 0;  // 0: the worker's own
   Request request;
-  std::uint64_t place = 0;      // its number on the connection; 0: it has not left
-  Time queued = 0;              // true time: for time-outs alone
-  std::optional<Reply> canned;  // an answer of the node's own, in its turn
+  std::uint64_t end = 0;  // the place behind it in its queue
 };
 
 // What Redis says.
@@ -77,9 +76,9 @@ struct Link {
   std::uint64_t epoch = 0;
   std::uint64_t near_boot = 0, far_boot = 0;  // the nodes' processes; 0: not reached yet
   std::uint64_t redis = 0;                    // its process; 0: not reached yet
-  std::uint64_t sent = 0;                     // commands, by the worker
-  std::uint64_t given = 0, answered = 0;      // ... to Redis, and by it
-  bool near_gone = false, far_gone = false;
+  std::uint64_t given = 0;                    // bytes that Redis was given
+  unsigned unanswered = 0;                    // commands among them
+  bool far_gone = false;
   Time to_redis = 0, from_redis = 0;  // when what is under way is there
   Time heard = 0;
   struct Hop {
@@ -96,28 +95,15 @@ using LinkRef = std::shared_ptr<Link>;
 // lasts.
 void push_hop(World& world, const LinkRef& link, bool up, std::function<void()> happen);
 
+// Stands for an Upstream: the real parts, with a Link in place of the socket.
 struct Lane {
-  enum class Role : std::uint8_t { kReads, kWrites, kReplica } role = Role::kReads;
-  LinkRef link;  // null: it does not stand
-  std::deque<Command> entries;
+  RequestQueue queue;
+  PositionTags tags{queue};
+  HandOverHold hand_over{queue};
+  LinkRef link;               // null: not connected
   std::deque<Answer> unread;  // came while the lease did not hold
   bool connecting = false;
   Time retry_at = 0;
-
-  // Requests to the primary since the last ROLE, and what each ROLE under way stands behind.
-  struct Tag {
-    std::uint32_t batch = 0;
-    bool shown = false;  // something of it was delivered, and its position has not come
-    std::uint64_t epoch = 0;
-    std::uint64_t asked_ms = 0;
-    std::vector<std::uint64_t> clients;
-  };
-  Tag open_tag;
-  bool tag_due = false;
-  std::deque<Tag> tags;
-  // What each ROLE in front of reads at a replica must show.
-  std::deque<ReadGate> gates;
-  bool gate_open = false;
 };
 
 }  // namespace azimuth::sim

@@ -119,7 +119,9 @@ void Node::work_turn(std::uint64_t generation, const std::function<void()>& happ
   standstill_.run([this, generation, happen] {
     if (generation != generation_ || !process_) return;
     happen();
-    if (process_) process_->data.flush();
+    if (!process_) return;
+    process_->data.flush();
+    mind_drain();
   });
 }
 

@@ -132,10 +132,7 @@ void World::on_node_gone(std::size_t machine, bool machine_too) {
   for (const auto& each : std::vector(links_)) {
     const LinkRef link = each.lock();
     if (!link) continue;
-    if (link->near == machine) {
-      link->near_gone = true;
-      link->up.queue.clear();
-    }
+    if (link->near == machine) link->up.queue.clear();
     if (link->far != machine || link->far_boot == 0) continue;
     // A dead machine says nothing: the other end finds out by its silence.
     link->far_gone = true;
@@ -154,7 +151,7 @@ void World::break_link(const LinkRef& link) {
   link->far_gone = true;
   link->up.queue.clear();
   link->down.queue.clear();
-  nodes_[link->near]->work([link](DataPath& data) { data.on_link_end(link, link->sent); });
+  nodes_[link->near]->work([link](DataPath& data) { data.on_link_end(link, UINT64_MAX); });
 }
 
 void World::reply_to_session(std::size_t session, std::uint64_t connection, Time when,
