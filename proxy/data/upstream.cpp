@@ -10,6 +10,13 @@
 namespace azimuth {
 namespace {
 
+// A subscriber's commands show no data, and in RESP2 no question could be asked behind them.
+bool reads_data(const Client& client, const Entry& entry) {
+  if (entry.write || entry.topic == Topic::kSubscribe) return false;
+  if (client.session.subscribed && entry.is(CommandId::kPing)) return false;
+  return entry.kind == EntryKind::kReply || entry.topic == Topic::kBlocking;
+}
+
 // Shortens `pieces` to `bytes` in all, and returns how many pieces are left.
 int cut_to(iovec* pieces, int count, uint64_t bytes) {
   int used = 0;
@@ -46,8 +53,7 @@ void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::
   entry.start_us = worker_.now_us();
   entry.pinned = client.pinned();
   if (backend_.wants_quorum(client)) {
-    const bool shows = entry.kind == EntryKind::kReply || entry.topic == Topic::kBlocking;
-    entry.strong = backend_.is_strong(client) && shows && !entry.write;
+    entry.strong = backend_.is_strong(client) && reads_data(client, entry);
     entry.quorum = entry.topic == Topic::kExec || ((entry.write || entry.strong) && !entry.bound);
   }
   if (entry.write && backend_.pace().on()) backend_.pace().spend(client, bytes.size());

@@ -1,20 +1,11 @@
 """What the primary's Redis refuses without running it: a client of a group waits for it, and notices nothing else."""
-import re
 import threading
 
 import harness
 from cluster import Cluster
+from fence import FENCE, refusals
 from harness import only_azimuth, wait_until
 from resp import encode
-
-FENCE = ("CONFIG", "SET", "min-replicas-to-write", "999999")
-
-
-def refusals(redis, word="NOREPLICAS"):
-    """How many commands it has answered by that."""
-    with redis.connect() as client:
-        found = re.search(rf"errorstat_{word}:count=(\d+)", client.cmd("INFO", "errorstats").decode())
-    return int(found.group(1)) if found else 0
 
 
 def ask(client, commands):

@@ -1,0 +1,178 @@
+#!/usr/bin/python3
+"""Replies that are withheld, refused, or cut off in the middle. Names invariants I6 and I7."""
+import os
+import select
+import socket
+import threading
+
+import harness
+from cluster import Cluster
+from fence import FENCE, refusals
+from harness import only_azimuth, wait_until
+from node import Node
+from resp import encode
+
+MIB = 1 << 20
+
+
+def send(client, *commands):
+    client.send_raw(b"".join(encode(each) for each in commands))
+
+
+def read_to_end(client):
+    received = b""
+    try:
+        while data := client.sock.recv(MIB):
+            received += data
+    except ConnectionResetError:
+        pass
+    return received
+
+
+class Scissors:
+    """Stands in for a Redis's address, and ends a connection right behind the word CUT in a reply."""
+
+    def __init__(self, redis):
+        self.redis = redis
+        self.listener = socket.create_server(("127.0.0.1", harness.free_port()))
+        self.endpoint = "%s:%d" % self.listener.getsockname()
+        threading.Thread(target=self.accept, daemon=True).start()
+
+    def accept(self):
+        try:
+            while True:
+                threading.Thread(target=self.carry, args=(self.listener.accept()[0],), daemon=True).start()
+        except OSError:
+            self.listener.close()
+
+    def carry(self, near):
+        try:
+            with near, socket.create_connection(self.redis.address) as far:
+                while True:
+                    source = select.select([near, far], [], [])[0][0]
+                    data = source.recv(MIB)
+                    before, cut, _ = data.partition(b"CUT") if source is far else (data, b"", b"")
+                    (near if source is far else far).sendall(before + cut)
+                    if cut or not data:
+                        return
+        except OSError:
+            pass
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.listener.shutdown(socket.SHUT_RDWR)
+
+
+@only_azimuth
+def a_withheld_reply_that_is_cut_off_ends_as_any_loss(stage):
+    with Scissors(stage.redis()) as scissors:
+        front = stage.azimuth(scissors)
+        with front.connect() as plain, front.connect() as told:
+            assert told.cmd("AZIMUTH", "ERRORS", "on") == "OK"
+            assert plain.cmd("RPUSH", "l", "a CUT b", "a CUT b", "last") == 3
+            for client in (plain, told):
+                assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
+            plain.send("LPOP", "l")
+            assert read_to_end(plain) == b""
+            assert told.cmd("LPOP", "l").startswith("UNCERTAIN")
+            assert told.cmd("LLEN", "l") == 1
+
+
+@only_azimuth
+def a_subscriber_with_half_a_message_is_disconnected(stage):
+    """Were its subscription restored, it would take the next messages for the rest of this one."""
+    with Cluster(stage, members=1, redis=("--client-output-buffer-limit", "pubsub 0 0 0")) as cluster:
+        node = cluster.wait_whole()
+        with node.client(timeout=20) as client, node.redis.connect() as admin:
+            assert client.cmd("SUBSCRIBE", "news")[2] == 1
+            assert admin.cmd("PUBLISH", "news", b"x" * 64 * MIB) == 1
+            assert client.sock.recv(1) == b"*"
+            assert admin.cmd("CLIENT", "KILL", "TYPE", "pubsub") == 1
+            assert len(read_to_end(client)) < 64 * MIB
+
+
+@only_azimuth
+def one_error_counts_once(stage):
+    node = Node(stage, stage.redis())
+    with node.client() as client:
+        assert client.cmd("SUBSCRIBE", "a")[2] == 1
+        assert client.cmd("GET", "k").startswith("ERR")
+        for count, channel in enumerate("bcd", 2):
+            assert client.cmd("SUBSCRIBE", channel)[2] == count
+        assert node.status()["counters"]["errors"]["redis"] == 1
+    node.stop()
+
+
+@only_azimuth
+def a_strong_session_can_subscribe(stage):
+    with Cluster(stage, members=1, listen='consistency = "strong"\n') as cluster:
+        node = cluster.wait_whole()
+        with node.client() as client, node.client() as publisher:
+            assert client.cmd("SUBSCRIBE", "news") == [b"subscribe", b"news", 1]
+            assert client.cmd("PING") == [b"pong", b""]
+            assert publisher.cmd("PUBLISH", "news", "x") == 1
+            assert client.reply() == [b"message", b"news", b"x"]
+
+
+def transaction(key, value):
+    return [["MULTI"], ["LLEN", key], ["RPUSH", key, str(value)], ["EXEC"]]
+
+
+@only_azimuth
+def refused_transactions_run_once_and_whole(stage):
+    """Somebody raises the primary's fence, which the group takes down again within a second."""
+    with Cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        replica = next(node for node in cluster.nodes if node is not primary)
+        for node, key in ((primary, "async"), (replica, "quorum")):
+            with node.client(timeout=30) as client, primary.redis.connect() as admin:
+                assert client.cmd("AZIMUTH", "DURABILITY", key) == "OK"
+                assert admin.cmd(*FENCE) == "OK"
+                replies = client.pipeline(*transaction(key, 0), *transaction(key, 1))
+                for value in (2, 3):  # command by command: RPUSH is refused, and then EXEC
+                    for index, command in enumerate(transaction(key, value)):
+                        if index == value:
+                            assert admin.cmd(*FENCE) == "OK"
+                        replies.append(client.cmd(*command))
+                assert replies == [each for n in range(4) for each in ("OK", "QUEUED", "QUEUED", [n, n + 1])], replies
+                assert client.cmd("LRANGE", key, "0", "-1") == [b"0", b"1", b"2", b"3"]
+        assert refusals(primary.redis) > 0
+
+
+@only_azimuth
+def transactions_wait_while_redis_loads(stage):
+    redis = stage.redis()
+    front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=60000"])
+    with front.connect(timeout=60) as client, front.connect(timeout=60) as watcher, front.connect() as hasty:
+        client.pipeline(*[["SET", f"key{n}", os.urandom(1024)] for n in range(400)], ["SAVE"])
+        sha = client.cmd("SCRIPT", "LOAD", "return 11")
+        redis.kill()
+        redis.options += ["--key-load-delay", "8000", "--loading-process-events-interval-bytes", "1024"]
+        redis.start(wait=False)
+        wait_until(lambda: b"loading:1" in client.cmd("INFO", "persistence"), what="Redis loads")
+        send(client, ["MULTI"], ["INCR", "n"], ["EVALSHA", sha, "0"], ["EXEC"])
+        send(watcher, ["WATCH", "w"], ["GET", "w"])
+        # Redis drops the WATCH with the aborted transaction, so that one must not be tried again.
+        assert hasty.pipeline(["WATCH", "n"], ["MULTI"], ["INCR", "n"], ["EXEC"])[3].startswith("EXECABORT")
+        assert [client.reply() for _ in range(4)] == ["OK", "QUEUED", "QUEUED", [1, 11]]
+        assert [watcher.reply() for _ in range(2)] == ["OK", None]
+        assert client.cmd("SET", "w", "changed") == "OK"
+        assert watcher.pipeline(["MULTI"], ["INCR", "n"], ["EXEC"])[2] is None
+
+
+@only_azimuth
+def an_open_transaction_ends_with_its_primary(stage):
+    """A plain client is disconnected, as by redis-server."""
+    with Cluster(stage, errors=False) as cluster:
+        primary = cluster.wait_whole()
+        with primary.client(timeout=20) as client, primary.client() as other:
+            assert client.pipeline(["MULTI"], ["INCR", "n"]) == ["OK", "QUEUED"]
+            cluster.switch_over(primary)
+            assert read_to_end(client) == b""
+            assert other.cmd("GET", "n") is None
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
