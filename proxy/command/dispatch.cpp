@@ -382,8 +382,11 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
   if (client.opaque) [[unlikely]]
     return pass_on(worker, client, request, row);
   if (!client.session.authenticated) [[unlikely]] {
-    if (worker.backend().login().awaits(client)) return Step::kWait;
-    const std::optional<bool> lets = worker.backend().login().lets(client);
+    LoginRule& login = worker.backend().login();
+    // The login rule resumes the clients that wait for it, so they must wait for nothing else.
+    if (!login.lets(client).has_value() && !drained_or_wait(client)) return Step::kWait;
+    if (login.awaits(client)) return Step::kWait;
+    const std::optional<bool> lets = login.lets(client);
     if (lets != true) return before_login(worker, client, request, row, lets.has_value());
   }
   const bool queues = client.inflight != 0 && client.upstream == client.dedicated;

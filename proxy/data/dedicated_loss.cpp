@@ -133,7 +133,11 @@ void DedicatedUpstream::carry_over(Client& client) {
   deliver_canned();
   if (owner() == nullptr) return;
   const bool open = transaction_is_open(client.session, rest);
-  if (open && !backend_.losses().hears_errors(client)) return backend_.losses().end(client);
+  // A transaction must not run without one of its commands, or without its WATCH.
+  const bool has_gap = std::any_of(
+      rest.begin(), rest.end(), [](const Salvaged& each) { return each.lost && each.entry.bound; });
+  Losses& losses = backend_.losses();
+  if (has_gap || (open && !losses.hears_errors(client))) return losses.end(client);
   wear_name();
   if (client.session.subscribed) subscribe_again(client);
   requeue_transactions(client, rest, open, watched);

@@ -50,13 +50,16 @@ bool Refusals::is_temporary(const Client& client, const Reply& reply) const {
   if (reply.request.empty()) return false;
   const uint64_t timeout_ms = worker_.settings().hold.timeout_ms;
   const std::string_view code = error_code(reply.text);
+  const bool script = reply.entry.runs_script() && !reply.entry.bound;
   if (code == "LOADING") {
+    // A script that has run may return an error of its own with that first word.
+    if (script && !reply.text.ends_with(" is loading the dataset in memory\r\n")) return false;
     return loading_since_ms_ == 0 || worker_.now_ms() - loading_since_ms_ < timeout_ms;
   }
   // A single Redis is fenced or made a replica only by its operator, so that refusal is final.
   if (!worker_.process().link || (code != "NOREPLICAS" && code != "READONLY")) return false;
   // A script is refused at its first write, and may have published something by then.
-  if (reply.entry.runs_script() && !reply.entry.bound) return false;
+  if (script) return false;
   const uint32_t since_us = client.refused ? client.refused->since_us : reply.entry.start_us;
   return worker_.now_us() - since_us < timeout_ms * 1000;
 }
@@ -85,7 +88,6 @@ bool Refusals::begin(Upstream& from, Client& client, const Reply& reply) {
     loading_since_ms_ = worker_.now_ms();
   }
   if (!is_temporary(client, reply) || (entry.pinned && !state_allows_retry(client, from, entry))) {
-    client.refused.reset();
     return false;
   }
   if (client.wait != Wait::kAnswer && client.wait != Wait::kBlocked) client.wait = Wait::kDrain;

@@ -151,7 +151,11 @@ void on_replied(Worker& worker, const Entry& entry, char type, size_t bytes) {
   if (client == nullptr) return;
   const bool error = type == '-';
   count_reply(worker, *client, entry, error);
-  if (entry.opens_transaction()) client->no_multi = error;
+  if (entry.opens_transaction()) {
+    // The client had +OK the first time, and would take its next commands for queued.
+    if (error && entry.refused) return worker.backend().losses().end(*client);
+    client->no_multi = error;
+  }
   if (bytes > kLargeReplyBytes && !entry.write) client->large_credit = kLargeCredit;
   if (entry.kind == EntryKind::kNotify) change_session(*client, entry, error);
   if (client->inflight == 0) on_drained(worker, *client);

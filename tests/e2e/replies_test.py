@@ -163,6 +163,32 @@ def transactions_wait_while_redis_loads(stage):
 
 
 @only_azimuth
+def a_transaction_that_cannot_be_begun_again_ends_its_connection(stage):
+    """A second try begins with DISCARD, which this user may not send."""
+    with Cluster(stage, members=1) as cluster:
+        node = cluster.wait_whole()
+        with node.redis.connect() as admin:
+            assert admin.cmd("ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all", "-discard") == "OK"
+
+            def disconnected():  # the group may take the fence down before the SET meets it
+                with node.client(timeout=20) as client:
+                    assert client.pipeline(["AUTH", "app", "pw"], ["MULTI"]) == ["OK", "OK"]
+                    assert admin.cmd(*FENCE) == "OK"
+                    client.send("SET", "k", "v")
+                    return client.sock.recv(100) == b""
+            wait_until(disconnected, what="the end of the connection")
+            assert admin.cmd("GET", "k") is None
+
+
+@only_azimuth
+def i6_a_script_that_says_loading_runs_once(stage):
+    with stage.azimuth(stage.redis()).connect(timeout=20) as client:
+        script = "redis.call('INCR', 'n'); return redis.error_reply('LOADING the cache')"
+        assert client.cmd("EVAL", script, "0") == "LOADING the cache"
+        assert client.cmd("GET", "n") == b"1"
+
+
+@only_azimuth
 def an_open_transaction_ends_with_its_primary(stage):
     """A plain client is disconnected, as by redis-server."""
     with Cluster(stage, errors=False) as cluster:
