@@ -71,8 +71,10 @@ void DedicatedUpstream::recover(bool was_ready) {
   if (client->opaque) return worker_.clients().cut(*client, CutReason::kUpstream);
   if (client->pinned() && backend_.refusals().holds(owner_)) {
     // Refused transactions that are complete will be sent again on another connection.
-    const bool complete = client->refused->due_ms != 0 && !client->holds_state();
-    return complete ? close() : backend_.losses().end(*client);
+    if (client->refused->due_ms != 0 && !client->holds_state()) return close();
+    if (!backend_.losses().hears_errors(*client)) return backend_.losses().end(*client);
+    backend_.refusals().let_go(*this, *client);
+    if (closed()) return;
   }
   identity_ = client->identity;  // the client may have logged in anew on this connection
   if (worker_.process().link && can_carry_over(*client)) return carry_over(*client);
