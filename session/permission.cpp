@@ -8,7 +8,7 @@ namespace azimuth {
 namespace {
 
 constexpr std::string_view kNobody = "9223372036854775807";  // a client's id
-constexpr std::string_view kNoFailover = "-ERR No failover in progress";
+constexpr std::string_view kNoOption = "-ERR syntax error";
 constexpr std::string_view kNoPort = "-ERR value is not an integer";
 
 // What azimuth does | what Redis is asked | how the answer begins where the user may.
@@ -36,13 +36,13 @@ constexpr Row kRows[] = {
     {"azimuth", "slowlog", "len", {"SLOWLOG", "LEN"}, {":"}},
     // (+OK: a user who may not use MULTI has emptied Redis's, too.)
     {"azimuth", "slowlog", "reset", {"SLOWLOG", "RESET"}, {"+QUEUED", "+OK"}, true},
-    // Who may move the primary in Redis may do it here. (There is no such failover to abort, nor a
-    // port "?" to replicate from.)
-    {"azimuth", "switchover", "", {"FAILOVER", "ABORT"}, {kNoFailover, kNoPort}},
-    {"azimuth", "elect", "", {"FAILOVER", "ABORT"}, {kNoFailover, kNoPort}},
-    {"azimuth", "member", "", {"FAILOVER", "ABORT"}, {kNoFailover, kNoPort}},
-    // Who has logged in, and is still somebody to Redis. Whoever may not ask INFO is told less. (BUSY
-    // comes to those who may.) No section is named: an ACL may allow just that one.
+    // Who may move the primary in Redis may do it here. (FAILOVER has no option "?", and there is
+    // no such port to replicate from.)
+    {"azimuth", "switchover", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
+    {"azimuth", "elect", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
+    {"azimuth", "member", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
+    // Who has logged in, and is still somebody to Redis. Whoever may not ask INFO is told less.
+    // (BUSY comes to those who may.) No section is named: an ACL may allow just that one.
     {"azimuth", "status", "", {"INFO"}, {"$", "=", "-BUSY ", "-NOPERM "}},
     // No ACL forbids HELLO.
     {"azimuth", "members", "", {"HELLO", "2"}, {"*", "%"}},

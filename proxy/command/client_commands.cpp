@@ -117,6 +117,25 @@ std::optional<size_t> redirect_position(std::span<const std::string_view> args) 
   return std::nullopt;
 }
 
+// Gives the target of a REDIRECT a connection to keep, and tells Redis's id for it. The target has
+// not asked for this, so it must come to no harm.
+void pin_target(Worker& worker, Client& target, const Tell& tell) {
+  if (target.dedicated == nullptr) {
+    // An AUTH or SELECT under way would leave the connection with the old user or database.
+    if (target.wait == Wait::kAnswer && target.inflight != 0) return tell({});
+    worker.backend().pool().lend(target);
+  }
+  const bool kept_before = target.keep_dedicated;
+  target.keep_dedicated = true;
+  target.dedicated->taint();
+  target.dedicated->when_ready(
+      [&worker, ref = target.self, kept_before, tell](std::string_view id) {
+        Client* const unlucky = id.empty() ? worker.client(ref) : nullptr;
+        if (unlucky != nullptr && !kept_before) unlucky->keep_dedicated = false;
+        tell(id);
+      });
+}
+
 // REDIRECT names a client of this node. That client gets a connection of its own, and Redis is told
 // the id of that connection.
 void track_with_redirect(Worker& worker, Client& client, std::string_view id_text) {
@@ -124,11 +143,7 @@ void track_with_redirect(Worker& worker, Client& client, std::string_view id_tex
   std::from_chars(id_text.data(), id_text.data() + id_text.size(), id);
   const auto ask = [id](Worker& each, const Tell& tell) {
     Client* one = each.clients().find_by_id(id);
-    if (one == nullptr) return tell({});
-    if (one->dedicated == nullptr) each.backend().pool().lend(*one);
-    one->keep_dedicated = true;
-    one->dedicated->taint();
-    one->dedicated->when_ready(tell);
+    one != nullptr ? pin_target(each, *one, tell) : tell({});
   };
   ask_all_later(worker, client, ask, [](Worker& home, Client& asking, const std::string& redis_id) {
     const std::vector<std::string> args = take_deferred(asking);

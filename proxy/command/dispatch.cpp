@@ -319,6 +319,8 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
       if (!own_connection(worker, client)) return Step::kWait;
       client.keep_dedicated = true;
       client.dedicated->taint();
+      // The Lua debugger answers in Redis's place, whatever it is asked.
+      if (is(row, CommandId::kScriptDebug)) client.dedicated->distrust();
       break;
     case Handling::kForward:
     case Handling::kPing:  // forwarded, so that clients see -BUSY, -LOADING and -MISCONF

@@ -195,6 +195,7 @@ bool find_real_name(Worker& worker, Client& client, std::span<const std::string_
 }
 
 bool is_unnamed(const Client& client, std::string_view name) {
+  if (name.size() > kCommandNameBytesMax) return true;  // Redis was asked about a part of it
   const auto& names = client.identity->names;
   const auto found = names.find(lower_case(until_nul(name).substr(0, kCommandNameBytesMax)));
   return found == names.end() || !found->second;

@@ -159,7 +159,7 @@ void DedicatedUpstream::prepare_wait(std::span<const std::string_view> args) {
 // Redis echoes the name of an unknown command, whatever the user's rights are.
 void DedicatedUpstream::prove_in_step() {
   if (!distrusted_) return;
-  secret_word_ = "azimuth-" + std::to_string(worker_.random());
+  if (secret_word_.empty()) secret_word_ = "azimuth-" + std::to_string(worker_.random());
   send(own_entry(Topic::kInStep), {}, encode_request(std::vector<std::string_view>{secret_word_}));
 }
 

@@ -2,6 +2,7 @@
 // its client's user, so two users never share a connection (I9). Owned by one worker.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <functional>
@@ -31,6 +32,10 @@ struct Identity {
 
   // The connection of that role, which may be retired; null until it is first needed.
   Upstream*& slot(Role role, uint8_t seat = 0) { return slots[static_cast<size_t>(role) + seat]; }
+  bool reads_at_replica() const {
+    return std::any_of(slots.begin() + static_cast<size_t>(Role::kReplica), slots.end(),
+                       [](const Upstream* each) { return each != nullptr; });
+  }
   std::array<Upstream*, static_cast<size_t>(Role::kReplica) + kReplicasReadMax> slots{};
   std::vector<DedicatedUpstream*> idle;  // ready to be lent; the longest unused first
   uint32_t clients = 0;

@@ -57,7 +57,7 @@ std::optional<size_t> QuorumHold::question_index(Line line) {
     const Entry& entry = queue_[i];
     const bool barrier = entry.topic == Topic::kBlocking || entry.topic == Topic::kSubscribe ||
                          entry.is(CommandId::kClientCaching) || (streams && i + 1 == end);
-    if (needed && barrier) return i;
+    if (needed && barrier) return std::min(i, open_transaction);
     if (!entry.bound || unpins(entry)) {
       open_transaction = end;
     } else if (open_transaction == end) {

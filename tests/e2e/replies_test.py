@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Replies that are withheld, refused, or cut off in the middle. Names invariants I6 and I7."""
 import os
+import re
 import select
 import socket
 import threading
@@ -17,16 +18,6 @@ MIB = 1 << 20
 
 def send(client, *commands):
     client.send_raw(b"".join(encode(each) for each in commands))
-
-
-def read_to_end(client):
-    received = b""
-    try:
-        while data := client.sock.recv(MIB):
-            received += data
-    except ConnectionResetError:
-        pass
-    return received
 
 
 class Scissors:
@@ -75,7 +66,7 @@ def a_withheld_reply_that_is_cut_off_ends_as_any_loss(stage):
             for client in (plain, told):
                 assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
             plain.send("LPOP", "l")
-            assert read_to_end(plain) == b""
+            assert plain.read_to_end(timeout=20) == b""
             assert told.cmd("LPOP", "l").startswith("UNCERTAIN")
             assert told.cmd("LLEN", "l") == 1
 
@@ -90,7 +81,7 @@ def a_subscriber_with_half_a_message_is_disconnected(stage):
             assert admin.cmd("PUBLISH", "news", b"x" * 64 * MIB) == 1
             assert client.sock.recv(1) == b"*"
             assert admin.cmd("CLIENT", "KILL", "TYPE", "pubsub") == 1
-            assert len(read_to_end(client)) < 64 * MIB
+            assert len(client.read_to_end(timeout=20)) < 64 * MIB
 
 
 @only_azimuth
@@ -181,6 +172,23 @@ def a_transaction_that_cannot_be_begun_again_ends_its_connection(stage):
 
 
 @only_azimuth
+def a_transaction_does_not_run_without_its_large_command(stage):
+    """No copy of a large request is kept, so it cannot be sent again with the rest."""
+    with Cluster(stage, members=1) as cluster:
+        node = cluster.wait_whole()
+        with node.client(timeout=20) as client, node.redis.connect() as admin:
+            # WATCH gives the client its own connection, and the pause stops that at the first SET.
+            assert client.pipeline(["CLIENT", "SETNAME", "victim"], ["WATCH", "w"]) == ["OK", "OK"]
+            assert admin.cmd("CLIENT", "PAUSE", "20000", "WRITE") == "OK"
+            send(client, ["SET", "k", "v"], ["UNWATCH"], ["MULTI"], ["SET", "a", "1"], ["SET", "b", "v" * 5000])
+            paused = rb"id=(\d+) .* name=victim .* qbuf=\d{4}"
+            found = wait_until(lambda: re.search(paused, admin.cmd("CLIENT", "LIST")), what="all is sent")
+            assert admin.pipeline(["CLIENT", "KILL", "ID", found[1]], ["CLIENT", "UNPAUSE"]) == [1, "OK"]
+            assert b"QUEUED" not in client.read_to_end(timeout=20)
+            assert admin.cmd("EXISTS", "a", "b") == 0
+
+
+@only_azimuth
 def i6_a_script_that_says_loading_runs_once(stage):
     with stage.azimuth(stage.redis()).connect(timeout=20) as client:
         script = "redis.call('INCR', 'n'); return redis.error_reply('LOADING the cache')"
@@ -196,7 +204,7 @@ def an_open_transaction_ends_with_its_primary(stage):
         with primary.client(timeout=20) as client, primary.client() as other:
             assert client.pipeline(["MULTI"], ["INCR", "n"]) == ["OK", "QUEUED"]
             cluster.switch_over(primary)
-            assert read_to_end(client) == b""
+            assert client.read_to_end(timeout=20) == b""
             assert other.cmd("GET", "n") is None
 
 

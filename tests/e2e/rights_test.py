@@ -108,6 +108,27 @@ def a_transaction_that_logs_in(stage):
 
 
 @only_azimuth
+def the_lua_debugger_logs_nobody_in(stage):
+    with stage.azimuth(stage.redis()).connect() as client:
+        assert client.cmd("SCRIPT", "DEBUG", "YES") == "OK"
+        client.cmd("EVAL", "return 0", "0")
+        client.send("HELLO", "2", "AUTH", "admin", "wrong")
+        assert client.read_to_end(timeout=20) == b""
+
+
+@only_azimuth
+def a_redirect_disconnects_nobody(stage):
+    front = stage.azimuth(stage.redis("--requirepass", "sesame"))
+    with front.connect() as target, front.connect() as tracker:
+        assert refused(target.cmd("PING"), "NOAUTH")
+        assert tracker.cmd("AUTH", "sesame") == "OK"
+        own = b"id=%d" % tracker.cmd("CLIENT", "ID")
+        other, = {line.split()[0] for line in tracker.cmd("CLIENT", "LIST").splitlines()} - {own}
+        assert refused(tracker.cmd("CLIENT", "TRACKING", "ON", "REDIRECT", other[3:]), "ERR")
+        assert target.pipeline(["AUTH", "sesame"], ["PING"]) == ["OK", "PONG"]
+
+
+@only_azimuth
 def an_old_password(stage):
     """Who is in with it stays in, and lets nobody else in: not by a HELLO either that fails for another reason."""
     redis = stage.redis()

@@ -85,7 +85,7 @@ TEST_CASE("QuorumHold asks as far back as Redis will answer at once") {
       {Line::kOwn, "set;", "multi;set;"},     {Line::kOwn, "multi;set;exec;", "multi;"},
       {Line::kOwn, "set;", "blpop;"},         {Line::kOwn, "blpop;set;", ""},
       {Line::kOwn, "set;", "subscribe;"},     {Line::kOwn, "set;", "caching;get;"},
-      {Line::kStreaming, "set;get;", "set;"},
+      {Line::kStreaming, "set;get;", "set;"}, {Line::kStreaming, "set;", "multi;set;"},
   };
   for (const auto& row : rows) {
     Holds holds;

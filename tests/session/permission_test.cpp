@@ -36,7 +36,7 @@ TEST_CASE("only the answer of one who may is a yes") {
       {{"AZIMUTH", "SLOWLOG", "GET"}, "SLOWLOG GET 0", "*0\r\n"},
       {{"AZIMUTH", "SLOWLOG", "RESET"}, "SLOWLOG RESET", "+QUEUED\r\n"},
       {{"AZIMUTH", "MEMBERS"}, "HELLO 2", "*14\r\n"},
-      {{"AZIMUTH", "ELECT", "FORCE", "a"}, "FAILOVER ABORT", "-ERR No failover in progress.\r\n"},
+      {{"AZIMUTH", "ELECT", "FORCE", "a"}, "FAILOVER ?", "-ERR syntax error\r\n"},
   };
   for (const auto& [args, question, yes] : cases) {
     INFO(question);
@@ -44,8 +44,9 @@ TEST_CASE("only the answer of one who may is a yes") {
     CHECK(says_yes(args, yes));
     for (const std::string no :
          {"-NOPERM this user has no permissions\r\n", "-NOAUTH Authentication required.\r\n",
-          "-ERR unknown command 'x', with args beginning with: \r\n", "-LOADING Redis is loading\r\n",
-          "-CLUSTERDOWN azimuth: there is no primary\r\n", "-WRONGPASS invalid\r\n", ""}) {
+          "-ERR unknown command 'x', with args beginning with: \r\n",
+          "-LOADING Redis is loading\r\n", "-CLUSTERDOWN azimuth: there is no primary\r\n",
+          "-WRONGPASS invalid\r\n", ""}) {
       CHECK_FALSE(says_yes(args, no));
     }
   }
