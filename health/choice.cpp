@@ -139,12 +139,13 @@ bool has_rested(const Question& q, const std::string& voter) {
 
 // I5: those without a vote would be made copies of what wins. Empty: none of them has more.
 // `rested`: what wins has, and only what is known to be more speaks against that. `disk`: what wins
-// is the best disk, of no known lineage, and other disks do not speak against it.
+// is the best disk, and other disks speak against it only where both positions are known.
 std::string held_by_others(const Question& q, Position than, bool rested, bool disk = false) {
   Names holders, unplaced;
   std::pair<Position, std::string> most;
   for (const auto& [node, holding] : q.others) {
-    if (disk && holding.restarted) continue;
+    const bool comparable = than != Position{} && !holding.unplaced;
+    if (disk && holding.restarted && !comparable) continue;
     if (holding.unplaced && !rested) unplaced.push_back(node);
     if (holding.position <= than) continue;
     holders.push_back(node);
@@ -322,10 +323,14 @@ Choice choose_beside_unplaced(const Question& q, const Names& known) {
                         voters_where(q, is_whole).empty();
   if (its_disk && all_restarted(q)) return choose_by_content(q);
   if (led_last && promise_of(q, last).rested) return {};
-  Names marked = all_restarted(q) ? unplaced : Names();
-  std::erase_if(marked, [&](const std::string& voter) { return !promise_of(q, voter).marked; });
-  const bool few = unplaced.size() - marked.size() < copies_for(q.electorate, members_of(q));
-  if (few && !its_disk) return marked.empty() ? Choice() : choose_by_marks(q, known, marked);
+  // One AOF without a mark may hold more than all that have one.
+  const auto marked = [&](const std::string& voter) {
+    return promise_of(q, voter).marked && promise_of(q, voter).appended != Position{};
+  };
+  if (all_restarted(q) && !unplaced.empty() && std::ranges::all_of(unplaced, marked)) {
+    return choose_by_marks(q, known, unplaced);
+  }
+  if (unplaced.size() < copies_for(q.electorate, members_of(q)) && !its_disk) return {};
   const std::string best = fullest(q, unplaced);
   return only_by_force("the Redis of " + listed(unplaced) +
                        " have restarted with data of unknown age, which may be more than that "

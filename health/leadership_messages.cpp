@@ -195,7 +195,7 @@ std::string written(const GroupMessage& message) {
 
 // All names, the reason, and the numbers of a Promise.
 static_assert(kVotersMax * (kNameBytesMax + 1) + kRemovedBytesMax + kRemovedMax +
-                      kReasonBesideElectorateBytesMax + 120 <=
+                      kReasonBesideElectorateBytesMax + 130 <=
                   kGroupMessageBytesMax,
               "an electorate fits in each message that has one");
 

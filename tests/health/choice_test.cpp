@@ -221,7 +221,6 @@ TEST_CASE("I5: an append-only file beats the last leader's RDB file if it is kno
   CHECK(winner(aof({5, 311}), aof({5, 320})) == "c3");
   CHECK(winner(aof({5, 311}), rdb) == "b2");
   CHECK(winner(aof({5, 309}), aof({3, 900})) == "a1");
-  CHECK(winner(aof({}), aof({})) == "a1");
 
   SECTION("a newer RDB file of a replica wins") {
     rdb.position.offset = 330;
@@ -233,6 +232,12 @@ TEST_CASE("I5: an append-only file beats the last leader's RDB file if it is kno
   }
   SECTION("files without marks need an operator") {
     CHECK(winner(aof({}, false), aof({}, false)).empty());
+    CHECK(winner(aof({5, 320}), aof({}, false)).empty());
+    CHECK(winner(aof({}), aof({})).empty());
+  }
+  SECTION("a newer RDB file of a member without a vote is not overwritten") {
+    CHECK(winner(aof({5, 320}), rdb, {{"d4", {{5, 330}, false, true}}}).empty());
+    CHECK(winner(aof({5, 320}), rdb, {{"d4", {{5, 315}, false, true}}}) == "b2");
   }
   SECTION("the best file is not given up because its Redis refuses commands") {
     Promise refusing = aof({5, 320});
