@@ -55,7 +55,7 @@ void finish_unblock(Worker& worker, Client& client, const ClientQuery& query,
   Upstream& asked = client.pinned() && client.dedicated != nullptr
                         ? *client.dedicated
                         : worker.backend().pool().shared(*client.identity, Role::kReads);
-  asked.forward(client, entry_of_ours(client), {}, encode_request(command));
+  asked.forward(client, entry_on_behalf(client), {}, encode_request(command));
 }
 
 // Makes `client` wait for the search. `finish` runs only if the client is still connected.
@@ -102,7 +102,7 @@ void finish_redirect(Worker& worker, Client& client, const std::string& reply) {
 
 void send_tracking(Client& client, const std::vector<std::string_view>& args) {
   client.dedicated->taint();
-  await_reply(client, *client.dedicated, entry_of_ours(client), encode_request(args),
+  await_reply(client, *client.dedicated, entry_on_behalf(client), encode_request(args),
               finish_tracking, Topic::kSessionChange);
 }
 
@@ -214,7 +214,7 @@ Step queue_if_nobody(Client& client, const Request& request) {
   defer(client, request);
   ++client.session.multi_commands;
   const AclQuestion question = question_for(all_args(request));
-  await_reply(client, *client.dedicated, entry_of_ours(client), encode_request(question.words),
+  await_reply(client, *client.dedicated, entry_on_behalf(client), encode_request(question.words),
               finish_queued);
   return Step::kDone;
 }
@@ -227,7 +227,7 @@ Step handle_client(Worker& worker, Client& client, const Request& request, const
     return ask_redis(worker, client, &row, request.bytes, finish_redirect);
   }
   // An unknown subcommand may change the connection's state, so it must not run on a shared one.
-  if (row.container == row.id) return forward_alone(worker, client, request, row);
+  if (row.container == row.id) return forward_single_use(worker, client, request, row);
   if (!is_ours(sub)) return forward_plain(worker, client, request, &row);
   return ask_permission(worker, client, request, row);
 }

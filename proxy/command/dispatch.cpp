@@ -372,7 +372,7 @@ Step pass_on(Worker& worker, Client& client, const Request& request, const Comma
 // Handles the rare commands of needs_look(). Returns nothing if dispatch is to continue as usual.
 std::optional<Step> handle_guarded(Worker& worker, Client& client, const Request& request,
                                    const CommandRow& row) {
-  if (may_forge(row, request.args())) return forward_alone(worker, client, request, row);
+  if (may_forge(row, request.args())) return forward_single_use(worker, client, request, row);
   return keep_local(worker, client, request, row);
 }
 
@@ -395,7 +395,7 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
   if (queues && !room_or_wait(client, *client.dedicated)) return Step::kWait;
   if (hides_a_name(request.args(), row)) [[unlikely]]
     return refuse_name(worker, client, request);
-  if (worker.backend().pace().on() && slowed(worker, client, row, request.bytes.size()))
+  if (worker.backend().pace().on() && !paced_or_wait(worker, client, row, request.bytes.size()))
       [[unlikely]]
     return Step::kWait;
   if (row == nullptr && !is_cross_protocol(request.frame.args[0])) [[unlikely]] {

@@ -78,8 +78,8 @@ std::optional<Step> tell_of_loss(Worker& worker, Client& client) {
 
 }  // namespace
 
-Step forward_own(Worker& worker, Client& client, const Request& request, const CommandRow& row,
-                 EntryKind kind, Topic topic) {
+Step forward_dedicated(Worker& worker, Client& client, const Request& request,
+                       const CommandRow& row, EntryKind kind, Topic topic) {
   Entry entry = entry_for(client, &row);
   entry.kind = kind;
   entry.topic = topic;
@@ -98,11 +98,12 @@ bool tell_lost_write(Worker& worker, Client& client) {
   return true;
 }
 
-Step forward_alone(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
+Step forward_single_use(Worker& worker, Client& client, const Request& request,
+                        const CommandRow& row) {
   if (const std::optional<Step> told = tell_of_loss(worker, client)) return *told;
   if (!own_connection(worker, client)) return Step::kWait;
   client.dedicated->distrust();
-  return forward_own(worker, client, request, row);
+  return forward_dedicated(worker, client, request, row);
 }
 
 Step forward_plain(Worker& worker, Client& client, const Request& request, const CommandRow* row,
@@ -163,7 +164,7 @@ Entry entry_for(Client& client, const CommandRow* row) {
   return entry;
 }
 
-Entry entry_of_ours(Client& client) {
+Entry entry_on_behalf(Client& client) {
   Entry entry = entry_for(client, nullptr);
   entry.write = false;
   return entry;
@@ -174,13 +175,13 @@ bool is_slowed(const CommandRow* row) {
          (has_flag(*row, kMayReplicate) && !has_flag(*row, kReadonly));
 }
 
-bool slowed(Worker& worker, Client& client, const CommandRow* row, uint64_t bytes) {
+bool paced_or_wait(Worker& worker, Client& client, const CommandRow* row, uint64_t bytes) {
   const bool writes =
       client.session.in_multi
           ? row != nullptr && row->handling == Handling::kExec && client.session.multi_writes
           : is_slowed(row);
-  return writes && !worker.backend().pace().admits(client) &&
-         worker.backend().pace().wait(client, bytes);
+  WritePace& pace = worker.backend().pace();
+  return !writes || pace.admits(client) || !pace.wait(client, bytes);
 }
 
 void answer(Worker& worker, Client& client, std::string_view text) {
@@ -261,7 +262,7 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
     return StreamDecision::kGather;
   if (row == nullptr && !find_real_name(worker, client, args, row)) return StreamDecision::kWait;
   if (!may_stream(row) || (row != nullptr && is_local_only(*row))) return StreamDecision::kGather;
-  if (worker.backend().pace().on() && slowed(worker, client, row, needed))
+  if (worker.backend().pace().on() && !paced_or_wait(worker, client, row, needed))
     return StreamDecision::kWait;
   if (!own_connection(worker, client)) return StreamDecision::kWait;
   // Distrust a script of which too little has arrived for may_forge() to judge.

@@ -40,21 +40,23 @@ bool own_connection(Worker& worker, Client& client);
 // --- back-pressure from a replica that does not keep up (data/write_pace.h)
 // The command may write. PFCOUNT counts as a read, though it may store its result.
 bool is_slowed(const CommandRow* row);
-// True: the client waits. Commands inside MULTI wait with their EXEC.
-bool slowed(Worker& worker, Client& client, const CommandRow* row, uint64_t bytes);
+// False: the client waits. Commands inside MULTI wait with their EXEC.
+bool paced_or_wait(Worker& worker, Client& client, const CommandRow* row, uint64_t bytes);
 
 // --- forwarding
 Entry entry_for(Client& client, const CommandRow* row);
 // For a request that azimuth makes on the client's behalf, and that writes nothing.
-Entry entry_of_ours(Client& client);
+Entry entry_on_behalf(Client& client);
 // On the client's own connection if it must keep one, otherwise on a shared one.
 Step forward_plain(Worker& worker, Client& client, const Request& request, const CommandRow* row,
                    EntryKind kind = EntryKind::kReply, Topic topic = Topic::kNone);
 // On the connection that the client has for itself already.
-Step forward_own(Worker& worker, Client& client, const Request& request, const CommandRow& row,
-                 EntryKind kind = EntryKind::kReply, Topic topic = Topic::kNone);
+Step forward_dedicated(Worker& worker, Client& client, const Request& request,
+                       const CommandRow& row, EntryKind kind = EntryKind::kReply,
+                       Topic topic = Topic::kNone);
 // On a connection of the client's own that is closed afterwards.
-Step forward_alone(Worker& worker, Client& client, const Request& request, const CommandRow& row);
+Step forward_single_use(Worker& worker, Client& client, const Request& request,
+                        const CommandRow& row);
 
 // --- asking Redis
 // Sends `bytes`, and makes the client wait until `then` has read the reply.

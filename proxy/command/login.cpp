@@ -30,7 +30,7 @@ std::string encode_steps(const HelloRequest& hello) {
 // Lets Redis check a password on the connection reserved for logins, where a change of user affects
 // no other client.
 Step ask_login(Worker& worker, Client& client, std::string_view bytes, Continuation then) {
-  Entry entry = entry_of_ours(client);
+  Entry entry = entry_on_behalf(client);
   entry.repeatable = true;  // logging in is idempotent
   await_reply(client, worker.backend().pool().login_judge(), entry, bytes, then,
               Topic::kSessionChange);
@@ -42,7 +42,7 @@ Step ask_own(Client& client, const Request& request, Continuation then) {
   client.dedicated->taint();
   client.dedicated->wear_name();
   client.dedicated->prove_in_step();
-  await_reply(client, *client.dedicated, entry_of_ours(client), request.bytes, then,
+  await_reply(client, *client.dedicated, entry_on_behalf(client), request.bytes, then,
               Topic::kSessionChange);
   return Step::kDone;
 }
@@ -95,7 +95,7 @@ void switch_protocol(Worker& worker, Client& client, const HelloRequest& hello) 
   }
   if (hello.protocol) client.session.protocol = static_cast<uint8_t>(*hello.protocol);
   worker.backend().pool().renew_identity(client);
-  Entry entry = entry_of_ours(client);
+  Entry entry = entry_on_behalf(client);
   entry.repeatable = true;
   await_reply(client, worker.backend().pool().shared(*client.identity, Role::kReads), entry,
               hello_again(client.session.protocol), finish_server_info, Topic::kSessionChange);
@@ -158,7 +158,7 @@ void finish_auth(Worker& worker, Client& client, const std::string& reply) {
   if (reads.ready() || worker.backend().topology().vacant()) return answer(worker, client, reply);
   // Answer only when the new identity has a connection. The password may change right afterwards,
   // and a client that has logged in must stay logged in.
-  Entry entry = entry_of_ours(client);
+  Entry entry = entry_on_behalf(client);
   entry.repeatable = true;
   await_reply(client, reads, entry, hello_again(client.session.protocol), confirm_login);
 }

@@ -9,7 +9,7 @@ namespace azimuth {
 // For commands that would act on Redis's connections instead of azimuth's clients, or suppress
 // replies. Redis gets a malformed command instead, and the client gets azimuth's error.
 Step poison(Client& client) {
-  Entry entry = entry_of_ours(client);
+  Entry entry = entry_on_behalf(client);
   entry.kind = EntryKind::kCollect;
   entry.topic = Topic::kPoison;
   entry.repeatable = false;
@@ -41,7 +41,7 @@ Step queue_local(Worker& worker, Client& client, const Request& request, const C
   client.keep_dedicated = true;
   client.dedicated->taint();
   ++client.session.multi_commands;
-  return forward_own(worker, client, request, row);
+  return forward_dedicated(worker, client, request, row);
 }
 
 void ask_state(Client& client, bool name) {
@@ -52,7 +52,7 @@ void ask_state(Client& client, bool name) {
       {Topic::kNameNow, "*2\r\n$6\r\nclienT\r\n$7\r\nGETNAME\r\n"}};
   for (const auto& [topic, question] : questions) {
     if (topic == Topic::kNameNow && !name) continue;
-    Entry entry = entry_of_ours(client);
+    Entry entry = entry_on_behalf(client);
     entry.kind = EntryKind::kCollect;
     entry.topic = topic;
     client.dedicated->forward(client, entry, {}, question);
@@ -93,7 +93,7 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
         session.watching = true;
         client.dedicated->set_watched(true);
       }
-      return forward_own(worker, client, request, row, EntryKind::kReply, Topic::kBegin);
+      return forward_dedicated(worker, client, request, row, EntryKind::kReply, Topic::kBegin);
     case Handling::kUnwatch:
       if (session.in_multi) break;
       if (client.extra_) client.extra_->lost = LostState::kNothing;
@@ -101,7 +101,7 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
       if (!own_connection(worker, client)) return Step::kWait;
       session.watching = false;
       ++client.ending;
-      return forward_own(worker, client, request, row, EntryKind::kNotify, Topic::kUnwatch);
+      return forward_dedicated(worker, client, request, row, EntryKind::kNotify, Topic::kUnwatch);
     case Handling::kExec:
       if (!session.in_multi) break;
       session.in_multi = session.watching = false;
@@ -109,7 +109,7 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
       if (const LostState lost = take_lost(client); lost != LostState::kNothing) {
         abort_exec(client, row, lost);
       } else {
-        forward_own(worker, client, request, row, EntryKind::kNotify, Topic::kExec);
+        forward_dedicated(worker, client, request, row, EntryKind::kNotify, Topic::kExec);
       }
       if (client.extra_ && std::exchange(client.extra_->ask_after_exec, false)) {
         ask_state(client, std::exchange(client.extra_->ask_name, false));
@@ -122,7 +122,7 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
       if (client.extra_) client.extra_->login_in_multi.clear();
       session.in_multi = session.watching = false;
       ++client.ending;
-      return forward_own(worker, client, request, row, EntryKind::kNotify, Topic::kDiscard);
+      return forward_dedicated(worker, client, request, row, EntryKind::kNotify, Topic::kDiscard);
   }
   return forward_plain(worker, client, request, &row);
 }

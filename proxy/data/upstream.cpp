@@ -10,7 +10,7 @@
 namespace azimuth {
 namespace {
 
-// A subscriber's commands show no data, and in RESP2 no question could be asked behind them.
+// A subscriber's commands return no stored data, and RESP2 forbids ROLE and WAIT behind them.
 bool reads_data(const Client& client, const Entry& entry) {
   if (entry.write || entry.topic == Topic::kSubscribe) return false;
   if (client.session.subscribed && entry.is(CommandId::kPing)) return false;
@@ -168,6 +168,7 @@ void Upstream::flush() {
 
 void Upstream::write_up_to(uint64_t limit) {
   while (queue_.unsent_bytes() != 0 && queue_.sent() < limit && may_use_redis()) {
+    hand_over_.on_sending();
     iovec pieces[kIovecsMax];
     int count = queue_.fill(pieces, kIovecsMax);
     if (limit != RequestQueue::kNoFence) count = cut_to(pieces, count, limit - queue_.sent());

@@ -274,6 +274,7 @@ class Upstream : private StreamUser {
   void find_fence();
 
   bool owes_loss_notice(const Entry& entry);
+  void drop_tags();
   void drop_abandoned();
 
   const Role role_;

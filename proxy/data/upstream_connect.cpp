@@ -349,7 +349,7 @@ void Upstream::disconnect() {
 
 void Upstream::close() {
   if (closed()) return;
-  if (const auto unplaced = tags_.drop()) backend_.floors().on_tag_lost(*unplaced);
+  drop_tags();
   disconnect();
   connector_.close();
   resume_waiting();

@@ -44,8 +44,13 @@ void Upstream::end_replies() {
   }
   release_withheld(false);
   quorum_.forget_question();
-  if (const auto unplaced = tags_.drop()) backend_.floors().on_tag_lost(*unplaced);
+  drop_tags();
   loaded_scripts_.clear();
+}
+
+void Upstream::drop_tags() {
+  const std::optional<BatchTag> unplaced = tags_.drop(hand_over_.stopped_sending());
+  if (unplaced) backend_.floors().on_tag_lost(*unplaced);
 }
 
 std::vector<Salvaged> Upstream::salvage_outstanding(bool transactions) {

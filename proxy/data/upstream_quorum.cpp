@@ -8,7 +8,8 @@
 
 namespace azimuth {
 
-// How far enough voters hold the primary's history. Nothing: its node is too old to say.
+// The highest position that a quorum has reached. Nothing: the primary's release does not report
+// it.
 std::optional<Position> Upstream::safe_position() {
   return path_.stream() != nullptr ? path_.stream()->safe() : backend_.voters().safe();
 }
@@ -89,7 +90,7 @@ void Upstream::check_voters() {
     prompt_voters();
     return backend_.voters().await(*this, quorum_.awaited()->offset);
   }
-  quorum_.end_wait();
+  quorum_.stop_awaiting();
   if (queue_.unsent_bytes() != 0) mark_dirty();
   release_withheld(enough);
   after_replies();

@@ -5,7 +5,7 @@
 namespace azimuth {
 
 void HandOverHold::hold(uint64_t now_ms) {
-  held_ = true;
+  held_ = stopped_sending_ = true;
   since_ms_ = now_ms;
 }
 

@@ -28,6 +28,10 @@ class HandOverHold {
   // The queue has been emptied: whatever is queued again stays for the successor.
   void on_emptied();
   void release();
+  // Call this before the queue is written.
+  void on_sending() { stopped_sending_ = held_; }
+  // It is a hand-over that has kept the unsent requests back, even if it is over by now.
+  bool stopped_sending() const { return stopped_sending_; }
 
   // Everything in front of the fence is answered, except for commands that block or subscribe.
   bool quiet(const QuorumHold& quorum);
@@ -37,6 +41,7 @@ class HandOverHold {
 
   RequestQueue& queue_;
   bool held_ = false;
+  bool stopped_sending_ = false;
   uint64_t since_ms_ = 0;
 };
 

@@ -43,19 +43,19 @@ std::optional<BatchTag> PositionTags::take() {
   return tag;
 }
 
-// A ROLE that was never sent was held back by a hand-over, which loses nothing.
 bool PositionTags::oldest_was_sent() {
   const auto role = queue_.find(
       [](const Entry& entry, uint64_t) { return entry.topic == Topic::kTag || entry.tags; });
   return role.index != queue_.size() && role.place < queue_.sent();
 }
 
-std::optional<BatchTag> PositionTags::drop() {
+std::optional<BatchTag> PositionTags::drop(bool held_back) {
   announce();
   for (BatchTag& tag : asked_) tag.lose();
   skip().lose();
   std::optional<BatchTag> unplaced;
-  if (!asked_.empty() && asked_.front().shown && oldest_was_sent()) unplaced = take();
+  if (!asked_.empty() && asked_.front().shown && (!held_back || oldest_was_sent()))
+    unplaced = take();
   asked_.clear();
   return unplaced;
 }

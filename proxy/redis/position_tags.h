@@ -64,7 +64,8 @@ class PositionTags {
 
   // The connection is lost; call this before the queue is emptied. Returns the batch, if any, whose
   // clients have seen replies that a failover may have lost.
-  std::optional<BatchTag> drop();
+  // A ROLE that a hand-over has `held_back` is no sign of that, because a hand-over loses nothing.
+  std::optional<BatchTag> drop(bool held_back);
 
  private:
   void show_oldest();

@@ -141,7 +141,7 @@ void QuorumHold::on_offset(const Entry& question, Position written) {
   awaited_ = written;
 }
 
-void QuorumHold::end_wait() {
+void QuorumHold::stop_awaiting() {
   AZIMUTH_CHECK(queue_.front().topic == Topic::kQuorum);
   queue_.pop();
   awaited_.reset();

@@ -4,7 +4,7 @@
 // primary's offset, and the replies wait until the voters have reached it. Where that cannot be
 // done the question is WAIT, and Redis counts the copies.
 //
-//   on_queued() -> ask_offset() -> keep()... -> on_offset() -> end_wait() -> release()
+//   on_queued() -> ask_offset() -> keep()... -> on_offset() -> stop_awaiting() -> release()
 //               -> ask_wait()   -> keep()... -> on_wait()...              -> release()
 //
 // Invariants: at most one question is open, and it has an entry in the queue for as long. Nothing
@@ -25,9 +25,9 @@ namespace azimuth {
 class QuorumHold {
  public:
   enum class Verdict : uint8_t { kAskedAgain, kEnough, kTooFew };
-  // What limits the place of a question.
+  // The kind of connection, which restricts where in the queue a question may stand.
   enum class Line : uint8_t {
-    kShared,     // nothing
+    kShared,     // no restriction
     kOwn,        // a client's own connection: transactions, blocking commands, SUBSCRIBE
     kStreaming,  // the same, and the last request is still arriving
   };
@@ -61,7 +61,7 @@ class QuorumHold {
     return safe.epoch >= awaited_->epoch && safe.offset >= awaited_->offset;
   }
   // The awaited position is reached, or the time is up.
-  void end_wait();
+  void stop_awaiting();
   // ROLE was refused, so WAIT is asked instead, if the primary has said for how many `replicas`.
   Verdict on_no_offset(const Entry& question, std::optional<unsigned> replicas);
   // WAIT has answered. If it counted too few it is asked again for `again` replicas; pass nothing
@@ -72,6 +72,7 @@ class QuorumHold {
   void on_count(unsigned replicas);
 
   // --- the replies
+  // Withholds a reply of Fate::kWithhold, or a canned one behind it.
   void keep(Reply reply);
   const std::vector<Reply>& replies() const { return replies_; }
   bool empty() const { return replies_.empty(); }

@@ -70,7 +70,7 @@ TEST_CASE_METHOD(Holds, "I3: QuorumHold sends nothing behind a batch until the v
   CHECK_FALSE(quorum.is_reached_by({2, 500}));
   CHECK_FALSE(quorum.is_reached_by({4, 99}));
   CHECK(quorum.is_reached_by({3, 100}));
-  quorum.end_wait();
+  quorum.stop_awaiting();
   REQUIRE(quorum.due());
   quorum.ask_offset(Line::kShared, 0);
   CHECK(flush() == "set;" + kRole);
@@ -247,7 +247,7 @@ TEST_CASE_METHOD(Holds, "HandOverHold's fence makes way for the questions of wit
   SECTION("an offset") {
     quorum.on_offset(pop(), {1, 100});
     CHECK_FALSE(hand_over.quiet(quorum));
-    quorum.end_wait();
+    quorum.stop_awaiting();
   }
   SECTION("a WAIT") {
     quorum.on_no_offset(pop(), 1);
@@ -333,13 +333,13 @@ TEST_CASE_METHOD(Tagged, "I4: PositionTags tells the scope of replies that have 
 
 TEST_CASE("PositionTags reports a loss only if a reply was shown and its ROLE was sent") {
   for (const bool shown : {false, true}) {
-    for (const bool role_sent : {false, true}) {
-      CAPTURE(shown, role_sent);
+    for (const auto& [role_sent, held] :
+         {std::pair(false, false), std::pair(false, true), std::pair(true, true)}) {
       Tagged line;
       line.queue_batch(1);
       line.send(role_sent ? line.queue.end() : line.queue.place_of(1));
       if (shown) line.tags.on_reply();
-      CHECK(line.tags.drop().has_value() == (shown && role_sent));
+      CHECK(line.tags.drop(held).has_value() == (shown && (role_sent || !held)));
       CHECK(line.scope->sight().whole == !shown);
       CHECK_FALSE(line.tags.take().has_value());
     }

@@ -119,6 +119,7 @@ void DataPath::flush(Lane& lane) {
     queue.for_each([&](const Entry& entry, std::string_view copy) {
       end += entry.size;
       if (end <= queue.sent() || end > queue.fence()) return;
+      lane.hand_over.on_sending();
       queue.took(entry.size);
       transmit(lane.link, {request_in(copy), end});
     });

@@ -218,7 +218,7 @@ void DataPath::take_tag(Lane& lane, const std::string& role) {
 }
 
 void DataPath::drop_tags(Lane& lane) {
-  const std::optional<BatchTag> unplaced = lane.tags.drop();
+  const std::optional<BatchTag> unplaced = lane.tags.drop(lane.hand_over.stopped_sending());
   if (!unplaced) return;
   for (const ClientRef ref : unplaced->clients) {
     Client* const each = client(ref.index);
