@@ -146,6 +146,7 @@ Step ask_redis(Worker& worker, Client& client, const CommandRow* row, std::strin
   if (own && client.upstream != client.dedicated && !drained_or_wait(client)) return Step::kWait;
   Upstream* upstream = own ? client.dedicated : pick(worker, client, row, bytes.size(), false);
   if (upstream == nullptr || !room_or_wait(client, *upstream)) return Step::kWait;
+  if (upstream == client.dedicated && !in_step_or_wait(client)) return Step::kWait;
   worker.record_command(row, CommandRoute::kLocal);
   await_reply(client, *upstream, entry_for(client, row), bytes, then, topic);
   return Step::kDone;
@@ -192,6 +193,12 @@ bool drained_or_wait(Client& client) {
   if (client.inflight == 0) return true;
   client.wait = Wait::kDrain;
   return false;
+}
+
+bool in_step_or_wait(Client& client) {
+  if (client.dedicated->distrusted() && !drained_or_wait(client)) return false;
+  client.dedicated->prove_in_step();
+  return true;
 }
 
 bool own_connection(Worker& worker, Client& client) {
@@ -271,7 +278,7 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   if (may) client.dedicated->distrust();
   if (row == nullptr && is_unnamed(client, args[0])) {
     client.keep_dedicated = client.nameless = true;
-    client.dedicated->taint();
+    client.dedicated->distrust();
   }
   Entry entry = entry_for(client, row);
   entry.repeatable = false;

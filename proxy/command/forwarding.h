@@ -36,6 +36,8 @@ inline bool room_or_wait(Client& client, Upstream& upstream) {
 }
 // The client has a connection of its own, and nothing outstanding on any other.
 bool own_connection(Worker& worker, Client& client);
+// The next reply on the client's own connection can be believed: a proof is queued if it needs one.
+bool in_step_or_wait(Client& client);
 
 // --- back-pressure from a replica that does not keep up (data/write_pace.h)
 // The command may write. PFCOUNT counts as a read, though it may store its result.

@@ -11,7 +11,7 @@ namespace azimuth {
 namespace {
 
 constexpr size_t kCommandNamesMax = 1024;  // unknown names cached for each identity
-constexpr size_t kCommandNameBytesMax = 128;
+constexpr size_t kCommandNameBytesMax = 1024;
 
 // The user's connection for questions about rights. It works without a primary and while the client
 // is subscribed or inside MULTI, and it selects no database.
@@ -150,7 +150,6 @@ Step ask_permission(Worker& worker, Client& client, const Request& request, cons
   const std::string bytes = encode_request(question.words);
   defer(client, request);
   if (row.handling == Handling::kClient) {
-    if (client.pinned()) client.dedicated->prove_in_step();
     const bool changes = is(row, CommandId::kClientReply) || is(row, CommandId::kClientSetname);
     return ask_redis(worker, client, &row, bytes, finish_permission,
                      changes ? Topic::kSessionChange : Topic::kAwaited);
@@ -172,7 +171,7 @@ bool hides_a_name(std::span<const std::string_view> args, const CommandRow* row)
   const auto holds_nul = [](std::string_view name) {
     return until_nul(name).size() != name.size();
   };
-  if (row == nullptr) return holds_nul(args[0]);
+  if (row == nullptr) return holds_nul(args[0]) || args[0].size() > kCommandNameBytesMax;
   return row->has_subcommands && args.size() > 1 && holds_nul(args[1]);
 }
 
@@ -195,7 +194,6 @@ bool find_real_name(Worker& worker, Client& client, std::span<const std::string_
 }
 
 bool is_unnamed(const Client& client, std::string_view name) {
-  if (name.size() > kCommandNameBytesMax) return true;  // Redis was asked about a part of it
   const auto& names = client.identity->names;
   const auto found = names.find(lower_case(until_nul(name).substr(0, kCommandNameBytesMax)));
   return found == names.end() || !found->second;
@@ -204,7 +202,7 @@ bool is_unnamed(const Client& client, std::string_view name) {
 Step forward_unnamed(Worker& worker, Client& client, const Request& request) {
   if (!own_connection(worker, client)) return Step::kWait;
   client.keep_dedicated = client.nameless = true;
-  client.dedicated->taint();
+  client.dedicated->distrust();
   return forward_plain(worker, client, request, nullptr);
 }
 

@@ -22,7 +22,8 @@ Step ask_permission(Worker& worker, Client& client, const Request& request, cons
 void ask_who(Worker& worker, Client& client);
 
 // --- commands under another name (rename-command)
-// Redis compares a name only up to its first NUL, and might take it for another command.
+// Redis compares a name only up to its first NUL, and might take it for another command. A name
+// above 1 KiB is too long to be looked up.
 bool hides_a_name(std::span<const std::string_view> args, const CommandRow* row);
 // Sets `row` if the unknown command is a known one, renamed. False: the client waits for Redis.
 bool find_real_name(Worker& worker, Client& client, std::span<const std::string_view> args,

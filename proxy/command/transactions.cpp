@@ -85,7 +85,8 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
       if (session.in_multi) return forward_plain(worker, client, request, &row);
       if (!own_connection(worker, client)) return Step::kWait;
       if (row.handling == Handling::kMulti) {
-        client.dedicated->prove_in_step();  // +QUEUED may count as a yes, and inside it is too late
+        // +QUEUED may count as a yes, and no proof can be asked inside MULTI.
+        if (!in_step_or_wait(client)) return Step::kWait;
         session.in_multi = true;
         session.multi_commands = 0;
         session.multi_writes = false;

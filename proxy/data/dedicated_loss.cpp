@@ -66,6 +66,7 @@ void DedicatedUpstream::end_replies() {
 
 void DedicatedUpstream::recover(bool was_ready) {
   if (!was_ready && !queue_.empty()) return Upstream::recover(false);  // nothing has been sent
+  if (!was_ready && !awaiting_id_.empty()) return on_given_up();       // only a REDIRECT wanted it
   Client* const client = owner();
   if (client == nullptr) return close();
   if (client->opaque) return worker_.clients().cut(*client, CutReason::kUpstream);

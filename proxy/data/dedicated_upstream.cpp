@@ -159,7 +159,7 @@ void DedicatedUpstream::prepare_wait(std::span<const std::string_view> args) {
 // Redis echoes the name of an unknown command, whatever the user's rights are.
 void DedicatedUpstream::prove_in_step() {
   if (!distrusted_) return;
-  if (secret_word_.empty()) secret_word_ = "azimuth-" + std::to_string(worker_.random());
+  secret_word_ = "azimuth-" + std::to_string(worker_.random());
   send(own_entry(Topic::kInStep), {}, encode_request(std::vector<std::string_view>{secret_word_}));
 }
 
@@ -259,7 +259,7 @@ void DedicatedUpstream::pass_on_count(const std::optional<Reply>& reply) {
 void DedicatedUpstream::take_answer(const Entry& question, const std::string& text) {
   switch (question.topic) {
     case Topic::kInStep:
-      if (text.find(secret_word_) != std::string::npos) return;
+      if (text.starts_with('-') && text.find(secret_word_) != std::string::npos) return;
       return worker_.clients().cut(owner_, CutReason::kUpstream);
     case Topic::kVersion:
       return wait_.on_version(text);

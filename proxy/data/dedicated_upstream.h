@@ -64,7 +64,9 @@ class DedicatedUpstream final : public Upstream {
   // --- forged replies
   // Redis may echo line breaks of the owner's choice, and so seem to answer the next request, too.
   void distrust() { tainted_ = distrusted_ = true; }
+  bool distrusted() const { return distrusted_; }
   // Goes in front of a question about rights: an owner who has forged a reply is disconnected.
+  // Only one proof may be outstanding.
   void prove_in_step();
 
   // --- a request that streams

@@ -108,12 +108,22 @@ def a_transaction_that_logs_in(stage):
 
 
 @only_azimuth
-def the_lua_debugger_logs_nobody_in(stage):
-    with stage.azimuth(stage.redis()).connect() as client:
-        assert client.cmd("SCRIPT", "DEBUG", "YES") == "OK"
-        client.cmd("EVAL", "return 0", "0")
-        client.send("HELLO", "2", "AUTH", "admin", "wrong")
-        assert client.read_to_end(timeout=20) == b""
+def the_lua_debugger_is_not_taken_for_redis(stage):
+    front = stage.azimuth(stage.redis())
+    for command in (["HELLO", "2", "AUTH", "admin", "wrong"], ["SCRIPT", "FLUSH"], ["SELECT", "1"], ["MULTI"]):
+        with front.connect() as client:
+            assert client.cmd("SCRIPT", "DEBUG", "YES") == "OK"
+            client.cmd("EVAL", "return 0", "0")
+            client.send(*command)
+            assert client.read_to_end(timeout=20) == b"", command
+
+
+@only_azimuth
+def a_long_alias_opens_nothing(stage):
+    redis = stage.redis("--rename-command", "SHUTDOWN", "s" * 200, "--rename-command", "FAILOVER", "f" * 2000)
+    with stage.azimuth(redis).connect() as client:
+        assert "SHUTDOWN is refused" in client.cmd("s" * 200)
+        assert "unknown command" in client.cmd("f" * 2000)
 
 
 @only_azimuth
