@@ -1,6 +1,6 @@
 // Tasks that other threads post to the owner of a loop.
 //
-// Invariant: every task that post() has accepted runs, in the order of posting. post() and wake()
+// Invariant: tasks run in the order of posting. post() and wake()
 // may be called on any thread, the rest on the loop's.
 #pragma once
 
@@ -13,14 +13,15 @@
 
 namespace azimuth {
 
-template <typename Owner>
+// Tasks are called with a reference to each `Owner`.
+template <typename... Owner>
 class Mailbox {
  public:
-  using Task = std::function<void(Owner&)>;
+  using Task = std::function<void(Owner&...)>;
 
   // The loop calls `on_mail` after each post() or wake(); it must call run().
   void open(uv_loop_t* loop, uv_async_cb on_mail) { uv_async_init(loop, &signal_, on_mail); }
-  // Accepts no more tasks. The owner calls run() once more.
+  // Accepts no more tasks. One more run() takes those that were accepted.
   void close() {
     const std::lock_guard<std::mutex> lock(mutex_);
     closed_ = true;
@@ -40,13 +41,13 @@ class Mailbox {
     if (!closed_) uv_async_send(&signal_);
   }
 
-  void run(Owner& owner) {
+  void run(Owner&... owner) {
     std::vector<Task> tasks;
     {
       const std::lock_guard<std::mutex> lock(mutex_);
       tasks.swap(tasks_);
     }
-    for (Task& task : tasks) task(owner);
+    for (Task& task : tasks) task(owner...);
   }
 
  private:

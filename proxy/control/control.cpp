@@ -40,8 +40,9 @@ Control::Control(Process& process, const RunOptions& options,
       certificates_(options.certificates) {
   AZIMUTH_CHECK(uv_loop_init(&loop_) == 0);
   loop_.data = this;
-  uv_async_init(&loop_, &wake_,
-                [](uv_async_t* handle) { static_cast<Control*>(handle->loop->data)->on_mail(); });
+  mailbox_.open(&loop_, [](uv_async_t* handle) {
+    static_cast<Control*>(handle->loop->data)->mailbox_.run();
+  });
   uv_timer_init(&loop_, &tick_);
   for (uv_signal_t& each : signals_) uv_signal_init(&loop_, &each);
   if (membership) {
@@ -110,22 +111,7 @@ void Control::worker_ended(size_t index) {
   });
 }
 
-void Control::post(std::function<void()> task) {
-  {
-    const std::lock_guard<std::mutex> lock(mail_mutex_);
-    mail_.push_back(std::move(task));
-  }
-  uv_async_send(&wake_);
-}
-
-void Control::on_mail() {
-  std::vector<std::function<void()>> mail;
-  {
-    const std::lock_guard<std::mutex> lock(mail_mutex_);
-    mail.swap(mail_);
-  }
-  for (auto& task : mail) task();
-}
+void Control::post(std::function<void()> task) { mailbox_.post(std::move(task)); }
 
 void Control::on_tick() {
   event_log().on_tick();
@@ -351,11 +337,11 @@ void Control::depart() {
 }
 
 void Control::finish() {
-  if (uv_is_closing(handle_of(&wake_)) != 0) return;
+  if (uv_is_closing(handle_of(&tick_)) != 0) return;
   if (group_) group_->close();
   if (watch_) watch_->close();
   if (admin_) admin_->close();
-  uv_close(handle_of(&wake_), nullptr);
+  mailbox_.close();
   uv_close(handle_of(&tick_), nullptr);
   for (uv_signal_t& each : signals_) uv_close(handle_of(&each), nullptr);
 }

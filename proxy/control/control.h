@@ -12,13 +12,13 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "conf/result.h"
 #include "conf/settings.h"
+#include "proxy/base/mailbox.h"
 #include "proxy/control/admin_server.h"
 #include "proxy/control/certificate_watch.h"
 #include "proxy/control/free_memory.h"
@@ -61,7 +61,6 @@ class Control {
 
  private:
   void post(std::function<void()> task);
-  void on_mail();
   void on_tick();
   void on_signal(int number);
   void for_each_live_worker(const std::function<void(Worker&)>& task);
@@ -114,11 +113,9 @@ class Control {
   const std::vector<std::string> listening_;
 
   uv_loop_t loop_;
-  uv_async_t wake_;
   uv_timer_t tick_;
   uv_signal_t signals_[3];
-  std::mutex mail_mutex_;
-  std::vector<std::function<void()>> mail_;
+  Mailbox<> mailbox_;
   std::unique_ptr<AdminServer> admin_;
   std::unique_ptr<RedisWatch> watch_;
   SocketAddress redis_address_;   // as last sent to the workers
