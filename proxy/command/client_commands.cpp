@@ -120,6 +120,7 @@ std::optional<size_t> redirect_position(std::span<const std::string_view> args) 
 // Gives the target of a REDIRECT a connection to keep, and tells Redis's id for it. The target has
 // not asked for this, so it must come to no harm.
 void pin_target(Worker& worker, Client& target, const Tell& tell) {
+  if (worker.backend().login().lets(target) != true) return tell({});
   if (target.dedicated == nullptr) {
     // An AUTH or SELECT under way would leave the connection with the old user or database.
     if (target.wait == Wait::kAnswer && target.inflight != 0) return tell({});

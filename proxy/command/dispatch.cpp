@@ -236,13 +236,9 @@ Step refuse(Worker& worker, Client& client, const CommandRow& row) {
   return Step::kDone;
 }
 
-void finish_acl_change(Worker& worker, Client& client, const std::string& reply) {
-  LoginRule::on_change();
-  answer(worker, client, reply);
-}
-
-// The client has waited, because the connection for SCRIPT KILL may be on another database.
-void finish_urgent(Worker& worker, Client& client, const std::string& reply) {
+// For commands that the client's next one must wait for: a change of users may shut it out, and the
+// connection for SCRIPT KILL may be on another database.
+void pass_reply(Worker& worker, Client& client, const std::string& reply) {
   answer(worker, client, reply);
 }
 
@@ -314,7 +310,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
         client.extra().changes_users = true;
         break;
       }
-      return ask_redis(worker, client, &row, request.bytes, finish_acl_change);
+      return ask_redis(worker, client, &row, request.bytes, pass_reply);
     case Handling::kPinned:
       if (!own_connection(worker, client)) return Step::kWait;
       client.keep_dedicated = true;
@@ -328,7 +324,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
       break;
     case Handling::kUrgent:
       if (in_multi) break;
-      return ask_redis(worker, client, &row, request.bytes, finish_urgent);
+      return ask_redis(worker, client, &row, request.bytes, pass_reply);
   }
   return forward_plain(worker, client, request, &row);
 }

@@ -64,7 +64,7 @@ void finish_server_info(Worker& worker, Client& client, const std::string& reply
     const std::vector<std::string> args = take_deferred(client);
     const HelloRequest hello = parse_hello(views(args));
     const HelloStep* const login = hello.auth();
-    const bool failed = reply.starts_with('-');
+    const bool failed = !reply.starts_with('*') && !reply.starts_with('%');  // +QUEUED is no yes
     if (!failed) {
       if (hello.protocol) client.session.protocol = static_cast<uint8_t>(*hello.protocol);
       client.dedicated->set_protocol(client.session.protocol);

@@ -155,6 +155,8 @@ void on_replied(Worker& worker, const Entry& entry, char type, size_t bytes) {
     // The client had +OK the first time, and would take its next commands for queued.
     if (error && entry.refused) return worker.backend().losses().end(*client);
     client->no_multi = error;
+    // The error may mean that an earlier transaction is still open there.
+    if (error && client->dedicated != nullptr) client->dedicated->taint();
   }
   if (bytes > kLargeReplyBytes && !entry.write) client->large_credit = kLargeCredit;
   if (entry.kind == EntryKind::kNotify) change_session(*client, entry, error);
@@ -162,6 +164,9 @@ void on_replied(Worker& worker, const Entry& entry, char type, size_t bytes) {
 }
 
 void on_whole_reply(Worker& worker, const Entry& entry, const std::string& text) {
+  // A new password counts even if the client that set it has gone.
+  if (entry.row() != nullptr && entry.row()->handling == Handling::kAclChange)
+    LoginRule::on_change();
   Client* const client = worker.client(entry.client);
   if (client == nullptr) return;
   if (entry.kind != EntryKind::kCollect) {

@@ -119,6 +119,21 @@ def the_lua_debugger_is_not_taken_for_redis(stage):
 
 
 @only_azimuth
+def a_queued_hello_logs_nobody_in(stage):
+    """Behind a refused DISCARD, Redis is inside a transaction that azimuth believes to be over."""
+    front = stage.azimuth(stage.redis())
+    with front.connect() as boss:
+        user(boss, "guest", "+@all", "-discard")
+        for pin in (["PING"], ["CLIENT", "TRACKING", "ON"]):
+            with as_user(front, "guest") as client:
+                client.cmd(*pin)
+                client.pipeline(["MULTI"], ["DISCARD"], ["MULTI"])
+                client.cmd("WATCH", "k")
+                client.cmd("HELLO", "2", "AUTH", "admin", "wrong")
+                assert b"user=admin" not in boss.cmd("CLIENT", "LIST")
+
+
+@only_azimuth
 def a_long_alias_opens_nothing(stage):
     redis = stage.redis("--rename-command", "SHUTDOWN", "s" * 200, "--rename-command", "FAILOVER", "f" * 2000)
     with stage.azimuth(redis).connect() as client:
