@@ -396,6 +396,7 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
     return Step::kWait;
   if (row == nullptr && !is_cross_protocol(request.frame.args[0])) [[unlikely]] {
     if (!find_real_name(worker, client, request.args(), row)) return Step::kWait;
+    if (hides_a_name(request.args(), row)) return refuse_name(worker, client, request);
     if (row == nullptr && is_unnamed(client, request.frame.args[0])) {
       return forward_unnamed(worker, client, request);
     }

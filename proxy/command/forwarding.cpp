@@ -259,8 +259,10 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
       resolve({beginning.args.data(), beginning.stored}, worker.extra_commands());
   const std::span<const std::string_view> args(beginning.args.data(), beginning.stored);
   if (is_own_name(args[0])) return StreamDecision::kGather;  // to be respelled
-  const bool begins_only = row != nullptr && row->has_subcommands && args.size() < 2;
-  if (begins_only || hides_a_name(args, row)) return StreamDecision::kGather;
+  const auto name_unclear = [&] {
+    return (row != nullptr && row->has_subcommands && args.size() < 2) || hides_a_name(args, row);
+  };
+  if (name_unclear()) return StreamDecision::kGather;
   if (client.opaque) {  // pass_on() can only check whole requests
     const bool passes = row != nullptr && may_stream(row) && !is_local_only(*row);
     return passes ? StreamDecision::kStream : StreamDecision::kGather;
@@ -268,7 +270,9 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   if (worker.backend().login().lets(client) != true || !may_stream(row))
     return StreamDecision::kGather;
   if (row == nullptr && !find_real_name(worker, client, args, row)) return StreamDecision::kWait;
-  if (!may_stream(row) || (row != nullptr && is_local_only(*row))) return StreamDecision::kGather;
+  if (name_unclear() || !may_stream(row) || (row != nullptr && is_local_only(*row))) {
+    return StreamDecision::kGather;
+  }
   if (worker.backend().pace().on() && !paced_or_wait(worker, client, row, needed))
     return StreamDecision::kWait;
   if (!own_connection(worker, client)) return StreamDecision::kWait;

@@ -134,6 +134,15 @@ def a_queued_hello_logs_nobody_in(stage):
 
 
 @only_azimuth
+def a_nul_hides_no_subcommand_of_an_alias(stage):
+    """Redis takes such a word for SET whenever it falls into the same bucket of its table."""
+    with stage.azimuth(stage.redis("--rename-command", "CONFIG", "cfg")).connect() as client:
+        for padding in ("", "x" * 300_000):
+            for number in range(50):
+                assert refused(client.cmd("cfg", f"set\0{number}{padding}", "hz", "11"), "ERR")
+
+
+@only_azimuth
 def a_long_alias_opens_nothing(stage):
     redis = stage.redis("--rename-command", "SHUTDOWN", "s" * 200, "--rename-command", "FAILOVER", "f" * 2000)
     with stage.azimuth(redis).connect() as client:
