@@ -263,7 +263,20 @@ class Run {
       const bool intact = !world_.member(i) || !world_.server(i).forgot;
       if (remembers && intact) ++fit;
     }
-    return fit < voters / 2 + 1;
+    return fit < voters / 2 + 1 || only_a_newcomer_has_data(newest);
+  }
+
+  // Every voter's Redis has lost its data before a member that joined late got its vote. The group
+  // must not overwrite that member (I5), and cannot elect it.
+  bool only_a_newcomer_has_data(const Electorate& electorate) const {
+    bool found = false;
+    for (std::size_t i = 0; i < world_.size(); ++i) {
+      if (!world_.member(i) || world_.server(i).forgot) continue;
+      if (!plan_.machines[i].joins_late || electorate.has(world_.node(i).setup().id)) return false;
+      const FakeRedis* redis = world_.server(i).redis();
+      found = found || (redis != nullptr && redis->data().count != 0);
+    }
+    return found;
   }
 
   // ... or the group itself says so, and whom it waits for has lost its disk.
