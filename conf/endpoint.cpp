@@ -107,18 +107,6 @@ std::string format_ipv6(const Ipv6Groups& groups) {
   return out;
 }
 
-bool is_dns_name(std::string_view text) noexcept {
-  if (text.empty() || text.size() > kHostBytesMax) return false;
-  char before = '.';
-  for (const char c : text) {
-    if (!is_digit(c) && !is_letter(c) && c != '-' && c != '_' && c != '.') return false;
-    if (c == '.' && before == '.') return false;
-    if (c == '-' && before == '.') return false;
-    before = c;
-  }
-  return true;
-}
-
 Error bad(std::string message) {
   return make_error(ErrorCode::kInvalid, Fault::kSelf, std::move(message));
 }
@@ -253,6 +241,19 @@ std::string to_string(const Endpoint& endpoint) {
   if (endpoint.kind == Endpoint::Kind::kUnix) return "unix:" + endpoint.path;
   const std::string port = ":" + std::to_string(endpoint.port);
   return is_ipv6(endpoint) ? "[" + endpoint.host + "]" + port : endpoint.host + port;
+}
+
+bool is_dns_name(std::string_view text) noexcept {
+  constexpr std::size_t kLabelBytesMax = 63;
+  if (text.empty() || text.size() > kHostBytesMax) return false;
+  std::size_t label = 0;
+  for (const char c : text) {
+    if (!is_digit(c) && !is_letter(c) && c != '-' && c != '_' && c != '.') return false;
+    if (label == 0 && (c == '.' || c == '-')) return false;
+    label = c == '.' ? 0 : label + 1;
+    if (label > kLabelBytesMax) return false;
+  }
+  return true;
 }
 
 bool is_ipv6(const Endpoint& endpoint) noexcept {

@@ -35,6 +35,9 @@ Result<Endpoint> parse_endpoint(std::string_view text, std::uint16_t usual_port 
 // The inverse of parse_endpoint.
 std::string to_string(const Endpoint& endpoint);
 
+// Labels of 1 to 63 letters, digits, hyphens and underscores, with or without a final dot.
+bool is_dns_name(std::string_view text) noexcept;
+
 bool is_ipv6(const Endpoint& endpoint) noexcept;
 // 0.0.0.0 or ::, which one may listen on and nobody can be told to connect to.
 bool is_wildcard(const Endpoint& endpoint) noexcept;

@@ -311,6 +311,8 @@ inline constexpr std::size_t kLinkPeersCountedMax = 256;
 inline constexpr std::uint32_t kWorkersMax = 64;
 inline constexpr std::size_t kListenersMax = 16;
 inline constexpr std::size_t kSeedsMax = 64;
+// dns.name leaves room for a node's label in front of it, within the 253 bytes of a DNS name.
+inline constexpr std::size_t kDomainBytesMax = 180;
 inline constexpr std::uint32_t kMembersMax = 128;
 inline constexpr std::uint32_t kClientsMax = 1'000'000;
 inline constexpr std::uint64_t kConfiguredBytesMax = std::uint64_t{1} << 40;  // 1 TiB: a typo above

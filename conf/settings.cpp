@@ -161,6 +161,7 @@ class Parser {
 
   SettingsResult finish(std::string_view host_name) {
     if (settings_.node.id.empty()) settings_.node.id = node_id_for(host_name);
+    if (settings_.follow && !settings_.redis) settings_.redis.emplace();
     if (settings_.peer && settings_.peer->advertise == Endpoint{}) {
       settings_.peer->advertise = settings_.peer->address;
     }
@@ -173,10 +174,12 @@ class Parser {
     result.settings = std::move(settings_);
     for (const SettingRow& row : setting_rows()) {
       const bool names_file = row.text == TextRule::kPath || row.text == TextRule::kFolder ||
-                              row.text == TextRule::kPlace;
-      if (!names_file || !origins_.given(row.section, 0, row.key)) continue;
-      result.file_positions.emplace(std::string(row.section) + "." + std::string(row.key),
-                                    origins_.of(row.section, 0, row.key).position);
+                              row.text == TextRule::kPlace || is_secret(row);
+      for (std::size_t i = 0; names_file && i < kListenersMax; ++i) {
+        if (!origins_.given(row.section, i, row.key)) continue;
+        result.file_positions.emplace(full_key(row, i),
+                                      origins_.of(row.section, i, row.key).position);
+      }
     }
     for (OriginError& error : errors_) {
       if (result.errors.size() == kSettingsErrorsMax) {
@@ -329,7 +332,7 @@ class Parser {
 }  // namespace
 
 bool allows_sync(const Settings& settings, const ListenSettings& listener) noexcept {
-  return listener.allow_sync.value_or(settings.redis.has_value() && !settings.cluster.has_value());
+  return listener.allow_sync.value_or(settings.redis && !settings.cluster && !settings.follow);
 }
 
 SessionScope session_scope(const Settings& settings, const ListenSettings& listener) noexcept {

@@ -32,13 +32,49 @@ struct NodeSettings {
 };
 
 struct RedisSettings {
-  Endpoint address;
+  Endpoint address;  // empty with [follow]
   std::string username;
   std::string password;
+  std::string password_file;  // read into `password` before the settings are used
   std::uint32_t connect_timeout_ms = 1000;
+  bool tls = false;
+  std::string tls_ca_file;    // empty: the system's authorities
+  std::string tls_cert_file;  // with tls_key_file, or neither
+  std::string tls_key_file;
+  std::string tls_server_name;  // empty: the host that is connected to
 
   friend bool operator==(const RedisSettings&, const RedisSettings&) = default;
 };
+
+// One server of a followed group.
+struct FollowedNode {
+  Endpoint address;
+  std::string zone;  // empty: not known
+
+  friend bool operator==(const FollowedNode&, const FollowedNode&) = default;
+};
+
+// A group whose failover somebody else does. It has `sentinels` and `name`, or `nodes`, or both.
+// Settings::redis is then present too, with the login, TLS and timeout for all of its servers.
+struct FollowSettings {
+  std::vector<Endpoint> sentinels;
+  std::string name;
+  std::string sentinel_username;
+  std::string sentinel_password;
+  bool sentinel_tls = false;  // with the files of [redis]
+  std::vector<FollowedNode> nodes;
+  std::uint32_t poll_interval_ms = 20;
+
+  friend bool operator==(const FollowSettings&, const FollowSettings&) = default;
+};
+
+// What the clients of a listener speak.
+enum class Protocol : std::uint8_t { kResp, kRest };
+inline constexpr std::array<std::string_view, 2> kProtocolNames = {"resp", "rest"};
+
+// Whether a client must show a certificate, on a listener that has a tls_ca_file.
+enum class TlsClientAuth : std::uint8_t { kRequired, kOptional };
+inline constexpr std::array<std::string_view, 2> kTlsClientAuthNames = {"required", "optional"};
 
 struct ListenSettings {
   Endpoint address;
@@ -49,6 +85,13 @@ struct ListenSettings {
   SessionScope session_scope = SessionScope::kByRole;  // see session_scope()
   std::optional<bool> allow_sync;                      // see allows_sync()
   std::uint32_t unix_mode = 0660;
+  std::optional<Endpoint> advertise;
+  Protocol protocol = Protocol::kResp;
+  std::vector<std::string> cors_origins;  // "*" or "scheme://host[:port]" in lower case; REST only
+  std::string tls_cert_file;              // with tls_key_file; neither: plain text
+  std::string tls_key_file;
+  std::string tls_ca_file;  // empty: clients are not asked for certificates
+  TlsClientAuth tls_client_auth = TlsClientAuth::kRequired;
 
   friend bool operator==(const ListenSettings&, const ListenSettings&) = default;
 };
@@ -81,6 +124,16 @@ struct AdminSettings {
   Endpoint address;
 
   friend bool operator==(const AdminSettings&, const AdminSettings&) = default;
+};
+
+// The DNS listener, which answers one name with the nodes that are ready.
+struct DnsSettings {
+  Endpoint address;
+  std::string name;  // a domain name as it was written: in any case, perhaps with a final dot
+  std::uint32_t ttl_s = 3;
+  std::vector<std::string> nameservers;
+
+  friend bool operator==(const DnsSettings&, const DnsSettings&) = default;
 };
 
 enum class Partition : std::uint8_t {
@@ -178,9 +231,11 @@ struct SlowlogSettings {
 struct Settings {
   NodeSettings node;
   std::optional<RedisSettings> redis;  // none: a sidecar
+  std::optional<FollowSettings> follow;  // never together with `cluster`
   std::vector<ListenSettings> listen;
   std::optional<PeerSettings> peer;
   std::optional<AdminSettings> admin;
+  std::optional<DnsSettings> dns;
   std::optional<ClusterSettings> cluster;  // none: in front of a single Redis
   HoldSettings hold;
   ReadSettings reads;
@@ -216,8 +271,8 @@ std::string to_string(const SettingsError& error);
 struct [[nodiscard]] SettingsResult {
   Settings settings;  // to be used only if ok()
   std::vector<SettingsError> errors;
-  // "section.key" to the place where it was written, of keys that name files, or may: whether a file
-  // is what it should be is found out elsewhere, and told with its place too.
+  // Where each key that may name a file or a variable was written, by "section.key" or
+  // "listen.0.key". Whoever reads the file reports its faults at that position.
   std::map<std::string, std::string> file_positions;
 
   bool ok() const noexcept { return errors.empty(); }

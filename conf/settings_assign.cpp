@@ -2,7 +2,9 @@
 
 #include <algorithm>
 #include <charconv>
+#include <type_traits>
 
+#include "conf/letters.h"
 #include "conf/limits.h"
 #include "conf/nearest.h"
 #include "conf/place.h"
@@ -30,6 +32,15 @@ std::string wrong_type(const SettingRow& row, std::string_view wanted, const Tom
          write_instead(row, typed);
 }
 
+// Whether a browser could send the text as its Origin header, which is compared byte by byte.
+bool is_web_origin(std::string_view text) {
+  const std::size_t scheme = text.find("://");
+  if (scheme == 0 || scheme == std::string_view::npos || lower_case(text) != text) return false;
+  const std::string host(text.substr(scheme + 3));
+  return is_name(text.substr(0, scheme)) && host.find('/') == std::string::npos &&
+         (parse_endpoint(host).ok() || parse_endpoint(host + ":443").ok());
+}
+
 std::string check_text(const SettingRow& row, std::string_view text) {
   const std::string key(row.key);
   const std::string instead = ": write " + key + " = " + example_text(row);
@@ -39,6 +50,16 @@ std::string check_text(const SettingRow& row, std::string_view text) {
   if (row.text == TextRule::kSecret) return {};
   if (std::any_of(text.begin(), text.end(), is_control)) {
     return key + " holds a control character" + instead;
+  }
+  if (row.text == TextRule::kOrigin && text != "*" && !is_web_origin(text)) {
+    return key + " holds " + quoted_in_error(text) +
+           ", which is no origin: write scheme and host in lower case, without a path or a final "
+           "slash, such as " +
+           example_text(row);
+  }
+  if (row.text == TextRule::kDomain && (!is_dns_name(text) || text.size() > kDomainBytesMax)) {
+    return key + " holds " + quoted_in_error(text) + ", which is no domain name of at most " +
+           std::to_string(kDomainBytesMax) + " bytes" + instead;
   }
   const bool folder = row.text == TextRule::kFolder;
   const bool any_text = row.text == TextRule::kPath || folder || row.text == TextRule::kPrintable;
@@ -115,29 +136,80 @@ Result<Endpoint> read_endpoint(const SettingRow& row, std::string_view name,
   return endpoint;
 }
 
-std::optional<DocumentError> assign_endpoints(const SettingRow& row, const TomlValue& value,
-                                              std::vector<Endpoint>& out) {
-  const auto as_list = [&](const TomlValue& found) {
-    return DocumentError{value.at, std::string(row.key) + " takes a list of addresses, not " +
-                                       std::string(found.type_name) + ": " +
-                                       write_instead(row, found.text)};
-  };
-  if (value.kind != TomlValue::Kind::kList) return as_list(value);
-  if (value.list.size() > kSeedsMax) {
-    return DocumentError{value.at, std::string(row.key) + " holds more than " +
-                                       std::to_string(kSeedsMax) + " addresses: a few are enough"};
-  }
-  std::vector<Endpoint> endpoints;
-  for (const TomlValue& element : value.list) {
-    const std::string name = std::string(row.key) + "[" + std::to_string(endpoints.size()) + "]";
-    const Result<Endpoint> endpoint = read_endpoint(row, name, element);
-    if (!endpoint) return DocumentError{element.at, endpoint.error().message};
-    if (std::find(endpoints.begin(), endpoints.end(), *endpoint) != endpoints.end()) {
-      return DocumentError{element.at, name + " is there twice: write each address once"};
+std::optional<DocumentError> at(const TomlValue& value, std::string message) {
+  if (message.empty()) return std::nullopt;
+  return DocumentError{value.at, std::move(message)};
+}
+
+// The read_into functions take one value, alone or of a list. Errors call it `name`.
+std::optional<DocumentError> read_into(Endpoint& out, const SettingRow& row, std::string_view name,
+                                       const TomlValue& value) {
+  const Result<Endpoint> endpoint = read_endpoint(row, name, value);
+  if (!endpoint) return at(value, endpoint.error().message);
+  out = *endpoint;
+  return std::nullopt;
+}
+
+std::optional<DocumentError> read_into(std::string& out, const SettingRow& row, std::string_view,
+                                       const TomlValue& value) {
+  std::string message = value.kind == TomlValue::Kind::kText
+                            ? check_text(row, value.text)
+                            : wrong_type(row, "a text in quotes", value);
+  if (message.empty()) out = value.text;
+  return at(value, std::move(message));
+}
+
+std::optional<DocumentError> read_into(FollowedNode& out, const SettingRow& row,
+                                       std::string_view name, const TomlValue& value) {
+  if (value.kind != TomlValue::Kind::kTable) return read_into(out.address, row, name, value);
+  const std::string start(name);
+  for (const TomlValue& member : value.list) {
+    if (member.key == "address") {
+      if (auto wrong = read_into(out.address, row, name, member)) return wrong;
+    } else if (member.key != "zone") {
+      return at(member, "unknown key " + quoted_in_error(member.key) + " in " + start +
+                            ": the keys are address, zone");
+    } else if (is_name(member.text)) {
+      out.zone = member.text;
+    } else {
+      return at(member, "the zone of " + start + " is no name: write one such as \"use1-az1\"");
     }
-    endpoints.push_back(*endpoint);
   }
-  out = std::move(endpoints);
+  if (out.address != Endpoint{}) return std::nullopt;
+  return at(value, start + " lacks its address: write one such as " + example_text(row));
+}
+
+// What must be unique in a list.
+const Endpoint& identity_of(const FollowedNode& node) { return node.address; }
+const auto& identity_of(const auto& element) { return element; }
+
+template <class Element>
+std::optional<DocumentError> assign_list(const SettingRow& row, const TomlValue& value,
+                                         std::vector<Element>& out) {
+  constexpr bool kTexts = std::is_same_v<Element, std::string>;
+  const std::string key(row.key);
+  const std::string elements = kTexts ? "texts" : "addresses";
+  if (value.kind != TomlValue::Kind::kList) {
+    return at(value, key + " takes a list of " + elements + ", not " +
+                         std::string(value.type_name) + ": " + write_instead(row, value.text));
+  }
+  if (value.list.size() > kSeedsMax) {
+    return at(value, key + " holds more than " + std::to_string(kSeedsMax) + " " + elements +
+                         ": a few are enough");
+  }
+  std::vector<Element> list;
+  for (const TomlValue& written : value.list) {
+    const std::string name = key + "[" + std::to_string(list.size()) + "]";
+    Element element;
+    if (auto wrong = read_into(element, row, name, written)) return wrong;
+    for (const Element& earlier : list) {
+      if (identity_of(earlier) != identity_of(element)) continue;
+      return at(written,
+                name + " is there twice: write each " + (kTexts ? "" : "address ") + "once");
+    }
+    list.push_back(std::move(element));
+  }
+  out = std::move(list);
   return std::nullopt;
 }
 
@@ -160,11 +232,6 @@ std::string assign_choice(const SettingRow& row, const TomlValue& value,
     message += quoted(name);
   }
   return message;
-}
-
-std::optional<DocumentError> at(const TomlValue& value, std::string message) {
-  if (message.empty()) return std::nullopt;
-  return DocumentError{value.at, std::move(message)};
 }
 
 TomlValue text_value(std::string_view text) {
@@ -219,24 +286,19 @@ std::optional<DocumentError> assign(const SettingRow& row, const Field& field,
   return std::visit(
       Overloaded{
           [](std::monostate) -> std::optional<DocumentError> { AZIMUTH_CHECK(false); },
-          [&](std::string* out) {
-            std::string message = value.kind == TomlValue::Kind::kText
-                                      ? check_text(row, value.text)
-                                      : wrong_type(row, "a text in quotes", value);
-            if (message.empty()) *out = value.text;
-            return at(value, std::move(message));
-          },
+          [&](std::string* out) { return read_into(*out, row, row.key, value); },
           [&](std::uint32_t* out) { return number(out); },
           [&](std::uint64_t* out) { return number(out); },
           [&](bool* out) { return flag(out); },
           [&](std::optional<bool>* out) { return flag(out); },
-          [&](Endpoint* out) {
-            Result<Endpoint> endpoint = read_endpoint(row, row.key, value);
-            if (!endpoint) return at(value, endpoint.error().message);
-            *out = *endpoint;
-            return std::optional<DocumentError>();
+          [&](Endpoint* out) { return read_into(*out, row, row.key, value); },
+          [&](std::optional<Endpoint>* out) {
+            Endpoint endpoint;
+            auto wrong = read_into(endpoint, row, row.key, value);
+            if (!wrong) *out = endpoint;
+            return wrong;
           },
-          [&](std::vector<Endpoint>* out) { return assign_endpoints(row, value, *out); },
+          [&]<class Element>(std::vector<Element>* out) { return assign_list(row, value, *out); },
           [&](const ChoiceField& choice) { return at(value, assign_choice(row, value, choice)); },
       },
       field);
@@ -251,16 +313,20 @@ std::uint16_t usual_port(const SettingRow& row) {
 }
 
 TomlValue override_value(const Field& field, std::string_view text) {
-  const bool is_list = std::holds_alternative<std::vector<Endpoint>*>(field);
+  const bool is_list = std::holds_alternative<std::vector<Endpoint>*>(field) ||
+                       std::holds_alternative<std::vector<std::string>*>(field) ||
+                       std::holds_alternative<std::vector<FollowedNode>*>(field);
   const bool is_text = std::holds_alternative<std::string*>(field) ||
                        std::holds_alternative<Endpoint*>(field) ||
+                       std::holds_alternative<std::optional<Endpoint>*>(field) ||
                        std::holds_alternative<ChoiceField>(field);
   const bool bare = (is_text && !text.starts_with('"') && !text.starts_with('\'')) ||
                     (is_list && !text.starts_with('['));
   if (!bare) {
     if (const auto value = read_value(text)) return *value;
   }
-  if (bare && is_list) return list_value(text);
+  // A bare list begins with a bracket too, if its first address is IPv6.
+  if (is_list && (bare || !text.ends_with(']'))) return list_value(text);
   return text_value(text);
 }
 

@@ -22,6 +22,9 @@ class Checker {
       check_required();
     }
     check_listeners();
+    for (std::size_t i = 0; i < settings_.listen.size(); ++i) check_listener(i);
+    check_redis();
+    check_follow();
     check_peer();
     check_cluster();
     check_back_pressure();
@@ -63,7 +66,7 @@ class Checker {
 
   void check_required() {
     for (const SettingRow& row : setting_rows()) {
-      if (!row.required) continue;
+      if (!row.required || (settings_.follow && row.section == "redis")) continue;
       const std::size_t count = find_section(row.section)->count(settings_);
       for (std::size_t index = 0; index < count; ++index) {
         if (origins_.given(row.section, index, row.key)) continue;
@@ -81,6 +84,7 @@ class Checker {
     }
     if (settings_.peer) all.push_back({"peer", 0, &settings_.peer->address});
     if (settings_.admin) all.push_back({"admin", 0, &settings_.admin->address});
+    if (settings_.dns) all.push_back({"dns", 0, &settings_.dns->address});
     std::erase_if(all, [](const Listener& one) { return *one.address == Endpoint{}; });
     return all;
   }
@@ -117,6 +121,93 @@ class Checker {
   }
 
   static const Origin& later(const Origin& a, const Origin& b) { return a.order < b.order ? b : a; }
+
+  // Reports `key` if it was written without `other`, a key of the same table.
+  void check_needs(std::string_view section, std::size_t index, std::string_view key,
+                   std::string_view other) {
+    if (unread_ || !origins_.given(section, index, key) || origins_.given(section, index, other)) {
+      return;
+    }
+    say(origins_.of(section, index, key),
+        std::string(key) + " goes with " + std::string(other) + ", which is not there: write " +
+            std::string(other) + " = " + example_text(*find_setting(section, other)) + " too");
+  }
+
+  void check_listener(std::size_t index) {
+    const ListenSettings& listener = settings_.listen[index];
+    check_needs("listen", index, "tls_cert_file", "tls_key_file");
+    check_needs("listen", index, "tls_key_file", "tls_cert_file");
+    check_needs("listen", index, "tls_ca_file", "tls_cert_file");
+    check_needs("listen", index, "tls_client_auth", "tls_ca_file");
+    if (listener.address.kind == Endpoint::Kind::kUnix && !listener.tls_cert_file.empty()) {
+      say(origins_.of("listen", index, "tls_cert_file"),
+          "a UNIX socket does not speak TLS: write a host and port as address, or no tls_ keys");
+    }
+    if (!listener.cors_origins.empty() && listener.protocol != Protocol::kRest && !unread_ &&
+        origins_.sound("listen", index, "protocol")) {
+      say(origins_.of("listen", index, "cors_origins"),
+          "cors_origins is for HTTP: write protocol = \"rest\" too, or no cors_origins");
+    }
+  }
+
+  void check_redis() {
+    if (!settings_.redis) return;
+    const RedisSettings& redis = *settings_.redis;
+    check_needs("redis", 0, "tls_cert_file", "tls_key_file");
+    check_needs("redis", 0, "tls_key_file", "tls_cert_file");
+    if (!redis.password.empty() && !redis.password_file.empty()) {
+      say(later(origins_.of("redis", 0, "password"), origins_.of("redis", 0, "password_file")),
+          "a password and password_file exclude each other: write one of them");
+    }
+    if (redis.tls && redis.address.kind == Endpoint::Kind::kUnix) {
+      say("redis", "tls",
+          "a UNIX socket does not speak TLS: write a host and port as address, or tls = false");
+    }
+    const bool encrypts = redis.tls || (settings_.follow && settings_.follow->sentinel_tls);
+    if (encrypts || unread_ || !origins_.sound("redis", 0, "tls")) return;
+    for (const std::string_view key : {"tls_ca_file", "tls_cert_file", "tls_server_name"}) {
+      if (!origins_.given("redis", 0, key)) continue;
+      say("redis", key, std::string(key) + " does not turn TLS on: write tls = true too");
+      return;
+    }
+  }
+
+  void check_follow() {
+    if (!settings_.follow) return;
+    const FollowSettings& follow = *settings_.follow;
+    if (settings_.cluster) {
+      say(later(origins_.of("follow", 0), origins_.of("cluster", 0)),
+          "[follow] leaves failover to somebody else, and a [cluster] does its own: write one of "
+          "them");
+    }
+    if (settings_.redis->address != Endpoint{}) {
+      say("redis", "address",
+          "[follow] says where Redis is: write no address under [redis], or no [follow]");
+    }
+    for (const FollowedNode& node : follow.nodes) check_not_own("nodes", node.address);
+    for (const Endpoint& sentinel : follow.sentinels) check_not_own("sentinels", sentinel);
+    for (const std::string_view key : {"sentinels", "name", "nodes"}) {
+      if (unread_ || !origins_.sound("follow", 0, key)) return;
+    }
+    if (follow.sentinels.empty() && follow.nodes.empty()) {
+      say("follow", "",
+          "[follow] names no server: write sentinels = [\"10.0.1.5:26379\"] and name, or nodes = "
+          "[\"10.0.1.5:6379\"]");
+    } else if (!follow.sentinels.empty() && follow.name.empty()) {
+      say("follow", "sentinels",
+          "the Sentinels know a group by its master name: write name = \"mymaster\" too");
+    }
+    check_needs("follow", 0, "sentinel_password", "sentinels");
+  }
+
+  void check_not_own(std::string_view key, const Endpoint& followed) {
+    for (const Listener& listener : listeners()) {
+      if (!reaches(followed, *listener.address)) continue;
+      say("follow", key,
+          std::string(key) + " holds " + quoted_in_error(to_string(followed)) +
+              ", where azimuth itself listens: write another address");
+    }
+  }
 
   void check_peer() {
     if (!settings_.peer) return;

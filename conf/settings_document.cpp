@@ -59,10 +59,16 @@ std::string_view type_name_of(toml::node_type type) {
   return "nothing";
 }
 
-TomlValue value_of(const toml::node& node) {
+// The type and position of a value, without its content.
+TomlValue outline_of(const toml::node& node) {
   TomlValue value;
   value.type_name = type_name_of(node.type());
   value.at = position_of(node.source());
+  return value;
+}
+
+TomlValue value_of(const toml::node& node) {
+  TomlValue value = outline_of(node);
   if (const auto* text = node.as_string()) {
     value.kind = TomlValue::Kind::kText;
     value.text = text->get();
@@ -75,6 +81,14 @@ TomlValue value_of(const toml::node& node) {
   } else if (const auto* array = node.as_array()) {
     value.kind = TomlValue::Kind::kList;
     for (const toml::node& element : *array) value.list.push_back(value_of(element));
+  } else if (const auto* table = node.as_table()) {
+    value.kind = TomlValue::Kind::kTable;
+    for (const auto& [key, member] : *table) {
+      // No setting has a table in a table, and dotted keys nest them deeper than the stack goes.
+      const bool nested = member.is_table() || member.is_array();
+      value.list.push_back(nested ? outline_of(member) : value_of(member));
+      value.list.back().key = key.str();
+    }
   }
   return value;
 }

@@ -31,7 +31,7 @@ std::string address_of(const SettingRow& row, std::string_view typed) {
   return std::string(typed) + (parse_endpoint(std::string(typed) + port).ok() ? port : "");
 }
 
-std::string addresses_of(const Field& field, std::string_view typed) {
+std::string list_of(const Field& field, std::string_view typed) {
   if (typed.starts_with('[')) typed.remove_prefix(1);
   if (typed.ends_with(']')) typed.remove_suffix(1);
   std::string text = "[";
@@ -60,7 +60,8 @@ std::string meant(const SettingRow& row, const Field& field, std::string_view ty
           [&](bool* out) { return flag(out); },
           [&](std::optional<bool>* out) { return flag(out); },
           [&](Endpoint*) { return quoted(address_of(row, bare)); },
-          [&](std::vector<Endpoint>*) { return addresses_of(field, trimmed(typed)); },
+          [&](std::optional<Endpoint>*) { return quoted(address_of(row, bare)); },
+          [&]<class Element>(std::vector<Element>*) { return list_of(field, trimmed(typed)); },
           [&](const ChoiceField& choice) { return quoted(nearest(bare, choice.names)); },
       },
       field);

@@ -27,8 +27,10 @@ struct ChoiceField {
 };
 
 // A field of some Settings; monostate where its section is not there.
-using Field = std::variant<std::monostate, std::string*, std::uint32_t*, std::uint64_t*, bool*,
-                           std::optional<bool>*, Endpoint*, std::vector<Endpoint>*, ChoiceField>;
+using Field =
+    std::variant<std::monostate, std::string*, std::uint32_t*, std::uint64_t*, bool*,
+                 std::optional<bool>*, Endpoint*, std::optional<Endpoint>*, std::vector<Endpoint>*,
+                 std::vector<std::string>*, std::vector<FollowedNode>*, ChoiceField>;
 
 // What a text may hold.
 enum class TextRule : std::uint8_t {
@@ -38,6 +40,8 @@ enum class TextRule : std::uint8_t {
   kPath,       // of a file: not empty, no control bytes
   kFolder,     // that azimuth makes: one of an odd name may be there, so odd_path() is asked later
   kSecret,     // any bytes; never shown
+  kOrigin,     // of a web page, or "*"
+  kDomain,     // a DNS name
 };
 
 // What an address may be.
@@ -79,6 +83,9 @@ std::span<const SectionRow> section_rows();
 
 const SectionRow* find_section(std::string_view name);
 const SettingRow* find_setting(std::string_view section, std::string_view key);
+
+// "limits.clients_max", or with the index of a repeated section "listen.1.address".
+std::string full_key(const SettingRow& row, std::size_t index);
 
 // Whether the key's being there makes its section be there; the hold_* keys of [cluster] do not.
 bool makes_section(const SettingRow& row);

@@ -22,11 +22,19 @@ std::string endpoint_text(const Endpoint& endpoint) {
   return endpoint == Endpoint{} ? "" : quoted(to_string(endpoint));
 }
 
-std::string endpoints_text(const std::vector<Endpoint>& endpoints) {
+std::string element_text(const Endpoint& endpoint) { return endpoint_text(endpoint); }
+std::string element_text(std::string_view text) { return quoted(text); }
+std::string element_text(const FollowedNode& node) {
+  if (node.zone.empty()) return endpoint_text(node.address);
+  return "{address = " + endpoint_text(node.address) + ", zone = " + element_text(node.zone) + "}";
+}
+
+template <class Element>
+std::string list_text(const std::vector<Element>& list) {
   std::string text = "[";
-  for (const Endpoint& endpoint : endpoints) {
+  for (const Element& element : list) {
     if (text.size() > 1) text += ", ";
-    text += endpoint_text(endpoint);
+    text += element_text(element);
   }
   return text + "]";
 }
@@ -86,12 +94,6 @@ std::string shown(const SettingRow& row, const Field& field) {
   return is_secret(row) && text.size() > 2 ? "***" : text;
 }
 
-std::string full_key(const SectionRow& section, std::size_t index, std::string_view key) {
-  std::string name(section.name);
-  if (section.kind == SectionRow::Kind::kRepeated) name += "." + std::to_string(index);
-  return name + "." + std::string(key);
-}
-
 }  // namespace
 
 const SectionRow* find_section(std::string_view name) {
@@ -106,6 +108,12 @@ const SettingRow* find_setting(std::string_view section, std::string_view key) {
     if (row.section == section && row.key == key) return &row;
   }
   return nullptr;
+}
+
+std::string full_key(const SettingRow& row, std::size_t index) {
+  const bool repeated = find_section(row.section)->kind == SectionRow::Kind::kRepeated;
+  return std::string(row.section) + (repeated ? "." + std::to_string(index) : "") + "." +
+         std::string(row.key);
 }
 
 bool makes_section(const SettingRow& row) {
@@ -135,7 +143,10 @@ std::string value_text(const SettingRow& row, const Field& field) {
             return std::string(!flag->has_value() ? "" : **flag ? "true" : "false");
           },
           [](const Endpoint* endpoint) { return endpoint_text(*endpoint); },
-          [](const std::vector<Endpoint>* endpoints) { return endpoints_text(*endpoints); },
+          [](const std::optional<Endpoint>* endpoint) {
+            return endpoint_text(endpoint->value_or(Endpoint{}));
+          },
+          []<class Element>(const std::vector<Element>* list) { return list_text(*list); },
           [](const ChoiceField& choice) { return quoted(choice.names[*choice.index]); },
       },
       field);
@@ -187,7 +198,7 @@ std::vector<SettingChange> diff(const Settings& before, const Settings& after) {
         if (value_text(row, was) == value_text(row, is)) continue;
         // A table that comes or goes is a matter of a restart, whatever its keys are.
         const bool came_or_went = (was.index() == 0) != (is.index() == 0);
-        changes.push_back({full_key(section, index, row.key), shown(row, was), shown(row, is),
+        changes.push_back({full_key(row, index), shown(row, was), shown(row, is),
                            row.needs_restart || came_or_went});
       }
     }

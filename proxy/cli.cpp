@@ -36,7 +36,7 @@ constexpr size_t kKeyBytes = 32;
 struct SettingsArguments {
   std::string config_file;
   std::vector<std::string> overrides;
-  std::string listen, redis;
+  std::string listen, rest, redis;
   std::string workers;
 };
 
@@ -47,22 +47,27 @@ int complain(const std::vector<SettingsError>& errors, int exit_code) {
   return errors.empty() ? 0 : exit_code;
 }
 
+// The command line as overrides of the settings in `text`. --set comes last, so it wins.
+std::vector<std::string> overrides_of(const SettingsArguments& arguments, std::string_view text) {
+  std::vector<std::string> overrides;
+  if (!arguments.listen.empty()) overrides.push_back("listen.0.address=" + arguments.listen);
+  if (!arguments.rest.empty()) {
+    const size_t index = parse_settings(text, {}, overrides).settings.listen.size();
+    const std::string listener = "listen." + std::to_string(index);
+    overrides.push_back(listener + ".address=" + arguments.rest);
+    overrides.push_back(listener + ".protocol=rest");
+  }
+  if (!arguments.redis.empty()) overrides.push_back("redis.address=" + arguments.redis);
+  if (!arguments.workers.empty()) overrides.push_back("node.workers=" + arguments.workers);
+  overrides.insert(overrides.end(), arguments.overrides.begin(), arguments.overrides.end());
+  return overrides;
+}
+
 // The settings, and what the files hold that they name, into `options`. 0, or the exit code: the
 // errors are on standard error. `key_may_lack`: settings may be checked where their cluster's key
 // is not.
 int load(const SettingsArguments& arguments, bool key_may_lack, RunOptions& options) {
   options.config_file = arguments.config_file;
-  // The short options stand for settings; --set comes after them and wins.
-  if (!arguments.listen.empty()) {
-    options.overrides.push_back("listen.0.address=" + arguments.listen);
-  }
-  if (!arguments.redis.empty()) options.overrides.push_back("redis.address=" + arguments.redis);
-  if (!arguments.workers.empty()) {
-    options.overrides.push_back("node.workers=" + arguments.workers);
-  }
-  options.overrides.insert(options.overrides.end(), arguments.overrides.begin(),
-                           arguments.overrides.end());
-
   std::string text;
   if (!options.config_file.empty()) {
     auto file = read_settings_file(options.config_file);
@@ -72,6 +77,7 @@ int load(const SettingsArguments& arguments, bool key_may_lack, RunOptions& opti
     }
     text = std::move(*file);
   }
+  options.overrides = overrides_of(arguments, text);
   SettingsResult result = parse_settings(text, options.config_file, options.overrides, host_name());
   if (const int wrong = complain(result.errors, kExitMistake); wrong != 0) return wrong;
   for (const SettingRow& row : setting_rows()) {
@@ -103,7 +109,8 @@ int run(const SettingsArguments& arguments, bool print_defaults) {
     std::fputs(annotated_defaults().c_str(), stdout);
     return 0;
   }
-  if (arguments.config_file.empty() && arguments.listen.empty() && arguments.overrides.empty()) {
+  if (arguments.config_file.empty() && arguments.listen.empty() && arguments.rest.empty() &&
+      arguments.overrides.empty()) {
     std::fputs(
         "azimuth run: say where clients connect and where Redis is:\n"
         "  azimuth run --listen 127.0.0.1:6380 --redis 127.0.0.1:6379\n"
@@ -191,6 +198,10 @@ void add_node_options(CommandLine& line) {
   run_command
       .add_option("--listen", line.settings.listen,
                   "Where clients connect; stands for listen.0.address")
+      ->type_name("ADDR:PORT|unix:PATH");
+  run_command
+      .add_option("--rest", line.settings.rest,
+                  "Where HTTP clients connect; adds a listener with protocol = \"rest\"")
       ->type_name("ADDR:PORT|unix:PATH");
   run_command
       .add_option("--redis", line.settings.redis, "The redis-server; stands for redis.address")

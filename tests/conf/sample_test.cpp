@@ -56,12 +56,27 @@ TEST_CASE("what the sample shows in force are the defaults") {
   CHECK(expected == sample.settings);
 }
 
-TEST_CASE("the sample with every line in force is without errors too") {
-  const SettingsResult result = parse_settings(uncommented(annotated_defaults()), "sample");
-  INFO(errors_of(result));
-  REQUIRE(result.ok());
-  CHECK(result.settings.cluster);
-  CHECK(result.settings.peer);
+// The text without the part from `first` up to the next `end`.
+std::string without(std::string text, const std::string& first, const std::string& end) {
+  const std::size_t start = text.find(first);
+  return text.erase(start, text.find(end, start + 1) - start);
+}
+
+TEST_CASE("every line of the sample can be in force, in a cluster or when following") {
+  const std::string all = uncommented(annotated_defaults());
+  const std::vector<std::string> switches = {"redis.tls=true", "listen.0.protocol=rest"};
+
+  const std::string member = without(without(all, "\n[follow]", "\n["), "\npassword_file", "\n");
+  const SettingsResult cluster = parse_settings(member, "sample", switches);
+  CHECK(errors_of(cluster).empty());
+  CHECK(cluster.settings.cluster);
+  CHECK(cluster.settings.peer);
+
+  std::string follower = without(without(all, "\n[cluster]", "\n["), "\n[peer]", "\n[");
+  follower = without(without(follower, "\naddress", "\n"), "\npassword =", "\n");
+  const SettingsResult following = parse_settings(follower, "sample", switches);
+  CHECK(errors_of(following).empty());
+  CHECK(following.settings.follow);
 }
 
 TEST_CASE("every key stands in the sample once a section, under a comment of its own") {
@@ -114,7 +129,7 @@ TEST_CASE("the rows hold together") {
       CHECK(row.most == 0);
     }
     if (std::get_if<ChoiceField>(&field) == nullptr) continue;
-    CHECK(row.sample.empty());
+    CHECK(example_text(row) == default_text(row));
   }
 }
 
