@@ -2,6 +2,7 @@
 
 #include <array>
 
+#include "conf/letters.h"
 #include "session/words.h"
 
 namespace azimuth {
@@ -112,16 +113,30 @@ std::string_view local_only_setting(std::string_view command,
   }
   if (command != "config|set") return {};
   for (std::size_t i = 2; i < args.size(); i += 2) {
-    if (same_word(args[i], "dir") || same_word(args[i], "dbfilename")) {
+    if (same_word(until_nul(args[i]), "dir") || same_word(until_nul(args[i]), "dbfilename")) {
       return "enable-protected-configs";
     }
   }
   return {};
 }
 
-bool opens_to_all(std::string_view reply) {
+std::string_view local_only_setting_of_unnamed(std::span<const std::string_view> args,
+                                               bool debug_hidden) {
+  // DEBUG has no KILL, and a renamed SCRIPT KILL must get through while Redis is BUSY.
+  if (args.size() < 2 || same_word(args[1], "kill")) return {};
+  for (const char* command : {"module|", "config|"}) {
+    const std::string name = command + lower_case(until_nul(args[1]));
+    if (const std::string_view setting = local_only_setting(name, args); !setting.empty()) {
+      return setting;
+    }
+  }
+  return debug_hidden ? local_only_setting("debug", args) : std::string_view();
+}
+
+bool is_same_for_all(std::string_view reply) {
   // Nothing: a server from before there was such a limit.
-  return reply == "*0\r\n" || reply == "%0\r\n" || reply.ends_with("\r\n$3\r\nyes\r\n");
+  return reply == "*0\r\n" || reply == "%0\r\n" || reply.ends_with("\r\n$3\r\nyes\r\n") ||
+         reply.ends_with("\r\n$2\r\nno\r\n");
 }
 
 }  // namespace azimuth

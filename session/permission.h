@@ -34,7 +34,11 @@ bool says_yes(std::span<const std::string_view> args, std::string_view reply);
 // nothing of the kind. `command` is its real name, with a subcommand's ("config|set").
 std::string_view local_only_setting(std::string_view command,
                                     std::span<const std::string_view> args);
-// CONFIG GET of that setting: may clients of other machines?
-bool opens_to_all(std::string_view reply);
+// The same for a command whose real name is unknown, judged by its arguments. DEBUG has too many
+// forms for that, so anything counts as DEBUG if `debug_hidden`: Redis has none by that name.
+std::string_view local_only_setting_of_unnamed(std::span<const std::string_view> args,
+                                               bool debug_hidden);
+// CONFIG GET of that setting: does it treat the clients of all machines alike?
+bool is_same_for_all(std::string_view reply);
 
 }  // namespace azimuth

@@ -350,8 +350,8 @@ Step pass_on(Worker& worker, Client& client, const Request& request, const Comma
   if (row == nullptr && !find_real_name(worker, client, request.args(), row)) return Step::kWait;
   const bool replicates = row != nullptr && row->handling == Handling::kSync;
   const bool refused = hides_a_name(request.args(), row) ||
-                       (row != nullptr && (row->handling == Handling::kRefused ||
-                                           !kept_by(worker, client, *row, request).empty()));
+                       (row != nullptr && row->handling == Handling::kRefused) ||
+                       !kept_by(worker, client, row, request).empty();
   if (refused || (replicates && !sync_allowed(worker, client))) {
     // Replies are not parsed, so an error could not be inserted at the right place.
     worker.metrics().count_error(ErrorKind::kRefused);
@@ -369,7 +369,7 @@ Step pass_on(Worker& worker, Client& client, const Request& request, const Comma
 std::optional<Step> handle_guarded(Worker& worker, Client& client, const Request& request,
                                    const CommandRow& row) {
   if (may_forge(row, request.args())) return forward_single_use(worker, client, request, row);
-  return keep_local(worker, client, request, row);
+  return keep_local(worker, client, request, &row);
 }
 
 }  // namespace

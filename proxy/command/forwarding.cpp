@@ -273,6 +273,8 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   if (name_unclear() || !may_stream(row) || (row != nullptr && is_local_only(*row))) {
     return StreamDecision::kGather;
   }
+  const bool unnamed = row == nullptr && is_unnamed(client, args[0]);
+  if (unnamed && !may_stream_unnamed(client, args)) return StreamDecision::kGather;
   if (worker.backend().pace().on() && !paced_or_wait(worker, client, row, needed))
     return StreamDecision::kWait;
   if (!own_connection(worker, client)) return StreamDecision::kWait;
@@ -280,7 +282,7 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   const bool may =
       row != nullptr && has_flag(*row, kNoScript) && (args.size() < 3 || may_forge(*row, args));
   if (may) client.dedicated->distrust();
-  if (row == nullptr && is_unnamed(client, args[0])) {
+  if (unnamed) {
     client.keep_dedicated = client.nameless = true;
     client.dedicated->distrust();
   }

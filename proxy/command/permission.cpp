@@ -12,6 +12,7 @@ namespace {
 
 constexpr size_t kCommandNamesMax = 1024;  // unknown names cached for each identity
 constexpr size_t kCommandNameBytesMax = 1024;
+constexpr uint64_t kUnnamedMs = 10'000;  // Redis may have been busy, or the right granted since
 
 // The user's connection for questions about rights. It works without a primary and while the client
 // is subscribed or inside MULTI, and it selects no database.
@@ -70,11 +71,28 @@ void ask_name(Worker& worker, Client& client, Upstream& asked, Continuation then
   inquire(worker, client, asked, command_row(CommandId::kCommandInfo), own_request(question), then);
 }
 
-// COMMAND INFO gives a renamed command's original name.
-void finish_name(Worker& worker, Client& client, const std::string& reply) {
-  const std::string name = std::exchange(client.extra().deferred, {});
+void remember_name(Worker& worker, Client& client, std::optional<const CommandRow*> real_row) {
   auto& names = client.identity->names;
   if (names.size() >= kCommandNamesMax) names.clear();
+  names.insert_or_assign(std::exchange(client.extra().deferred, {}), real_row);
+  if (!real_row) client.identity->unnamed_until_ms = worker.now_ms() + kUnnamedMs;
+  client.extra().same_for_all.reset();  // it may have been about another setting
+  worker.clients().resume(client);      // the command is dispatched again
+}
+
+// Redis checks the number of arguments first, so a bare DEBUG needs no right and is never BUSY.
+void finish_debug(Worker& worker, Client& client, const std::string& reply) {
+  client.identity->debug_hidden = !reply.starts_with("-ERR wrong number of arguments");
+  remember_name(worker, client, std::nullopt);
+}
+
+// COMMAND INFO gives a renamed command's original name.
+void finish_name(Worker& worker, Client& client, const std::string& reply) {
+  if (reply.starts_with('-')) {
+    return inquire(worker, client, asker(worker, client), command_row(CommandId::kDebug),
+                   "*1\r\n$5\r\nDEBUG\r\n", finish_debug);
+  }
+  const std::string& name = client.extra().deferred;
   ReplyReader reader(reply);
   ReplyElement element;
   std::optional<const CommandRow*> real_row;
@@ -87,8 +105,7 @@ void finish_name(Worker& worker, Client& client, const std::string& reply) {
         real_row.reset();  // renamed, and the original is unknown, too
     }
   }
-  names.emplace(name, real_row);
-  worker.clients().resume(client);  // the command is dispatched again
+  remember_name(worker, client, real_row);
 }
 
 // If azimuth's own login was refused, ask as the client's user.
@@ -129,7 +146,7 @@ bool is_local(Worker& worker, const Client& client) {
 }
 
 void finish_local_only(Worker& worker, Client& client, const std::string& reply) {
-  client.extra().open_to_all = opens_to_all(reply);
+  client.extra().same_for_all = is_same_for_all(reply);
   worker.clients().resume(client);  // the command is dispatched again
 }
 
@@ -178,7 +195,11 @@ bool hides_a_name(std::span<const std::string_view> args, const CommandRow* row)
 bool find_real_name(Worker& worker, Client& client, std::span<const std::string_view> args,
                     const CommandRow*& row) {
   const std::string name = lower_case(until_nul(args[0]).substr(0, kCommandNameBytesMax));
-  const auto& names = client.identity->names;
+  auto& names = client.identity->names;
+  if (uint64_t& until = client.identity->unnamed_until_ms; until != 0 && worker.now_ms() > until) {
+    std::erase_if(names, [](const auto& each) { return !each.second; });
+    until = 0;
+  }
   const auto found = names.find(name);
   if (found == names.end()) {
     if (!drained_or_wait(client)) return false;
@@ -200,6 +221,7 @@ bool is_unnamed(const Client& client, std::string_view name) {
 }
 
 Step forward_unnamed(Worker& worker, Client& client, const Request& request) {
+  if (const std::optional<Step> step = keep_local(worker, client, request, nullptr)) return *step;
   if (!own_connection(worker, client)) return Step::kWait;
   client.keep_dedicated = client.nameless = true;
   client.dedicated->distrust();
@@ -212,17 +234,27 @@ bool is_local_only(const CommandRow& row) {
          is(row, CommandId::kModuleUnload);
 }
 
-std::string_view kept_by(Worker& worker, const Client& client, const CommandRow& row,
+std::string_view kept_by(Worker& worker, const Client& client, const CommandRow* row,
                          const Request& request) {
-  if (!is_local_only(row) || is_local(worker, client)) return {};
-  return local_only_setting(row.name, all_args(request));
+  std::string_view setting;
+  if (row != nullptr && is_local_only(*row)) {
+    setting = local_only_setting(row->name, all_args(request));
+  } else if (row == nullptr && is_unnamed(client, request.args()[0])) {
+    setting = local_only_setting_of_unnamed(all_args(request), client.identity->debug_hidden);
+  }
+  return setting.empty() || is_local(worker, client) ? std::string_view() : setting;
+}
+
+bool may_stream_unnamed(const Client& client, std::span<const std::string_view> beginning) {
+  return beginning.size() > 1 && !same_word(until_nul(beginning[1]), "set") &&
+         local_only_setting_of_unnamed(beginning, client.identity->debug_hidden).empty();
 }
 
 std::optional<Step> keep_local(Worker& worker, Client& client, const Request& request,
-                               const CommandRow& row) {
+                               const CommandRow* row) {
   const std::string_view setting = kept_by(worker, client, row, request);
   if (setting.empty()) return std::nullopt;
-  const std::optional<bool> open = std::exchange(client.extra().open_to_all, std::nullopt);
+  const std::optional<bool> open = std::exchange(client.extra().same_for_all, std::nullopt);
   if (open == true) return std::nullopt;
   if (!drained_or_wait(client)) return Step::kWait;
   if (!open) {
@@ -235,7 +267,10 @@ std::optional<Step> keep_local(Worker& worker, Client& client, const Request& re
   answer(worker, client,
          error_line(
              "azimuth: this is for clients of the primary's own machine, unless its Redis has " +
-             std::string(setting) + " yes and this user may read that"));
+             std::string(setting) + " yes and this user may read that" +
+             (row == nullptr ? ". If it is no renamed DEBUG, MODULE or CONFIG, allow COMMAND INFO "
+                               "to this user or to azimuth's login"
+                             : "")));
   return Step::kDone;
 }
 

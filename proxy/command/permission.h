@@ -36,11 +36,14 @@ Step forward_unnamed(Worker& worker, Client& client, const Request& request);
 // --- commands that Redis may reserve for its own machine, where it believes all clients to be
 bool is_local_only(const CommandRow& row);
 // The Redis setting that decides whether this client may run it; empty if it needs none.
-std::string_view kept_by(Worker& worker, const Client& client, const CommandRow& row,
+// `row` is null for a command that azimuth does not know.
+std::string_view kept_by(Worker& worker, const Client& client, const CommandRow* row,
                          const Request& request);
+// Whether the first arguments of an unnamed command show that it needs no such setting.
+bool may_stream_unnamed(const Client& client, std::span<const std::string_view> beginning);
 // Nothing: the command may go on.
 std::optional<Step> keep_local(Worker& worker, Client& client, const Request& request,
-                               const CommandRow& row);
+                               const CommandRow* row);
 
 // Whether Redis's error might hold a line break of the client's choice, and so seem to answer the
 // next request, too. Redis echoes what it cannot parse of a library or of a script's first line

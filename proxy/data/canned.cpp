@@ -3,13 +3,15 @@
 namespace azimuth {
 namespace {
 
-std::string why_unreachable(Canned canned, const Topology& topology, const Connector& connector) {
+std::string why_unreachable(Canned canned, const Topology& topology, const Connector& connector,
+                            bool logged_in) {
   const auto aside = [](std::string_view text) { return " (" + std::string(text) + ")"; };
   if (topology.vacant()) {
-    return "there is no primary" + (topology.why.empty() ? "" : aside(topology.why));
+    return "there is no primary" + (topology.why.empty() || !logged_in ? "" : aside(topology.why));
   }
   const std::string primary =
-      topology.members[static_cast<size_t>(topology.primary)].id + ", the primary,";
+      logged_in ? topology.members[static_cast<size_t>(topology.primary)].id + ", the primary,"
+                : "the primary";
   if (canned == Canned::kNotCounted) {
     return primary + " has not said how many copies a quorum takes: its azimuth may be too old";
   }
@@ -25,7 +27,8 @@ std::string why_unreachable(Canned canned, const Topology& topology, const Conne
 
 }  // namespace
 
-std::string canned_text(Canned canned, const Topology& topology, const Connector& connector) {
+std::string canned_text(Canned canned, const Topology& topology, const Connector& connector,
+                        bool logged_in) {
   switch (canned) {
     case Canned::kUncertain:
       return "-UNCERTAIN azimuth: the connection to Redis was lost after the command was sent; it "
@@ -51,7 +54,7 @@ std::string canned_text(Canned canned, const Topology& topology, const Connector
     case Canned::kNone:
       break;
   }
-  return "-CLUSTERDOWN azimuth: " + why_unreachable(canned, topology, connector) +
+  return "-CLUSTERDOWN azimuth: " + why_unreachable(canned, topology, connector, logged_in) +
          "; the command did not run\r\n";
 }
 

@@ -16,7 +16,9 @@ inline constexpr std::string_view kLostFloorReply =
     "this command did not run\r\n";
 
 // The whole RESP reply. `connector` belongs to the connection that the request was queued on.
-std::string canned_text(Canned canned, const Topology& topology, const Connector& connector);
+// Only a client that is `logged_in` is told the names of nodes (I9).
+std::string canned_text(Canned canned, const Topology& topology, const Connector& connector,
+                        bool logged_in);
 // Its label in azimuth_errors_total.
 ErrorKind error_kind(Canned canned);
 

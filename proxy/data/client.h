@@ -92,7 +92,7 @@ struct ClientExtra {
   int32_t select_db = 0;        // the database that is being selected
   uint64_t select_changes = 0;  // LoginRule::changes() when that SELECT was sent
   // Answers that are kept until the same request is dispatched again.
-  std::optional<bool> open_to_all;  // Redis lets clients of other machines run the command
+  std::optional<bool> same_for_all;  // Redis does not reserve the command for its own machine
   bool script_tried = false;        // the EVALSHA's script was loaded, or could not be
   // About the open transaction.
   std::string login_in_multi;   // its last AUTH or HELLO AUTH

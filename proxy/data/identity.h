@@ -56,6 +56,8 @@ struct Identity {
   // What Redis says about command names that azimuth does not know. A row: it is that command,
   // renamed. Null: it is not renamed. No value: Redis does not say.
   std::map<std::string, std::optional<const CommandRow*>, std::less<>> names;
+  uint64_t unnamed_until_ms = 0;  // names without a value are asked for again after this
+  bool debug_hidden = false;  // Redis knows no DEBUG, so a name without a value may be its alias
 };
 
 }  // namespace azimuth

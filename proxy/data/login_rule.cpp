@@ -25,7 +25,7 @@ LoginUpstream& LoginRule::asker() {
 }
 
 std::string LoginRule::why_not_known() {
-  return canned_text(Canned::kClusterDown, backend_.topology(), asker().connector());
+  return canned_text(Canned::kClusterDown, backend_.topology(), asker().connector(), false);
 }
 
 std::optional<bool> LoginRule::open() const {

@@ -108,7 +108,7 @@ std::string end_aborted(Worker& worker, Client& client, Topic why, const std::st
   if (why == Topic::kExecLost)
     return failed ? text : client.session.protocol == 3 ? "_\r\n" : "*-1\r\n";
   if (why == Topic::kUncounted)
-    return canned_text(Canned::kNotCounted, worker.backend().topology(), Connector());
+    return canned_text(Canned::kNotCounted, worker.backend().topology(), Connector(), true);
   return "-EXECABORT azimuth: the primary moved while this transaction was open; it did not "
          "run\r\n";
 }
@@ -188,7 +188,9 @@ void on_canned(Worker& worker, const Connector& connector, const Entry& entry) {
   const bool relied_on = entry.topic == Topic::kSessionChange ||
                          (entry.topic == Topic::kBegin && (session.in_multi || session.watching));
   if (relied_on && entry.canned != Canned::kHandshake) worker.clients().close_when_flushed(*client);
-  on_whole_reply(worker, entry, canned_text(entry.canned, worker.backend().topology(), connector));
+  on_whole_reply(
+      worker, entry,
+      canned_text(entry.canned, worker.backend().topology(), connector, session.authenticated));
 }
 
 void on_drained(Worker& worker, Client& client) {

@@ -356,6 +356,24 @@ def a_renamed_command_of_somebody_who_may_not_ask_its_name(stage):
 
 
 @only_azimuth
+@needs(redis=(7, 0))
+def a_renamed_command_whose_name_nobody_may_ask(stage):
+    """What Redis keeps for its own machine stays there, and other unknown commands pass where they cannot be DEBUG."""
+    for hidden, setting, command in (("DEBUG", "debug-command", ["SLEEP", "0"]),
+                                     ("DEBUG", "debug-command", ["LOG", "x" * 600_000]),
+                                     ("CONFIG", "protected-configs", ["SET", "dbfilename", "other.rdb"]),
+                                     ("MODULE", "module-command", ["UNLOAD", "nothing"])):
+        redis = stage.redis("--rename-command", hidden, "alias", "--rename-command", "COMMAND", "",
+                            "--rename-command", "STRLEN", "length", f"--enable-{setting}", "local")
+        front = stage.azimuth(redis)
+        with front.connect() as near, from_elsewhere(front) as far, redis.connect() as direct:
+            assert "own machine" in str(far.cmd("alias", *command))
+            assert near.cmd("alias", *command) == direct.cmd("alias", *command)
+            reply = far.cmd("length", "k")
+            assert "allow COMMAND INFO" in str(reply) if hidden == "DEBUG" else reply == 0
+
+
+@only_azimuth
 def a_monitor_behind_a_refused_multi(stage):
     """What it reports goes to whoever asked, and to nobody else."""
     redis = stage.redis()

@@ -33,6 +33,11 @@ def connections(node):
         return len(client.cmd("CLIENT", "LIST").decode().splitlines()) - 1
 
 
+def blocked_clients(node):
+    with node.redis.connect(timeout=10) as client:
+        return client.cmd("CLIENT", "LIST").count(b" cmd=blpop ")
+
+
 def links(node, peer):
     """TCP connections from `node`'s process to `peer`'s port."""
     inodes = set()
@@ -337,7 +342,6 @@ def who_comes_to_a_sidecar_that_sleeps_meets_the_rule_of_this_moment(stage):
 def a_member_serves_no_more_connections_than_it_may(stage):
     with Cluster(stage, text="[limits]\npeer_connections_max = 16\n") as cluster:
         primary = cluster.wait_whole()
-        before = connections(primary)
         node = sidecar(cluster, "s1", "z-elsewhere")
         blocked = [node.client(timeout=30) for _ in range(40)]
         with node.client(timeout=30) as client:
@@ -345,13 +349,12 @@ def a_member_serves_no_more_connections_than_it_may(stage):
             read_until(client, node, "read-region")
             for each in blocked:
                 each.send("BLPOP", "q", "0")
-            # (The other members have three each: for logins, reads and writes. The last quarter is not for one that blocks.)
-            wait_until(lambda: connections(primary) >= before + 6, 20, "connections up to the bound")
-            assert connections(primary) <= before + 6
+            wait_until(lambda: primary.events("peer_connections_full"), 20, "connections up to the bound")
+            # The last quarter of the 16 is not for clients that block, and the sidecar's SET took one of the rest.
+            assert wait_until(lambda: blocked_clients(primary), 20, "a blocked client") <= 11
             other = sidecar(cluster, "s2", "z-elsewhere")
             with other.client(timeout=20) as unhindered:
                 assert unhindered.cmd("SET", "k2", "v") == "OK"
-            assert primary.events("peer_connections_full")
             # Those that stand serve on, and replication is not counted.
             assert client.cmd("SET", "k", "w") == "OK"
             assert client.cmd("GET", "k") == b"w"
@@ -399,12 +402,18 @@ def a_sidecar_says_why_there_is_no_primary(stage):
         cluster.wait_whole()
         left, *others = cluster.members()
         sidecar = cluster.by_id("s1")
+        client = sidecar.client()
+        assert client.cmd("PING") == "PONG"
         for node in others:
             node.kill(redis=True)
         reason = f"{left.id} says: no majority of the voters a1, b1 and c1: no word from b1 and c1"
         wait_until(lambda: reason in sidecar.status().get("why", ""), 30, "it has asked")
-        with sidecar.client() as client:
+        with client:
             assert reason in str(client.cmd("GET", "k"))
+        # Nobody can log in now, and a client that has not is told no names.
+        for command in (["GET", "k"], ["AUTH", "x"], ["HELLO", "3"]):
+            with sidecar.client() as stranger:
+                assert stranger.cmd(*command) == "CLUSTERDOWN azimuth: there is no primary; the command did not run"
 
 
 def check(stage, text, environment=None):

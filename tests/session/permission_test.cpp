@@ -78,8 +78,8 @@ TEST_CASE("what Redis keeps for its own machine") {
   CHECK(local_only_setting("config|set", Args{"CONFIG", "SET", "hz", "9", "Dir", "/"}) ==
         "enable-protected-configs");
   CHECK(local_only_setting("config|set", Args{"CONFIG", "SET", "hz", "dir"}).empty());
-  CHECK(opens_to_all("*0\r\n"));
-  CHECK(opens_to_all("*2\r\n$20\r\nenable-debug-command\r\n$3\r\nyes\r\n"));
-  CHECK_FALSE(opens_to_all("*2\r\n$20\r\nenable-debug-command\r\n$5\r\nlocal\r\n"));
-  CHECK_FALSE(opens_to_all("-NOPERM this user has no permissions\r\n"));
+  CHECK(is_same_for_all("*0\r\n"));
+  CHECK(is_same_for_all("*2\r\n$20\r\nenable-debug-command\r\n$3\r\nyes\r\n"));
+  CHECK_FALSE(is_same_for_all("*2\r\n$20\r\nenable-debug-command\r\n$5\r\nlocal\r\n"));
+  CHECK_FALSE(is_same_for_all("-NOPERM this user has no permissions\r\n"));
 }
