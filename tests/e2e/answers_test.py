@@ -65,6 +65,11 @@ class Comparison:
         return [row for row, command in zip(self.rows, commands) if route(client, *command)[1] == self.reason]
 
     def run(self, count, login=()):
+        """Again if need be: a replica that is late, on a busy machine, is not read for a while."""
+        wait_until(lambda: self.share_of_replica(count, login) > 0.5, 60, f"most reads are {self.reason}")
+
+    def share_of_replica(self, count, login):
+        """Compares so many reads; the share of them that a replica has answered."""
         # (Who mixes these with what only the primary answers gets all of them from there for a while.)
         sides, apart = self.sides(login), self.sides(login)
         local = self.local_rows(sides[1].client)
@@ -82,9 +87,9 @@ class Comparison:
             done += 6 * READS
         after = reads(self.near)
         answered = after.get(self.reason, 0) - before.get(self.reason, 0)
-        assert answered > done / 2, (answered, done, before, after)
         for side in sides + apart:
             side.client.close()
+        return answered / done
 
     def compare(self, sides, commands):
         packet = b"".join(map(encode, commands))

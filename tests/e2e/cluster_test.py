@@ -25,6 +25,8 @@ def three_members_become_one_group(stage):
         primary = cluster.wait_whole()
         epoch = primary.status()["epoch"]
         for node in cluster.nodes:
+            wait_until(lambda: [each["ready"] for each in node.status()["members"]] == [True] * 3,
+                       what=f"{node.id} has heard what the primary knows")
             status = node.status()
             assert (status["epoch"], status["primary"]) == (epoch, primary.id), status
             assert status["role"] == ("primary" if node is primary else "replica"), status
@@ -523,7 +525,7 @@ def a_redis_that_refuses_config_leads_nothing_and_says_why(stage):
             node.start()
         others = cluster.nodes[1:]
         assert cluster.wait_primary(among=others) in others
-        wait_until(lambda: "rename-command" in (bad.status()["why"] or ""), 10, "why it is out of order")
+        wait_until(lambda: "rename-command" in bad.status().get("why", ""), 10, "why it is out of order")
         assert bad.status()["ready"] is False
         cluster.write(bad, "k", "through its azimuth all the same")
 

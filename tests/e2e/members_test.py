@@ -151,7 +151,7 @@ def the_primary_switches_over_before_it_is_taken_out(stage):
             assert client.cmd("GET", "k") == b"v"
         with primary.client() as client:
             assert client.cmd("GET", "k") == b"v"
-        assert primary.get("/readyz")[0] == 503
+        wait_until(lambda: primary.get("/readyz")[0] == 503, what="it is told")
 
 
 # --- what is refused changes nothing ---------------------------------------------------------------
@@ -203,7 +203,7 @@ def who_joins_with_data_of_its_own_or_anothers_id_is_refused(stage):
             client.cmd("CONFIG", "SET", "min-replicas-to-write", "0")
             assert client.cmd("SET", "precious", "x") == "OK"
         foreign.start()
-        wait_until(lambda: "unknown origin" in (foreign.status()["why"] or ""), 20, "the reason")
+        wait_until(lambda: "unknown origin" in foreign.status().get("why", ""), 20, "the reason")
         assert "in the group already" in refused(stage, primary, "add", "d1")
         with foreign.redis.connect(timeout=5) as client:
             assert client.cmd("GET", "precious") == b"x"

@@ -228,7 +228,7 @@ def quorum_goes_on_while_a_member_copies(stage):
                     assert client.cmd("AZIMUTH", "CONSISTENCY", "strong") == "OK"
                     reply = client.cmd("GET", f"during{round_}")
                     held(reply == b"v", f"a strong read at {node.name}: {reply}")
-        held(copies(), "the copy was over before anything was shown")
+        in_time(copies(), "the copy was over before anything was shown")
         delay_of_a_key(0)
         cluster.wait_whole()
 

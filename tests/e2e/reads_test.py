@@ -264,8 +264,8 @@ def i4_reads_never_go_back_while_primaries_change(stage):
             with cluster.nodes[0].client(timeout=20) as writer:
                 number = 0
                 for _ in range(4):
-                    deadline = time.monotonic() + 0.5
-                    while time.monotonic() < deadline:
+                    deadline, enough = time.monotonic() + 0.5, number + 30
+                    while time.monotonic() < deadline or number < enough:
                         number += 1
                         assert writer.cmd("SET", "n", str(number)) == "OK"
                     cluster.switch_over(cluster.nodes[0])
@@ -274,7 +274,6 @@ def i4_reads_never_go_back_while_primaries_change(stage):
             for each in watchers:
                 each.join()
         assert not faults, faults
-        assert number > 100
 
 
 @only_azimuth

@@ -994,14 +994,15 @@ def many_wrong_passwords_keep_nobody_out(stage):
     """Redis closes a connection that has not logged in and is owed more than 16 KiB."""
     redis = stage.redis("--requirepass", "secret")
     front = stage.azimuth(redis)
-    with front.connect() as late:
+    with front.connect() as late, front.connect() as inside:
         wait_until(lambda: str(late.cmd("GET", "k")).startswith("NOAUTH"), what="a Redis with a password")
+        assert inside.cmd("AUTH", "secret") == "OK"  # others are answered only by a recent word of Redis's
         crowd = [front.connect() for _ in range(400)]
         redis.freeze()
         for each in crowd:
             each.send("AUTH", "wrong")
         for _ in range(20):
-            assert str(late.cmd("GET", "k")).startswith("NOAUTH")  # azimuth says so, and has read them by now
+            assert isinstance(inside.cmd("AZIMUTH", "HELP"), list)  # azimuth has read them by now
         redis.thaw()
         assert late.cmd("AUTH", "secret") == "OK"
         for each in crowd:

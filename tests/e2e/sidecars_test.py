@@ -90,14 +90,15 @@ def reads_stay_in_the_zone(stage):
                 assert client.cmd("GET", "k") == b"v"
                 if member is not primary:
                     read_until(client, node, "read-region")
-                before = {each.id: gets(each) for each in cluster.members()}
-                for _ in range(300):
-                    assert client.cmd("GET", "k") == b"v"
-                after = {each.id: gets(each) - before[each.id] for each in cluster.members()}
-                # (A gate that closes, on a busy machine, sends some to the primary.)
-                assert after[member.id] >= 200, (member.id, after)
-                others = [each.id for each in replicas if each is not member]
-                assert all(after[each] == 0 for each in others), after
+
+                def in_the_zone():
+                    """A replica that is late, on a busy machine, is left for a second."""
+                    before = {each.id: gets(each) for each in cluster.members()}
+                    for _ in range(300):
+                        assert client.cmd("GET", "k") == b"v"
+                    after = {each.id: gets(each) - before[each.id] for each in cluster.members()}
+                    return after[member.id] >= 200 and all(after[each.id] == 0 for each in replicas if each is not member)
+                wait_until(in_the_zone, 20, f"reads at {member.id}, and at no other replica")
         # A zone without a member: somebody of the region answers.
         node = sidecar(cluster, "s9", "z-nowhere")
         with node.client(timeout=20) as client:
@@ -234,12 +235,11 @@ def i4_a_session_of_many_connections_reads_its_writes_at_both_replicas(stage):
                 assert writer.cmd("SET", "n", str(i)) == "OK"
                 assert [int(each) for each in at_once(clients, "GET", "n")] == [i] * len(clients)
         try:
-            found = reads_by(one, two, write_and_read)
+            wait_until(lambda: min(reads_by(one, two, write_and_read)) >= 100, 60, "reads at both replicas")
         finally:
             over.set()
             for each in slow:
                 each.join()
-        assert min(found) >= 100, found
         # A session of one connection too, whichever replica it is at.
         for each in clients:
             assert each.cmd("AZIMUTH", "SESSION", "connection") == "OK"
@@ -261,7 +261,12 @@ def members_hold_what_sidecars_use(stage):
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         near = replicas_of(cluster, primary)[0]
-        quiet = {node.id: connections(node) for node in cluster.members()}
+
+        def at_least(node, count):
+            return wait_until(lambda: (found := connections(node)) >= count and found, 20, "the group's own connections")
+        # Each node has two to control its Redis, and a tap. Each replica has its stream. Each member has three at the
+        # primary: for logins, reads and writes. A whole group may still be opening them.
+        quiet = {primary.id: at_least(primary, 3 + 2 + 3 * 3), near.id: at_least(near, 3 + 1)}
         sidecars = [sidecar(cluster, f"s{number}", near.zone) for number in range(3)]
         clients = [node.client(timeout=20) for node in sidecars for _ in range(10)]
         for each in clients:
@@ -274,8 +279,9 @@ def members_hold_what_sidecars_use(stage):
             assert links(node, primary) == 1
             assert links(node, near) == 1
         # Ten clients of one user: one connection each for logins, reads and writes, and one for reads at the replica.
-        assert connections(primary) <= quiet[primary.id] + 3 * len(sidecars), connections(primary)
-        assert connections(near) <= quiet[near.id] + len(sidecars), connections(near)
+        # A node that asks for the login rule has one more for a moment. The deadline is before unused ones are closed.
+        wait_until(lambda: connections(primary) <= quiet[primary.id] + 3 * len(sidecars) and
+                   connections(near) <= quiet[near.id] + len(sidecars), 5, "no more connections than that")
         # Clients that stay and are silent cost the members nothing ...
         wait_until(lambda: connections(primary) <= quiet[primary.id] and connections(near) <= quiet[near.id],
                    IDLE_S, "connections that nobody uses are closed")

@@ -27,7 +27,8 @@ def rounds_option(parser):
 def on_disk(writers, redis):
     """What a redis-server loads that starts with a copy of this one's disk."""
     copy = RedisServer(*redis.options, start=False)
-    shutil.copytree(redis.dir, copy.dir, dirs_exist_ok=True)
+    # A child that saves outlives its redis-server, and may rename its file at this moment.
+    shutil.copytree(redis.dir, copy.dir, dirs_exist_ok=True, ignore=shutil.ignore_patterns("temp-*"))
     os.remove(os.path.join(copy.dir, "log"))
     with copy.start():
         return writers.held_by(copy, ALL)
