@@ -432,6 +432,10 @@ void RedisPilot::set_login(std::string username, std::string password) {
   machine_->settings.need("masterauth", std::move(password), PilotSettings::Rule::kEqual, true);
 }
 
+void RedisPilot::set_tls_replication(bool tls) {
+  machine_->settings.need("tls-replication", tls ? "yes" : "no");
+}
+
 void RedisPilot::set_silence(Duration most) { machine_->silence_max = most; }
 
 void RedisPilot::set_order(Instant now, const RedisOrder& order) {

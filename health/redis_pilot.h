@@ -72,6 +72,8 @@ class RedisPilot {
   // What a replica says to a primary that wants a login; all members have the same. Before the
   // first connection, or before one that is made anew.
   void set_login(std::string username, std::string password);
+  // Whether the tunnel port speaks TLS. Unless this is called, tls-replication is left alone.
+  void set_tls_replication(bool tls);
   // So long a Redis whose connection stands may be silent before it counts as dead.
   void set_silence(Duration most);
   void set_backlog(const BacklogRules& rules);

@@ -91,6 +91,7 @@ int load(const SettingsArguments& arguments, bool key_may_lack, RunOptions& opti
   read_places(result);
   if (const int wrong = complain(result.errors, kExitFault); wrong != 0) return wrong;
   CertificatesResult certificates = read_certificates(result);
+  options.tls = read_tls_contexts(result, certificates.errors);
   if (const int wrong = complain(certificates.errors, kExitFault); wrong != 0) return wrong;
   options.certificates = std::move(certificates.certificates);
   options.settings = std::move(result.settings);

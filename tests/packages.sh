@@ -8,7 +8,7 @@ libzstd-dev libssl-dev libspdlog-dev libcli11-dev nlohmann-json3-dev libhttp-par
 
 # What a compiled binary loads on a machine that did not compile it (the container's second stage).
 AZIMUTH_RUNTIME_PACKAGES="libuv1 libhiredis0.14 libspdlog1.10 libfmt9 libhttp-parser2.9 libssl3 libzstd1 \
-libstdc++6"
+libstdc++6 ca-certificates"
 
 # `azimuth dev` starts a redis-server of its own; redis-cli types the first command.
 AZIMUTH_DEV_PACKAGES="redis-server redis-tools"
@@ -16,7 +16,7 @@ AZIMUTH_DEV_PACKAGES="redis-server redis-tools"
 # What the test programs use besides: Python, its Redis clients and job queues, Sidekiq, the Node.js
 # clients, openssl for certificates, clang for libFuzzer, the linters.
 AZIMUTH_TEST_PACKAGES="python3 python3-redis python3-hiredis python3-celery python3-rq python3-yaml nodejs npm \
-ruby-sidekiq ca-certificates git procps iproute2 openssl clang libclang-rt-14-dev clang-tidy python3-flake8"
+php-cli php-redis ruby-sidekiq ca-certificates git procps iproute2 openssl clang libclang-rt-14-dev clang-tidy python3-flake8"
 
 azimuth_say() { printf '== %s\n' "$*"; }
 azimuth_die() {

@@ -87,10 +87,11 @@ enum class CutReason : uint8_t {
   kTooManyClients,  // refused on accept: clients_max was reached
   kUpstream,        // its dedicated connection to Redis ended
   kDrain,           // this process is shutting down
+  kTls,             // failed at TLS, or spoke it to a plain listener
 };
-inline constexpr std::array<std::string_view, 11> kCutReasonNames = {
+inline constexpr std::array<std::string_view, 12> kCutReasonNames = {
     "closed",         "reset",  "idle",        "output-limit", "buffered-limit", "protocol",
-    "cross-protocol", "killed", "clients-max", "upstream",     "drain"};
+    "cross-protocol", "killed", "clients-max", "upstream",     "drain",          "tls"};
 
 // The kinds of error reply sent to clients.
 enum class ErrorKind : uint8_t {
@@ -104,7 +105,7 @@ inline constexpr std::array<std::string_view, 5> kErrorKindNames = {"uncertain",
                                                                     "protocol", "refused", "redis"};
 
 static_assert(kCommandRouteNames.size() == static_cast<size_t>(CommandRoute::kLocal) + 1);
-static_assert(kCutReasonNames.size() == static_cast<size_t>(CutReason::kDrain) + 1);
+static_assert(kCutReasonNames.size() == static_cast<size_t>(CutReason::kTls) + 1);
 static_assert(kErrorKindNames.size() == static_cast<size_t>(ErrorKind::kRedis) + 1);
 
 inline constexpr size_t kReasonCount = static_cast<size_t>(Reason::kVacant) + 1;

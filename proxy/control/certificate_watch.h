@@ -1,15 +1,19 @@
-// The certificates that new links use, and the warnings before they expire.
+// The certificates that this node presents: their renewal, and the warnings before they expire.
 //
-// Invariant: a set of certificates is warned of at most once a day, starting two weeks before it
-// expires. Owned by the control thread.
+// Invariant: between two reloads a certificate is warned of at most once a day, starting two weeks
+// before it expires. Owned by the control thread.
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
-#include <string_view>
+#include <string>
 #include <utility>
+#include <vector>
 
+#include "proxy/group/report.h"
+#include "proxy/net/tls_context.h"
 #include "proxy/peer/certificates.h"
 
 namespace azimuth {
@@ -17,21 +21,33 @@ namespace azimuth {
 class CertificateWatch {
  public:
   // Null `certificates`, here and below, mean that links use only the cluster key.
-  explicit CertificateWatch(std::shared_ptr<const LinkCertificates> certificates)
-      : certificates_(std::move(certificates)) {}
+  CertificateWatch(std::shared_ptr<const LinkCertificates> certificates, TlsContexts tls)
+      : certificates_(std::move(certificates)), tls_(std::move(tls)) {}
 
+  // --- of links
   // Takes the certificates of a reload. Returns false if there were none and are none.
   bool replace(std::shared_ptr<const LinkCertificates> certificates);
   const std::shared_ptr<const LinkCertificates>& current() const { return certificates_; }
   std::optional<std::int64_t> ends_unix_s() const;
-  // Logs a warning that names `file`, if one is due. Call regularly.
-  void warn_of_expiry(std::string_view file);
   // Logs which certificates are in use. Call after a reload has passed them to the workers.
   void log_current() const;
 
+  // --- towards clients and Redis
+  // Renews the contexts from `fresh`, which was read for `wanted`. It turns TLS neither on nor off.
+  void renew(const TlsContexts& fresh, const Settings& running, const Settings& wanted);
+  std::vector<CertificateExpiry> expiries(const Settings& running) const;
+
+  // Whether the node has any TLS files to read again.
+  bool any() const;
+  // Logs the warnings that are due. Call regularly.
+  void warn_of_expiry(const Settings& running);
+
  private:
+  void warn(const std::string& file, std::int64_t ends_s);
+
   std::shared_ptr<const LinkCertificates> certificates_;
-  std::int64_t warned_unix_s_ = 0;
+  const TlsContexts tls_;
+  std::map<std::string, std::int64_t> warned_unix_s_;  // by file
 };
 
 }  // namespace azimuth

@@ -37,7 +37,7 @@ Control::Control(Process& process, const RunOptions& options,
       options_(options),
       settings_(std::move(settings)),
       listening_(std::move(listening)),
-      certificates_(options.certificates) {
+      certificates_(options.certificates, options.tls) {
   AZIMUTH_CHECK(uv_loop_init(&loop_) == 0);
   loop_.data = this;
   mailbox_.open(&loop_, [](uv_async_t* handle) {
@@ -100,7 +100,7 @@ void Control::run(const SocketAddress& redis) {
       kTickMs);
   redis_address_ = redis;
   start_watch(redis);
-  if (group_) group_->start();
+  if (group_) group_->start(process_.tls);
   uv_run(&loop_, UV_RUN_DEFAULT);
 }
 
@@ -122,7 +122,7 @@ void Control::on_tick() {
     group_->set_waits(syncs_->waits(clock_now()));
   }
   refresh_board();
-  if (settings_->peer) certificates_.warn_of_expiry(settings_->peer->tls_cert_file);
+  certificates_.warn_of_expiry(*settings_);
   watch_machine();
   if (tunnel_to_retry_ != 0) want_tunnel(tunnel_to_retry_);
   check_drain();
@@ -153,7 +153,8 @@ void Control::start_watch(const SocketAddress& redis) {
       worker.post([extra](Worker& each) { each.set_extra_commands(extra); });
     });
   };
-  watch_ = std::make_unique<RedisWatch>(&loop_, *settings_->redis, redis, std::move(hooks));
+  watch_ = std::make_unique<RedisWatch>(&loop_, *settings_->redis, redis, std::move(hooks),
+                                        process_.tls.target(settings_->redis->address));
   watch_->start();
 }
 
@@ -210,10 +211,12 @@ void Control::watch_machine() {
 // --- reload ------------------------------------------------------------------------------------
 
 void Control::reload() {
-  if (options_.config_file.empty()) {
+  if (options_.config_file.empty() && !certificates_.any()) {
     return log_warning("reload_skipped", {{"reason", "the node runs without --config"}});
   }
-  const Result<std::string> text = read_settings_file(options_.config_file);
+  const Result<std::string> text = options_.config_file.empty()
+                                       ? Result<std::string>(std::string())
+                                       : read_settings_file(options_.config_file);
   if (!text.ok()) {
     return log_error("reload_refused", {{"reason", text.error().message}});
   }
@@ -223,6 +226,7 @@ void Control::reload() {
   CertificatesResult certificates = read_certificates(parsed);
   std::vector<SettingsError> errors = parsed.errors;
   errors.insert(errors.end(), certificates.errors.begin(), certificates.errors.end());
+  const TlsContexts tls = read_tls_contexts(parsed, errors);
   for (const SettingsError& error : errors) {
     log_error("reload_error", {{"position", error.position}, {"reason", error.message}});
   }
@@ -230,6 +234,7 @@ void Control::reload() {
     return log_error("reload_refused",
                      {{"errors", errors.size()}, {"reason", "the old settings stay in force"}});
   }
+  certificates_.renew(tls, *settings_, parsed.settings);
   apply(parsed.settings, std::move(certificates.certificates));
 }
 

@@ -111,7 +111,7 @@ void Control::want_tunnel(std::uint64_t epoch) {
     auto tunnel = std::make_unique<TunnelListener>(*worker.peers().links(), epoch, announced,
                                                    std::move(hooks));
     tunnel->set_release(release);
-    const Result<std::uint16_t> port = tunnel->open();
+    const Result<std::uint16_t> port = tunnel->open(process_.tls.tunnel);
     if (!port.ok()) {
       log_error("tunnel_not_open", {{"epoch", epoch}, {"reason", port.error().message}});
       return post([this, epoch] {

@@ -65,6 +65,7 @@ NodeReport Control::node_status() {
   node.workers = settings_->node.workers;
   node.uptime_s = board_.uptime_s();
   node.listen = listening_;
+  node.certificates = certificates_.expiries(*settings_);
   node.draining = shutdown_.begun();
   node.not_ready_reason = why_not_ready();
   node.ready = node.not_ready_reason.empty();

@@ -257,11 +257,17 @@ void append_group_facts(Text& text, const NodeReport& node) {
   }
   append_peers(text, node.cluster->peers);
   if (node.cluster->syncs) append_syncs(text, *node.cluster->syncs);
-  if (node.cluster->certificate_ends_unix_s) {
-    text.gauge("azimuth_tls_certificate_expiry_timestamp_seconds",
-               "When this node's certificate for links, or a CA above it, ends: seconds since "
-               "1970.",
-               *node.cluster->certificate_ends_unix_s);
+}
+
+void append_certificates(Text& text, const NodeReport& node) {
+  const auto of_links = node.cluster ? node.cluster->certificate_ends_unix_s : std::nullopt;
+  if (!of_links && node.certificates.empty()) return;
+  text.family("azimuth_tls_certificate_expiry_timestamp_seconds", "gauge",
+              "When a certificate of this node, or a CA above it, ends: seconds since 1970. "
+              "Without a label, the one for links.");
+  if (of_links) text.sample(*of_links, {});
+  for (const CertificateExpiry& each : node.certificates) {
+    text.sample(each.ends_unix_s, {{"use", each.use}});
   }
 }
 
@@ -371,6 +377,7 @@ std::string prometheus_text(const NodeReport& node, WorkerMetricsView workers) {
   Text text;
   append_node_facts(text, node);
   if (node.cluster) append_group_facts(text, node);
+  append_certificates(text, node);
   append_command_counts(text, workers);
   append_reads(text, totals);
   text.family("azimuth_command_duration_seconds", "histogram",

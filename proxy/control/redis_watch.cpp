@@ -1,8 +1,6 @@
 #include "proxy/control/redis_watch.h"
 
 #include <malloc.h>
-#include <sys/socket.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -16,13 +14,10 @@
 namespace azimuth {
 namespace {
 
-constexpr size_t kReadBytes = 64 * kKiB;
-constexpr int kReadsPerTurn = 16;
 // COMMAND of Redis 7.0 has 240 entries; ROLE has three elements a replica.
 constexpr int kArrayElementsMax = 65536;
 constexpr size_t kRoleElementsMax = 3 * 1024;
 constexpr uint64_t kLookupPollMs = 20;
-constexpr unsigned kKeepaliveS = 60;
 constexpr uint64_t kTextOfErrorMax = 200;
 // Stands for the run_id of a Redis that does not say who it is: INFO may be forbidden.
 constexpr std::string_view kNameless = "nameless";
@@ -116,13 +111,17 @@ std::vector<BackendCommand> backend_commands(const redisReply& reply) {
 }
 
 RedisWatch::RedisWatch(uv_loop_t* loop, const RedisSettings& settings, const SocketAddress& address,
-                       Hooks hooks)
+                       Hooks hooks, TlsTarget tls)
     : loop_(loop),
       settings_(settings),
       hooks_(std::move(hooks)),
       probe_(probe_times(settings)),
       random_(std::random_device{}()),
-      found_(address) {
+      found_(address),
+      tls_(std::move(tls)),
+      socket_(loop, {.on_open = [this] { on_connected(); },
+                     .on_bytes = [this](std::string_view bytes) { on_bytes(bytes); },
+                     .on_lost = [this](std::string_view reason) { on_socket_lost(reason); }}) {
   if (address.size != 0) candidates_.add(address);
 }
 
@@ -172,11 +171,13 @@ void RedisWatch::on_timer() {
 void RedisWatch::carry_out() {
   for (;;) {
     ProbeOutbox outbox = probe_.take_outbox();
+    const bool handshake_stalled = outbox.close && socket_.handshaking();
     if (outbox.close) {
       candidates_.cancel_attempt();
       drop_connection();
     }
-    for (const RedisEvent& event : outbox.events) {
+    for (RedisEvent& event : outbox.events) {
+      if (handshake_stalled) event.reason += "; it does not answer the TLS handshake";
       if (event.kind == RedisEventKind::kUp) trouble_.clear();
       if (event.kind == RedisEventKind::kDown || event.kind == RedisEventKind::kStuck) {
         trouble_ = event.reason;
@@ -193,6 +194,7 @@ void RedisWatch::carry_out() {
     }
     if (!outbox.close && !outbox.connect && !outbox.ask && outbox.events.empty()) break;
   }
+  socket_.send(std::exchange(out_, {}));
   arm_timer();
 }
 
@@ -216,23 +218,12 @@ void RedisWatch::connect() {
 void RedisWatch::connect_next_address() {
   drop_connection();
   address_ = candidates_.take();
-  fd_ = connect_to(address_);
-  if (fd_ < 0) {
-    const int reason = -std::exchange(fd_, -1);
-    probe_.on_disconnected(now(), std::strerror(reason), random_());
-    return;
-  }
-  tune(fd_, kKeepaliveS);
-  poll_ = new uv_poll_t;
-  uv_poll_init(loop_, poll_, fd_);
-  poll_->data = this;
-  ++handles_;
-  update_poll();
+  const int rc = socket_.open(address_, tls_);
+  if (rc != 0) probe_.on_disconnected(now(), std::strerror(-rc), random_());
 }
 
 void RedisWatch::on_connected() {
-  connected_ = true;
-  machine_.on_connected(fd_, address_);
+  machine_.on_connected(socket_.fd(), address_);
   candidates_.on_connected();
   if (commands_of_ == kNameless) commands_of_.clear();
   reader_ = redisReaderCreateWithFunctions(bounded_functions());
@@ -251,25 +242,14 @@ void RedisWatch::on_connected() {
     }
   }
   probe_.on_connected(now());
+  carry_out();
 }
 
-void RedisWatch::on_poll(int status, int events) {
-  if (!connected_) {
-    // The loop calls every error of a socket EBADF; the socket knows better.
-    const int rc = connect_result(fd_);
-    if (rc == 0 && status >= 0) {
-      on_connected();
-      if (fd_ >= 0) update_poll();
-    } else {
-      machine_.on_lost(rc == -ECONNREFUSED);
-      lost(rc != 0 ? std::strerror(-rc) : "the connection failed");
-    }
-  } else {
-    if ((events & UV_WRITABLE) != 0) flush();
-    if (fd_ >= 0 && (status < 0 || (events & UV_READABLE) != 0)) on_readable();
-    if (fd_ >= 0 && status < 0) lost("the connection failed");  // and reading did not say why
-  }
-  if (!closing_) carry_out();
+void RedisWatch::on_socket_lost(std::string_view reason) {
+  machine_.on_lost(socket_.error() == -ECONNREFUSED);
+  // REDIS: its TLS port resets a connection that sends plain text.
+  const bool may_want_tls = socket_.error() == -ECONNRESET && !ever_heard_ && !tls_.context;
+  lost(std::string(reason) + (may_want_tls ? "; if this is a TLS port, set redis.tls" : ""));
 }
 
 void RedisWatch::lost(std::string_view reason) {
@@ -280,7 +260,7 @@ void RedisWatch::lost(std::string_view reason) {
 
 uint64_t RedisWatch::machine_silent_ms() {
   const uint64_t silent_ms = machine_.silent_ms(uv_now(loop_));
-  if (silent_ms == 0 || !connected_) return silent_ms;
+  if (silent_ms == 0 || !socket_.connected()) return silent_ms;
   // Perhaps nothing but this connection is cut. Another one shows that, if it can be made.
   lost("its machine has not answered for " + std::to_string(silent_ms) + " ms");
   return 0;
@@ -288,7 +268,7 @@ uint64_t RedisWatch::machine_silent_ms() {
 
 void RedisWatch::give_up_machine(std::string_view reason) {
   machine_.on_lost(true);
-  if (connected_) lost(reason);
+  if (socket_.connected()) lost(reason);
 }
 
 void RedisWatch::unreadable(const std::string& reason) {
@@ -298,18 +278,12 @@ void RedisWatch::unreadable(const std::string& reason) {
 }
 
 void RedisWatch::drop_connection() {
-  if (fd_ < 0) return;
   machine_.on_lost(false);
   const bool unanswered =
       std::find(questions_.begin(), questions_.end(), Question::kCommands) != questions_.end();
   if (unanswered) commands_of_.clear();
-  uv_close(reinterpret_cast<uv_handle_t*>(std::exchange(poll_, nullptr)), [](uv_handle_t* handle) {
-    --static_cast<RedisWatch*>(handle->data)->handles_;
-    delete reinterpret_cast<uv_poll_t*>(handle);
-  });
-  ::close(std::exchange(fd_, -1));
+  socket_.close();
   if (reader_ != nullptr) redisReaderFree(std::exchange(reader_, nullptr));
-  connected_ = false;
   reply_bytes_ = 0;
   out_.clear();
   questions_.clear();
@@ -318,62 +292,31 @@ void RedisWatch::drop_connection() {
 // --- asking and answers ------------------------------------------------------------------------
 
 void RedisWatch::send(std::span<const std::string_view> command, Question question) {
-  if (fd_ < 0) return;
+  if (!socket_.connected()) return;
   append_own_request(out_, command);
   questions_.push_back(question);
-  update_poll();  // written when the loop says so: all questions of a round in one piece
 }
 
-void RedisWatch::flush() {
-  while (!out_.empty()) {
-    const ssize_t n = ::send(fd_, out_.data(), out_.size(), MSG_NOSIGNAL);
-    if (n < 0) {
-      if (errno == EINTR) continue;
-      if (errno == EAGAIN || errno == EWOULDBLOCK) break;
-      return lost(std::strerror(errno));
+void RedisWatch::on_bytes(std::string_view bytes) {
+  ever_heard_ = true;
+  reply_bytes_ += bytes.size();
+  if (reply_bytes_ > kReplyBytesMax) return unreadable("a reply of more than 16 MiB");
+  redisReaderFeed(reader_, bytes.data(), bytes.size());
+  while (socket_.connected()) {
+    void* whole = nullptr;
+    if (redisReaderGetReply(reader_, &whole) != REDIS_OK) {
+      return unreadable(std::string("no RESP: ") + reader_->errstr);
     }
-    out_.erase(0, static_cast<size_t>(n));
+    if (whole == nullptr) break;
+    std::unique_ptr<redisReply, void (*)(void*)> reply(static_cast<redisReply*>(whole),
+                                                       &freeReplyObject);
+    reply_bytes_ = 0;
+    const bool commands = !questions_.empty() && questions_.front() == Question::kCommands;
+    on_reply(*reply);
+    reply.reset();
+    if (commands) ::malloc_trim(0);  // a megabyte in small pieces, once a connection
   }
-  update_poll();
-}
-
-void RedisWatch::update_poll() {
-  const int events = !connected_ ? UV_WRITABLE : UV_READABLE | (out_.empty() ? 0 : UV_WRITABLE);
-  uv_poll_start(poll_, events, [](uv_poll_t* handle, int status, int ready) {
-    static_cast<RedisWatch*>(handle->data)->on_poll(status, ready);
-  });
-}
-
-void RedisWatch::on_readable() {
-  std::vector<char> bytes(kReadBytes);
-  for (int i = 0; i < kReadsPerTurn; ++i) {
-    const ssize_t n = ::recv(fd_, bytes.data(), bytes.size(), 0);
-    if (n == 0) return lost("Redis closed the connection");
-    if (n < 0) {
-      if (errno == EINTR) continue;
-      if (errno == EAGAIN || errno == EWOULDBLOCK) return;
-      return lost(std::strerror(errno));
-    }
-    reply_bytes_ += static_cast<size_t>(n);
-    if (reply_bytes_ > kReplyBytesMax) return unreadable("a reply of more than 16 MiB");
-    redisReaderFeed(reader_, bytes.data(), static_cast<size_t>(n));
-    for (;;) {
-      void* whole = nullptr;
-      if (redisReaderGetReply(reader_, &whole) != REDIS_OK) {
-        return unreadable(std::string("no RESP: ") + reader_->errstr);
-      }
-      if (whole == nullptr) break;
-      std::unique_ptr<redisReply, void (*)(void*)> reply(static_cast<redisReply*>(whole),
-                                                         &freeReplyObject);
-      reply_bytes_ = 0;
-      const bool commands = !questions_.empty() && questions_.front() == Question::kCommands;
-      on_reply(*reply);
-      reply.reset();
-      if (commands) ::malloc_trim(0);  // a megabyte in small pieces, once a connection
-      if (fd_ < 0) return;             // that was the last it had to say
-    }
-    if (static_cast<size_t>(n) < bytes.size()) return;
-  }
+  if (!closing_) carry_out();
 }
 
 void RedisWatch::on_reply(const redisReply& reply) {
@@ -402,7 +345,7 @@ void RedisWatch::on_reply(const redisReply& reply) {
   const bool round_over =
       std::find(questions_.begin(), questions_.end(), Question::kProbe) == questions_.end();
   carry_out();
-  if (!round_over || fd_ < 0) return;
+  if (!round_over || !socket_.connected()) return;
   judge_release();
   hooks_.on_news();
   ask_commands();

@@ -23,6 +23,7 @@
 #include "conf/settings.h"
 #include "health/redis_probe.h"
 #include "proxy/control/redis_machine.h"
+#include "proxy/group/redis_socket.h"
 #include "proxy/net/address_candidates.h"
 #include "proxy/net/socket.h"
 #include "router/extra_commands.h"
@@ -47,7 +48,7 @@ class RedisWatch {
 
   // `address`: where Redis was found at start-up; none if it was not.
   RedisWatch(uv_loop_t* loop, const RedisSettings& settings, const SocketAddress& address,
-             Hooks hooks);
+             Hooks hooks, TlsTarget tls = {});
   ~RedisWatch();
   RedisWatch(const RedisWatch&) = delete;
   RedisWatch& operator=(const RedisWatch&) = delete;
@@ -83,16 +84,14 @@ class RedisWatch {
   void connect();
   void connect_next_address();
   void on_connected();
-  void on_poll(int status, int events);
-  void on_readable();
+  void on_socket_lost(std::string_view reason);
+  void on_bytes(std::string_view bytes);
   void on_reply(const redisReply& reply);
   void on_login_reply(const redisReply& reply);
   void on_commands_reply(const redisReply& reply);
   void judge_release();
   void ask_commands();
   void send(std::span<const std::string_view> command, Question question);
-  void flush();
-  void update_poll();
   void lost(std::string_view reason);
   void unreadable(const std::string& reason);
   void drop_connection();
@@ -105,7 +104,6 @@ class RedisWatch {
   std::string unsupported_;  // which server it is, if azimuth does not work with it
   std::mt19937_64 random_;
   uv_timer_t* timer_ = nullptr;
-  uv_poll_t* poll_ = nullptr;
   int handles_ = 0;  // open or closing
   bool closing_ = false;
 
@@ -114,9 +112,10 @@ class RedisWatch {
   SocketAddress found_;    // where it answered last; what the workers have
 
   RedisMachine machine_;
-  int fd_ = -1;
-  bool connected_ = false;
-  std::string out_;
+  const TlsTarget tls_;
+  RedisSocket socket_;
+  bool ever_heard_ = false;
+  std::string out_;  // the questions of a round, which leave in one piece
   redisReader* reader_ = nullptr;
   size_t reply_bytes_ = 0;  // received since the last whole reply
   std::deque<Question> questions_;

@@ -35,6 +35,13 @@ bool moved(const SettingRow& row, const Settings& running, const Settings& wante
   return row.section == "listen" && running.listen[index].address != wanted.listen[index].address;
 }
 
+// A listener's certificates are renewed, but turning its TLS on or off would surprise its clients.
+bool switches_tls(const SettingRow& row, const Settings& running, const Settings& wanted,
+                  size_t index) {
+  return row.section == "listen" && row.key.starts_with("tls_") &&
+         running.listen[index].tls_cert_file.empty() != wanted.listen[index].tls_cert_file.empty();
+}
+
 }  // namespace
 
 Settings without_restart(const Settings& running, const Settings& wanted) {
@@ -48,7 +55,7 @@ Settings without_restart(const Settings& running, const Settings& wanted) {
       count = std::min(section->count(running), section->count(wanted));
     }
     for (size_t i = 0; i < count; ++i) {
-      if (moved(row, running, wanted, i)) continue;
+      if (moved(row, running, wanted, i) || switches_tls(row, running, wanted, i)) continue;
       copy_field(row.field(source, i), row.field(applied, i));
     }
   }

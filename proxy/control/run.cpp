@@ -124,6 +124,7 @@ int run_proxy(const RunOptions& options) {
   raise_open_files(*settings);
 
   Process process;
+  process.tls = options.tls;
   std::optional<Membership> membership;
   if (settings->cluster) {
     Result<Membership> prepared = prepare_membership(*settings, *options.keys);

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "conf/settings.h"
+#include "proxy/net/tls_context.h"
 #include "proxy/peer/certificates.h"
 #include "proxy/peer/cluster_key.h"
 
@@ -24,6 +25,7 @@ struct RunOptions {
   std::vector<std::string> overrides;  // --set and its shorthand flags, in order
   Settings settings;                   // the file with the overrides applied
   std::shared_ptr<const LinkCertificates> certificates;  // loaded from the peer.tls_* files
+  TlsContexts tls;                                       // from those of listen and redis
   std::optional<ClusterKeys> keys;                       // from cluster.key_file
 };
 

@@ -138,6 +138,7 @@ struct Client {
 
   // The socket.
   bool reading : 1 = false;
+  bool heard : 1 = false;       // it has sent something
   bool want_write : 1 = false;  // it was full
   bool bulky : 1 = false;       // a large body has just passed, so the next may be large, too
   bool hung_up : 1 = false;     // the client has closed its side; requests may still be unread
@@ -174,7 +175,7 @@ struct Client {
   size_t output_size() const { return span_size + (output ? output->size() : 0); }
   // A request of its own has not been answered, or a reply has not left.
   bool is_owed() const {
-    return inflight != 0 || output_size() != 0 || wait != Wait::kNone || resuming;
+    return inflight != 0 || output_size() != 0 || want_write || wait != Wait::kNone || resuming;
   }
 };
 

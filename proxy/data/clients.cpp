@@ -11,12 +11,14 @@
 namespace azimuth {
 namespace {
 
+constexpr uint64_t kTlsHandshakeSecondsMax = 10;
 constexpr std::string_view kFullReply = "-ERR max number of clients reached\r\n";
 constexpr std::string_view kCutShortReply =
     "-CLUSTERDOWN azimuth: this node stops; the command had not come whole and did not run\r\n";
 
 size_t bytes_held(const Client& client) {
-  return client.output_size() + (client.input ? client.input->bytes.capacity() : 0) +
+  return client.output_size() + client.wire.backlog() +
+         (client.input ? client.input->bytes.capacity() : 0) +
          (client.refused ? client.refused->bytes : 0);
 }
 
@@ -27,15 +29,21 @@ size_t bytes_held(const Client& client) {
 void Clients::admit(int fd, size_t listener, Front& front) {
   Process& process = worker_.process();
   const LimitSettings& limits = worker_.settings().limits;
+  std::shared_ptr<const TlsContext> tls = process.tls.listener(listener);
   if (process.clients.load(std::memory_order_relaxed) >= limits.clients_max) {
-    [[maybe_unused]] const ssize_t n =
-        ::send(fd, kFullReply.data(), kFullReply.size(), MSG_NOSIGNAL);
+    if (tls) {
+      process.tls_refusals.add(fd, "max number of clients reached", worker_.now_ms());
+    } else {
+      [[maybe_unused]] const ssize_t n =
+          ::send(fd, kFullReply.data(), kFullReply.size(), MSG_NOSIGNAL);
+    }
     ::close(fd);
     return worker_.metrics().count_cut(CutReason::kTooManyClients);
   }
   tune(fd, limits.tcp_keepalive_s);
   Client& client = take_free();
   client.wire.open(worker_.loop(), fd, &client);
+  client.wire.accept_tls(std::move(tls), &handshakes_);
   client.front = &front;
   client.translated = front.translates();
   client.id = process.next_client_id.fetch_add(1, std::memory_order_relaxed);
@@ -95,7 +103,7 @@ void Clients::on_poll(uv_poll_t* handle, int status, int events) {
   if (status < 0 || (events & UV_DISCONNECT) != 0) [[unlikely]] {
     const bool blocks = client.wait == Wait::kBlocked;
     if (status < 0 && (client.reading || client.want_write || blocks)) {
-      return self.cut(client, CutReason::kReset);
+      return self.on_wire_error(client);
     }
     // The client is waiting. What it sent before it left is read when the wait is over.
     client.hung_up = true;
@@ -121,11 +129,18 @@ void Clients::on_readable(Client& client) {
 
 size_t Clients::receive(Client& client, char* to, size_t most) {
   const ssize_t n = client.wire.read(to, most);
+  if (n > 0 && !client.heard) [[unlikely]] {
+    client.heard = true;
+    if (is_client_hello({to, static_cast<size_t>(n)})) {
+      refuse_tls(client, "it speaks TLS to a plain port: see listen.tls_cert_file");
+      return 0;
+    }
+  }
   if (n > 0) {
     note_received(client, static_cast<size_t>(n));
     return static_cast<size_t>(n);
   }
-  if (n != -EAGAIN) n == 0 ? on_eof(client) : cut(client, CutReason::kReset);
+  if (n != -EAGAIN) n == 0 ? on_eof(client) : on_wire_error(client);
   return 0;
 }
 
@@ -218,6 +233,17 @@ void Clients::close_if_done(Client& client) {
   if (done || client.close_after_flush) close_when_flushed(client);
 }
 
+void Clients::on_wire_error(Client& client) {
+  const TlsSession* const tls = client.wire.tls();
+  if (tls != nullptr && !tls->fault().empty()) return refuse_tls(client, tls->fault());
+  cut(client, CutReason::kReset);
+}
+
+void Clients::refuse_tls(Client& client, std::string_view reason) {
+  worker_.process().tls_refusals.add(client.wire.fd(), reason, worker_.now_ms());
+  cut(client, CutReason::kTls);
+}
+
 void Clients::cut(ClientRef ref, CutReason reason) {
   if (Client* const client = find(ref)) cut(*client, reason);
 }
@@ -288,6 +314,11 @@ void Clients::on_tick(uint64_t now_ms) {
 
 void Clients::cut_if_late(Client& client, uint64_t now_ms) {
   const Settings& settings = worker_.settings();
+  const TlsSession* const tls = client.wire.tls();
+  if (tls != nullptr && !tls->established() &&
+      now_ms / 1000 - client.created_s > kTlsHandshakeSecondsMax) {
+    return refuse_tls(client, "it did not finish the handshake in time");
+  }
   const uint32_t idle_s = settings.limits.client_idle_timeout_s;
   const bool idle = !client.pinned() && client.wait == Wait::kNone && client.inflight == 0;
   if (idle_s != 0 && idle && now_ms / 1000 - client.active_s > idle_s) {

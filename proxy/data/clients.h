@@ -18,6 +18,7 @@
 #include "proxy/base/metrics.h"
 #include "proxy/data/client.h"
 #include "proxy/data/unread.h"
+#include "proxy/net/handshake_queue.h"
 
 namespace azimuth {
 
@@ -106,6 +107,8 @@ class Clients {
   void go_on(Client& client);
   void set_reading(Client& client, bool reading);
   void update_watch(Client& client);
+  void refuse_tls(Client& client, std::string_view reason);
+  void on_wire_error(Client& client);
   void cut_if_late(Client& client, uint64_t now_ms);
 
   // clients_output.cpp
@@ -124,6 +127,7 @@ class Clients {
   std::vector<Client*> dirty_;
   BlockRef span_block_;  // holds every Client::span
   Unread unread_;
+  HandshakeQueue handshakes_;
   uint64_t drain_deadline_ms_ = 0;
 };
 

@@ -92,6 +92,11 @@ void Clients::flush(Client& client) {
     client.output->consume(static_cast<size_t>(n));
     unread_.on_taken(client);
   }
+  if (client.wire.backlog() != 0 && !client.want_write) [[unlikely]] {
+    if (client.wire.flush() != 0) return cut(client, CutReason::kReset);
+    client.want_write = client.wire.backlog() != 0;
+    update_watch(client);
+  }
   after_flush(client);
 }
 
@@ -99,7 +104,9 @@ void Clients::after_flush(Client& client) {
   const size_t left = client.output ? client.output->size() : 0;
   if (left == 0) {
     client.output.reset();
-    if (client.close_after_flush && client.inflight == 0) return cut(client, CutReason::kClosed);
+    if (client.close_after_flush && client.inflight == 0 && !client.want_write) {
+      return cut(client, CutReason::kClosed);
+    }
     if (client.unread == 0) [[likely]] {
       if (client.wait == Wait::kOutput) resume(client);
       return;

@@ -6,9 +6,8 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <memory>
 
-#include "proxy/net/wire.h"
+#include "proxy/net/polled_socket.h"
 #include "proxy/peer/link.h"
 
 namespace azimuth {
@@ -16,27 +15,28 @@ namespace azimuth {
 class Path {
  public:
   // Takes a socket that is connecting. `on_event` first reports that it is writable.
-  void open(uv_loop_t* loop, int fd, uv_poll_cb on_event, void* owner);
+  void open(uv_loop_t* loop, int fd, const TlsTarget& tls, uv_poll_cb on_event, void* owner);
   void open(Stream* stream) { stream_ = stream; }
   // The link has freed the stream.
   void on_stream_end() { stream_ = nullptr; }
   void close();
 
-  Wire* wire() const { return wire_.get(); }
+  Wire* wire() const { return socket_.wire(); }
   Stream* stream() const { return stream_; }
   // -1 unless payload may be spliced.
-  int splice_fd() const { return wire_ ? wire_->splice_fd() : -1; }
+  int splice_fd() const { return wire() ? wire()->splice_fd() : -1; }
 
-  // Returns the bytes taken, or -errno. After 0 the path is full() until on_writable().
+  // Returns the bytes taken, or -errno. After 0, or with a backlog, the path is full() until
+  // on_writable().
   ssize_t write(iovec* pieces, int count) {
     const ssize_t n =
-        wire_ ? wire_->write(pieces, count) : static_cast<ssize_t>(stream_->send(pieces, count));
-    if (n == 0) {
-      full_ = true;
-      update_watch();
-    }
+        wire() ? wire()->write(pieces, count) : static_cast<ssize_t>(stream_->send(pieces, count));
+    if (n == 0 || backlogged()) on_full();
     return n;
   }
+  // TLS holds bytes that write() has taken. flush() sends them, and returns 0 or -errno.
+  bool backlogged() const { return wire() != nullptr && wire()->backlog() != 0; }
+  int flush();
   bool full() const { return full_; }
   // The caller writes what it has and then calls update_watch(), which saves two system calls if
   // the path fills up again.
@@ -61,10 +61,11 @@ class Path {
   }
 
  private:
-  std::unique_ptr<Wire> wire_;
+  void on_full();
+
+  PolledSocket socket_;
   Stream* stream_ = nullptr;
   uv_poll_cb on_event_ = nullptr;
-  int watched_events_ = 0;
   bool full_ = false;
   bool paused_ = false;
   bool awaits_lease_ = false;

@@ -34,6 +34,7 @@ Peers::Peers(Worker& worker) : worker_(worker) {
 void Peers::apply_settings() {
   const Settings& settings = worker_.settings();
   if (!relays_ || !settings.redis) return;
+  relays_->set_tls(worker_.process().tls.target(settings.redis->address));
   relays_->set_login(settings.redis->username, settings.redis->password);
   // The kernel spreads other nodes' links over the workers, so each takes an equal share.
   const size_t workers = settings.node.workers;

@@ -15,6 +15,8 @@
 #include "proxy/base/lease.h"
 #include "proxy/base/scopes.h"
 #include "proxy/data/token.h"
+#include "proxy/net/tls_context.h"
+#include "proxy/net/tls_faults.h"
 #include "proxy/peer/links.h"
 #include "proxy/peer/relay.h"
 
@@ -31,6 +33,8 @@ struct Process {
   Applied applied;
   Scopes scopes;
   Tokens tokens;
+  TlsContexts tls;
+  TlsRefusalLog tls_refusals;
   std::optional<LinkSettings> link;  // none without a cluster
 
   // --- calls into the control thread

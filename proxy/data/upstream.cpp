@@ -2,7 +2,6 @@
 #include "proxy/data/upstream.h"
 
 #include <algorithm>
-#include <cstring>
 
 #include "proxy/data/worker.h"
 #include "session/own_command.h"
@@ -153,6 +152,9 @@ void Upstream::flush() {
   }
   if (hand_over_.held() && path_.stream() != nullptr && quiet()) leave_far_node();
   if (traits_.shared) ask_tag();
+  if (path_.backlogged() && !path_.full() && may_use_redis()) {
+    if (const int error = path_.flush(); error != 0) return on_socket_error(error);
+  }
   if (!ready() || path_.full()) return queue_.settle();
   if (path_.stream() != nullptr && path_.stream()->gone()) return;  // on_stream_end() follows
   if (queue_.sent() == path_.first_place()) {
@@ -173,7 +175,7 @@ void Upstream::write_up_to(uint64_t limit) {
     int count = queue_.fill(pieces, kIovecsMax);
     if (limit != RequestQueue::kNoFence) count = cut_to(pieces, count, limit - queue_.sent());
     const ssize_t n = path_.write(pieces, count);
-    if (n < 0) return on_socket_error(std::strerror(static_cast<int>(-n)));
+    if (n < 0) return on_socket_error(n);
     if (n == 0) break;
     worker_.metrics().upstream_bytes_out.add(static_cast<uint64_t>(n));
     queue_.took(static_cast<size_t>(n));

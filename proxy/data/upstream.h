@@ -260,7 +260,7 @@ class Upstream : private StreamUser {
   void on_stream_quorum(uint16_t replicas) override;
 
   static void on_poll(uv_poll_t* handle, int status, int events);
-  void on_socket_error(std::string_view why);
+  void on_socket_error(ssize_t error);
   void on_stream_open() override;
   void on_stream_writable() override;
   void on_stream_hold() override;

@@ -53,7 +53,8 @@ void Upstream::dial_near() {
   }
   tune(fd, worker_.settings().limits.tcp_keepalive_s);
   connector_.on_dialed(dial_deadline_ms(worker_));
-  path_.open(worker_.loop(), fd, on_poll, this);
+  const TlsTarget tls = worker_.process().tls.target(worker_.settings().redis->address);
+  path_.open(worker_.loop(), fd, tls, on_poll, this);
 }
 
 void Upstream::dial_far(const SocketAddress& address, const std::string& node, StreamKind kind,
@@ -67,14 +68,13 @@ void Upstream::dial_far(const SocketAddress& address, const std::string& node, S
 
 void Upstream::on_poll(uv_poll_t* handle, int status, int events) {
   auto& self = *static_cast<Upstream*>(handle->data);
-  const Wire* const wire = self.path_.wire();
+  Wire* const wire = self.path_.wire();
   const bool connecting = self.connector_.state() == Connector::State::kConnecting;
   if (status < 0 || connecting) [[unlikely]] {
-    // libuv reports every error as EBADF; the socket knows the real one.
-    const int error = connect_result(wire->fd());
-    if (error == 0 && status >= 0) return self.start_handshake();
+    const int error = wire->take_error(status);
+    if (error == 0) return self.start_handshake();
     if (connecting) self.worker_.metrics().upstream_connect_failures.add();
-    return self.on_socket_error(std::strerror(error != 0 ? -error : -status));
+    return self.on_socket_error(error);
   }
   if ((events & UV_READABLE) != 0) self.on_readable();
   if ((events & UV_WRITABLE) != 0 && self.path_.wire() == wire) self.on_writable();
@@ -82,10 +82,10 @@ void Upstream::on_poll(uv_poll_t* handle, int status, int events) {
 
 // A Redis that turns a connection away says why and closes, so the handshake meets a reset. The
 // reason is still in the socket then, and clients should hear it.
-void Upstream::on_socket_error(std::string_view why) {
+void Upstream::on_socket_error(ssize_t error) {
   const Wire* const wire = path_.wire();
   if (connector_.state() == Connector::State::kHandshake && wire->has_input()) on_readable();
-  if (path_.wire() == wire) lost(why, false);
+  if (path_.wire() == wire) lost(wire->describe(error), false);
 }
 
 void Upstream::on_machine_gone() {
@@ -157,7 +157,7 @@ void Upstream::start_handshake() {
 void Upstream::send_handshake(std::string request) {
   iovec piece{request.data(), request.size()};
   const ssize_t sent = path_.write(&piece, 1);
-  if (sent < 0) return on_socket_error(std::strerror(static_cast<int>(-sent)));
+  if (sent < 0) return on_socket_error(sent);
   // A fresh socket that cannot take a few hundred bytes is of no use.
   if (sent != static_cast<ssize_t>(request.size())) return lost("handshake not sent", false);
   path_.update_watch();

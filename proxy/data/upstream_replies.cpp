@@ -1,6 +1,4 @@
 // Replies: read from Redis, and taken where their fate says (redis/fate.h).
-#include <cstring>
-
 #include "proxy/base/log.h"
 #include "proxy/data/replies.h"
 #include "proxy/data/upstream.h"
@@ -19,7 +17,7 @@ void Upstream::on_readable() {
   const ReceiveBuffer::Space space = worker_.receive_buffer().space();
   const ssize_t n = path_.wire()->read(space.data, head_only ? kSmallReceiveBytes : space.size);
   if (n == -EAGAIN) return;
-  if (n <= 0) return lost(n == 0 ? "closed by redis" : std::strerror(static_cast<int>(-n)), false);
+  if (n <= 0) return lost(n == 0 ? "closed by redis" : path_.wire()->describe(n), false);
   worker_.receive_buffer().received(static_cast<size_t>(n));
   // The count must be looked up after WAIT's answer was read (base/quorum_count.h).
   if (quorum_.asking()) backend_.voters().count();

@@ -85,14 +85,14 @@ Group::~Group() { AZIMUTH_CHECK(closed()); }
 
 Outcome Group::open() { return messenger_.open(turns_.loop()); }
 
-void Group::start() {
+void Group::start(const TlsContexts& tls) {
   turns_.start({.round = [this](Instant now) { run_round(now); },
                 .next_wakeup = [this](Instant now) { return next_wakeup(now); },
                 .on_timer = [this] { on_tick(); }});
   messenger_.start([this](Instant now, std::string_view from, const Envelope& envelope) {
     on_envelope(now, from, envelope);
   });
-  start_redis();
+  start_redis(tls);
   gossip_.set_seeds(seeds_.addresses());
   turns_.run();
 }

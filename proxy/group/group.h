@@ -72,7 +72,7 @@ class Group {
 
   // Binds the UDP address. An error means that the node cannot start.
   Outcome open();
-  void start();
+  void start(const TlsContexts& tls);
   std::vector<PeerNode> peers() const { return living_peers(sight()); }
   // The tunnel port requested by `want_tunnel` is listening.
   void on_tunnel_port(std::uint64_t epoch, std::uint16_t port);
@@ -148,7 +148,7 @@ class Group {
   void offer_wishes(Instant now);
 
   // group_mail.cpp
-  void start_redis();
+  void start_redis(const TlsContexts& tls);
   void on_envelope(Instant now, std::string_view from, const Envelope& envelope);
   // Returns true if a turn should follow.
   bool on_message(Instant now, std::string_view from, const Envelope& envelope);

@@ -8,7 +8,7 @@ namespace azimuth {
 
 // --- the local Redis -----------------------------------------------------------------------------
 
-void Group::start_redis() {
+void Group::start_redis(const TlsContexts& tls) {
   RedisControl::Hooks hooks;
   hooks.on_facts = [this] { turns_.run(); };
   hooks.on_woken = [this] {
@@ -18,7 +18,7 @@ void Group::start_redis() {
     on_applied(replid, offset);
   };
   hooks.on_want_tunnel = hooks_.want_tunnel;
-  redis_.start(turns_.loop(), membership_.clients, *membership_.file, std::move(hooks));
+  redis_.start(turns_.loop(), membership_.clients, *membership_.file, tls, std::move(hooks));
 }
 
 // An offset means something in this epoch only if Redis follows this epoch's primary. Before it is

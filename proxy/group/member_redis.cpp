@@ -22,7 +22,7 @@ MemberRedis::MemberRedis(std::optional<RedisSettings> settings, const ClusterSet
       lease_(lease) {}
 
 void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateFile& state,
-                        RedisControl::Hooks hooks) {
+                        const TlsContexts& tls, RedisControl::Hooks hooks) {
   if (!settings_) return;
   hooks.on_event = [](const PilotOutbox::Event& event) {
     const LogLevel level = event.error                        ? LogLevel::kError
@@ -45,6 +45,7 @@ void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateF
   control_->set_backlog(backlog_);
   aof_mark_ = std::make_unique<AofMarkFile>(state);
   control_->set_aof_mark(aof_mark_->mark());
+  control_->set_tls(tls);
   control_->start();
   if (!is_loopback(settings_->address)) {
     log_warning("redis_not_local",

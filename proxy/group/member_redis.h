@@ -37,7 +37,7 @@ class MemberRedis {
   // `announced`. The hooks `on_event` and `may_ack` are supplied here. The AOF mark is kept beside
   // `state`, which must outlive this object.
   void start(uv_loop_t* loop, const Endpoint& announced, const StateFile& state,
-             RedisControl::Hooks hooks);
+             const TlsContexts& tls, RedisControl::Hooks hooks);
   // False before start(), and always on a node without a Redis.
   bool started() const { return control_ != nullptr; }
   // Requires started(), as do current_facts(), order() and on_tunnel_port().

@@ -8,6 +8,7 @@
 #include "conf/limits.h"
 #include "conf/result.h"
 #include "proxy/base/clock.h"
+#include "proxy/base/log.h"
 #include "session/own_command.h"
 
 namespace azimuth {
@@ -124,6 +125,19 @@ Tap::Hooks RedisControl::tap_hooks() {
     carry_out();
   };
   return hooks;
+}
+
+void RedisControl::set_tls(const TlsContexts& tls) {
+  tls_ = tls.target(settings_.address);
+  tap_.set_tls(tls_);
+  if (!tls.redis) return;
+  pilot_.set_tls_replication(tls.tunnel != nullptr);
+  if (tls.tunnel) return;
+  log_warning(
+      "tunnel_plain",
+      {{"reason",
+        "Redis replicates from a plain port on 127.0.0.1. For TLS there, redis.tls_cert_file must "
+        "be valid for servers too, and come from a CA in redis.tls_ca_file"}});
 }
 
 void RedisControl::start() {
@@ -269,7 +283,7 @@ void RedisControl::connect() {
 
 void RedisControl::connect_next_address() {
   address_ = candidates_.take();
-  const int rc = socket_.open(address_);
+  const int rc = socket_.open(address_, tls_);
   if (rc != 0) pilot_.on_disconnected(clock_now(), std::strerror(-rc), random_());
 }
 

@@ -64,6 +64,8 @@ class RedisControl {
   }
   void set_backlog(const BacklogRules& rules) { pilot_.set_backlog(rules); }
   void set_aof_mark(const std::optional<AofMark>& saved) { pilot_.set_aof_mark(saved); }
+  // Before start().
+  void set_tls(const TlsContexts& tls);
   void start();
   void on_primary(std::string_view replid, std::uint64_t offset) {
     pilot_.on_primary(replid, offset);
@@ -113,6 +115,7 @@ class RedisControl {
   SocketAddress address_;  // of this connection
 
   RedisSocket socket_;
+  TlsTarget tls_;
   Tap tap_;
   std::string tap_replid_;
   redisReader* reader_ = nullptr;

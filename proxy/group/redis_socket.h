@@ -1,9 +1,8 @@
-// A connection to the local Redis as bytes: made without blocking, written when the socket takes
+// A connection to a Redis as bytes: made without blocking, written when the socket takes
 // it, read in bounded bites.
 //
 // Invariants: on_lost comes once for each connection that was lost, and never after close(); no
-// hook is called from within open(), send() or close(). Owned by the control thread; freed after
-// the loop has run until closed().
+// hook is called from within open(), send() or close(). Owned by the control thread.
 #pragma once
 
 #include <uv.h>
@@ -12,6 +11,7 @@
 #include <string>
 #include <string_view>
 
+#include "proxy/net/polled_socket.h"
 #include "proxy/net/socket.h"
 
 namespace azimuth {
@@ -26,29 +26,34 @@ class RedisSocket {
   };
 
   RedisSocket(uv_loop_t* loop, Hooks hooks);
-  ~RedisSocket();
   RedisSocket(const RedisSocket&) = delete;
   RedisSocket& operator=(const RedisSocket&) = delete;
 
   // Closes what was open. The negative errno of a connect that fails at once; 0 otherwise.
-  int open(const SocketAddress& address);
+  int open(const SocketAddress& address, const TlsTarget& tls = {});
   // Written at once as far as the socket takes it, the rest when it does.
   void send(std::string_view bytes);
   void close();
-  bool closed() const { return handles_ == 0; }
+  bool closed() const { return !socket_.is_open(); }
+  bool connected() const { return connected_; }
+  // TCP has connected, and the TLS handshake has not ended.
+  bool handshaking() const;
+  // For socket options only; -1 while closed.
+  int fd() const { return socket_.fd(); }
+  // What ended the last connection that was lost: -errno, or 0 if Redis closed it.
+  int error() const { return error_; }
 
  private:
   void on_poll(int status, int events);
   void on_readable();
-  void flush();
+  ssize_t flush();
   void update_poll();
-  void lost(std::string_view reason);
+  void lost(ssize_t error);
 
   uv_loop_t* loop_;
   Hooks hooks_;
-  uv_poll_t* poll_ = nullptr;
-  int handles_ = 0;  // open or closing
-  int fd_ = -1;
+  PolledSocket socket_;
+  int error_ = 0;
   bool connected_ = false;
   std::string out_;
 };

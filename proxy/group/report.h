@@ -99,6 +99,13 @@ struct ProcessFacts {
   int64_t start_unix_time_s = 0;
 };
 
+// A certificate that this node presents to clients or to Redis.
+struct CertificateExpiry {
+  std::string use;  // "listen.N" or "redis"
+  std::string file;
+  int64_t ends_unix_s = 0;
+};
+
 struct NodeReport {
   std::string id, zone, region, version;
   std::string role;  // "primary", "replica", "witness", "sidecar"
@@ -113,6 +120,7 @@ struct NodeReport {
   uint64_t uptime_s = 0;
   std::vector<std::string> listen;  // endpoints as text
   std::optional<RedisFacts> redis;  // unset if this node has no Redis
+  std::vector<CertificateExpiry> certificates;
   std::vector<MemberStatus> members;
   std::optional<ClusterReport> cluster;
   ProcessFacts process;

@@ -103,7 +103,7 @@ void Tap::on_timer() {
 void Tap::connect() {
   if (address_.size == 0) return arm_timer(backoff_.next(hooks_.random()));
   phase_ = Phase::kConnecting;
-  if (const int rc = socket_.open(address_); rc != 0) end(std::strerror(-rc));
+  if (const int rc = socket_.open(address_, tls_); rc != 0) end(std::strerror(-rc));
 }
 
 void Tap::on_open() {

@@ -49,6 +49,7 @@ class Tap {
 
   // For the next connection.
   void set_target(const SocketAddress& address, std::string username, std::string password);
+  void set_tls(const TlsTarget& tls) { tls_ = tls; }
   // Where the stream is known to be, so that a partial sync will do; for the next connection.
   void set_lineage(std::string_view replid, std::uint64_t offset);
   void set_wanted(bool wanted);
@@ -91,6 +92,7 @@ class Tap {
   uv_loop_t* loop_;
   Hooks hooks_;
   RedisSocket socket_;
+  TlsTarget tls_;
   uv_timer_t* timer_ = nullptr;
   int handles_ = 0;
   bool closing_ = false;

@@ -3,7 +3,10 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include <cstring>
 #include <utility>
+
+#include "proxy/net/socket.h"
 
 namespace azimuth {
 
@@ -14,18 +17,21 @@ void Wire::open(uv_loop_t* loop, int fd, void* owner) {
 }
 
 void Wire::close(uv_close_cb closed) {
+  if (std::exchange(secure_, false)) TlsPoll::discard(std::unique_ptr<TlsPoll>(&tls_poll()));
   uv_close(reinterpret_cast<uv_handle_t*>(&poll_), closed);
   ::close(std::exchange(fd_, -1));
 }
 
 void Wire::discard(std::unique_ptr<Wire> wire) {
   Wire* const closing = wire.release();
-  closing->poll_.data = closing;
   closing->close([](uv_handle_t* handle) { delete static_cast<Wire*>(handle->data); });
+  closing->poll_.data = closing;
 }
 
 void Wire::watch(int events, uv_poll_cb on_event) {
-  if (events == 0) {
+  if (secure_) {
+    tls_poll().watch(events, on_event);
+  } else if (events == 0) {
     uv_poll_stop(&poll_);
   } else {
     uv_poll_start(&poll_, events, on_event);
@@ -33,13 +39,61 @@ void Wire::watch(int events, uv_poll_cb on_event) {
 }
 
 bool Wire::has_input() const {
+  if (secure_) return peek_tls() > 0;
   int waiting = 0;
   return ::ioctl(fd_, FIONREAD, &waiting) == 0 && waiting > 0;
 }
 
 bool Wire::at_end() const {
+  if (secure_) return peek_tls() == 0;
   char next = 0;
   return ::recv(fd_, &next, 1, MSG_PEEK) == 0;
+}
+
+// libuv reports every error as EBADF; the socket knows the real one.
+int Wire::take_error(int status) {
+  const int error = secure_ && tls()->error() != 0 ? tls()->error() : connect_result(fd_);
+  return error == 0 && status < 0 ? -ECONNRESET : error;
+}
+
+std::string Wire::describe(ssize_t error) const {
+  if (secure_) {
+    peek_tls();  // an alert in front of a reset says more than the reset
+    if (!tls()->fault().empty()) return "TLS: " + tls()->fault();
+  }
+  return std::strerror(static_cast<int>(-error));
+}
+
+// --- TLS ---------------------------------------------------------------------------------------
+
+void Wire::connect_tls(const TlsTarget& target) {
+  if (target.context) start_tls(TlsSession::Side::kClient, target, nullptr);
+}
+
+void Wire::accept_tls(std::shared_ptr<const TlsContext> context, HandshakeQueue* queue) {
+  if (context) start_tls(TlsSession::Side::kServer, {std::move(context), {}}, queue);
+}
+
+void Wire::start_tls(TlsSession::Side side, TlsTarget target, HandshakeQueue* queue) {
+  poll_.data = new TlsPoll(poll_, fd_, side, std::move(target), queue);
+  secure_ = true;
+}
+
+ssize_t Wire::read_tls(char* to, size_t most) {
+  const ssize_t n = tls_poll().session().read(to, most);
+  tls_poll().update();
+  return n;
+}
+
+ssize_t Wire::write_tls(std::string_view bytes) {
+  const iovec piece{const_cast<char*>(bytes.data()), bytes.size()};
+  return tls_poll().session().write({&piece, 1});
+}
+
+ssize_t Wire::peek_tls() const {
+  const ssize_t n = tls_poll().session().peek();
+  tls_poll().update();
+  return n;
 }
 
 }  // namespace azimuth

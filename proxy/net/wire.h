@@ -1,7 +1,8 @@
 // A connected socket that a loop watches: the transport under clients and connections to Redis.
 //
-// Every byte of theirs passes through read() and write(), or is spliced by splice_fd(). Encryption
-// therefore belongs here and nowhere else. Owned by one worker.
+// Every byte of theirs passes through read() and write(), or is spliced by splice_fd(). With TLS
+// the owner sees the same events and results, and has one more duty: see backlog(). Owned by one
+// thread.
 #pragma once
 
 #include <sys/socket.h>
@@ -11,7 +12,10 @@
 #include <cerrno>
 #include <cstddef>
 #include <memory>
+#include <string>
 #include <string_view>
+
+#include "proxy/net/tls_poll.h"
 
 namespace azimuth {
 
@@ -20,33 +24,53 @@ class Wire {
   // Takes over the non-blocking socket `fd`. Callbacks find `owner` in their handle's `data`. The
   // wire must not move until it is closed.
   void open(uv_loop_t* loop, int fd, void* owner);
+  // Both start TLS between open() and the first watch(), and do nothing without a context. No event
+  // is reported until the handshake has ended; the owner limits how long that may take.
+  void connect_tls(const TlsTarget& target);
+  void accept_tls(std::shared_ptr<const TlsContext> context, HandshakeQueue* queue);
+  // Null on a plain wire.
+  const TlsSession* tls() const { return secure_ ? &tls_poll().session() : nullptr; }
   // Closes the socket at once. The wire's memory must stay until `closed` is called.
   void close(uv_close_cb closed);
   // Closes a wire on the heap, and frees it when the loop has let go of it.
   static void discard(std::unique_ptr<Wire> wire);
   bool is_open() const { return fd_ >= 0; }
 
-  // Reports `events` (UV_READABLE, UV_WRITABLE, UV_DISCONNECT; 0: none) from now on.
+  // Reports `events` (UV_READABLE, UV_WRITABLE, UV_DISCONNECT; 0: none) from now on. The callback
+  // may use only `data` and `loop` of its handle.
   void watch(int events, uv_poll_cb on_event);
 
   // Returns the bytes read, 0 at the end of the input, -EAGAIN if none have come, or another
   // -errno.
   ssize_t read(char* to, size_t most) {
+    if (secure_) return read_tls(to, most);
     const ssize_t n = ::recv(fd_, to, most, 0);
     if (n >= 0) return n;
     return errno == EINTR ? -EAGAIN : -errno;
   }
   // Both return the bytes taken, 0 if there is no room, or -errno.
   ssize_t write(std::string_view bytes) {
+    if (secure_) return write_tls(bytes);
     return written(::send(fd_, bytes.data(), bytes.size(), MSG_NOSIGNAL));
   }
   ssize_t write(iovec* pieces, int count) {
+    if (secure_) return tls_poll().session().write({pieces, static_cast<size_t>(count)});
     if (count == 1) return write({static_cast<const char*>(pieces->iov_base), pieces->iov_len});
     msghdr message{};
     message.msg_iov = pieces;
     message.msg_iovlen = static_cast<size_t>(count);
     return written(::sendmsg(fd_, &message, MSG_NOSIGNAL));
   }
+  // Encrypted bytes that write() has taken and the socket has not; about 64 KiB at most. They count
+  // as sent, but leave only with the next write() or flush(), so the owner waits for UV_WRITABLE.
+  size_t backlog() const { return secure_ ? tls()->backlog() : 0; }
+  // Sends as much of the backlog as fits. Returns 0 or -errno.
+  int flush() { return secure_ ? tls_poll().session().flush() : 0; }
+
+  // The result of connecting, or the cause of an event with a negative `status`: 0 or -errno.
+  int take_error(int status);
+  // A phrase for the log about `error`, an -errno that this wire has returned.
+  std::string describe(ssize_t error) const;
 
   // Whether read() would return bytes, or the end of the input. Neither consumes anything.
   bool has_input() const;
@@ -55,7 +79,7 @@ class Wire {
   // For addresses and socket options only.
   int fd() const { return fd_; }
   // The descriptor that payload may be spliced from and to; -1 if it may not.
-  int splice_fd() const { return fd_; }
+  int splice_fd() const { return secure_ ? -1 : fd_; }
 
  private:
   static ssize_t written(ssize_t n) {
@@ -63,8 +87,16 @@ class Wire {
     return errno == EAGAIN || errno == EINTR ? 0 : -errno;
   }
 
+  // Kept in the handle, because a pointer of its own would make every plain client larger.
+  TlsPoll& tls_poll() const { return *static_cast<TlsPoll*>(poll_.data); }
+  void start_tls(TlsSession::Side side, TlsTarget target, HandshakeQueue* queue);
+  ssize_t read_tls(char* to, size_t most);
+  ssize_t write_tls(std::string_view bytes);
+  ssize_t peek_tls() const;
+
   uv_poll_t poll_{};
   int fd_ = -1;
+  bool secure_ = false;
 };
 
 }  // namespace azimuth

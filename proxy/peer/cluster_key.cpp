@@ -16,7 +16,7 @@
 #include <optional>
 
 #include "conf/plain_text.h"
-#include "proxy/peer/owned_fd.h"
+#include "proxy/net/owned_fd.h"
 
 namespace azimuth {
 namespace {

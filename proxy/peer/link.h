@@ -26,12 +26,12 @@
 #include <vector>
 
 #include "proxy/base/buffer.h"
+#include "proxy/net/polled_socket.h"
 #include "proxy/peer/frame.h"
 #include "proxy/peer/frame_writer.h"
 #include "proxy/peer/link_packing.h"
 #include "proxy/peer/link_timeouts.h"
 #include "proxy/peer/link_traffic.h"
-#include "proxy/peer/polled_socket.h"
 #include "proxy/peer/primary_news.h"
 #include "proxy/peer/tls.h"
 

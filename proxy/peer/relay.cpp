@@ -30,7 +30,7 @@ class Relays::Relay final : public Pipe {
     sync_->set_follows(epoch == owner_.fed_epoch_);
   }
 
-  void begin(int fd) { attach(fd, true); }
+  void begin(int fd) { attach_connecting(fd, owner_.tls_); }
   bool go_on() {
     const bool may = may_read();
     if (may) look_again();

@@ -50,6 +50,7 @@ class Relays final : public StreamHost {
   ~Relays() override;
 
   void set_redis(const SocketAddress& redis) { redis_ = redis; }
+  void set_tls(TlsTarget tls) { tls_ = std::move(tls); }
   // This node's own, for the question who it is.
   void set_login(std::string_view username, std::string_view password);
   // The epoch that this node leads or led last: tunnels of no other are let in. 0: none.
@@ -108,6 +109,7 @@ class Relays final : public StreamHost {
   LinkMetrics& metrics_;
   const Lease& lease_;
   SocketAddress redis_;
+  TlsTarget tls_;
   std::string username_, password_;
   std::vector<char> scratch_;
   std::uint64_t tunnel_epoch_ = 0;

@@ -1,8 +1,5 @@
 #include "proxy/peer/relay_pipe.h"
 
-#include <sys/socket.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <cerrno>
 #include <utility>
@@ -11,15 +8,20 @@
 #include "proxy/net/socket.h"
 
 namespace azimuth {
-Pipe::~Pipe() { close_socket(); }
 
-void Pipe::attach(int fd, bool connecting) {
-  fd_ = fd;
-  tune(fd_, 0);
-  connecting_ = connecting;
-  poll_ = new uv_poll_t;
-  poll_->data = this;
-  uv_poll_init(loop_, poll_, fd_);
+void Pipe::attach_connecting(int fd, const TlsTarget& tls) {
+  tune(fd, 0);
+  connecting_ = true;
+  socket_.open(loop_, fd, this);
+  socket_->connect_tls(tls);
+  update_poll();
+}
+
+void Pipe::attach_accepted(int fd, std::shared_ptr<const TlsContext> tls) {
+  tune(fd, 0);
+  connecting_ = tls != nullptr;
+  socket_.open(loop_, fd, this);
+  socket_->accept_tls(std::move(tls), nullptr);
   update_poll();
 }
 
@@ -60,22 +62,19 @@ void Pipe::pause_when_full() {
 
 void Pipe::flush() {
   if (finished_ || connecting_ || asking_ || want_write_ || broken_) return;
-  while (!queue_.empty()) {
+  while (!queue_.empty() || socket_->backlog() != 0) {
     iovec pieces[kIovecsMax];
-    msghdr message{};
-    message.msg_iov = pieces;
-    message.msg_iovlen = static_cast<std::size_t>(queue_.fill(pieces, kIovecsMax));
+    const int count = queue_.fill(pieces, kIovecsMax);
     if (!may_write()) return finish(StreamEnd::kRefused);
-    const ssize_t n = ::sendmsg(fd_, &message, MSG_NOSIGNAL);
+    const ssize_t n = count != 0 ? socket_->write(pieces, count) : socket_->flush();
     if (n < 0) {
-      if (errno == EINTR) continue;
-      if (errno == EAGAIN || errno == EWOULDBLOCK) {
-        want_write_ = true;
-        queue_.settle();
-      } else {
-        broken_ = true;  // what the other side has still said is read first; then its end
-        queue_.consume(queue_.size());
-      }
+      broken_ = true;  // what the other side has still said is read first; then its end
+      queue_.consume(queue_.size());
+      break;
+    }
+    if (n == 0) {
+      want_write_ = count != 0 || socket_->backlog() != 0;
+      queue_.settle();
       break;
     }
     written_ += static_cast<std::uint64_t>(n);
@@ -99,8 +98,10 @@ void Pipe::on_stream_end(StreamEnd, std::uint64_t) {
 void Pipe::on_poll(uv_poll_t* handle, int status, int events) {
   auto* self = static_cast<Pipe*>(handle->data);
   if (self->connecting_) {
-    const int known = connect_result(self->fd_);
-    if (known != 0 || status < 0) return self->finish(StreamEnd::kRefused);
+    if (self->socket_->take_error(status) != 0) {
+      self->on_not_connected(*self->socket_.wire());
+      return self->finish(StreamEnd::kRefused);
+    }
     self->connecting_ = false;
     self->on_connected();
     if (self->finished_) return;
@@ -118,8 +119,10 @@ void Pipe::on_poll(uv_poll_t* handle, int status, int events) {
 void Pipe::ask(std::string_view request) {
   asking_ = true;
   // A fresh socket takes a few hundred bytes at once.
-  const ssize_t n = ::send(fd_, request.data(), request.size(), MSG_NOSIGNAL);
-  if (n != static_cast<ssize_t>(request.size())) finish(StreamEnd::kRefused);
+  const ssize_t n = finished_ ? 0 : socket_->write(request);
+  if (n != static_cast<ssize_t>(request.size()) || socket_->backlog() != 0) {
+    finish(StreamEnd::kRefused);
+  }
 }
 
 void Pipe::let_pass() {
@@ -130,8 +133,8 @@ void Pipe::let_pass() {
 void Pipe::on_readable() {
   if (stream_ == nullptr) return;
   if (asking_) {
-    const ssize_t n = ::recv(fd_, scratch_.data(), scratch_.size(), 0);
-    if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR)) return;
+    const ssize_t n = socket_->read(scratch_.data(), scratch_.size());
+    if (n == -EAGAIN) return;
     if (n <= 0) return finish(StreamEnd::kRefused);
     return on_answer({scratch_.data(), static_cast<std::size_t>(n)});
   }
@@ -146,11 +149,9 @@ void Pipe::on_readable() {
     stream_->await_room();
     return update_poll();
   }
-  const ssize_t n = ::recv(fd_, scratch_.data(), room, 0);
-  if (n <= 0) {
-    if (n < 0 && (errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR)) return;
-    return finish(StreamEnd::kDone);
-  }
+  const ssize_t n = socket_->read(scratch_.data(), room);
+  if (n == -EAGAIN) return;
+  if (n <= 0) return finish(StreamEnd::kDone);
   const std::string_view bytes(scratch_.data(), static_cast<std::size_t>(n));
   on_socket_bytes(bytes);
   if (finished_) return;
@@ -173,7 +174,7 @@ void Pipe::look_again() {
 void Pipe::read_last_words() {
   while (stream_ != nullptr && may_read()) {
     const std::size_t room = std::min(stream_->room(), scratch_.size());
-    const ssize_t n = room == 0 ? 0 : ::recv(fd_, scratch_.data(), room, MSG_DONTWAIT);
+    const ssize_t n = room == 0 ? 0 : socket_->read(scratch_.data(), room);
     if (n <= 0) return;
     pass_on({scratch_.data(), static_cast<std::size_t>(n)});
   }
@@ -190,30 +191,15 @@ void Pipe::finish(StreamEnd end) {
   if (finished_) return;
   finished_ = true;
   if (end == StreamEnd::kRefused && !connecting_ && !asking_) read_last_words();
-  close_socket();
+  socket_.close();
   if (stream_ != nullptr) std::exchange(stream_, nullptr)->end(end, written_);
   on_finished();
 }
 
 void Pipe::update_poll() {
-  if (poll_ == nullptr) return;
   const bool read = !connecting_ && stream_ != nullptr && !stream_full_ && !kept_back_;
   const int events = (read ? UV_READABLE : 0) | (connecting_ || want_write_ ? UV_WRITABLE : 0);
-  if (events == poll_events_) return;
-  poll_events_ = events;
-  if (events == 0) {
-    uv_poll_stop(poll_);
-  } else {
-    uv_poll_start(poll_, events, on_poll);
-  }
-}
-
-void Pipe::close_socket() {
-  if (poll_ != nullptr) {
-    uv_close(reinterpret_cast<uv_handle_t*>(std::exchange(poll_, nullptr)),
-             [](uv_handle_t* handle) { delete reinterpret_cast<uv_poll_t*>(handle); });
-  }
-  if (fd_ >= 0) ::close(std::exchange(fd_, -1));
+  socket_.watch(events, on_poll);
 }
 
 }  // namespace azimuth

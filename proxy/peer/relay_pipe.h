@@ -11,11 +11,13 @@
 #include <uv.h>
 
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "proxy/base/buffer.h"
+#include "proxy/net/polled_socket.h"
 #include "proxy/peer/link.h"
 
 namespace azimuth {
@@ -24,7 +26,6 @@ class Pipe : public StreamUser {
  public:
   Pipe(const Pipe&) = delete;
   Pipe& operator=(const Pipe&) = delete;
-  ~Pipe() override;
 
   // Writes what waits for the socket.
   void flush();
@@ -40,14 +41,15 @@ class Pipe : public StreamUser {
   Pipe(uv_loop_t* loop, std::vector<char>& scratch) : loop_(loop), scratch_(scratch) {}
 
   // The socket is the pipe's from now on. It is read when there is a stream, too.
-  void attach(int fd, bool connecting);
+  void attach_connecting(int fd, const TlsTarget& tls);
+  void attach_accepted(int fd, std::shared_ptr<const TlsContext> tls);
   void join(Stream& stream);
   void queue(const BlockRef& block, std::string_view bytes);
   void queue_copy(std::string_view bytes);
   Stream* stream() const { return stream_; }
   bool connecting() const { return connecting_; }
   // What is being written may have come to a halt in the middle of a word.
-  bool midway() const { return !connecting_ && !queue_.empty(); }
+  bool midway() const { return !connecting_ && (!queue_.empty() || want_write_); }
 
   // Whether bytes may go to the socket at this moment; if not, the pipe is finished as refused. And
   // whether they may be taken from it; if not, they wait there for look_again().
@@ -58,6 +60,7 @@ class Pipe : public StreamUser {
   // Bytes from the socket, on their way into the stream.
   virtual void on_socket_bytes(std::string_view) {}
   virtual void on_connected() {}
+  virtual void on_not_connected(const Wire&) {}
   // A question of our own, in front of all that passes; its answer goes to on_answer() instead of
   // the stream, until let_pass(). Right after the socket has connected.
   void ask(std::string_view request);
@@ -74,16 +77,13 @@ class Pipe : public StreamUser {
   void read_last_words();
   void pass_on(std::string_view bytes);
   void update_poll();
-  void close_socket();
   void pause_when_full();
   std::size_t window() const;
 
   uv_loop_t* loop_;
   std::vector<char>& scratch_;
   Stream* stream_ = nullptr;
-  uv_poll_t* poll_ = nullptr;
-  int fd_ = -1;
-  int poll_events_ = 0;
+  PolledSocket socket_;
   bool connecting_ = false;
   bool asking_ = false;
   bool want_write_ = false;

@@ -18,20 +18,10 @@
 #include <string>
 #include <string_view>
 
+#include "proxy/net/openssl.h"
 #include "proxy/peer/tls.h"
 
 namespace azimuth {
-
-template <auto free_function>
-struct Free {
-  template <class T>
-  void operator()(T* object) const {
-    free_function(object);
-  }
-};
-using Ssl = std::unique_ptr<SSL, Free<SSL_free>>;
-using SslContext = std::unique_ptr<SSL_CTX, Free<SSL_CTX_free>>;
-using BioMethod = std::unique_ptr<BIO_METHOD, Free<BIO_meth_free>>;
 
 // What all links have in common: TLS 1.3 alone, one cipher, no tickets.
 SslContext make_tls_context();

@@ -1,7 +1,5 @@
 #include "proxy/peer/tunnel.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <cstring>
 #include <utility>
@@ -24,7 +22,7 @@ class TunnelListener::Tunnel final : public Pipe {
  public:
   Tunnel(TunnelListener& port, int fd) : Pipe(port.links_.loop(), port.scratch_), port_(port) {
     sync_.connection = port_.epoch_ << 24U | (++port_.accepted_ & 0xffffffU);
-    attach(fd, false);
+    attach_accepted(fd, port_.tls_);
   }
 
   bool begun() const { return gate_ != nullptr; }
@@ -83,6 +81,11 @@ class TunnelListener::Tunnel final : public Pipe {
  private:
   bool may_write() override { return !port_.cut_; }
   bool may_read() override { return true; }
+  void on_not_connected(const Wire& wire) override {
+    const std::string& fault = wire.tls()->fault();
+    if (fault.empty()) return;
+    port_.tls_refusals_.add(wire.fd(), "at the replication port, " + fault, port_.links_.now_ms());
+  }
   void on_socket_bytes(std::string_view bytes) override {
     // REDIS: while it loads a copy it sends empty lines, and then REPLCONF ACK.
     if (awaits_ack_ && bytes.find('*') != std::string_view::npos) {
@@ -178,19 +181,17 @@ TunnelListener::TunnelListener(Links& links, std::uint64_t epoch, std::string an
 
 TunnelListener::~TunnelListener() { cut(); }
 
-Result<std::uint16_t> TunnelListener::open() {
+Result<std::uint16_t> TunnelListener::open(std::shared_ptr<const TlsContext> tls) {
   const SocketAddress any = *numeric_address(tcp_endpoint("127.0.0.1", 0));
   const int fd = listen_on(any, 0);
   if (fd < 0) {
     return make_error(ErrorCode::kSystem, Fault::kSelf,
                       std::string("a tunnel's port on 127.0.0.1: ") + std::strerror(-fd));
   }
-  fd_ = fd;
-  port_ = parse_endpoint(local_text(fd_))->port;
-  poll_ = new uv_poll_t;
-  poll_->data = this;
-  uv_poll_init(links_.loop(), poll_, fd_);
-  uv_poll_start(poll_, UV_READABLE, on_accept);
+  tls_ = std::move(tls);
+  port_ = parse_endpoint(local_text(fd))->port;
+  socket_.open(links_.loop(), fd, this);
+  accept_again();
   retry_timer_ = new uv_timer_t;
   retry_timer_->data = this;
   uv_timer_init(links_.loop(), retry_timer_);
@@ -199,10 +200,10 @@ Result<std::uint16_t> TunnelListener::open() {
 
 void TunnelListener::on_accept(uv_poll_t* handle, int, int) {
   auto* self = static_cast<TunnelListener*>(handle->data);
-  const int fd = accept_from(self->fd_);
+  const int fd = accept_from(self->socket_.fd());
   const bool passes = fd == -EAGAIN || fd == -EWOULDBLOCK || fd == -EINTR || fd == -ECONNABORTED;
   // Out of descriptors: accept_again() instead of a busy loop.
-  if (fd < 0 && !passes) uv_poll_stop(self->poll_);
+  if (fd < 0 && !passes) self->socket_.watch(0, on_accept);
   if (fd < 0) return;
   // Redis has one; an older one that is still here is one that Redis has given up.
   self->buried_.clear();
@@ -231,10 +232,7 @@ void TunnelListener::begin_all() {
       static_cast<std::uint64_t>(wait.ms), 0);
 }
 
-void TunnelListener::accept_again() {
-  if (poll_ == nullptr || uv_is_active(reinterpret_cast<uv_handle_t*>(poll_)) != 0) return;
-  uv_poll_start(poll_, UV_READABLE, on_accept);
-}
+void TunnelListener::accept_again() { socket_.watch(UV_READABLE, on_accept); }
 
 void TunnelListener::set_source(const SocketAddress& address, std::string_view node,
                                 std::string_view replid) {
@@ -262,15 +260,8 @@ void TunnelListener::end_all() {
 void TunnelListener::cut() {
   if (cut_) return;
   cut_ = true;
-  if (poll_ != nullptr) {
-    uv_close(reinterpret_cast<uv_handle_t*>(std::exchange(poll_, nullptr)),
-             [](uv_handle_t* closed) { delete reinterpret_cast<uv_poll_t*>(closed); });
-  }
-  if (retry_timer_ != nullptr) {
-    uv_close(reinterpret_cast<uv_handle_t*>(std::exchange(retry_timer_, nullptr)),
-             [](uv_handle_t* closed) { delete reinterpret_cast<uv_timer_t*>(closed); });
-  }
-  if (fd_ >= 0) ::close(std::exchange(fd_, -1));
+  socket_.close();
+  close_and_free(retry_timer_);
   end_all();
 }
 

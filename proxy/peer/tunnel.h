@@ -22,7 +22,9 @@
 #include "conf/result.h"
 #include "health/copy_retry.h"
 #include "health/server_release.h"
+#include "proxy/net/polled_socket.h"
 #include "proxy/net/socket.h"
+#include "proxy/net/tls_faults.h"
 #include "proxy/peer/links.h"
 #include "proxy/peer/relay_sync.h"
 
@@ -43,8 +45,8 @@ class TunnelListener {
   TunnelListener(const TunnelListener&) = delete;
   TunnelListener& operator=(const TunnelListener&) = delete;
 
-  // The port, chosen by the kernel.
-  Result<std::uint16_t> open();
+  // The port, chosen by the kernel. With `tls` it speaks only TLS.
+  Result<std::uint16_t> open(std::shared_ptr<const TlsContext> tls = nullptr);
   // Where the source is, and the lineage that may be copied from it. May be called again: when its
   // address changes, connections that exist stay on their streams; when it is another node, they
   // end, and Redis dials again at once, to go on there.
@@ -77,8 +79,9 @@ class TunnelListener {
   std::uint64_t accepted_ = 0;
   bool cut_ = false;
   std::uint16_t port_ = 0;
-  int fd_ = -1;
-  uv_poll_t* poll_ = nullptr;
+  PolledSocket socket_;
+  std::shared_ptr<const TlsContext> tls_;
+  TlsRefusalLog tls_refusals_;
   CopyRetry retry_;
   uv_timer_t* retry_timer_ = nullptr;
   std::mt19937_64 random_{std::random_device{}()};

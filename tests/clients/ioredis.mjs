@@ -1,9 +1,9 @@
 // ioredis against HOST PORT: prints a transcript that must be the same on redis-server and behind azimuth.
 import Redis from 'ioredis';
-import { host, note, play, port, settle, until } from './transcript.mjs';
+import { host, note, play, port, settle, tls, until } from './transcript.mjs';
 
 const open = (options = {}) => {
-  const client = new Redis({ host, port, maxRetriesPerRequest: 5, ...options });
+  const client = new Redis({ host, port, tls, maxRetriesPerRequest: 5, ...options });
   client.on('error', () => {});
   return client;
 };

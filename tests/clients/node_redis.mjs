@@ -1,9 +1,11 @@
 // node-redis against HOST PORT, in RESP2 and RESP3: prints a transcript as ioredis.mjs does.
 import { createClient, createClientPool, defineScript, WatchError } from 'redis';
-import { host, note, play, port, settle, until } from './transcript.mjs';
+import { host, note, play, port, settle, tls, until } from './transcript.mjs';
+
+const socket = { host, port, ...(tls && { tls: true, ...tls }) };
 
 async function open(options = {}) {
-  const client = createClient({ socket: { host, port }, unstableResp3: true, ...options });
+  const client = createClient({ socket, unstableResp3: true, ...options });
   client.on('error', () => {});
   return client.connect();
 }
@@ -93,7 +95,7 @@ for (const RESP of [2, 3]) {
       await redis.zAdd('zqueue', { score: 2, value: 'm' });
       note('bzpopmin', await scored);
       waiting.destroy();
-      const pool = await createClientPool({ socket: { host, port }, RESP }, { minimum: 2, maximum: 5 }).connect();
+      const pool = await createClientPool({ socket, RESP }, { minimum: 2, maximum: 5 }).connect();
       note('pool', (await Promise.all([...Array(50).keys()].map((n) => pool.echo('p' + n)))).length);
       note('pool blocks', await Promise.all([pool.blPop('pq', 0), redis.rPush('pq', 'x')]));
       pool.destroy();
@@ -128,7 +130,7 @@ for (const RESP of [2, 3]) {
       const user = await open({ RESP, username: 'node', password: 'secret', database: 3, name: 'as-user' });
       note('whoami', [await user.aclWhoAmI(), await user.clientGetName(), await user.set('node:k', '1')]);
       note('refused', [await settle(user.get('other')), await settle(user.flushAll())]);
-      note('wrong', await settle(open({ RESP, username: 'node', password: 'bad', socket: { host, port, reconnectStrategy: false } })));
+      note('wrong', await settle(open({ RESP, username: 'node', password: 'bad', socket: { ...socket, reconnectStrategy: false } })));
       note('deluser', await redis.aclDelUser('node'));
       await until(async () => (await settle(user.ping())) !== 'PONG' || !user.isReady, 'the user is cut');
       user.destroy();

@@ -1,6 +1,10 @@
 // What both scripts share: a transcript on standard output, one line a fact, equal for equal servers.
+import { readFileSync } from 'node:fs';
 
 export const [host, port] = [process.argv[2], Number(process.argv[3])];
+// For TLS, the files of a certificate, its key and the CA follow.
+const [cert, key, ca] = process.argv.slice(4).filter((word) => /\.(crt|key)$/.test(word)).map((file) => readFileSync(file));
+export const tls = ca && { cert, key, ca };
 
 function plain(value) {
   if (Buffer.isBuffer(value)) return 'buffer:' + value.toString('hex').slice(0, 80) + ':' + value.length;

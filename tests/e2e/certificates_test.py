@@ -1,39 +1,26 @@
 """Links between nodes by certificates: who is let in, new files by SIGHUP, from the key alone to certificates."""
 import os
 import re
+import shutil
 import subprocess
-import tempfile
 
 import harness
+import pki
 from cluster import Cluster
 from harness import only_azimuth, wait_until
 from node import hang_up
 
 
-class Authority:
-    """A CA of the test's own, by the openssl command."""
-
+class Authority(pki.Authority):
     def __init__(self, name):
-        self.dir = tempfile.mkdtemp(prefix=f"ca-{name}-", dir=harness.directory())
-        self.file = os.path.join(self.dir, "ca.crt")
-        self.key = os.path.join(self.dir, "ca.key")
-        self.request(self.file, self.key, name, 90, "basicConstraints=critical,CA:TRUE")
-
-    @staticmethod
-    def request(certificate, key, name, days, *extensions, more=()):
-        command = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                   "-subj", f"/CN={name}", "-days", str(days), "-keyout", key, "-out", certificate, *more]
-        for each in extensions:
-            command += ["-addext", each]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=60)
-        assert done.returncode == 0, done.stderr
-        os.chmod(key, 0o600)
+        super().__init__(harness.directory(), name)
 
     def give(self, node, days=90, trusts=None):
         """Puts a certificate, its key and the CAs that it trusts beside the node's settings, and names them there."""
         files = {name: os.path.join(node.dir, name) for name in ("node.crt", "node.key", "ca.crt")}
-        self.request(files["node.crt"], files["node.key"], node.id, days, "basicConstraints=critical,CA:FALSE",
-                     "extendedKeyUsage=serverAuth,clientAuth", more=("-CA", self.file, "-CAkey", self.key))
+        issued = self.issue(node.id, days)
+        shutil.copy(issued.cert, files["node.crt"])
+        shutil.copy(issued.key, files["node.key"])
         with open(files["ca.crt"], "w") as file:
             for each in trusts or [self]:
                 with open(each.file) as ca:

@@ -32,6 +32,9 @@ class Player:
         self.redis = self.open()
 
     def open(self, **options):
+        if harness.tls:
+            options.update(connection_class=redis.SSLConnection, ssl_ca_certs=harness.tls.ca,
+                           ssl_certfile=harness.tls.cert, ssl_keyfile=harness.tls.key)
         pool = redis.ConnectionPool(
             host=self.address[0], port=self.address[1], parser_class=self.parser, socket_timeout=30, **options
         )

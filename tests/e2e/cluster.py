@@ -69,9 +69,10 @@ class ClusterNode:
 
     def start(self, wait=True):
         self.write()
+        tls = harness.tls_options(self.redis, self.listen_port)
         for _ in range(200):  # the kernel may still hold the ports of one that was killed
             with open(self.log_name, "ab") as log:
-                self.process = spawn([self.cluster.stage.binary, "run", "--config", self.file], log,
+                self.process = spawn([self.cluster.stage.binary, "run", "--config", self.file, *tls], log,
                                      stdout=subprocess.PIPE)
             if not wait:
                 return self

@@ -2,6 +2,7 @@
 
 A test is a function marked @test that takes a Stage. `--azimuth direct` leaves azimuth out: the
 same test then talks to redis-server itself, which proves the test before it judges azimuth.
+`--tls` puts TLS on both sides of azimuth.
 
 Everything started here is on loopback, dies with the test program even when that is killed
 (PR_SET_PDEATHSIG: start processes from the main thread), and lives in one temporary directory
@@ -25,7 +26,8 @@ import threading
 import time
 import traceback
 
-from resp import Client, Closed
+import pki
+from resp import TLS_PORTS, Client, Closed
 
 SKIP = 77
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -37,6 +39,7 @@ SANITIZER = re.compile(
 
 _live = []  # processes to kill at exit, newest last
 _directory = None
+tls = None  # with --tls: the pki.Identity of all servers and clients
 
 
 def directory():
@@ -60,6 +63,22 @@ def _clean_up():
 
 
 atexit.register(_clean_up)
+
+
+def use_tls():
+    """Servers that are made from here on listen by TLS only, except on UNIX sockets."""
+    global tls
+    tls = tls or pki.Authority(directory()).issue()
+
+
+def tls_options(redis, port=None):
+    """Options of `azimuth run`: TLS towards `redis` if that speaks it, and with --tls for the first listener."""
+    identity = getattr(redis, "azimuth_identity", None)
+    settings = ["redis." + each for each in identity.redis_settings()] if identity else []
+    if tls and port:
+        TLS_PORTS[port] = tls.client_context()
+        settings += ["listen.0." + each for each in tls.listen_settings()]
+    return [word for each in settings for word in ("--set", each)]
 
 
 def server_folder(server):
@@ -226,7 +245,9 @@ class RedisServer:
 
     program = "redis-server"  # another one's path, for one that is upgraded
 
-    def __init__(self, *options, host="127.0.0.1", unix=False, start=True):
+    def __init__(self, *options, host="127.0.0.1", unix=False, start=True, identity=None):
+        """With an `identity` it listens by TLS only. Azimuth presents `azimuth_identity`, at first the same."""
+        self.identity = self.azimuth_identity = None if unix else identity or tls
         self.options = list(options)
         if "--enable-debug-command" in options and not server_has(redis=(7, 0)):  # DEBUG was open to all
             at = options.index("--enable-debug-command")
@@ -262,10 +283,13 @@ class RedisServer:
             "--daemonize",
             "no",
             "--port",
-            "0" if self.unix else str(self.port),
+            "0" if self.unix or self.identity else str(self.port),
         ]
         if self.unix:
             argv += ["--unixsocket", self.unix]
+        if self.identity:
+            TLS_PORTS.setdefault(self.port, self.identity.client_context())
+            argv += ["--tls-port", str(self.port), *self.identity.server_options()]
         return argv + self.options
 
     def start(self, wait=True, retries=20):
@@ -374,6 +398,7 @@ class Azimuth:
             argv += ["--listen", listen, "--redis", self.redis.endpoint]
             if workers:
                 argv += ["--workers", str(workers)]
+        argv += tls_options(self.redis, None if config or listen.startswith("unix:") else self._address[1])
         if admin:
             self.admin_port = free_port()
             settings = settings + [f'admin.address="127.0.0.1:{self.admin_port}"']
@@ -530,6 +555,7 @@ def parse_options(description, add=None):
     parser.add_argument("--azimuth", required=True, help="path of the binary, or 'direct'")
     parser.add_argument("--server", default=os.environ.get("AZIMUTH_TEST_SERVER"),
                         help="instead of the machine's redis-server: a name of tests/servers.sh, or a path")
+    parser.add_argument("--tls", action="store_true", help="TLS towards clients and towards Redis")
     parser.add_argument("--seed", type=int, default=None)
     parser.add_argument("--workers", type=int, default=0)
     parser.add_argument("--only", default="", help="run tests whose name holds this")
@@ -538,6 +564,8 @@ def parse_options(description, add=None):
     options = parser.parse_args()
     if options.server:
         use_server(options.server)
+    if options.tls:
+        use_tls()
     if options.seed is None:
         options.seed = int.from_bytes(os.urandom(4), "big")
     return options
@@ -577,6 +605,7 @@ def run(description, add=None):
     version = ".".join(str(part) for part in version)
     print(f"{program}: azimuth={options.azimuth} server={kind}-{version} seed={options.seed}", flush=True)
     with_server = f" --server {options.server}" if options.server else ""
+    with_server += " --tls" if options.tls else ""
     passed, failed = 0, []
     for function in _tests:
         name = function.__name__

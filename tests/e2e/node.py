@@ -45,6 +45,7 @@ class Node:
         self.listen = listen
         self.admin = admin
         self.write(text)
+        extra = [*harness.tls_options(redis), *extra]
         self.log_name = os.path.join(self.dir, "log")
         with open(self.log_name, "ab") as log:
             self.process = spawn([stage.binary, "run", "--config", self.file, *extra], log,

@@ -11,7 +11,7 @@ import node_modules
 
 def transcript(directory, script, address):
     done = subprocess.run(
-        ["node", script, address[0], str(address[1])],
+        ["node", script, address[0], str(address[1]), *(harness.tls or ())],
         cwd=directory,
         capture_output=True,
         timeout=180,

@@ -1,13 +1,15 @@
-// A socket together with the libuv handle that polls it.
+// A Wire on the heap, for owners that reconnect or that are freed right after they close.
 //
-// Invariants: the two are opened and closed together, and no callback comes after close(). libuv
-// is only called when the watched events change. Used on the loop's thread.
+// Invariants: no callback comes after close(). libuv is only called when the watched events change.
+// Used on the loop's thread.
 #pragma once
 
-#include <unistd.h>
 #include <uv.h>
 
+#include <memory>
 #include <utility>
+
+#include "proxy/net/wire.h"
 
 namespace azimuth {
 
@@ -28,32 +30,26 @@ class PolledSocket {
 
   // Takes ownership of `fd`. Callbacks find `owner` in the handle's `data`.
   void open(uv_loop_t* loop, int fd, void* owner) {
-    fd_ = fd;
-    poll_ = new uv_poll_t;
-    poll_->data = owner;
-    uv_poll_init(loop, poll_, fd);
+    wire_ = std::make_unique<Wire>();
+    wire_->open(loop, fd, owner);
   }
   // Watches for `events` from now on; 0 stops watching. Does nothing on a closed socket.
   void watch(int events, uv_poll_cb callback) {
-    if (poll_ == nullptr || std::exchange(events_, events) == events) return;
-    if (events == 0) {
-      uv_poll_stop(poll_);
-    } else {
-      uv_poll_start(poll_, events, callback);
-    }
+    if (wire_ && std::exchange(events_, events) != events) wire_->watch(events, callback);
   }
   void close() {
-    close_and_free(poll_);
-    if (fd_ >= 0) ::close(std::exchange(fd_, -1));
+    if (wire_) Wire::discard(std::move(wire_));
     events_ = 0;
   }
 
-  bool is_open() const { return fd_ >= 0; }
-  int fd() const { return fd_; }
+  bool is_open() const { return wire_ != nullptr; }
+  int fd() const { return wire_ ? wire_->fd() : -1; }
+  // Null while closed.
+  Wire* wire() const { return wire_.get(); }
+  Wire* operator->() const { return wire_.get(); }
 
  private:
-  uv_poll_t* poll_ = nullptr;
-  int fd_ = -1;
+  std::unique_ptr<Wire> wire_;
   int events_ = 0;
 };
 

@@ -1,0 +1,154 @@
+#include "proxy/net/tls_context.h"
+
+#include <openssl/x509v3.h>
+
+#include "conf/limits.h"
+#include "conf/result.h"
+#include "proxy/net/pem_files.h"
+
+namespace azimuth {
+namespace {
+
+// Forward secrecy and authenticated encryption only, the cheapest cipher first.
+constexpr const char* kTls12Ciphers = "ECDHE+AESGCM+AES128:ECDHE+AESGCM:ECDHE+CHACHA20";
+constexpr const char* kTls13Ciphers =
+    "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
+constexpr unsigned char kSessionIdContext[] = "azimuth";
+
+TlsContext::Contents new_contents(const SSL_METHOD* method) {
+  SSL_CTX* const context = SSL_CTX_new(method);
+  AZIMUTH_CHECK(context != nullptr);
+  SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
+  SSL_CTX_set_ciphersuites(context, kTls13Ciphers);
+  SSL_CTX_set_options(context, SSL_OP_NO_RENEGOTIATION);
+  // An idle connection keeps no buffers, and a record takes one recv instead of two.
+  SSL_CTX_set_mode(context, SSL_MODE_RELEASE_BUFFERS);
+  SSL_CTX_set_read_ahead(context, 1);
+  // Sessions resume by tickets, which take no memory here.
+  SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+  return {{context, SSL_CTX_free}, {}, {}};
+}
+
+TlsContext::Contents new_server_contents() {
+  TlsContext::Contents contents = new_contents(TLS_server_method());
+  SSL_CTX* const context = contents.openssl.get();
+  SSL_CTX_set_cipher_list(context, kTls12Ciphers);
+  SSL_CTX_set_options(context, SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
+  SSL_CTX_set_num_tickets(context, 1);
+  SSL_CTX_set_session_id_context(context, kSessionIdContext, sizeof kSessionIdContext);
+  SSL_CTX_set_max_cert_list(context, static_cast<long>(kLinkCertificateBytesMax));
+  return contents;
+}
+
+void verify_peer(SSL_CTX* context, bool required) {
+  SSL_CTX_set_verify(context, SSL_VERIFY_PEER | (required ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0),
+                     nullptr);
+}
+
+// Only the other side knows which CAs it trusts, so the dates are all that can be checked here.
+std::optional<std::int64_t> checked_expiry(PemFiles& files) {
+  if (!files.ok()) return std::nullopt;
+  const PemFiles::Verdict verdict = files.check_dates();
+  if (verdict.error == X509_V_ERR_CERT_HAS_EXPIRED) {
+    files.reject("holds a certificate that has expired: renew it");
+  } else if (verdict.error != X509_V_OK) {
+    files.reject("holds a certificate that is not valid yet: check this machine's clock");
+  }
+  return verdict.ends_unix_s;
+}
+
+std::shared_ptr<TlsContext> read_listener(const SettingsResult& settings, size_t index,
+                                          std::vector<SettingsError>& errors) {
+  const ListenSettings& listen = settings.settings.listen[index];
+  if (listen.tls_cert_file.empty()) return nullptr;
+  TlsContext::Contents contents = new_server_contents();
+  SSL_CTX* const context = contents.openssl.get();
+  PemFiles files(context, settings, "listen." + std::to_string(index), errors);
+  files.present(listen.tls_cert_file, listen.tls_key_file);
+  contents.ends_unix_s = checked_expiry(files);
+  if (!listen.tls_ca_file.empty()) {
+    files.trust(listen.tls_ca_file);
+    verify_peer(context, listen.tls_client_auth == TlsClientAuth::kRequired);
+  }
+  return std::make_shared<TlsContext>(std::move(contents));
+}
+
+std::shared_ptr<TlsContext> read_redis(const SettingsResult& settings, const RedisSettings& redis,
+                                       std::vector<SettingsError>& errors) {
+  TlsContext::Contents contents = new_contents(TLS_client_method());
+  SSL_CTX* const context = contents.openssl.get();
+  PemFiles files(context, settings, "redis", errors);
+  if (!redis.tls_cert_file.empty()) {
+    files.present(redis.tls_cert_file, redis.tls_key_file);
+    contents.ends_unix_s = checked_expiry(files);
+  }
+  if (redis.tls_ca_file.empty()) {
+    SSL_CTX_set_default_verify_paths(context);
+  } else {
+    files.trust(redis.tls_ca_file);
+  }
+  verify_peer(context, true);
+  contents.server_name = redis.tls_server_name;
+  return std::make_shared<TlsContext>(std::move(contents));
+}
+
+std::shared_ptr<TlsContext> read_tunnel(const SettingsResult& settings, const RedisSettings& redis,
+                                        std::vector<SettingsError>& errors) {
+  if (redis.tls_cert_file.empty() || redis.tls_ca_file.empty()) return nullptr;
+  TlsContext::Contents contents = new_server_contents();
+  SSL_CTX* const context = contents.openssl.get();
+  PemFiles files(context, settings, "redis", errors);
+  files.present(redis.tls_cert_file, redis.tls_key_file);
+  files.trust(redis.tls_ca_file);
+  if (!files.ok() || files.verify("ssl_server").error != X509_V_OK) return nullptr;
+  verify_peer(context, true);
+  // REDIS: a replica presents its server certificate, unless it has a tls-client-cert-file.
+  SSL_CTX_set_purpose(context, X509_PURPOSE_ANY);
+  SSL_CTX_set_num_tickets(context, 0);
+  return std::make_shared<TlsContext>(std::move(contents));
+}
+
+TlsTarget target_at(const Endpoint& endpoint, const std::shared_ptr<TlsContext>& context) {
+  if (!context || endpoint.kind == Endpoint::Kind::kUnix) return {};
+  return {context, endpoint.host};
+}
+
+}  // namespace
+
+TlsContext::Contents TlsContext::contents() const {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  return contents_;
+}
+
+void TlsContext::renew(const TlsContext& fresh) {
+  Contents contents = fresh.contents();
+  const std::lock_guard<std::mutex> lock(mutex_);
+  std::swap(contents_, contents);
+}
+
+TlsTarget TlsContexts::target(const Endpoint& endpoint) const { return target_at(endpoint, redis); }
+
+TlsTarget TlsContexts::sentinel_target(const Endpoint& endpoint) const {
+  return target_at(endpoint, sentinels);
+}
+
+TlsContexts read_tls_contexts(const SettingsResult& settings, std::vector<SettingsError>& errors) {
+  TlsContexts contexts;
+  if (!settings.ok()) return contexts;
+  for (size_t i = 0; i < settings.settings.listen.size(); ++i) {
+    contexts.listeners.push_back(read_listener(settings, i, errors));
+  }
+  const std::optional<RedisSettings>& redis = settings.settings.redis;
+  const std::optional<FollowSettings>& follow = settings.settings.follow;
+  const bool to_sentinels = follow && follow->sentinel_tls;
+  if (!redis || (!redis->tls && !to_sentinels)) return contexts;
+  const std::shared_ptr<TlsContext> context = read_redis(settings, *redis, errors);
+  if (redis->tls) contexts.redis = context;
+  if (to_sentinels) contexts.sentinels = context;
+  if (settings.settings.cluster && errors.empty()) {
+    contexts.tunnel = read_tunnel(settings, *redis, errors);
+  }
+  return contexts;
+}
+
+}  // namespace azimuth

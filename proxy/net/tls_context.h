@@ -1,0 +1,67 @@
+// The certificates and options of TLS towards clients and towards Redis.
+//
+// All threads share a context, so a session resumes at any worker. A reload renews a context in
+// place: new connections use the new certificates, and open ones are not affected.
+#pragma once
+
+#include <openssl/types.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "conf/settings.h"
+
+namespace azimuth {
+
+// Thread-safe.
+class TlsContext {
+ public:
+  struct Contents {
+    std::shared_ptr<SSL_CTX> openssl;
+    std::optional<std::int64_t> ends_unix_s;  // of azimuth's certificate, if it presents one
+    std::string server_name;                  // verified instead of the host, unless empty
+  };
+
+  explicit TlsContext(Contents contents) : contents_(std::move(contents)) {}
+  Contents contents() const;
+  void renew(const TlsContext& fresh);
+
+ private:
+  mutable std::mutex mutex_;
+  Contents contents_;
+};
+
+// How to secure a connection to a server. The default is plain text.
+struct TlsTarget {
+  std::shared_ptr<const TlsContext> context;
+  std::string host;  // the name or IP address that the server's certificate must have
+};
+
+// A node's contexts. Null stands for plain text. Copies share the contexts.
+struct TlsContexts {
+  std::vector<std::shared_ptr<TlsContext>> listeners;  // in the order of Settings::listen
+  std::shared_ptr<TlsContext> redis;
+  std::shared_ptr<TlsContext> sentinels;  // the same context as `redis`, if both use TLS
+  // For the port that a member's Redis replicates from. Null unless redis.tls_cert_file is also
+  // valid for a server, according to redis.tls_ca_file.
+  std::shared_ptr<TlsContext> tunnel;
+
+  std::shared_ptr<TlsContext> listener(size_t index) const {
+    return index < listeners.size() ? listeners[index] : nullptr;
+  }
+  // For a Redis or a Sentinel at `endpoint`. UNIX sockets stay plain.
+  TlsTarget target(const Endpoint& endpoint) const;
+  TlsTarget sentinel_target(const Endpoint& endpoint) const;
+};
+
+// Reads and checks the files that [[listen]] and [redis] name, unless `settings` has errors. The
+// result is usable only if nothing was appended to `errors`. Blocks on the disk.
+TlsContexts read_tls_contexts(const SettingsResult& settings, std::vector<SettingsError>& errors);
+
+}  // namespace azimuth

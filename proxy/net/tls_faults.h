@@ -1,0 +1,30 @@
+// Failures of TLS in an operator's words.
+#pragma once
+
+#include <openssl/types.h>
+
+#include <cstdint>
+#include <map>
+#include <mutex>
+#include <string>
+#include <string_view>
+
+namespace azimuth {
+
+// Says why the last call on `ssl` failed, as a phrase about the peer ("it", "its certificate"), and
+// clears OpenSSL's error queue. `host` is the name that was expected of a server.
+std::string describe_tls_fault(const SSL* ssl, const std::string& host);
+
+// Logs `tls_refused` once a minute for each port and reason, because a client that is set up
+// wrongly tries again without end. Thread-safe.
+class TlsRefusalLog {
+ public:
+  // `fd` is the accepted socket. `reason` must come from a finite set of texts.
+  void add(int fd, std::string_view reason, uint64_t now_ms);
+
+ private:
+  std::mutex mutex_;
+  std::map<std::string, uint64_t> quiet_until_ms_;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,60 @@
+"""Certificates for tests, made by the openssl command."""
+import os
+import ssl
+import subprocess
+import tempfile
+from typing import NamedTuple
+
+EC = ("ec", "-pkeyopt", "ec_paramgen_curve:P-256")
+RSA = ("rsa:2048",)
+
+
+def openssl(*words, given=b""):
+    done = subprocess.run(["openssl", *words], input=given, capture_output=True, timeout=60)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+class Identity(NamedTuple):
+    """The paths of a certificate, of its key, and of the CA that its owner trusts."""
+    cert: str
+    key: str
+    ca: str
+
+    def listen_settings(self):
+        return [f'tls_cert_file="{self.cert}"', f'tls_key_file="{self.key}"']
+
+    def redis_settings(self):
+        return ["tls=true", f'tls_ca_file="{self.ca}"', *self.listen_settings()]
+
+    def server_options(self):
+        return ["--tls-cert-file", self.cert, "--tls-key-file", self.key, "--tls-ca-cert-file", self.ca]
+
+    def cli_options(self):
+        return ["--tls", "--cacert", self.ca, "--cert", self.cert, "--key", self.key]
+
+    def client_context(self, anonymous=False):
+        context = ssl.create_default_context(cafile=self.ca)
+        if not anonymous:
+            context.load_cert_chain(self.cert, self.key)
+        return context
+
+
+class Authority:
+    """A CA with a new folder inside `directory`; a root, unless it has a `parent`."""
+
+    def __init__(self, directory, name="ca", parent=None):
+        self.dir = tempfile.mkdtemp(prefix=f"ca-{name}-", dir=directory)
+        self.file, self.key = os.path.join(self.dir, "ca.crt"), os.path.join(self.dir, "ca.key")
+        openssl("req", "-x509", "-newkey", *EC, "-nodes", "-subj", f"/CN={name}", "-days", "90", "-keyout", self.key,
+                "-out", self.file, *(("-CA", parent.file, "-CAkey", parent.key) if parent else ()))
+
+    def issue(self, name="node", days=90, hosts="DNS:localhost,IP:127.0.0.1,IP:::1", usage="serverAuth,clientAuth",
+              kind=EC):
+        """Replaces the files of an earlier certificate of that name. With `days` -1 it has expired."""
+        cert, key = (os.path.join(self.dir, name + ending) for ending in (".crt", ".key"))
+        request = openssl("req", "-new", "-newkey", *kind, "-nodes", "-subj", f"/CN={name}", "-keyout", key,
+                          "-addext", f"subjectAltName={hosts}", "-addext", f"extendedKeyUsage={usage}")
+        openssl("x509", "-req", "-copy_extensions", "copy", "-days", str(days), "-CA", self.file, "-CAkey", self.key,
+                "-out", cert, given=request)
+        return Identity(cert, key, self.file)
