@@ -52,6 +52,21 @@ HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Acti
   return response;
 }
 
+// Whether the node is a member whose Redis is neither the primary nor in sync with it.
+bool lacks_copy(const NodeReport& node) {
+  const auto own_copy = [&](const MemberStatus& each) { return each.id == node.id && each.ready; };
+  return node.cluster && node.redis &&
+         std::none_of(node.members.begin(), node.members.end(), own_copy);
+}
+
+AdminResponse readiness_page(const NodeReport& node, bool needs_copy) {
+  if (!node.ready) return {.status = 503, .body = "not ready: " + node.not_ready_reason + "\n"};
+  if (needs_copy && lacks_copy(node)) {
+    return {.status = 503, .body = "not ready: its Redis is not in sync with the primary\n"};
+  }
+  return {.body = "ready\n"};
+}
+
 }  // namespace
 
 AdminServer::AdminServer(uv_loop_t* loop, Handler handler, HttpLimits limits, Action action)
@@ -89,10 +104,8 @@ AdminResponse admin_page(std::string_view path, const AdminSources& sources) {
   AdminResponse response;
   if (path == "/healthz") {
     response.body = "ok\n";
-  } else if (path == "/readyz") {
-    const NodeReport node = sources.status();
-    response.status = node.ready ? 200 : 503;
-    response.body = node.ready ? "ready\n" : "not ready: " + node.not_ready_reason + "\n";
+  } else if (path == "/readyz" || path == "/readyz/synced") {
+    response = readiness_page(sources.status(), path != "/readyz");
   } else if (path == "/status") {
     response.content_type = "application/json";
     response.body = status_json(sources.status(), sources.workers) + "\n";

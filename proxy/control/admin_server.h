@@ -52,7 +52,7 @@ struct AdminSources {
 // none. Pure.
 std::string query_value(std::string_view query, std::string_view name);
 
-// The pages: / /status /metrics /healthz /readyz; 404 for anything else.
+// The pages: / /status /metrics /healthz /readyz /readyz/synced; 404 for anything else.
 // /healthz is 200 as long as this thread turns: a Redis that is away is no reason to restart
 // azimuth.
 AdminResponse admin_page(std::string_view path, const AdminSources& sources);
