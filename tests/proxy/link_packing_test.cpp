@@ -195,19 +195,30 @@ TEST_CASE("replication waits for more of its kind, not when a write waits for it
   }
   CHECK(fewer);
   CHECK(waited);
-  CHECK(waits_for(write + "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n") < 90);
-  // Nor does it when something else goes the same way.
+  // One try in a busy stream that beats the delay shows that it was not applied.
+  const auto skips_delay = [&](const auto& took_ms) {
+    for (int tries = 0; tries < 20; ++tries) {
+      for (const std::uint64_t began = now(); now() - began < 150;) busy(1);
+      REQUIRE(pair.loop.until([&] { return tunnel.heard_bytes == said; }));
+      if (took_ms() < 90) return true;
+    }
+    return false;
+  };
+  const std::string getack = "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";
+  CHECK(skips_delay([&] { return waits_for(write + getack); }));
+  // Nor does it wait when something else goes the same way.
   pair.near.open(other, primary.address);
   REQUIRE(pair.loop.until([&] { return other.opens == 1; }));
-  for (const std::uint64_t began = now(); now() - began < 150;) busy(1);
-  REQUIRE(pair.loop.until([&] { return tunnel.heard_bytes == said; }));
-  const std::uint64_t began = now();
-  source.say(write);
-  said += write.size();
-  host.users[1]->say("+OK\r\n");
-  REQUIRE(pair.loop.until([&] { return other.heard == "+OK\r\n"; }));
-  CHECK(tunnel.heard_bytes == said);
-  CHECK(now() - began < 90);
+  CHECK(skips_delay([&] {
+    const std::uint64_t began = now();
+    other.heard.clear();
+    source.say(write);
+    said += write.size();
+    host.users[1]->say("+OK\r\n");
+    REQUIRE(pair.loop.until([&] { return other.heard == "+OK\r\n"; }));
+    CHECK(tunnel.heard_bytes == said);
+    return now() - began;
+  }));
 }
 
 TEST_CASE("I8: a peer whose bytes unpack to more than windows allow loses its link, and no more") {

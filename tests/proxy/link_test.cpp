@@ -66,9 +66,10 @@ TEST_CASE("large transfers both ways arrive as they were sent") {
   Pair pair({}, plaintext);
   pair.host.on_new = echo;
   User user, tunnel;
+  const std::string text = random_text(20 << 20, 1), other = random_text(20 << 20, 2);
   pair.open(user);
   pair.open(tunnel, StreamKind::kTunnel);
-  const std::string text = random_text(20 << 20, 1), other = random_text(20 << 20, 2);
+  REQUIRE(pair.loop.until([&] { return user.opens == 1 && tunnel.opens == 1; }));
   user.say(text);
   tunnel.say(other);
   REQUIRE(pair.loop.until(
@@ -107,9 +108,10 @@ TEST_CASE("a command is not stuck behind bulk transfers") {
     user.keep = false;
     if (pair.host.users.size() == 4) echo(user);
   };
+  const std::string much(64 << 20, 'm');
   for (User& user : bulk) pair.open(user, StreamKind::kTunnel);
   pair.open(command);
-  const std::string much(64 << 20, 'm');
+  REQUIRE(pair.loop.until([&] { return command.opens == 1; }));
   for (User& user : bulk) user.say(much);
   REQUIRE(pair.loop.until([&] { return pair.host.users.size() == 4; }));
   const auto bulk_bytes = [&] {

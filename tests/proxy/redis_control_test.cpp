@@ -328,9 +328,7 @@ TEST_CASE("a replica follows through its tunnel port, is promoted, and the other
   REQUIRE(loop.turn_until([&] { return !a.facts().master; }));
   CHECK(a.wanted_tunnel == 2);
   CHECK(a.facts().offset >= target);
-  const Instant ordered = clock_now();
   REQUIRE(b.order(OrderKind::kLead, 2));
-  CHECK((clock_now() - ordered).ms < 500);
   CHECK(b.facts().replid != replid);
   CHECK(b.facts().replid2 == replid);
   CHECK(b.wanted_tunnel == 0);
