@@ -200,7 +200,8 @@ Result<Endpoint> parse_endpoint(std::string_view text, std::uint16_t usual_port)
     return bad("is empty: write \"127.0.0.1" + usual + "\" or \"unix:/run/redis/redis.sock\"");
   }
   if (text.starts_with(kUnix)) return parse_unix(text.substr(kUnix.size()));
-  if (text.find('@') != std::string_view::npos) {  // not shown: a password may be in it
+  // A URL's login or a connection string's option is not shown: it may be a password.
+  if (text.find_first_of("@=") != std::string_view::npos) {
     return bad("holds a login: write host and port alone, \"127.0.0.1" + usual +
                "\", and the login as username and password");
   }

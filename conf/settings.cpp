@@ -6,12 +6,15 @@
 
 #include "conf/letters.h"
 #include "conf/nearest.h"
+#include "conf/plain_text.h"
 #include "conf/quoted.h"
 #include "conf/settings_assign.h"
 #include "conf/settings_check.h"
 #include "conf/settings_document.h"
 #include "conf/settings_meant.h"
 #include "conf/settings_table.h"
+#include "conf/settings_url.h"
+#include "conf/url.h"
 
 namespace azimuth {
 namespace {
@@ -127,8 +130,9 @@ std::optional<Override> split_override(std::string_view text) {
 
 class Parser {
  public:
-  explicit Parser(std::string_view file_name)
-      : file_name_(file_name.empty() ? "settings" : printable(file_name)),
+  Parser(std::string_view file_name, Environment environment)
+      : environment_(environment),
+        file_name_(file_name.empty() ? "settings" : printable(file_name)),
         origins_(file_name.empty() ? Origin{0, "settings"} : at(TextPosition{})) {}
 
   void read(std::string_view text) {
@@ -160,6 +164,12 @@ class Parser {
   }
 
   SettingsResult finish(std::string_view host_name) {
+    for (const auto& [holder, implied] : implied_) {
+      const auto [row, index] = holder;
+      for (const ImpliedSetting& one : implied) {
+        imply(one, index, origins_.of(row->section, index, row->key));
+      }
+    }
     if (settings_.node.id.empty()) settings_.node.id = node_id_for(host_name);
     if (settings_.follow && !settings_.redis) settings_.redis.emplace();
     if (settings_.peer && settings_.peer->advertise == Endpoint{}) {
@@ -207,8 +217,7 @@ class Parser {
   // As the user wrote it; but what may be a secret, such as what a misspelt key was given or the
   // login in a URL, is not shown.
   static std::string override_name(std::string_view text, const SettingRow* row) {
-    const bool open =
-        row != nullptr && !is_secret(*row) && text.find('@') == std::string_view::npos;
+    const bool open = row != nullptr && !is_secret(*row) && !may_hold_password(text);
     if (open) return "--set " + printable(text, kQuotedInErrorBytesMax);
     const std::size_t equals = text.find('=');
     std::size_t name = 0;
@@ -312,20 +321,76 @@ class Parser {
     return true;
   }
 
-  void set(const SettingRow& row, std::size_t index, const TomlValue& value, Origin origin) {
+  void set(const SettingRow& row, std::size_t index, TomlValue value, Origin origin) {
     const Field field = row.field(settings_, index);
     if (std::holds_alternative<std::monostate>(field)) return;  // one listener too many: said
     origins_.record(row.section, index, row.key, origin);
-    if (const auto wrong = assign(row, field, value)) {
+    std::optional<DocumentError> wrong = look_up(row, value);
+    if (!wrong) wrong = assign(row, field, value);
+    if (wrong) {
       origins_.spoil(row.section, index, row.key);
       say(origin.order < kOverrideOrder ? at(wrong->at) : std::move(origin), wrong->message);
+    } else {
+      implied_[{&row, index}] = implied_by(row, value);
     }
   }
 
+  // Replaces "env:NAME" with the variable's value, in the keys that may hold a password.
+  std::optional<DocumentError> look_up(const SettingRow& row, TomlValue& value) const {
+    const bool is_address = row.section == "redis" && row.key == "address";
+    if (!is_secret(row) && !is_address) return std::nullopt;
+    // Only redis.password is older than "env:", and may be in use with such a text.
+    const bool may_be_literal = row.section == "redis" && is_secret(row);
+    const Result<std::string> found = from_environment(value.text, environment_, may_be_literal);
+    if (!found) return DocumentError{value.at, std::string(row.key) + " " + found.error().message};
+    // The usual error would quote the value, and the wrong variable may well hold a password.
+    if (is_address && *found != value.text && !is_url(*found) && !parse_endpoint(trimmed(*found))) {
+      return DocumentError{value.at,
+                           value.text + " holds no address: set it to a URL or to host:port"};
+    }
+    value.text = *found;
+    return std::nullopt;
+  }
+
+  // Sets a key by the URL at `url`. Between overrides the later wins; a file must agree with
+  // itself.
+  void imply(const ImpliedSetting& implied, std::size_t index, const Origin& url) {
+    const SettingRow& row = *implied.row;
+    const bool given = origins_.given(row.section, index, row.key);
+    const Origin other = origins_.of(row.section, index, row.key);
+    if (implied.value.empty()) {
+      if (!given) say(url, "this URL needs " + full_key(row, index) + ": write that key too");
+      return;
+    }
+    if (given && other.order >= kOverrideOrder && other.order > url.order) return;
+    const SectionRow& section = *find_section(row.section);
+    if (section.count(settings_) == 0) section.add(settings_);
+    origins_.record(row.section, index, {}, url);
+    origins_.record(row.section, index, row.key, url);
+
+    const Field field = row.field(settings_, index);
+    const std::string before = value_text(row, field);
+    const bool is_text = std::holds_alternative<std::string*>(field);
+    const bool wins = url.order >= kOverrideOrder && url.order > other.order;
+    if (const auto wrong =
+            assign(row, field,
+                   is_text ? text_value(implied.value) : override_value(field, implied.value))) {
+      origins_.spoil(row.section, index, row.key);
+      say(url, wrong->message);
+    } else if (given && !wins && value_text(row, field) != before) {
+      say(url, "this URL gives another " + full_key(row, index) + " than " + other.position +
+                   " does: write it in one place");
+    }
+  }
+
+  Environment environment_;
   std::string file_name_;
   Settings settings_;
   Origins origins_;
   std::vector<OriginError> errors_;
+  // What URLs say about other keys, by the row and index of the key that holds the URL. It is
+  // applied last, since an override may still replace that URL.
+  std::map<std::pair<const SettingRow*, std::size_t>, std::vector<ImpliedSetting>> implied_;
   bool unread_ = false;
 };
 
@@ -348,8 +413,9 @@ bool votes(const Settings& settings) noexcept {
 std::string to_string(const SettingsError& error) { return error.position + ": " + error.message; }
 
 SettingsResult parse_settings(std::string_view text, std::string_view file_name,
-                              std::span<const std::string> overrides, std::string_view host_name) {
-  Parser parser(file_name);
+                              std::span<const std::string> overrides, std::string_view host_name,
+                              Environment environment) {
+  Parser parser(file_name, environment);
   parser.read(text);
   std::uint64_t number = 0;
   for (const std::string& one : overrides) parser.apply(one, number++);

@@ -18,6 +18,7 @@
 #include "conf/consistency.h"
 #include "conf/endpoint.h"
 #include "conf/limits.h"
+#include "conf/secret.h"
 
 namespace azimuth {
 
@@ -282,10 +283,10 @@ struct [[nodiscard]] SettingsResult {
 // "section.key=value" or "listen.0.key=value" (an index one past the last adds a listener); the
 // value is TOML, or a bare string where the key takes one. `host_name` makes the default node.id.
 // Without a file: an empty text and overrides only. All errors, those of the text first, in its
-// order.
+// order. `environment` resolves "env:NAME" in passwords and in redis.address.
 SettingsResult parse_settings(std::string_view text, std::string_view file_name,
                               std::span<const std::string> overrides = {},
-                              std::string_view host_name = {});
+                              std::string_view host_name = {}, Environment environment = nullptr);
 
 // `run --listen A --redis B`: one listener, one Redis, every other key at its default.
 Settings standalone(Endpoint listen, Endpoint redis, std::uint32_t workers,

@@ -11,6 +11,8 @@
 #include "conf/plain_text.h"
 #include "conf/quoted.h"
 #include "conf/settings_meant.h"
+#include "conf/settings_url.h"
+#include "conf/url.h"
 
 namespace azimuth {
 namespace {
@@ -21,9 +23,8 @@ bool is_control(char c) noexcept {
 }
 
 std::string wrong_type(const SettingRow& row, std::string_view wanted, const TomlValue& value) {
-  // (A login in an address is not shown.)
-  const bool shown = value.kind == TomlValue::Kind::kText && !value.text.empty() &&
-                     value.text.find('@') == std::string::npos;
+  const bool shown =
+      value.kind == TomlValue::Kind::kText && !value.text.empty() && !may_hold_password(value.text);
   const std::string typed = value.kind == TomlValue::Kind::kInteger ? std::to_string(value.integer)
                             : shown                                 ? value.text
                                                                     : std::string();
@@ -129,8 +130,14 @@ Result<Endpoint> read_endpoint(const SettingRow& row, std::string_view name,
   if (value.kind != TomlValue::Kind::kText) {
     return wrong(wrong_type(row, "an address in quotes", value));
   }
-  Result<Endpoint> endpoint = parse_endpoint(trimmed(value.text), usual_port(row));
+  std::string text(trimmed(value.text));
+  const bool listens = row.endpoint == EndpointRule::kListen || row.endpoint == EndpointRule::kPeer;
+  if (listens && text.rfind(':') == 0) text.insert(0, "0.0.0.0");
+  Result<Endpoint> endpoint = is_url(text) && takes_url(row)
+                                  ? address_in_url(row, text)
+                                  : parse_endpoint(text, usual_port(row));
   if (!endpoint) return wrong(std::string(name) + " " + endpoint.error().message);
+  if (*endpoint == Endpoint{}) return endpoint;  // sentinel://
   std::string message = check_endpoint(row, name, *endpoint);
   if (!message.empty()) return wrong(std::move(message));
   return endpoint;
@@ -234,14 +241,6 @@ std::string assign_choice(const SettingRow& row, const TomlValue& value,
   return message;
 }
 
-TomlValue text_value(std::string_view text) {
-  TomlValue value;
-  value.kind = TomlValue::Kind::kText;
-  value.type_name = "a text";
-  value.text = text;
-  return value;
-}
-
 TomlValue list_value(std::string_view text) {
   TomlValue value;
   value.kind = TomlValue::Kind::kList;
@@ -310,6 +309,14 @@ std::uint16_t usual_port(const SettingRow& row) {
   const char* digits = example.data() + example.rfind(':') + 1;
   std::from_chars(digits, example.data() + example.size(), port);
   return port;
+}
+
+TomlValue text_value(std::string_view text) {
+  TomlValue value;
+  value.kind = TomlValue::Kind::kText;
+  value.type_name = "a text";
+  value.text = text;
+  return value;
 }
 
 TomlValue override_value(const Field& field, std::string_view text) {

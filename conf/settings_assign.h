@@ -23,6 +23,9 @@ std::string odd_path(const SettingRow& row, std::string_view text);
 // The port in the row's example, for advice.
 std::uint16_t usual_port(const SettingRow& row);
 
+// The text as a value, whatever it looks like.
+TomlValue text_value(std::string_view text);
+
 // An override's value: TOML where it looks like it, a bare text where the field takes text, and
 // addresses with commas between them where it takes a list.
 TomlValue override_value(const Field& field, std::string_view text);

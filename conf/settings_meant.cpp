@@ -8,6 +8,7 @@
 #include "conf/quoted.h"
 #include "conf/settings_assign.h"
 #include "conf/units.h"
+#include "conf/url.h"
 
 namespace azimuth {
 namespace {
@@ -80,7 +81,7 @@ std::string octal_of(std::string_view typed) {
 
 std::string write_instead(const SettingRow& row, std::string_view typed) {
   const std::string key = std::string(row.key) + " = ";
-  if (!trimmed(typed).empty()) {
+  if (!trimmed(typed).empty() && !is_secret(row) && !may_hold_password(typed)) {
     Settings settings;
     find_section(row.section)->add(settings);
     const Field field = row.field(settings, 0);
@@ -93,8 +94,7 @@ std::string write_instead(const SettingRow& row, std::string_view typed) {
 
 std::string explain_value(std::string_view section, std::string_view key, std::string_view typed) {
   const SettingRow* row = find_setting(section, key);
-  // (A URL may hold a login.)
-  if (row == nullptr || is_secret(*row) || typed.find('@') != std::string_view::npos) return {};
+  if (row == nullptr || is_secret(*row) || may_hold_password(typed)) return {};
   const std::string_view first =
       typed.substr(std::min(typed.find_first_not_of("[ "), typed.size()));
   const std::string_view fault = has_typographic_quotes(first) ? " has typographic quotes: "

@@ -174,7 +174,9 @@ constexpr SettingRow kRows[] = {
     {.section = "redis",
      .key = "address",
      .field = field<&Settings::redis, &RedisSettings::address>,
-     .doc = "host:port, [IPv6]:port or unix:/path.",
+     .doc = "host:port, [IPv6]:port, unix:/path, or a URL: redis://, "
+            "rediss://user:password@host:port, sentinel://s1,s2/name. \"env:REDIS_URL\" takes it "
+            "from the environment.",
      .sample = "\"127.0.0.1:6379\"",
      .endpoint = EndpointRule::kConnect,
      .required = true,
@@ -189,7 +191,7 @@ constexpr SettingRow kRows[] = {
     {.section = "redis",
      .key = "password",
      .field = field<&Settings::redis, &RedisSettings::password>,
-     .doc = "Its password. Never logged or shown.",
+     .doc = "Its password, or \"env:NAME\" for that environment variable. Never logged or shown.",
      .sample = "\"secret\"",
      .text = TextRule::kSecret},
     {.section = "redis",

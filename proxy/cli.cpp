@@ -7,6 +7,7 @@
 #include <array>
 #include <cerrno>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <filesystem>
 #include <optional>
@@ -19,6 +20,7 @@
 #include "conf/settings.h"
 #include "conf/settings_assign.h"
 #include "conf/settings_table.h"
+#include "conf/url.h"
 #include "proxy/control/dev.h"
 #include "proxy/control/places.h"
 #include "proxy/control/reload.h"
@@ -78,7 +80,8 @@ int load(const SettingsArguments& arguments, bool key_may_lack, RunOptions& opti
     text = std::move(*file);
   }
   options.overrides = overrides_of(arguments, text);
-  SettingsResult result = parse_settings(text, options.config_file, options.overrides, host_name());
+  SettingsResult result =
+      parse_settings(text, options.config_file, options.overrides, host_name(), std::getenv);
   if (const int wrong = complain(result.errors, kExitMistake); wrong != 0) return wrong;
   for (const SettingRow& row : setting_rows()) {
     if (row.text != TextRule::kFolder) continue;
@@ -89,6 +92,7 @@ int load(const SettingsArguments& arguments, bool key_may_lack, RunOptions& opti
     if (!odd.empty()) return complain(error, kExitMistake);
   }
   read_places(result);
+  read_password_file(result);
   if (const int wrong = complain(result.errors, kExitFault); wrong != 0) return wrong;
   CertificatesResult certificates = read_certificates(result);
   options.tls = read_tls_contexts(result, certificates.errors);
@@ -205,8 +209,10 @@ void add_node_options(CommandLine& line) {
                   "Where HTTP clients connect; adds a listener with protocol = \"rest\"")
       ->type_name("ADDR:PORT|unix:PATH");
   run_command
-      .add_option("--redis", line.settings.redis, "The redis-server; stands for redis.address")
-      ->type_name("ADDR:PORT|unix:PATH");
+      .add_option(
+          "--redis", line.settings.redis,
+          "The redis-server, also as redis://, rediss:// or sentinel://; stands for redis.address")
+      ->type_name("ADDR:PORT|unix:PATH|URL|env:NAME");
   run_command
       .add_option("--workers", line.settings.workers, "Worker threads; stands for node.workers")
       ->type_name("N");
@@ -255,12 +261,23 @@ void add_asking_options(CommandLine& line) {
       ->required();
 }
 
+// Overwrites passwords in the arguments themselves, which is what `ps` shows to every user.
+void mask_passwords(int argc, char** argv) {
+  for (int i = 1; i < argc; ++i) {
+    const std::string masked = with_passwords_masked(argv[i]);
+    masked.copy(argv[i], masked.size());
+  }
+}
+
 int parse_and_run(int argc, char** argv) {
   CommandLine line;
   CLI::App& app = line.app;
   app.set_version_flag("--version", std::string("azimuth ") + AZIMUTH_VERSION);
   app.require_subcommand(0, 1);  // at least one, too: but an unknown one is told by its name
   app.footer("azimuth COMMAND --help says more.");
+  app.failure_message([](const CLI::App*, const CLI::Error& error) {
+    return with_passwords_masked(error.what()) + "\nRun with --help for more information.\n";
+  });
   add_node_options(line);
   add_dev_options(line);
   add_asking_options(line);
@@ -270,6 +287,7 @@ int parse_and_run(int argc, char** argv) {
   } catch (const CLI::ParseError& error) {
     return app.exit(error) == 0 ? 0 : kExitMistake;  // --help and --version are "errors" of code 0
   }
+  mask_passwords(argc, argv);
   if (line.run_command->parsed()) return run(line.settings, line.print_defaults);
   if (line.check_command->parsed()) return check(line.settings);
   if (line.dev_command->parsed()) return run_dev(line.dev);

@@ -221,8 +221,9 @@ void Control::reload() {
     return log_error("reload_refused", {{"reason", text.error().message}});
   }
   SettingsResult parsed =
-      parse_settings(*text, options_.config_file, options_.overrides, host_name());
+      parse_settings(*text, options_.config_file, options_.overrides, host_name(), std::getenv);
   read_places(parsed);
+  read_password_file(parsed);
   CertificatesResult certificates = read_certificates(parsed);
   std::vector<SettingsError> errors = parsed.errors;
   errors.insert(errors.end(), certificates.errors.begin(), certificates.errors.end());

@@ -7,6 +7,7 @@
 
 #include "conf/place.h"
 #include "conf/quoted.h"
+#include "conf/secret.h"
 #include "proxy/control/reload.h"
 
 namespace azimuth {
@@ -48,6 +49,21 @@ void read_places(SettingsResult& result) {
           {result.file_positions["node." + std::string(key)],
            std::string(key) + " = " + quoted_in_error(text) + ": " + name.error().message});
     }
+  }
+}
+
+void read_password_file(SettingsResult& result) {
+  std::optional<RedisSettings>& redis = result.settings.redis;
+  if (!result.ok() || !redis || redis->password_file.empty()) return;
+  const std::string_view path = redis->password_file;
+  Result<std::string> password = look_up({PlaceSource::Kind::kFile, path});
+  if (password.ok()) password = password_in_file(*password);
+  if (password.ok()) {
+    redis->password = *password;
+  } else {
+    result.errors.push_back(
+        {result.file_positions["redis.password_file"],
+         "password_file = " + quoted_in_error(path) + ": " + password.error().message});
   }
 }
 

@@ -1,4 +1,4 @@
-// Zone and region, where the settings name a variable or a file instead (conf/place.h): reads it.
+// Reads the values that settings only point to: zone and region (conf/place.h), and the password.
 //
 // Owned by whoever parses settings: at the start, and the control thread at a reload.
 #pragma once
@@ -10,5 +10,7 @@ namespace azimuth {
 // Puts the names that are found into result.settings; what is wrong becomes an error at the place
 // of the key. Where the settings have errors already, nothing is read.
 void read_places(SettingsResult& result);
+// The same for redis.password_file, whose content becomes redis.password.
+void read_password_file(SettingsResult& result);
 
 }  // namespace azimuth

@@ -15,6 +15,8 @@
 
 #include "conf/limits.h"
 #include "proxy/control/status.h"
+#include "conf/settings_url.h"
+#include "conf/url.h"
 #include "proxy/control/status_fields.h"
 #include "proxy/control/status_table.h"
 #include "proxy/net/socket.h"
@@ -138,7 +140,8 @@ struct Asking {
 };
 
 std::optional<Asking> asking(const char* command, const std::string& address) {
-  const auto endpoint = parse_endpoint(address, kUsualAdminPort);
+  const auto endpoint = is_url(address) ? address_in_url(*find_setting("admin", "address"), address)
+                                        : parse_endpoint(address, kUsualAdminPort);
   if (endpoint.ok()) return Asking{command, address, *endpoint};
   std::fprintf(stderr, "azimuth %s: --addr %s\n", command, endpoint.error().message.c_str());
   return std::nullopt;

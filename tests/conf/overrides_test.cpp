@@ -111,7 +111,7 @@ TEST_CASE("no error shows a password") {
       "password=hunter2",
       "redis.password:hunter2",
       "redis.password hunter2",
-      "redis.address=redis://:hunter2@h:1",
+      "redis.address=redis://:hunter2@h:x",
   };
   for (const std::string& one : overrides) {
     const Errors errors = errors_of(kWhole, {one});

@@ -251,9 +251,6 @@ TEST_CASE("a value that was typed as elsewhere is told with what was meant") {
       {"allow_sync = Yes # for now", "5:14: allow_sync = Yes is no TOML: write allow_sync = true"},
       {"[admin]\naddress = 127.0.0.1:9380",
        "6:13: address = 127.0.0.1:9380 has no quotes: write address = \"127.0.0.1:9380\""},
-      {"[admin]\naddress = \"http://127.0.0.1:9380/\"",
-       "6:11: address \"http://127.0.0.1:9380/\" is a URL: write host and port alone, "
-       "\"127.0.0.1:9380\""},
       {"[node]\nid = \u201Ca1\u201D",
        "6:6: id = \u201Ca1\u201D has typographic quotes: write id = \"a1\""},
       {"[cluster]\nhold_timeout_ms = 7s",

@@ -49,7 +49,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   // Every value, written as the diff writes it and given as an override, is that value again.
   std::vector<std::string> again;
   for (const SettingChange& change : diff(Settings{}, settings)) {
-    if (change.key == "redis.password") return 0;  // shown as ***
+    if (change.key.ends_with("password")) return 0;  // shown as ***
     if (!change.after.empty()) again.push_back(change.key + "=" + change.after);
   }
   const SettingsResult second = parse_settings("", "", again, "host");

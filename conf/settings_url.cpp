@@ -1,0 +1,81 @@
+#include "conf/settings_url.h"
+
+#include <utility>
+
+#include "conf/plain_text.h"
+#include "conf/url.h"
+
+namespace azimuth {
+namespace {
+
+// Empty if the URL suits the row.
+std::string_view why_unsuitable(const SettingRow& row, const Url& url) {
+  const bool http = url.kind == Url::Kind::kHttp;
+  if (url.kind == Url::Kind::kSentinel && row.section != "redis") {
+    return "cannot be a sentinel:// URL: write host and port alone, or that URL as redis.address";
+  }
+  if (row.endpoint == EndpointRule::kConnect) {
+    return http ? "is an HTTP URL, and Redis speaks no HTTP: write redis:// or rediss://" : "";
+  }
+  if (url.has_login())
+    return "holds a login, which a listener has none of: write the URL without it";
+  if (row.section == "admin" && (!http || url.tls)) return "is for plain HTTP: write http://";
+  return {};
+}
+
+void add_implied(const SettingRow& row, const Url& url, std::vector<ImpliedSetting>& out) {
+  const auto imply = [&](std::string_view section, std::string_view key, std::string value) {
+    if (!value.empty()) out.push_back({find_setting(section, key), std::move(value)});
+  };
+  const std::string tls = url.tls ? "true" : "";
+  if (row.section == "listen" && row.key == "address") {
+    if (url.kind == Url::Kind::kHttp) imply("listen", "protocol", "rest");
+    if (url.tls) out.push_back({find_setting("listen", "tls_cert_file"), ""});
+  } else if (row.key == "sentinels") {
+    imply("follow", "sentinel_username", url.username);
+    imply("follow", "sentinel_password", url.password);
+    imply("follow", "sentinel_tls", tls);
+  } else if (row.endpoint == EndpointRule::kConnect) {
+    imply("redis", "username", url.username);
+    imply("redis", "password", url.password);
+    imply("redis", "tls", tls);
+  }
+  if (url.kind != Url::Kind::kSentinel) return;
+  std::string sentinels;
+  for (const Endpoint& address : url.addresses) sentinels += to_string(address) + ",";
+  imply("follow", "sentinels", sentinels);
+  imply("follow", "name", url.master_name);
+  imply("follow", "sentinel_username", url.sentinel_username);
+  imply("follow", "sentinel_password", url.sentinel_password);
+  imply("follow", "sentinel_tls", tls);
+}
+
+void add_implied(const SettingRow& row, const TomlValue& value, std::vector<ImpliedSetting>& out) {
+  for (const TomlValue& element : value.list) add_implied(row, element, out);
+  const Result<Url> url = parse_url(trimmed(value.text));
+  if (url.ok()) add_implied(row, *url, out);
+}
+
+}  // namespace
+
+bool takes_url(const SettingRow& row) {
+  if (row.endpoint == EndpointRule::kConnect) return true;
+  return (row.section == "listen" || row.section == "admin") &&
+         (row.key == "address" || row.key == "advertise");
+}
+
+Result<Endpoint> address_in_url(const SettingRow& row, std::string_view text) {
+  const Result<Url> url = parse_url(text);
+  if (!url) return url.error();
+  const std::string_view why = why_unsuitable(row, *url);
+  if (!why.empty()) return make_error(ErrorCode::kInvalid, Fault::kSelf, std::string(why));
+  return url->kind == Url::Kind::kSentinel ? Endpoint{} : url->addresses.front();
+}
+
+std::vector<ImpliedSetting> implied_by(const SettingRow& row, const TomlValue& value) {
+  std::vector<ImpliedSetting> implied;
+  if (takes_url(row)) add_implied(row, value, implied);
+  return implied;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,47 @@
+// Addresses written as URLs, the way Redis clients and hosting services spell them:
+//
+//   redis://[[user:]password@]host[:port][/0]         rediss:// is the same with TLS
+//   unix://[[user:]password@]/path
+//   sentinel://[[user:]password@]host[:port],.../name[/0][?sentinel_password=...]
+//   http://host[:port]                                https:// is the same with TLS
+//
+// Invariant: no error quotes any part of a URL, since a mistyped one may have its password
+// anywhere. Pure.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "conf/endpoint.h"
+#include "conf/result.h"
+
+namespace azimuth {
+
+// All texts are percent-decoded, and empty where the URL has none.
+struct Url {
+  enum class Kind : std::uint8_t { kRedis, kUnix, kSentinel, kHttp };
+
+  Kind kind = Kind::kRedis;
+  bool tls = false;
+  std::vector<Endpoint> addresses;  // one; of kSentinel, one or more
+  std::string username, password;
+  std::string master_name, sentinel_username, sentinel_password;  // of kSentinel
+
+  bool has_login() const { return !username.empty() || !password.empty(); }
+};
+
+// Whether the text is for parse_url() rather than for parse_endpoint().
+bool is_url(std::string_view text);
+
+// An error's message is a phrase that follows the key's name, and says what to write instead.
+Result<Url> parse_url(std::string_view text);
+
+// Whether a message must not show this text, which was typed where an address or a setting goes.
+bool may_hold_password(std::string_view text);
+
+// A command-line argument with stars in the place of its passwords. The length stays the same.
+std::string with_passwords_masked(std::string_view argument);
+
+}  // namespace azimuth
