@@ -1,14 +1,20 @@
 cmake_minimum_required(VERSION 3.25)
-project(azimuth VERSION 0.1.0 LANGUAGES CXX)
+project(azimuth VERSION 0.2.0 LANGUAGES CXX)
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
 set(CMAKE_CXX_EXTENSIONS OFF)
 set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
+if(PROJECT_IS_TOP_LEVEL AND NOT CMAKE_BUILD_TYPE)
+  set(CMAKE_BUILD_TYPE Release CACHE STRING "" FORCE)
+endif()
+if(NOT DEFINED CMAKE_UNITY_BUILD)
+  set(CMAKE_UNITY_BUILD ON)
+endif()
 
 option(AZIMUTH_DEV "warnings are errors" OFF)
 option(AZIMUTH_FUZZ "build the libFuzzer targets (needs clang)" OFF)
-option(AZIMUTH_TESTS "build the tests" ON)
+option(AZIMUTH_TESTS "build the tests" ${PROJECT_IS_TOP_LEVEL})
 set(AZIMUTH_SANITIZE "" CACHE STRING "address,undefined | thread | empty")
 
 find_package(PkgConfig REQUIRED)
@@ -84,8 +90,14 @@ target_include_directories(azimuth_proxy SYSTEM PRIVATE ${HTTP_PARSER_INCLUDE_DI
 
 add_executable(azimuth proxy/main.cpp)
 target_link_libraries(azimuth PRIVATE azimuth_proxy)
-set_target_properties(azimuth PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
-install(TARGETS azimuth RUNTIME)
+set_target_properties(azimuth PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR})
+add_executable(azimuth::azimuth ALIAS azimuth)
+
+include(GNUInstallDirs)
+install(TARGETS azimuth RUNTIME COMPONENT azimuth)
+if(PROJECT_IS_TOP_LEVEL)
+  add_subdirectory(examples/packaging)
+endif()
 
 if(AZIMUTH_TESTS)
   enable_testing()

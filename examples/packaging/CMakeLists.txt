@@ -1,0 +1,35 @@
+# What `cmake --install` installs beside the binary, and the Debian package that `cpack` makes of it all.
+configure_file(generated_files.cmake.in generated_files.cmake @ONLY)
+install(CODE "set(azimuth_binary [[$<TARGET_FILE:azimuth>]])" COMPONENT azimuth)
+install(SCRIPT ${CMAKE_CURRENT_BINARY_DIR}/generated_files.cmake COMPONENT azimuth)
+install(FILES completion.bash RENAME azimuth DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions
+        COMPONENT azimuth)
+install(FILES ${PROJECT_SOURCE_DIR}/LICENSE RENAME copyright TYPE DOC COMPONENT azimuth)
+install(FILES azimuth.toml ../cluster.toml DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples COMPONENT azimuth)
+# Only the package writes to /etc: dpkg keeps a file that was edited, `cmake --install` would overwrite it.
+install(FILES azimuth.toml DESTINATION /etc/azimuth PERMISSIONS OWNER_READ OWNER_WRITE GROUP_READ
+        COMPONENT settings EXCLUDE_FROM_ALL)
+
+set(CPACK_GENERATOR DEB)
+set(CPACK_VERBATIM_VARIABLES ON)
+set(CPACK_PACKAGE_CONTACT "The Azimuth authors" CACHE STRING "the package's maintainer: Name <address>")
+set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "proxy that makes stock Redis and Valkey highly available")
+set(CPACK_PACKAGE_DESCRIPTION "Azimuth runs beside each redis-server, or beside an application. Its nodes
+elect a primary, fail over, and answer reads at a nearby replica.")
+set(CPACK_PACKAGE_DIRECTORY ${PROJECT_BINARY_DIR})
+set(CPACK_SET_DESTDIR ON)  # so that the unit names /usr/bin, not the staging folder
+set(CPACK_INSTALL_PREFIX /usr)
+set(CPACK_STRIP_FILES ON)
+set(CPACK_PRE_BUILD_SCRIPTS ${CMAKE_CURRENT_SOURCE_DIR}/debian/folder_modes.cmake)
+set(CPACK_COMPONENTS_ALL azimuth settings)
+set(CPACK_COMPONENTS_GROUPING ALL_COMPONENTS_IN_ONE)
+set(CPACK_DEB_COMPONENT_INSTALL ON)
+set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
+set(CPACK_DEBIAN_PACKAGE_SECTION database)
+set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "passwd, procps")  # useradd; /bin/kill for `systemctl reload`
+set(CPACK_DEBIAN_PACKAGE_SUGGESTS "redis-server | valkey-server, bash-completion")
+set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA conffiles postinst prerm postrm)
+list(TRANSFORM CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/debian/)
+set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
+include(CPack)

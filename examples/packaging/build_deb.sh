@@ -1,0 +1,11 @@
+#!/bin/sh
+# From a bare Debian 12 to build/release/azimuth_VERSION_ARCH.deb: installs what is missing, compiles and packs.
+set -eu
+cd "$(dirname "$0")/../.."
+. tests/packages.sh
+
+# shellcheck disable=SC2086  # lists of words
+azimuth_install $AZIMUTH_BUILD_PACKAGES $AZIMUTH_CPACK_PACKAGES
+cmake --preset release
+cmake --build --preset release --target azimuth
+cpack --config build/release/CPackConfig.cmake

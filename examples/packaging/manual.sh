@@ -1,0 +1,90 @@
+#!/bin/sh
+# manual.sh BINARY: prints the manual page azimuth(1). Commands and options come from the binary's --help.
+set -eu
+binary=${1:?usage: manual.sh BINARY}
+version=$("$binary" --version)
+
+# One --help text as a subsection. CLI11 starts descriptions in column 31, on the next line after a long option.
+to_roff() {
+  awk '
+    /^Usage: / { print ".SS " substr($0, 8); print summary; body = 1; next }
+    !body { summary = summary $0; next }
+    /^  -h,--help/ || /^[A-Za-z]+:$/ || /^$/ { next }
+    /^   / { sub(/^ +/, ""); print; next }
+    /^  / {
+      inline = substr($0, 30, 2) ~ /^ [A-Z]/ && substr($0, 31) ~ /[a-z]/
+      name = inline ? substr($0, 3, 28) : substr($0, 3)
+      sub(/ +$/, "", name)
+      print ".TP\n.B " name
+      if (inline) print substr($0, 31)
+      next
+    }
+    { print ".PP\n" $0 }' | sed 's/\\/\\e/g; s/-/\\-/g; s/"/\\(dq/g'
+}
+
+# describe [WORD...]: that command, and each command below it.
+describe() (
+  help=$("$binary" "$@" --help)
+  commands=$(printf '%s\n' "$help" | sed -n '/^Subcommands:/,/^$/s/^  \([a-z][a-z-]*\).*/\1/p')
+  if [ $# -gt 0 ]; then printf '%s\n' "$help" | sed '/^Subcommands:/,/^$/d' | to_roff; fi
+  for command in $commands; do describe "$@" "$command"; done
+)
+
+printf '.TH AZIMUTH 1 "" "%s"\n' "$version"
+cat <<'TEXT'
+.nh
+.ad l
+.SH NAME
+azimuth \- proxy that makes stock Redis and Valkey highly available
+.SH SYNOPSIS
+.B azimuth
+.IR COMMAND " [" OPTIONS ]
+.br
+.BR "azimuth \-\-version" " | " \-\-help
+.SH DESCRIPTION
+Azimuth runs beside each redis\-server, or beside an application, and clients speak plain Redis to it.
+In a cluster the nodes elect a primary, fail over when it dies, and answer reads at a nearby replica.
+.PP
+.B azimuth run \-\-print\-defaults
+explains every setting.
+.SH COMMANDS
+TEXT
+describe
+cat <<'TEXT'
+.SH SIGNALS
+.TP
+.BR SIGTERM ", " SIGINT
+Answer outstanding requests and exit. A primary hands over first. A second signal does not wait.
+.TP
+.B SIGHUP
+Read the settings and certificates again. A file with a mistake is refused as a whole.
+.SH EXIT STATUS
+.TP
+.B 0
+Success.
+.TP
+.B 1
+A fault that may pass, such as an address in use.
+.TP
+.B 2
+A mistake in the settings or on the command line.
+.SH FILES
+.TP
+.I /etc/azimuth/azimuth.toml
+The settings of
+.BR azimuth.service .
+.TP
+.I /var/lib/azimuth
+What a node of a cluster remembers across restarts.
+.SH EXAMPLES
+.TP
+.B azimuth run \-\-listen 127.0.0.1:6380 \-\-redis 127.0.0.1:6379
+Serve clients in front of one redis\-server.
+.TP
+.B azimuth dev \-\-zones 3
+Try a cluster of three on this machine.
+.SH SEE ALSO
+.BR redis\-server (1),
+.BR redis\-cli (1),
+.BR systemctl (1)
+TEXT
