@@ -142,7 +142,7 @@ spec:
           mountPath: /var/lib/azimuth
   containers:
     - name: app
-      image: redis:7.0                  # stands for your application
+      image: redis:8.8                  # stands for your application
       command:
         - sh
         - -c
