@@ -1,0 +1,115 @@
+# One job is one cluster. Critical: clients are affected, or will be at a failover. Warning: look at it today.
+groups:
+  - name: azimuth
+    rules:
+      - alert: AzimuthNoPrimary
+        expr: min by (job) (azimuth_vacant) == 1
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has no primary"
+          description: "Nobody can write. `azimuth status` on any member says why."
+
+      - alert: AzimuthAllDown
+        expr: max by (job) (up{job=~"azimuth.*"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.job }} answers Prometheus"
+          description: "Check the processes, the network and the login of the admin listener."
+
+      - alert: AzimuthNotReady
+        expr: azimuth_ready == 0 unless on (job) min by (job) (azimuth_vacant) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot serve clients"
+          description: "Its /readyz says why."
+
+      - alert: AzimuthRedisRefusesWrites
+        expr: azimuth_redis_writes_fail == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The Redis of {{ $labels.instance }} is out of disk or memory"
+          description: "Make room or raise maxmemory. If another member is better off, switch over."
+
+      - alert: AzimuthDown
+        expr: up{job=~"azimuth.*"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer Prometheus"
+          description: "Check the process and its log."
+
+      - alert: AzimuthRedisDown
+        expr: azimuth_redis_up == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The Redis of {{ $labels.instance }} does not answer"
+          description: "Read Redis's log, and look for a long command."
+
+      - alert: AzimuthIsolated
+        expr: azimuth_isolated == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} hears from no majority"
+          description: "Check UDP and TCP on the peer port, and the cluster key."
+
+      - alert: AzimuthMemberNotInSync
+        expr: max by (job, member) (azimuth_member_ready) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} of {{ $labels.job }} is not in sync"
+          description: "The cluster has one copy fewer. Look for sync_broken and sync_waits in its log."
+
+      - alert: AzimuthReplicaLags
+        expr: max by (job, member) (azimuth_member_lag_bytes and on (job, instance) azimuth_leading == 1) > 64 * 2^20
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} of {{ $labels.job }} is {{ $value | humanize1024 }}B behind"
+          description: "Check its disk, CPU and network."
+
+      - alert: AzimuthWritesSlowed
+        expr: sum by (job) (rate(azimuth_writes_delayed_total[2m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} delays writes for a slow replica"
+          description: "Find the replica that lags, or write less."
+
+      - alert: AzimuthPrimaryFlaps
+        expr: max by (job) (changes(azimuth_epoch[15m])) > 4
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} keeps changing its primary"
+          description: "Look for redis_trouble and node_dead in the logs."
+
+      - alert: AzimuthCommandsFail
+        expr: sum by (job) (rate(azimuth_errors_total{kind=~"uncertain|clusterdown"}[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Clients of {{ $labels.job }} get UNCERTAIN or CLUSTERDOWN"
+          description: "Check the replicas that quorum writes wait for, and the connection limits."
+
+      - alert: AzimuthClockAhead
+        expr: azimuth_clock_ahead_seconds >= 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is ahead of the primary's"
+          description: "Its replica answers no reads. Check NTP on both machines."
+
+      - alert: AzimuthCertificateExpires
+        expr: azimuth_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires within two weeks"
+          description: "Renew it and send SIGHUP."
