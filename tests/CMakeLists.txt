@@ -133,14 +133,16 @@ if(NOT AZIMUTH_SANITIZE)
 endif()
 add_test(NAME packaging.samples COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/packaging/samples_test.py
          --azimuth $<TARGET_FILE:azimuth>)
-# The image holds a build of its own: once is enough.
+# What is handed out holds the release binary.
 if(CMAKE_BUILD_TYPE STREQUAL "Release")
-  add_test(NAME packaging.image COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/packaging/image_test.py)
-  set_tests_properties(packaging.image PROPERTIES TIMEOUT 3000 PROCESSORS 2)
-endif()
-set_tests_properties(packaging.samples PROPERTIES SKIP_RETURN_CODE 77)
-if(TEST packaging.image)
-  set_tests_properties(packaging.image PROPERTIES SKIP_RETURN_CODE 77)
+  foreach(name image kubernetes monitoring)
+    azimuth_program(packaging.${name} packaging/${name})
+  endforeach()
+  foreach(name deb install)
+    azimuth_program(packaging.${name} packaging/${name} --build ${PROJECT_BINARY_DIR})
+  endforeach()
+  # Installing writes into the build directory; the package and the image would wait for one root file system.
+  set_tests_properties(packaging.deb packaging.image packaging.install PROPERTIES RESOURCE_LOCK packages COST 100)
 endif()
 
 # The simulator: the pure rooms once more, with the defects' switch in them; and what is pure in
@@ -181,7 +183,7 @@ foreach(entry unit.conf unit.session unit.router unit.health sim.seeds sim.defec
 endforeach()
 
 # The longest first, so that no core is idle at the end.
-foreach(entry sim.seeds unit.proxy unit.health packaging.image e2e.node_clients e2e.regressions
+foreach(entry sim.seeds unit.proxy unit.health e2e.node_clients e2e.regressions
         e2e.differential)
   if(TEST ${entry})
     set_tests_properties(${entry} PROPERTIES COST 100)

@@ -6,6 +6,9 @@
 AZIMUTH_BUILD_PACKAGES="g++ cmake ninja-build pkg-config libuv1-dev libhiredis-dev libtomlplusplus-dev \
 libzstd-dev libssl-dev libspdlog-dev libcli11-dev nlohmann-json3-dev libhttp-parser-dev catch2"
 
+# For cpack to find the libraries that the .deb depends on.
+AZIMUTH_CPACK_PACKAGES="dpkg-dev file"
+
 # What a compiled binary loads on a machine that did not compile it (the container's second stage).
 AZIMUTH_RUNTIME_PACKAGES="libuv1 libhiredis0.14 libspdlog1.10 libfmt9 libhttp-parser2.9 libssl3 libzstd1 \
 libstdc++6 ca-certificates"
@@ -17,6 +20,9 @@ AZIMUTH_DEV_PACKAGES="redis-server redis-tools"
 # clients, openssl for certificates, clang for libFuzzer, the linters.
 AZIMUTH_TEST_PACKAGES="python3 python3-redis python3-hiredis python3-celery python3-rq python3-yaml nodejs npm \
 php-cli php-redis ruby-sidekiq ca-certificates git procps iproute2 openssl clang libclang-rt-14-dev clang-tidy python3-flake8"
+
+# For tests/packaging: a bare root file system, the image, the manual page, systemd-analyze.
+AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES $AZIMUTH_CPACK_PACKAGES debootstrap buildah groff-base systemd"
 
 azimuth_say() { printf '== %s\n' "$*"; }
 azimuth_die() {

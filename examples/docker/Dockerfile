@@ -1,6 +1,8 @@
 # azimuth in a container. Build from the repository's root:
 #   DOCKER_BUILDKIT=1 docker build -t azimuth -f examples/docker/Dockerfile .
 ARG BASE=debian:bookworm-slim
+# The stage that provides the binary. BINARY=prebuilt takes build/release/azimuth, compiled on Debian 12.
+ARG BINARY=build
 
 FROM ${BASE} AS build
 # The list of packages first: this layer is made again only when the list changes.
@@ -11,9 +13,16 @@ RUN . /src/tests/packages.sh \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
-RUN cmake --preset release -DAZIMUTH_TESTS=OFF \
+# A prebuilt binary in the context must not pass for this build's.
+RUN rm -rf build \
+ && cmake --preset release -DAZIMUTH_TESTS=OFF \
  && cmake --build --preset release --target azimuth \
  && strip build/release/azimuth
+
+FROM scratch AS prebuilt
+COPY --chmod=0755 build/release/azimuth /src/build/release/azimuth
+
+FROM ${BINARY} AS binary
 
 FROM ${BASE}
 COPY tests/packages.sh /tmp/packages.sh
@@ -21,9 +30,10 @@ RUN . /tmp/packages.sh \
  && apt-get update -qq \
  && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $AZIMUTH_RUNTIME_PACKAGES \
  && rm -rf /var/lib/apt/lists/* /tmp/packages.sh \
- && useradd --system --uid 65532 --no-create-home --shell /usr/sbin/nologin azimuth \
+ && groupadd --gid 65532 azimuth \
+ && useradd --uid 65532 --gid 65532 --no-create-home --shell /usr/sbin/nologin azimuth \
  && install -d -o azimuth -g azimuth -m 0750 /var/lib/azimuth
-COPY --from=build /src/build/release/azimuth /usr/local/bin/azimuth
+COPY --from=binary /src/build/release/azimuth /usr/local/bin/azimuth
 COPY examples/docker/azimuth.toml /etc/azimuth/azimuth.toml
 COPY --chmod=0755 examples/docker/drain.sh /usr/local/bin/azimuth-drain
 

@@ -6,13 +6,13 @@
 # Redis replicates through its azimuth's loopback ports, so the two share a network namespace. It
 # belongs to a container that does nothing else: either of them may restart alone.
 x-zone: &zone
-  image: redis:7.0
+  image: redis:8.8
   entrypoint: ["sleep", "infinity"]
   init: true
   restart: unless-stopped
 
 x-redis: &redis
-  image: redis:7.0
+  image: redis:8.8
   # It takes no writes before its azimuth knows that it may. SIGTERM saves, and so keeps what the
   # group must know of its history.
   command: ["redis-server", "--bind", "127.0.0.1", "--min-replicas-to-write", "999999", "--save", "60 1"]

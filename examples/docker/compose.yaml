@@ -4,7 +4,7 @@
 name: azimuth
 services:
   redis:
-    image: redis:7.0
+    image: redis:8.8
     # No port is published: clients reach Redis through azimuth.
     command: ["redis-server", "--appendonly", "yes"]
     volumes:

@@ -11,6 +11,9 @@ skip() {
 
 cache=${AZIMUTH_CACHE:-${XDG_CACHE_HOME:-${HOME:-/var/cache}/.cache}/azimuth}
 tar=$cache/bookworm-$(dpkg --print-architecture 2>/dev/null || uname -m).tar
+mkdir -p "$cache" || skip "$cache cannot be made"
+exec 9>"$tar.lock" # tests that begin at once
+flock 9
 if [ -s "$tar" ]; then
   printf '%s\n' "$tar"
   exit 0
@@ -19,7 +22,6 @@ fi
 [ "$(id -u)" -eq 0 ] || skip "making a root file system takes root"
 command -v debootstrap >/dev/null 2>&1 || skip "debootstrap is not installed (apt-get install debootstrap)"
 
-mkdir -p "$cache"
 work=$(mktemp -d "$cache/base.XXXXXX")
 trap 'rm -rf "$work"' EXIT
 trap 'exit 130' INT

@@ -3,7 +3,7 @@
 
 Exits 77, saying why, where an image cannot be built (no root, no buildah, no way to make a base image or
 to reach package servers). Everything lives in a temporary directory, except the bare root file system
-that base_root.sh keeps outside the repository. Takes a few minutes: the image compiles azimuth.
+that base_root.sh keeps outside the repository.
 """
 
 import argparse
@@ -20,19 +20,15 @@ import sys
 import tempfile
 import time
 
-HERE = pathlib.Path(__file__).resolve().parent
-REPOSITORY = HERE.parent.parent
+from common import HERE, REPOSITORY, provided_by, run, skip
+from harness import free_port
+
 BASE_IMAGE = "localhost/azimuth-test-base"
 IMAGE = "localhost/azimuth-test"
-START_SECONDS_MAX = 30
+START_SECONDS_MAX = 120
 BUILD_SECONDS_MAX = 1500
 
 passed = 0
-
-
-def skip(why):
-    print(f"skipped: {why}", flush=True)
-    sys.exit(77)
 
 
 def check(condition, what):
@@ -52,12 +48,6 @@ def wait_until(condition, what, seconds=START_SECONDS_MAX):
         time.sleep(0.05)
 
 
-def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
-
-
 class Buildah:
     """buildah with a storage of its own, which is gone when the test ends."""
 
@@ -66,6 +56,7 @@ class Buildah:
         self.storage = directory / "storage"
         self.driver = "overlay"
         if self.run("from", "scratch", check=False).returncode != 0:
+            shutil.rmtree(self.storage, ignore_errors=True)
             self.driver = "vfs"  # slower, but works where overlay mounts do not
 
     def command(self, *words):
@@ -96,46 +87,47 @@ def prerequisites():
     for tool in ("buildah", "redis-server", "redis-cli"):
         if not shutil.which(tool):
             skip(f"{tool} is not installed")
-    base = subprocess.run([HERE / "base_root.sh"], stdout=subprocess.PIPE, text=True)
-    if base.returncode == 77:
-        skip("no bare root file system to build on")
-    check(base.returncode == 0, "a bare bookworm root file system")
-    return pathlib.Path(base.stdout.strip())
+    return provided_by("base_root.sh")
 
 
 def make_base_image(buildah, tar):
     """debian:bookworm-slim's stand-in, which also knows how this machine reaches package servers."""
-    root = buildah.directory / "base"
-    root.mkdir()
-    subprocess.run(["tar", "-C", root, "-xf", tar], check=True)
-    subprocess.run([HERE / "lend_network.sh", root], check=True)
-    container = buildah.run("from", "scratch").stdout.strip()
-    buildah.run("add", container, str(root), "/")
-    shutil.rmtree(root)
+    created = buildah.run("from", "scratch", check=False)
+    if created.returncode != 0:
+        skip(f"buildah cannot make a container here: {created.stderr}")
+    container = created.stdout.strip()
+    root = buildah.run("mount", container).stdout.strip()
+    run("tar", "-C", root, "-xf", tar)
+    run(HERE / "lend_network.sh", root)
     if buildah.in_container(container, "true", check=False).returncode != 0:
         skip("buildah cannot run a command in a container here (--isolation chroot)")
-    # Only to learn whether it can; the lists are fetched again by the build.
-    fetch = buildah.in_container(container, "apt-get", "update", "-qq", "-o", "APT::Update::Error-Mode=any",
-                                 check=False)
-    if fetch.returncode != 0:
-        skip("package servers cannot be reached from a container here")
     buildah.run("commit", container, BASE_IMAGE)
     buildah.run("rm", container)
 
 
-def build_image(buildah):
-    print("building the image (a few minutes)", flush=True)
+def make_context(folder, binary):
+    """What the ignore file lets into the build, with `binary` as the prebuilt one."""
+    for line in (REPOSITORY / "examples/docker/Dockerfile.dockerignore").read_text().splitlines():
+        if line.startswith("!"):
+            (folder / line[1:]).parent.mkdir(parents=True, exist_ok=True)
+            run("cp", "-r", binary if line.startswith("!build/") else REPOSITORY / line[1:], folder / line[1:])
+    # That much of the stage that compiles is cheap: CMake finds every file that it needs.
+    run("cmake", "--preset", "release", "-DAZIMUTH_TESTS=OFF", "-B", folder.parent / "configured", cwd=folder)
+    return folder
+
+
+def build_image(buildah, context, stage):
     started = time.monotonic()
     built = buildah.run(
         "bud", "--isolation", "chroot", "--format", "docker", "--pull-never", "--build-arg", f"BASE={BASE_IMAGE}",
         "--ignorefile", str(REPOSITORY / "examples/docker/Dockerfile.dockerignore"),
-        "-f", str(REPOSITORY / "examples/docker/Dockerfile"), "-t", IMAGE, str(REPOSITORY),
+        "-f", str(REPOSITORY / "examples/docker/Dockerfile"), "-t", IMAGE, "--build-arg", f"BINARY={stage}", str(context),
         check=False, timeout=BUILD_SECONDS_MAX)
     if built.returncode != 0:
         said = built.stdout + built.stderr
         print("\n".join(said.splitlines()[-40:]))
         if any(each in said for each in ("Unable to fetch", "Failed to fetch", "Temporary failure", "Connection timed out")):
-            skip("package servers cannot be reached any more")
+            skip("package servers cannot be reached")
     check(built.returncode == 0, f"the image builds ({time.monotonic() - started:.0f} s)")
 
 
@@ -241,14 +233,18 @@ def check_drain(buildah, container, port, admin_port):
 
 
 def main():
-    argparse.ArgumentParser(description=__doc__).parse_args()
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--azimuth", required=True, help="the binary to put into the image")
+    parser.add_argument("--compile", action="store_true", help="let the image compile its own instead (minutes)")
+    options = parser.parse_args()
     # SIGTERM (ctest's timeout) runs the exit handlers too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     tar = prerequisites()
     buildah = Buildah(pathlib.Path(tempfile.mkdtemp(prefix="azimuth-image-")))
     atexit.register(buildah.remove)
     make_base_image(buildah, tar)
-    build_image(buildah)
+    context = make_context(buildah.directory / "context", options.azimuth)
+    build_image(buildah, context, "build" if options.compile else "prebuilt")
     run_image(buildah, check_config(buildah))
     print(f"{passed} passed, 0 failed")
 

@@ -39,9 +39,9 @@ def check_settings(azimuth, text, name):
     check(result.returncode == 0, f"azimuth check accepts {name}", result.stdout + result.stderr)
 
 
-def check_probes(container, whose):
+def check_probes(container, whose, ready="/readyz"):
     """A probe that restarts azimuth asks for azimuth alone; whether Redis or a primary is there is the pod's readiness."""
-    for probe, path in (("startupProbe", "/healthz"), ("livenessProbe", "/healthz"), ("readinessProbe", "/readyz")):
+    for probe, path in (("startupProbe", "/healthz"), ("livenessProbe", "/healthz"), ("readinessProbe", ready)):
         if probe == "startupProbe" and probe not in container:
             continue
         asked = container[probe]["httpGet"]
@@ -83,7 +83,7 @@ def check_cluster_pod(azimuth):
     check(sidecar.get("restartPolicy") == "Always", "the cluster's sidecar is a native one")
     check_probes(sidecar, "the cluster's sidecar's")
     check_place(settings, sidecar, "the sidecar's")
-    of_members = (EXAMPLES / "kubernetes/statefulset.yaml").read_text()
+    of_members = (EXAMPLES / "kubernetes/base/azimuth.toml").read_text()
     for line in ("seeds = ", "bootstrap_expect = ", "key_file = ", "name = "):
         found = next(each.strip() for each in settings.splitlines() if each.strip().startswith(line))
         check(found in of_members, f"the sidecar and the members agree on {line.rstrip(' =')}")
@@ -99,13 +99,14 @@ def check_cluster_pod(azimuth):
 
 def check_compose():
     services = yaml.safe_load((EXAMPLES / "docker/compose.yaml").read_text())["services"]
-    check(services["redis"]["image"] == "redis:7.0", "compose uses the official Redis image")
+    images = {image for path in EXAMPLES.rglob("*.yaml") for image in re.findall(r"image: (redis:\S+)", path.read_text())}
+    check(images == {services["redis"]["image"]}, "all samples use one official Redis image", str(images))
     check("ports" not in services["redis"], "compose publishes azimuth's port and not Redis's")
     build = services["azimuth"]["build"]
     context = (EXAMPLES / "docker" / build["context"]).resolve()
     check((context / build["dockerfile"]).is_file(), "compose builds a Dockerfile that exists")
     for copied in re.findall(r"^COPY (?:--chmod=\d+ )?(\S+) ", (context / build["dockerfile"]).read_text(), re.M):
-        if not copied.startswith("--from"):
+        if not copied.startswith(("--from", "build/")):
             check((context / copied).exists(), f"the Dockerfile copies what exists: {copied}")
 
 
@@ -154,8 +155,8 @@ def check_statefulset(azimuth):
     check_place(settings, node, "the members'")
     redis = next(c for c in pod["initContainers"] if c["name"] == "redis")
     check(redis.get("restartPolicy") == "Always", "Redis is a native sidecar, so it stops after azimuth")
-    check("--min-replicas-to-write" in redis["command"], "Redis boots fenced")
-    check_probes(node, "the member's")
+    check("--min-replicas-to-write" in redis["args"], "Redis boots fenced")
+    check_probes(node, "the member's", "/readyz/synced")
     drain_s = int(re.search(r"drain_timeout_ms = (\d+)", settings)[1]) / 1000
     hook_s = int(node["lifecycle"]["preStop"]["exec"]["command"][1])
     check(hook_s + 5 + drain_s < pod["terminationGracePeriodSeconds"],

@@ -1,0 +1,30 @@
+"""What the packaging tests share: paths, commands, skipping, and the modules of tests/e2e."""
+import pathlib
+import subprocess
+import sys
+
+HERE = pathlib.Path(__file__).resolve().parent
+REPOSITORY = HERE.parent.parent
+EXAMPLES = REPOSITORY / "examples"
+
+sys.path.append(str(HERE.parent / "e2e"))
+
+
+def skip(why):
+    print(f"skipped: {why}", flush=True)
+    sys.exit(77)
+
+
+def run(*words, timeout=600, **options):
+    """The standard output of a command that must succeed."""
+    done = subprocess.run(words, capture_output=True, text=True, timeout=timeout, **options)
+    assert done.returncode == 0, f"{words} ended with {done.returncode}:\n{done.stdout[-3000:]}{done.stderr[-3000:]}"
+    return done.stdout
+
+
+def provided_by(script):
+    """The path that a script of this folder prints. Where it fails or skips, so does this program."""
+    done = subprocess.run([HERE / script], stdout=subprocess.PIPE, text=True)
+    if done.returncode != 0:
+        sys.exit(done.returncode)
+    return pathlib.Path(done.stdout.strip())

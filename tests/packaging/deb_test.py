@@ -1,0 +1,150 @@
+#!/usr/bin/python3
+"""The package's life in a bare Debian 12 root: install, run, upgrade under a running node, remove, purge.
+
+No systemd runs in that root: the test runs the unit's command itself, as the unit's user.
+"""
+import json
+import os
+import pathlib
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import tempfile
+
+from common import HERE, provided_by, run, skip
+import harness
+from harness import free_port, test, wait_until
+from resp import Client
+
+ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "DEBIAN_FRONTEND": "noninteractive",
+               **{name: value for name, value in os.environ.items() if name.lower().endswith("_proxy")}}
+APT = "apt-get -y -qq -o Dpkg::Use-Pty=0 -o Dpkg::Options::=--force-unsafe-io --no-install-recommends"
+SETTINGS = "etc/azimuth/azimuth.toml"
+UNIT = "usr/lib/systemd/system/azimuth.service"
+
+
+class Machine:
+    """A bare root file system with this machine's package sources."""
+
+    def __init__(self):
+        self.root = pathlib.Path(tempfile.mkdtemp(dir=harness.directory()))
+        run("tar", "-C", self.root, "-xf", provided_by("base_root.sh"))
+        run(HERE / "lend_network.sh", self.root)
+
+    def sh(self, command):
+        return run("chroot", self.root, "sh", "-ec", command, env=ENVIRONMENT, stdin=subprocess.DEVNULL).strip()
+
+    def fetch(self, command):
+        """A command that needs package servers."""
+        try:
+            self.sh(command)
+        except AssertionError as error:
+            if "to fetch" in str(error):
+                skip(f"package servers cannot be reached: {error}")
+            raise
+
+    def start(self):
+        unit = dict(re.findall(r"^(\w+)=(.*)", (self.root / UNIT).read_text(), re.M))
+        process = harness.spawn(["chroot", self.root, "setpriv", "--reuid", unit["User"], "--regid", unit["Group"],
+                                 "--init-groups", "--pdeathsig", "KILL", *shlex.split(unit["ExecStart"])],
+                                sys.stderr, stdout=subprocess.PIPE, env=ENVIRONMENT)
+        assert process.stdout.readline().startswith(b"azimuth ready ")
+        return process
+
+    def wait_epoch(self, admin):
+        """The epoch, once the node is the primary."""
+        def epoch():
+            status = json.loads(self.sh(f"azimuth status --json --addr {admin}"))
+            return status["role"] == "primary" and status["ready"] and status["epoch"]
+        return wait_until(epoch, 60, "the node leads")
+
+
+def make_packages(options, folder):
+    """new.deb by cpack; old.deb is the same with a lower version, and with the binary of --previous."""
+    work = pathlib.Path(tempfile.mkdtemp(dir=harness.directory()))
+    run("cpack", "--config", pathlib.Path(options.build, "CPackConfig.cmake").resolve(), "-B", work, umask=0o077)
+    (package,) = work.glob("azimuth_*.deb")
+    shutil.copyfile(package, folder / "new.deb")
+    run("dpkg-deb", "--raw-extract", package, work / "old")
+    run("sed", "-i", "/^Version:/s/$/~old/", work / "old/DEBIAN/control")
+    if options.previous:
+        shutil.copyfile(options.previous, work / "old/usr/bin/azimuth")
+    run("dpkg-deb", "-Znone", "--build", work / "old", folder / "old.deb")
+
+
+def edit(machine, changes):
+    text = (machine.root / SETTINGS).read_text()
+    for pattern, replacement in changes.items():
+        text, count = re.subn(pattern, replacement, text, flags=re.M)
+        assert count, pattern
+    (machine.root / SETTINGS).write_text(text)
+    return text
+
+
+def verify_unit(machine):
+    """With the host's systemd-analyze, which needs the targets that the unit is ordered after."""
+    for target in pathlib.Path("/lib/systemd/system").glob("*.target"):
+        shutil.copy(target, (machine.root / UNIT).parent, follow_symlinks=False)
+    said = run("sh", "-c", 'systemd-analyze verify --man=no --root "$0" azimuth.service 2>&1', machine.root)
+    assert "azimuth.service" not in said, said
+
+
+@test
+def it_installs_serves_upgrades_and_leaves_no_trace(stage):
+    machine = Machine()
+    make_packages(stage.options, machine.root / "tmp")
+    machine.fetch(f"{APT} update --error-on=any; {APT} install /tmp/old.deb")
+    assert machine.sh(f"stat -c '%a %U:%G' /{SETTINGS}") == "640 root:azimuth"
+    assert not machine.sh("find /etc/systemd -name 'azimuth*'"), "installing enables nothing"
+    verify_unit(machine)
+    run("systemctl", "--root", machine.root, "enable", "azimuth")
+
+    # In front of one Redis. The root shares this machine's ports, so the two listeners move as well.
+    redis, address = stage.redis(), ("127.0.0.1", free_port())
+    admin, peer = f"127.0.0.1:{free_port()}", f"127.0.0.1:{free_port()}"
+    edit(machine, {"127.0.0.1:6379": redis.endpoint, ":6380": f":{address[1]}", "127.0.0.1:9380": admin})
+    node = machine.start()
+    with Client(address) as client:
+        assert client.cmd("SET", "greeting", "hello") == "OK"
+    assert harness.terminate(node, False) == 0
+
+    # As a cluster, which has state, by following the file's comments.
+    settings = edit(machine, {r"^#(?! |$|username|password)": "", "seeds = .*": f'seeds = ["{peer}"]',
+                              r"[\d.]+:7380": peer, "bootstrap_expect = 3": "bootstrap_expect = 1"})
+    machine.sh(re.search(r"^# +(.*azimuth keygen.*)", settings, re.M)[1])
+    node = machine.start()
+    epoch = machine.wait_epoch(admin)
+    with Client(address) as client:
+        machine.sh(f"{APT} install /tmp/new.deb")
+        assert client.cmd("GET", "greeting") == b"hello"
+    assert machine.sh("azimuth --version") == machine.sh("dpkg-query -W -f 'azimuth ${Version}' azimuth")
+
+    # The epoch goes on only if the state is kept: across the upgrade, and across a removal.
+    for step in ("true", "dpkg --remove azimuth; test ! -e /usr/bin/azimuth; dpkg --install /tmp/new.deb"):
+        assert harness.terminate(node, False) == 0
+        machine.sh(step)
+        assert (machine.root / SETTINGS).read_text() == settings
+        node = machine.start()
+        before, epoch = epoch, machine.wait_epoch(admin)
+        assert epoch > before
+        with Client(address) as client:
+            assert client.cmd("GET", "greeting") == b"hello"
+
+    assert harness.terminate(node, False) == 0
+    machine.sh("dpkg --purge azimuth")
+    left = machine.sh("find / -xdev -name '*azimuth*' -o -nouser -o -nogroup; "
+                      "sed -n /azimuth/p /etc/passwd /etc/group /etc/shadow /var/lib/dpkg/status")
+    assert not left, left
+
+
+def add_options(parser):
+    parser.add_argument("--build", required=True, help="the build directory")
+    parser.add_argument("--previous", help="an earlier release's binary, to upgrade from")
+
+
+if __name__ == "__main__":
+    if os.geteuid() != 0 or subprocess.run(["chroot", "/", "true"]).returncode != 0:
+        skip("installing into a root file system takes root, and the right to chroot")
+    harness.run(__doc__, add_options)

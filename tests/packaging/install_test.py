@@ -1,0 +1,84 @@
+#!/usr/bin/python3
+"""`cmake --install` into a prefix, the manual page, the completion, and FetchContent from a git URL."""
+import functools
+import gzip
+import pathlib
+import re
+import shutil
+import tempfile
+
+from common import REPOSITORY, run
+import harness
+from harness import test
+
+
+@functools.cache
+def installed(build):
+    prefix = pathlib.Path(harness.directory(), "any prefix")
+    # Naming the component keeps the install_manifest.txt of a real installation.
+    run("cmake", "--install", build, "--prefix", prefix, "--component", "azimuth")
+    return prefix
+
+
+@test
+def the_binary_has_the_projects_version_and_the_unit_names_it(stage):
+    prefix = installed(stage.options.build)
+    version = re.search(r"project\(azimuth VERSION (\S+)", (REPOSITORY / "CMakeLists.txt").read_text())[1]
+    assert run(prefix / "bin/azimuth", "--version", cwd="/") == f"azimuth {version}\n"
+    assert f'ExecStart="{prefix}/bin/azimuth" run' in (prefix / "lib/systemd/system/azimuth.service").read_text()
+
+
+@test
+def the_manual_has_every_command_and_option(stage):
+    source = gzip.decompress((installed(stage.options.build) / "share/man/man1/azimuth.1.gz").read_bytes()).decode()
+    page = run("sh", "-c", "groff -man -ww -Tascii -P-cbou -rLL=400n 2>&1", input=source)
+    assert page.lstrip().startswith("AZIMUTH(1)") and "troff:" not in page, page
+    for command in re.findall(r"^  ([a-z]+) ", run(stage.binary, "--help"), re.M) + ["member remove"]:
+        section = page.split(f"\n   azimuth {command} [")[1].split("\n   azimuth ")[0]
+        for option in re.findall(r"^  (--[\w-]+)", run(stage.binary, *command.split(), "--help"), re.M):
+            assert option in section, (command, option)
+
+
+@test
+def bash_completes_commands_options_and_files(stage):
+    prefix = installed(stage.options.build)
+    script = '''. "$0"; compopt() { echo "$2"; }  # (the builtin works only inside readline)
+        COMP_WORDS=("$@") COMP_CWORD=$(($# - 1)); _azimuth "$1" "${@: -1}" "${@: -2:1}"; echo "${COMPREPLY[@]}"'''
+    for typed, offered in {"swi": "switchover", "--vers": "--version", "member rem": "remove",
+                           "member remove --add": "--addr", "run --workers 2 --print": "--print-defaults",
+                           "status --json --add": "--addr", "run --config ": "default", "dev --dir ": "dirnames",
+                           "run --config = /e": "default", "run --workers ": "", "nonsense": ""}.items():
+        said = run("bash", "-c", script, prefix / "share/bash-completion/completions/azimuth", prefix / "bin/azimuth",
+                   *typed.split(" "))
+        assert said.strip() == offered, (typed, said)
+
+
+@test
+def another_project_fetches_it_by_git(stage):
+    folder = pathlib.Path(tempfile.mkdtemp(dir=harness.directory()))
+    origin, build = folder / "origin", folder / "build"
+    shutil.copytree(REPOSITORY, origin, ignore=shutil.ignore_patterns(".git", "build", "tests"))
+    run("sh", "-c", "git init -b main && git add . && git -c user.name=a -c user.email=a@example.com commit -m a",
+        cwd=origin)
+    (folder / "CMakeLists.txt").write_text(f"""
+        cmake_minimum_required(VERSION 3.25)
+        project(shop CXX)
+        include(FetchContent)
+        FetchContent_Declare(azimuth GIT_REPOSITORY {origin.as_uri()} GIT_TAG main)
+        FetchContent_MakeAvailable(azimuth)
+        file(GENERATE OUTPUT program CONTENT $<TARGET_FILE:azimuth::azimuth>)""")
+    run("cmake", "-G", "Ninja", "-S", folder, "-B", build)
+    assert not (build / "CPackConfig.cmake").exists()
+    assert "CMAKE_BUILD_TYPE:STRING=\n" in (build / "CMakeCache.txt").read_text()
+    if stage.options.compile:
+        run("cmake", "--build", build, "-j", "2", timeout=3000)
+        assert run((build / "program").read_text(), "--version") == run(stage.binary, "--version")
+
+
+def add_options(parser):
+    parser.add_argument("--build", required=True, help="the build directory")
+    parser.add_argument("--compile", action="store_true", help="also compile what FetchContent got (minutes)")
+
+
+if __name__ == "__main__":
+    harness.run(__doc__, add_options)

@@ -1,0 +1,152 @@
+#!/usr/bin/python3
+"""Renders the kustomize overlays and the Helm chart, checks them, and sends their probes to a real cluster."""
+import pathlib
+import shutil
+import subprocess
+import tomllib
+
+import yaml
+
+from common import EXAMPLES, provided_by, run
+import harness
+from cluster import Cluster
+from harness import test, wait_until
+from kubernetes_schema import Schema
+
+KUBERNETES = EXAMPLES / "kubernetes"
+TOOLS = provided_by("tools.sh")
+SCHEMA = Schema(TOOLS / "usr/lib/python3/dist-packages/kubernetes/client/models")
+
+
+def checked(text):
+    """The objects of a manifest that fits the schema."""
+    objects = sorted(yaml.safe_load_all(text), key=identity)
+    faults = [fault for each in objects for fault in SCHEMA.faults(each)]
+    assert objects and not faults, faults
+    return objects
+
+
+def identity(each):
+    return each["kind"], each["metadata"]["name"]
+
+
+def overlay(name):
+    return checked(run(TOOLS / "usr/bin/kubectl", "kustomize", KUBERNETES / "overlays" / name))
+
+
+def one(objects, *kinds):
+    (found,) = (each for each in objects if each["kind"] in kinds)
+    return found
+
+
+def pod_of(objects):
+    return one(objects, "StatefulSet", "Deployment")["spec"]["template"]
+
+
+def container_of(objects, name):
+    spec = pod_of(objects)["spec"]
+    return next(each for each in spec["initContainers"] + spec["containers"] if each["name"] == name)
+
+
+def check_node(stage, objects):
+    """The pod mounts the settings, azimuth accepts them with its arguments, and the policies select the pod."""
+    pod, settings = pod_of(objects), one(objects, "ConfigMap")
+    assert {"name": settings["metadata"]["name"]} in [volume.get("configMap") for volume in pod["spec"]["volumes"]]
+    file = pathlib.Path(harness.directory(), "azimuth.toml")
+    file.write_text(settings["data"]["azimuth.toml"])
+    arguments = [word.replace("$(POD_NAME)", "shop-web-7d9c6b5f48-x2k4q").replace("$(POD_IP)", "192.0.2.9")
+                 .replace("/etc/azimuth", harness.directory()) for word in container_of(objects, "azimuth")["args"]]
+    run(stage.binary, "check", *arguments[1:], env={"ZONE": "us-east-1a", "REGION": "us-east-1"})
+    for each in objects:
+        if key := {"NetworkPolicy": "podSelector", "PodDisruptionBudget": "selector"}.get(each["kind"]):
+            assert each["spec"][key]["matchLabels"] == pod["metadata"]["labels"], each
+
+
+@test
+def the_schema_finds_mistakes(_):
+    pod = {"apiVersion": "v1", "kind": "Pod", "spec": {"containers": [{"imag": "a", "args": [1]}]}}
+    assert SCHEMA.faults(pod) == [f"Pod.spec.containers.0.{fault}"
+                                  for fault in ("name: missing", "imag: unknown", "args.0: not of type str")]
+
+
+@test
+def the_overlays_render_and_share_no_object(stage):
+    members, sidecars = overlay("members"), overlay("sidecars")
+    check_node(stage, members)
+    check_node(stage, sidecars)
+    assert container_of(sidecars, "app") and container_of(sidecars, "azimuth")["restartPolicy"] == "Always"
+    assert not set(map(identity, members)) & set(map(identity, sidecars))
+
+
+@test
+def the_plain_manifests_are_valid_and_current(_):
+    for path in (EXAMPLES / "sidecar").glob("*.yaml"):
+        checked(path.read_text())
+    assert checked((KUBERNETES / "statefulset.yaml").read_text()) == overlay("members"), "generate it again"
+
+
+def the_chart_makes_the_same_members(stage):
+    def comparable(objects):
+        """Without the hashes by which each tool rolls the pods, and without comments."""
+        settings = one(objects, "ConfigMap")
+        settings["data"] = tomllib.loads(settings["data"]["azimuth.toml"])
+        pod_of(objects)["metadata"]["annotations"].pop("checksum/settings", None)
+        return yaml.safe_load(yaml.dump(objects).replace(settings["metadata"]["name"], "orders-cluster"))
+
+    chart = (KUBERNETES / "chart", "--kube-version", "1.29.0")
+    run("helm", "lint", "--strict", *chart)
+    assert comparable(checked(run("helm", "template", "orders", *chart))) == comparable(overlay("members"))
+    text = run("helm", "template", "jobs", *chart, "--set",
+               "replicas=5,settings={listen.0.durability=quorum},redis.args={--appendonly,yes}")
+    check_node(stage, checked(text))
+    assert "jobs-4.jobs-nodes:7380" in text and "quorum" in text and "orders" not in text
+
+
+@test
+def a_member_is_ready_when_its_copy_is_done_and_alive_whatever_redis_does(stage):
+    members = overlay("members")
+    assert not [key for key in container_of(members, "redis") if key.endswith("Probe")]
+    ready, alive = (container_of(members, "azimuth")[probe]["httpGet"]["path"]
+                    for probe in ("readinessProbe", "livenessProbe"))
+
+    def answers(node, codes):
+        wait_until(lambda: {path: node.get(path)[0] for path in codes} == codes, 60, f"{codes} at {node.id}")
+
+    def tell(nodes, *command):
+        for node in nodes:
+            with node.redis.connect() as client:
+                client.cmd(*command)
+
+    with Cluster(stage, sidecars=1) as cluster:
+        primary = cluster.wait_whole()
+        for node in cluster.nodes:
+            answers(node, {ready: 200, alive: 200})
+        cluster.write(primary, "key", "value")
+        cluster.wait_same_data()
+        replica = next(node for node in cluster.members() if node is not primary)
+        others = [node for node in cluster.members() if node is not replica]
+        for fault in (replica.redis.freeze, replica.redis.kill):
+            fault()
+            answers(replica, {ready: 503, alive: 200})
+
+        tell(others, "CONFIG", "SET", "rdb-key-save-delay", 200_000_000)  # microseconds: the copy stands still
+        pathlib.Path(replica.redis.dir, "dump.rdb").unlink(missing_ok=True)
+        replica.redis.restart()
+        wait_until(lambda: any(node.redis_info("rdb_bgsave_in_progress") == "1" for node in others), 60, "a copy")
+        answers(replica, {"/readyz": 200, alive: 200})
+        assert replica.get(ready)[0] == 503
+
+        tell(others, "CONFIG", "SET", "rdb-key-save-delay", 0)
+        for node in others:  # SIGUSR1 is how Redis cancels its own fork
+            subprocess.run(["pkill", "-USR1", "--parent", str(node.redis.process.pid)])
+        answers(replica, {ready: 200})
+        with replica.redis.connect() as client:
+            assert client.cmd("GET", "key") == b"value"
+
+
+if __name__ == "__main__":
+    if shutil.which("helm"):
+        test(the_chart_makes_the_same_members)
+    else:
+        print("leave  the chart (helm is not installed, and Debian 12 has no package of it)")
+    harness.run(__doc__)

@@ -1,0 +1,134 @@
+#!/usr/bin/python3
+"""Checks examples/monitoring with promtool, and runs its queries in a Prometheus that scrapes a real cluster."""
+import json
+import pathlib
+import re
+import tempfile
+import urllib.parse
+
+import yaml
+
+from common import EXAMPLES, provided_by, run
+import harness
+from cluster import Cluster
+from harness import test, wait_until
+from node import get_page
+
+MONITORING = EXAMPLES / "monitoring"
+PROGRAMS = provided_by("tools.sh") / "usr/bin"
+RULES = {rule["alert"].removeprefix("Azimuth"): rule["expr"]
+         for rule in yaml.safe_load((MONITORING / "alerts.yml").read_text())["groups"][0]["rules"]}
+
+# Series of a node, one value a minute, and the alerts that they fire at any time within 20 minutes.
+HISTORIES = [
+    ({"azimuth_vacant": "1x20", "azimuth_ready": "0x20"}, ["NoPrimary"]),
+    ({"azimuth_ready": "0x20"}, ["NotReady"]),
+    ({"up": "0x20"}, ["Down", "AllDown"]),
+    ({"azimuth_redis_writes_fail": "1x20"}, ["RedisRefusesWrites"]),
+    ({"azimuth_redis_up": "0x20"}, ["RedisDown"]),
+    ({"azimuth_isolated": "1x20"}, ["Isolated"]),
+    ({"azimuth_member_ready": "0x20"}, ["MemberNotInSync"]),
+    ({"azimuth_member_lag_bytes": "1e8x20", "azimuth_leading": "1x20"}, ["ReplicaLags"]),
+    ({"azimuth_member_lag_bytes": "1e8x20", "azimuth_leading": "0x20"}, []),
+    ({"azimuth_writes_delayed_total": "0+9x20"}, ["WritesSlowed"]),
+    ({"azimuth_epoch": "1+1x20"}, ["PrimaryFlaps"]),
+    ({"azimuth_errors_total": "0+9x20"}, ["CommandsFail"]),
+    ({"azimuth_clock_ahead_seconds": "2x20"}, ["ClockAhead"]),
+    ({"azimuth_tls_certificate_expiry_timestamp_seconds": "1e6x20"}, ["CertificateExpires"]),
+    ({"azimuth_tls_certificate_expiry_timestamp_seconds": "2e6x20"}, []),
+    # An ordinary failover, which one scrape happens to see.
+    ({"azimuth_vacant": "0 1 0x18", "azimuth_ready": "1 0 1x18", "up": "1 0 1x18", "azimuth_epoch": "1 1 2x18",
+      "azimuth_member_ready": "1 0 0 0 1x16", "azimuth_errors_total": "0 50x19"}, []),
+]
+
+
+class Prometheus:
+    """A server with the sample's configuration, which scrapes these nodes instead, and more often."""
+
+    def __init__(self, nodes):
+        folder = pathlib.Path(tempfile.mkdtemp(dir=harness.directory()))
+        config = yaml.safe_load((MONITORING / "prometheus.yml").read_text())
+        config["global"]["scrape_interval"] = "1s"
+        config["rule_files"] = [str(MONITORING / name) for name in config["rule_files"]]
+        (job,) = config["scrape_configs"]
+        job["static_configs"] = [{"targets": [f"127.0.0.1:{node.admin_port}" for node in nodes]}]
+        (folder / "config").write_text(yaml.dump(config))
+        self.job, self.port = job["job_name"], harness.free_port()
+        with open(folder / "log", "wb") as log:
+            harness.spawn([PROGRAMS / "prometheus", f"--config.file={folder}/config",
+                           f"--storage.tsdb.path={folder}/data", f"--web.listen-address=127.0.0.1:{self.port}"], log)
+        wait_until(lambda: "ready to receive web requests" in (folder / "log").read_text(), 120, "Prometheus")
+
+    def query(self, expression):
+        """The series that have a number. Fills in the dashboard's variables."""
+        for name, value in {"$job": self.job, "$instance": ".*", "$__rate_interval": "1m"}.items():
+            expression = expression.replace(name, value)
+        code, body = get_page(self.port, "/api/v1/query?" + urllib.parse.urlencode({"query": expression}))
+        assert code == 200, (expression, body)
+        return [each["metric"] for each in json.loads(body)["data"]["result"] if each["value"][1] != "NaN"]
+
+
+def use_certificates(cluster):
+    certificate, key = (f"{harness.directory()}/node.{kind}" for kind in ("crt", "key"))
+    names = ",".join(f"DNS:{node.id}" for node in cluster.nodes)
+    run("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-days", "90", "-subj", "/CN=nodes",
+        "-addext", f"subjectAltName={names}", "-out", certificate, "-keyout", key)
+    for node in cluster.nodes:
+        node.peer_text = f'tls_cert_file = "{certificate}"\ntls_key_file = "{key}"\ntls_ca_file = "{certificate}"'
+
+
+@test
+def each_alert_fires_for_its_fault_and_for_no_other(_):
+    run(PROGRAMS / "promtool", "check", "config", "--lint-fatal", MONITORING / "prometheus.yml")
+    assert {name for _, names in HISTORIES for name in names} == set(RULES)
+    cases = [{"interval": "1m",
+              "input_series": [{"series": metric + '{job="azimuth",instance="a",member="b",kind="uncertain"}',
+                                "values": values} for metric, values in series.items()],
+              "promql_expr_test": [{
+                  "expr": 'group by (alertname) (max_over_time(ALERTS{alertstate="firing"}[20m]))', "eval_time": "20m",
+                  "exp_samples": [{"labels": f'{{alertname="Azimuth{name}"}}', "value": 1} for name in names]}]}
+             for series, names in HISTORIES]
+    file = pathlib.Path(harness.directory(), "cases.yml")
+    file.write_text(yaml.dump({"rule_files": [str(MONITORING / "alerts.yml")], "tests": cases}))
+    run(PROGRAMS / "promtool", "test", "rules", file)
+
+
+@test
+def every_query_finds_real_metrics(stage):
+    dashboard = json.loads((MONITORING / "dashboard.json").read_text())
+    # Each query, with the labels that its series must have.
+    queries = [(target["expr"], re.findall(r"{{(\w+)}}", target["legendFormat"]))
+               for panel in dashboard["panels"] for target in panel.get("targets", [])]
+    queries += [(expression, [label]) for variable in dashboard["templating"]["list"]
+                for expression, label in re.findall(r"label_values\((.+), (\w+)\)", variable["query"])]
+    queries += [(selector, []) for rule in RULES.values() for selector in re.findall(r"azimuth_\w+(?:{.*?})?", rule)]
+    with Cluster(stage, start=False) as cluster:
+        use_certificates(cluster)
+        for node in cluster.nodes:
+            node.start()
+        prometheus = Prometheus(cluster.nodes)
+        cluster.wait_whole()
+
+        def found_under_load(expression):
+            for node in cluster.nodes:
+                cluster.write(node, "key", "value")
+                with node.client() as client:
+                    client.cmd("GET", "key")
+            return prometheus.query(expression)
+
+        for expression, labels in queries:
+            series = wait_until(lambda: found_under_load(expression), 60, expression)
+            assert any(set(labels) <= set(each) for each in series), (expression, series)
+
+        outage = ("NoPrimary", "Down", "RedisDown", "Isolated", "MemberNotInSync")
+        for name in outage:
+            wait_until(lambda: not prometheus.query(RULES[name]), 60, f"{name} is quiet")
+        cluster.nodes[0].redis.kill()
+        for node in cluster.nodes[1:]:
+            node.kill(redis=True)
+        for name in outage:
+            wait_until(lambda: prometheus.query(RULES[name]), 60, f"{name} sees the outage")
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
