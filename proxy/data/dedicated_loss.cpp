@@ -2,6 +2,7 @@
 // cluster, subscriptions and transactions are carried over to the next primary where that is safe.
 // Otherwise the client is disconnected, as by a Redis that restarts.
 #include <algorithm>
+#include <string>
 #include <utility>
 
 #include "proxy/data/dedicated_upstream.h"
@@ -28,10 +29,29 @@ bool transaction_is_open(const Session& session, std::span<const Salvaged> reque
   return session.in_multi;
 }
 
+// A Celery worker ignores a failed acknowledgement and keeps the job's prefetch slot until it
+// reconnects. With all slots taken it reads only its control channel, so unless that subscription
+// ends, the worker never takes another job. The channel's name identifies it at any node, whereas
+// the acknowledgement may have gone through another.
+bool is_celery_worker(const Subscriptions& subscriptions) {
+  const Subscriptions::Names& patterns = subscriptions.names(PubsubFamily::kPattern);
+  return std::any_of(patterns.begin(), patterns.end(),
+                     [](const std::string& each) { return each.ends_with(".pidbox"); });
+}
+
+// Libraries start a transaction again if they are disconnected after WATCH, but not during it: RQ
+// then records a finished job as failed. So this state is carried over without a cluster, too.
+bool awaits_only_watch(const Client& client, RequestQueue& queue) {
+  return client.inflight == 1 && !queue.empty() && queue.back().is(CommandId::kWatch) &&
+         !client.session.in_multi && !client.session.subscribed;
+}
+
 bool can_carry_over(const Client& client) {
   const Session& session = client.session;
   if (!client.pinned() || client.stream || client.keep_dedicated || session.tracking) return false;
-  return !session.subscribed || !client.extra_ || client.extra_->subscriptions.complete();
+  if (!session.subscribed || !client.extra_) return true;
+  const Subscriptions& subscriptions = client.extra_->subscriptions;
+  return subscriptions.complete() && !is_celery_worker(subscriptions);
 }
 
 }  // namespace
@@ -78,7 +98,8 @@ void DedicatedUpstream::recover(bool was_ready) {
     if (closed()) return;
   }
   identity_ = client->identity;  // the client may have logged in anew on this connection
-  if (worker_.process().link && can_carry_over(*client)) return carry_over(*client);
+  const bool restores = worker_.process().link || awaits_only_watch(*client, queue_);
+  if (restores && can_carry_over(*client)) return carry_over(*client);
   if (client->holds_state() || client->stream) return end_with_owner();
   requeue_outstanding();
   if (!closed()) queue_.empty() ? close() : schedule_connect();

@@ -20,7 +20,8 @@ class Channel(transport.Channel):
             raise
 
 
-transport.Transport.Channel = Channel
+if "PATCH_KOMBU" in os.environ:
+    transport.Transport.Channel = Channel
 
 app = Celery("celery_tasks", broker=os.environ["REDIS_URL"])
 app.conf.broker_transport_options = {"visibility_timeout": 5}

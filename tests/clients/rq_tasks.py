@@ -11,4 +11,5 @@ if __name__ == "__main__":
     queue = rq.Queue(connection=redis.Redis.from_url(os.environ["REDIS_URL"]))
     numbers = range(int(sys.argv[1]))
     for first in numbers[::500]:
-        queue.enqueue_many([queue.prepare_data(queue_tasks.note, [number]) for number in numbers[first:first + 500]])
+        queue.enqueue_many([queue.prepare_data(queue_tasks.note, [number], job_id=str(number))
+                            for number in numbers[first:first + 500]])

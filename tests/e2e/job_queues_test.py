@@ -9,8 +9,10 @@ import harness
 import node_modules
 from cluster import Cluster
 from harness import needs, only_azimuth, wait_until
-from queues import BullMq, Celery, Rq, Sidekiq, SupervisedRq
+from queues import WORKERS, BullMq, Celery, Rq, Sidekiq, SupervisedRq
 from resp import Closed, RespError
+
+LONG_HOLD = "hold_timeout_ms = 60000\n"  # outlasts a failover on an overloaded machine
 
 
 @only_azimuth
@@ -109,11 +111,11 @@ def replicas_are_named_as_clients_reach_them(stage):
 # --- real queues: a loss of Redis costs them no more workers and jobs than it does on redis-server ---------------
 
 
-def play(stage, address, lose_redis, losses=1, settle=lambda: None):
+def play(stage, address, lose_redis, losses=1, settle=lambda: None, patch_celery=False):
     """Calls `lose_redis` so many times, each in the middle of all queues' work, and `settle` some time before."""
     jobs = stage.options.jobs
-    busy = [BullMq(address, jobs, node_modules.modules_directory(stage.options)), Celery(address, jobs),
-            SupervisedRq(address, jobs), Sidekiq(address, jobs)]
+    busy = [BullMq(address, jobs, node_modules.modules_directory(stage.options)),
+            Celery(address, jobs, patched=patch_celery), SupervisedRq(address, jobs), Sidekiq(address, jobs)]
     idle = Rq(address, 10)
     queues = [*busy, idle]
 
@@ -162,12 +164,13 @@ def queues_outlast_a_redis_that_is_away_for_8_seconds(stage):
         redis.restart()
         wait_until(serves, what="Redis is back")
 
-    play(stage, front.address, stay_away)
+    play(stage, front.address, stay_away, patch_celery=True)
 
 
 @only_azimuth
 def queues_outlast_the_loss_of_primaries(stage):
-    with Cluster(stage, 3, listen=f'durability = "{stage.options.durability}"', errors=False) as cluster:
+    with Cluster(stage, 3, text=LONG_HOLD, listen=f'durability = "{stage.options.durability}"',
+                 errors=False) as cluster:
         first = cluster.wait_whole()
         replica = next(node for node in cluster.nodes if node is not first)
 
@@ -178,6 +181,28 @@ def queues_outlast_the_loss_of_primaries(stage):
             primary.redis.restart()
 
         play(stage, ("127.0.0.1", replica.listen_port), kill_primary, stage.options.kills, cluster.wait_whole)
+
+
+@only_azimuth
+def celery_goes_on_after_a_lost_acknowledgement(stage):
+    """The job keeps its worker's only prefetch slot until the worker reconnects."""
+    with Cluster(stage, 2, witnesses=1, text=LONG_HOLD, errors=False) as cluster:
+        primary = cluster.wait_whole()
+        replica = next(node for node in cluster.members() if node is not primary)
+        celery = Celery(("127.0.0.1", replica.listen_port), 20, processes=1)
+        try:
+            celery.start_workers()
+            celery.add()
+            celery.wait_for_workers()
+            wait_until(lambda: celery.waiting() == celery.jobs - 2 * WORKERS and len(celery.postponed()) == WORKERS,
+                       90, "each worker runs one job and has prefetched another")
+            primary = cluster.wait_whole()
+            primary.redis.freeze()
+            celery.allow(celery.jobs)
+            cluster.wait_primary(but=primary)
+            celery.finish(losses=1)
+        finally:
+            celery.end()
 
 
 def more_options(parser):

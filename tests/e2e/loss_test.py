@@ -95,6 +95,21 @@ def i7_what_was_answered_before_comes_first(stage):
 
 
 @only_azimuth
+def an_unanswered_watch_is_sent_again(stage):
+    """RQ records a finished job as failed if it is disconnected there. Keys watched earlier count as changed."""
+    redis = stage.redis()
+    front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=30000"])
+    transaction = ["MULTI"], ["INCR", "n"], ["EXEC"]
+    with front.connect() as client:
+        assert client.cmd("WATCH", "earlier") == "OK"
+        kill_while_it_owes(redis, (client, [["WATCH", "k" * 1000]]))  # longer than azimuth's own probes
+        redis.restart()
+        assert client.read() == "OK"
+        assert client.pipeline(*transaction) == ["OK", "QUEUED", None]
+        assert client.pipeline(["WATCH", "k"], *transaction) == ["OK", "OK", "QUEUED", [1]]
+
+
+@only_azimuth
 def nobody_is_there(stage):
     """After the hold time: no error but for those who asked for errors, and who ask azimuth itself."""
     redis = stage.redis()

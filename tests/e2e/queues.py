@@ -16,8 +16,8 @@ import sys
 import tempfile
 
 import harness
-from harness import wait_until
-from resp import Client
+from harness import Late, wait_until
+from resp import Client, Closed
 
 CLIENTS = pathlib.Path(__file__).resolve().parents[1] / "clients"
 WORKERS = 2
@@ -88,7 +88,17 @@ class JobQueue:
                 self.on_exit(worker)
             return condition()
 
-        wait_until(holds, 90 + self.jobs / 25, f"{self.name}: {what}")
+        try:
+            wait_until(holds, 90 + self.jobs / 25, f"{self.name}: {what}")
+        except Late:
+            self.show_stall()
+            raise
+
+    def show_stall(self):
+        print(f"--- {self.name} has done {len(self.done())} jobs; the end of its log:\n{self.log()[-12000:]}")
+        with contextlib.suppress(OSError, Closed):
+            print(f"--- {self.waiting()} waiting, postponed: {sorted(self.postponed())}; its connections:")
+            print(*re.findall(f".* db={self.database} .*", self.ask("CLIENT", "LIST").decode()), sep="\n")
 
     def on_exit(self, worker):
         raise AssertionError(f"{self.name}: a worker has ended with {worker.returncode}:\n{self.log()[-4000:]}")
@@ -133,12 +143,19 @@ class Celery(JobQueue):
 
     database, lost_max = 1, WORKERS
 
+    def __init__(self, address, jobs, processes=2, patched=False):
+        """Each of a worker's `processes` prefetches one job. `patched`: with the workaround in celery_tasks.py."""
+        super().__init__(address, jobs)
+        self.processes = processes
+        if patched:
+            self.environment["PATCH_KOMBU"] = "1"
+
     def producer(self):
         return [sys.executable, "celery_tasks.py"]
 
     def worker(self):
-        return [sys.executable, "-m", "celery", "-A", "celery_tasks", "worker", "-c", "2", "-l", "warning",
-                "-n", f"worker{len(self.workers)}@test"]
+        return [sys.executable, "-m", "celery", "-A", "celery_tasks", "worker", "-c", str(self.processes),
+                "-l", "warning", "-n", f"worker{len(self.workers)}@test"]
 
     def waiting(self):
         return self.ask("LLEN", "celery")
@@ -148,6 +165,13 @@ class Celery(JobQueue):
 
     def failed(self):
         return self.log().count("raised unexpected")
+
+    def show_stall(self):
+        for worker in self.workers:
+            worker.send_signal(signal.SIGUSR1)  # logs its stack
+        with contextlib.suppress(Late):
+            wait_until(lambda: self.log().count("LOCAL VARIABLES") >= WORKERS, 5)
+        super().show_stall()
 
 
 class Rq(JobQueue):
@@ -168,9 +192,16 @@ class Rq(JobQueue):
     def failed(self):
         return self.ask("ZCARD", "rq:failed:default")
 
+    def finish(self, losses):
+        super().finish(losses)
+        # The status decides: a failover can undo the pop of a job that failed to start, which then runs after all.
+        ran = self.done() & set(map(int, self.ask("ZRANGE", "rq:failed:default", 0, -1)))
+        wronged = [job for job in ran if self.ask("HGET", f"rq:job:{job}", "status") == b"failed"]
+        assert not wronged, f"{self.name}: finished jobs {wronged} are recorded as failed:\n{self.log()[-4000:]}"
+
 
 class SupervisedRq(Rq):
-    """A busy worker that loses its connection drops its job or records it as failed, and may end. It is restarted."""
+    """A worker that is disconnected before its job starts drops or fails the job, and may end. It is restarted."""
 
     database, lost_max, failed_max = 3, WORKERS, WORKERS
 
