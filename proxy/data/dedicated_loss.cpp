@@ -46,12 +46,14 @@ bool awaits_only_watch(const Client& client, RequestQueue& queue) {
          !client.session.in_multi && !client.session.subscribed;
 }
 
-bool can_carry_over(const Client& client) {
+// A planned hand-over waits for acknowledgements, and a Celery worker that reconnects without need
+// may drop a job. So it stays connected if the primary has `handed_over`.
+bool can_carry_over(const Client& client, bool handed_over) {
   const Session& session = client.session;
   if (!client.pinned() || client.stream || client.keep_dedicated || session.tracking) return false;
   if (!session.subscribed || !client.extra_) return true;
   const Subscriptions& subscriptions = client.extra_->subscriptions;
-  return subscriptions.complete() && !is_celery_worker(subscriptions);
+  return subscriptions.complete() && (handed_over || !is_celery_worker(subscriptions));
 }
 
 }  // namespace
@@ -99,7 +101,7 @@ void DedicatedUpstream::recover(bool was_ready) {
   }
   identity_ = client->identity;  // the client may have logged in anew on this connection
   const bool restores = worker_.process().link || awaits_only_watch(*client, queue_);
-  if (restores && can_carry_over(*client)) return carry_over(*client);
+  if (restores && can_carry_over(*client, hand_over_.stopped_sending())) return carry_over(*client);
   if (client->holds_state() || client->stream) return end_with_owner();
   requeue_outstanding();
   if (!closed()) queue_.empty() ? close() : schedule_connect();

@@ -108,6 +108,27 @@ def replicas_are_named_as_clients_reach_them(stage):
                 assert {int(port) for _, port, _ in client.cmd("ROLE")[2]} == ports
 
 
+@only_azimuth
+def celerys_control_subscription_ends_only_with_a_dead_primary(stage):
+    with Cluster(stage, 2, witnesses=1, text=LONG_HOLD, errors=False) as cluster:
+        first = cluster.wait_whole()
+
+        def subscribe(pattern):
+            clients = [node.client(timeout=60) for node in cluster.members()]
+            assert all(client.cmd("PSUBSCRIBE", pattern)[2] == 1 for client in clients)
+            return clients
+
+        workers, others = subscribe("/0.celery.pidbox"), subscribe("news.*")
+        cluster.switch_over(first)
+        cluster.wait_primary(but=first)
+        second = cluster.wait_whole()
+        assert all(client.cmd("PING") == [b"pong", b""] for client in workers + others)
+        second.redis.kill()
+        cluster.wait_primary(but=second)
+        assert all(client.read_to_end() == b"" for client in workers)
+        assert all(client.cmd("PING") == [b"pong", b""] for client in others)
+
+
 # --- real queues: a loss of Redis costs them no more workers and jobs than it does on redis-server ---------------
 
 
