@@ -35,6 +35,33 @@ inline constexpr std::size_t kUnauthBulkBytesMax = 16384;
 // sends more is not a Redis.
 inline constexpr std::size_t kReplyLineBytesMax = 64 * kKiB;
 
+// --- REST --------------------------------------------------------------------------------------
+
+// The request line and the headers together.
+inline constexpr std::size_t kRestHeadBytesMax = 64 * kKiB;
+
+// The commands of one request, as RESP (client-query-buffer-limit as Redis ships it). Beyond the
+// second size they wait in a temporary file; the third bounds all such files of the process.
+inline constexpr std::uint64_t kRestRequestBytesMax = 1024 * kMiB;
+inline constexpr std::size_t kRestInMemoryBytesMax = 1 * kMiB;
+inline constexpr std::uint64_t kRestSpooledBytesMax = 4 * kRestRequestBytesMax;
+
+// A longer response is sent in chunks while Redis's replies arrive.
+inline constexpr std::size_t kRestWholeResponseBytesMax = 128 * kKiB;
+
+// A line of MONITOR is cut off here. The Upstash SDK gives up at 1 MiB.
+inline constexpr std::size_t kRestLineBytesMax = 512 * kKiB;
+
+// How long a request's head may take, and how long its body may pause.
+inline constexpr std::uint32_t kRestStallMsMax = 30'000;
+
+// For each listener and worker: logins with tokens that Redis has not accepted before, how long one
+// waits for its turn, accepted tokens that are remembered while unused, and renamed scripts.
+inline constexpr std::uint32_t kRestNewLoginsPerSecond = 100;
+inline constexpr std::uint32_t kRestLoginWaitMsMax = 3'000;
+inline constexpr std::size_t kRestTokensMax = 1024;
+inline constexpr std::size_t kRestScriptNamesMax = 1024;
+
 // --- The data path -----------------------------------------------------------------------------
 
 // What a worker reads from one socket in one turn. One block a worker, not one a client.

@@ -2,8 +2,7 @@
 // or a new primary does not have them (data/scripts.h).
 #include "proxy/data/scripts.h"
 
-#include <openssl/evp.h>
-
+#include "proxy/base/script_name.h"
 #include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
 #include "session/own_command.h"
@@ -11,20 +10,6 @@
 
 namespace azimuth {
 namespace {
-
-// The script's SHA-1 in hex, as EVALSHA takes it.
-std::string sha1_name(std::string_view body) {
-  unsigned char digest[EVP_MAX_MD_SIZE];
-  unsigned int size = 0;
-  if (EVP_Digest(body.data(), body.size(), digest, &size, EVP_sha1(), nullptr) != 1) return {};
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string name;
-  for (unsigned int i = 0; i < size; ++i) {
-    name += kDigits[digest[i] >> 4];
-    name += kDigits[digest[i] & 15];
-  }
-  return name;
-}
 
 void on_all_workers(Worker& worker, const Mailbox<Worker>::Task& task) {
   task(worker);
@@ -43,7 +28,7 @@ void remember_script(Worker& worker, const std::string& name, std::string_view b
 // Redis caches what EVAL runs, and libraries rely on it: they send EVAL once, then EVALSHA.
 void note_evaluated(Worker& worker, std::string_view body) {
   if (worker.backend().scripts().has_evaluated(body)) return;
-  const std::string name = sha1_name(body);
+  const std::string name = script_name(body);
   if (!name.empty()) remember_script(worker, name, body, ScriptCache::Origin::kEvaluated);
 }
 

@@ -4,7 +4,8 @@ Pure: each rule takes a file's path from the root and its text, and yields (line
 """
 import re
 
-FOLDERS = ["base", "net", "redis", "peer", "data", "command", "front", "group", "control"]  # each includes its left
+# Each includes only from its left.
+FOLDERS = ["base", "rest", "net", "redis", "peer", "data", "command", "front", "group", "control"]
 PROGRAM = ["main.cpp", "cli.h", "cli.cpp"]  # to the right of all folders
 
 # proxy/redis is tested and simulated without sockets. <sys/uio.h> is allowed: iovec only describes memory.

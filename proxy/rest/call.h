@@ -1,0 +1,62 @@
+// What one HTTP request asks for: its token, its commands, and the form of the response. Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "proxy/rest/commands.h"
+#include "proxy/rest/http_reader.h"
+#include "proxy/rest/json_commands.h"
+
+namespace azimuth::rest {
+
+enum class CallKind : uint8_t {
+  kBanner,       // GET / without a token
+  kCommand,      // / with the command in the body
+  kPath,         // /set/key/value
+  kPipeline,     // /pipeline
+  kTransaction,  // /multi-exec
+  kEvents,       // /subscribe/..., /psubscribe/..., /monitor
+};
+
+enum class Format : uint8_t { kJson, kBase64, kResp2 };
+
+// Call begin(), feed() for each piece of the body, and finish(); stop at the first Failure.
+class Call {
+ public:
+  explicit Call(Scripts& scripts) : commands_(scripts) {}
+  Call(const Call&) = delete;
+  Call& operator=(const Call&) = delete;
+
+  // `head` must stay unchanged until finish().
+  std::optional<Failure> begin(const HttpHead& head);
+  std::optional<Failure> feed(std::string_view body);
+  std::optional<Failure> finish();
+
+  CallKind kind() const { return kind_; }
+  Format format() const { return format_; }
+  const std::string& token() const { return token_; }
+  // Complete after finish(). A transaction's MULTI and EXEC are not among them.
+  Commands& commands() { return commands_; }
+  const Commands& commands() const { return commands_; }
+
+ private:
+  void read_token(const HttpHead& head);
+  std::optional<Failure> read_format(const HttpHead& head);
+  std::optional<Failure> check_size() const;
+  bool has_json() const { return kind_ != CallKind::kPath && kind_ != CallKind::kEvents; }
+  void add_decoded(std::string_view encoded);
+
+  Commands commands_;
+  JsonCommands json_{commands_};
+  CallKind kind_ = CallKind::kBanner;
+  Format format_ = Format::kJson;
+  bool takes_body_ = false;  // as the argument behind those of the path
+  bool has_body_ = false;
+  std::string token_;
+  std::string_view query_;
+};
+
+}  // namespace azimuth::rest

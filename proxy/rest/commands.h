@@ -1,0 +1,70 @@
+// The commands of one HTTP request, as RESP.
+//
+// RESP states each count and length in advance, and JSON does not. So a placeholder digit is written
+// first and replaced when the number is known. The owner may move the bytes so far out of memory at
+// any time; numbers that belong into those are kept, and filled in when the bytes return. Pure.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string_view>
+
+#include "proxy/rest/bytes.h"
+#include "proxy/rest/scripts.h"
+
+namespace azimuth::rest {
+
+class Commands {
+ public:
+  explicit Commands(Scripts& scripts) : scripts_(scripts) {}
+
+  // --- writing
+  void begin_command() {
+    command_at_ = size();
+    arguments_ = 0;
+    bytes_ << "*0\r\n";
+  }
+  void add_argument(std::string_view value) {
+    char* const to = put(bytes_.room(value.size() + kDigitsMax + 5), "$");
+    bytes_.commit(put(put(put(put_number(to, value.size()), "\r\n"), value), "\r\n"));
+    ++arguments_;
+  }
+  // For an argument that comes in pieces.
+  void begin_argument();
+  void add_piece(std::string_view piece) { bytes_ << piece; }
+  void end_argument();
+  // The command must have an argument.
+  void end_command();
+  void reset();
+
+  // --- the result
+  uint64_t count() const { return count_; }
+  // Above kRestRequestBytesMax, or with an argument that is longer than Redis accepts.
+  bool too_large() const { return too_long_ || size() > kRestRequestBytesMax; }
+  // Everything behind the bytes that were moved out.
+  std::string_view in_memory() const { return bytes_.view(); }
+  size_t capacity() const { return bytes_.capacity(); }
+
+  // --- large requests
+  // The owner has stored in_memory() elsewhere.
+  void move_out();
+  uint64_t moved_out() const { return moved_out_; }
+  // Appends the RESP for `stored`: any part of the bytes moved out, which begins at offset `at`.
+  void restore(uint64_t at, std::string_view stored, Bytes& out) const;
+
+ private:
+  uint64_t size() const { return moved_out_ + bytes_.size(); }
+  void fill_in(uint64_t at, uint64_t number);
+
+  Scripts& scripts_;
+  Bytes bytes_;
+  uint64_t moved_out_ = 0;
+  uint64_t command_at_ = 0;
+  uint64_t argument_at_ = 0;
+  uint64_t arguments_ = 0;
+  uint64_t count_ = 0;
+  bool too_long_ = false;
+  std::map<uint64_t, uint64_t> late_;  // by the placeholder's offset; at most two for each move
+};
+
+}  // namespace azimuth::rest

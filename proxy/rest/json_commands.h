@@ -1,0 +1,67 @@
+// Translates a JSON body to RESP as it arrives: one array of arguments, or an array of such arrays.
+//
+// It is no general parser, because those hold each string whole and convert numbers. Here a string
+// may have any size, and a number, true, false or null becomes an argument with its text unchanged.
+// Pure.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "proxy/rest/commands.h"
+#include "proxy/rest/text.h"
+
+namespace azimuth::rest {
+
+class JsonCommands {
+ public:
+  explicit JsonCommands(Commands& out) : out_(out) {}
+
+  // Begins a body with `many` commands, or with one.
+  void begin(bool many);
+  // Both return false if the body is invalid; error() then says why.
+  bool feed(std::string_view piece);
+  bool finish();
+  std::string error() const;
+
+ private:
+  // What comes next. White space is skipped in the states up to kEnd.
+  enum class State : uint8_t {
+    kList,
+    kCommand,
+    kArgument,
+    kAfterArgument,
+    kAfterCommand,
+    kEnd,
+    kString,
+    kEscape,
+    kHex,
+    kWord,
+    kFailed,
+  };
+
+  // Each takes p != end, and returns where it stopped.
+  const char* read_structure(const char* p, const char* end);
+  const char* read_arguments(const char* p, const char* end);
+  const char* read_string(const char* p, const char* end);
+  const char* read_escape(const char* p);
+  const char* read_hex(const char* p);
+  const char* read_word(const char* p, const char* end);
+  const char* fail(const char* p, std::string_view expected);
+  void add_code_point(uint32_t code);
+  void drop_surrogate();
+
+  Commands& out_;
+  State state_ = State::kFailed;
+  bool many_ = false;
+  Utf8Character character_;
+  uint8_t hex_digits_ = 0;
+  uint32_t unit_ = 0;       // of the \u escape that is being read
+  uint32_t surrogate_ = 0;  // the first half of a pair, or 0
+  std::string word_;        // an unquoted value
+  uint64_t offset_ = 0;
+  std::string_view expected_;
+};
+
+}  // namespace azimuth::rest

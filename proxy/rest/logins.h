@@ -1,0 +1,63 @@
+// Decides when Redis has to be asked about a bearer token.
+//
+// Every request carries its token, and an AUTH for each would double Redis's work. So Redis's yes is
+// valid for a second, or until users are changed through this process. Tokens that it has not
+// accepted before share a budget of kRestNewLoginsPerSecond, which bounds what guessing costs it.
+// Pure.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+
+#include "conf/limits.h"
+
+namespace azimuth::rest {
+
+struct Login {
+  std::string_view user;
+  std::string_view password;
+};
+// PASSWORD, :PASSWORD or USER:PASSWORD.
+Login login_of(std::string_view token);
+
+class Logins {
+ public:
+  enum class Verdict : uint8_t {
+    kAccepted,
+    kRefused,
+    kAsk,        // the caller must ask Redis, and call answered() whatever happens
+    kAsked,      // another caller is asking; check again after its answer
+    kOverBudget  // check again later, or give up
+  };
+  enum class Answer : uint8_t { kYes, kNo, kNone };
+
+  // `changes` counts changes of users (LoginRule::changes). A `suspect` caller has sent a wrong
+  // token before, and leaves half of the budget to others.
+  Verdict check(const std::string& token, uint64_t now_ms, uint64_t changes, bool suspect);
+  void answered(const std::string& token, Answer answer, uint64_t now_ms);
+  // Drops tokens that have not been used for a while.
+  void forget_unused(uint64_t now_ms);
+
+ private:
+  struct Known {
+    Answer answer = Answer::kNone;
+    bool asking = false;
+    uint64_t answered_ms = 0;
+    uint64_t changes = 0;        // when the answered question was asked
+    uint64_t changes_asked = 0;  // when the open one was
+  };
+  // Takes the same time wherever two tokens differ.
+  struct SameSecret {
+    bool operator()(const std::string& a, const std::string& b) const;
+  };
+
+  bool spend(uint64_t now_ms, bool suspect);
+
+  std::unordered_map<std::string, Known, std::hash<std::string>, SameSecret> known_;
+  uint64_t spent_until_ms_ = 0;  // when the budget is whole again
+};
+
+}  // namespace azimuth::rest

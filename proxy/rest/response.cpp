@@ -1,0 +1,71 @@
+#include "proxy/rest/response.h"
+
+#include <algorithm>
+#include <charconv>
+
+#include "conf/letters.h"
+
+namespace azimuth::rest {
+namespace {
+
+constexpr std::string_view kMethods = "GET, HEAD, POST, PUT";
+
+bool is_printable(std::string_view text) {
+  return std::all_of(text.begin(), text.end(), [](char c) { return c >= ' ' && c <= '~'; });
+}
+
+void write_cors(Bytes& out, const HttpHead& request, std::string_view origin) {
+  out << "\r\nVary: Origin\r\nAccess-Control-Allow-Origin: "
+      << (origin == "*" ? origin : request[Header::kOrigin])
+      << "\r\nAccess-Control-Expose-Headers: upstash-sync-token";
+  if (request.method != HTTP_OPTIONS) return;
+  out << "\r\nAccess-Control-Max-Age: 600\r\nAccess-Control-Allow-Methods: " << kMethods;
+  const std::string_view wanted = request[Header::kRequestHeaders];
+  if (!wanted.empty() && is_printable(wanted)) out << "\r\nAccess-Control-Allow-Headers: " << wanted;
+}
+
+}  // namespace
+
+std::string_view allowed_origin(const HttpHead& request, std::span<const std::string> origins) {
+  const std::string_view origin = request[Header::kOrigin];
+  if (origin.empty()) return {};
+  for (const std::string& each : origins) {
+    if (each == "*" || equal_ignoring_case(each, origin)) return each;
+  }
+  return {};
+}
+
+void write_head(Bytes& out, const ResponseHead& response, const HttpHead& request,
+                std::span<const std::string> origins) {
+  // A GET may write, and its URL may hold a token, so no response may be cached.
+  out << "HTTP/1.1 " << uint64_t{response.status} << " "
+      << http_status_str(static_cast<http_status>(response.status))
+      << "\r\nCache-Control: no-store";
+  if (response.status != 204) {
+    out << "\r\nContent-Type: " << response.type;
+    if (response.length) {
+      out << "\r\nContent-Length: " << *response.length;
+    } else {
+      out << "\r\nX-Accel-Buffering: no";  // or an nginx in front would hold events back
+      if (request.http_1_1) out << "\r\nTransfer-Encoding: chunked";
+    }
+  }
+  if (!response.sync_token.empty()) out << "\r\nupstash-sync-token: " << response.sync_token;
+  if (response.status == 401) out << "\r\nWWW-Authenticate: Bearer";
+  if (response.status == 405) out << "\r\nAllow: " << kMethods;
+  if (response.status == 429) out << "\r\nRetry-After: 1";
+  if (response.close) out << "\r\nConnection: close";
+  if (!response.close && !request.http_1_1) out << "\r\nConnection: keep-alive";
+  const std::string_view origin = allowed_origin(request, origins);
+  if (!origin.empty()) write_cors(out, request, origin);
+  out << "\r\n\r\n";
+}
+
+void write_chunk(Bytes& out, std::string_view bytes) {
+  if (bytes.empty()) return;
+  char* const to = out.room(kDigitsMax);
+  out.commit(std::to_chars(to, to + kDigitsMax, bytes.size(), 16).ptr);
+  out << "\r\n" << bytes << "\r\n";
+}
+
+}  // namespace azimuth::rest

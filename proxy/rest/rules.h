@@ -1,0 +1,35 @@
+// Which commands REST offers, what an error means in HTTP, and which requests may be repeated. Pure.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string_view>
+
+#include "router/command_table.h"
+
+namespace azimuth::rest {
+
+// False for commands that block, or whose effect belongs to a connection. `row` is null for an
+// unknown command.
+bool is_offered(const CommandRow* row, std::span<const std::string_view> args);
+
+// What became of a command, from good to bad.
+enum class Trouble : uint8_t {
+  kNone,
+  kCommand,      // an error about the command itself
+  kLogin,        // Redis no longer accepts the token
+  kUnavailable,  // no Redis or no primary for hold_timeout_ms
+  kInterrupted,  // a failover kept it from running
+  kUnconfirmed,  // it ran, but no quorum has confirmed it
+  kLost,         // it may have run
+};
+
+// `error` is the text of a RESP error.
+Trouble trouble_of(std::string_view error);
+unsigned status_of(Trouble trouble);
+
+// True if running these RESP commands twice in a row gives the data and replies of running them
+// once: unconditional assignments, followed by reads.
+bool is_idempotent(std::string_view commands);
+
+}  // namespace azimuth::rest
