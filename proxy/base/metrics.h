@@ -108,6 +108,10 @@ static_assert(kCommandRouteNames.size() == static_cast<size_t>(CommandRoute::kLo
 static_assert(kCutReasonNames.size() == static_cast<size_t>(CutReason::kTls) + 1);
 static_assert(kErrorKindNames.size() == static_cast<size_t>(ErrorKind::kRedis) + 1);
 
+// The statuses of REST responses.
+inline constexpr std::array<unsigned, 12> kRestStatuses = {200, 204, 400, 401, 405, 408,
+                                                           413, 414, 429, 431, 500, 503};
+
 inline constexpr size_t kReasonCount = static_cast<size_t>(Reason::kVacant) + 1;
 
 struct alignas(64) WorkerMetrics {
@@ -140,6 +144,8 @@ struct alignas(64) WorkerMetrics {
   Counter writes_delayed, write_delay_us;
   Gauge write_delay_now_us;
 
+  std::array<Counter, kRestStatuses.size()> rest_responses;
+
   Gauge dedicated_in_use, dedicated_idle;
   Gauge buffered_bytes;  // held requests and unsent replies of all this worker's clients
 
@@ -148,6 +154,11 @@ struct alignas(64) WorkerMetrics {
   }
   void count_read(Reason reason, uint64_t n = 1) {
     reads_by_reason[static_cast<size_t>(reason)].add(n);
+  }
+  void count_response(unsigned status) {
+    for (size_t i = 0; i < kRestStatuses.size(); ++i) {
+      if (kRestStatuses[i] == status) return rest_responses[i].add();
+    }
   }
   void count_cut(CutReason reason) { connections_cut[static_cast<size_t>(reason)].add(); }
   void count_error(ErrorKind kind) { errors[static_cast<size_t>(kind)].add(); }

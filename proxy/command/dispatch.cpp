@@ -4,6 +4,7 @@
 
 #include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
+#include "proxy/data/front.h"
 #include "session/reply_writer.h"
 #include "session/words.h"
 
@@ -225,15 +226,18 @@ bool sync_allowed(Worker& worker, const Client& client) {
   return allows_sync(worker.settings(), worker.settings().listen[client.listener]);
 }
 
-Step refuse(Worker& worker, Client& client, const CommandRow& row) {
+Step refuse_as(Worker& worker, Client& client, std::string_view command, const char* why) {
   if (client.session.in_multi) return poison(client);
   if (!drained_or_wait(client)) return Step::kWait;
-  std::string name = upper(row.name);
+  std::string name = upper(command);
   std::replace(name.begin(), name.end(), '|', ' ');
   worker.metrics().count_error(ErrorKind::kRefused);
-  answer(worker, client,
-         error_line("azimuth: " + name + " is refused: replication is azimuth's to control"));
+  answer(worker, client, error_line("azimuth: " + name + why));
   return Step::kDone;
+}
+
+Step refuse(Worker& worker, Client& client, const CommandRow& row) {
+  return refuse_as(worker, client, row.name, " is refused: replication is azimuth's to control");
 }
 
 // For commands that the client's next one must wait for: a change of users may shut it out, and the
@@ -409,6 +413,11 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
   if (row != nullptr && (row->handling == Handling::kForward || row->handling == Handling::kPing))
       [[likely]] {
     return forward_plain(worker, client, request, row);
+  }
+  if (client.translated && !client.front->offers(client, row, request.args())) {
+    if (row == nullptr) return refuse_name(worker, client, request);
+    return refuse_as(worker, client, row->name,
+                     " is not supported over REST: it blocks, or acts on a connection");
   }
   if (row == nullptr) {
     if (is_cross_protocol(request.frame.args[0])) {

@@ -139,6 +139,7 @@ class Dev {
       case Phase::kStartRedis:
         if (late) return fail("redis-server did not answer in time");
         if (!all([](const DevZone& zone) { return redis_answers(zone); })) return;
+        if (!all(add_rest_user)) return;
         phase_ = Phase::kStartAzimuth;
         for (const auto& zone : zones_) {
           if (phase_ == Phase::kStartAzimuth) start_azimuth(*zone);
@@ -307,6 +308,7 @@ class Dev {
     for (const auto& zone : zones_) {
       std::printf("%s\n", zone->name.c_str());
       std::printf("  clients    127.0.0.1:%u\n", static_cast<unsigned>(zone->listen_port));
+      std::printf("  REST       http://127.0.0.1:%u\n", static_cast<unsigned>(zone->rest_port));
       std::printf("  status     http://127.0.0.1:%u/\n", static_cast<unsigned>(zone->admin_port));
       if (is_cluster()) std::printf("  azimuth    process %d\n", zone->azimuth()->pid());
       std::printf("  its Redis  127.0.0.1:%u (redis-server, process %d)\n",
@@ -317,6 +319,9 @@ class Dev {
     std::printf("\nTry it, in another terminal:\n  redis-cli -p %u SET greeting hello\n", port);
     std::printf("  azimuth status --addr 127.0.0.1:%u\n", admin);
     if (is_cluster()) print_failover(port, admin);
+    std::printf("\nFor @upstash/redis, put these into .env:\n");
+    std::printf("UPSTASH_REDIS_REST_URL=http://127.0.0.1:%u\nUPSTASH_REDIS_REST_TOKEN=%s\n",
+                static_cast<unsigned>(zones_[0]->rest_port), rest_token(*zones_[0]).c_str());
     if (keeps_data()) {
       std::printf("\nThe data is kept in %s. Ctrl-C stops everything.\n", directory_.c_str());
     } else {

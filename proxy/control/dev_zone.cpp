@@ -15,13 +15,16 @@
 
 #include "proxy/control/dev.h"
 #include "proxy/control/status_client.h"
+#include "session/request_framer.h"
 
 namespace azimuth {
 namespace {
 
 constexpr unsigned kAdminPortDistance = 3000;  // 6380 -> 9380, where `azimuth status` asks
 constexpr unsigned kPeerPortDistance = 1000;   // 6380 -> 7380
+constexpr unsigned kRestPortDistance = 2000;   // 6380 -> 8380
 constexpr uint32_t kAskMsMax = 300;
+const std::string kRestUser = "rest";
 const std::string kHost = "127.0.0.1:";
 
 std::string at(uint16_t port) { return kHost + std::to_string(port); }
@@ -63,6 +66,18 @@ std::string new_key() {
   return digits + "\n";
 }
 
+// Random, because any web page can send requests to localhost. It is kept with the data.
+Result<std::string> rest_password_in(const std::string& directory) {
+  const std::string path = directory + "/rest.password";
+  std::string password;
+  if (std::ifstream(path) >> password) return password;
+  password = new_key().substr(0, 32);
+  if (const Outcome written = write_file(path, password + "\n"); !written.ok()) {
+    return written.error();
+  }
+  return password;
+}
+
 std::string settings_text(const DevZone& zone, const std::string& seeds, size_t members,
                           const std::string& key_file) {
   std::string text;
@@ -79,6 +94,9 @@ std::string settings_text(const DevZone& zone, const std::string& seeds, size_t 
   line("address", quoted(at(zone.redis_port)));
   text += "\n[[listen]]\n";
   line("address", quoted(at(zone.listen_port)));
+  text += "\n[[listen]]\n";
+  line("address", quoted(at(zone.rest_port)));
+  line("protocol", quoted("rest"));
   text += "\n[peer]\n";
   line("address", quoted(at(zone.peer_port)));
   text += "\n[admin]\n";
@@ -120,12 +138,17 @@ Result<DevZones> plan_zones(unsigned count, uint16_t base_port, const std::strin
     }
     const auto admin = port_beside(zone->listen_port, kAdminPortDistance);
     const auto peer = port_beside(zone->listen_port, kPeerPortDistance);
-    if (!admin || !peer) return system_fault("no port is free");
+    const auto http = port_beside(zone->listen_port, kRestPortDistance);
+    if (!admin || !peer || !http) return system_fault("no port is free");
+    zone->rest_port = *http;
     zone->admin_port = *admin;
     zone->peer_port = *peer;
     std::error_code failed;
     std::filesystem::create_directories(zone->directory, failed);
     if (failed) return system_fault("cannot make " + zone->directory + ": " + failed.message());
+    const Result<std::string> password = rest_password_in(directory);
+    if (!password.ok()) return password.error();
+    zone->rest_password = *password;
     zones.push_back(std::move(zone));
   }
   return zones;
@@ -156,6 +179,8 @@ std::vector<std::string> redis_command(const DevZone& zone, bool keeps_data, boo
   if (!keeps_data) command.insert(command.end(), {"--save", ""});
   // One that comes back takes no writes until its azimuth knows that it may.
   if (in_cluster) command.insert(command.end(), {"--min-replicas-to-write", "999999"});
+  if (!zone.rest_user.empty()) command.emplace_back("--user");
+  command.insert(command.end(), zone.rest_user.begin(), zone.rest_user.end());
   return command;
 }
 
@@ -163,6 +188,7 @@ std::vector<std::string> azimuth_command(const DevZone& zone, bool in_cluster) {
   if (in_cluster) return {kOwnProgram, "run", "--config", zone.settings_file()};
   return {kOwnProgram, "run",
           "--listen",  at(zone.listen_port),
+          "--rest",    at(zone.rest_port),
           "--redis",   at(zone.redis_port),
           "--set",     "admin.address=" + at(zone.admin_port),
           "--set",     "node.id=" + zone.name,
@@ -181,6 +207,21 @@ bool azimuth_answers(const DevZone& zone, bool in_cluster) {
   if (!in_cluster) return answers(zone.listen_port, "PING\r\n", "+PONG\r\n");
   return answers(zone.admin_port, "GET /readyz HTTP/1.0\r\n\r\n", "HTTP/1.1 200");
 }
+
+bool add_rest_user(DevZone& zone) {
+  if (!zone.rest_user.empty()) return true;
+  std::vector<std::string> user = {kRestUser, "on", ">" + zone.rest_password, "~*", "+@all"};
+  // Redis 6.0 has no rules for channels.
+  if (!answers(zone.redis_port, "INFO server\r\nQUIT\r\n", "redis_version:6.0.")) {
+    user.emplace_back("&*");
+  }
+  std::vector<std::string_view> words = {"ACL", "SETUSER"};
+  words.insert(words.end(), user.begin(), user.end());
+  if (answers(zone.redis_port, encode_request(words), "+OK\r\n")) zone.rest_user = user;
+  return !zone.rest_user.empty();
+}
+
+std::string rest_token(const DevZone& zone) { return kRestUser + ":" + zone.rest_password; }
 
 bool is_whole(const DevZones& zones) {
   const Endpoint admin = tcp_endpoint("127.0.0.1", zones.front()->admin_port);

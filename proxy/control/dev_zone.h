@@ -18,7 +18,9 @@ namespace azimuth {
 struct DevZone {
   std::string name;
   std::string directory;
-  uint16_t listen_port = 0, admin_port = 0, peer_port = 0, redis_port = 0;
+  uint16_t listen_port = 0, admin_port = 0, peer_port = 0, rest_port = 0, redis_port = 0;
+  std::string rest_password;
+  std::vector<std::string> rest_user;  // its name and ACL rules, once Redis has accepted them
   int redis_tries = 0;
   // One that has ended keeps its handle until the loop has closed it.
   std::vector<std::unique_ptr<DevProcess>> redis_processes, azimuth_processes;
@@ -60,6 +62,9 @@ std::vector<std::string> azimuth_command(const DevZone& zone, bool in_cluster);
 // somebody else's. Waits a fraction of a second at most, as do the next two.
 bool redis_answers(const DevZone& zone);
 bool azimuth_answers(const DevZone& zone, bool in_cluster);
+// Gives its redis-server the ACL user of rest_token(). Later starts have it from redis_command().
+bool add_rest_user(DevZone& zone);
+std::string rest_token(const DevZone& zone);
 // All members are in sync, as the first zone says: any one may be killed without a loss.
 bool is_whole(const DevZones& zones);
 // Who the primary is, as this zone's azimuth says; null if it does not.

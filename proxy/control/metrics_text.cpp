@@ -337,6 +337,10 @@ void append_clients(Text& text, const CounterTotals& totals) {
   for (size_t i = 0; i < totals.errors.size(); ++i) {
     text.sample(totals.errors[i], {{"kind", kErrorKindNames[i]}});
   }
+  text.family("azimuth_rest_responses_total", "counter", "Responses of REST listeners, by status.");
+  for (size_t i = 0; i < kRestStatuses.size(); ++i) {
+    text.sample(totals.rest_responses[i], {{"status", std::to_string(kRestStatuses[i])}});
+  }
 }
 
 void append_upstream(Text& text, const CounterTotals& totals) {

@@ -18,6 +18,7 @@
 #include "proxy/control/supervisor.h"
 #include "proxy/data/worker.h"
 #include "proxy/front/resp.h"
+#include "proxy/front/rest.h"
 #include "proxy/group/group.h"
 #include "proxy/net/socket.h"
 
@@ -94,6 +95,11 @@ Result<std::vector<Listening>> open_listeners(const Settings& settings) {
   return listening;
 }
 
+std::unique_ptr<Front> make_front(Worker& worker, const ListenSettings& listener) {
+  if (listener.protocol == Protocol::kRest) return std::make_unique<RestFront>(worker);
+  return std::make_unique<RespFront>(worker);
+}
+
 // Starts the worker threads with all signals blocked. The main thread handles signals, so that no
 // worker is interrupted in a system call.
 std::vector<std::thread> start_workers(Process& process, Control& control) {
@@ -153,7 +159,7 @@ int run_proxy(const RunOptions& options) {
         std::make_unique<Worker>(process, i, settings, control.topology(), redis));
     Worker& worker = *process.workers.back();
     for (size_t j = 0; j < endpoints.size(); ++j) {
-      worker.add_listener(listening[j].sockets[i], j, std::make_unique<RespFront>(worker));
+      worker.add_listener(listening[j].sockets[i], j, make_front(worker, settings->listen[j]));
     }
     if (settings->peer) worker.peers().links()->listen(listening.back().sockets[i]);
   }

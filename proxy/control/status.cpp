@@ -255,6 +255,9 @@ CounterTotals add_up(WorkerMetricsView workers) {
     for (size_t i = 0; i < kReasonCount; ++i) sum.reads[i] += worker->reads_by_reason[i].get();
     for (size_t i = 0; i < sum.cut.size(); ++i) sum.cut[i] += worker->connections_cut[i].get();
     for (size_t i = 0; i < sum.errors.size(); ++i) sum.errors[i] += worker->errors[i].get();
+    for (size_t i = 0; i < kRestStatuses.size(); ++i) {
+      sum.rest_responses[i] += worker->rest_responses[i].get();
+    }
     for (size_t i = 0; i < Histogram::kBuckets; ++i) {
       sum.read_latency[i] += worker->read_latency.bucket(i);
       sum.write_latency[i] += worker->write_latency.bucket(i);

@@ -160,6 +160,7 @@ struct Client {
   bool unplaced : 1 = false;    // an outstanding reply will get no position
   bool lost_floor : 1 = false;  // a failover lost it, and the client has not been told
   bool waited : 1 = false;      // the present read has waited for it once already
+  bool stateless : 1 = false;   // it comes and goes with each request (Floors::begin_request)
 
   ClientExtra& extra() {
     if (!extra_) extra_ = std::make_unique<ClientExtra>();

@@ -12,14 +12,14 @@ namespace azimuth {
 namespace {
 
 constexpr uint64_t kTlsHandshakeSecondsMax = 10;
-constexpr std::string_view kFullReply = "-ERR max number of clients reached\r\n";
 constexpr std::string_view kCutShortReply =
     "-CLUSTERDOWN azimuth: this node stops; the command had not come whole and did not run\r\n";
 
 size_t bytes_held(const Client& client) {
   return client.output_size() + client.wire.backlog() +
          (client.input ? client.input->bytes.capacity() : 0) +
-         (client.refused ? client.refused->bytes : 0);
+         (client.refused ? client.refused->bytes : 0) +
+ (client.translated ? client.front->bytes_held(client) : 0);
 }
 
 }  // namespace
@@ -34,8 +34,9 @@ void Clients::admit(int fd, size_t listener, Front& front) {
     if (tls) {
       process.tls_refusals.add(fd, "max number of clients reached", worker_.now_ms());
     } else {
-      [[maybe_unused]] const ssize_t n =
-          ::send(fd, kFullReply.data(), kFullReply.size(), MSG_NOSIGNAL);
+      const std::string full = front.full_reply();
+[[maybe_unused]] const ssize_t n =
+          ::send(fd, full.data(), full.size(), MSG_NOSIGNAL);
     }
     ::close(fd);
     return worker_.metrics().count_cut(CutReason::kTooManyClients);
@@ -251,6 +252,7 @@ void Clients::cut(ClientRef ref, CutReason reason) {
 void Clients::cut(Client& client, CutReason reason) {
   if (client.closing) return;
   client.closing = true;
+  if (client.translated) client.front->on_cut(client, reason);
   worker_.metrics().count_cut(reason);
   log_debug("client_closed",
             {{"id", client.id}, {"reason", kCutReasonNames[static_cast<size_t>(reason)]}});
@@ -267,6 +269,7 @@ void Clients::cut(Client& client, CutReason reason) {
 void Clients::on_closed(uv_handle_t* handle) {
   auto& client = *static_cast<Client*>(handle->data);
   Worker& worker = Worker::of(handle->loop);
+  if (client.translated) client.front->on_closed(client);
   const ClientRef self = client.self;
   client = Client();
   client.self = self;

@@ -8,6 +8,14 @@
 #include "proxy/data/worker.h"
 
 namespace azimuth {
+namespace {
+
+// The client's next read may come at any node, so what it reads needs a position, too.
+bool exports_reads(const Client& client) {
+  return client.stateless && minds_floor(client.session.consistency);
+}
+
+}  // namespace
 
 Floors::Floors(Backend& backend) : worker_(backend.worker()), backend_(backend) {}
 
@@ -16,26 +24,39 @@ Floors::Floors(Backend& backend) : worker_(backend.worker()), backend_(backend) 
 void Floors::on_sent(PositionTags& tags, const Entry& entry) {
   // Reads need a position only at a far primary, which can be lost while this node lives on.
   const bool needs_tag = entry.changes_data() || backend_.target().kind == TargetKind::kFar;
-  if (!needs_tag && scoped_clients_ == 0) return;
+  if (!needs_tag && scoped_clients_ == 0 && !any_stateless_) return;
   Client* const client = worker_.client(entry.client);
   if (client == nullptr) return;
-  if (!needs_tag) {
+  if (!needs_tag && !exports_reads(*client)) {
     if (client->scope != nullptr) client->unplaced = true;
     return;
   }
   if (client->scope != nullptr) tags.add_scope(client->scope, client->scope->last());
-  BatchTag& tag = tags.open();
+  join_batch(tags.open(), *client);
+}
+
+void Floors::join_batch(BatchTag& tag, Client& client) {
   if (tag.batch == 0) tag.batch = ++batches_;
-  if (std::exchange(client->batch, tag.batch) == tag.batch) return;
-  client->tagged = false;
-  tag.clients.push_back(entry.client);
+  if (std::exchange(client.batch, tag.batch) == tag.batch) return;
+  client.tagged = false;
+  tag.clients.push_back(client.self);
 }
 
 // A session of one connection needs no position here: it keeps reading at the same replica.
 void Floors::on_sent_to_replica(PositionTags& tags, const Entry& entry) {
-  const Client* const client = scoped_clients_ != 0 ? worker_.client(entry.client) : nullptr;
-  if (client != nullptr && client->scope != nullptr && minds_floor(client->session.consistency)) {
-    tags.add_scope(client->scope, 0);
+  if (scoped_clients_ == 0 && !any_stateless_) return;
+  Client* const client = worker_.client(entry.client);
+  if (client == nullptr || !minds_floor(client->session.consistency)) return;
+  if (client->scope != nullptr) tags.add_scope(client->scope, 0);
+  if (exports_reads(*client)) join_batch(tags.open(), *client);
+}
+
+void Floors::on_read_tag(const BatchTag& tag, Position position) {
+  for (const ClientRef ref : tag.clients) {
+    Client* const client = worker_.client(ref);
+    if (client == nullptr || client->batch != tag.batch) continue;
+    client->session.floor = std::max(client->session.floor, position);
+    client->tagged = true;
   }
 }
 
@@ -125,7 +146,8 @@ void Floors::reach_invalidations(SessionView& view, uint64_t told_ms) const {
 bool Floors::carry(Client& client) {
   const Topology& topology = backend_.topology();
   Position& floor = client.session.floor;
-  const bool clear = !client.lost_floor && (client.scope == nullptr || !client.scope->owes_word());
+  const bool clear = !client.lost_floor &&
+                     (client.scope == nullptr || client.stateless || !client.scope->owes_word());
   if (floor.epoch == topology.epoch || floor == Position{}) [[likely]]
     return clear;
   const Position before = floor;
@@ -138,7 +160,8 @@ bool Floors::carry(Client& client) {
                              {"offset", offset},
                              {"kept", floor.offset},
                              {"now", floor.epoch}});
-  client.lost_floor = worker_.settings().reads.on_lost_write != OnLostWrite::kContinue;
+  client.lost_floor =
+      !client.stateless && worker_.settings().reads.on_lost_write != OnLostWrite::kContinue;
   return clear && !client.lost_floor;
 }
 
@@ -178,6 +201,27 @@ void Floors::enter_scope(Client& client) {
 void Floors::leave_scope(Client& client) {
   scoped_clients_ -= client.scope != nullptr;
   client.scope.reset();
+}
+
+// --- stateless clients -------------------------------------------------------------------------
+
+void Floors::begin_request(Client& client, std::optional<Position> floor) {
+  client.stateless = any_stateless_ = true;
+  client.session.floor = {};
+  client.tagged = false;
+  if (floor && floor->offset != kUnplaced && floor->epoch <= backend_.topology().epoch) {
+    client.session.floor = *floor;
+    client.tagged = true;
+  }
+  client.batch = 0;  // the tags of earlier requests do not cover this one
+  client.sightings = backend_.replica().generation();
+  client.seat = kNoSeat;
+  client.waited = false;
+}
+
+Position Floors::end_request(const Client& client, bool more_to_run) const {
+  const bool placed = backend_.clustered() && client.tagged && !more_to_run;
+  return placed ? client.session.floor : Position{backend_.topology().epoch, kUnplaced};
 }
 
 }  // namespace azimuth

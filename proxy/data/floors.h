@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 
 #include "proxy/data/client.h"
 #include "proxy/redis/position_tags.h"
@@ -25,6 +26,8 @@ class Floors {
   void on_sent_to_replica(PositionTags& tags, const Entry& entry);
   // The primary had written up to `offset` when the batch was done.
   void on_tag(const BatchTag& tag, uint64_t offset);
+  // A replica had applied up to `position` when it had answered the batch.
+  void on_read_tag(const BatchTag& tag, Position position);
   // No ROLE can be asked for this batch, or for this client's last request.
   void on_untagged(const BatchTag& tag);
   void on_untaggable(Client& client);
@@ -49,13 +52,23 @@ class Floors {
   void enter_scope(Client& client);
   void leave_scope(Client& client);
 
+  // --- stateless clients, whose floor travels with each request and response (REST)
+  // Replaces the client's floor. Without a usable one, it reads at the primary. It is never told of
+  // a lost write, because it would only send the same floor again.
+  void begin_request(Client& client, std::optional<Position> floor);
+  // The floor for its next request. The offset is kUnplaced if it is unknown, or if the request has
+  // `more_to_run`.
+  Position end_request(const Client& client, bool more_to_run) const;
+
  private:
+  void join_batch(BatchTag& tag, Client& client);
   void reach_invalidations(SessionView& view, uint64_t told_ms) const;
 
   Worker& worker_;
   Backend& backend_;
   uint32_t batches_ = 0;
   uint32_t scoped_clients_ = 0;
+  bool any_stateless_ = false;
 };
 
 }  // namespace azimuth

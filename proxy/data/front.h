@@ -5,8 +5,11 @@
 // Each listener of each worker has one. Owned by that worker.
 #pragma once
 
+#include <span>
+#include <string>
 #include <string_view>
 
+#include "proxy/base/metrics.h"
 #include "proxy/data/client.h"
 
 namespace azimuth {
@@ -19,12 +22,30 @@ class Front {
   virtual void on_readable(Client& client) = 0;
   // The client's wait is over: go on with what was kept in `client.input`.
   virtual void on_resume(Client& client) = 0;
+  // Called every 100 ms.
+  virtual void on_tick() {}
+  // What a client above limits.clients_max is sent.
+  virtual std::string full_reply() const { return "-ERR max number of clients reached\r\n"; }
 
   // False: replies go to the socket as Redis wrote them, without a copy.
   virtual bool translates() const { return false; }
   // Otherwise they come here as RESP, in order and in pieces of any size, and the front sends its
   // own form with Clients::write().
   virtual void on_reply(Client&, std::string_view) {}
+
+  // --- called only for a front that translates
+  // Asked about commands that are more than forwarded; `row` is the real one of a renamed command,
+  // and null for an unknown one. False: the client gets an error.
+  virtual bool offers(const Client&, const CommandRow* /*row*/,
+                      std::span<const std::string_view> /*args*/) const {
+    return true;
+  }
+  // The front's own memory for the client, which counts towards limits.buffered_bytes_max.
+  virtual size_t bytes_held(const Client&) const { return 0; }
+  // The client is being cut, perhaps from within one of the calls above. Its wire is still open.
+  virtual void on_cut(Client&, CutReason) {}
+  // No call for the client is under way or will follow, so its state can be freed.
+  virtual void on_closed(Client&) {}
 };
 
 }  // namespace azimuth

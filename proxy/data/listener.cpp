@@ -26,6 +26,11 @@ void Listener::start() {
   });
 }
 
+void Listener::on_tick() {
+  start();
+  front_->on_tick();
+}
+
 void Listener::accept() {
   for (int i = 0; i < kAcceptsPerTurn && accepting_; ++i) {
     const int fd = accept_from(socket_.fd());

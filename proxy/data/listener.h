@@ -21,6 +21,8 @@ class Listener {
   // Accepts clients from now on. A listener stops when the process is out of descriptors, so that
   // the loop does not spin; the worker's tick starts it again.
   void start();
+  // Does that, and passes the tick on to the front.
+  void on_tick();
   // Admits the clients that have connected already, and no more. The object must outlive the loop.
   void close();
 

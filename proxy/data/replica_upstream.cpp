@@ -52,6 +52,7 @@ void ReplicaUpstream::place_reads(std::string_view role) {
   if (!tag) return;
   const GateVerdict verdict = judge(role, ReadGate(), place_.port);
   if (!verdict.applied || retired()) return tag->lose();
+  backend_.floors().on_read_tag(*tag, {place_.epoch, *verdict.applied});
   for (const ScopePart& part : tag->parts) {
     part.scope->place_read({place_.epoch, *verdict.applied}, part.number, place_.key);
   }

@@ -59,7 +59,7 @@ void Worker::on_tick() {
   slowlog_budget_ = kSlowlogEntriesPerTickMax;
   backend_.on_tick(now_ms());
   peers_.on_tick();
-  for (const auto& listener : listeners_) listener->start();
+  for (const auto& listener : listeners_) listener->on_tick();
   clients_.on_tick(now_ms());
 }
 

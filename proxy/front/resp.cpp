@@ -52,7 +52,7 @@ void RespFront::on_bytes(Client& client, const BlockRef& block, const char* p, c
 void RespFront::on_resume(Client& client) {
   if (!client.input || client.stream) return;
   if (!client.input->scanned) {
-    if (client.paced_bytes == kPacedBytesMax) read_along(client);
+    if (client.paced_bytes == kPacedBytesMax && !client.translated) read_along(client);
     dispatch_input(client);
   }
   if (client.input && client.wait == Wait::kNone) scan_partial(client);

@@ -20,6 +20,10 @@ class RespFront final : public Front {
 
   void on_readable(Client& client) override;
   void on_resume(Client& client) override;
+  // Takes RESP that another front has made, in pieces of any size. The client must not be waiting.
+  void feed(Client& client, std::string_view bytes) {
+    on_bytes(client, {}, bytes.data(), bytes.data() + bytes.size());
+  }
 
  private:
   const RequestLimits& limits(const Client& client) const;

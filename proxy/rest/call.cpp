@@ -151,7 +151,8 @@ std::optional<Failure> Call::finish() {
 std::optional<Failure> Call::check_size() const {
   if (!commands_.too_large()) return std::nullopt;
   return Failure{413, "ERR a request may have " + std::to_string(kRestRequestBytesMax / kMiB) +
-                          " MiB, and one argument " + std::to_string(kBulkBytesMax / kMiB) + " MiB"};
+                          " MiB, and one argument " + std::to_string(kBulkBytesMax / kMiB) +
+                          " MiB"};
 }
 
 void Call::add_decoded(std::string_view encoded) {

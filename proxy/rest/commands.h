@@ -1,8 +1,9 @@
 // The commands of one HTTP request, as RESP.
 //
-// RESP states each count and length in advance, and JSON does not. So a placeholder digit is written
-// first and replaced when the number is known. The owner may move the bytes so far out of memory at
-// any time; numbers that belong into those are kept, and filled in when the bytes return. Pure.
+// RESP states each count and length in advance, and JSON does not. So a placeholder digit is
+// written first and replaced when the number is known. The owner may move the bytes so far out of
+// memory at any time; numbers that belong into those are kept, and filled in when the bytes return.
+// Pure.
 #pragma once
 
 #include <cstdint>

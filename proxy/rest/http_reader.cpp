@@ -10,8 +10,14 @@ namespace azimuth::rest {
 namespace {
 
 constexpr std::array<std::string_view, static_cast<size_t>(Header::kCount)> kHeaderNames = {
-    "authorization",    "upstash-sync-token", "upstash-encoding", "upstash-response-format",
-    "content-encoding", "transfer-encoding",  "expect",           "origin",
+    "authorization",
+    "upstash-sync-token",
+    "upstash-encoding",
+    "upstash-response-format",
+    "content-encoding",
+    "transfer-encoding",
+    "expect",
+    "origin",
     "access-control-request-headers"};
 
 HttpReader& reader_of(http_parser* parser) { return *static_cast<HttpReader*>(parser->data); }
@@ -75,6 +81,11 @@ Failure HttpReader::failure() const {
   }
   return {400, std::string("ERR this port speaks HTTP/1.1, and the request is malformed: ") +
                    http_errno_description(HTTP_PARSER_ERRNO(&parser_))};
+}
+
+bool HttpReader::awaits_more() const {
+  const bool has_body = (parser_.flags & (F_CHUNKED | F_CONTENTLENGTH)) != 0;
+  return event_ == Event::kFailed || (in_request() && has_body);
 }
 
 size_t HttpReader::capacity() const {

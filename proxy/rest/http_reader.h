@@ -59,6 +59,8 @@ class HttpReader {
   Failure failure() const;
   // A request has begun and not ended.
   bool in_request() const { return part_ != Part::kNone; }
+  // The client may still be sending: the request is malformed, or has a body that has not ended.
+  bool awaits_more() const;
   // Bytes of memory.
   size_t capacity() const;
 

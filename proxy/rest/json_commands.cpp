@@ -12,7 +12,9 @@ constexpr size_t kWordBytesMax = 4 * kKiB;
 constexpr std::string_view kAnArgument = "a string, a number or a boolean";
 
 bool is_json_space(char c) { return c <= ' ' && (c == ' ' || c == '\n' || c == '\r' || c == '\t'); }
-bool is_word_byte(char c) { return is_digit(c) || is_letter(c) || c == '-' || c == '+' || c == '.'; }
+bool is_word_byte(char c) {
+  return is_digit(c) || is_letter(c) || c == '-' || c == '+' || c == '.';
+}
 
 bool is_json_number(std::string_view text) {
   const auto take = [&](char c) {

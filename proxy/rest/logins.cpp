@@ -24,7 +24,7 @@ bool Logins::SameSecret::operator()(const std::string& a, const std::string& b) 
 }
 
 Logins::Verdict Logins::check(const std::string& token, uint64_t now_ms, uint64_t changes,
-                              bool suspect) {
+                              bool yields) {
   // Redis would close the connection that checks everybody's logins.
   if (token.size() > kUnauthBulkBytesMax) return Verdict::kRefused;
   const auto found = known_.find(token);
@@ -35,7 +35,7 @@ Logins::Verdict Logins::check(const std::string& token, uint64_t now_ms, uint64_
   }
   if (known.asking) return Verdict::kAsked;
   const bool refused = known.answer == Answer::kNo && age_ms < kValidMs;
-  if (known.answer != Answer::kYes && !spend(now_ms, suspect || refused)) {
+  if (known.answer != Answer::kYes && !spend(now_ms, yields || refused)) {
     return refused ? Verdict::kRefused : Verdict::kOverBudget;
   }
   Known& asked = known_[token];
@@ -44,9 +44,9 @@ Logins::Verdict Logins::check(const std::string& token, uint64_t now_ms, uint64_
   return Verdict::kAsk;
 }
 
-bool Logins::spend(uint64_t now_ms, bool suspect) {
+bool Logins::spend(uint64_t now_ms, bool yields) {
   spent_until_ms_ = std::max(spent_until_ms_, now_ms);
-  if (spent_until_ms_ - now_ms >= (suspect ? 500 : 1000)) return false;
+  if (spent_until_ms_ - now_ms >= (yields ? 500 : 1000)) return false;
   spent_until_ms_ += 1000 / kRestNewLoginsPerSecond;
   return true;
 }

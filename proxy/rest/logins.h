@@ -1,7 +1,7 @@
 // Decides when Redis has to be asked about a bearer token.
 //
-// Every request carries its token, and an AUTH for each would double Redis's work. So Redis's yes is
-// valid for a second, or until users are changed through this process. Tokens that it has not
+// Every request carries its token, and an AUTH for each would double Redis's work. So Redis's yes
+// is valid for a second, or until users are changed through this process. Tokens that it has not
 // accepted before share a budget of kRestNewLoginsPerSecond, which bounds what guessing costs it.
 // Pure.
 #pragma once
@@ -34,9 +34,9 @@ class Logins {
   };
   enum class Answer : uint8_t { kYes, kNo, kNone };
 
-  // `changes` counts changes of users (LoginRule::changes). A `suspect` caller has sent a wrong
-  // token before, and leaves half of the budget to others.
-  Verdict check(const std::string& token, uint64_t now_ms, uint64_t changes, bool suspect);
+  // `changes` counts changes of users (LoginRule::changes). A caller that `yields` leaves
+  // half of the budget to others.
+  Verdict check(const std::string& token, uint64_t now_ms, uint64_t changes, bool yields);
   void answered(const std::string& token, Answer answer, uint64_t now_ms);
   // Drops tokens that have not been used for a while.
   void forget_unused(uint64_t now_ms);
@@ -54,7 +54,7 @@ class Logins {
     bool operator()(const std::string& a, const std::string& b) const;
   };
 
-  bool spend(uint64_t now_ms, bool suspect);
+  bool spend(uint64_t now_ms, bool yields);
 
   std::unordered_map<std::string, Known, std::hash<std::string>, SameSecret> known_;
   uint64_t spent_until_ms_ = 0;  // when the budget is whole again

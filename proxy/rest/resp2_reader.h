@@ -12,7 +12,7 @@ struct Element {
   enum class Type : uint8_t { kStatus, kError, kInteger, kNull, kArray, kBulk, kInvalid };
 
   Type type = Type::kInvalid;
-  bool first = true;      // of a bulk string's pieces
+  bool first = true;  // of a bulk string's pieces
   bool last = true;
   uint64_t count = 0;     // of an array's elements
   std::string_view text;  // valid until the next element is read

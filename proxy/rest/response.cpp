@@ -21,7 +21,8 @@ void write_cors(Bytes& out, const HttpHead& request, std::string_view origin) {
   if (request.method != HTTP_OPTIONS) return;
   out << "\r\nAccess-Control-Max-Age: 600\r\nAccess-Control-Allow-Methods: " << kMethods;
   const std::string_view wanted = request[Header::kRequestHeaders];
-  if (!wanted.empty() && is_printable(wanted)) out << "\r\nAccess-Control-Allow-Headers: " << wanted;
+  if (!wanted.empty() && is_printable(wanted))
+    out << "\r\nAccess-Control-Allow-Headers: " << wanted;
 }
 
 }  // namespace

@@ -11,13 +11,14 @@ using Type = Element::Type;
 
 constexpr std::string_view kResult = R"({"result":)";
 
-// Returns the whole bulk string of less than 10,000 bytes at the front of `replies`, or a null view.
+// Returns the whole bulk string of less than 10,000 bytes at the front of `replies`, or a null
+// view.
 std::string_view short_bulk(std::string_view replies) {
   if (replies.size() < 7 || replies[0] != '$' || replies[1] == '0') return {};
   size_t length = 0, at = 1;
   for (; at < 5 && is_digit(replies[at]); ++at) length = length * 10 + (replies[at] - '0');
-  const bool whole = at > 1 && replies[at] == '\r' && replies[at + 1] == '\n' &&
-                     replies.size() >= at + length + 4;
+  const bool whole =
+      at > 1 && replies[at] == '\r' && replies[at + 1] == '\n' && replies.size() >= at + length + 4;
   return whole ? std::string_view(&replies[at + 2], length) : std::string_view();
 }
 

@@ -1,4 +1,5 @@
-// Which commands REST offers, what an error means in HTTP, and which requests may be repeated. Pure.
+// Which commands REST offers, what an error means in HTTP, and which requests may be repeated.
+// Pure.
 #pragma once
 
 #include <cstdint>

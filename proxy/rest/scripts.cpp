@@ -13,7 +13,8 @@ namespace azimuth::rest {
 void Scripts::adapt(std::span<char> command) {
   RequestFrame frame;
   ProtocolError error;
-  frame_request(command.data(), command.data() + command.size(), kAuthenticatedLimits, frame, error);
+  frame_request(command.data(), command.data() + command.size(), kAuthenticatedLimits, frame,
+                error);
   if (frame.stored < 3) return;
   const auto is = [&](size_t i, std::string_view word) {
     return equal_ignoring_case(frame.args[i], word);

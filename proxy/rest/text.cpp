@@ -88,7 +88,8 @@ void Escaper::write(Bytes& out, std::string_view piece, bool last) {
 }
 
 char* put_base64(char* to, std::string_view bytes) {
-  for (; bytes.size() >= 3; bytes.remove_prefix(3)) to = put_group(to, bytes[0], bytes[1], bytes[2]);
+  for (; bytes.size() >= 3; bytes.remove_prefix(3))
+    to = put_group(to, bytes[0], bytes[1], bytes[2]);
   if (bytes.empty()) return to;
   to = put_group(to, bytes[0], bytes.size() == 2 ? bytes[1] : 0, 0);
   to[-1] = '=';

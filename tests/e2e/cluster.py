@@ -35,6 +35,7 @@ class ClusterNode:
         self.advertise_port = advertise_port
         self.peer_text = ""  # more settings of [peer]
         self.redis_text = ""  # ... of [redis]
+        self.more_text = ""  # further tables
         self.zone, self.workers = f"z-{name}", cluster.workers
         self.dir = tempfile.mkdtemp(prefix=f"{name}-", dir=harness.directory())
         self.data_dir = data_dir or os.path.join(self.dir, "data")
@@ -63,7 +64,7 @@ class ClusterNode:
                   f'seeds = [{", ".join(chr(34) + seed + chr(34) for seed in seeds)}]']
         if self.voter is not None:
             lines.append(f'voter = {"true" if self.voter else "false"}')
-        lines.append(self.cluster.text)
+        lines += [self.cluster.text, self.more_text]
         with open(self.file, "w") as file:
             file.write("\n".join(lines) + "\n")
 

@@ -11,6 +11,7 @@ import harness
 from harness import free_ports, only_azimuth, spawn, wait_until
 from node import get_page
 from resp import Client
+from rest import Rest
 
 
 def running(pid):
@@ -68,6 +69,12 @@ class Dev:
             self.azimuth = named(self.children, b"azimuth run ")
             self.admin = re.search(r"status +http://(\S+)/", self.output)[1]
 
+    def rest(self, zone=0):
+        """A REST client of that zone, with the printed token."""
+        ports = re.findall(r"REST +http://127.0.0.1:(\d+)", self.output)
+        assert f"\nUPSTASH_REDIS_REST_URL=http://127.0.0.1:{ports[0]}\n" in self.output
+        return Rest(int(ports[zone]), re.search(r"^UPSTASH_REDIS_REST_TOKEN=(.+)", self.output, re.M)[1])
+
     def log(self):
         with open(self.log_name) as log:
             return log.read()
@@ -95,6 +102,9 @@ def it_serves_and_ctrl_c_ends_all_of_it(stage):
         with Client(("127.0.0.1", dev.port)) as client:
             assert client.cmd("SET", "greeting", "hello") == "OK"
             assert client.cmd("GET", "greeting") == b"hello"
+        assert dev.rest().get("/get/greeting") == (200, {"result": "hello"})
+        assert dev.rest().get("/publish/news/hello") == (200, {"result": 0})
+        assert dev.rest().get("/get/greeting", token="guess")[0] == 401
         status = subprocess.run([stage.binary, "status", "--addr", dev.admin], timeout=20,
                                 stdout=subprocess.PIPE, check=True).stdout.decode()
         assert re.search(r"^ready +yes$", status, re.M), status
@@ -226,6 +236,9 @@ def three_zones_are_a_cluster_that_survives_kills(stage):
     with Client(("127.0.0.1", dev.port + 2)) as client:
         reply = client.cmd("GET", "greeting")
         assert reply == b"hello", reply
+    assert dev.rest(first).get("/get/greeting") == (200, {"result": "hello"})
+    with Client(("127.0.0.1", int(re.findall(r"its Redis +127.0.0.1:(\d+)", dev.output)[first]))) as restarted:
+        assert restarted.cmd("AUTH", *dev.rest().token.split(":")) == "OK"
     dev.children = children(dev.process.pid)
     assert dev.end(signal.SIGINT) == 0, dev.log()
     dev.assert_nothing_left()

@@ -1,5 +1,6 @@
 // REST responses. Whatever Redis sends, and however it is cut up, the body is the same, a complete
-// one is valid JSON, and an event is one line. The first byte chooses the cuts, the second the call.
+// one is valid JSON, and an event is one line. The first byte chooses the cuts, the second the
+// call.
 #include <openssl/evp.h>
 
 #include <cstdint>
@@ -29,7 +30,8 @@ void feed_both(Translator& at_once, Translator& in_pieces, const std::string& te
 }
 
 // Returns the body, or null if it is incomplete or not meant to be JSON.
-Json as_results(const std::string& text, unsigned cuts, CallKind kind, Format format, size_t count) {
+Json as_results(const std::string& text, unsigned cuts, CallKind kind, Format format,
+                size_t count) {
   Bytes whole, cut;
   Results at_once(whole), in_pieces(cut);
   at_once.begin(kind, format, count);
@@ -54,7 +56,8 @@ void as_value(const std::string& value, unsigned cuts) {
     const Json body = as_results(bulk + bulk, cuts, CallKind::kPipeline, format, 2);
     AGREE(body.at(0).at("result") == expected && body.at(1) == body.at(0));
   };
-  check(Format::kJson, Json::parse(Json(value).dump(-1, ' ', false, Json::error_handler_t::replace)));
+  check(Format::kJson,
+        Json::parse(Json(value).dump(-1, ' ', false, Json::error_handler_t::replace)));
   std::string base64(value.size() * 2 + 4, '\0');
   base64.resize(EVP_EncodeBlock(reinterpret_cast<unsigned char*>(base64.data()),
                                 reinterpret_cast<const unsigned char*>(value.data()),

@@ -1,6 +1,6 @@
 // REST requests. The input is read as HTTP and as a JSON body; its first byte chooses the cuts.
-// Whatever is accepted must become exactly the announced number of RESP commands, and JSON must mean
-// what it means to nlohmann-json, however it is cut up and moved out of memory.
+// Whatever is accepted must become exactly the announced number of RESP commands, and JSON must
+// mean what it means to nlohmann-json, however it is cut up and moved out of memory.
 #include <cstdint>
 #include <nlohmann/json.hpp>
 #include <optional>
@@ -37,7 +37,8 @@ std::vector<Words> split_commands(std::string_view resp, std::uint64_t count) {
 
 bool is_command(const Json& value) {
   return value.is_array() && !value.empty() &&
-         std::all_of(value.begin(), value.end(), [](const Json& each) { return each.is_primitive(); });
+         std::all_of(value.begin(), value.end(),
+                     [](const Json& each) { return each.is_primitive(); });
 }
 
 void compare_with_reference(const std::string& text, bool many, const Commands* ours) {

@@ -1,0 +1,116 @@
+#include "proxy/front/bearer.h"
+
+#include <utility>
+
+#include "proxy/command/handlers.h"
+#include "session/own_command.h"
+#include "session/reply_writer.h"
+
+namespace azimuth {
+namespace {
+
+using Verdict = rest::Logins::Verdict;
+
+const char* const kWrongToken = "WRONGPASS invalid token: send PASSWORD, or USER:PASSWORD";
+
+// What a reply to AUTH other than +OK means for the request.
+rest::Failure login_failure(std::string_view reply) {
+  if (reply.starts_with("-WRONGPASS")) return {401, kWrongToken};
+  if (reply.starts_with("-ERR AUTH <password> called without")) {
+    return {401,
+            "WRONGPASS Redis's default user has no password, and REST needs one: set requirepass, "
+            "or send USER:PASSWORD of an ACL user"};
+  }
+  // This error would repeat the password.
+  if (reply.starts_with("-ERR unknown command")) {
+    return {503, "ERR azimuth: REST needs the command AUTH, which this Redis has renamed"};
+  }
+  return {503, std::string(error_text(reply))};
+}
+
+void pass_to_front(Worker& worker, Client& client, const std::string& reply) {
+  worker.clients().reply(client, reply);
+}
+
+void wait_among(std::vector<ClientRef>& waiting, Client& client) {
+  client.wait = Wait::kAnswer;
+  waiting.push_back(client.self);
+}
+
+}  // namespace
+
+bool Bearers::admit(Client& client, const std::string& token, Attempt& attempt,
+                    std::optional<rest::Failure>& failure) {
+  const uint64_t now_ms = worker_.now_ms();
+  const rest::Login login = rest::login_of(token);
+  Verdict verdict = attempt.answer == kOkReply ? Verdict::kAccepted : Verdict::kRefused;
+  if (attempt.answer.empty()) {
+    const bool yields = attempt.suspect || !for_budget_.empty();
+    verdict = logins_.check(token, now_ms, LoginRule::changes(), yields);
+  }
+  switch (verdict) {
+    case Verdict::kAsk:
+      attempt.asking = true;
+      ask(client, login);
+      return false;
+    case Verdict::kAsked:
+      wait_among(for_answer_, client);
+      return false;
+    case Verdict::kOverBudget:
+      if (attempt.queued_ms == 0) attempt.queued_ms = now_ms;
+      if (!attempt.suspect && !client.hung_up && now_ms - attempt.queued_ms < kRestLoginWaitMsMax) {
+        wait_among(for_budget_, client);
+        return false;
+      }
+      failure = {429,
+                 "ERR azimuth: too many unknown tokens are being tried; this one was not checked"};
+      break;
+    case Verdict::kRefused:
+      failure =
+          attempt.answer.empty() ? rest::Failure{401, kWrongToken} : login_failure(attempt.answer);
+      attempt.suspect = failure->status == 401;
+      break;
+    case Verdict::kAccepted:
+      attempt.suspect = false;
+      const Identity& now = *client.identity;
+      const bool same = now.logged_in && now.user == login.user && now.secret == login.password;
+      if (!same || !client.session.authenticated)
+        log_in(worker_, client, login.user, login.password);
+  }
+  attempt.answer.clear();
+  attempt.queued_ms = 0;
+  return !failure;
+}
+
+// An open default user accepts any password with its name, and none without. The second form keeps
+// out web pages, which can make a browser send any ?_token= to localhost.
+void Bearers::ask(Client& client, const rest::Login& login) {
+  std::vector<std::string_view> words = {"AUTH", login.user, login.password};
+  if (login.user == "default") words.erase(words.begin() + 1);
+  Entry entry = entry_on_behalf(client);
+  entry.repeatable = true;
+  await_reply(client, worker_.backend().pool().login_judge(), entry, own_request(words),
+              pass_to_front);
+}
+
+void Bearers::on_answer(const std::string& token, Attempt& attempt, std::string_view reply) {
+  using enum rest::Logins::Answer;
+  attempt.asking = false;
+  attempt.answer = reply;
+  const bool wrong = reply.starts_with('-') && login_failure(reply).status == 401;
+  logins_.answered(token, reply == kOkReply ? kYes : wrong ? kNo : kNone, worker_.now_ms());
+  resume_all(for_answer_);
+}
+
+void Bearers::on_tick() {
+  logins_.forget_unused(worker_.now_ms());
+  resume_all(for_budget_);
+}
+
+void Bearers::resume_all(std::vector<ClientRef>& waiting) {
+  for (const ClientRef ref : std::exchange(waiting, {})) {
+    if (Client* const client = worker_.client(ref)) worker_.clients().resume(*client);
+  }
+}
+
+}  // namespace azimuth

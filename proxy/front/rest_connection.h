@@ -1,0 +1,117 @@
+// One HTTP connection of a REST listener. It serves one request at a time:
+//
+//   kHead -> kLogin -> kBody -> (kMulti) -> kCommands -> kReplies -> kHead
+//                            -> kEvents, until either side closes
+//   after an early response: kSkip -> kHead;  after the last response: kLinger
+//
+// Invariants: no command is dispatched before Redis has accepted the request's own token (I9), and
+// before the whole body has proved valid. Nothing of one request's session reaches the next. The
+// SDK repeats a request that gets no response, so one that may have changed data always gets one,
+// unless it is idempotent (I6). Owned by one worker.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "proxy/front/bearer.h"
+#include "proxy/front/resp.h"
+#include "proxy/front/spool.h"
+#include "proxy/front/sync_tokens.h"
+#include "proxy/rest/call.h"
+#include "proxy/rest/events.h"
+#include "proxy/rest/response.h"
+#include "proxy/rest/results.h"
+
+namespace azimuth {
+
+// What the connections of one listener and worker have in common.
+struct RestShared {
+  Worker& worker;
+  RespFront resp{worker};  // takes the translated commands
+  Bearers bearers{worker};
+  SyncTokens tokens{worker.process().tokens, worker.random()};
+  rest::Scripts scripts{};
+  rest::Bytes out{};  // where a response is put together
+};
+
+class RestConnection {
+ public:
+  RestConnection(RestShared& shared, Client& client);
+
+  // As in Front.
+  void on_readable();
+  void on_resume();
+  void on_reply(std::string_view bytes);
+  void on_cut(CutReason reason);
+  void on_tick();
+  size_t bytes_held() const;
+
+  // The command being dispatched is the MULTI, EXEC or SUBSCRIBE that a route stands for.
+  bool sends_own_command() const { return phase_ != Phase::kCommands; }
+  // It has been between requests for a while, and holds nothing that the next one needs.
+  bool idle() const;
+
+ private:
+  enum class Phase : uint8_t {
+    kHead,
+    kLogin,
+    kBody,
+    kMulti,     // no command follows until Redis has accepted MULTI
+    kCommands,  // being dispatched
+    kReplies,
+    kEvents,
+    kSkip,    // the rest of the request is discarded
+    kLinger,  // all input is discarded; closing on unread bytes could destroy the response
+  };
+
+  bool running() const { return phase_ >= Phase::kMulti && phase_ <= Phase::kReplies; }
+  const ListenSettings& listener() const { return worker_.settings().listen[client_.listener]; }
+
+  // rest_connection.cpp: requests. A step returns false if it needs input or replies.
+  void advance(std::string_view& input);
+  bool step(std::string_view& input);
+  bool read(std::string_view& input);
+  void on_head();
+  void check_token();
+  void start();
+  bool run();
+  void send_commands();
+
+  // rest_response.cpp
+  void finish();
+  void fail(const rest::Failure& failure);
+  void respond(rest::ResponseHead head);
+  void send_head(rest::ResponseHead head);
+  void send_body();
+  void send(std::string_view bytes);
+  void end_response();
+  void on_results(std::string_view bytes);
+  void on_events(std::string_view bytes);
+  void end_events();
+  rest::ResponseHead results_head();
+  std::string_view sync_token();
+  bool leaves_to_retry(rest::Trouble least, rest::Trouble most) const;
+
+  RestShared& shared_;
+  Worker& worker_;
+  Client& client_;
+  Phase phase_ = Phase::kHead;
+  bool head_sent_ = false;
+  bool chunked_ = false;
+  bool last_ = false;      // the connection ends with this response
+  uint64_t since_ms_ = 0;  // the start of the present time limit
+  uint64_t heard_ms_ = 0;
+  std::string unread_;  // input that has to wait, from `unread_at_` on
+  size_t unread_at_ = 0;
+  rest::HttpReader http_;
+  rest::Call call_{shared_.scripts};
+  Spool spool_{call_.commands()};
+  Bearers::Attempt attempt_;
+  rest::Bytes body_;  // of the response, as far as it is not sent
+  rest::Results results_{body_};
+  rest::Events events_{body_};
+};
+
+}  // namespace azimuth

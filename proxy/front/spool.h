@@ -1,0 +1,37 @@
+// Keeps the commands of a large REST request in an unnamed file in $TMPDIR, or in /tmp, until the
+// request has arrived whole. They cannot go to Redis before: RESP needs each length in advance, and
+// a body that turns out to be invalid or incomplete must run nothing. Owned by one worker.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+
+#include "proxy/net/owned_fd.h"
+#include "proxy/rest/commands.h"
+#include "proxy/rest/http_reader.h"
+
+namespace azimuth {
+
+class Spool {
+ public:
+  explicit Spool(rest::Commands& commands) : commands_(commands) {}
+  ~Spool() { reset(); }
+
+  // Moves the commands so far to the file, if they exceed kRestInMemoryBytesMax. Where no file can
+  // be made, up to kGatheredRequestBytesMax stay in memory.
+  std::optional<rest::Failure> store();
+  // Returns the next part of the commands, which may lie in `buffer`. It is empty at the end, and
+  // missing if the file cannot be read.
+  std::optional<std::string_view> next(rest::Bytes& buffer);
+  // Drops the file and the commands.
+  void reset();
+
+ private:
+  rest::Commands& commands_;
+  std::optional<OwnedFd> file_;
+  uint64_t reserved_ = 0;  // bytes of kRestSpooledBytesMax
+  uint64_t read_ = 0;
+};
+
+}  // namespace azimuth

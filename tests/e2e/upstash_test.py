@@ -1,0 +1,155 @@
+"""@upstash/redis from npm, unchanged, and libraries on top of it; sync tokens in a cluster (I4), and a failover (I6)."""
+import contextlib
+import json
+import subprocess
+import threading
+
+import node_modules
+from cluster import Cluster
+from harness import free_port, held, needs, only_azimuth, wait_until
+from reading import lose_a_write, reads, replicas_of
+from rest import PASSWORD, Rest, Single
+
+TOKEN = "app:secret"
+PATIENT = "hold_timeout_ms = 30000\n[reads]\nlag_ms_max = 60000\n"
+
+
+def play(stage, scenario, ports, token=TOKEN, **given):
+    """What that scenario of tests/clients/upstash.mjs returns."""
+    given.update(urls=[f"http://127.0.0.1:{port}" for port in ports], token=token)
+    done = subprocess.run(["node", "upstash.mjs", scenario, json.dumps(given)], capture_output=True, text=True,
+                          cwd=node_modules.modules_directory(stage.options), timeout=300)
+    assert done.returncode == 0, done.stderr[:3000]
+    return json.loads(done.stdout)
+
+
+def rest_cluster(stage, listen=""):
+    user = ("--user", "app", "on", ">secret", "~*", "&*", "+@all")
+    cluster = Cluster(stage, text=PATIENT, redis=user, workers=2, start=False)
+    for node in cluster.nodes:
+        node.rest_port = free_port()
+        node.more_text = f'[[listen]]\naddress = "127.0.0.1:{node.rest_port}"\nprotocol = "rest"\n{listen}'
+        node.start()
+    return cluster
+
+
+def ports(nodes):
+    return [node.rest_port for node in nodes]
+
+
+@contextlib.contextmanager
+def lagging(replicas, seconds):
+    """These replicas apply the primary's writes only once in so many seconds."""
+    clients, over = [node.redis.connect() for node in replicas], threading.Event()
+
+    def tell(*words):
+        for client in clients:
+            assert client.cmd("CLIENT", *words) == "OK"
+
+    def catch_up():
+        while not over.wait(seconds):
+            tell("UNPAUSE")
+            tell("PAUSE", 600_000, "WRITE")
+
+    tell("PAUSE", 600_000, "WRITE")
+    thread = threading.Thread(target=catch_up)
+    thread.start()
+    try:
+        yield
+    finally:
+        over.set()
+        thread.join()
+        tell("UNPAUSE")
+
+
+@only_azimuth
+def commands_pipelines_transactions_scripts_and_subscriptions(stage):
+    play(stage, "sdk", [Single(stage, workers=2).port], PASSWORD)
+
+
+@only_azimuth
+def rate_limiters_and_a_session_store(stage):
+    single = Single(stage, workers=1)
+    play(stage, "libraries", [single.port], PASSWORD)
+    assert single.calls("eval") == 3  # once for each limiter; then EVALSHA finds the adapted script
+
+
+@only_azimuth
+@needs((6, 2))
+def i4_the_sdk_reads_its_writes_at_any_node_while_replicas_lag(stage):
+    with rest_cluster(stage) as cluster:
+        replicas = replicas_of(cluster, cluster.wait_whole())
+
+        def stale(**options):
+            return play(stage, "pairs", ports(cluster.nodes), pairs=stage.options.rounds, **options)
+
+        with lagging(replicas, 1):
+            without = wait_until(lambda: stale(readYourWrites=False), 60, "stale reads without tokens")
+            held(stale(readYourWrites=True) == 0, "stale reads with tokens")
+        print(f"       {stage.options.rounds} pairs: none stale with tokens, {without} without")
+        with lagging(replicas, 600):
+            held(play(stage, "handOver", ports(replicas), value="new") == "new", "stale in another process")
+
+
+@only_azimuth
+@needs((6, 2))
+def i4_a_token_covers_reads_and_is_never_refused(stage):
+    with rest_cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        current, behind = replicas_of(cluster, primary)
+        clients = {node: Rest(node.rest_port, TOKEN) for node in cluster.nodes}
+
+        def read(node, token=""):
+            status, body = clients[node].get("/get/k", upstash_sync_token=token)
+            assert status == 200, body
+            return body["result"]
+
+        def token_of(node):
+            return clients[node].headers["upstash-sync-token"]
+
+        def reads_locally(node, token):
+            before = reads(node).get("read-local", 0)
+            return read(node, token) == "new" and reads(node).get("read-local", 0) > before
+
+        cluster.write(primary, "k", "old")
+        cluster.wait_same_data()
+        with lagging([behind], 600), primary.client() as resp:
+            resp.cmd("SET", "k", "new")
+            from_resp = resp.cmd("AZIMUTH", "TOKEN").decode()
+            assert read(primary) == "new"
+            wait_until(lambda: reads_locally(current, ""), what="a read at the current replica")
+            for token in (token_of(primary), token_of(current), from_resp, "mine", ".", "az1." + "A" * 38, "x" * 9000):
+                wait_until(lambda: read(behind) == "old", what="a read at the replica that lags")
+                held(read(behind, token) == "new" and read(behind, token_of(behind)) == "new", token)
+        wait_until(lambda: reads_locally(behind, token_of(behind)), what="a token that allows a local read")
+
+        class Writer:
+            def cmd(self, *words):
+                return clients[primary].post("/", words)[1]["result"]
+
+        lose_a_write(cluster, Writer(), primary)
+        assert [read(node, token_of(primary)) for node in (current, behind)] == ["kept", "kept"]
+
+
+@only_azimuth
+@needs((6, 2))
+def i6_the_sdk_goes_through_a_failover_and_repeats_no_increment(stage):
+    with rest_cluster(stage, 'durability = "quorum"') as cluster:
+        for turn in range(stage.options.failovers):
+            primary = cluster.wait_whole()
+            victims = [primary.redis.process.pid] + [primary.process.pid] * (turn % 2)
+            uncertain = play(stage, "failover", ports(replicas_of(cluster, primary)), kill=victims)
+            print(f"       {uncertain} increments were reported as uncertain")
+            primary.kill(redis=True)
+            primary.redis.restart()
+            primary.start()
+
+
+def add_options(parser):
+    node_modules.add_options(parser)
+    parser.add_argument("--rounds", type=int, default=200, help="pairs of a write and a read")
+    parser.add_argument("--failovers", type=int, default=1, help="every second one kills the whole node")
+
+
+if __name__ == "__main__":
+    node_modules.run(__doc__, add_options)
