@@ -19,7 +19,7 @@ size_t bytes_held(const Client& client) {
   return client.output_size() + client.wire.backlog() +
          (client.input ? client.input->bytes.capacity() : 0) +
          (client.refused ? client.refused->bytes : 0) +
- (client.translated ? client.front->bytes_held(client) : 0);
+         (client.translated ? client.front->bytes_held(client) : 0);
 }
 
 }  // namespace
@@ -35,8 +35,7 @@ void Clients::admit(int fd, size_t listener, Front& front) {
       process.tls_refusals.add(fd, "max number of clients reached", worker_.now_ms());
     } else {
       const std::string full = front.full_reply();
-[[maybe_unused]] const ssize_t n =
-          ::send(fd, full.data(), full.size(), MSG_NOSIGNAL);
+      [[maybe_unused]] const ssize_t n = ::send(fd, full.data(), full.size(), MSG_NOSIGNAL);
     }
     ::close(fd);
     return worker_.metrics().count_cut(CutReason::kTooManyClients);

@@ -2,6 +2,7 @@
 #include "proxy/front/rest_connection.h"
 
 #include "conf/letters.h"
+#include "proxy/command/handlers.h"
 
 namespace azimuth {
 namespace {
@@ -120,12 +121,19 @@ void RestConnection::on_head() {
     body_ << kBanner;
     return respond({.type = "text/plain"});
   }
-  // The data path is to report a loss as an error; leaves_to_retry() applies listen.on_loss.
-  client_.session.errors_set = client_.session.errors_on_loss = true;
   phase_ = Phase::kLogin;
 }
 
 void RestConnection::check_token() {
+  // The client may still have a connection of its own, as an earlier request's user: after a
+  // command that azimuth could not identify, or as the target of somebody's CLIENT TRACKING
+  // REDIRECT.
+  if (client_.pinned()) {
+    handle_reset(worker_, client_);
+    return;
+  }
+  // The data path is to report a loss as an error; leaves_to_retry() applies listen.on_loss.
+  client_.session.errors_set = client_.session.errors_on_loss = true;
   std::optional<rest::Failure> failure;
   if (shared_.bearers.admit(client_, call_.token(), attempt_, failure)) {
     phase_ = Phase::kBody;

@@ -1,5 +1,4 @@
 // The response to a REST request, from Redis's replies to the end of the connection.
-#include "proxy/command/handlers.h"
 #include "proxy/front/rest_connection.h"
 
 namespace azimuth {
@@ -37,8 +36,6 @@ void RestConnection::finish() {
   } else {
     respond(results_head());
   }
-  // A command that azimuth could not identify has run on a connection of the client's own.
-  if (!last_ && client_.pinned()) handle_reset(worker_, client_);
 }
 
 // Closing without a response is the only way to make the SDK try again.
@@ -69,11 +66,13 @@ void RestConnection::on_events(std::string_view bytes) {
     if (http_.head().method == HTTP_HEAD) return end_response();
   }
   send_body();
+  body_.reset();  // or one large message would leave its size behind in every subscriber
   if (!events_.error().empty() && client_.wait == Wait::kNone) worker_.clients().resume(client_);
 }
 
 void RestConnection::end_events() {
   if (head_sent_) return end_response();
+  if (events_.error().empty()) return fail({503, "CLUSTERDOWN azimuth: Redis is out of reach"});
   fail({rest::status_of(rest::trouble_of(events_.error())), events_.error()});
 }
 
@@ -84,7 +83,7 @@ void RestConnection::on_cut(CutReason reason) {
   last_ = true;
   if (running() && results_.done() && !results_.broken()) return finish();
   if (head_sent_) return;
-  if (phase_ == Phase::kEvents && !events_.error().empty()) return end_events();
+  if (phase_ == Phase::kEvents && !worker_.draining()) return end_events();
   if (phase_ == Phase::kBody && reason == CutReason::kClosed && !client_.close_after_flush) {
     return fail({400, "ERR the body has ended early; nothing has run"});
   }

@@ -15,7 +15,6 @@ constexpr std::pair<std::string_view, Trouble> kTroubles[] = {
     {"CLUSTERDOWN azimuth: the connection to Redis was lost", Trouble::kInterrupted},
     {"CLUSTERDOWN azimuth:", Trouble::kUnavailable},
     {"EXECABORT azimuth:", Trouble::kInterrupted},
-    {"TRYAGAIN azimuth: something that this session", Trouble::kInterrupted},
     {"WRONGPASS ", Trouble::kLogin},
 };
 

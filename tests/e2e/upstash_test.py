@@ -138,7 +138,8 @@ def i6_the_sdk_goes_through_a_failover_and_repeats_no_increment(stage):
         for turn in range(stage.options.failovers):
             primary = cluster.wait_whole()
             victims = [primary.redis.process.pid] + [primary.process.pid] * (turn % 2)
-            uncertain = play(stage, "failover", ports(replicas_of(cluster, primary)), kill=victims)
+            survivors = [node for node in cluster.nodes if node.process.pid not in victims]
+            uncertain = play(stage, "failover", ports(survivors), kill=victims)
             print(f"       {uncertain} increments were reported as uncertain")
             primary.kill(redis=True)
             primary.redis.restart()
