@@ -135,8 +135,9 @@ def celerys_control_subscription_ends_only_with_a_dead_primary(stage):
 def play(stage, address, lose_redis, losses=1, settle=lambda: None, patch_celery=False):
     """Calls `lose_redis` so many times, each in the middle of all queues' work, and `settle` some time before."""
     jobs = stage.options.jobs
-    busy = [BullMq(address, jobs, node_modules.modules_directory(stage.options)),
-            Celery(address, jobs, patched=patch_celery), SupervisedRq(address, jobs), Sidekiq(address, jobs)]
+    # RQ comes first, because its workers are restarted only while it is waited for.
+    busy = [SupervisedRq(address, jobs), BullMq(address, jobs, node_modules.modules_directory(stage.options)),
+            Celery(address, jobs, patched=patch_celery), Sidekiq(address, jobs)]
     idle = Rq(address, 10)
     queues = [*busy, idle]
 

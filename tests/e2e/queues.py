@@ -88,11 +88,14 @@ class JobQueue:
                 self.on_exit(worker)
             return condition()
 
-        try:
-            wait_until(holds, 90 + self.jobs / 25, f"{self.name}: {what}")
-        except Late:
-            self.show_stall()
-            raise
+        while True:  # a queue may be slow, but must not stand still
+            before = self.done()
+            try:
+                return wait_until(holds, 90, f"{self.name}: {what}")
+            except Late:
+                if self.done() == before:
+                    self.show_stall()
+                    raise
 
     def show_stall(self):
         print(f"--- {self.name} has done {len(self.done())} jobs; the end of its log:\n{self.log()[-12000:]}")
