@@ -402,7 +402,7 @@ bool allows_sync(const Settings& settings, const ListenSettings& listener) noexc
 
 SessionScope session_scope(const Settings& settings, const ListenSettings& listener) noexcept {
   if (listener.session_scope != SessionScope::kByRole) return listener.session_scope;
-  return settings.redis ? SessionScope::kConnection : SessionScope::kNode;
+  return settings.redis && !settings.follow ? SessionScope::kConnection : SessionScope::kNode;
 }
 
 bool votes(const Settings& settings) noexcept {

@@ -322,7 +322,7 @@ constexpr SettingRow kRows[] = {
             "one connection, of all connections of its user, of its client-name (CLIENT SETNAME), "
             "or of the whole node, so that an application sees its own writes whichever connection "
             "of its pool it draws. A session changes it with AZIMUTH SESSION. by-role: connection "
-            "for a member, node for a sidecar."},
+            "for a member, node for a sidecar and with [follow]."},
     {.section = "listen",
      .key = "allow_sync",
      .field = field<&Settings::listen, &ListenSettings::allow_sync>,

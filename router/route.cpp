@@ -136,8 +136,11 @@ std::vector<int> replicas_for(const Topology& topology, std::string_view zone,
   };
   const auto follows = [&](int index) {
     const Member& each = member(index);
+    // Nothing says how far away the other servers of a followed group are.
+    const bool near =
+        topology.followed ? !zone.empty() && each.zone == zone : each.region == region;
     return index != topology.primary && each.alive && each.readiness == Readiness::kReady &&
-           each.answers_alike && each.region == region;
+           each.answers_alike && near;
   };
   // (While there is no primary nobody follows, and the one next door may still be asked.)
   const bool next_door = topology.local >= 0 && topology.local != topology.primary;

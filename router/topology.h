@@ -15,6 +15,7 @@
 #include "conf/endpoint.h"
 #include "conf/position.h"
 #include "session/floor.h"
+#include "session/lineage.h"
 
 namespace azimuth {
 
@@ -26,8 +27,9 @@ struct Member {
   std::string id;
   std::string zone;
   std::string region;
-  Endpoint redis;         // of this very node alone
-  std::string peer = {};  // "host:port" where its links are accepted; empty without a cluster
+  Endpoint redis;  // of this very node alone; in a followed group, of each member
+  // "host:port" where its links are accepted; in a followed group, what `redis` resolves to.
+  std::string peer = {};
   bool alive = true;      // no suspicion against it
   Readiness readiness = Readiness::kNotReady;  // as a replica; the primary needs none
   // Its Redis, as a replica, follows this epoch's primary through this port of its node's; 0: not.
@@ -60,7 +62,17 @@ struct Topology {
   // answer (router/read_sample.h); 0: that Redis evicts nothing by them.
   std::uint32_t counted_reads = 0;
 
+  // Somebody else does the failover (health/follower.h). Members are servers that this node
+  // connects to directly, `holding` anticipates their failover, and epochs are this node's own.
+  bool followed = false;
+  Lineage lineage = {};   // if followed
+  bool provable = false;  // if followed: new connections check the primary's replication id
+
   bool vacant() const noexcept { return primary < 0; }
+  // Null while vacant.
+  const Member* primary_member() const noexcept {
+    return vacant() ? nullptr : &members[static_cast<std::size_t>(primary)];
+  }
   friend bool operator==(const Topology&, const Topology&) = default;
 };
 

@@ -3,12 +3,14 @@
 #include <algorithm>
 
 #include "conf/defects.h"
+#include "session/replication_info.h"
 #include "session/reply_framer.h"
 #include "session/strict_integer.h"
 
 namespace azimuth {
 
 std::optional<std::uint64_t> primary_offset(std::string_view role) noexcept {
+  if (!role.starts_with('*')) return written_offset(role);
   ReplyReader reader(role);
   ReplyElement element;
   const bool is_master = reader.next(element) && element.is_aggregate() && reader.next(element) &&
@@ -18,6 +20,11 @@ std::optional<std::uint64_t> primary_offset(std::string_view role) noexcept {
 
 // Behind the offset: of each replica its host, its port and what it has acknowledged, as texts.
 std::int64_t copies_at(std::string_view role, std::uint64_t offset) noexcept {
+  if (!role.starts_with('*')) {
+    const auto all = acknowledged_offsets(role);
+    return std::count_if(all.begin(), all.end(),
+                         [=](std::uint64_t each) { return each >= offset; });
+  }
   ReplyReader reader(role);
   ReplyElement element;
   for (int head = 0; head < 4; ++head) {
@@ -64,6 +71,12 @@ GateVerdict judge(std::string_view role, const ReadGate& gate, std::uint16_t por
                        static_cast<std::uint64_t>(found->offset) >= gate.offset;
   if (!follows) return {gate.any, std::nullopt};
   return {true, static_cast<std::uint64_t>(found->offset)};
+}
+
+GateVerdict judge(std::string_view info, const ReadGate& gate, std::string_view replid) noexcept {
+  const std::optional<std::uint64_t> applied = applied_offset(info, replid);
+  if (applied && *applied >= gate.offset) return {true, applied};
+  return {gate.any && info_value(info, "role") == "slave", std::nullopt};
 }
 
 }  // namespace azimuth

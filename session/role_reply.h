@@ -13,7 +13,8 @@
 
 namespace azimuth {
 
-// A primary's offset; nothing if it says anything else.
+// A primary's offset; nothing if it says anything else. This and copies_at() also read the answer
+// to INFO replication, which a followed group is asked instead (replication_info.h).
 std::optional<std::uint64_t> primary_offset(std::string_view role) noexcept;
 
 // Of a primary's replicas, how many have acknowledged its stream up to `offset`.
@@ -41,5 +42,7 @@ struct GateVerdict {
 };
 // `port`: that a follower of this epoch replicates from.
 GateVerdict judge(std::string_view role, const ReadGate& gate, std::uint16_t port) noexcept;
+// The same by INFO replication. `replid` names this epoch's history.
+GateVerdict judge(std::string_view info, const ReadGate& gate, std::string_view replid) noexcept;
 
 }  // namespace azimuth

@@ -1,5 +1,6 @@
 // The AZIMUTH command: the node's state, a session's settings, and requests to the group.
 #include <charconv>
+#include <utility>
 
 #include "conf/consistency.h"
 #include "proxy/command/ask_all.h"
@@ -78,6 +79,28 @@ std::string take_token(Worker& worker, Client& client, const Result<Position>& p
   if (client.scope != nullptr) client.scope->raise(floor);
   floor = with_token(before, floor);
   return std::string(kOkReply);
+}
+
+// Followers share no key, so anybody can make such a token, and it must not raise a floor that
+// other clients share. The scope's next read goes to the primary instead.
+std::string take_followed_token(Worker& worker, Client& client, Position token) {
+  const std::optional<Position> position = worker.backend().topology().lineage.from_token(token);
+  if (!position) {
+    return "-TRYAGAIN azimuth: the token is of a history that this node does not know\r\n";
+  }
+  Position& floor = client.session.floor;
+  worker.backend().floors().carry(client);
+  const Position before = std::exchange(floor, *position);
+  worker.backend().floors().carry(client);
+  if (client.scope != nullptr && client.scope->sight().floor < floor) client.scope->show_unplaced();
+  floor = with_token(before, floor);
+  return std::string(kOkReply);
+}
+
+// The epoch that this node must have reached to understand a token.
+uint64_t epoch_of_token(const Topology& topology, Position token) {
+  if (!topology.followed) return token.epoch;
+  return topology.lineage.from_token(token) ? topology.epoch : topology.epoch + 1;
 }
 
 // The connection that a command would go on, or who answers it.
@@ -209,7 +232,8 @@ Step ask_right(Worker& worker, Client& client, const Request& request) {
   std::string why_not;
   if (is_group_wish(request.args()[1]) && !worker.process().ask_group) {
     why_not = "azimuth: this node is in no cluster";
-  } else if (worker.backend().topology().vacant() && !worker.settings().redis) {
+  } else if (worker.backend().topology().vacant() &&
+             (!worker.settings().redis || worker.settings().follow)) {
     why_not =
         "azimuth: there is no primary and no Redis here that could allow it: ask a member, or the "
         "admin listener";
@@ -295,17 +319,22 @@ void perform_group_wish(Worker& worker, Client& client, std::span<const std::str
 }
 
 void finish_token(Worker& worker, Client& client, const std::string& reply) {
-  const std::optional<uint64_t> offset = primary_offset(reply);
+  const Topology& topology = worker.backend().topology();
+  // A service that names no history has no readable replicas, so any token will do.
+  const bool nameless =
+      topology.followed && topology.lineage.replid().empty() && !reply.starts_with('-');
+  const std::optional<uint64_t> offset = nameless ? 0 : primary_offset(reply);
   if (!offset) {
     return answer(worker, client,
                   reply.starts_with('-') ? reply : error_line("azimuth: the primary has moved"));
   }
-  Position position{worker.backend().topology().epoch, *offset};
+  Position position{topology.epoch, *offset};
   for (const Position& floor :
        {client.session.floor, client.scope ? client.scope->sight().floor : Position{}}) {
     const bool placed = floor.epoch == position.epoch && floor.offset != kUnplaced;
     if (placed) position.offset = std::max(position.offset, floor.offset);
   }
+  if (topology.followed) position = topology.lineage.to_token(position.offset);
   std::string out;
   append_bulk(out, worker.process().tokens.make(position));
   answer(worker, client, out);
@@ -369,16 +398,20 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
     }
     // The primary's own offset is at or beyond all that this session has done and seen.
     const CommandRow* const role = &command_row(CommandId::kRole);
-    return ask_redis(worker, client, role, kAskRole, finish_token, Topic::kToken);
+    const std::string_view question = worker.settings().follow ? kAskReplication : kAskRole;
+    return ask_redis(worker, client, role, question, finish_token, Topic::kToken);
   } else if (same_word(sub, "token") && args.size() == 3) {
     const Result<Position> position = worker.process().tokens.read(args[2]);
-    if (position.ok() && position->epoch > worker.backend().topology().epoch && !client.waited) {
+    const Topology& topology = worker.backend().topology();
+    const uint64_t epoch = position.ok() ? epoch_of_token(topology, *position) : 0;
+    if (epoch > topology.epoch && !client.waited) {
       client.waited = true;
-      worker.backend().replica().wait_for_epoch(client, position->epoch);
+      worker.backend().replica().wait_for_epoch(client, epoch);
       return Step::kWait;
     }
     client.waited = false;
-    out = take_token(worker, client, position);
+    out = position.ok() && topology.followed ? take_followed_token(worker, client, *position)
+                                             : take_token(worker, client, position);
   } else if (same_word(sub, "slowlog")) {
     out = error_line("azimuth: write AZIMUTH SLOWLOG GET [count], LEN or RESET");
   } else {

@@ -48,6 +48,8 @@ Control::Control(Process& process, const RunOptions& options,
   if (membership) {
     make_group(std::move(*membership));
     topology_ = group_->topology();
+  } else if (settings_->follow) {
+    make_following(*settings_->follow);
   } else {
     topology_ = std::make_shared<const Topology>(
         single_redis(settings_->node.id, settings_->node.zone, settings_->node.region,
@@ -101,6 +103,7 @@ void Control::run(const SocketAddress& redis) {
   redis_address_ = redis;
   start_watch(redis);
   if (group_) group_->start(process_.tls);
+  if (following_) following_->start(process_.tls);
   uv_run(&loop_, UV_RUN_DEFAULT);
 }
 
@@ -143,7 +146,8 @@ void Control::for_each_live_worker(const std::function<void(Worker&)>& task) {
 // --- the local Redis ---------------------------------------------------------------------------
 
 void Control::start_watch(const SocketAddress& redis) {
-  if (!settings_->redis) return;
+  const std::optional<RedisSettings> watched = watched_redis();
+  if (!watched) return;
   RedisWatch::Hooks hooks;
   hooks.on_event = [this](const RedisEvent& event) { on_redis_event(event); };
   hooks.on_news = [this] { refresh_board(); };
@@ -153,8 +157,8 @@ void Control::start_watch(const SocketAddress& redis) {
       worker.post([extra](Worker& each) { each.set_extra_commands(extra); });
     });
   };
-  watch_ = std::make_unique<RedisWatch>(&loop_, *settings_->redis, redis, std::move(hooks),
-                                        process_.tls.target(settings_->redis->address));
+  watch_ = std::make_unique<RedisWatch>(&loop_, *watched, redis, std::move(hooks),
+                                        process_.tls.target(watched->address));
   watch_->start();
 }
 
@@ -177,7 +181,7 @@ void Control::on_redis_event(const RedisEvent& event) {
     case RedisEventKind::kWritesPass:
       break;
   }
-  const std::string address = to_string(settings_->redis->address);
+  const std::string address = to_string(watched_redis()->address);
   if (event.kind == RedisEventKind::kUp) {
     const RedisState& state = watch_->probe().state();
     log_event(level, to_string(event.kind),
@@ -191,6 +195,7 @@ void Control::on_redis_event(const RedisEvent& event) {
 }
 
 void Control::on_redis_address(const SocketAddress& address) {
+  if (following_) return;  // which resolves names itself
   log_info("redis_address", {{"name", to_string(settings_->redis->address)},
                              {"addr", address_text(address, false)}});
   redis_address_ = address;
@@ -249,7 +254,8 @@ void Control::apply(const Settings& wanted, std::shared_ptr<const LinkCertificat
     worker.post([applied](Worker& each) { each.apply_settings(applied); });
   });
   if (settings_->peer && wanted.peer) set_certificates(std::move(certificates));
-  if (watch_ && settings_->redis) watch_->set_settings(*settings_->redis);
+  if (watch_) watch_->set_settings(*watched_redis());
+  if (following_) following_->set_settings(*settings_);
   if (group_ && settings_->redis) group_->set_redis_settings(*settings_->redis);
   if (group_) group_->set_back_pressure(settings_->back_pressure);
   if (group_) group_->set_tunnel_tree(settings_->cluster->tunnel_tree);
@@ -345,6 +351,7 @@ void Control::depart() {
 void Control::finish() {
   if (uv_is_closing(handle_of(&tick_)) != 0) return;
   if (group_) group_->close();
+  if (following_) following_->close();
   if (watch_) watch_->close();
   if (admin_) admin_->close();
   mailbox_.close();

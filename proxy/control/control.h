@@ -30,6 +30,7 @@
 #include "proxy/control/status_board.h"
 #include "proxy/control/wish_log.h"
 #include "proxy/control/worker_pulses.h"
+#include "proxy/group/following.h"
 #include "proxy/group/group.h"
 #include "proxy/group/syncs.h"
 #include "proxy/net/socket.h"
@@ -91,6 +92,12 @@ class Control {
   void ask_group(Wish::Kind kind, const std::string& node, const Wishes::Answer& answer);
   std::optional<AdminResponse> admin_action(std::string_view path, std::string_view query);
 
+  // control_follow.cpp
+  void make_following(const FollowSettings& follow);
+  void on_followed(const std::shared_ptr<const Topology>& topology);
+  // What the watch is for: the local Redis, or a followed primary. Nothing if there is neither.
+  std::optional<RedisSettings> watched_redis() const;
+
   // control_syncs.cpp
   void make_syncs();
   void on_sync(SyncNews news);
@@ -121,6 +128,7 @@ class Control {
   SocketAddress redis_address_;   // as last sent to the workers
   std::unique_ptr<Group> group_;  // null in front of a single Redis
   std::unique_ptr<Syncs> syncs_;  // null if group_ is
+  std::unique_ptr<Following> following_;  // null without [follow]
   QuietWorkers quiet_;
   std::uint64_t tunnel_wanted_ = 0;    // the epoch of the last tunnel requested
   std::uint64_t tunnel_to_retry_ = 0;  // that epoch if its port failed to open, else 0

@@ -70,7 +70,12 @@ NodeReport Control::node_status() {
   node.not_ready_reason = why_not_ready();
   node.ready = node.not_ready_reason.empty();
   node.process = board_.facts();
-  if (settings_->redis) node.redis = redis_facts(*settings_->redis, watch_.get());
+  if (const auto redis = watched_redis()) node.redis = redis_facts(*redis, watch_.get());
+  if (following_) {
+    following_->describe(node);
+    add_reason(node.why, trouble_with_login());
+    return node;
+  }
   if (group_) {
     group_->describe(node);
     node.cluster->wishes = wishes_.outcomes();
@@ -116,7 +121,9 @@ std::string Control::why_not_ready() const {
     if (!why.empty()) return why;
     return LoginRule::why_shut().empty() ? why_not_forwarding() : trouble_with_login();
   }
-  const std::string name = "Redis at " + to_string(settings_->redis->address);
+  const std::optional<RedisSettings> redis = watched_redis();
+  if (!redis) return "there is no primary: " + topology_->why;
+  const std::string name = "Redis at " + to_string(redis->address);
   if (!watch_) return name + " has not been asked yet";
   const RedisProbe& probe = watch_->probe();
   switch (probe.status()) {
@@ -129,7 +136,8 @@ std::string Control::why_not_ready() const {
   }
   if (!watch_->trouble().empty()) return name + ": " + watch_->trouble();
   if (probe.loading()) return name + " is loading its data set";
-  return LoginRule::why_shut().empty() ? "" : trouble_with_login();
+  if (!LoginRule::why_shut().empty()) return trouble_with_login();
+  return following_ ? why_not_forwarding() : "";
 }
 
 // A node may know the primary from datagrams and still be unable to connect to it. Short outages do

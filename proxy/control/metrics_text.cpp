@@ -201,17 +201,9 @@ void append_syncs(Text& text, const SyncsReport& syncs) {
              static_cast<uint64_t>(syncs.redis.write_bytes_per_s));
 }
 
-void append_group_facts(Text& text, const NodeReport& node) {
-  text.gauge("azimuth_leading", "Whether this node's Redis takes the writes.",
-             node.role == "primary" ? 1 : 0);
+void append_member_facts(Text& text, const NodeReport& node) {
   text.gauge("azimuth_vacant", "Whether the group has no primary, as far as the node knows.",
              node.primary ? 0 : 1);
-  text.gauge("azimuth_isolated", "Whether the node hears from no majority.", node.isolated ? 1 : 0);
-  if (node.cluster->clock_ahead_ms) {
-    text.gauge("azimuth_clock_ahead_seconds",
-               "How far this machine's clock is ahead of the primary's.",
-               static_cast<double>(*node.cluster->clock_ahead_ms) / 1000);
-  }
   const auto of_members = [&](std::string_view name, std::string_view help, auto value) {
     text.family(name, "gauge", help);
     for (const MemberStatus& each : node.members) {
@@ -224,6 +216,24 @@ void append_group_facts(Text& text, const NodeReport& node) {
              [](const MemberStatus& each) { return each.ready ? 1 : 0; });
   of_members("azimuth_member_lag_bytes", "How far a member is behind the primary.",
              [](const MemberStatus& each) { return each.lag_bytes; });
+}
+
+void append_sentinels(Text& text, const FollowReport& follow) {
+  text.family("azimuth_sentinel_up", "gauge", "Whether a Sentinel answers for the followed group.");
+  for (const FollowReport::Polled& each : follow.sentinels) {
+    text.sample(each.answers && each.trouble.empty() ? 1 : 0, {{"sentinel", each.address}});
+  }
+}
+
+void append_group_facts(Text& text, const NodeReport& node) {
+  text.gauge("azimuth_leading", "Whether this node's Redis takes the writes.",
+             node.role == "primary" ? 1 : 0);
+  text.gauge("azimuth_isolated", "Whether the node hears from no majority.", node.isolated ? 1 : 0);
+  if (node.cluster->clock_ahead_ms) {
+    text.gauge("azimuth_clock_ahead_seconds",
+               "How far this machine's clock is ahead of the primary's.",
+               static_cast<double>(*node.cluster->clock_ahead_ms) / 1000);
+  }
   if (node.role == "primary") {
     text.family("azimuth_replica_counts", "gauge",
                 "As the primary has it: whether writes wait for that replica; 0 when it is "
@@ -380,6 +390,8 @@ std::string prometheus_text(const NodeReport& node, WorkerMetricsView workers) {
   const CounterTotals totals = add_up(workers);
   Text text;
   append_node_facts(text, node);
+  if (node.cluster || node.follow) append_member_facts(text, node);
+  if (node.follow) append_sentinels(text, *node.follow);
   if (node.cluster) append_group_facts(text, node);
   append_certificates(text, node);
   append_command_counts(text, workers);

@@ -153,7 +153,8 @@ int run_proxy(const RunOptions& options) {
     close_all(listening);
     return fail_start(control_opened.error().message);
   }
-  const SocketAddress redis = settings->redis ? redis_address(*settings->redis) : SocketAddress{};
+  const bool has_redis = settings->redis && !settings->follow;
+  const SocketAddress redis = has_redis ? redis_address(*settings->redis) : SocketAddress{};
   for (unsigned i = 0; i < settings->node.workers; ++i) {
     process.workers.push_back(
         std::make_unique<Worker>(process, i, settings, control.topology(), redis));
@@ -177,7 +178,7 @@ int run_proxy(const RunOptions& options) {
   log_info("started", {{"version", AZIMUTH_VERSION},
                        {"node", settings->node.id},
                        {"listen", endpoints.front()},
-                       {"redis", settings->redis ? to_string(settings->redis->address) : "none"},
+                       {"redis", has_redis ? to_string(settings->redis->address) : "none"},
                        {"cluster", settings->cluster ? settings->cluster->name : "none"},
                        {"workers", settings->node.workers}});
   control.run(redis);

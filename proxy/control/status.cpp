@@ -169,6 +169,23 @@ Json back_pressure_json(const NodeReport& node) {
   return {{"write_delay_us", node.cluster->write_delay_us}, {"replicas", replicas}};
 }
 
+Json follow_json(const FollowReport& follow) {
+  const auto list = [](const std::vector<FollowReport::Polled>& all) {
+    Json array = Json::array();
+    for (const FollowReport::Polled& each : all) {
+      array.push_back(
+          {{"address", each.address}, {"answers", each.answers}, {"trouble", each.trouble}});
+    }
+    return array;
+  };
+  return {{"name", follow.name},
+          {"replid", follow.replid},
+          {"holding", follow.holding},
+          {"quorum_replicas", follow.quorum_replicas},
+          {"servers", list(follow.servers)},
+          {"sentinels", list(follow.sentinels)}};
+}
+
 Json redis_json(const RedisFacts& redis) {
   Json object = {{"address", redis.address}, {"status", redis.status}};
   if (!redis.reason.empty()) object["reason"] = redis.reason;
@@ -337,6 +354,7 @@ std::string status_json(const NodeReport& node, WorkerMetricsView workers) {
   }
   document["cluster"] = node.cluster ? cluster_json(*node.cluster) : Json(nullptr);
   if (node.cluster) document["cluster"]["back_pressure"] = back_pressure_json(node);
+  if (node.follow) document["follow"] = follow_json(*node.follow);
   document["counters"] = counters_json(add_up(workers));
   document["process"] = {{"resident_bytes", node.process.resident_bytes},
                          {"cpu_seconds", node.process.cpu_seconds},

@@ -56,6 +56,13 @@ std::string redis_line(const Json& redis) {
   return out;
 }
 
+// A server or a Sentinel of a followed group.
+std::string polled_line(const Json& polled) {
+  const std::string trouble = text_of(polled, "trouble");
+  const bool well = trouble == "-" && is_true(polled, "answers");
+  return text_of(polled, "address") + ": " + (well ? "up" : trouble);
+}
+
 std::string latency_line(const Json& latency) {
   return "p50 " + text_of(latency, "p50") + " us, p99 " + text_of(latency, "p99") + " us";
 }
@@ -200,6 +207,12 @@ Result<std::string> status_table(std::string_view document) {
   rows.push_back({"errors", counts(member(counters, "errors"))});
   rows.push_back({"latency", "reads " + latency_line(member(latency, "reads")) + "; writes " +
                                  latency_line(member(latency, "writes"))});
+  for (const Json& each : member(member(status, "follow"), "sentinels")) {
+    rows.push_back({"sentinel", polled_line(each)});
+  }
+  for (const Json& each : member(member(status, "follow"), "servers")) {
+    if (text_of(each, "trouble") != "-") rows.push_back({"server", polled_line(each)});
+  }
   const Json& cluster = member(status, "cluster");
   if (cluster.is_object()) {
     rows.push_back({"cluster", text_of(cluster, "name") + ", voters " +

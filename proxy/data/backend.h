@@ -61,7 +61,7 @@ class Backend {
                     uint64_t hand_over);
   const Topology& topology() const { return *topology_; }
   const Target& target() const { return target_; }
-  // Of this node's own Redis.
+  // Of this node's own Redis, or of a followed primary.
   const SocketAddress& redis_address() const { return redis_address_; }
   // There are epochs and positions, as opposed to a single Redis.
   bool clustered() const { return topology_->epoch != 0; }

@@ -61,7 +61,10 @@ bool can_carry_over(const Client& client, bool handed_over) {
 void DedicatedUpstream::retarget() {
   const Client* const client = owner();
   if (client == nullptr) return close();
-  if (!blocks()) return follow_primary(!client->pinned() && !client->stream, false);
+  // A followed primary that was replaced may go on serving, and what is popped there is lost.
+  if (!blocks() || queue_.followed()) {
+    return follow_primary(!client->pinned() && !client->stream, false);
+  }
   parked_since_ms_ = worker_.now_ms();
   tainted_ = true;
   needs_lease_ = false;
@@ -100,7 +103,8 @@ void DedicatedUpstream::recover(bool was_ready) {
     if (closed()) return;
   }
   identity_ = client->identity;  // the client may have logged in anew on this connection
-  const bool restores = worker_.process().link || awaits_only_watch(*client, queue_);
+  const bool restores =
+      worker_.process().link || queue_.followed() || awaits_only_watch(*client, queue_);
   if (restores && can_carry_over(*client, hand_over_.stopped_sending())) return carry_over(*client);
   if (client->holds_state() || client->stream) return end_with_owner();
   requeue_outstanding();

@@ -23,7 +23,8 @@ Floors::Floors(Backend& backend) : worker_(backend.worker()), backend_(backend) 
 
 void Floors::on_sent(PositionTags& tags, const Entry& entry) {
   // Reads need a position only at a far primary, which can be lost while this node lives on.
-  const bool needs_tag = entry.changes_data() || backend_.target().kind == TargetKind::kFar;
+  const bool needs_tag = entry.changes_data() || backend_.target().kind == TargetKind::kFar ||
+                         backend_.topology().followed;
   if (!needs_tag && scoped_clients_ == 0 && !any_stateless_) return;
   Client* const client = worker_.client(entry.client);
   if (client == nullptr) return;
@@ -42,21 +43,26 @@ void Floors::join_batch(BatchTag& tag, Client& client) {
   tag.clients.push_back(client.self);
 }
 
-// A session of one connection needs no position here: it keeps reading at the same replica.
+// A session of one connection needs no position here: it keeps reading at the same replica. In a
+// followed group it gets one all the same, because a replica that is further behind may be promoted.
 void Floors::on_sent_to_replica(PositionTags& tags, const Entry& entry) {
-  if (scoped_clients_ == 0 && !any_stateless_) return;
+  const bool followed = backend_.topology().followed;
+  if (scoped_clients_ == 0 && !any_stateless_ && !followed) return;
   Client* const client = worker_.client(entry.client);
   if (client == nullptr || !minds_floor(client->session.consistency)) return;
   if (client->scope != nullptr) tags.add_scope(client->scope, 0);
-  if (exports_reads(*client)) join_batch(tags.open(), *client);
+  if (exports_reads(*client)) return join_batch(tags.open(), *client);
+  if (!followed) return;
+  std::vector<ClientRef>& readers = tags.open().clients;
+  if (readers.empty() || readers.back() != client->self) readers.push_back(client->self);
 }
 
 void Floors::on_read_tag(const BatchTag& tag, Position position) {
   for (const ClientRef ref : tag.clients) {
     Client* const client = worker_.client(ref);
-    if (client == nullptr || client->batch != tag.batch) continue;
+    if (client == nullptr || (client->stateless && client->batch != tag.batch)) continue;
     client->session.floor = std::max(client->session.floor, position);
-    client->tagged = true;
+    if (client->stateless) client->tagged = true;
   }
 }
 
@@ -152,7 +158,9 @@ bool Floors::carry(Client& client) {
     return clear;
   const Position before = floor;
   if (azimuth::carry(floor, topology.starts) != FloorFate::kLost) return clear;
-  if (client.scope != nullptr && !client.scope->loses(before)) return clear;  // reported already
+  // A scope is told once. But unrelated applications may share a follower's default scope, so there
+  // each connection is told, as the failover itself would have cut each.
+  if (client.scope != nullptr && !topology.followed && !client.scope->loses(before)) return clear;
   worker_.metrics().floors_lost.add();
   const std::string offset = before.offset != kUnplaced ? std::to_string(before.offset) : "unknown";
   log_warning("floor_lost", {{"client", client.id},
@@ -187,7 +195,8 @@ void Floors::enter_scope(Client& client) {
   const Session& session = client.session;
   std::shared_ptr<Scope> scope;
   // A single Redis needs no scopes, and a client that is not logged in must not use any up.
-  if (worker_.process().link && (session.authenticated || backend_.login().seemed_open())) {
+  const bool replicated = worker_.process().link || backend_.topology().followed;
+  if (replicated && (session.authenticated || backend_.login().seemed_open())) {
     scope = worker_.process().scopes.of(session.scope, client.identity->user, session.name());
   }
   if (scope == client.scope) return;

@@ -57,7 +57,8 @@ bool Refusals::is_temporary(const Client& client, const Reply& reply) const {
     return loading_since_ms_ == 0 || worker_.now_ms() - loading_since_ms_ < timeout_ms;
   }
   // A single Redis is fenced or made a replica only by its operator, so that refusal is final.
-  if (!worker_.process().link || (code != "NOREPLICAS" && code != "READONLY")) return false;
+  const bool fails_over = worker_.process().link || backend_.topology().followed;
+  if (!fails_over || (code != "NOREPLICAS" && code != "READONLY")) return false;
   // A script is refused at its first write, and may have published something by then.
   if (script) return false;
   const uint32_t since_us = client.refused ? client.refused->since_us : reply.entry.start_us;

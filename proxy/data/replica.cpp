@@ -58,6 +58,8 @@ std::vector<Replica::Place> Replica::places_of(const Topology& topology) const {
                                          std::to_string(place.epoch));
     if (!place.near) {
       place.node = member.id;
+      place.server = member.redis;
+      place.replid = topology.lineage.replid();
       const Result<Endpoint> endpoint = parse_endpoint(member.peer);
       const auto address = endpoint.ok() ? numeric_address(*endpoint) : std::nullopt;
       if (!address) continue;

@@ -64,11 +64,13 @@ class Replica {
     std::uint16_t port = 0;  // that its Redis replicates from in this epoch
     std::uint64_t key = 0;   // hash of member, port and epoch; the same on all workers
     std::string node;        // if not near: the node's id
-    SocketAddress address;   // if not near: the node's peer endpoint
+    SocketAddress address;   // if not near: the node's peer endpoint, or the followed server
+    Endpoint server;         // if followed: what `address` was resolved from
+    std::string replid;      // if followed: stands for the epoch in place of `port`
 
     friend bool operator==(const Place& a, const Place& b) {
       return a.member == b.member && a.near == b.near && a.epoch == b.epoch && a.port == b.port &&
-             a.node == b.node;
+             a.node == b.node && a.replid == b.replid && a.address == b.address;
     }
   };
 

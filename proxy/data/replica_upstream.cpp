@@ -8,6 +8,7 @@ namespace azimuth {
 void ReplicaUpstream::dial() {
   place_ = backend_.replica().place(seat_);
   if (place_.near) return dial_near();
+  if (queue_.followed()) return dial_server(place_.address, place_.server);
   dial_far(place_.address, place_.node, StreamKind::kReads, place_.epoch);
 }
 
@@ -37,7 +38,8 @@ void ReplicaUpstream::take_answer(const Entry& question, const std::string& text
 }
 
 void ReplicaUpstream::check_gate(std::string_view role) {
-  const GateVerdict verdict = gates_.check(role, place_.port);
+  const GateVerdict verdict =
+      queue_.followed() ? gates_.check(role, place_.replid) : gates_.check(role, place_.port);
   if (verdict.applied && !retired()) backend_.replica().on_offset(seat_, *verdict.applied);
   if (verdict.open) return sample_reads();
   const bool denied = role.starts_with("-NOPERM");  // not the replica's fault
@@ -50,8 +52,10 @@ void ReplicaUpstream::check_gate(std::string_view role) {
 void ReplicaUpstream::place_reads(std::string_view role) {
   std::optional<BatchTag> tag = tags_.take();
   if (!tag) return;
-  const GateVerdict verdict = judge(role, ReadGate(), place_.port);
+  const GateVerdict verdict = queue_.followed() ? judge(role, ReadGate(), place_.replid)
+                                                : judge(role, ReadGate(), place_.port);
   if (!verdict.applied || retired()) return tag->lose();
+  backend_.replica().on_offset(seat_, *verdict.applied);
   backend_.floors().on_read_tag(*tag, {place_.epoch, *verdict.applied});
   for (const ScopePart& part : tag->parts) {
     part.scope->place_read({place_.epoch, *verdict.applied}, part.number, place_.key);

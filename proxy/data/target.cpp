@@ -11,7 +11,7 @@ Target target_of(const Topology& topology) {
     return target;
   }
   const Member& primary = topology.members[static_cast<size_t>(topology.primary)];
-  target.kind = TargetKind::kFar;
+  target.kind = topology.followed ? TargetKind::kNear : TargetKind::kFar;
   target.node = primary.id;
   target.peer = primary.peer;
   if (const auto endpoint = parse_endpoint(primary.peer); endpoint.ok()) {

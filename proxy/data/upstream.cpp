@@ -34,6 +34,7 @@ Upstream::Upstream(Backend& backend, Identity* identity, Role role)
       identity_(identity),
       protocol_(identity != nullptr ? identity->protocol : 2),
       needs_lease_(traits_of(role).leased),
+      queue_(backend.topology().followed),
       role_(role),
       traits_(traits_of(role)) {}
 
@@ -129,7 +130,12 @@ void Upstream::resume_waiting() { worker_.clients().on_room(waiting_); }
 
 void Upstream::note_sent(const Entry& entry) { backend_.floors().on_sent(tags_, entry); }
 
-bool Upstream::may_ask_role() const { return !identity_->denies_role(worker_.now_ms()); }
+bool Upstream::may_ask_role() const {
+  // Some services' INFO names no history.
+  const Topology& topology = backend_.topology();
+  if (topology.followed && !topology.vacant() && topology.lineage.replid().empty()) return false;
+  return !identity_->denies_role(worker_.now_ms());
+}
 
 void Upstream::end_batch() {
   if (unfinished().transaction) return;  // Redis would queue the ROLE

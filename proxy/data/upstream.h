@@ -169,6 +169,8 @@ class Upstream : private StreamUser {
   // --- upstream_connect.cpp
   virtual void dial();
   void dial_near();
+  // `endpoint`: what `address` was resolved from.
+  void dial_server(const SocketAddress& address, const Endpoint& endpoint);
   void dial_far(const SocketAddress& address, const std::string& node, StreamKind kind,
                 uint64_t epoch);
   // Redis has answered the handshake.

@@ -16,6 +16,12 @@ uint64_t dial_deadline_ms(const Worker& worker) {
   return worker.now_ms() + (redis ? redis->connect_timeout_ms : 1000);
 }
 
+bool shows_primary(Backend& backend, const RedisProof& proof) {
+  const Topology& topology = backend.topology();
+  return topology.followed ? proof.process() == process_of(topology.lineage.replid())
+                           : backend.worker().process().lease.is_promoted(proof.process());
+}
+
 bool is_login_error(std::string_view why) {
   return why.starts_with("WRONGPASS") || why.starts_with("NOAUTH");
 }
@@ -33,7 +39,7 @@ std::string blame_own_login(std::string_view why) {
 // Without a primary, connections that need no lease go to this node's own Redis.
 bool Upstream::has_destination() const {
   return backend_.target().kind != TargetKind::kNone ||
-         (!traits_.leased && worker_.settings().redis.has_value());
+         (!traits_.leased && worker_.settings().redis && !queue_.followed());
 }
 
 void Upstream::dial() {
@@ -44,8 +50,13 @@ void Upstream::dial() {
 }
 
 void Upstream::dial_near() {
+  dial_server(backend_.redis_address(), queue_.followed()
+                                            ? backend_.topology().primary_member()->redis
+                                            : worker_.settings().redis->address);
+}
+
+void Upstream::dial_server(const SocketAddress& address, const Endpoint& endpoint) {
   connector_.set_over_limit(false);
-  const SocketAddress& address = backend_.redis_address();
   const int fd = address.size == 0 ? -EHOSTUNREACH : connect_to(address);
   if (fd < 0) {
     worker_.metrics().upstream_connect_failures.add();
@@ -53,7 +64,7 @@ void Upstream::dial_near() {
   }
   tune(fd, worker_.settings().limits.tcp_keepalive_s);
   connector_.on_dialed(dial_deadline_ms(worker_));
-  const TlsTarget tls = worker_.process().tls.target(worker_.settings().redis->address);
+  const TlsTarget tls = worker_.process().tls.target(endpoint);
   path_.open(worker_.loop(), fd, tls, on_poll, this);
 }
 
@@ -141,8 +152,9 @@ void Upstream::start_handshake() {
   const bool near_primary =
       stream == nullptr && role_ != Role::kReplica && backend_.target().kind == TargetKind::kNear;
   std::optional<RedisProof> proof;
-  if (near_primary && !worker_.process().lease.any_process()) {
-    proof.emplace(worker_.settings().redis->username, worker_.settings().redis->password);
+  if (near_primary && (backend_.topology().provable || !worker_.process().lease.any_process())) {
+    proof.emplace(worker_.settings().redis->username, worker_.settings().redis->password,
+                  queue_.followed() ? RedisProof::Subject::kReplid : RedisProof::Subject::kRunId);
   }
   Handshake handshake(terms, std::move(proof));
   std::string request = handshake.request();
@@ -190,7 +202,7 @@ void Upstream::check_proof(const RedisProof& proof) {
     const std::string why = blame_own_login(proof.why());
     lost(why, false);
     connector_.set_refusal(error_line("-" + why));
-  } else if (!worker_.process().lease.is_promoted(proof.process())) {
+  } else if (!shows_primary(backend_, proof)) {
     lost("it is another redis-server than the one that leads", false);
   } else if (const std::string& rest = connector_.handshake().after_proof(); !rest.empty()) {
     send_handshake(rest);

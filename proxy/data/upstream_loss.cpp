@@ -49,7 +49,8 @@ void Upstream::end_replies() {
 }
 
 void Upstream::drop_tags() {
-  const std::optional<BatchTag> unplaced = tags_.drop(hand_over_.stopped_sending());
+  const std::optional<BatchTag> unplaced =
+      tags_.drop(hand_over_.stopped_sending() && !queue_.followed());
   if (unplaced) backend_.floors().on_tag_lost(*unplaced);
 }
 

@@ -266,7 +266,8 @@ void Upstream::note_role_denied(std::string_view role) {
   if (!role.starts_with("-NOPERM") || !identity_->deny_role(worker_.now_ms())) return;
   log_warning("role_denied", {{"user", identity_->user},
                               {"effect", "its reads go to the primary"},
-                              {"advice", "ACL SETUSER " + identity_->user + " +role"}});
+                              {"advice", "ACL SETUSER " + identity_->user +
+                                             (queue_.followed() ? " +info" : " +role")}});
 }
 
 }  // namespace azimuth

@@ -17,7 +17,11 @@ Voters::Voters(Backend& backend) : worker_(backend.worker()), backend_(backend) 
 
 std::optional<Position> Voters::safe() {
   if (!backend_.clustered()) return std::nullopt;
-  return worker_.process().lease.safe.get();
+  const Position safe = worker_.process().lease.safe.get();
+  const Topology& topology = backend_.topology();
+  if (!topology.followed) return safe;
+  if (topology.lineage.replid().empty()) return std::nullopt;
+  return safe.epoch == topology.epoch ? safe : Position{};  // the next history may lack this one's
 }
 
 std::optional<unsigned> Voters::count() {
@@ -45,7 +49,8 @@ void Voters::await(Upstream& upstream, uint64_t offset) {
   if (backend_.target().kind != TargetKind::kNear) return;  // the link will wake the worker
   Applied& safe = worker_.process().lease.safe;
   safe.want(worker_.index(), offset);
-  if (safe.get().offset >= offset) worker_.wake();  // reached just before want()
+  const Position reached = this->safe().value_or(Position{});
+  if (reached.epoch != 0 && reached.offset >= offset) worker_.wake();  // reached just before want()
 }
 
 void Voters::on_progress() {

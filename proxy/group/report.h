@@ -79,6 +79,20 @@ struct ClusterReport {
   std::optional<int64_t> certificate_ends_unix_s;  // unset if links use only the cluster key
 };
 
+// The part of the report that only a node with [follow] has.
+struct FollowReport {
+  struct Polled {
+    std::string address;
+    bool answers = false;
+    std::string trouble;
+  };
+  std::string name;    // that the Sentinels know the group by
+  std::string replid;  // of the present history
+  bool holding = false;
+  unsigned quorum_replicas = 0;
+  std::vector<Polled> servers, sentinels;
+};
+
 // The local Redis, as of the last probe.
 struct RedisFacts {
   std::string address;
@@ -108,7 +122,7 @@ struct CertificateExpiry {
 
 struct NodeReport {
   std::string id, zone, region, version;
-  std::string role;  // "primary", "replica", "witness", "sidecar"
+  std::string role;  // "primary", "replica", "witness", "sidecar", "follower"
   uint64_t epoch = 0;
   std::optional<std::string> primary;  // a node id
   bool isolated = false;
@@ -123,6 +137,7 @@ struct NodeReport {
   std::vector<CertificateExpiry> certificates;
   std::vector<MemberStatus> members;
   std::optional<ClusterReport> cluster;
+  std::optional<FollowReport> follow;
   ProcessFacts process;
 };
 

@@ -55,7 +55,7 @@ std::optional<Reply> ClientWait::on_untrusted(const Reply& reply) {
     return Reply{reply.entry, error ? reply.text : std::string(kNoMark), {}};
   }
   wait_.counted = reply.entry;
-  ask(Topic::kCopies, kAskRole);
+  ask(Topic::kCopies, queue_.position_question());
   return std::nullopt;
 }
 
@@ -70,7 +70,7 @@ std::optional<Reply> ClientWait::on_copies(std::string_view role, uint64_t now_m
   // A WAIT for more replicas than exist makes all of them acknowledge, and paces the polling.
   const std::string pause_ms = std::to_string(std::min(kPollMs, wait_.until_ms - now_ms));
   ask(Topic::kNone, own_request(std::vector<std::string_view>{"WAIT", "1000000", pause_ms}));
-  ask(Topic::kCopies, kAskRole);
+  ask(Topic::kCopies, queue_.position_question());
   return std::nullopt;
 }
 

@@ -153,6 +153,7 @@ inline Entry own_entry(Topic topic = Topic::kNone, uint32_t start_us = 0) {
 }
 
 inline constexpr std::string_view kAskRole = "*1\r\n$4\r\nrolE\r\n";
+inline constexpr std::string_view kAskReplication = "*2\r\n$4\r\ninfO\r\n$11\r\nreplication\r\n";
 inline constexpr std::string_view kDiscardRequest = "*1\r\n$7\r\nDISCARD\r\n";
 
 }  // namespace azimuth

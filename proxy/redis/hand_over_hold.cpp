@@ -12,8 +12,10 @@ void HandOverHold::hold(uint64_t now_ms) {
 void HandOverHold::find_fence(bool unfinished) {
   if (!lacks_fence()) return;
   const auto clean = queue_.find([this](const Entry& entry, uint64_t place) {
+    // Somebody else's failover may lose writes, so the last ones need their position.
+    const bool places = entry.topic == Topic::kTag && queue_.followed();
     const bool continues =
-        entry.topic == Topic::kQuorum || (entry.bound && entry.topic != Topic::kBegin);
+        places || entry.topic == Topic::kQuorum || (entry.bound && entry.topic != Topic::kBegin);
     return place >= queue_.sent() && !continues;
   });
   if (!unfinished || clean.index != queue_.size()) queue_.set_fence(clean.place);

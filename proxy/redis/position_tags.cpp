@@ -21,7 +21,7 @@ void PositionTags::ask(uint64_t epoch, uint64_t now_ms, uint32_t now_us) {
   open_.epoch = epoch;
   open_.asked_ms = now_ms;
   asked_.push_back(skip());
-  queue_.push(own_entry(Topic::kTag, now_us), {}, kAskRole, false);
+  queue_.push(own_entry(Topic::kTag, now_us), {}, queue_.position_question(), false);
 }
 
 BatchTag PositionTags::skip() {

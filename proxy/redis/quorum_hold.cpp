@@ -27,7 +27,7 @@ void QuorumHold::ask_offset(Line line, uint32_t now_us) {
   const std::optional<size_t> index = question_index(line);
   if (!index) return;
   if (*index != queue_.size() || queue_.empty() || queue_.back().topic != Topic::kTag) {
-    put(*index, kAsksOffset, now_us, kAskRole);
+    put(*index, kAsksOffset, now_us, queue_.position_question());
     return;
   }
   // The batch's position tag asks the same, so one ROLE serves both.

@@ -24,7 +24,7 @@ class ReadGates {
   void require(uint64_t offset, bool any, uint32_t now_us) {
     if (!std::exchange(batch_open_, true)) {
       gates_.emplace_back();
-      queue_.push(own_entry(Topic::kGate, now_us), {}, kAskRole, false);
+      queue_.push(own_entry(Topic::kGate, now_us), {}, queue_.position_question(), false);
     }
     gates_.back().require(offset, any);
   }
@@ -34,10 +34,10 @@ class ReadGates {
   // Batches whose ROLE has not been answered.
   size_t owed() const { return gates_.size(); }
 
-  // Judges the answer to the oldest ROLE. Replicas of the present epoch replicate from `port`.
-  GateVerdict check(std::string_view role, uint16_t port) {
+  // Judges the answer to the oldest ROLE. `epoch` is what identifies the present one to judge().
+  GateVerdict check(std::string_view role, const auto& epoch) {
     if (gates_.empty()) return {};
-    const GateVerdict verdict = judge(role, gates_.front(), port);
+    const GateVerdict verdict = judge(role, gates_.front(), epoch);
     gates_.pop_front();
     return verdict;
   }

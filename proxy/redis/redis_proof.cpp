@@ -7,6 +7,7 @@
 #include "conf/limits.h"
 #include "proxy/base/lease.h"
 #include "session/own_command.h"
+#include "session/replication_info.h"
 
 namespace azimuth {
 
@@ -14,14 +15,15 @@ std::uint64_t process_of(std::string_view run_id) {
   return std::max<std::uint64_t>(std::hash<std::string_view>{}(run_id), Lease::kNoProcess + 1);
 }
 
-RedisProof::RedisProof(std::string_view username, std::string_view password)
-    : logs_in_(!password.empty()) {
+RedisProof::RedisProof(std::string_view username, std::string_view password, Subject subject)
+    : logs_in_(!password.empty()), subject_(subject) {
   if (logs_in_ && username.empty()) {
     append_own_request(request_, std::vector<std::string_view>{"AUTH", password});
   } else if (logs_in_) {
     append_own_request(request_, std::vector<std::string_view>{"AUTH", username, password});
   }
-  append_own_request(request_, std::vector<std::string_view>{"INFO", "server"});
+  const std::string_view section = subject == Subject::kRunId ? "server" : "replication";
+  append_own_request(request_, std::vector<std::string_view>{"INFO", section});
   if (logs_in_) append_own_request(request_, std::vector<std::string_view>{"RESET"});
 }
 
@@ -45,20 +47,19 @@ std::size_t RedisProof::feed(const char* p, std::size_t n) {
 }
 
 void RedisProof::take(std::string_view reply) {
-  constexpr std::string_view kKey = "\nrun_id:";
   const unsigned place = replies_++ + (logs_in_ ? 0U : 1U);  // AUTH, INFO, RESET
   if (reply.starts_with('-')) {
     state_ = State::kRefused;
     why_ = reply.substr(1, reply.find('\r') - 1);
   } else if (place == 1) {
-    const std::size_t at = reply.find(kKey);
-    if (at == std::string_view::npos) {
+    const std::string key = subject_ == Subject::kRunId ? "run_id" : "master_replid";
+    const std::string_view id = info_value(reply, key);
+    if (id.empty()) {
       state_ = State::kRefused;
-      why_ = "INFO names no run_id";
+      why_ = "INFO names no " + key;
       return;
     }
-    reply.remove_prefix(at + kKey.size());
-    process_ = process_of(reply.substr(0, reply.find('\r')));
+    process_ = process_of(id);
     if (!logs_in_) state_ = State::kAnswered;
   } else if (place == 2) {
     state_ = State::kAnswered;

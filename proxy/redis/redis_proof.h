@@ -27,8 +27,12 @@ class RedisProof {
  public:
   enum class State : std::uint8_t { kAsked, kAnswered, kRefused };
 
+  // A followed primary may get other data without a restart, so its replication id is asked for.
+  enum class Subject : std::uint8_t { kRunId, kReplid };
+
   // With an empty password, the default user asks.
-  RedisProof(std::string_view username, std::string_view password);
+  RedisProof(std::string_view username, std::string_view password,
+             Subject subject = Subject::kRunId);
 
   // The first bytes to send on the connection.
   const std::string& request() const { return request_; }
@@ -36,7 +40,7 @@ class RedisProof {
   std::size_t feed(const char* p, std::size_t n);
 
   State state() const { return state_; }
-  // In kAnswered: process_of() the server's run_id.
+  // In kAnswered: process_of() the id that was asked for.
   std::uint64_t process() const { return process_; }
   // In kRefused: the reason, usually Redis's error.
   const std::string& why() const { return why_; }
@@ -45,6 +49,7 @@ class RedisProof {
   void take(std::string_view reply);
 
   bool logs_in_;
+  Subject subject_;
   std::uint8_t replies_ = 0;  // received so far
   State state_ = State::kAsked;
   std::uint64_t process_ = 0;

@@ -111,14 +111,14 @@ std::vector<RequestQueue::Outstanding> RequestQueue::take_all() {
     each.bytes = each.entry.retained ? std::string(copies_.front(size)) : unsent;
     if (each.entry.retained) copies_.pop(size);
   }
-  *this = RequestQueue();
+  *this = RequestQueue(followed_);
   return all;
 }
 
 std::vector<Entry> RequestQueue::take_entries() {
   std::vector<Entry> all(entries_.size());
   for (size_t i = 0; i < all.size(); ++i) all[i] = entries_[i];
-  *this = RequestQueue();
+  *this = RequestQueue(followed_);
   return all;
 }
 

@@ -46,6 +46,12 @@ class RequestQueue {
     uint64_t place = 0;
   };
 
+  RequestQueue() = default;
+  // `followed`: it is for a followed group, where INFO replication stands in for every ROLE.
+  explicit RequestQueue(bool followed) : followed_(followed) {}
+  bool followed() const { return followed_; }
+  std::string_view position_question() const { return followed_ ? kAskReplication : kAskRole; }
+
   // --- entries
   bool empty() const { return entries_.empty(); }
   size_t size() const { return entries_.size(); }
@@ -154,6 +160,7 @@ class RequestQueue {
   uint64_t taken_ = 0;  // the socket, or the stream to a far node, has taken it
   uint64_t end_ = 0;
   uint64_t fence_ = kNoFence;
+  bool followed_ = false;
 };
 
 }  // namespace azimuth

@@ -83,13 +83,13 @@ def available():
         return str(error)
 
 
-def run(doc):
+def run(doc, add=None):
     """harness.run() for a program whose tests all need namespaces."""
     reason = available()
     if reason:
         print(f"skipped: no network namespaces here: {reason}")
         sys.exit(harness.SKIP)
-    harness.run(doc)
+    harness.run(doc, add)
 
 
 def new_hub():

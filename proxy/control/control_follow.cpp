@@ -1,0 +1,45 @@
+// The control thread between a followed group and the workers.
+#include <utility>
+
+#include "proxy/control/control.h"
+#include "proxy/data/worker.h"
+
+namespace azimuth {
+
+void Control::make_following(const FollowSettings& follow) {
+  following_ = std::make_unique<Following>(
+      &loop_, follow, process_.lease,
+      [this](const std::shared_ptr<const Topology>& topology) { on_followed(topology); });
+  following_->set_settings(*settings_);
+  topology_ = following_->topology();
+  process_.lease.safe.set_workers(settings_->node.workers,
+                                  [this](unsigned index) { process_.workers[index]->wake(); });
+  process_.await_copies = [this] { post([this] { following_->await_copies(); }); };
+  process_.worker_quiet = [](unsigned, std::uint64_t) {};  // Sentinel waits for nobody
+}
+
+// The primary is watched as a single Redis is: for its modules' commands, its disk and its machine.
+void Control::on_followed(const std::shared_ptr<const Topology>& topology) {
+  const Target target = target_of(*topology);
+  const bool moved = !target.same_place(target_of(*topology_));
+  redis_address_ = target.address;
+  set_topology(topology);
+  if (moved && watch_) {
+    watch_->close();
+    // The mailbox is next read after the loop has closed the watch's handles.
+    post([old = std::shared_ptr<RedisWatch>(std::move(watch_))] {});
+  }
+  if (moved) start_watch(redis_address_);
+  refresh_board();
+}
+
+std::optional<RedisSettings> Control::watched_redis() const {
+  std::optional<RedisSettings> redis = settings_->redis;
+  if (!following_ || !redis) return redis;
+  const Member* const primary = topology_->primary_member();
+  if (primary == nullptr) return std::nullopt;
+  redis->address = primary->redis;
+  return redis;
+}
+
+}  // namespace azimuth

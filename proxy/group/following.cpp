@@ -1,0 +1,161 @@
+#include "proxy/group/following.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "conf/limits.h"
+#include "proxy/redis/entry.h"
+#include "session/own_command.h"
+
+namespace azimuth {
+
+Following::Following(uv_loop_t* loop, const FollowSettings& follow, Lease& lease,
+                     OnTopology on_topology)
+    : loop_(loop),
+      lease_(lease),
+      on_topology_(std::move(on_topology)),
+      name_(follow.name),
+      follower_(follow),
+      topology_(std::make_shared<const Topology>(follower_.topology())) {
+  uv_timer_init(loop, &timer_);
+  uv_check_init(loop, &turn_end_);
+  timer_.data = turn_end_.data = this;
+}
+
+void Following::set_settings(const Settings& settings) {
+  if (!settings.redis || !settings.follow) return;
+  const RedisSettings& redis = *settings.redis;
+  const FollowSettings& follow = *settings.follow;
+  const Duration timeout = milliseconds(redis.connect_timeout_ms);
+  server_access_ = {redis.username, redis.password,
+                    [this](const Endpoint& each) { return tls_.target(each); }, timeout};
+  sentinel_access_ = {follow.sentinel_username, follow.sentinel_password,
+                      [this](const Endpoint& each) { return tls_.sentinel_target(each); }, timeout};
+  interval_ = milliseconds(follow.poll_interval_ms);
+  log_.set_hold_timeout(settings.hold.timeout_ms);
+}
+
+void Following::start(const TlsContexts& tls) {
+  tls_ = tls;
+  arm_timer(0);
+}
+
+void Following::close() {
+  servers_.clear();
+  sentinels_.clear();
+  uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr);
+  uv_close(reinterpret_cast<uv_handle_t*>(&turn_end_), nullptr);
+}
+
+// --- polling -----------------------------------------------------------------------------------
+
+void Following::await_copies() {
+  hurry_until_ = now() + milliseconds(kTellCopiesMs);
+  arm_timer(1);
+}
+
+void Following::arm_timer(std::uint64_t delay_ms) {
+  const auto due = [](uv_timer_t* timer) { static_cast<Following*>(timer->data)->on_timer(); };
+  uv_timer_start(&timer_, due, delay_ms, 0);
+}
+
+void Following::on_timer() {
+  if (now() >= poll_at_) {
+    poll_at_ = now() + interval_;
+    poll_all();
+  } else {
+    for (PolledServer& each : servers_) {
+      const FollowedServer* const server = follower_.find(each.endpoint());
+      if (server != nullptr && server->replicates(topology_->lineage.replid())) each.poll();
+    }
+  }
+  arm_timer(now() < hurry_until_ ? 1 : ms_until(poll_at_, now()));
+}
+
+void Following::poll_all() {
+  match(sentinels_, follower_.sentinels().seats(), sentinel_access_, sentinel_hooks());
+  match(servers_, follower_.servers(), server_access_, server_hooks());
+  for (PolledServer& each : sentinels_) each.poll();
+  for (PolledServer& each : servers_) {
+    const FollowedServer* const server = follower_.find(each.endpoint());
+    if (server != nullptr && server->state.loading) each.look_closer();
+    if (topology_->vacant() && sentinels_.empty()) each.look_elsewhere();
+    each.poll();
+  }
+  decide_soon();
+}
+
+// Opens and closes connections until there is one for each of `wanted`.
+template <typename Wanted>
+void Following::match(Polls& polls, const std::vector<Wanted>& wanted,
+                      const PolledServer::Access& access, const PolledServer::Hooks& hooks) {
+  Polls unwanted = std::exchange(polls, {});
+  for (const Wanted& each : wanted) {
+    const auto is_it = [&](const PolledServer& poll) { return poll.endpoint() == each.address; };
+    const auto open = std::find_if(unwanted.begin(), unwanted.end(), is_it);
+    if (open == unwanted.end()) {
+      polls.emplace_back(loop_, each.address, access, hooks);
+    } else {
+      if (each.contact == Contact::kUnasked) open->look_closer();
+      polls.splice(polls.end(), unwanted, open);
+    }
+  }
+}
+
+PolledServer::Hooks Following::server_hooks() {
+  PolledServer::Hooks hooks;
+  hooks.questions = [](bool thorough) {
+    return std::vector{thorough ? own_request(std::vector<std::string_view>{"INFO"})
+                                : std::string(kAskReplication)};
+  };
+  hooks.on_round = [this](const PolledServer& from, const PolledServer::Round& round) {
+    const Follower::Info info{address_text(from.address(), false), round.replies.front(),
+                              round.thorough, from.can_log_out()};
+    follower_.on_info(from.endpoint(), info, now());
+    decide_soon();
+  };
+  hooks.on_trouble = [this](const PolledServer& from, Contact contact, const std::string& why) {
+    follower_.on_trouble(from.endpoint(), contact, why);
+    decide_soon();
+  };
+  return hooks;
+}
+
+PolledServer::Hooks Following::sentinel_hooks() {
+  PolledServer::Hooks hooks;
+  hooks.questions = [this](bool thorough) { return sentinel_questions(name_, thorough); };
+  hooks.on_round = [this](const PolledServer& from, const PolledServer::Round& round) {
+    follower_.sentinels().on_replies(from.endpoint(), address_text(from.address(), false),
+                                     round.replies);
+    decide_soon();
+  };
+  hooks.on_trouble = [this](const PolledServer& from, Contact contact, const std::string& why) {
+    follower_.sentinels().on_trouble(from.endpoint(), contact, why);
+    decide_soon();
+  };
+  return hooks;
+}
+
+// --- publishing --------------------------------------------------------------------------------
+
+// Once for all answers that this turn of the loop has brought.
+void Following::decide_soon() {
+  uv_check_start(&turn_end_, [](uv_check_t* handle) {
+    uv_check_stop(handle);
+    static_cast<Following*>(handle->data)->decide();
+  });
+}
+
+void Following::decide() {
+  follower_.decide(now());
+  Topology topology = follower_.topology();
+  lease_.quorum.set(topology.epoch, follower_.quorum_replicas(), {});
+  lease_.safe.set(follower_.safe());
+  log_.note_troubles(follower_);
+  if (topology == *topology_) return;
+  log_.note_change(*topology_, topology);
+  topology_ = std::make_shared<const Topology>(std::move(topology));
+  on_topology_(topology_);
+}
+
+}  // namespace azimuth

@@ -1,0 +1,78 @@
+// Follows a group whose failover belongs to Sentinel or a managed service: polls its servers and
+// Sentinels, gives their answers to health/follower.h, and publishes what that decides.
+//
+// Invariant: nothing that it sends changes a server or a Sentinel. Owned by the control thread;
+// freed after close(), once the loop has ended.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "conf/settings.h"
+#include "health/follower.h"
+#include "proxy/base/lease.h"
+#include "proxy/group/follow_report.h"
+#include "proxy/group/polled_server.h"
+
+namespace azimuth {
+
+class Following {
+ public:
+  using OnTopology = std::function<void(const std::shared_ptr<const Topology>&)>;
+
+  // `lease` gets what `quorum` writes are acknowledged by. `on_topology` is called at each change,
+  // in the loop's check phase.
+  Following(uv_loop_t* loop, const FollowSettings& follow, Lease& lease, OnTopology on_topology);
+  Following(const Following&) = delete;
+  Following& operator=(const Following&) = delete;
+
+  // Before start(), and after a reload. New logins are used from the next connect on.
+  void set_settings(const Settings& settings);
+  void start(const TlsContexts& tls);
+  void close();
+
+  // `quorum` writes are waiting: polls the replicas without pause for kTellCopiesMs.
+  void await_copies();
+
+  const std::shared_ptr<const Topology>& topology() const { return topology_; }
+  void describe(NodeReport& node) const { describe_followed(follower_, *topology_, name_, node); }
+
+ private:
+  using Polls = std::list<PolledServer>;
+
+  Instant now() const { return {static_cast<std::int64_t>(uv_now(loop_))}; }
+  void arm_timer(std::uint64_t delay_ms);
+  void on_timer();
+  void poll_all();
+  template <typename Wanted>
+  void match(Polls& polls, const std::vector<Wanted>& wanted, const PolledServer::Access& access,
+             const PolledServer::Hooks& hooks);
+  PolledServer::Hooks server_hooks();
+  PolledServer::Hooks sentinel_hooks();
+  void decide_soon();
+  void decide();
+
+  uv_loop_t* loop_;
+  Lease& lease_;
+  const OnTopology on_topology_;
+  const std::string name_;
+  Follower follower_;
+  FollowLog log_;
+  std::shared_ptr<const Topology> topology_;
+
+  TlsContexts tls_;
+  PolledServer::Access server_access_, sentinel_access_;
+  Polls servers_, sentinels_;
+  uv_timer_t timer_{};
+  uv_check_t turn_end_{};
+  Duration interval_;
+  Instant poll_at_, hurry_until_;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,173 @@
+#include "proxy/group/polled_server.h"
+
+#include <algorithm>
+#include <cstring>
+#include <utility>
+
+#include "conf/limits.h"
+#include "proxy/redis/handshake.h"
+#include "session/own_command.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::size_t kPolledReplyBytesMax = 1 * kMiB;
+constexpr std::size_t kPolledErrorBytesMax = 200;
+constexpr Duration kLookUpNameEvery = seconds(1);
+constexpr Duration kThoroughEvery = seconds(1);
+constexpr Duration kRedialEvery = milliseconds(250);
+// After so many timeouts a silent connection is replaced.
+constexpr std::int64_t kTimeoutsMax = 3;
+
+}  // namespace
+
+PolledServer::PolledServer(uv_loop_t* loop, Endpoint endpoint, const Access& access, Hooks hooks)
+    : loop_(loop),
+      endpoint_(std::move(endpoint)),
+      access_(access),
+      hooks_(std::move(hooks)),
+      socket_(loop, {.on_open = [this] { on_open(); },
+                     .on_bytes = [this](std::string_view bytes) { on_bytes(bytes); },
+                     .on_lost = [this](std::string_view why) { on_lost(why); }}),
+      phase_since_(now()) {
+  if (const auto address = numeric_address(endpoint_)) {
+    addresses_.push_back(*address);
+    lookup_at_ = kNever;
+  }
+}
+
+void PolledServer::poll() {
+  resolve();
+  if (phase_ == Phase::kIdle) return ask();
+  const Duration waited = now() - phase_since_;
+  const char* const silence =
+      socket_.handshaking() ? "it does not answer the TLS handshake" : "it does not answer";
+  if (phase_ == Phase::kApart) {
+    if (!addresses_.empty() && now() >= retry_at_) return connect();
+    if (attempts_ == 0 && waited > access_.timeout) fail(Contact::kSilent, "no answer from DNS");
+  } else if (waited.ms > kTimeoutsMax * access_.timeout.ms) {
+    fail(Contact::kSilent, silence);
+  } else if (waited > access_.timeout) {
+    hooks_.on_trouble(*this, Contact::kSilent, silence);
+  }
+}
+
+void PolledServer::look_elsewhere() {
+  if (phase_ != Phase::kIdle || now() - dialed_at_ < kRedialEvery) return;
+  ++attempts_;
+  connect();
+}
+
+void PolledServer::enter(Phase phase) {
+  phase_ = phase;
+  phase_since_ = now();
+}
+
+// --- connecting --------------------------------------------------------------------------------
+
+// While the name server fails, the last known addresses stay in use.
+void PolledServer::resolve() {
+  if (now() >= lookup_at_) {
+    lookup_at_ = now() + kLookUpNameEvery;
+    lookup_.start(endpoint_);
+  }
+  std::optional<NameLookup::Answer> answer = lookup_.fetch();
+  if (!answer) return;
+  if (!answer->addresses.empty()) addresses_ = std::move(answer->addresses);
+  if (addresses_.empty()) return fail(Contact::kDown, answer->error);
+  if (std::find(addresses_.begin(), addresses_.end(), address_) == addresses_.end()) connect();
+}
+
+// It does not wait for the lookup: resolve() starts over if the name has moved.
+void PolledServer::connect() {
+  if (lookup_at_ != kNever) lookup_.start(endpoint_);
+  address_ = addresses_[attempts_ % addresses_.size()];
+  dialed_at_ = now();
+  has_answered_ = false;
+  cursor_.reset();
+  reply_.clear();
+  look_closer();
+  enter(Phase::kConnecting);
+  const int error = socket_.open(address_, access_.tls(endpoint_));
+  if (error != 0) fail(Contact::kDown, std::strerror(-error));
+}
+
+void PolledServer::on_open() {
+  can_log_out_ = true;
+  access_.password.empty() ? ask() : log_in(Phase::kLogin);
+}
+
+void PolledServer::log_in(Phase phase) {
+  std::vector<std::string_view> words = {"AUTH", access_.password};
+  if (!access_.username.empty()) words.insert(words.begin() + 1, access_.username);
+  socket_.send(own_request(words));
+  enter(phase);
+}
+
+// Sentinel closes all connections of the server that it promotes, so the loss of one that has
+// worked is no sign of death, and the next one is urgent.
+void PolledServer::on_lost(std::string_view why) {
+  if (!has_answered_) return fail(Contact::kDown, std::string(why));
+  // A server that closes every connection is dialed once a poll, not in a loop.
+  now() - dialed_at_ >= kRedialEvery ? connect() : enter(Phase::kApart);
+}
+
+void PolledServer::fail(Contact contact, const std::string& why) {
+  socket_.close();
+  enter(Phase::kApart);
+  ++attempts_;
+  retry_at_ = now() + backoff_.next(uv_hrtime());
+  hooks_.on_trouble(*this, contact, why);
+}
+
+// --- rounds ------------------------------------------------------------------------------------
+
+void PolledServer::ask() {
+  round_ = {{}, now() >= thorough_at_};
+  const std::vector<std::string> requests = hooks_.questions(round_.thorough);
+  std::string bytes;
+  for (const std::string& each : requests) bytes += each;
+  socket_.send(bytes);
+  asked_ = requests.size();
+  enter(Phase::kAsking);
+}
+
+void PolledServer::on_bytes(std::string_view bytes) {
+  while (!bytes.empty() && phase_ != Phase::kApart) {
+    bool whole = false;
+    const std::size_t taken = cursor_.feed(bytes.data(), bytes.size(), whole);
+    reply_.append(bytes.substr(0, taken));
+    bytes.remove_prefix(taken);
+    if (cursor_.failed() || phase_ == Phase::kIdle || reply_.size() > kPolledReplyBytesMax) {
+      return fail(Contact::kDown, "it does not answer as Redis does");
+    }
+    if (whole) on_reply(std::exchange(reply_, {}));
+  }
+}
+
+// The login goes step by step: some servers do not answer a failed AUTH in a pipeline.
+void PolledServer::on_reply(std::string reply) {
+  const bool error = reply.starts_with('-');
+  if (phase_ == Phase::kReset) {
+    can_log_out_ = !error;
+    return log_in(Phase::kLoginAgain);
+  }
+  // Only a round's later questions may fail by themselves.
+  if (error && (phase_ != Phase::kAsking || round_.replies.empty())) {
+    return fail(Contact::kRefuses, std::string(error_text(reply).substr(0, kPolledErrorBytesMax)));
+  }
+  if (phase_ == Phase::kLogin) {
+    socket_.send(own_request(std::vector<std::string_view>{"RESET"}));
+    return enter(Phase::kReset);
+  }
+  if (phase_ == Phase::kLoginAgain) return ask();
+  round_.replies.push_back(std::move(reply));
+  if (round_.replies.size() < asked_) return;
+  if (round_.thorough) thorough_at_ = now() + kThoroughEvery;
+  has_answered_ = true;
+  backoff_.reset();
+  enter(Phase::kIdle);
+  hooks_.on_round(*this, round_);
+}
+
+}  // namespace azimuth

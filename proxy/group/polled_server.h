@@ -1,0 +1,107 @@
+// A connection over which a followed server or a Sentinel is asked round after round: it resolves
+// the name, connects, logs in, and starts over when any of that fails.
+//
+// Invariants: at most one round is open, and its replies are bounded. A name is looked up at each
+// connect and once a second, and the connection moves when the name does. Owned by the control
+// thread, and not to be destroyed by one of its hooks.
+#pragma once
+
+#include <uv.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "conf/instant.h"
+#include "health/backoff.h"
+#include "health/sentinel_panel.h"
+#include "proxy/group/redis_socket.h"
+#include "proxy/net/name_lookup.h"
+#include "session/reply_framer.h"
+
+namespace azimuth {
+
+class PolledServer {
+ public:
+  struct Access {
+    std::string username, password;
+    std::function<TlsTarget(const Endpoint&)> tls;
+    Duration timeout;  // for a connect or a round; then the server counts as silent
+  };
+  struct Round {
+    std::vector<std::string> replies;
+    bool thorough = false;
+  };
+  struct Hooks {
+    // The requests of a round. It is thorough on a new connection, and then once a second.
+    std::function<std::vector<std::string>(bool thorough)> questions;
+    std::function<void(const PolledServer&, const Round&)> on_round;
+    std::function<void(const PolledServer&, Contact, const std::string& why)> on_trouble;
+  };
+
+  // `access` must outlive it, and is read at each connect.
+  PolledServer(uv_loop_t* loop, Endpoint endpoint, const Access& access, Hooks hooks);
+
+  // Begins a round unless one is open, and does whatever else is due.
+  void poll();
+  // Makes the next round a thorough one.
+  void look_closer() { thorough_at_ = {}; }
+  // Replaces a connection that is not new: behind one address there may be another server by now.
+  void look_elsewhere();
+
+  const Endpoint& endpoint() const { return endpoint_; }
+  const SocketAddress& address() const { return address_; }
+  // It needs no login, or knows RESET.
+  bool can_log_out() const { return can_log_out_; }
+
+ private:
+  enum class Phase : std::uint8_t {
+    kApart,
+    kConnecting,
+    kLogin,
+    kReset,
+    kLoginAgain,
+    kAsking,
+    kIdle
+  };
+
+  Instant now() const { return {static_cast<std::int64_t>(uv_now(loop_))}; }
+  void enter(Phase phase);
+  void resolve();
+  void connect();
+  void on_open();
+  void log_in(Phase phase);
+  void ask();
+  void on_bytes(std::string_view bytes);
+  void on_reply(std::string reply);
+  void on_lost(std::string_view why);
+  void fail(Contact contact, const std::string& why);
+
+  uv_loop_t* loop_;
+  const Endpoint endpoint_;
+  const Access& access_;
+  const Hooks hooks_;
+  RedisSocket socket_;
+
+  NameLookup lookup_;
+  Instant lookup_at_;                     // kNever for a numeric address
+  std::vector<SocketAddress> addresses_;  // of the last lookup that succeeded
+  std::size_t attempts_ = 0;              // selects one of them
+  SocketAddress address_;
+
+  Phase phase_ = Phase::kApart;
+  Instant phase_since_, dialed_at_, retry_at_, thorough_at_;
+  Backoff backoff_{milliseconds(20), milliseconds(500)};
+  bool has_answered_ = false;  // on this connection
+  bool can_log_out_ = true;
+
+  ReplyCursor cursor_;
+  std::string reply_;
+  Round round_;
+  std::size_t asked_ = 0;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,78 @@
+#include "session/lineage.h"
+
+#include <algorithm>
+
+namespace azimuth {
+namespace {
+
+// No table has epoch 0, so this floor is lost in every epoch.
+constexpr Position kLostPosition{0, 1};
+
+// FNV-1a, which is the same in every build; 0 for no id.
+std::uint64_t digest_of(std::string_view replid) {
+  if (!is_replid(replid)) return 0;
+  std::uint64_t digest = 0xcbf29ce484222325;
+  for (const char c : replid) digest = (digest ^ static_cast<unsigned char>(c)) * 0x100000001b3;
+  return digest;
+}
+
+}  // namespace
+
+bool is_replid(std::string_view text) noexcept {
+  return text.find_first_not_of('0') != std::string_view::npos;
+}
+
+void Lineage::begin(std::string_view replid, std::string_view parent, std::uint64_t fork) {
+  // The group may return to a history that it had left, as after an aborted failover.
+  const std::uint64_t shared = std::max(shared_with(digest_of(replid)).value_or(0),
+                                        std::min(shared_with(digest_of(parent)).value_or(0), fork));
+  for (Past& each : past_) each.shared = std::min(each.shared, shared);
+  rename(replid, shared);
+  remember(digest_of(parent), fork);
+
+  const std::uint64_t epoch = starts_.empty() ? 1 : starts_.back().epoch + 1;
+  // A primary without replicas stays at offset 0 whatever it writes, so even that floor is lost.
+  if (shared == 0) starts_.clear();
+  if (starts_.size() == kKeptMax) starts_.erase(starts_.begin());
+  starts_.push_back({epoch, shared});
+}
+
+void Lineage::rename(std::string_view replid, std::uint64_t offset) {
+  remember(digest_of(replid_), offset);
+  replid_ = is_replid(replid) ? replid : std::string_view();
+}
+
+void Lineage::remember(std::uint64_t digest, std::uint64_t shared) {
+  if (digest == 0) return;
+  std::erase_if(past_, [digest](const Past& each) { return each.digest == digest; });
+  if (past_.size() == kKeptMax) past_.erase(past_.begin());
+  past_.push_back({digest, shared});
+}
+
+std::optional<std::uint64_t> Lineage::shared_with(std::uint64_t digest) const {
+  if (digest != 0 && digest == digest_of(replid_)) return kUnplaced - 1;
+  for (const Past& each : past_) {
+    if (each.digest == digest) return each.shared;
+  }
+  return std::nullopt;
+}
+
+bool Lineage::knows(std::string_view replid) const {
+  return shared_with(digest_of(replid)).has_value();
+}
+
+bool Lineage::is_past(std::string_view replid) const { return replid != replid_ && knows(replid); }
+
+Position Lineage::to_token(std::uint64_t offset) const {
+  return replid_.empty() ? Position{} : Position{digest_of(replid_), offset};
+}
+
+std::optional<Position> Lineage::from_token(Position token) const {
+  if (token == Position{}) return token;
+  const std::optional<std::uint64_t> shared = shared_with(token.epoch);
+  if (!shared) return std::nullopt;
+  if (*shared == 0 || token.offset > *shared) return kLostPosition;
+  return Position{starts_.back().epoch, token.offset};
+}
+
+}  // namespace azimuth

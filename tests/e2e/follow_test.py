@@ -1,0 +1,340 @@
+"""Following a group whose failover belongs to Sentinel or a managed service. Under load: faults/sentinel_test.py."""
+import subprocess
+import types
+
+import harness
+import pki
+from followed import (NAME, QUICK_SYNC, Follower, MockSentinel, Sentinel, ServiceEndpoint, ask, group, info, replicate,
+                      wait_in_sync)
+from harness import only_azimuth, wait_until
+from reading import route
+
+LOST = "TRYAGAIN azimuth: something"
+
+
+def write(client, key, value):
+    """Returns when azimuth knows the write's position, which arrives just behind its reply."""
+    assert client.cmd("SET", key, value) == "OK"
+    return client.cmd("AZIMUTH", "TOKEN")
+
+
+def promote(server, command="REPLICAOF"):
+    assert ask(server, command, "NO", "ONE") == "OK"
+
+
+def cut_off(stage, replica):
+    """It keeps its data and its history's name, and gets nothing more."""
+    nobody = stage.redis(start=False)
+    assert ask(replica, "REPLICAOF", nobody.host, nobody.port) == "OK"
+
+
+def reads_at(client, replica):
+    def calls():
+        return info(replica, "commandstats").get("cmdstat_strlen")
+    before = calls()
+    wait_until(lambda: client.cmd("STRLEN", "k") >= 0 and calls() != before, what="a read at the replica")
+
+
+@only_azimuth
+def sentinels_with_passwords_are_followed_through_a_failover(stage):
+    users = "--user azimuth on >own -@all +info --user app on >theirs ~* +@all -@dangerous".split()
+    a, b = group(stage, 2, "--requirepass", "admin", "--masterauth", "admin", *users)
+    sentinels = [stage._keep(Sentinel("--requirepass", "watch")) for _ in range(2)]
+    for each in sentinels:
+        each.watch(a, sentinels, 60000).lines.append(f"sentinel auth-pass {NAME} admin")
+        each.start()
+    login = 'username = "azimuth"\npassword = "own"'
+    Follower(stage, sentinels=sentinels, redis=login).wait_not_ready("NOAUTH")
+    node = Follower(stage, sentinels=sentinels[:1], near=[b], follow='sentinel_password = "watch"', redis=login)
+    node.wait_primary(a)
+    assert node.client().cmd("INFO").startswith("NOAUTH")  # azimuth's own login is nobody else's
+    reads_at(node.session("admin"), b)
+    app = node.session("app", "theirs")
+    assert app.cmd("SET", "k", "v") == "OK" and app.cmd("GET", "k") == b"v"
+    assert "+info" in wait_until(lambda: node.events("role_denied"))[0]
+    assert route(app, "GET", "k")[0] == a.endpoint
+    assert node.events("follow_hold_short")
+
+    discovered = f'azimuth_sentinel_up{{sentinel="{sentinels[1].endpoint}"}} 1'
+    wait_until(lambda: discovered in node.get("/metrics")[1], what="the Sentinel that is not listed")
+    wait_in_sync(a, b)
+    sentinels[1].fail_over()
+    node.wait_primary(b)
+    assert app.cmd("APPEND", "k", "w") == 2 and ask(b, "GET", "k") == b"vw"
+    table = subprocess.run([stage.binary, "status", "--addr", f"127.0.0.1:{node.admin_port()}"],
+                           capture_output=True, text=True, timeout=60).stdout
+    assert f"{b.endpoint}, epoch 2" in table and sentinels[1].endpoint in table, table
+
+
+@only_azimuth
+def each_server_and_sentinel_shows_a_certificate_for_its_own_host(stage):
+    authority = pki.Authority(harness.directory())
+    options = ("--tls-replication", "yes", "--protected-mode", "no")
+
+    def at(host):
+        return {"host": host, "identity": authority.issue(host, hosts=f"IP:{host},DNS:localhost")}
+    a, b = (stage.redis(*QUICK_SYNC, *options, "--replica-announce-ip", host, **at(host))
+            for host in ("127.0.0.2", "127.0.0.3"))
+    replicate(a, b)
+    sentinel = stage._keep(Sentinel(*options, **at("127.0.0.1")))
+    sentinel.watch(a, [sentinel], 60000).start()
+    tls = {"follow": "sentinel_tls = true", "redis": "\n".join(authority.issue().redis_settings())}
+    node = Follower(stage, sentinels=[sentinel], near=[b], **tls)
+    reads_at(node.session(), b)
+    sentinel.fail_over()
+    node.wait_primary(b)
+    write(node.session(), "k", "v")
+    impostor = stage.redis(host="127.0.0.4", identity=a.identity)
+    Follower(stage, [impostor], redis=tls["redis"]).wait_not_ready("certificate")
+
+
+@only_azimuth
+def one_url_is_enough(stage):
+    server = stage.redis()
+    url = types.SimpleNamespace(endpoint=f"sentinel://{MockSentinel(stage, server).endpoint}/{NAME}")
+    write(stage.azimuth(url).connect(), "k", "v")
+    assert ask(server, "GET", "k") == b"v"
+
+
+@only_azimuth
+def a_failover_that_drags_on_is_not_waited_for_and_still_noticed(stage):
+    a, b = group(stage, 2)
+    sentinel = MockSentinel(stage, a, b)
+    node = Follower(stage, sentinels=[sentinel])
+    client = node.session()
+    write(client, "k", "before")
+    sentinel.flags = "master,failover_in_progress"
+    wait_until(lambda: node.events("follow_holding"))
+    wait_until(lambda: client.cmd("PING") and not node.status()["follow"]["holding"])
+    write(client, "k", "after")
+    wait_in_sync(a, b)
+    promote(b)
+    node.wait_primary(b)  # the Sentinel still names a
+
+
+@only_azimuth
+def clients_keep_their_state_and_leave_the_old_primary(stage):
+    a, b = group(stage, 2)
+    node = Follower(stage, [a, b])
+    client, subscriber, blocked, watcher = (node.session() for _ in range(4))
+    sha = client.cmd("SCRIPT", "LOAD", "return 7")
+    subscriber.cmd("SUBSCRIBE", "news")
+    watcher.cmd("WATCH", "k")
+    blocked.send("BLPOP", "jobs", 0)
+    wait_until(lambda: info(a, "clients")["blocked_clients"] == "1")
+    write(client, "k", "v")
+    wait_in_sync(a, b)
+    promote(b)
+    node.wait_primary(b)
+    assert blocked.read_to_end() == b""
+    wait_until(lambda: info(a, "clients")["connected_clients"] == "2", what="only the poll and this question")
+    assert client.cmd("EVALSHA", sha, 0) == 7
+    wait_until(lambda: client.cmd("PUBLISH", "news", "moved") == 1)
+    assert subscriber.read() == [b"message", b"news", b"moved"]
+    assert watcher.pipeline(["MULTI"], ["SET", "k", "w"], ["EXEC"])[2] is None
+    assert node.status()["counters"]["floors_lost"] == 0
+
+
+@only_azimuth
+def sessions_and_tokens_learn_what_a_failover_lost(stage):
+    a, b = group(stage, 2)
+    node = Follower(stage, [a, b])
+    early, late, reader = (node.session() for _ in range(3))
+    plain, other_plain = node.client(), node.client()
+    kept = write(early, "k", "kept")
+    wait_in_sync(a, b)
+    cut_off(stage, b)
+    lost = [write(each, "k", "lost") for each in (late, plain, other_plain)][0]
+    assert reader.pipeline(["GET", "k"], ["AZIMUTH", "TOKEN"])[0] == b"lost"
+    a.kill()
+    node.wait_not_ready("there is no primary")
+    assert "azimuth_vacant 1" in node.get("/metrics")[1]
+    early.send("APPEND", "held", "once")
+    promote(b)
+    assert early.read() == 4
+    for each in (late, reader):
+        assert str(each.cmd("GET", "k")).startswith(LOST)
+        assert each.cmd("GET", "k") == b"kept"
+    for each in (plain, other_plain):
+        each.send("GET", "k")
+        assert each.read_to_end() == b""
+
+    newcomer = Follower(stage, [b]).session()  # its epochs are not the first node's
+    assert newcomer.pipeline(["AZIMUTH", "TOKEN", kept], ["GET", "k"]) == ["OK", b"kept"]
+    assert newcomer.cmd("AZIMUTH", "TOKEN", lost) == "OK"
+    assert str(newcomer.cmd("GET", "k")).startswith(LOST)
+    stranger = Follower(stage, [stage.redis()]).session()
+    assert "does not know" in stranger.cmd("AZIMUTH", "TOKEN", kept)
+
+
+@only_azimuth
+def a_reader_is_told_when_its_replica_was_ahead_of_the_promoted_one(stage):
+    a, b, c = group(stage)
+    node = Follower(stage, [a, b, c], near=[c])
+    reader = node.session()
+    write(reader, "k", "kept")
+    reads_at(reader, c)
+    wait_in_sync(a, b)
+    cut_off(stage, b)
+    ask(a, "SET", "k", "lost")
+    wait_until(lambda: reader.cmd("GET", "k") == b"lost")
+    promote(b)
+    node.wait_primary(b)
+    assert str(reader.cmd("GET", "k")).startswith(LOST)
+
+
+@only_azimuth
+def a_first_replica_loses_nothing_and_a_restart_everything(stage):
+    a, b = stage.redis(*QUICK_SYNC), stage.redis()
+    node = Follower(stage, [a], follow="poll_interval_ms = 500")  # the workers are back before the poll
+    client = node.session()
+    write(client, "k", "v")
+    replicate(a, b)
+    wait_until(lambda: node.status()["follow"]["replid"] == info(a)["master_replid"])
+    assert client.cmd("GET", "k") == b"v" and node.status()["epoch"] == 1
+    a.kill()
+    a.restart()
+    assert str(client.cmd("GET", "k")).startswith(LOST)
+
+
+@only_azimuth
+def i4_only_the_own_zone_is_read_and_never_behind_the_session(stage):
+    a, b, c = group(stage)
+    node = Follower(stage, [a, b, c], near=[b])
+    clients = [node.client(), node.client(resp=3)]  # one session, as by default
+    for each in clients:
+        reads_at(each, b)
+    elsewhere = Follower(stage, [a, b], near=[b]).session()
+    reads_at(elsewhere, b)
+    for n in range(200):
+        if n == 150:
+            assert node.status()["counters"]["gates_closed"] == 0
+            cut_off(stage, b)
+        token = write(clients[n % 2], "k", n)
+        assert clients[1 - n % 2].cmd("GET", "k") == b"%d" % n
+        assert elsewhere.pipeline(["AZIMUTH", "TOKEN", token], ["GET", "k"]) == ["OK", b"%d" % n]
+    assert "cmdstat_get" not in info(c, "commandstats")
+
+
+@only_azimuth
+def i4_a_replica_of_another_history_is_not_believed_between_polls(stage):
+    a, b = group(stage, 2)
+    other, _ = group(stage, 2)
+    ask(other, "MSET", "k", "foreign", "ahead", "x" * 10000)
+    client = Follower(stage, [a, b], near=[b], follow="poll_interval_ms = 1000").session()
+    write(client, "k", "ours")
+    reads_at(client, b)
+    replicate(other, b)
+    assert client.cmd("GET", "k") == b"ours"
+
+
+@only_azimuth
+def quorum_and_strong_wait_for_every_replica(stage):
+    a, b, c = group(stage)
+    node = Follower(stage, [a, b, c])
+    writer, reader, plain = node.session(), node.session(), node.session()
+    writer.cmd("AZIMUTH", "DURABILITY", "quorum")
+    reader.cmd("AZIMUTH", "CONSISTENCY", "strong")
+    assert writer.cmd("SET", "k", "1") == "OK"
+    assert ask(b, "GET", "k") == ask(c, "GET", "k") == b"1"
+    c.freeze()
+    assert plain.pipeline(["SET", "k", "2"], ["WAIT", 1, 0]) == ["OK", 1]
+    writer.send("SETNX", "k", "3")
+    reader.send("GET", "k")
+    assert writer.silent(0.3) and reader.silent(0.01)
+    c.thaw()
+    assert writer.read() == 0 and reader.read() == b"2"
+
+    alone = Follower(stage, [stage.redis()], hold_ms=1000)
+    alone.wait_ready()
+    assert alone.session().pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["SET", "k", "v"])[1].startswith("UNCERTAIN")
+
+
+@only_azimuth
+def a_script_that_hangs_can_be_killed(stage):
+    node = Follower(stage, [stage.redis("--lua-time-limit", "10")])
+    client = node.session()
+    client.send("EVAL", "while true do end", 0)
+    wait_until(lambda: "BUSY" in str(node.events("follow_trouble")))
+    assert node.client(resp=3).cmd("SCRIPT", "KILL") == "OK"
+    assert "killed" in client.read()
+
+
+@only_azimuth
+def a_managed_service_is_followed_by_info_alone(stage):
+    for also in ([], ["role", "wait", "client"] + ["reset"] * harness.server_has((6, 2))):
+        # PSYNC is refused by ACL, since the service's own replicas need it.
+        options = "--user own on >own ~* +@all --masteruser own --masterauth own".split()
+        options += "--user default on nopass ~* +@all -psync -sync --rename-command replicaof operate".split()
+        for name in ["config", "slaveof", "debug", *also]:
+            options += ["--rename-command", name, ""]
+        a, b, c = group(stage, 3, *options, command="operate")
+        node = Follower(stage, [a, b, c], near=[c], redis='username = "default"\npassword = "any"')
+        client = node.session()
+        client.cmd("AZIMUTH", "DURABILITY", "quorum")
+        write(client, "k", "v")
+        a.kill()
+        promote(b, "operate")
+        replicate(b, c, command="operate")
+        node.wait_primary(b)
+        assert client.cmd("APPEND", "k", "w") == 2
+        reads_at(client, c)
+
+
+@only_azimuth
+def one_address_that_leads_to_whichever_is_the_primary(stage):
+    for hidden in ((), (b"master_repl", b"second_repl")):
+        a, b = group(stage, 2)
+        service = ServiceEndpoint(stage, a, hidden)
+        node = Follower(stage, [service])
+        client = node.session()
+        assert client.cmd("AZIMUTH", "TOKEN", write(client, "k", "v")) == "OK"
+        wait_in_sync(a, b)
+        promote(b)
+        replicate(b, a)
+        node.wait_not_ready("is a replica")
+        client.send("APPEND", "k", "w")
+        service.target = b
+        assert client.read() == 2
+
+
+@only_azimuth
+def two_primaries_and_none_are_named(stage):
+    a, b = stage.redis(*QUICK_SYNC), stage.redis()
+    node = Follower(stage, [a, b], hold_ms=200)
+    node.wait_not_ready(f"{a.endpoint} says that it is a primary; {b.endpoint} says that it is a primary")
+    client = node.client()
+    client.send("SET", "k", "v")
+    assert client.read_to_end() == b"" and ask(a, "DBSIZE") == ask(b, "DBSIZE") == 0
+    replicate(a, b)
+    node.wait_primary(a)
+    cut_off(stage, a)
+    node.wait_not_ready(f"{a.endpoint} is a replica; {b.endpoint} is a replica")
+
+
+@only_azimuth
+def sentinels_that_are_wrong_are_outvoted_and_named(stage):
+    ours, theirs = stage.redis(), stage.redis()
+    right, wrong = [MockSentinel(stage, ours) for _ in range(2)], MockSentinel(stage, theirs)
+    node = Follower(stage, sentinels=[wrong, *right])
+    node.wait_primary(ours)
+    wait_until(lambda: "another group" in str(node.events("follow_trouble")))
+    Follower(stage, sentinels=[wrong, right[0]]).wait_not_ready(f"names {theirs.endpoint}; {right[0].endpoint} names")
+
+    babble = [MockSentinel(stage, ours, garbage=each) for each in (b"HTTP/1.1 400\r\n", b"*-1\r\n")]
+    node = Follower(stage, sentinels=[stage._keep(Sentinel()).start(), ours, *babble])
+    for why in ("No such master", "unknown command", "does not answer as Redis does", "no valid address"):
+        node.wait_not_ready(why)
+
+
+@only_azimuth
+def an_address_that_only_sentinel_can_reach(stage):
+    server, inside = stage.redis(), stage.redis(start=False)
+    sentinel = MockSentinel(stage, inside)
+    sentinel.run_id = info(server, "server")["run_id"]
+    Follower(stage, sentinels=[sentinel]).wait_not_ready(f"primary {inside.endpoint}: Connection refused")
+    Follower(stage, [server], [sentinel]).wait_primary(server)
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)

@@ -1,0 +1,186 @@
+"""Groups whose failover is not azimuth's: replicated servers, real and mock Sentinels, and a node that follows."""
+import contextlib
+import json
+import os
+import socket
+import threading
+
+from harness import RedisServer, wait_until
+from node import Node
+from resp import Closed, encode, frame_end, parse
+
+NAME = "orders"
+QUICK_SYNC = ("--repl-diskless-sync", "no")
+
+
+def ask(server, *command):
+    """One command on a new connection, logged in if the server's options have a password."""
+    with server.connect() as client:
+        if "--requirepass" in server.options:
+            client.cmd("AUTH", server.options[server.options.index("--requirepass") + 1])
+        return client.cmd(*command)
+
+
+def info(server, section="replication"):
+    """Empty if the connection is cut, as Sentinel does when it changes a server's role."""
+    with contextlib.suppress(OSError, Closed):
+        return dict(line.split(":", 1) for line in ask(server, "INFO", section).decode().splitlines() if ":" in line)
+    return {}
+
+
+def wait_in_sync(primary, *replicas):
+    wait_until(lambda: str(info(primary)).count("state=online") >= len(replicas), 60, "replicas online")
+    goal = wait_until(lambda: info(primary))
+
+    def has_all(now):
+        return (now.get("master_link_status") == "up" and now["master_replid"] == goal["master_replid"]
+                and int(now["slave_repl_offset"]) >= int(goal["master_repl_offset"]))
+    wait_until(lambda: all(has_all(info(each)) for each in replicas), 60, "replicas in sync")
+
+
+def replicate(primary, *replicas, command="REPLICAOF"):
+    for each in replicas:
+        assert ask(each, command, primary.host, primary.port).startswith("OK")
+    wait_in_sync(primary, *replicas)
+
+
+def group(stage, count=3, *options, command="REPLICAOF"):
+    """A primary and its replicas."""
+    servers = [stage.redis(*QUICK_SYNC, *options) for _ in range(count)]
+    replicate(*servers, command=command)
+    return servers
+
+
+class Sentinel(RedisServer):
+    """Not started. `lines` are its configuration."""
+
+    def __init__(self, *options, **named):
+        super().__init__(*options, start=False, **named)
+        self.id = os.urandom(20).hex()
+        self.lines = []
+
+    def watch(self, primary, peers, down_after_ms):
+        self.lines += [f"sentinel myid {self.id}",
+                       f"sentinel monitor {NAME} {primary.host} {primary.port} {len(peers) // 2 + 1}",
+                       f"sentinel down-after-milliseconds {NAME} {down_after_ms}",
+                       f"sentinel failover-timeout {NAME} 5000"]
+        self.lines += [f"sentinel known-sentinel {NAME} {each.host} {each.port} {each.id}"
+                       for each in peers if each is not self]
+        return self
+
+    def argv(self):
+        path = os.path.join(self.dir, "sentinel.conf")
+        with open(path, "w") as file:
+            file.write("\n".join(self.lines) + "\n")
+        program, *options = super().argv()
+        return [program, path, "--sentinel", *options]
+
+    def fail_over(self):
+        wait_until(lambda: ask(self, "SENTINEL", "FAILOVER", NAME) == "OK", 60, "a failover begins")
+
+
+class MockServer:
+    """Serves each connection on a thread, by `serve(sock)`."""
+
+    host = "127.0.0.1"
+
+    def __init__(self, stage):
+        self.listener = socket.create_server((self.host, 0))
+        self.port = self.listener.getsockname()[1]
+        self.endpoint = f"{self.host}:{self.port}"
+        threading.Thread(target=self._accept, daemon=True).start()
+        stage._keep(self)
+
+    def _accept(self):
+        with self.listener, contextlib.suppress(OSError):
+            while True:
+                threading.Thread(target=self._serve, args=(self.listener.accept()[0],), daemon=True).start()
+
+    def _serve(self, sock):
+        with sock, contextlib.suppress(OSError, Closed):
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            self.serve(sock)
+
+    @staticmethod
+    def requests(sock):
+        pending = b""
+        while more := sock.recv(65536):
+            pending += more
+            while (end := frame_end(pending, 0)) > 0:
+                yield parse(pending)[0]
+                pending = pending[end:]
+
+    def kill(self):
+        self.listener.shutdown(socket.SHUT_RDWR)
+
+
+class MockSentinel(MockServer):
+    """Says what the test wants, for as long as it wants. `garbage` replaces every reply."""
+
+    def __init__(self, stage, primary, *replicas, garbage=None):
+        self.primary, self.replicas, self.garbage = primary, replicas, garbage
+        self.flags, self.run_id = "master", ""
+        super().__init__(stage)
+
+    def serve(self, sock):
+        for request in self.requests(sock):
+            where = self.primary
+            replicas = [encode(["ip", each.host, "port", each.port]) for each in self.replicas]
+            sock.sendall(self.garbage or {
+                b"master": encode(["ip", where.host, "port", where.port, "flags", self.flags, "runid", self.run_id]),
+                b"get-master-addr-by-name": encode([where.host, where.port]),
+                b"replicas": b"*%d\r\n" % len(replicas) + b"".join(replicas),
+                b"sentinels": b"*0\r\n"}[request[1]])
+
+
+class ServiceEndpoint(MockServer):
+    """One address whose new connections lead to `target`. INFO lacks the lines that begin with any of `hidden`."""
+
+    def __init__(self, stage, target, hidden=()):
+        self.target, self.hidden = target, hidden
+        super().__init__(stage)
+
+    def serve(self, sock):
+        with self.target.connect() as server:
+            for request in self.requests(sock):
+                reply = server.raw(*request)
+                if request[0].upper() == b"INFO" and reply.startswith(b"$"):
+                    lines = parse(reply)[0].splitlines(keepends=True)
+                    text = b"".join(line for line in lines if not line.startswith(self.hidden))
+                    reply = b"$%d\r\n%s\r\n" % (len(text), text)
+                sock.sendall(reply)
+
+
+class Follower(Node):
+    """A node in zone "here", where the servers `near` are, too. `nodes` are servers, or addresses as text. `follow`
+    and `redis` are further lines for those tables."""
+
+    def __init__(self, stage, nodes=(), sentinels=(), near=(), follow="", redis="", hold_ms=20000):
+        entries = [f'{{address = "{getattr(each, "endpoint", each)}", zone = "{"here" if each in near else "far"}"}}'
+                   for each in dict.fromkeys([*nodes, *near])]
+        if entries:
+            follow += f"\nnodes = [{', '.join(entries)}]"
+        if sentinels:
+            follow += f'\nname = "{NAME}"\nsentinels = {json.dumps([each.endpoint for each in sentinels])}'
+        super().__init__(stage, "", f"[cluster]\nhold_timeout_ms = {hold_ms}\n[follow]\n{follow}\n[redis]\n{redis}\n")
+        stage._keep(self)
+
+    def write(self, text):
+        with open(self.file, "w") as file:
+            file.write('[node]\nid = "n1"\nzone = "here"\nworkers = 2\n[[listen]]\naddress = "127.0.0.1:0"\n'
+                       f'[admin]\naddress = "127.0.0.1:0"\n{text}')
+
+    def kill(self):
+        """What the stage calls at the end of a test."""
+        self.stop()
+
+    def wait_primary(self, server):
+        wait_until(lambda: self.status()["primary"] == server.endpoint, 60, f"{server.endpoint} is followed")
+        self.wait_ready()
+
+    def session(self, *login, **options):
+        """A client that is a session by itself, and hears of losses by errors."""
+        client = self.client(**options)
+        assert not login or client.cmd("AUTH", *login) == "OK"
+        assert client.pipeline(["AZIMUTH", "ERRORS", "on"], ["AZIMUTH", "SESSION", "connection"]) == ["OK", "OK"]
+        return client

@@ -1,0 +1,225 @@
+"""Three servers and three Sentinels fail over under load, and azimuth follows; and a name moves to another machine.
+
+`--rounds N` plays N kills, N planned failovers and N/2 partitions. `--compare` adds redis-py's Sentinel client, waits
+for Sentinel to demote the old primary, and prints the figures of tests/bench/results.md.
+"""
+import contextlib
+import datetime
+import os
+import re
+import statistics
+import threading
+import time
+
+import netns
+import redis.sentinel
+from followed import NAME, QUICK_SYNC, Follower, Sentinel, ask, info, replicate, wait_in_sync
+from harness import LIBC, directory, held, only_azimuth, wait_until
+from netns import Place, PlacedRedis, ip
+from resp import Closed
+
+OPEN = ("--protected-mode", "no")
+CLONE_NEWNS, MS_BIND, MS_REC, MS_PRIVATE = 0x20000, 0x1000, 0x4000, 0x40000
+
+
+class Counter(threading.Thread):
+    """Raises a counter and reads it back. `connect()` returns a function that runs a command."""
+
+    def __init__(self, key, connect):
+        super().__init__(daemon=True)
+        self.key, self.connect = key, connect
+        self.kept, self.lost = [], []  # acknowledged writes: value and time
+        self.cuts, self.errors, self.stale = [], [], []
+        self.over = threading.Event()
+        self.start()
+
+    def run(self):
+        while not self.over.wait(0.005):
+            try:
+                self.session(self.connect())
+            except (OSError, Closed, redis.RedisError):
+                self.cuts.append(time.time())
+
+    def session(self, call):
+        seen = 0
+        while not self.over.wait(0.005):
+            for command in ("INCR", "GET"):
+                reply = call(command, self.key)
+                if isinstance(reply, str):
+                    self.errors.append(reply)
+                    continue
+                value = int(reply or 0)
+                if value < seen + (command == "INCR"):
+                    self.stale.append((command, value, seen))
+                seen = value
+                if command == "INCR":
+                    while self.kept and self.kept[-1][0] >= value:
+                        self.lost.append(self.kept.pop())
+                    self.kept.append((value, time.time()))
+
+    def wait_at(self, server):
+        def value():
+            with contextlib.suppress(OSError, Closed):
+                return int(ask(server, "GET", self.key) or 0)
+            return 0
+        before = wait_until(value, 90, "a counter")
+        wait_until(lambda: value() > before + 20, 90, "writes at the primary")
+
+    def figures(self, began, promoted):
+        """Milliseconds from the promotion to the first write that lasted; writes lost; connections cut."""
+        return (1000 * (min(at for _, at in self.kept if at > promoted) - promoted),
+                sum(at > began for _, at in self.lost), sum(at > began for at in self.cuts))
+
+
+class Watched:
+    """Three machines with a server and a Sentinel each. The faults are context managers, which mend on exit."""
+
+    def __init__(self, stage, hub):
+        places = [Place(hub, index) for index in range(3)]
+        self.servers = [stage._keep(PlacedRedis(each, *OPEN, *QUICK_SYNC, host=each.address)) for each in places]
+        replicate(*self.servers)
+        self.sentinels = [stage._keep(Sentinel(*OPEN, host=each.address)) for each in places]
+        for place, sentinel in zip(places, self.sentinels):
+            with place.net.inside():
+                sentinel.watch(self.servers[0], self.sentinels, 1000).start()
+
+    def named(self, without=None):
+        """The primary, if the Sentinels agree and are at rest. `without`: the server whose Sentinel is not asked."""
+        words = [ask(sentinel, "SENTINEL", "MASTER", NAME)
+                 for sentinel, server in zip(self.sentinels, self.servers) if server is not without]
+        words = {(int(each[each.index(b"port") + 1]), each[each.index(b"flags") + 1]) for each in words}
+        return next((each for each in self.servers if words == {(each.port, b"master")} and each is not without), None)
+
+    def settled(self):
+        primary = self.named()
+        known = all(len(ask(each, "SENTINEL", "REPLICAS", NAME)) == 2 for each in self.sentinels)
+        return primary if primary and known and str(info(primary)).count("state=online") == 2 else None
+
+    @contextlib.contextmanager
+    def kill(self, primary):
+        primary.kill()
+        yield
+        primary.restart()
+
+    @contextlib.contextmanager
+    def planned(self, primary):
+        self.sentinels[self.servers.index(primary) - 1].fail_over()
+        yield
+
+    @contextlib.contextmanager
+    def partition(self, primary):
+        """From the other servers only: clients still reach it."""
+        def routes(verb):
+            with primary.place.net.inside():
+                for each in set(self.servers) - {primary}:
+                    ip("route", verb, "blackhole", f"{each.host}/32")
+        routes("add")
+        yield
+        routes("del")
+
+    @contextlib.contextmanager
+    def unplugged(self, primary):
+        primary.place.unplug()
+        yield
+        with primary.place.hub.inside():
+            ip("link", "set", primary.place.cable, "up")
+
+
+def promoted_at(server):
+    stamp = re.findall(rb":M (\d+ \w+ \d+ [\d:.]+) \* (?:MASTER|PRIMARY) MODE enabled", server.log())[-1]
+    return datetime.datetime.strptime(stamp.decode(), "%d %b %Y %H:%M:%S.%f").timestamp()
+
+
+def play(watched, fault, counters, direct):
+    """One failover. Returns when it began, and when the new primary was promoted."""
+    old = wait_until(watched.settled, 120, "a group at rest")
+    for each in counters + direct:
+        each.wait_at(old)
+    began = time.time()
+    with fault(old):
+        new = wait_until(lambda: watched.named(without=old), 120, "Sentinel's failover")
+        for each in counters:
+            each.wait_at(new)
+    for each in direct:
+        each.wait_at(new)
+    with contextlib.suppress(OSError, Closed):  # Sentinel would do this ten seconds later
+        ask(old, "REPLICAOF", new.host, new.port)
+    return began, promoted_at(new)
+
+
+def print_figures(figures):
+    print("fault, client, rounds; median/worst of: ms after the promotion, writes lost, connections cut")
+    for (fault, client), rows in figures.items():
+        print(fault, client, len(rows), *(f"{statistics.median(each):.0f}/{max(each):.0f}" for each in zip(*rows)))
+
+
+@only_azimuth
+def no_stale_read_and_no_error_while_sentinel_fails_over(stage):
+    hub, rounds = netns.new_hub(), stage.options.rounds
+    with Place(hub, 3).net.inside():
+        watched = Watched(stage, hub)
+        node = Follower(stage, sentinels=watched.sentinels, near=watched.servers[1:], hold_ms=60000)
+        counters = [Counter(f"n{index}", lambda: node.client(timeout=90).cmd) for index in range(3)]
+        library = redis.sentinel.Sentinel([each.address for each in watched.sentinels], socket_timeout=0.5)
+        direct = [Counter("direct", lambda: library.master_for(NAME).execute_command)] if stage.options.compare else []
+        splits = ([watched.partition, watched.unplugged] * rounds)[:(rounds + 1) // 2]
+        figures = {}
+        try:
+            for fault in [watched.kill, watched.planned] * rounds + splits:
+                times = play(watched, fault, counters, direct)
+                for name, some in (("azimuth", counters), ("redis-py", direct)) if direct else ():
+                    worst = [max(each) for each in zip(*(counter.figures(*times) for counter in some))]
+                    figures.setdefault((fault.__name__, name), []).append(worst)
+        finally:
+            for each in counters + direct:
+                each.over.set()
+        for each in counters:
+            held(not each.stale, f"a session went back and was not told: {each.stale[:5]}")
+            assert not each.errors, each.errors[:5]
+        reads = node.status()["counters"]["reads"]
+        assert reads.get("read-region"), reads
+        if direct:
+            print_figures(figures)
+            print("reads:", reads)
+
+
+@contextlib.contextmanager
+def own_hosts_file():
+    """Yields a function that gives primary.test an address, in a mount namespace that only this thread enters."""
+    with open(os.path.join(directory(), "hosts"), "wb") as hosts:
+        netns._check(LIBC.unshare(CLONE_NEWNS))
+        netns._check(LIBC.mount(None, b"/", None, MS_REC | MS_PRIVATE, None))
+        netns._check(LIBC.mount(hosts.name.encode(), b"/etc/hosts", None, MS_BIND, None))
+        try:
+            yield lambda address: os.pwrite(hosts.fileno(), f"{address} primary.test\n".encode(), 0)
+        finally:
+            LIBC.umount(b"/etc/hosts")
+
+
+@only_azimuth
+def a_name_moves_while_the_old_primary_still_answers(stage):
+    with netns.Namespace().inside(), own_hosts_file() as point_at:
+        a = stage.redis(*OPEN, *QUICK_SYNC, host="127.0.0.2")
+        b = stage.redis(*OPEN, host="127.0.0.3", start=False)
+        b.port = a.port
+        replicate(a, b.start())
+        point_at(a.host)
+        node = Follower(stage, [f"primary.test:{a.port}"])
+        client = node.session()
+        assert client.cmd("SET", "k", "v") == "OK"
+        wait_in_sync(a, b)
+        ask(b, "REPLICAOF", "NO", "ONE")
+        point_at(b.host)
+        wait_until(lambda: node.status()["epoch"] == 2 and node.status()["ready"], what="the name's new address")
+        assert client.cmd("APPEND", "k", "w") == 2 and ask(b, "GET", "k") == b"vw"
+        point_at(a.host)  # as from a name server that is behind
+        node.wait_not_ready("has been replaced")
+
+
+def options(parser):
+    parser.add_argument("--rounds", type=int, default=1)
+    parser.add_argument("--compare", action="store_true")
+
+
+if __name__ == "__main__":
+    netns.run(__doc__, options)
