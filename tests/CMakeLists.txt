@@ -115,6 +115,7 @@ if(NOT AZIMUTH_SANITIZE)
   azimuth_program(redis-6.0.e2e.cluster e2e/cluster --server redis-6.0 --only may_not_switch_over)  # no FAILOVER
   azimuth_program(redis-6.0.faults.empty faults/empty --server redis-6.0 --only who_may_not)  # a login, and no RESET
   azimuth_program(redis-8.0.e2e.rights e2e/rights --server redis-8.0 --only changed_password)  # unanswered logins
+  azimuth_program(valkey-9.e2e.follow e2e/follow --server valkey-9 --only zone)
   foreach(server redis-8.0 valkey-9)
     azimuth_program(${server}.e2e.differential e2e/differential --server ${server} --commands 60000)  # I7
     azimuth_program(${server}.e2e.clients e2e/clients --server ${server})

@@ -97,7 +97,7 @@ def one_url_is_enough(stage):
 
 
 @only_azimuth
-def a_failover_that_drags_on_is_not_waited_for_and_still_noticed(stage):
+def writes_wait_for_an_announced_failover_but_not_for_ever(stage):
     a, b = group(stage, 2)
     sentinel = MockSentinel(stage, a, b)
     node = Follower(stage, sentinels=[sentinel])
@@ -105,7 +105,12 @@ def a_failover_that_drags_on_is_not_waited_for_and_still_noticed(stage):
     write(client, "k", "before")
     sentinel.flags = "master,failover_in_progress"
     wait_until(lambda: node.events("follow_holding"))
-    wait_until(lambda: client.cmd("PING") and not node.status()["follow"]["holding"])
+
+    def holding():
+        return node.status()["follow"]["holding"]
+    # The hold may not have reached the worker for the first few.
+    passed = sum(client.cmd("SET", "k", "held") == "OK" and holding() for _ in range(10))
+    assert passed < 10 and not holding()
     write(client, "k", "after")
     wait_in_sync(a, b)
     promote(b)
@@ -226,6 +231,13 @@ def i4_a_replica_of_another_history_is_not_believed_between_polls(stage):
     reads_at(client, b)
     replicate(other, b)
     assert client.cmd("GET", "k") == b"ours"
+
+
+@only_azimuth
+@harness.needs(None, valkey=(8, 1))
+def valkey_names_its_zone_itself(stage):
+    a, b = group(stage, 2, "--availability-zone", "here")
+    reads_at(Follower(stage, sentinels=[MockSentinel(stage, a, b)]).session(), b)
 
 
 @only_azimuth

@@ -20,12 +20,12 @@ constexpr int kForeign = 3;  // a server of another group, which no list has
 Endpoint server_at(int index) { return tcp_endpoint("10.0.0.1", 1000 + index); }
 Endpoint sentinel_at(int index) { return tcp_endpoint("10.0.0.2", 1000 + index); }
 
-std::string list(const std::vector<std::string>& words) {
+std::string bulk_array(const std::vector<std::string>& words) {
   return encode_request(std::vector<std::string_view>(words.begin(), words.end()));
 }
 
 // Three servers that replicate as Redis does, each write one byte long, and three Sentinels.
-struct Group {
+struct ModelGroup {
   struct Server {
     Contact contact = Contact::kAnswers;
     std::string run_id, replid, replid2;
@@ -47,7 +47,7 @@ struct Group {
     return follow;
   }
 
-  explicit Group(bool watched) : follower(settings(watched)) {
+  explicit ModelGroup(bool watched) : follower(settings(watched)) {
     for (int i = 0; i <= kForeign; ++i) restart(i);
     write(0);
     gather_at(0);
@@ -111,12 +111,12 @@ struct Group {
       return follower.sentinels().on_trouble(sentinel_at(at), Contact::kDown, "away");
     const auto port = [](int index) { return std::to_string(server_at(index).port); };
     const auto replica = [&](int n) {
-      return list({"ip", "10.0.0.1", "port", port((sentinel.names + n) % 3)});
+      return bulk_array({"ip", "10.0.0.1", "port", port((sentinel.names + n) % 3)});
     };
     const std::vector<std::string> replies = {
-        list({"ip", "10.0.0.1", "port", port(sentinel.names), "flags", sentinel.flags,
-              "config-epoch", std::to_string(sentinel.epoch)}),
-        list({"10.0.0.1", port(sentinel.names)}),
+        bulk_array({"ip", "10.0.0.1", "port", port(sentinel.names), "flags", sentinel.flags,
+                    "config-epoch", std::to_string(sentinel.epoch)}),
+        bulk_array({"10.0.0.1", port(sentinel.names)}),
         sentinel.names == kForeign ? "*0\r\n" : "*2\r\n" + replica(1) + replica(2), "*0\r\n"};
     follower.sentinels().on_replies(sentinel_at(at), to_string(sentinel_at(at)), replies);
   }
@@ -146,7 +146,7 @@ struct Group {
 }  // namespace
 
 TEST_CASE("follower: with Sentinels") {
-  Group group(true);
+  ModelGroup group(true);
   REQUIRE(group.look() == 0);
 
   SECTION("a failover is held for, and followed before it is announced") {
@@ -207,7 +207,7 @@ TEST_CASE("follower: with Sentinels") {
 }
 
 TEST_CASE("follower: with a list of nodes") {
-  Group group(false);
+  ModelGroup group(false);
   REQUIRE(group.look() == 0);
 
   SECTION("the later of two primaries wins, and the earlier does not return by itself") {
@@ -256,7 +256,7 @@ TEST_CASE("follower: with a list of nodes") {
 }
 
 TEST_CASE("follower: it starts in the middle of a failover") {
-  Group group(GENERATE(false, true));
+  ModelGroup group(GENERATE(false, true));
   group.sentinels[0].flags = "master,failover_in_progress";
   group.promote(2);
   CHECK(group.look() == 2);
@@ -268,7 +268,7 @@ TEST_CASE("follower: I4, no loss goes unnoticed, and a group at rest is found") 
     CAPTURE(seed);
     std::mt19937 random(seed);
     const auto below = [&](unsigned count) { return static_cast<int>(random() % count); };
-    Group group(seed % 2 == 0);
+    ModelGroup group(seed % 2 == 0);
     std::map<int, Position> floors;  // by write
     std::uint64_t epoch = 0;
     for (int step = 0; step < 200; ++step) {
@@ -298,7 +298,7 @@ TEST_CASE("follower: I4, no loss goes unnoticed, and a group at rest is found") 
         if (survives && !there) FAIL("write " << write << " is gone at step " << step);
       }
       if (topology.vacant()) continue;
-      const Group::Server& server = group.servers[group.primary()];
+      const ModelGroup::Server& server = group.servers[group.primary()];
       if (server.source != kNobody || server.replid != topology.lineage.replid()) continue;
       const int write = group.write(group.primary());
       floors[write] = {epoch, server.offset};
@@ -315,11 +315,12 @@ TEST_CASE("follower: I4, no loss goes unnoticed, and a group at rest is found") 
 }
 
 TEST_CASE("follower: damaged replies of a Sentinel yield an error or a TCP address") {
-  const std::string entry = list({"ip", "::1", "port", "6379", "config-epoch", "7", "runid", "r"});
-  const std::vector<std::string> sound = {entry, list({"::1", "6379"}), "*1\r\n" + entry,
+  const std::string entry =
+      bulk_array({"ip", "::1", "port", "6379", "config-epoch", "7", "runid", "r"});
+  const std::vector<std::string> sound = {entry, bulk_array({"::1", "6379"}), "*1\r\n" + entry,
                                           "-NOPERM\r\n"};
   REQUIRE(read_sentinel_word(sound, {})->config_epoch == 7);
-  CHECK(!read_sentinel_word(std::vector{entry, list({"unix", "/run/redis.sock"})}, {}).ok());
+  CHECK(!read_sentinel_word(std::vector{entry, bulk_array({"unix", "/run/redis.sock"})}, {}).ok());
   std::mt19937 random(1);
   for (unsigned i = 0; i < cases(5000); ++i) {
     std::vector<std::string> replies = sound;
