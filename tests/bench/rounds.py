@@ -11,11 +11,11 @@ from machine import BenchError, CLIENT_CORE, NOISE_SHARE, Strangers, cpu_ns, pin
 _SETTLE_S = 0.02  # closes of the last clients are charged to the run that opened them
 
 
-def redis_benchmark(port, load, requests, commands=COMMANDS):
+def redis_benchmark(port, load, requests, commands=COMMANDS, options=()):
     """Runs the load, all requests once for each command; returns [requests/s] per command."""
     argv = ["redis-benchmark", "-h", "127.0.0.1", "-p", port, "-c", load.clients,
             "-P", load.pipeline, "-d", load.value_bytes, "-n", requests,
-            "-t", ",".join(c.lower() for c in commands), "--csv"]
+            "-t", ",".join(c.lower() for c in commands), "--csv", *options]
     try:
         done = subprocess.run(pinned(CLIENT_CORE, argv), capture_output=True, text=True,
                               timeout=180)
