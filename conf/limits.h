@@ -158,11 +158,15 @@ inline constexpr std::uint32_t kHeldUpMsMax = 2'000;
 // Dedicated connections kept open and unused, per identity and worker; and for how long all but one
 // of them, since the next burst of blocking commands or transactions is soon or not at all.
 inline constexpr std::size_t kDedicatedIdleMax = 16;
+inline constexpr std::size_t kTlsDedicatedIdleMax = 128;  // each one saves Redis a handshake
 inline constexpr std::uint32_t kDedicatedIdleMsMax = 30'000;
 
 // Such connections that the workers together make at one time: half of what Redis's kernel keeps
 // until Redis accepts them (tcp-backlog, as Redis ships it).
 inline constexpr std::size_t kConnectsAtOnceMax = 256;
+// The same with TLS. Redis runs handshakes one after the other, so more would only stall its other
+// clients, and then time out all together.
+inline constexpr std::size_t kTlsConnectsAtOnceMax = 16;
 
 // A planned hand-over: how long requests that have been sent may take to be answered, before they
 // are broken off; and how long a node that was asked to hold waits for the new primary.

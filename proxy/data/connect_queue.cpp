@@ -8,9 +8,11 @@
 
 namespace azimuth {
 
-// This worker's share of Redis's accept backlog.
+// This worker's share of Redis's accept backlog, or of its time for handshakes.
 size_t ConnectQueue::connecting_max() const {
-  return std::max<size_t>(kConnectsAtOnceMax / backend_.worker().process().workers.size(), 1);
+  const Process& process = backend_.worker().process();
+  const size_t most = process.tls.redis ? kTlsConnectsAtOnceMax : kConnectsAtOnceMax;
+  return std::max<size_t>(most / process.workers.size(), 1);
 }
 
 bool ConnectQueue::enter(DedicatedUpstream& upstream) {

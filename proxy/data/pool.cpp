@@ -128,7 +128,8 @@ void Pool::take_back(Client& client) {
   DedicatedUpstream* const own = client.dedicated;
   if (own == nullptr) return;
   auto& idle = own->identity()->idle;
-  if (own->take_back(idle.size() < kDedicatedIdleMax)) idle.push_back(own);
+  const size_t most = worker_.process().tls.redis ? kTlsDedicatedIdleMax : kDedicatedIdleMax;
+  if (own->take_back(idle.size() < most)) idle.push_back(own);
 }
 
 void Pool::keep_spare(Identity& identity) {

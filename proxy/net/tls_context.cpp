@@ -5,6 +5,7 @@
 #include "conf/limits.h"
 #include "conf/result.h"
 #include "proxy/net/pem_files.h"
+#include "proxy/net/tls_tickets.h"
 
 namespace azimuth {
 namespace {
@@ -26,7 +27,7 @@ TlsContext::Contents new_contents(const SSL_METHOD* method) {
   SSL_CTX_set_read_ahead(context, 1);
   // Sessions resume by tickets, which take no memory here.
   SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
-  return {{context, SSL_CTX_free}, {}, {}};
+  return {{context, SSL_CTX_free}, {}, {}, {}};
 }
 
 TlsContext::Contents new_server_contents() {
@@ -88,6 +89,7 @@ std::shared_ptr<TlsContext> read_redis(const SettingsResult& settings, const Red
     files.trust(redis.tls_ca_file);
   }
   verify_peer(context, true);
+  contents.tickets = std::make_shared<TlsTickets>();
   contents.server_name = redis.tls_server_name;
   return std::make_shared<TlsContext>(std::move(contents));
 }

@@ -19,6 +19,8 @@
 
 namespace azimuth {
 
+class TlsTickets;
+
 // Thread-safe.
 class TlsContext {
  public:
@@ -26,6 +28,7 @@ class TlsContext {
     std::shared_ptr<SSL_CTX> openssl;
     std::optional<std::int64_t> ends_unix_s;  // of azimuth's certificate, if it presents one
     std::string server_name;                  // verified instead of the host, unless empty
+    std::shared_ptr<TlsTickets> tickets;      // null in a server's context
   };
 
   explicit TlsContext(Contents contents) : contents_(std::move(contents)) {}

@@ -12,7 +12,9 @@
 #include "conf/limits.h"
 #include "conf/result.h"
 #include "proxy/net/openssl.h"
+#include "proxy/net/socket.h"
 #include "proxy/net/tls_faults.h"
+#include "proxy/net/tls_tickets.h"
 
 namespace azimuth {
 namespace {
@@ -114,6 +116,7 @@ void TlsSession::shake_hands() {
   messages_left_ = kMessagesMax;
   const bool done = SSL_do_handshake(ssl_) == 1;
   if (!done) on_stopped();
+  if (offered_ticket_ && error_ == -EPROTO) tickets_->give_up(server_);
   backlog_ += new_records;
   new_records.clear();
   if (done && side_ == Side::kServer && SSL_version(ssl_) == TLS1_3_VERSION) {
@@ -129,6 +132,8 @@ void TlsSession::shake_hands() {
   }
   if (established_) peek();  // finds payload that came along, or else frees the read buffer
 }
+
+bool TlsSession::resumed() const { return established_ && SSL_session_reused(ssl_) == 1; }
 
 bool TlsSession::hello_arrived() {
   char first = 0;
@@ -162,6 +167,9 @@ void TlsSession::begin() {
   if (!expect_host(ssl_, target_.host)) {
     end(-EPROTO, "the name '" + target_.host + "' cannot be verified: " + openssl_reason());
   }
+  tickets_ = context.tickets;
+  server_ = target_.host + " " + peer_text(fd_);
+  offered_ticket_ = tickets_->offer(server_, ssl_);
 }
 
 // --- reading -----------------------------------------------------------------------------------
@@ -195,6 +203,8 @@ ssize_t TlsSession::decrypt(char* to, size_t most, bool consume) {
     if (!buffered_ && receives_left_ == 0) break;
   }
   send_own_records();
+  // In TLS 1.3 the ticket follows the handshake, in front of the first reply.
+  if (got != 0 && tickets_) std::exchange(tickets_, nullptr)->keep(server_, ssl_);
   if (got != 0) return static_cast<ssize_t>(got);
   return ended_ ? error_ : -EAGAIN;
 }

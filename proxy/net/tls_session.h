@@ -15,6 +15,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <span>
 #include <string>
 #include <string_view>
@@ -42,6 +43,7 @@ class TlsSession {
   void shake_hands();
   bool begun() const { return ssl_ != nullptr; }
   bool established() const { return established_; }
+  bool resumed() const;
   // The handshake waits for a writable socket instead of a readable one.
   bool handshake_writes() const { return begun() ? !backlog_.empty() : side_ == Side::kClient; }
 
@@ -87,6 +89,9 @@ class TlsSession {
   int messages_left_ = 0;
   SSL* ssl_ = nullptr;  // made at the first byte, so that a silent connection costs little
   TlsTarget target_;
+  std::shared_ptr<TlsTickets> tickets_;  // on the client side, until the first payload has come
+  std::string server_;                   // the key for tickets_
+  bool offered_ticket_ = false;
   std::string backlog_;
   std::string fault_;
 };

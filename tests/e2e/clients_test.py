@@ -278,6 +278,7 @@ def redis_py_with_hiredis(stage):
 
 
 @harness.test
+@harness.only_plain
 def libhiredis(stage):
     program = os.path.join(tempfile.mkdtemp(dir=harness.directory()), "hiredis_client")
     subprocess.run(

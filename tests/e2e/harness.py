@@ -289,7 +289,7 @@ class RedisServer:
             argv += ["--unixsocket", self.unix]
         if self.identity:
             TLS_PORTS.setdefault(self.port, self.identity.client_context())
-            argv += ["--tls-port", str(self.port), *self.identity.server_options()]
+            argv += ["--tls-port", str(self.port), "--tls-replication", "yes", *self.identity.server_options()]
         return argv + self.options
 
     def start(self, wait=True, retries=20):
@@ -542,6 +542,12 @@ def only_azimuth(function):
     return test(function)
 
 
+def only_plain(function):
+    """Below @test: a test whose tools cannot speak TLS, left out with --tls."""
+    function.only_plain = True
+    return function
+
+
 def needs(redis, valkey=(7, 2)):
     """Below @test or @both: a test of what came with that version (see server_has), and is left out before it."""
     def mark(function):
@@ -613,6 +619,9 @@ def run(description, add=None):
             continue
         if options.azimuth == "direct" and getattr(function, "only_azimuth", False):
             print(f"leave  {name} (nothing to see on redis-server itself)", flush=True)
+            continue
+        if options.tls and getattr(function, "only_plain", False):
+            print(f"leave  {name} (its tools cannot speak TLS)", flush=True)
             continue
         if not server_has(*getattr(function, "needs", ((0,), (0,)))):
             print(f"leave  {name} (this server has no such thing)", flush=True)

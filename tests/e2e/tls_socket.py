@@ -4,13 +4,15 @@ Unlike ssl.SSLSocket it may be half closed, and one thread may send while anothe
 import ssl
 import threading
 
+HEADER = 5  # bytes of a record; the last two are its length
+
 
 class TlsSocket:
     def __init__(self, plain, context, host="localhost", session=None):
         self.plain = plain
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._lock = threading.Lock()
-        self._unsent = b""
+        self._unsent = self._record = b""
         self.tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=host, session=session)
         while not self._shake_hands():
             if not self._fill():
@@ -30,9 +32,20 @@ class TlsSocket:
                 self.plain.sendall(self._outgoing.read())
 
     def _fill(self):
-        records = self.plain.recv(1 << 16)
+        """Takes one record from the socket and no more, so that select() sees the rest."""
+        while missing := self._missing():
+            more = self.plain.recv(missing)
+            if not more:
+                return False
+            self._record += more
         with self._lock:
-            return self._incoming.write(records)
+            self._incoming.write(self._record)
+        self._record = b""
+        return True
+
+    def _missing(self):
+        body = int.from_bytes(self._record[3:HEADER], "big") if len(self._record) >= HEADER else 0
+        return HEADER + body - len(self._record)
 
     def encrypt(self, data):
         with self._lock:

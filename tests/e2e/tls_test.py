@@ -2,6 +2,7 @@
 """What is particular to TLS: certificates, handshakes, renewal, and a cluster whose Redises listen by TLS only.
 
 That everything else works over TLS is shown by the other programs, with --tls."""
+import itertools
 import json
 import os
 import pathlib
@@ -190,8 +191,8 @@ def a_redis_that_cannot_be_used_is_explained(stage):
             lenient = TLS_PORTS[redis.port] = context_of(good)
             lenient.check_hostname, lenient.verify_mode = False, ssl.CERT_NONE
         redis.start().azimuth_identity = None
-        front = stage.azimuth(redis, settings=within("redis", [*settings, f"connect_timeout_ms={20000 if its else 300}"]),
-                              admin=True)
+        timeout = f"connect_timeout_ms={20000 if its else 300}"
+        front = stage.azimuth(redis, settings=within("redis", [*settings, timeout]), admin=True)
         if reason:
             wait_until(lambda: reason in get_page(front.admin_port, "/readyz")[1], what=reason)
         else:
@@ -207,6 +208,18 @@ def the_systems_cas_are_the_default(stage):
     with unittest.mock.patch.dict(os.environ, SSL_CERT_FILE=own.ca):
         front = stage.azimuth(redis, settings=["redis.tls=true"])
     assert front.connect().cmd("SET", "k", "v") == "OK"
+
+
+@only_azimuth
+def a_crowd_gets_its_own_connections_whether_redis_resumes_sessions_or_not(stage):
+    own = authority().issue()
+    for protocol, caching in itertools.product(("TLSv1.2", "TLSv1.3"), ("yes", "no")):
+        front = stage.azimuth(stage.redis("--tls-protocols", protocol, "--tls-session-caching", caching, identity=own))
+        crowd = [front.connect() for _ in range(40)]
+        for client in crowd:
+            client.send("SUBSCRIBE", "news")
+        assert all(client.read() == [b"subscribe", b"news", 1] for client in crowd)
+        stage.close(failed=False)
 
 
 @only_azimuth

@@ -41,9 +41,8 @@ struct TlsEnd {
 
   bool established() const { return socket->tls()->established(); }
   void set_reading(bool on) {
-    socket.watch(on ? UV_READABLE : 0, [](uv_poll_t* handle, int, int) {
-      static_cast<TlsEnd*>(handle->data)->read();
-    });
+    socket.watch(on ? UV_READABLE : 0,
+                 [](uv_poll_t* handle, int, int) { static_cast<TlsEnd*>(handle->data)->read(); });
   }
   void read() {
     std::string bytes(bite, '\0');
@@ -63,8 +62,7 @@ struct TlsPair {
   Loop loop;
   TlsEnd client, server;
 
-  TlsPair() {
-    const TlsContexts contexts = self_signed_contexts();
+  explicit TlsPair(const TlsContexts& contexts = self_signed_contexts()) {
     int fds[2];
     REQUIRE(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds) == 0);
     const int small = 8192;
@@ -96,6 +94,23 @@ TEST_CASE("TLS carries pieces of any size through a full socket, with a bounded 
     return pair.server.heard.size() == bytes.size();
   }));
   CHECK((pair.server.heard == bytes));
+}
+
+TEST_CASE("later connections to a server resume the first one's session, until a renewal") {
+  const TlsContexts contexts = self_signed_contexts();
+  const auto resumes = [&] {
+    TlsPair pair(contexts);
+    REQUIRE(pair.server.socket->write("+OK") == 3);
+    REQUIRE(pair.loop.until([&] { return pair.client.heard == "+OK"; }));
+    return pair.client.socket->tls()->resumed();
+  };
+  CHECK_FALSE(resumes());
+  CHECK(resumes());
+  CHECK(resumes());
+  const TlsContexts fresh = self_signed_contexts();
+  contexts.redis->renew(*fresh.redis);
+  contexts.listener(0)->renew(*fresh.listener(0));
+  CHECK_FALSE(resumes());
 }
 
 TEST_CASE("input inside a TLS session is reported, but only while it is watched") {
