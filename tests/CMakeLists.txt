@@ -108,6 +108,12 @@ foreach(source ${programs})
   string(REPLACE "." "/" program ${name})
   azimuth_program(${name} ${program})
 endforeach()
+# Replies byte by byte and the client libraries, with TLS on both sides.
+if(NOT AZIMUTH_SANITIZE)
+  azimuth_program(tls.e2e.differential e2e/differential --tls --commands 20000)
+  azimuth_program(tls.e2e.clients e2e/clients --tls --only hiredis)
+  azimuth_program(tls.e2e.node_clients e2e/node_clients --tls --modules ${PROJECT_BINARY_DIR}/tls-clients)
+endif()
 # The oldest and the newest servers (tests/servers.sh): what shows each invariant there, client libraries, and
 # replies byte by byte. What does not depend on the server is shown once, above.
 if(NOT AZIMUTH_SANITIZE)

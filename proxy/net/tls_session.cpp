@@ -88,6 +88,7 @@ int TlsSession::on_bio_read(BIO* bio, char* to, size_t most, size_t* got) {
   *got = self.receives_left_ > 0 && !self.ended_ ? self.receive(to, most, 0) : 0;
   // A short read has emptied the socket, so another one would be wasted.
   self.receives_left_ = *got == most ? self.receives_left_ - 1 : 0;
+  BIO_clear_retry_flags(bio);
   if (*got == 0) BIO_set_retry_read(bio);
   return *got != 0 ? 1 : 0;
 }
@@ -210,10 +211,13 @@ ssize_t TlsSession::decrypt(char* to, size_t most, bool consume) {
 }
 
 // Finds out why OpenSSL did not go on. SSL_get_error() would require an empty error queue before
-// every call, and clearing it is slow.
+// every call, and clearing it is slow. SSL_want_read() is also true after a failed handshake.
 void TlsSession::on_stopped() {
   buffered_ = false;
-  if (SSL_want_read(ssl_)) return;
+  BIO* const bio = SSL_get_rbio(ssl_);
+  const bool starved = BIO_should_retry(bio) != 0;
+  BIO_clear_retry_flags(bio);
+  if (starved) return;
   const bool goodbye =
       (SSL_get_shutdown(ssl_) & SSL_RECEIVED_SHUTDOWN) != 0 && SSL_in_init(ssl_) == 0;
   goodbye ? end(0) : end(-EPROTO, describe_tls_fault(ssl_, target_.host));

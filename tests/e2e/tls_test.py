@@ -114,6 +114,15 @@ def client_certificates(stage):
 
 
 @only_azimuth
+def a_client_that_distrusts_azimuth_is_logged(stage):
+    own, stranger = authority().issue(), authority("other").issue()
+    for version in VERSIONS:
+        front = tls_front(stage, own)
+        assert not served(front.address, context_of(stranger, version))
+        logged(front, "does not accept azimuth's certificate")
+
+
+@only_azimuth
 def intermediate_cas_are_presented(stage):
     root = authority()
     between = authority("between", root)
@@ -212,9 +221,11 @@ def the_systems_cas_are_the_default(stage):
 
 @only_azimuth
 def a_crowd_gets_its_own_connections_whether_redis_resumes_sessions_or_not(stage):
+    """Without session caching Redis still hands out tickets, and then fails handshakes that offer one."""
     own = authority().issue()
     for protocol, caching in itertools.product(("TLSv1.2", "TLSv1.3"), ("yes", "no")):
-        front = stage.azimuth(stage.redis("--tls-protocols", protocol, "--tls-session-caching", caching, identity=own))
+        redis = stage.redis("--tls-protocols", protocol, "--tls-session-caching", caching, identity=own)
+        front = stage.azimuth(redis, settings=["redis.connect_timeout_ms=60000"])
         crowd = [front.connect() for _ in range(40)]
         for client in crowd:
             client.send("SUBSCRIBE", "news")
