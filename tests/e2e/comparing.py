@@ -106,6 +106,8 @@ class Side:
                     return ends
                 try:
                     data = sock.recv(1 << 18)
+                except BlockingIOError:  # a TLS record that is incomplete, or has no payload
+                    continue
                 except ConnectionError:
                     data = b""
                 if not data:
