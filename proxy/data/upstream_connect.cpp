@@ -1,4 +1,5 @@
 // An upstream's connection: dialed, greeted, held during a hand-over, closed, tried again.
+#include <algorithm>
 #include <cstring>
 #include <utility>
 
@@ -63,8 +64,11 @@ void Upstream::dial_server(const SocketAddress& address, const Endpoint& endpoin
     return lost(std::strerror(-fd), false);
   }
   tune(fd, worker_.settings().limits.tcp_keepalive_s);
-  connector_.on_dialed(dial_deadline_ms(worker_));
   const TlsTarget tls = worker_.process().tls.target(endpoint);
+  // A Redis that is slow at a crowd's handshakes only gets slower if they all start again.
+  const bool patient = tls.context && role_ == Role::kDedicated;
+  const uint64_t hold_ends_ms = worker_.now_ms() + worker_.settings().hold.timeout_ms;
+  connector_.on_dialed(std::max(dial_deadline_ms(worker_), patient ? hold_ends_ms : 0));
   path_.open(worker_.loop(), fd, tls, on_poll, this);
 }
 
