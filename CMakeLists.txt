@@ -87,6 +87,10 @@ azimuth_room(proxy azimuth_health PkgConfig::UV PkgConfig::HIREDIS PkgConfig::ZS
              nlohmann_json::nlohmann_json OpenSSL::SSL ${HTTP_PARSER_LIBRARY}
              Threads::Threads)
 target_include_directories(azimuth_proxy SYSTEM PRIVATE ${HTTP_PARSER_INCLUDE_DIR})
+# The assembler embeds the status page's files, so the compiler does not list them as dependencies.
+file(GLOB web_files CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/proxy/live/web/*)
+set_source_files_properties(proxy/live/assets.cpp PROPERTIES OBJECT_DEPENDS "${web_files}"
+                            SKIP_UNITY_BUILD_INCLUSION ON COMPILE_OPTIONS -fno-lto)
 
 add_executable(azimuth proxy/main.cpp)
 target_link_libraries(azimuth PRIVATE azimuth_proxy)

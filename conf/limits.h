@@ -376,7 +376,7 @@ inline constexpr std::size_t kWishesMax = 64;
 // --- The admin listener, the slow log and the log ----------------------------------------------
 
 inline constexpr std::size_t kAdminRequestBytesMax = 8 * kKiB;
-inline constexpr std::size_t kAdminConnectionsMax = 64;
+inline constexpr std::size_t kAdminConnectionsMax = 256;
 inline constexpr std::uint32_t kAdminIdleMsMax = 30'000;
 
 // Redis clips its own slow log alike (SLOWLOG_ENTRY_MAX_ARGC, SLOWLOG_ENTRY_MAX_STRING).

@@ -123,6 +123,7 @@ struct PeerSettings {
 
 struct AdminSettings {
   Endpoint address;
+  std::string password = {};  // empty: there is no login
 
   friend bool operator==(const AdminSettings&, const AdminSettings&) = default;
 };

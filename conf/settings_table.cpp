@@ -100,8 +100,8 @@ constexpr SectionRow kSections[] = {
     {"peer", Kind::kOptional, false, "Where the other nodes of a cluster reach this one.",
      add<&Settings::peer>, count<&Settings::peer>},
     {"admin", Kind::kOptional, true,
-     "HTTP for operators: /metrics, /healthz, /readyz, /status and a status page. It has no login: "
-     "keep it where only operators reach it.",
+     "HTTP for operators: /metrics, /healthz, /readyz, /status and a status page. Without a "
+     "password, keep it where only operators reach it.",
      add<&Settings::admin>, count<&Settings::admin>},
     {"dns", Kind::kOptional, false,
      "A DNS server for one name, which it answers with the nodes that are ready.",
@@ -473,6 +473,13 @@ constexpr SettingRow kRows[] = {
      .endpoint = EndpointRule::kListen,
      .required = true,
      .needs_restart = true},
+    {.section = "admin",
+     .key = "password",
+     .field = field<&Settings::admin, &AdminSettings::password>,
+     .doc = "Required for all pages but /healthz and /readyz. With it, the status page has a "
+            "switchover button.",
+     .sample = "\"secret\"",
+     .text = TextRule::kSecret},
 
     // [dns]
     {.section = "dns",

@@ -36,7 +36,10 @@ double toward(double from, double to, double most) {
   return from + std::clamp(to - from, -most, most);
 }
 
-std::string mib(std::uint64_t bytes) { return std::to_string((bytes + kMiB / 2) / kMiB) + " MiB"; }
+std::string size_in_words(std::uint64_t bytes) {
+  if (bytes < kMiB) return std::to_string(bytes / kKiB) + " KiB";
+  return std::to_string((bytes + kMiB / 2) / kMiB) + " MiB";
+}
 
 }  // namespace
 
@@ -190,8 +193,9 @@ void BackPressure::give_up_or_take_back(Instant now, std::string_view id, Replic
   if (!replica.hopeless && replica.strain.ms >= ramp_.give_up_ms) {
     replica.hopeless = true;
     event("replica_hopeless", id,
-          "counts as out of sync: " + mib(replica.lag_bytes) + " behind, and no better after " +
-              std::to_string(replica.strain.ms / 1000) + " s; writes do not wait for it any more",
+          "counts as out of sync: " + size_in_words(replica.lag_bytes) +
+              " behind, and no better after " + std::to_string(replica.strain.ms / 1000) +
+              " s; writes do not wait for it any more",
           true);
   } else if (replica.hopeless && replica.position <= 0 &&
              now >= replica.current_since + kCurrentFor) {
@@ -232,7 +236,7 @@ void BackPressure::tell_slowness(Instant now) {
         });
     if (worst == replicas_.end()) return;
     event("writes_slowed", worst->first,
-          mib(worst->second.lag_bytes) + " behind, which is " +
+          size_in_words(worst->second.lag_bytes) + " behind, which is " +
               std::to_string(worst->second.behind.ms) + " ms of writing",
           false);
   } else if (slow_told_ && now >= quick_since_ + kQuietBeforeNews) {

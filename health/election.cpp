@@ -82,6 +82,12 @@ void Leadership::Machine::on_probe_reply(Instant now, std::string_view from,
 
 // `asked` says what kind of ballot. A leader gives up its lease by holding one.
 void Leadership::Machine::start_ballot(Instant now, Ballot asked) {
+  const bool primary_is_silent =
+      !asked.bootstrap && !state.leader.empty() && !is_self(state.leader);
+  const std::string cause = !asked.forced.empty() ? ", by force: " + asked.forced
+                            : primary_is_silent
+                                ? ", as " + state.leader + " has not renewed its lease"
+                                : "";
   end_lead(now, "holds a ballot");
   search = {};
   ballot = std::move(asked);
@@ -94,8 +100,7 @@ void Leadership::Machine::start_ballot(Instant now, Ballot asked) {
     ballot->electorate = state.electorate;
     ballot->released = is_self(state.leader) ? state.accepted : 0;
   }
-  event("ballot", "for epoch " + std::to_string(ballot->epoch) +
-                      (ballot->forced.empty() ? "" : ", by force: " + ballot->forced));
+  event("ballot", "for epoch " + std::to_string(ballot->epoch) + cause);
   Prepare own;
   own.epoch = ballot->epoch;
   own.electorate = ballot->electorate;

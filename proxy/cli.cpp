@@ -26,6 +26,7 @@
 #include "proxy/control/reload.h"
 #include "proxy/control/run.h"
 #include "proxy/control/status_client.h"
+#include "proxy/control/top.h"
 #include "proxy/peer/cluster_key.h"
 
 namespace azimuth {
@@ -176,13 +177,15 @@ struct CommandLine {
   bool print_defaults = false;
   DevOptions dev;
   std::string address = "127.0.0.1:" + std::to_string(kUsualAdminPort);
-  bool as_json = false;
+  bool as_json = false, once = false;
   std::string successor, forced, member;
   CLI::App* run_command = app.add_subcommand("run", "Serve clients, until SIGTERM");
   CLI::App* check_command = app.add_subcommand("check", "Check a settings file: all its errors");
   CLI::App* dev_command =
       app.add_subcommand("dev", "Start redis-servers of its own and an azimuth before each");
   CLI::App* status_command = app.add_subcommand("status", "Ask a running node how it is");
+  CLI::App* top_command =
+      app.add_subcommand("top", "Watch the whole cluster, once a second; q quits");
   CLI::App* switchover_command = app.add_subcommand(
       "switchover", "Hand the writes over to another member, without loss and without an error");
   CLI::App* elect_command = app.add_subcommand(
@@ -232,6 +235,8 @@ void add_dev_options(CommandLine& line) {
       ->type_name("PORT")
       ->check(CLI::Range(1, 65535))
       ->capture_default_str();
+  dev_command.add_flag("--verbose", line.dev.verbose,
+                       "Show the logs instead of writing them to files");
   dev_command
       .add_option("--dir", line.dev.directory, "Keep the data there; without it, in memory only")
       ->type_name("DIR")
@@ -241,14 +246,15 @@ void add_dev_options(CommandLine& line) {
 }
 
 void add_asking_options(CommandLine& line) {
-  for (CLI::App* command : {line.status_command, line.switchover_command, line.elect_command,
-                            line.remove_command, line.add_command}) {
+  for (CLI::App* command : {line.status_command, line.top_command, line.switchover_command,
+                            line.elect_command, line.remove_command, line.add_command}) {
     command->add_option("--addr", line.address, "The node's admin address")
         ->type_name("ADDR:PORT|unix:PATH")
         ->capture_default_str();
   }
   line.status_command->add_flag("--json", line.as_json,
                                 "The document itself, as GET /status gives it");
+  line.top_command->add_flag("--once", line.once, "Print one frame and exit");
   line.switchover_command
       ->add_option("--to", line.successor, "Which member; without it, the fittest")
       ->type_name("NODE");
@@ -292,6 +298,7 @@ int parse_and_run(int argc, char** argv) {
   if (line.check_command->parsed()) return check(line.settings);
   if (line.dev_command->parsed()) return run_dev(line.dev);
   if (line.status_command->parsed()) return run_status(line.address, line.as_json);
+  if (line.top_command->parsed()) return run_top(line.address, line.once);
   if (line.switchover_command->parsed()) return run_switchover(line.address, line.successor);
   if (line.elect_command->parsed()) return run_elect_force(line.address, line.forced);
   if (line.remove_command->parsed()) return run_member_change(line.address, false, line.member);

@@ -80,13 +80,14 @@ set(not_sanitized e2e.command_line e2e.command_table e2e.sidecars e2e.tools faul
 set(not_threads e2e.certificates e2e.client_command e2e.dev e2e.differential e2e.node_clients e2e.own e2e.protocol
     e2e.regressions e2e.tunnel_tree e2e.users faults.backpressure faults.catch_up faults.compression faults.consistency
     faults.empty faults.tunnel_tree faults.vanished)
+list(APPEND not_sanitized e2e.page)  # a browser; e2e.live walks the same code in the binary
 function(azimuth_program name program)
   add_test(NAME ${name} COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/${program}_test.py
            --azimuth $<TARGET_FILE:azimuth> ${ARGN})
   set_tests_properties(${name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 900)
   # Whether a group stays quiet, or how long it takes, is not to depend on many others that are being
   # tormented: there are two of these at a time, and the longest begin first.
-  if(name MATCHES "cluster|members|reads|scopes|certificates|dev|backpressure|catch_up|compression")
+  if(name MATCHES "cluster|members|reads|scopes|certificates|dev|page|backpressure|catch_up|compression")
     set_tests_properties(${name} PROPERTIES RESOURCE_LOCK groups COST 200)
   elseif(name MATCHES "(^|[.])faults[.]")
     set_tests_properties(${name} PROPERTIES RESOURCE_LOCK faults COST 200)

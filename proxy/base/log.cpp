@@ -6,11 +6,14 @@
 #include <spdlog/sinks/base_sink.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <map>
 #include <mutex>
 #include <utility>
 #include <vector>
+
+#include "proxy/base/clock.h"
 
 namespace azimuth {
 
@@ -117,6 +120,19 @@ void LogValue::append_to(std::string& line) const {
   }
 }
 
+std::string LogValue::plain() const {
+  std::string text(text_.substr(0, kLogValueBytesMax));
+  if (kind_ != Kind::kText) append_to(text);
+  return text;
+}
+
+std::string_view LoggedEvent::field(std::string_view key) const {
+  for (const auto& each : fields) {
+    if (each.first == key) return each.second;
+  }
+  return {};
+}
+
 // Rate-limits, formats and writes events, under one mutex.
 class EventLog::Sink {
  public:
@@ -149,6 +165,25 @@ class EventLog::Sink {
       }
     }
     logger_.log(spdlog::level::info, spdlog::string_view_t(line.data(), line.size()));
+  }
+
+  void keep(LogLevel level, std::string_view event, LogFields fields) {
+    const std::lock_guard lock(mutex_);
+    const auto alike =
+        std::count_if(recent_.begin(), recent_.end(),
+                      [event](const LoggedEvent& each) { return each.name == event; });
+    if (recent_.size() >= kLogRecentMax ||
+        static_cast<size_t>(alike) >= kLogLinesPerEventAndSecondMax)
+      return;
+    recent_.push_back({clock_now(), level, std::string(event), {}});
+    for (const LogField& field : fields) {
+      recent_.back().fields.emplace_back(field.key, field.value.plain());
+    }
+  }
+
+  std::vector<LoggedEvent> take_recent() {
+    const std::lock_guard lock(mutex_);
+    return std::exchange(recent_, {});
   }
 
   void report_suppressed(bool even_open_windows) {
@@ -201,6 +236,7 @@ class EventLog::Sink {
   std::mutex mutex_;
   Now now_;
   std::map<std::string, Bucket, std::less<>> buckets_;
+  std::vector<LoggedEvent> recent_;
   spdlog::logger logger_;
 };
 
@@ -215,7 +251,12 @@ EventLog::~EventLog() = default;
 
 void EventLog::write(LogLevel level, std::string_view event, LogFields fields) {
   if (enabled(level)) sink_->write(level, event, fields);
+  if (level > LogLevel::kDebug && keeps_recent_.load(std::memory_order_relaxed)) {
+    sink_->keep(level, event, fields);
+  }
 }
+
+std::vector<LoggedEvent> EventLog::take_recent() { return sink_->take_recent(); }
 
 void EventLog::on_tick() { sink_->report_suppressed(false); }
 

@@ -21,7 +21,10 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
+#include "conf/instant.h"
 #include "conf/limits.h"
 #include "conf/settings.h"
 
@@ -30,6 +33,7 @@ namespace azimuth {
 // Limits that only the log uses. Those that other code depends on are in conf/limits.h.
 inline constexpr size_t kLogLineBytesMax = 4000;  // pipe writes are atomic up to 4096 bytes
 inline constexpr size_t kLogEventNamesMax = 256;  // event names with their own rate limit
+inline constexpr size_t kLogRecentMax = 256;      // events that wait for take_recent()
 
 // A field's value: text (borrowed for the duration of the call), an integer or a bool.
 class LogValue {
@@ -43,6 +47,8 @@ class LogValue {
   template <std::unsigned_integral T>
   LogValue(T value) : kind_(Kind::kUnsigned), number_(value) {}  // NOLINT
   void append_to(std::string& line) const;
+  // Clipped to kLogValueBytesMax, but not escaped.
+  std::string plain() const;
 
  private:
   enum class Kind : uint8_t { kText, kSigned, kUnsigned };
@@ -56,6 +62,17 @@ struct LogField {
   LogValue value;
 };
 using LogFields = std::initializer_list<LogField>;
+
+// A copy of an event, for the status page.
+struct LoggedEvent {
+  Instant at;  // by clock_now()
+  LogLevel level = LogLevel::kInfo;
+  std::string name;
+  std::vector<std::pair<std::string, std::string>> fields;
+
+  // Empty if there is no such field.
+  std::string_view field(std::string_view key) const;
+};
 
 // Appends `text`, quoted and escaped where it needs to be, clipped to kLogValueBytesMax.
 void append_log_value(std::string& line, std::string_view text);
@@ -83,9 +100,15 @@ class EventLog {
   // Like on_tick(), but includes the windows that are still open. Call before the process exits.
   void flush();
 
+  // From now on, keeps copies of events above debug level, whatever the log's level is.
+  void keep_recent() { keeps_recent_.store(true, std::memory_order_relaxed); }
+  // Returns those kept since the last call: at most kLogLinesPerEventAndSecondMax of each name.
+  std::vector<LoggedEvent> take_recent();
+
  private:
   class Sink;
   std::atomic<LogLevel> level_{LogLevel::kInfo};
+  std::atomic<bool> keeps_recent_{false};
   std::unique_ptr<Sink> sink_;
 };
 
@@ -93,7 +116,7 @@ class EventLog {
 EventLog& event_log();
 
 inline void log_event(LogLevel level, std::string_view event, LogFields fields = {}) {
-  if (event_log().enabled(level)) event_log().write(level, event, fields);
+  event_log().write(level, event, fields);
 }
 inline void log_debug(std::string_view event, LogFields fields = {}) {
   log_event(LogLevel::kDebug, event, fields);

@@ -4,6 +4,7 @@
 #include <charconv>
 #include <utility>
 
+#include "proxy/control/admin_login.h"
 #include "proxy/control/metrics_text.h"
 #include "proxy/control/status_page.h"
 
@@ -19,10 +20,26 @@ HttpResponse response_of(AdminResponse page) {
   return response;
 }
 
-HttpResponse perform(const AdminServer::Action& action, const HttpRequest& request) {
+bool may_enter(const HttpRequest& request, std::string_view password) {
+  const bool is_probe = request.path == "/healthz" || request.path.starts_with("/readyz");
+  return password.empty() || is_probe || proves_password(request.authorization, password);
+}
+
+HttpResponse ask_for_password() {
+  HttpResponse response;
+  response.status = 401;
+  response.headers.emplace_back("WWW-Authenticate", R"(Basic realm="azimuth", charset="UTF-8")");
+  response.body = "This needs admin.password, with any user name.\n";
+  return response;
+}
+
+HttpResponse perform(const AdminServer::Action& action, const HttpRequest& request,
+                     bool has_password) {
   HttpResponse response;
   if (request.method == "POST" && action && request.path.starts_with('/')) {
-    if (request.from_page) {
+    // A browser sends a remembered password with other sites' forms, too.
+    const bool is_button = has_password && request.from_own_page && request.path == "/switchover";
+    if (request.from_page && !is_button) {
       response.status = 403;
       response.body = "Not for web pages.\n";
       return response;
@@ -36,8 +53,11 @@ HttpResponse perform(const AdminServer::Action& action, const HttpRequest& reque
 }
 
 HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Action& action,
-                    const HttpRequest& request) {
-  if (request.method != "GET" && request.method != "HEAD") return perform(action, request);
+                    const HttpRequest& request, std::string_view password) {
+  if (!may_enter(request, password)) return ask_for_password();
+  if (request.method != "GET" && request.method != "HEAD") {
+    return perform(action, request, !password.empty());
+  }
   if (!request.path.starts_with('/')) {
     HttpResponse response;
     response.status = 404;
@@ -45,9 +65,11 @@ HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Acti
     return response;
   }
   HttpResponse response = response_of(handler(request.path));
-  // The page loads nothing from anywhere, and nobody may frame it.
+  // The page loads nothing from elsewhere, and nobody may frame it.
   response.headers.emplace_back("Content-Security-Policy",
-                                "default-src 'none'; style-src 'unsafe-inline'; "
+                                "default-src 'none'; style-src 'self' 'unsafe-inline'; "
+                                "script-src 'self'; connect-src 'self'; img-src 'self'; "
+                                "base-uri 'none'; "
                                 "frame-ancestors 'none'");
   return response;
 }
@@ -72,9 +94,8 @@ AdminResponse readiness_page(const NodeReport& node, bool needs_copy) {
 AdminServer::AdminServer(uv_loop_t* loop, Handler handler, HttpLimits limits, Action action)
     : server_(
           loop,
-          [handler = std::move(handler), action = std::move(action)](const HttpRequest& request) {
-            return answer(handler, action, request);
-          },
+          [this, handler = std::move(handler), action = std::move(action)](
+              const HttpRequest& request) { return answer(handler, action, request, password_); },
           limits) {}
 
 std::string query_value(std::string_view query, std::string_view name) {
@@ -112,12 +133,12 @@ AdminResponse admin_page(std::string_view path, const AdminSources& sources) {
   } else if (path == "/metrics") {
     response.content_type = kPrometheusContentType;
     response.body = prometheus_text(sources.status(), sources.workers);
-  } else if (path == "/") {
+  } else if (path == "/tables") {
     response.content_type = "text/html; charset=utf-8";
     response.body = status_page(sources.status(), sources.workers);
   } else {
     response.status = 404;
-    response.body = "Not found. There are / /status /metrics /healthz /readyz\n";
+    response.body = "Not found. There are / /tables /status /metrics /healthz /readyz\n";
   }
   return response;
 }

@@ -1,9 +1,9 @@
 // The admin listener: a few pages over HttpServer, by GET and HEAD, and what an operator may ask a
 // node to do, by POST.
 //
-// Invariant: nothing is done for a web page: a request that a browser says comes from one is
-// refused. There is no login: who reaches the address is an operator. Owned by the thread of its
-// loop.
+// Invariants: with a password, only /healthz and /readyz answer without it. Without one, who
+// reaches the address is an operator. Nothing is done for a web page, except a switchover that the
+// status page asks for with the password. Owned by the thread of its loop.
 #pragma once
 
 #include <functional>
@@ -32,6 +32,10 @@ class AdminServer {
 
   AdminServer(uv_loop_t* loop, Handler handler, HttpLimits limits = {}, Action action = {});
 
+  // Applies from the next request on. Empty: there is no login.
+  void set_password(std::string_view password) { password_ = password; }
+  bool has_password() const { return !password_.empty(); }
+
   Outcome listen(const Endpoint& endpoint) { return server_.listen(endpoint); }
   const Endpoint& bound() const { return server_.bound(); }
   // Idempotent; the loop must run until closed(), and only then may this be destroyed.
@@ -39,6 +43,7 @@ class AdminServer {
   bool closed() const { return server_.closed(); }
 
  private:
+  std::string password_;
   HttpServer server_;
 };
 
@@ -52,7 +57,7 @@ struct AdminSources {
 // none. Pure.
 std::string query_value(std::string_view query, std::string_view name);
 
-// The pages: / /status /metrics /healthz /readyz /readyz/synced; 404 for anything else.
+// The pages: /tables /status /metrics /healthz /readyz /readyz/synced; 404 for anything else.
 // /healthz is 200 as long as this thread turns: a Redis that is away is no reason to restart
 // azimuth.
 AdminResponse admin_page(std::string_view path, const AdminSources& sources);

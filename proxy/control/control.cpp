@@ -83,6 +83,11 @@ Outcome Control::open() {
         },
         kSignals[i]);
   }
+  if (settings_->admin || group_) {
+    site_ = std::make_unique<live::Site>(
+        settings_->node.id, [this] { return node_status(); },
+        group_ ? &group_->messenger() : nullptr);
+  }
   if (group_) {
     if (Outcome opened = group_->open(); !opened.ok()) return opened;
   }
@@ -90,6 +95,7 @@ Outcome Control::open() {
   admin_ = std::make_unique<AdminServer>(
       &loop_, [this](std::string_view path) { return admin_response(path); }, HttpLimits{},
       [this](std::string_view path, std::string_view query) { return admin_action(path, query); });
+  admin_->set_password(settings_->admin->password);
   Outcome opened = admin_->listen(settings_->admin->address);
   if (opened.ok()) log_info("admin_open", {{"addr", to_string(admin_->bound())}});
   return opened;
@@ -126,6 +132,7 @@ void Control::on_tick() {
   }
   refresh_board();
   certificates_.warn_of_expiry(*settings_);
+  if (site_) site_->on_tick(board_.read(), metrics());
   watch_machine();
   if (tunnel_to_retry_ != 0) want_tunnel(tunnel_to_retry_);
   check_drain();
@@ -259,6 +266,7 @@ void Control::apply(const Settings& wanted, std::shared_ptr<const LinkCertificat
   if (group_ && settings_->redis) group_->set_redis_settings(*settings_->redis);
   if (group_) group_->set_back_pressure(settings_->back_pressure);
   if (group_) group_->set_tunnel_tree(settings_->cluster->tunnel_tree);
+  if (admin_) admin_->set_password(settings_->admin->password);
   for (const SettingChange& change : changed) {
     log_info("setting_changed",
              {{"key", change.key}, {"before", change.before}, {"after", change.after}});
@@ -335,6 +343,7 @@ void Control::check_drain() {
 // Runs once the workers have ended: restores Redis's settings and says goodbye to the group.
 void Control::depart() {
   if (!group_) return finish();
+  site_->leave();
   group_->leave();
   shutdown_.begin_departure(uv_now(&loop_));
   uv_timer_start(

@@ -33,6 +33,7 @@
 #include "proxy/group/following.h"
 #include "proxy/group/group.h"
 #include "proxy/group/syncs.h"
+#include "proxy/live/site.h"
 #include "proxy/net/socket.h"
 #include "router/topology.h"
 
@@ -137,6 +138,7 @@ class Control {
   WorkerPulses pulses_;
   FreeMemory free_memory_;
   Shutdown shutdown_;
+  std::unique_ptr<live::Site> site_;  // null if there is neither an admin listener nor a cluster
   WishLog wishes_;
   StatusBoard board_;
 };

@@ -50,6 +50,9 @@ AdminResponse Control::admin_response(std::string_view path) {
     const std::string sick = pulses_.why_unhealthy(uv_now(&loop_));
     if (!sick.empty()) return {503, AdminResponse().content_type, "not well: " + sick + "\n"};
   }
+  if (auto page = site_->serve(path, admin_->has_password())) {
+    return {200, std::string(page->content_type), std::move(page->body)};
+  }
   board_.refresh_facts(kFactsAgeMsMax);
   const std::vector<const WorkerMetrics*> workers = metrics();
   return admin_page(path, {[this] { return node_status(); }, workers});

@@ -23,6 +23,7 @@ struct DevOptions {
   unsigned zones = 1;
   uint16_t base_port = 6380;  // clients connect to base_port, base_port + 1, ...
   std::string directory;      // empty: a temporary one, and no data on disk
+  bool verbose = false;       // the nodes log to standard error instead of their files
 };
 
 // The exit code: 0 after a signal, 1 if something died, 2 for options that cannot be had.

@@ -16,7 +16,7 @@ namespace azimuth {
 
 namespace {
 
-constexpr int kBacklog = 64;
+constexpr int kBacklog = 256;
 constexpr size_t kRequestPieceBytes = 4096;
 constexpr size_t kHeaderNameBytes = 32;  // of a piece: more than of any name that is looked for
 
@@ -28,6 +28,8 @@ std::string_view reason_phrase(int status) {
       return "Accepted";
     case 400:
       return "Bad Request";
+    case 401:
+      return "Unauthorized";
     case 403:
       return "Forbidden";
     case 404:
@@ -84,8 +86,8 @@ class HttpServer::Connection {
     callbacks_.on_header_field = [](http_parser* p, const char* at, size_t n) {
       return self(p).on_header_name(at, n);
     };
-    callbacks_.on_header_value = [](http_parser* p, const char*, size_t n) {
-      return self(p).on_header_value(n);
+    callbacks_.on_header_value = [](http_parser* p, const char* at, size_t n) {
+      return self(p).on_header_value(at, n);
     };
     callbacks_.on_body = [](http_parser* p, const char* at, size_t n) {
       return self(p).on_body(at, n);
@@ -194,14 +196,20 @@ class HttpServer::Connection {
     header_too_large_ = header_bytes_ > server_.limits_.header_bytes_max;
     return header_too_large_ ? 1 : 0;
   }
-  // A name may come in pieces.
+  // Names and values may come in pieces.
   int on_header_name(const char* at, size_t n) {
+    if (std::exchange(in_header_value_, false)) header_name_.clear();
     header_name_.append(at, std::min(n, kHeaderNameBytes));
     return on_header(n);
   }
-  int on_header_value(size_t n) {
-    if (::strcasecmp(header_name_.c_str(), "origin") == 0) request_.from_page = true;
-    header_name_.clear();
+  int on_header_value(const char* at, size_t n) {
+    const auto is = [this](const char* name) {
+      return ::strcasecmp(header_name_.c_str(), name) == 0;
+    };
+    if (is("origin")) request_.from_page = true;
+    if (is("x-azimuth-page")) request_.from_own_page = true;
+    if (is("authorization")) request_.authorization.append(at, n);
+    in_header_value_ = true;
     return on_header(n);
   }
   int on_url(const char* at, size_t n) {
@@ -314,6 +322,7 @@ class HttpServer::Connection {
   bool closing_ = false;
   bool complete_ = false;
   bool keep_alive_ = false;
+  bool in_header_value_ = false;
   bool header_too_large_ = false;
   bool body_too_large_ = false;
   uint64_t waiting_since_ = 0;

@@ -9,14 +9,16 @@
 #include <cerrno>
 #include <chrono>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <functional>
 #include <optional>
 
 #include "conf/limits.h"
-#include "proxy/control/status.h"
 #include "conf/settings_url.h"
 #include "conf/url.h"
+#include "proxy/control/admin_login.h"
+#include "proxy/control/status.h"
 #include "proxy/control/status_fields.h"
 #include "proxy/control/status_table.h"
 #include "proxy/net/socket.h"
@@ -27,6 +29,7 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
+constexpr const char* kPasswordVariable = "AZIMUTH_ADMIN_PASSWORD";
 constexpr size_t kReplyBytesMax = 16 * kMiB;
 constexpr uint32_t kTimeoutMs = 5000;
 constexpr uint32_t kWishTimeoutMs = 15'000;  // longer than the node itself waits
@@ -101,6 +104,9 @@ Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method
   std::string request(method);
   request.append(" ").append(target).append(" HTTP/1.1\r\nHost: ");
   request.append(endpoint.kind == Endpoint::Kind::kTcp ? to_string(endpoint) : "localhost");
+  if (const char* const password = std::getenv(kPasswordVariable)) {
+    request.append("\r\nAuthorization: ").append(basic_authorization(password));
+  }
   request.append("\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
   if (const int rc = exchange.send(request); rc != 0) return failed(rc);
   std::string bytes;
@@ -114,6 +120,18 @@ Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method
   }
   reply.body = bytes.substr(header_end + 4);
   return reply;
+}
+
+Result<Endpoint> admin_endpoint(const std::string& address) {
+  return is_url(address) ? address_in_url(*find_setting("admin", "address"), address)
+                         : parse_endpoint(address, kUsualAdminPort);
+}
+
+std::string why_unauthorized() {
+  const std::string name = kPasswordVariable;
+  return std::getenv(kPasswordVariable) != nullptr
+             ? name + " is not this node's admin.password"
+             : "this node has an admin.password: put it in the environment variable " + name;
 }
 
 namespace {
@@ -140,8 +158,7 @@ struct Asking {
 };
 
 std::optional<Asking> asking(const char* command, const std::string& address) {
-  const auto endpoint = is_url(address) ? address_in_url(*find_setting("admin", "address"), address)
-                                        : parse_endpoint(address, kUsualAdminPort);
+  const auto endpoint = admin_endpoint(address);
   if (endpoint.ok()) return Asking{command, address, *endpoint};
   std::fprintf(stderr, "azimuth %s: --addr %s\n", command, endpoint.error().message.c_str());
   return std::nullopt;
@@ -165,6 +182,7 @@ int run_wish(const char* command, const std::string& address, const std::string&
   if (!node) return 2;
   const auto asked = http_request(node->endpoint, "POST", target, kTimeoutMs);
   if (!asked.ok()) return node->no_answer(asked.error().message);
+  if (asked->status == 401) return node->no(why_unauthorized());
   std::string body = asked->body;
   while (body.ends_with('\n')) body.pop_back();
   if (asked->status != 202) return node->no(body);
@@ -218,6 +236,7 @@ int run_status(const std::string& address, bool as_json) {
   if (!node) return 2;
   const auto reply = http_request(node->endpoint, "GET", "/status", kTimeoutMs);
   if (!reply.ok()) return node->no_answer(reply.error().message);
+  if (reply->status == 401) return node->no(why_unauthorized());
   if (reply->status != 200) return node->no_answer("HTTP status " + std::to_string(reply->status));
   const auto table = status_table(reply->body);
   if (!table.ok()) return node->no_answer(table.error().message);

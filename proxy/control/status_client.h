@@ -13,14 +13,20 @@ namespace azimuth {
 
 inline constexpr std::uint16_t kUsualAdminPort = 9380;
 
+// Parses the value of --addr.
+Result<Endpoint> admin_endpoint(const std::string& address);
+
 struct HttpReply {
   int status = 0;
   std::string body;
 };
 
 // One request over a connection of its own. Bounded in time (for the whole exchange) and size.
+// It carries the password in the environment variable AZIMUTH_ADMIN_PASSWORD, if that is set.
 Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method,
                                std::string_view target, uint32_t timeout_ms);
+// What to tell the user when the status is 401.
+std::string why_unauthorized();
 
 // The command. Exit code 0; 1 if the node cannot be asked; 2 for an address that is none.
 int run_status(const std::string& address, bool as_json);

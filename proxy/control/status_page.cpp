@@ -189,7 +189,8 @@ std::string status_page(const NodeReport& node, WorkerMetricsView workers) {
   append_members(out, node);
   if (node.cluster) append_cluster(out, *node.cluster);
   append_traffic(out, add_up(workers));
-  out.append("<footer><a href=\"status\">status</a> as JSON, <a href=\"metrics\">metrics</a> for ");
+  out.append("<footer><a href=\"./\">overview</a>, ");
+  out.append("<a href=\"status\">status</a> as JSON, <a href=\"metrics\">metrics</a> for ");
   out.append("Prometheus</footer>\n</body>\n</html>\n");
   return out;
 }

@@ -115,6 +115,7 @@ class Group {
   // How the local Redis introduces itself to its primary: "host port".
   std::string announced() const;
   const std::shared_ptr<const Topology>& topology() const { return topology_; }
+  Messenger& messenger() { return messenger_; }
   // Null before start(), and on a node without a Redis.
   const RedisPilot* pilot() const;
   void describe(NodeReport& report) const;

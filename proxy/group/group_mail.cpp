@@ -49,6 +49,8 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
     case DatagramKind::kLeadership:
       if (!on_message(now, from, envelope)) return;
       break;
+    case DatagramKind::kJournal:
+      return;
   }
   turns_.run();
 }

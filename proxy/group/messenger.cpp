@@ -49,6 +49,12 @@ void Messenger::send(const std::string& node, const GroupMessage& message) {
   socket_->send(address, sealed_.seal(leadership_envelope(gossip_.self().id, encode(message))));
 }
 
+void Messenger::receive_journals(Receiver receiver) { journal_receiver_ = std::move(receiver); }
+
+void Messenger::send_journal(std::string_view address, std::string_view message) {
+  if (socket_) socket_->send(address, sealed_.seal(journal_envelope(gossip_.self().id, message)));
+}
+
 void Messenger::on_datagram(std::string_view from, std::string_view datagram) {
   if (!receiving_) return;
   const Instant now = clock_now();
@@ -66,7 +72,9 @@ void Messenger::on_datagram(std::string_view from, std::string_view datagram) {
     ++messages_refused_;
     return;
   }
-  receiver_(now, from, *envelope);
+  const Receiver& receiver =
+      envelope->kind == DatagramKind::kJournal ? journal_receiver_ : receiver_;
+  if (receiver) receiver(now, from, *envelope);
 }
 
 std::optional<GroupMessage> Messenger::accept(std::string_view from, const Envelope& envelope) {

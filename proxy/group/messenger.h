@@ -47,6 +47,13 @@ class Messenger {
   // Decodes a leadership message and notes its sender's address. Returns nothing if it is invalid.
   std::optional<GroupMessage> accept(std::string_view from, const Envelope& envelope);
 
+  // The status page's datagrams (proxy/live) have a receiver of their own, and never reach the
+  // group.
+  void receive_journals(Receiver receiver);
+  // Does nothing while the socket is closed.
+  void send_journal(std::string_view address, std::string_view message);
+  const Gossip& gossip() const { return gossip_; }
+
   // Returns the address that `node` advertises. If gossip does not know the node, or takes it for
   // dead, sender_address() is preferred. Empty if neither is known.
   std::string address_of(const std::string& node) const;
@@ -64,7 +71,7 @@ class Messenger {
   const Gossip& gossip_;
   SealedDatagrams sealed_;
   std::unique_ptr<DatagramSocket> socket_;
-  Receiver receiver_;
+  Receiver receiver_, journal_receiver_;
   bool receiving_ = false;
   std::map<std::string, std::string, std::less<>> sender_addresses_;  // by node id
   std::uint64_t messages_refused_ = 0;

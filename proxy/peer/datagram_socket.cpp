@@ -35,6 +35,14 @@ void map_to_ipv6(sockaddr_storage& address) {
   std::memcpy(&address, &v6, sizeof v6);
 }
 
+std::string envelope_from(DatagramKind kind, std::string_view sender, std::string_view message) {
+  AZIMUTH_CHECK(sender.size() <= kNameBytesMax);
+  return std::string(1, static_cast<char>(kind))
+      .append(1, static_cast<char>(sender.size()))
+      .append(sender)
+      .append(message);
+}
+
 }  // namespace
 
 // --- The envelope --------------------------------------------------------------------------------
@@ -44,11 +52,11 @@ std::string gossip_envelope(std::string_view packet) {
 }
 
 std::string leadership_envelope(std::string_view sender, std::string_view message) {
-  AZIMUTH_CHECK(sender.size() <= kNameBytesMax);
-  return std::string(1, static_cast<char>(DatagramKind::kLeadership))
-      .append(1, static_cast<char>(sender.size()))
-      .append(sender)
-      .append(message);
+  return envelope_from(DatagramKind::kLeadership, sender, message);
+}
+
+std::string journal_envelope(std::string_view sender, std::string_view message) {
+  return envelope_from(DatagramKind::kJournal, sender, message);
 }
 
 std::optional<Envelope> open_envelope(std::string_view text) {
@@ -56,7 +64,8 @@ std::optional<Envelope> open_envelope(std::string_view text) {
   const auto kind = static_cast<DatagramKind>(text.front());
   text.remove_prefix(1);
   if (kind == DatagramKind::kGossip) return Envelope{kind, {}, text};
-  if (kind != DatagramKind::kLeadership || text.empty()) return std::nullopt;
+  const bool known = kind == DatagramKind::kLeadership || kind == DatagramKind::kJournal;
+  if (!known || text.empty()) return std::nullopt;
   const auto size = static_cast<unsigned char>(text.front());
   text.remove_prefix(1);
   if (size == 0 || size > kNameBytesMax || size > text.size()) return std::nullopt;

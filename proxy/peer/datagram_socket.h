@@ -23,15 +23,16 @@ namespace azimuth {
 
 // --- The envelope: the first byte under the seal -------------------------------------------------
 
-enum class DatagramKind : std::uint8_t { kGossip = 1, kLeadership = 2 };
+enum class DatagramKind : std::uint8_t { kGossip = 1, kLeadership = 2, kJournal = 3 };
 
 struct Envelope {
   DatagramKind kind;
-  std::string_view sender;  // kLeadership: node id
+  std::string_view sender;  // a node id; empty for kGossip
   std::string_view body;
 };
 std::string gossip_envelope(std::string_view packet);
 std::string leadership_envelope(std::string_view sender, std::string_view message);
+std::string journal_envelope(std::string_view sender, std::string_view message);
 // Points into `text`. Nothing for a kind that this release does not know.
 std::optional<Envelope> open_envelope(std::string_view text);
 

@@ -68,7 +68,8 @@ TEST_CASE("tables that come and go need a restart") {
   for (const SettingChange& one : added) CHECK(one.needs_restart);
 
   const Changes removed = change({"admin.address=127.0.0.1:9380"}, {});
-  CHECK(removed == Changes{{"admin.address", "\"127.0.0.1:9380\"", "", true}});
+  CHECK(removed == Changes{{"admin.address", "\"127.0.0.1:9380\"", "", true},
+                           {"admin.password", "\"\"", "", true}});
 }
 
 }  // namespace

@@ -34,6 +34,7 @@ class ClusterNode:
         self.seeds = seeds
         self.advertise_port = advertise_port
         self.peer_text = ""  # more settings of [peer]
+        self.admin_text = ""  # ... of [admin]
         self.redis_text = ""  # ... of [redis]
         self.more_text = ""  # further tables
         self.zone, self.workers = f"z-{name}", cluster.workers
@@ -58,7 +59,7 @@ class ClusterNode:
         lines += [f'[[listen]]\naddress = "127.0.0.1:{self.listen_port}"\n{self.cluster.listen}',
                   f'[peer]\naddress = "127.0.0.1:{self.peer_port}"\n'
                   f'advertise = "127.0.0.1:{self.advertise_port or self.peer_port}"\n{self.peer_text}',
-                  f'[admin]\naddress = "127.0.0.1:{self.admin_port}"',
+                  f'[admin]\naddress = "127.0.0.1:{self.admin_port}"\n{self.admin_text}',
                   f'[cluster]\nname = "{self.cluster.name}"\nkey_file = "{self.key}"\n'
                   f'bootstrap_expect = {self.bootstrap or self.cluster.bootstrap}\n'
                   f'seeds = [{", ".join(chr(34) + seed + chr(34) for seed in seeds)}]']

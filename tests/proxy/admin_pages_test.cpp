@@ -380,7 +380,7 @@ TEST_CASE("the pages by path") {
   CHECK(admin_page("/readyz", sources).status == 200);
   CHECK(admin_page("/status", sources).content_type == "application/json");
   CHECK(admin_page("/metrics", sources).content_type == kPrometheusContentType);
-  CHECK(admin_page("/", sources).body.starts_with("<!doctype html>"));
+  CHECK(admin_page("/tables", sources).body.starts_with("<!doctype html>"));
   CHECK(admin_page("/statusx", sources).status == 404);
   node.status.ready = false;
   node.status.not_ready_reason = "Redis is down";

@@ -1,0 +1,97 @@
+// Merges this node's journal and those of the others into one history and one timeline, and answers
+// the others' queries. README.md says who asks whom, and when.
+//
+// Invariants: each sample and event of a node counts once, whether datagrams are lost, late or
+// repeated. Nodes' clocks need not agree. Pure.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "health/gossip.h"
+#include "proxy/live/journal.h"
+#include "proxy/live/messages.h"
+
+namespace azimuth::live {
+
+// Queries a second, to members and to sidecars each. The answers share a socket with leases, and
+// must not fill its buffer.
+inline constexpr size_t kQueriesMax = 24;
+inline constexpr size_t kSidecarsAskedMax = 10 * kQueriesMax;
+
+// The other nodes, as gossip knows them.
+using Roster = std::span<const NodeRecord* const>;
+
+inline bool is_sidecar(const NodeRecord& node) { return !node.member && !node.wants_vote; }
+inline bool is_running(const NodeRecord& node) {
+  return node.status == NodeStatus::kAlive || node.status == NodeStatus::kSuspect;
+}
+
+class Collector {
+ public:
+  using Send = std::function<void(std::string_view address, std::string_view message)>;
+
+  // `boot` is that of this node's gossip record.
+  Collector(uint64_t boot, Send send) : boot_(boot), send_(std::move(send)) {}
+
+  // This node's own figures and events; see Journal.
+  void record(const NodeReport& node, const Reading& reading);
+  void observe(const NodeReport& node) { journal_.observe(node); }
+  void note(const Event& event);
+
+  // Sends the queries that are due. Call once a second. `watched`: somebody looks at this node's
+  // page.
+  void poll(Instant now, Roster roster, bool watched);
+  void on_message(Instant now, std::string_view address, std::string_view sender,
+                  std::string_view message);
+  // Before this node stops: gives the members what they have not read yet.
+  void say_farewell(Instant now);
+
+  const Vitals& own_vitals() const { return journal_.vitals(); }
+  // Null unless that node has answered lately.
+  const Vitals* vitals_of(Instant now, std::string_view id) const;
+  // The last gossip record of a node that was asked; null if there is none.
+  const NodeRecord* last_seen(std::string_view id) const;
+
+  const History& history() const { return history_; }
+  // The last slot that all nodes have had time to report.
+  int64_t settled_slot(Instant now) const;
+  // Counts the changes to slots that were settled.
+  uint64_t late_samples() const { return late_samples_; }
+  const Timeline& timeline() const { return timeline_; }
+
+ private:
+  struct Source {
+    NodeRecord node;
+    Cursor read;
+    Instant asked, heard;
+    unsigned unanswered = 0;
+    std::optional<Duration> clock_shift;  // to add to its times
+    Vitals vitals;
+    std::optional<Query> its_query;  // the last that it sent here
+  };
+
+  Source& source_for(const NodeRecord& node);
+  void ask_longest_waiting(Instant now, std::vector<Source*> due);
+  void ask(Instant now, Source& source);
+  void take(Instant now, Source& source, Excerpt excerpt);
+  void add_sample(Instant now, int64_t slot, const Load& load);
+
+  uint64_t boot_;
+  Send send_;
+  Journal journal_;
+  std::map<std::string, Source, std::less<>> sources_;
+  Duration round_;  // how long it takes to ask every node once
+  History history_;
+  uint64_t late_samples_ = 0;
+  Timeline timeline_;
+};
+
+}  // namespace azimuth::live

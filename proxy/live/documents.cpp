@@ -1,0 +1,116 @@
+#include "proxy/live/documents.h"
+
+#include <algorithm>
+#include <cmath>
+#include <nlohmann/json.hpp>
+#include <tuple>
+#include <utility>
+#include <vector>
+
+namespace azimuth::live {
+namespace {
+
+using nlohmann::json;
+
+// Texts come from Redis and from other nodes, and may be clipped inside a character.
+std::string dumped(const json& document) {
+  return document.dump(-1, ' ', false, json::error_handler_t::replace);
+}
+
+json rounded(double value) {
+  if (value == 0 || value >= 10) return std::llround(value);
+  return std::round(value * 10) / 10;
+}
+
+json load_json(const Load& load) {
+  json object;
+  for (const Figure& figure : kFigures) object[figure.name] = rounded(load.*figure.field);
+  return object;
+}
+
+json card_json(const Card& card) {
+  json object;
+  object["id"] = card.id;
+  object["zone"] = card.zone;
+  object["region"] = card.region;
+  object["role"] = card.role;
+  object["tone"] = to_string(card.tone);
+  object["state"] = card.state;
+  object["note"] = card.note;
+  object["server"] = card.server;
+  object["may_lead"] = card.may_lead;
+  if (!card.target.empty()) object["target"] = card.target;
+  if (card.load) {
+    object["load"] = load_json(*card.load);
+    object["cpu_percent"] = rounded(card.cpu_percent);
+  }
+  if (card.lag) {
+    object["lag_bytes"] = card.lag->bytes;
+    object["lag_ms"] = card.lag->ms;
+  }
+  if (card.source.empty()) return object;
+  object["source"] = card.source;
+  object["stream_bytes_per_s"] = rounded(card.stream_rate);
+  if (card.stream_wire_rate > 0 && card.stream_rate > 1.1F * card.stream_wire_rate) {
+    object["compression"] = rounded(card.stream_rate / card.stream_wire_rate);
+  }
+  return object;
+}
+
+}  // namespace
+
+std::string now_json(Instant now, const NodeReport& node, const Picture& picture,
+                     const Revisions& revisions, bool can_switch) {
+  json document;
+  document["now"] = now.ms;
+  document["node"] = node.id;
+  document["version"] = node.version;
+  if (node.cluster) document["epoch"] = node.epoch;
+  document["name"] = picture.name;
+  document["tone"] = to_string(picture.tone);
+  document["headline"] = picture.headline;
+  document["notes"] = picture.notes;
+  document["total"] = load_json(picture.total);
+  document["can_switch"] = can_switch;
+  document["revisions"] = {{"history", revisions.history}, {"events", revisions.events}};
+  json& cards = document["cards"] = json::array();
+  for (const Card& card : picture.cards) cards.push_back(card_json(card));
+  return dumped(document);
+}
+
+std::string history_json(const History& history, int64_t last_slot) {
+  const int64_t first_slot =
+      std::max(history.empty() ? last_slot : history.begin()->first, last_slot - kSlotsKept + 1);
+  const auto slots = static_cast<size_t>(std::max<int64_t>(last_slot - first_slot + 1, 0));
+  json document;
+  document["end"] = (last_slot + 1) * kSlot.ms;
+  document["step"] = kSlot.ms;
+  for (const Figure& figure : kFigures) {
+    json::array_t values(slots);
+    for (const auto& [slot, load] : history) {
+      if (slot < first_slot || slot > last_slot) continue;
+      values[static_cast<size_t>(slot - first_slot)] = rounded(load.*figure.field);
+    }
+    document[figure.name] = std::move(values);
+  }
+  return dumped(document);
+}
+
+std::string events_json(const Timeline& timeline) {
+  std::vector<const Event*> sorted;
+  for (const Event& each : timeline.events()) sorted.push_back(&each);
+  std::sort(sorted.begin(), sorted.end(), [](const Event* a, const Event* b) {
+    return std::tie(b->at, b->number) < std::tie(a->at, a->number);
+  });
+  json list = json::array();
+  for (const Event* each : sorted) {
+    list.push_back({{"at", each->at.ms},
+                    {"tone", to_string(each->tone)},
+                    {"name", each->name},
+                    {"title", each->title},
+                    {"detail", each->detail}});
+  }
+  return dumped(list);
+}
+
+}  // namespace azimuth::live

@@ -1,0 +1,304 @@
+#include "proxy/live/picture.h"
+
+#include <algorithm>
+#include <cmath>
+#include <map>
+#include <tuple>
+#include <utility>
+
+namespace azimuth::live {
+namespace {
+
+constexpr size_t kTroublesNamedMax = 3;
+
+template <class Node>
+Card card_for(const Node& node, std::string role, std::string state) {
+  Card card;
+  card.id = node.id;
+  card.zone = node.zone;
+  card.region = node.region;
+  card.role = std::move(role);
+  card.state = std::move(state);
+  return card;
+}
+
+void mark(Card& card, Tone tone, std::string state) {
+  card.tone = tone;
+  card.state = std::move(state);
+}
+
+void show_clients(Card& card, const Vitals& vitals) {
+  if (!card.load) card.load = Load{};
+  card.load->include(vitals.load);
+  card.cpu_percent += vitals.cpu_percent;
+}
+
+void show_trouble(Card& card, const std::string& trouble) {
+  if (trouble.empty()) return;
+  card.note = trouble;
+  if (card.tone == Tone::kGood) mark(card, Tone::kWarning, "degraded");
+}
+
+void show_redis(Card& card, const Vitals& vitals) {
+  card.server = vitals.server;
+  switch (vitals.activity) {
+    case Activity::kServing:
+      return;
+    case Activity::kGone:
+      return mark(card, Tone::kBad, card.load ? "without its Redis" : "down");
+    case Activity::kSilent:
+      return mark(card, Tone::kBad, "stuck");
+    case Activity::kLoadingData:
+      return mark(card, Tone::kWarning, "loading its data");
+    case Activity::kAwaitingCopy:
+      return mark(card, Tone::kWarning, "waiting for a copy");
+    case Activity::kTakingCopy:
+      mark(card, Tone::kWarning, "copying");
+      if (vitals.copy_percent > 0) {
+        card.state += " (" + std::to_string(std::lround(vitals.copy_percent)) + " %)";
+      }
+  }
+}
+
+class Painter {
+ public:
+  Painter(Instant now, const NodeReport& node, Roster roster, const Collector& collector)
+      : now_(now), node_(node), roster_(roster), collector_(collector) {}
+
+  Picture paint() && {
+    picture_.name = node_.id;
+    if (node_.cluster) {
+      add_cluster(*node_.cluster);
+    } else if (node_.follow) {
+      add_followed(*node_.follow);
+    } else if (node_.redis) {
+      add_single(*node_.redis);
+    }
+    for (const Card& card : picture_.cards) {
+      if (card.load) picture_.total.include(*card.load);
+    }
+    sort_cards();
+    judge();
+    return std::move(picture_);
+  }
+
+ private:
+  const Vitals* vitals_of(const std::string& id) const {
+    return id == node_.id ? &collector_.own_vitals() : collector_.vitals_of(now_, id);
+  }
+  // Null if it has none, or if they date from before the last election.
+  const Vitals* current_vitals_of(const std::string& id) const {
+    const Vitals* const vitals = vitals_of(id);
+    return vitals != nullptr && vitals->epoch == node_.epoch ? vitals : nullptr;
+  }
+  const Vitals* primary_vitals() const {
+    return node_.primary ? current_vitals_of(*node_.primary) : nullptr;
+  }
+  bool primary_lives() const {
+    return std::any_of(
+        node_.members.begin(), node_.members.end(),
+        [this](const MemberStatus& each) { return each.alive && each.id == node_.primary; });
+  }
+
+  Card& add_self(const std::string& role) {
+    Card& card = picture_.cards.emplace_back(card_for(node_, role, "ready"));
+    show_clients(card, collector_.own_vitals());
+    if (!node_.ready) mark(card, Tone::kWarning, "not ready");
+    return card;
+  }
+
+  void add_single(const RedisFacts& redis) {
+    add_self("proxy").target = redis.address;
+    Card& card = picture_.cards.emplace_back();
+    card.id = redis.address;
+    card.role = node_.role;
+    card.state = "up";
+    show_redis(card, collector_.own_vitals());
+    show_trouble(card, redis.reason);
+  }
+
+  void add_followed(const FollowReport& follow) {
+    if (!follow.name.empty()) picture_.name = follow.name;
+    add_self("proxy");
+    for (const MemberStatus& member : node_.members) {
+      Card& card = add_member(member);
+      if (card.zone == node_.zone) card.region = node_.region;
+      if (member.role == "primary" && member.alive) {
+        show_redis(card, collector_.own_vitals());
+        if (node_.redis) show_trouble(card, node_.redis->reason);
+      }
+      for (const FollowReport::Polled& server : follow.servers) {
+        if (server.address == member.id) show_trouble(card, server.trouble);
+      }
+    }
+    for (const FollowReport::Polled& each : follow.sentinels) {
+      if (!each.trouble.empty())
+        picture_.notes.push_back("Sentinel " + each.address + ": " + each.trouble);
+    }
+    if (follow.holding) picture_.notes.emplace_back("writes are held for a failover");
+  }
+
+  // The primary's measurement is better than the difference of two gossiped offsets.
+  ReplicaLag best_lag(const MemberStatus& member) const {
+    const Vitals* const primary = primary_vitals();
+    if (primary == nullptr) return lag_of(member);
+    for (const ReplicaLag& each : primary->lags) {
+      if (each.id == member.id) return each;
+    }
+    return {};
+  }
+
+  Card& add_member(const MemberStatus& member) {
+    Card& card = picture_.cards.emplace_back(card_for(member, member.role, "in sync"));
+    if (!member.alive) {
+      if (member.role != "primary") card.role = "member";
+      mark(card, Tone::kBad, "down");
+      card.note = "It has stopped, or cannot be reached from " + node_.id + ".";
+    } else if (member.role == "primary") {
+      card.state = "taking writes";
+      if (!member.ready) mark(card, Tone::kBad, "not ready");
+    } else if (!primary_lives()) {
+      mark(card, Tone::kWarning, "waiting");
+    } else {
+      const ReplicaLag lag = best_lag(member);
+      if (!member.ready) mark(card, Tone::kWarning, "out of sync");
+      if (member.position.offset != 0 && lag.too_far) mark(card, Tone::kWarning, "lagging");
+      if (member.ready || (member.position.offset != 0 && lag.bytes != 0)) card.lag = lag;
+      if (member.ready) card.source = *node_.primary;
+    }
+    return card;
+  }
+
+  // Adds what a running member or witness says about itself.
+  void add_own_account(Card& card) {
+    const auto is_suspect = [&card](const NodeRecord* each) {
+      return each->status == NodeStatus::kSuspect && each->id == card.id;
+    };
+    if (const Vitals* const vitals = vitals_of(card.id)) {
+      show_clients(card, *vitals);
+      show_redis(card, *vitals);
+      show_trouble(card, vitals->trouble);
+    } else {
+      card.note = "No figures from this node yet. Older releases send none.";
+    }
+    const Vitals* const current = current_vitals_of(card.id);
+    if (current != nullptr && primary_lives() && card.role == "replica" &&
+        !current->source.empty()) {
+      card.source = current->source;
+      card.stream_rate = current->stream_rate;
+      card.stream_wire_rate = current->stream_wire_rate;
+    }
+    if (std::any_of(roster_.begin(), roster_.end(), is_suspect)) {
+      mark(card, Tone::kBad, "not answering");
+    }
+  }
+
+  void add_cluster(const ClusterReport& cluster) {
+    picture_.name = cluster.name;
+    for (const MemberStatus& member : node_.members) {
+      Card& card = add_member(member);
+      if (member.alive) add_own_account(card);
+      const NodeRecord* const seen = collector_.last_seen(member.id);
+      if (seen != nullptr) std::tie(card.zone, card.region) = std::tie(seen->zone, seen->region);
+      // A sidecar does not know who votes, only who wants to.
+      const bool votes = cluster.voters.empty() ? seen != nullptr && seen->wants_vote
+                                                : std::count(cluster.voters.begin(),
+                                                             cluster.voters.end(), card.id) > 0;
+      card.may_lead = votes && card.role == "replica" && card.tone == Tone::kGood;
+    }
+    for (const WitnessStatus& witness : cluster.witnesses) {
+      Card& card = picture_.cards.emplace_back(card_for(witness, "witness", "voting"));
+      witness.alive ? add_own_account(card) : mark(card, Tone::kBad, "down");
+    }
+    if (node_.role == "sidecar") add_self("sidecar");
+    add_sidecars();
+  }
+
+  void add_sidecars() {
+    std::map<std::pair<std::string_view, std::string_view>, std::vector<const NodeRecord*>> zones;
+    for (const NodeRecord* each : roster_) {
+      if (is_sidecar(*each) && is_running(*each)) zones[{each->region, each->zone}].push_back(each);
+    }
+    for (const auto& [place, sidecars] : zones) {
+      Card& card = picture_.cards.emplace_back(card_for(*sidecars.front(), "sidecar", "ready"));
+      if (sidecars.size() > 1) card.id += " and " + std::to_string(sidecars.size() - 1) + " more";
+      size_t counted = 0;
+      for (const NodeRecord* each : sidecars) {
+        const Vitals* const vitals = vitals_of(each->id);
+        if (vitals == nullptr) continue;
+        ++counted;
+        show_clients(card, *vitals);
+        if (!vitals->trouble.empty()) show_trouble(card, each->id + ": " + vitals->trouble);
+      }
+      if (!primary_lives()) mark(card, Tone::kWarning, "waiting");
+      if (counted == sidecars.size() || !card.note.empty()) continue;
+      card.note =
+          "Figures from " + std::to_string(counted) + " of " + std::to_string(sidecars.size());
+    }
+  }
+
+  void sort_cards() {
+    std::map<std::string, std::string> zone_of;
+    for (const Card& card : picture_.cards) zone_of[card.id] = card.zone;
+    const auto place = [&zone_of](const Card& card) {
+      const bool fed_from_outside = !card.source.empty() && zone_of[card.source] != card.zone;
+      const bool first = card.role == "proxy" && !card.target.empty();
+      return std::tuple(!first, card.zone.empty(), card.region, card.zone, card.role != "primary",
+                        !fed_from_outside, card.role != "replica", card.role, card.id);
+    };
+    std::sort(picture_.cards.begin(), picture_.cards.end(),
+              [&place](const Card& a, const Card& b) { return place(a) < place(b); });
+  }
+
+  void conclude(Tone tone, std::string headline, const std::string& why) {
+    picture_.tone = tone;
+    picture_.headline = std::move(headline);
+    if (!why.empty()) picture_.notes.insert(picture_.notes.begin(), why);
+  }
+
+  void judge() {
+    const std::string& why = node_.ready ? node_.why : node_.not_ready_reason;
+    if (!node_.cluster && !node_.follow) {
+      const Card& redis = picture_.cards.back();
+      const Tone tone = std::max(redis.tone, why.empty() ? Tone::kGood : Tone::kWarning);
+      return conclude(tone, "Redis is " + redis.state, why);
+    }
+    if (node_.isolated && !node_.primary) {
+      return conclude(Tone::kBad, "This node reaches no majority", why);
+    }
+    if (!node_.primary) return conclude(Tone::kBad, "There is no primary", why);
+    size_t troubles = 0;
+    for (const Card& card : picture_.cards) {
+      if (card.role == "primary" && card.tone == Tone::kBad) {
+        return conclude(Tone::kBad, "The primary " + card.id + " is " + card.state,
+                        why.empty() ? "Writes wait until it is back or replaced" : why);
+      }
+      if (card.tone != Tone::kGood && ++troubles <= kTroublesNamedMax) {
+        picture_.notes.push_back(card.id + " is " + card.state);
+      }
+    }
+    if (troubles > kTroublesNamedMax) {
+      picture_.notes.push_back("and " + std::to_string(troubles - kTroublesNamedMax) + " more");
+    }
+    if (const Vitals* primary = primary_vitals();
+        primary != nullptr && primary->write_delay_us > 0) {
+      picture_.notes.emplace_back("writes are slowed");
+    }
+    const bool well = picture_.notes.empty() && why.empty();
+    conclude(well ? Tone::kGood : Tone::kWarning, *node_.primary + " is the primary", why);
+  }
+
+  Instant now_;
+  const NodeReport& node_;
+  Roster roster_;
+  const Collector& collector_;
+  Picture picture_;
+};
+
+}  // namespace
+
+Picture picture_of(Instant now, const NodeReport& node, Roster roster, const Collector& collector) {
+  return Painter(now, node, roster, collector).paint();
+}
+
+}  // namespace azimuth::live

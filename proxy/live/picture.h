@@ -1,0 +1,41 @@
+// What the status page and `azimuth top` show of the present: a verdict, and a card for each node.
+// All judgement is here, so that the two agree. Pure.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "proxy/group/report.h"
+#include "proxy/live/collector.h"
+
+namespace azimuth::live {
+
+// A member, a witness, a proxy, a Redis without an azimuth, or the sidecars of one zone.
+struct Card {
+  std::string id, zone, region, role;
+  Tone tone = Tone::kGood;
+  std::string state;  // completes "ID is ..."
+  std::string note;
+  std::string server;
+  std::optional<Load> load;  // of its own clients
+  float cpu_percent = 0;
+  std::string source;  // the card that it replicates from
+  std::string target;  // on the proxy of a single Redis: that Redis's card
+  std::optional<ReplicaLag> lag;
+  float stream_rate = 0, stream_wire_rate = 0;  // bytes per second
+  bool may_lead = false;
+};
+
+struct Picture {
+  std::string name;  // of the cluster, or else of this node
+  Tone tone = Tone::kGood;
+  std::string headline;
+  std::vector<std::string> notes;
+  std::vector<Card> cards;  // by region and zone; within a zone, sources first
+  Load total;
+};
+
+Picture picture_of(Instant now, const NodeReport& node, Roster roster, const Collector& collector);
+
+}  // namespace azimuth::live

@@ -1,0 +1,261 @@
+#include "proxy/live/screen.h"
+
+#include <algorithm>
+#include <array>
+#include <cmath>
+#include <cstdio>
+#include <ctime>
+#include <nlohmann/json.hpp>
+#include <string_view>
+#include <utility>
+
+namespace azimuth::live {
+namespace {
+
+using nlohmann::json;
+
+// Text in which each character takes one column, and the parameters of its SGR escape sequence.
+struct Span {
+  std::string text;
+  std::string_view style = {};
+};
+using Line = std::vector<Span>;
+constexpr std::string_view kBold = "1", kFaint = "2", kAlarm = "1;31", kAccent = "36";
+
+std::string_view style_of(const json& item) {
+  const std::string tone = item.value("tone", "");
+  return tone == "good" ? "32" : tone == "warning" ? "33" : tone == "bad" ? kAlarm : "";
+}
+
+bool continues_character(char c) { return (static_cast<unsigned char>(c) & 0xC0U) == 0x80; }
+
+// Anything but printable ASCII could move the cursor, reverse the line or take two columns.
+std::string tamed(std::string text) {
+  std::erase_if(text, continues_character);
+  std::replace_if(
+      text.begin(), text.end(), [](char c) { return c < ' ' || c > '~'; }, '?');
+  return text;
+}
+std::string text_at(const json& item, const char* key) { return tamed(item.value(key, "")); }
+
+std::string scaled(double value, double base, const std::array<const char*, 4>& units) {
+  size_t unit = 0;
+  for (; value >= 999.5 && unit + 1 < units.size(); ++unit) value /= base;
+  const int decimals = value < 9.95 && value != std::floor(value) ? 1 : 0;
+  std::array<char, 32> text{};
+  std::snprintf(text.data(), text.size(), "%.*f", decimals, value);
+  return std::string(text.data()) + units[unit];
+}
+std::string as_count(double value) { return scaled(value, 1000, {"", "k", "M", "G"}); }
+std::string as_bytes(double value) { return scaled(value, 1024, {" B", " KiB", " MiB", " GiB"}); }
+std::string as_time(double us) {
+  return us > 0 ? scaled(us, 1000, {" us", " ms", " s", " ks"}) : "-";
+}
+
+std::string time_of_day(double unix_ms) {
+  const auto time = static_cast<std::time_t>(std::clamp(unix_ms / 1000, 0.0, 1e11));
+  std::tm local{};
+  ::localtime_r(&time, &local);
+  std::array<char, 32> text{};
+  return {text.data(), std::strftime(text.data(), text.size(), "%b %d %H:%M:%S", &local)};
+}
+
+// --- nodes ---------------------------------------------------------------------------------------
+
+struct Column {
+  const char* title;
+  bool numeric;
+  int need;  // on a narrow screen the lowest go first
+};
+constexpr std::array<Column, 14> kColumns = {{{"NODE", false, 13},
+                                              {"ZONE", false, 9},
+                                              {"ROLE", false, 12},
+                                              {"STATE", false, 11},
+                                              {"FROM", false, 4},
+                                              {"LAG", true, 10},
+                                              {"STREAM", true, 2},
+                                              {"ZSTD", true, 1},
+                                              {"CLIENTS", true, 6},
+                                              {"WRITES/s", true, 8},
+                                              {"READS/s", true, 7},
+                                              {"REPLICA", true, 3},
+                                              {"P99", true, 5},
+                                              {"CPU", true, 0}}};
+
+Line node_row(const json& card) {
+  const auto figure = [&card](const char* key, auto format, const char* unit) {
+    return Span{card.contains(key) ? format(card.value(key, 0.0)) + unit : ""};
+  };
+  const std::string role = text_at(card, "role");
+  Line row = {{text_at(card, "id"), kBold},
+              {text_at(card, "zone")},
+              {role, role == "primary" ? kAccent : ""},
+              {text_at(card, "state"), style_of(card)},
+              {text_at(card, "source")},
+              figure("lag_bytes", as_bytes, ""),
+              card.contains("load") ? figure("stream_bytes_per_s", as_bytes, "/s") : Span{},
+              figure("compression", as_count, "x")};
+  if (card.contains("load")) {
+    const auto load = [&card](const char* key) { return card.at("load").value(key, 0.0); };
+    const double at_replicas = load("reads_local") + load("reads_remote");
+    const double reads = at_replicas + load("reads_primary");
+    row.insert(row.end(),
+               {{as_count(load("clients"))},
+                {as_count(load("writes"))},
+                {as_count(reads)},
+                {reads > 0 ? as_count(std::round(100 * at_replicas / reads)) + "%" : "-"},
+                {as_time(std::max(load("read_p99_us"), load("write_p99_us")))},
+                figure("cpu_percent", as_count, "%")});
+  }
+  row.resize(kColumns.size());
+  return row;
+}
+
+void add_nodes(std::vector<Line>& lines, const json& cards, size_t columns) {
+  std::vector<Line> rows(1);
+  for (const Column& column : kColumns) rows[0].push_back({column.title, kFaint});
+  std::array<size_t, kColumns.size()> widths{};  // 0: the column is empty
+  for (const json& card : cards) {
+    rows.push_back(node_row(card));
+    for (size_t i = 0; i < widths.size(); ++i) {
+      const size_t width = rows.back()[i].text.size();
+      if (width > 0) widths[i] = std::max({widths[i], width, rows[0][i].text.size()});
+    }
+  }
+  for (size_t i = 0; i < widths.size(); ++i) {
+    size_t taken = 0;  // by the columns that are needed more
+    for (size_t j = 0; j < widths.size(); ++j) {
+      if (kColumns[j].need > kColumns[i].need && widths[j] > 0) taken += widths[j] + 2;
+    }
+    const bool shown = i == 0 || (widths[i] > 0 && taken + widths[i] <= columns);
+    for (Line& row : rows) {
+      std::string& cell = row[i].text;
+      const size_t padding = widths[i] - std::min(widths[i], cell.size());
+      cell.insert(kColumns[i].numeric ? 0 : cell.size(), padding, ' ')
+          .insert(0, i == 0 ? "" : "  ");
+      if (!shown) cell.clear();
+    }
+  }
+  lines.insert(lines.end(), rows.begin(), rows.end());
+  for (const json& card : cards) {
+    const std::string note = text_at(card, "note");
+    if (!note.empty()) lines.push_back({{text_at(card, "id") + ": " + note, kFaint}});
+  }
+}
+
+// --- charts --------------------------------------------------------------------------------------
+
+struct Chart {
+  const char* title;
+  const char* figure;
+  std::string (*format)(double);
+  bool always;  // otherwise left out while it is flat
+};
+constexpr Chart kCharts[] = {
+    {"writes/s", "writes", as_count, true},
+    {"reads/s local", "reads_local", as_count, false},
+    {"reads/s remote", "reads_remote", as_count, false},
+    {"reads/s primary", "reads_primary", as_count, true},
+    {"p99 of writes", "write_p99_us", as_time, true},
+    {"p99 of reads", "read_p99_us", as_time, false},
+    {"lag", "lag_bytes", as_bytes, false},
+    {"errors/s", "errors", as_count, true},
+    {"Redis errors/s", "redis_errors", as_count, false},
+};
+constexpr size_t kLabelColumns = 25, kPeakColumns = 16;
+
+const char* bar_for(double value, double peak, bool unicode) {
+  constexpr std::array kBlocks = {"▁", "▂", "▃", "▄", "▅", "▆", "▇"};
+  constexpr std::array kAscii = {"_", ".", ":", "-", "=", "*", "#"};
+  if (value < 0) return " ";
+  const auto height = static_cast<size_t>(peak > 0 ? std::ceil(value / peak * 6) : 0);
+  return unicode ? kBlocks[height] : kAscii[height];
+}
+
+void add_charts(std::vector<Line>& lines, const json& total, const json& history,
+                const Screen& screen) {
+  const size_t around = kLabelColumns + 2 + kPeakColumns;
+  const size_t width = std::clamp<size_t>(screen.columns, around + 12, around + 120) - around;
+  const size_t per_bar = std::max<size_t>((history.at("writes").size() + width - 1) / width, 1);
+  const double minutes = static_cast<double>(width * per_bar) * history.value("step", 0.0) / 60'000;
+  lines.push_back({{"LAST " + as_count(std::round(minutes)) + " MINUTES", kFaint}});
+  for (const Chart& chart : kCharts) {
+    const json& values = history.at(chart.figure);
+    std::vector<double> bars(width, -1);
+    for (size_t age = 0; age < std::min(values.size(), width * per_bar); ++age) {
+      const json& value = values.at(values.size() - 1 - age);
+      double& bar = bars[width - 1 - age / per_bar];
+      if (value.is_number()) bar = std::max(bar, value.get<double>());
+    }
+    const double present = total.value(chart.figure, 0.0);
+    const double peak = std::max(*std::max_element(bars.begin(), bars.end()), present);
+    if (!chart.always && peak <= 0) continue;
+    std::string label = chart.title, drawn = "  ";
+    const std::string value = chart.format(present);
+    label.resize(kLabelColumns - std::min(value.size(), kLabelColumns), ' ');
+    for (const double bar : bars) drawn += bar_for(bar, peak, screen.unicode);
+    lines.push_back(
+        {{label}, {value, kBold}, {drawn, kAccent}, {"  peak " + chart.format(peak), kFaint}});
+  }
+}
+
+// --- the frame -----------------------------------------------------------------------------------
+
+std::vector<Line> lay_out(const Snapshot& snapshot, const Screen& screen,
+                          const std::string& alert) {
+  const json now = json::parse(snapshot.now);
+  const auto taken = static_cast<double>(snapshot.taken_unix_ms);
+  std::string context = "  seen from " + text_at(now, "node") + ", " + time_of_day(taken);
+  if (now.contains("epoch"))
+    context += ", epoch " + std::to_string(now.value("epoch", uint64_t{0}));
+  std::vector<Line> lines;
+  if (!alert.empty()) lines.push_back({{tamed(alert), kAlarm}});
+  lines.push_back({{"azimuth " + text_at(now, "name"), kBold}, {context, kFaint}});
+  lines.push_back({{text_at(now, "headline"), style_of(now)}});
+  for (const json& note : now.at("notes"))
+    lines.push_back({{"  " + tamed(note.get<std::string>())}});
+  lines.emplace_back();
+  add_nodes(lines, now.at("cards"), screen.columns);
+  lines.emplace_back();
+  add_charts(lines, now.at("total"), json::parse(snapshot.history), screen);
+  lines.emplace_back();
+  lines.push_back({{"EVENTS", kFaint}});
+  for (const json& each : json::parse(snapshot.events)) {
+    lines.push_back({{time_of_day(taken + each.value("at", 0.0) - now.value("now", 0.0)), kFaint},
+                     {"  " + text_at(each, "title"), style_of(each)},
+                     {"  " + text_at(each, "detail"), kFaint}});
+  }
+  return lines;
+}
+
+std::string fitted(const Line& line, const Screen& screen) {
+  std::string text;
+  size_t used = 0;
+  for (const Span& span : line) {
+    const bool styled = screen.color && !span.style.empty();
+    if (styled) text.append("\033[").append(span.style).append("m");
+    for (const char c : span.text) {
+      if (!continues_character(c)) ++used;
+      if (used <= screen.columns) text += c;
+    }
+    if (styled) text += "\033[m";
+  }
+  return text.erase(text.find_last_not_of(' ') + 1);
+}
+
+}  // namespace
+
+std::optional<std::vector<std::string>> draw(const Snapshot& snapshot, const Screen& screen,
+                                             const std::string& alert) {
+  try {
+    std::vector<std::string> frame;
+    for (const Line& line : lay_out(snapshot, screen, alert)) {
+      if (frame.size() < screen.rows) frame.push_back(fitted(line, screen));
+    }
+    return frame;
+  } catch (const json::exception&) {
+    return std::nullopt;
+  }
+}
+
+}  // namespace azimuth::live

@@ -1,0 +1,124 @@
+#include "proxy/live/site.h"
+
+#include <ctime>
+#include <utility>
+
+#include "proxy/base/clock.h"
+#include "proxy/base/log.h"
+#include "proxy/group/messenger.h"
+#include "proxy/live/documents.h"
+
+namespace azimuth::live {
+namespace {
+
+constexpr Duration kWatchedFor = seconds(10);
+constexpr Duration kPresentLasts = milliseconds(100);
+constexpr std::string_view kJsonType = "application/json";
+
+}  // namespace
+
+Site::Site(std::string node, std::function<NodeReport()> report, Messenger* messenger)
+    : node_(std::move(node)),
+      report_(std::move(report)),
+      messenger_(messenger),
+      day_(clock_day()),
+      started_(std::to_string(now().ms)),
+      collector_(messenger != nullptr ? messenger->gossip().self().boot : 0,
+                 [this](std::string_view address, std::string_view message) {
+                   messenger_->send_journal(address, message);
+                 }) {
+  event_log().keep_recent();
+  if (messenger_ == nullptr) return;
+  messenger_->receive_journals([this](Instant, std::string_view from, const Envelope& envelope) {
+    take_events();
+    collector_.on_message(now(), from, envelope.sender, envelope.body);
+  });
+}
+
+Site::~Site() {
+  if (messenger_ != nullptr) messenger_->receive_journals({});
+}
+
+Instant Site::now() const { return clock_now() + day_; }
+
+std::vector<const NodeRecord*> Site::roster() const {
+  return messenger_ != nullptr ? messenger_->gossip().nodes() : std::vector<const NodeRecord*>();
+}
+
+void Site::on_tick(const NodeReport& node, std::span<const WorkerMetrics* const> workers) {
+  Reading reading = read_counters(now(), workers);
+  static_assert(CLOCKS_PER_SEC == 1'000'000);
+  reading.cpu_us = static_cast<uint64_t>(std::clock());
+  collector_.record(node, reading);
+  take_events();
+  const bool watched = now() < watched_until_;
+  if (watched || node.role != "sidecar") collector_.poll(now(), roster(), watched);
+}
+
+void Site::leave() {
+  take_events();
+  collector_.say_farewell(now());
+}
+
+void Site::take_events() {
+  for (LoggedEvent& logged : event_log().take_recent()) {
+    if (messenger_ != nullptr && logged.name.starts_with("node_")) {
+      const NodeRecord* const subject = messenger_->gossip().find(logged.field("node"));
+      if (subject != nullptr && is_sidecar(*subject)) continue;  // they come and go all day
+    }
+    logged.at = logged.at + day_;
+    if (const std::optional<Event> worded = word_event(logged, node_)) collector_.note(*worded);
+  }
+}
+
+void Site::note_viewer() {
+  const bool is_first = std::exchange(watched_until_, now() + kWatchedFor) <= now();
+  if (is_first) collector_.poll(now(), roster(), true);
+}
+
+const std::string& Site::Cached::at(const std::string& wanted,
+                                    const std::function<std::string()>& make) {
+  if (revision != wanted) {
+    text = make();
+    revision = wanted;
+  }
+  return text;
+}
+
+std::string Site::history_revision() const {
+  return std::to_string(collector_.settled_slot(now())) + "-" +
+         std::to_string(collector_.late_samples());
+}
+
+std::string Site::events_revision() const {
+  return started_ + "-" + std::to_string(collector_.timeline().last_number());
+}
+
+const std::string& Site::present(bool has_password) {
+  return present_.at(std::to_string(now().ms / kPresentLasts.ms), [&] {
+    note_viewer();
+    take_events();
+    const NodeReport node = report_();
+    collector_.observe(node);
+    return now_json(now(), node, picture_of(now(), node, roster(), collector_),
+                    {history_revision(), events_revision()}, has_password && node.cluster);
+  });
+}
+
+std::optional<Resource> Site::serve(std::string_view path, bool has_password) {
+  if (path == "/") return index_page(present(has_password));
+  if (path == "/live/now") return Resource{kJsonType, present(has_password)};
+  if (path == "/live/history") {
+    const auto make = [this] {
+      return history_json(collector_.history(), collector_.settled_slot(now()));
+    };
+    return Resource{kJsonType, history_.at(history_revision(), make)};
+  }
+  if (path == "/live/events") {
+    const auto make = [this] { return events_json(collector_.timeline()); };
+    return Resource{kJsonType, events_.at(events_revision(), make)};
+  }
+  return find_asset(path);
+}
+
+}  // namespace azimuth::live

@@ -1,0 +1,144 @@
+#include "proxy/live/timeline.h"
+
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+#include <map>
+#include <string_view>
+#include <utility>
+
+namespace azimuth::live {
+namespace {
+
+constexpr Duration kSameEventWithin = seconds(3);
+constexpr Duration kSameWarningWithin = seconds(60);
+
+// {key} stands for a field of the log's line, {} for the node that logged it.
+struct Wording {
+  std::string_view name;
+  Tone tone;
+  std::string_view title, detail;
+};
+constexpr Wording kWordings[] = {
+    {"started", Tone::kPlain, "{} started", ""},
+    {"draining", Tone::kPlain, "{} is shutting down", "{signal}"},
+    {"reloaded", Tone::kPlain, "{} reloaded its settings", "{changed} changed"},
+    // The reason may quote the settings file, passwords included.
+    {"reload_error", Tone::kWarning, "{} found a mistake in its settings", "see its log"},
+    {"ballot", Tone::kPlain, "{} called an election", "{text}"},
+    {"re_election", Tone::kWarning, "{} cannot stay the primary", "{text}"},
+    {"lease_lost", Tone::kBad, "{} lost its lease", "no majority of the voters answers"},
+    {"vacant", Tone::kBad, "No primary can be elected", "{text}"},
+    {"leads", Tone::kGood, "{} became the primary", "epoch {epoch}"},
+    {"two_leaders", Tone::kBad, "Two nodes claim to lead", "{text}"},
+    {"hand_over", Tone::kPlain, "Switchover {text}", ""},
+    {"hand_over_failed", Tone::kWarning, "A switchover failed", "{text}"},
+    {"disk_trouble", Tone::kBad, "{} cannot write to its disk", "{text}"},
+    {"elect_force", Tone::kWarning, "An operator asked to elect {to} by force", ""},
+    {"voters", Tone::kPlain, "The voters changed", "{text}"},
+    {"member_added", Tone::kPlain, "{text} may join again", ""},
+    {"member_removed", Tone::kPlain, "{text} was removed", ""},
+    {"node_dead", Tone::kBad, "{node} stopped answering", "as seen from {}"},
+    {"node_alive", Tone::kGood, "{node} answers again", "as seen from {}"},
+    {"node_left", Tone::kPlain, "{node} left", ""},
+    {"upstream_lost", Tone::kWarning, "Connections to Redis were lost", "at {}: {reason}"},
+    {"redis_keeps_nothing", Tone::kWarning, "{} keeps no data on disk",
+     "save and appendonly are off"},
+    {"merge_done", Tone::kGood, "{} merged the writes of a split", ""},
+    {"redis_up", Tone::kPlain, "{} reached Redis", "{addr}"},
+    {"redis_down", Tone::kBad, "{} lost Redis", "{reason}"},
+    {"redis_stuck", Tone::kBad, "{} gets no reply from Redis", "{reason}"},
+    {"redis_loading", Tone::kPlain, "{} waits for Redis to load its data", ""},
+    {"sync_started", Tone::kPlain, "{} began a {how} sync from {from}", "{reason}"},
+    {"sync_done", Tone::kGood, "{} caught up with {from}", "{how} sync"},
+    {"writes_slowed", Tone::kWarning, "Writes are slowed for {node}", "{text}"},
+    {"writes_free", Tone::kGood, "Writes run at full speed again", "{text}"},
+    {"replica_hopeless", Tone::kBad, "{node} does not keep up", "{text}"},
+    {"replica_back", Tone::kGood, "{node} is back", "{text}"},
+    {"follow_primary", Tone::kGood, "{primary} is the primary", "epoch {epoch}"},
+    {"follow_holding", Tone::kPlain, "Writes are held for a failover", ""},
+    {"follow_trouble", Tone::kWarning, "Trouble with {server}{sentinel}", "{reason}"},
+};
+
+// Other warnings show only these fields. The rest may name clients and users.
+constexpr std::string_view kExplainingFields[] = {"node", "reason", "text", "effect", "advice"};
+
+const Wording* wording_of(std::string_view name) {
+  for (const Wording& each : kWordings) {
+    if (each.name == name) return &each;
+  }
+  return nullptr;
+}
+
+std::string filled(std::string_view pattern, const LoggedEvent& logged, std::string_view node) {
+  std::string text;
+  for (size_t open = 0; (open = pattern.find('{')) != std::string_view::npos;) {
+    const size_t close = pattern.find('}', open);
+    const std::string_view key = pattern.substr(open + 1, close - open - 1);
+    text.append(pattern.substr(0, open)).append(key.empty() ? node : logged.field(key));
+    pattern.remove_prefix(close + 1);
+  }
+  return text.append(pattern);
+}
+
+bool repeats(const Event& one, const Event& other) {
+  if (one.title != other.title) return false;
+  const Duration apart{std::abs((one.at - other.at).ms)};
+  const Wording* const wording = wording_of(one.name);
+  if (wording == nullptr) return apart < kSameWarningWithin;
+  const bool has_one_witness = wording->title.starts_with("{}");
+  return !has_one_witness && apart < kSameEventWithin;
+}
+
+}  // namespace
+
+const char* to_string(Tone tone) {
+  constexpr std::array kNames = {"plain", "good", "warning", "bad"};
+  return kNames[static_cast<size_t>(tone)];
+}
+
+std::optional<Event> word_event(const LoggedEvent& logged, const std::string& node) {
+  // Every replica starts a partial sync after every election; its end is news enough.
+  if (logged.name == "sync_started" && logged.field("how") != "full") return std::nullopt;
+  // In a cluster the pilot logs these, too, but without an address.
+  const bool logged_twice =
+      logged.name == "redis_up" || logged.name == "redis_down" || logged.name == "redis_stuck";
+  if (logged_twice && logged.field("addr").empty()) return std::nullopt;
+  Event event;
+  event.at = logged.at;
+  event.name = logged.name;
+  if (const Wording* const wording = wording_of(logged.name)) {
+    event.tone = wording->tone;
+    event.title = filled(wording->title, logged, node);
+    event.detail = filled(wording->detail, logged, node);
+  } else if (logged.level >= LogLevel::kWarn) {
+    event.tone = logged.level == LogLevel::kWarn ? Tone::kWarning : Tone::kBad;
+    event.title = node + " reports " + logged.name;
+    for (const std::string_view key : kExplainingFields) {
+      const std::string_view value = logged.field(key);
+      if (!value.empty()) event.detail.append(event.detail.empty() ? "" : "; ").append(value);
+    }
+  } else {
+    return std::nullopt;
+  }
+  return event;
+}
+
+bool Timeline::add(Event event) {
+  for (const Event& known : events_) {
+    if (repeats(known, event)) return false;
+  }
+  if (events_.size() == kEventsKept) {
+    std::map<std::string_view, size_t> counts;
+    for (const Event& each : events_) ++counts[each.name];
+    const auto goes_first = [&counts](const Event& a, const Event& b) {
+      return std::pair(counts[b.name], a.at) < std::pair(counts[a.name], b.at);
+    };
+    events_.erase(std::min_element(events_.begin(), events_.end(), goes_first));
+  }
+  event.number = ++last_number_;
+  events_.push_back(std::move(event));
+  return true;
+}
+
+}  // namespace azimuth::live

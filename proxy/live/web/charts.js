@@ -1,0 +1,132 @@
+// The small charts. They share a time span, and a cursor that the pointer or the arrow keys move.
+import { READ_PLACES, byId, bytes, clock, count, dot, duration, h, sum, update } from './common.js';
+
+const rate = (value) => `${count(value)}/s`;
+const worst = (values) => Math.max(0, ...values);
+const only = (figure) => [{ figure, color: 'accent' }];
+
+// `floor` is the least height of the scale, so that noise stays flat.
+const CHARTS = [
+  { title: 'Writes', format: rate, floor: 5, series: only('writes'), caption: 'commands through azimuth' },
+  { title: 'Reads', format: rate, floor: 5, series: READ_PLACES, brief: count },
+  {
+    title: 'Latency, p99', format: duration, floor: 1000, combine: worst,
+    series: [
+      { figure: 'read_p99_us', label: 'reads', color: 'teal' },
+      { figure: 'write_p99_us', label: 'writes', color: 'accent' },
+    ],
+  },
+  { title: 'Lag', format: bytes, floor: 256 * 1024, series: only('lag_bytes'), caption: 'of the slowest replica', needsReplicas: true },
+  {
+    title: 'Errors', format: rate, floor: 5, brief: count,
+    series: [
+      { figure: 'errors', label: 'from azimuth', color: 'bad' },
+      { figure: 'redis_errors', label: 'from Redis', color: 'plain' },
+    ],
+  },
+  { title: 'Clients', format: count, floor: 5, series: only('clients'), caption: 'open connections' },
+];
+const SPANS = new Map([[1, '1 min'], [10, '10 min'], [60, '1 hour']]);
+const HEIGHT = 100;
+
+let state;
+let chosenMinutes = null; // null: the shortest span that holds the whole history
+let cursor = null; // a step of the span, from 0 on the left; null: the present
+
+function minutes() {
+  const known = (state.history.writes.length * state.history.step) / 60_000;
+  return chosenMinutes ?? [...SPANS.keys()].find((span) => span >= known) ?? 60;
+}
+const steps = () => (minutes() * 60_000) / state.history.step;
+const timeAt = (step) => state.history.end - (steps() - 1 - step) * state.history.step;
+
+// One value or null for each step of the span, both ends included. The last is the present.
+function valuesOf({ figure }) {
+  const known = [...state.history[figure].slice(-steps()), state.now.total[figure]];
+  return [...Array(steps() + 1 - known.length).fill(null), ...known];
+}
+
+function curve(values, top, color) {
+  if (!values.some(Boolean)) return null;
+  let line = '';
+  let fill = '';
+  values.forEach((value, x) => {
+    if (value === null) return;
+    const point = `${x},${(HEIGHT * (1 - value / top)).toFixed(1)}`;
+    const [begins, ends] = [x - 1, x + 1].map((other) => (values[other] ?? null) === null);
+    line += begins ? `M${point}h0` : `L${point}`;
+    fill += `${begins ? `M${x},${HEIGHT}` : ''}L${point}${ends ? `V${HEIGHT}Z` : ''}`;
+  });
+  return [h('path', { class: `fill ${color}`, d: fill }), h('path', { class: `line ${color}`, d: line })];
+}
+
+function markers() {
+  const upright = (kind, x) => x >= 0 && x <= steps() && h('path', { class: kind, d: `M${x},0V${HEIGHT}` });
+  return [
+    h('path', { class: 'base', d: `M0,${HEIGHT}H${steps()}` }),
+    state.events
+      .filter((event) => event.name === 'leads' || event.name === 'follow_primary')
+      .map((event) => upright('election', (event.at - timeAt(0)) / state.history.step)),
+    cursor !== null && upright('cursor', cursor),
+  ];
+}
+
+function chart({ title, format, floor, series, caption, combine = sum, brief = format }) {
+  const columns = series.map(valuesOf);
+  const at = (step) => columns.map((values) => values[step]);
+  const shown = at(cursor ?? steps());
+  const value = shown[0] === null ? '–' : format(combine(shown));
+  const peak = worst(columns[0].map((_, step) => combine(at(step))));
+  const top = Math.max(worst(columns.flat()) * 1.15, floor);
+  const when = (cursor ?? steps()) === steps() ? 'now' : clock(timeAt(cursor) + state.clockShift);
+  const slider = {
+    class: 'plot', tabindex: 0, role: 'slider', 'aria-label': `${title} over time`,
+    'aria-valuemin': 0, 'aria-valuemax': steps(), 'aria-valuenow': cursor ?? steps(),
+    'aria-valuetext': cursor === null ? when : `${value} at ${when}`,
+  };
+  return h('div', { class: 'chart panel' },
+    h('div', { class: 'row' }, h('h3', {}, title), h('span', { class: 'value' }, value)),
+    h('p', { class: 'legend' }, caption ?? series.map(({ label, color }, i) =>
+      h('span', {}, dot(columns[i].some(Boolean) ? color : 'plain'), `${label} `, h('b', {}, shown[i] === null ? '–' : brief(shown[i]))))),
+    h('div', slider,
+      h('svg', { viewBox: `0 0 ${steps()} ${HEIGHT}`, preserveAspectRatio: 'none', 'aria-hidden': true },
+        markers(), columns.map((values, i) => curve(values, top, series[i].color)))),
+    h('p', { class: 'axis row' },
+      h('span', {}, `${SPANS.get(minutes())} ago`), h('span', {}, peak > 0 && `peak ${format(peak)}`), h('span', {}, when)));
+}
+
+function draw() {
+  if (cursor !== null) cursor = Math.max(0, Math.min(cursor, steps()));
+  const isSingle = state.now.cards.some((card) => card.target);
+  update(byId('spans'), [...SPANS].map(([span, label]) =>
+    h('button', { class: 'quiet', type: 'button', value: span, 'aria-pressed': span === minutes() }, label)));
+  update(byId('charts'), CHARTS.filter((each) => !(isSingle && each.needsReplicas)).map(chart));
+}
+
+export function showCharts(latest) {
+  state = latest;
+  draw();
+}
+
+function moveCursor(step) {
+  if (step === cursor) return;
+  cursor = step;
+  draw();
+}
+
+byId('spans').addEventListener('click', ({ target }) => {
+  chosenMinutes = Number(target.value) || chosenMinutes;
+  draw();
+});
+byId('charts').addEventListener('pointermove', ({ target, clientX }) => {
+  const box = target.closest('.plot')?.getBoundingClientRect();
+  moveCursor(box ? Math.round(((clientX - box.left) / box.width) * steps()) : null);
+});
+byId('charts').addEventListener('keydown', (event) => {
+  const from = cursor ?? steps();
+  const moves = { ArrowLeft: from - 1, ArrowRight: from + 1, PageDown: from - 12, PageUp: from + 12, Home: 0, End: null, Escape: null };
+  if (!(event.key in moves) || event.altKey || event.metaKey) return;
+  event.preventDefault();
+  moveCursor(moves[event.key]);
+});
+for (const type of ['pointerleave', 'focusout']) byId('charts').addEventListener(type, () => moveCursor(null));

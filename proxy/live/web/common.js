@@ -1,0 +1,82 @@
+// What all parts of the page share: elements, requests, and figures as text.
+
+export const byId = (id) => document.getElementById(id);
+
+const SVG_TAGS = new Set(['svg', 'path', 'circle']);
+const present = (children) => children.flat(Infinity).filter(Boolean);
+
+// Makes an element. Strings become text nodes: nothing on this page is parsed as HTML.
+export function h(tag, attributes = {}, ...children) {
+  const element = SVG_TAGS.has(tag)
+    ? document.createElementNS('http://www.w3.org/2000/svg', tag)
+    : document.createElement(tag);
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
+  element.append(...present(children));
+  return element;
+}
+
+// Text from the node. Right-to-left script stays inside it, and direction overrides are made visible.
+export const isolated = (text, attributes = {}) =>
+  h('bdi', attributes, text.replace(/[\u202a-\u202e\u2066-\u2069]/g, '\ufffd'));
+
+export const dot = (tone = '') => h('span', { class: `dot ${tone}` });
+export const dotted = (...parts) => parts.filter(Boolean).map((part, i) => [i > 0 && ' · ', part]);
+
+// Gives `parent` these children by changing only what differs. That keeps the focus, selected text
+// and a screen reader's place.
+export function update(parent, ...children) {
+  const wanted = present(children).map((child) => (child instanceof Node ? child : new Text(child)));
+  wanted.forEach((fresh, i) => {
+    const old = parent.childNodes[i];
+    if (!old) parent.append(fresh);
+    else if (old.isEqualNode(fresh)) return;
+    else if (old.nodeName !== fresh.nodeName || old instanceof Text) old.replaceWith(fresh);
+    else {
+      for (const name of old.getAttributeNames()) if (!fresh.hasAttribute(name)) old.removeAttribute(name);
+      for (const { name, value } of fresh.attributes) old.setAttribute(name, value);
+      update(old, [...fresh.childNodes]);
+    }
+  });
+  while (parent.childNodes.length > wanted.length) parent.lastChild.remove();
+}
+
+export const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+
+const TIMEOUT_MS = 5000;
+
+// Throws unless the node answers with success; the error then has the HTTP `status`, if any.
+export async function request(path, options = {}) {
+  // fetch() refuses a base address that has a password in it.
+  const url = new URL(path, location.origin + location.pathname);
+  const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS), ...options });
+  if (response.ok) return response;
+  throw Object.assign(new Error(await response.text()), { status: response.status });
+}
+
+export const getJson = async (path) => (await request(path)).json();
+
+const scaled = (base, units) => (value) => {
+  let unit = 0;
+  for (; value >= 999.5 && unit < units.length - 1; unit++) value /= base;
+  return Number(value.toFixed(value < 10 ? 1 : 0)) + units[unit];
+};
+export const count = scaled(1000, ['', 'k', 'M', 'G']);
+export const bytes = scaled(1024, [' B', ' KiB', ' MiB', ' GiB', ' TiB']);
+export const duration = (us) => (us > 0 ? scaled(1000, [' µs', ' ms', ' s'])(us) : '–');
+export const plural = (n, noun) => `${count(n)} ${noun}${n === 1 ? '' : 's'}`;
+export const sum = (values) => values.reduce((a, b) => a + b, 0);
+
+const TIME = new Intl.DateTimeFormat([], { timeStyle: 'medium', hourCycle: 'h23' });
+const DAY = new Intl.DateTimeFormat([], { month: 'short', day: 'numeric' });
+
+// The time of day, with the date unless that is today.
+export function clock(ms) {
+  const day = DAY.format(ms);
+  return (day === DAY.format(Date.now()) ? '' : `${day} `) + TIME.format(ms);
+}
+
+export const READ_PLACES = [
+  { figure: 'reads_local', label: 'local', where: 'here', color: 'teal' },
+  { figure: 'reads_remote', label: 'remote', where: 'at a replica', color: 'violet' },
+  { figure: 'reads_primary', label: 'primary', where: 'at the primary', color: 'accent' },
+];

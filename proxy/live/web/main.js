@@ -1,0 +1,102 @@
+// Keeps the page up to date, and shows the verdict and the events.
+// Each document is complete in itself, so after a sleep or a restart there is nothing to catch up on.
+import { showCharts } from './charts.js';
+import { byId, clock, dot, dotted, getJson, h, isolated, plural, sleep, update } from './common.js';
+import { showMap } from './map.js';
+import { offerSwitchover } from './switchover.js';
+
+const POLL_MS = 400;
+const STALE_AFTER_MS = 3000;
+const EVENTS_AT_FIRST = 8;
+
+const state = {
+  now: null,
+  history: null,
+  events: [],
+  revisions: {},
+  heardAt: 0,
+  clockShift: 0, // turns the node's times into this browser's
+  allEvents: false,
+  lockedOut: false,
+};
+
+function allIsWell({ cards, total }) {
+  const replicas = cards.filter((card) => card.source).length;
+  if (replicas > 0) return `${plural(replicas, 'replica')} in sync. Nothing needs attention.`;
+  return total.clients > 0 ? 'Nothing needs attention.' : 'Ready for clients.';
+}
+
+function showPresent(now) {
+  state.now = now;
+  state.heardAt = Date.now();
+  // Small differences are the request's own delay, and would make the times shown jitter.
+  const shift = state.heardAt - now.now;
+  if (Math.abs(shift - state.clockShift) > STALE_AFTER_MS) state.clockShift = shift;
+
+  document.title = `${now.name} · azimuth`;
+  update(byId('name'), now.name);
+  update(byId('verdict'),
+    h('h1', { class: now.tone }, dot(), isolated(now.headline)),
+    h('p', {}, now.tone === 'good' ? allIsWell(now) : dotted(...now.notes.map((note) => isolated(note)))));
+  update(byId('about'), dotted(['Seen from ', isolated(now.node)], now.epoch && `epoch ${now.epoch}`, `azimuth ${now.version}`));
+  showMap(now);
+  offerSwitchover(now);
+}
+
+function showEvents() {
+  const { events, allEvents, clockShift } = state;
+  update(byId('events'), (allEvents ? events : events.slice(0, EVENTS_AT_FIRST)).map((event) =>
+    h('li', { class: event.tone },
+      h('time', { datetime: new Date(event.at + clockShift).toISOString() }, clock(event.at + clockShift)),
+      dot(),
+      h('p', {}, isolated(event.title, { class: 'title' }), ' ', isolated(event.detail, { class: 'detail' })))));
+  const button = byId('all-events');
+  button.hidden = events.length <= EVENTS_AT_FIRST;
+  button.setAttribute('aria-expanded', allEvents);
+  update(button, allEvents ? 'Show fewer' : `Show all ${events.length}`);
+}
+
+// An old picture must never pass for the present.
+function showFreshness() {
+  const stale = Date.now() - state.heardAt > STALE_AFTER_MS;
+  const advice = state.lockedOut ? 'It wants a password: reload the page.' : 'Trying again.';
+  document.body.classList.toggle('stale', stale);
+  update(byId('offline'), stale && h('p', { class: 'banner' },
+    h('b', {}, 'Out of date. '), 'No answer from ', isolated(state.now.node), ` since ${clock(state.heardAt)}. ${advice}`));
+}
+
+async function refresh() {
+  showPresent(await getJson('live/now'));
+  showFreshness();
+  for (const part of ['history', 'events']) {
+    const revision = state.now.revisions[part];
+    if (revision === state.revisions[part]) continue;
+    state[part] = await getJson(`live/${part}`);
+    state.revisions[part] = revision;
+  }
+  showCharts(state);
+  showEvents();
+}
+
+async function keepRefreshing() {
+  while (!state.lockedOut) {
+    if (document.hidden) {
+      await new Promise((resolve) => document.addEventListener('visibilitychange', resolve, { once: true }));
+    }
+    try {
+      await refresh();
+    } catch (error) {
+      state.lockedOut = error.status === 401; // asking again would reopen the browser's login prompt
+      console.warn(error);
+    }
+    await sleep(POLL_MS);
+  }
+}
+
+byId('all-events').addEventListener('click', () => {
+  state.allEvents = !state.allEvents;
+  showEvents();
+});
+showPresent(JSON.parse(byId('first').textContent));
+setInterval(() => document.hidden || showFreshness(), POLL_MS);
+keepRefreshing();

@@ -1,0 +1,127 @@
+// The picture: zones as areas, a card for each node, and the streams between them.
+import { READ_PLACES, byId, bytes, count, dot, dotted, duration, h, isolated, sum, update } from './common.js';
+
+// In pixels. They fit the gaps in style.css.
+const PORT = 24; // from a card's left edge to where streams meet it
+const LANE = 16; // above a row of zones
+const GUTTER = 9; // left of a zone's cards, and of the whole map
+const BEND = 9;
+
+let cards = [];
+
+function traffic(load) {
+  const reads = sum(READ_PLACES.map((place) => load[place.figure]));
+  const shares = READ_PLACES
+    .map((place) => ({ ...place, percent: Math.round((100 * load[place.figure]) / reads) }))
+    .filter((share) => share.percent > 0);
+  const figure = (label, value) => h('div', {}, h('dt', {}, label), h('dd', {}, value));
+  const places = shares.map((share) => `${share.percent}% ${share.where}`).join(', ');
+  const otherwise = load.clients + load.writes > 0 ? 'No reads' : 'No clients connect to this node';
+  return [
+    h('dl', {},
+      figure('clients', count(load.clients)),
+      figure('writes/s', count(load.writes)),
+      figure('reads/s', count(reads)),
+      figure('p99', duration(Math.max(load.read_p99_us, load.write_p99_us)))),
+    h('div', { class: 'shares' }, shares.map((share) => h('span', { class: share.color, style: `flex: ${share.percent}` }))),
+    h('p', { class: 'facts' }, places ? `Reads answered ${places}` : otherwise),
+  ];
+}
+
+// The caption of the stream that ends at this card.
+function inlet(card) {
+  const parts = dotted(
+    card.source && ['from ', isolated(card.source)],
+    'lag_bytes' in card && h('b', {}, card.lag_bytes ? `lag ${bytes(card.lag_bytes)}` : 'no lag', card.lag_ms && `, ${duration(card.lag_ms * 1000)}`),
+    card.stream_bytes_per_s && `${bytes(card.stream_bytes_per_s)}/s`,
+    card.compression && h('span', { title: 'Compression between the zones' }, `zstd ${card.compression}×`));
+  return h('p', { class: 'inlet' }, parts.length > 0 && h('span', {}, parts));
+}
+
+function node(card, self) {
+  return h('li', { class: `${card.tone} ${card.role}`, 'data-node': card.id },
+    inlet(card),
+    h('div', { class: 'card panel' },
+      h('div', { class: 'row' },
+        h('h4', {}, isolated(card.id)),
+        h('span', { class: 'role' }, card.role),
+        h('span', { class: 'state' }, dot(), card.state)),
+      h('p', { class: 'facts' }, dotted(
+        card.id === self && 'This node',
+        card.server && isolated(card.server),
+        card.load && `proxy CPU ${Math.round(card.cpu_percent)}%`)),
+      card.load && traffic(card.load),
+      card.note && h('p', { class: 'note' }, isolated(card.note))));
+}
+
+function zone(members, self) {
+  const [first] = members;
+  const regions = new Set(cards.map((card) => card.region).filter(Boolean));
+  const unnamed = first.role === 'proxy' ? 'Proxy' : 'Redis';
+  return h('div', { class: 'zone' },
+    h('h3', { class: 'row' }, isolated(first.zone || unnamed), regions.size > 1 && isolated(first.region)),
+    h('ul', {}, members.map((card) => node(card, self))));
+}
+
+// The corners on the way from the top of a card to the lane above its zone.
+function wayOut({ x, top, lane, isFirst }) {
+  if (isFirst) return [[x, top], [x, lane]];
+  const gutter = x - PORT - GUTTER;
+  return [[x, top], [x, top - PORT], [gutter, top - PORT], [gutter, lane]];
+}
+
+function route(from, to) {
+  if (from.item.nextSibling === to.item) return [[from.x, from.bottom], [to.x, to.top]];
+  const wayIn = wayOut(to).reverse();
+  if (from.item.parentNode === to.item.parentNode && !to.isFirst) {
+    const [edge, y] = [from.x - PORT, from.top + PORT];
+    return [[edge, y], [edge - GUTTER, y], ...wayIn.slice(1)];
+  }
+  const betweenRows = from.lane === to.lane ? [] : [[-GUTTER, from.lane], [-GUTTER, to.lane]];
+  return [...wayOut(from), ...betweenRows, ...wayIn];
+}
+
+function arrow(corners) {
+  const toward = ([x, y], [otherX, otherY]) => [x + BEND * Math.sign(otherX - x), y + BEND * Math.sign(otherY - y)];
+  const bends = corners.slice(1, -1).map((corner, i) =>
+    `L${toward(corner, corners[i])}Q${corner} ${toward(corner, corners[i + 2])}`);
+  const [x, y] = corners.at(-1);
+  return `M${corners[0]}${bends.join('')}L${x},${y - 3}m-4,-5l4,5l4,-5`;
+}
+
+function drawStreams() {
+  const origin = byId('zones').getBoundingClientRect();
+  const places = new Map([...byId('zones').querySelectorAll('li')].map((item) => {
+    const box = item.querySelector('.card').getBoundingClientRect();
+    return [item.dataset.node, {
+      item,
+      isFirst: !item.previousSibling,
+      x: Math.round(box.left - origin.left) + PORT,
+      top: Math.round(box.top - origin.top),
+      bottom: Math.round(box.bottom - origin.top),
+      lane: Math.round(item.closest('.zone').getBoundingClientRect().top - origin.top) - LANE,
+    }];
+  }));
+  // Healthy streams go on top, so a shared stretch does not take the color of one slow replica.
+  const ordered = [...cards].sort((a, b) => (a.tone === 'good') - (b.tone === 'good'));
+  update(byId('streams'), ordered.map((card) => {
+    const [from, to] = [card.source ?? card.id, card.target ?? card.id].map((id) => places.get(id));
+    if (!from || !to || from === to) return null;
+    const corners = route(from, to);
+    const [cx, cy] = corners[0];
+    return [h('path', { class: card.tone, d: arrow(corners) }), h('circle', { cx, cy, r: 3.5 })];
+  }));
+}
+
+export function showMap(now) {
+  cards = now.cards;
+  const zones = new Map();
+  for (const card of cards) {
+    const key = card.zone ? `${card.region}/${card.zone}` : card.role === 'proxy';
+    zones.set(key, [...(zones.get(key) ?? []), card]);
+  }
+  update(byId('zones'), [...zones.values()].map((members) => zone(members, now.node)));
+  drawStreams();
+}
+
+new ResizeObserver(drawStreams).observe(byId('zones'));

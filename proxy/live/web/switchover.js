@@ -1,0 +1,51 @@
+// The switchover button and its dialog.
+import { byId, getJson, h, isolated, request, sleep, update } from './common.js';
+
+const PATIENCE_MS = 20_000;
+
+let candidates = [];
+
+export function offerSwitchover(now) {
+  candidates = now.cards.filter((card) => card.may_lead);
+  byId('switch').hidden = !now.can_switch;
+}
+
+function tell(tone, text) {
+  byId('outcome').className = tone;
+  update(byId('outcome'), isolated(text));
+}
+
+// Returns the new primary. The POST only numbers the request; /status says how it ends.
+async function switchOver(to) {
+  const asked = await request(`switchover?to=${encodeURIComponent(to)}`, { method: 'POST', headers: { 'X-Azimuth-Page': '1' } });
+  const [number] = (await asked.text()).match(/\d+/);
+  for (const deadline = Date.now() + PATIENCE_MS; Date.now() < deadline; await sleep(100)) {
+    const status = await getJson('status');
+    const outcome = status.cluster.wishes[number] ?? 'The node has restarted.';
+    if (outcome === 'done') return status.primary;
+    if (outcome !== 'under way') throw new Error(outcome);
+  }
+  throw new Error('It has not finished yet. The events show how it goes on.');
+}
+
+// The choices stay as they are while the dialog is open, so that none changes under the pointer.
+byId('switch').addEventListener('click', () => {
+  byId('successor').replaceChildren(
+    h('option', { value: '' }, 'The most up-to-date replica'),
+    ...candidates.map((card) => h('option', { value: card.id }, `${card.id} in ${card.zone}`)));
+  tell('', candidates.length > 0 ? '' : 'No replica is in sync right now.');
+  byId('confirm').disabled = false;
+  byId('switchover').showModal();
+});
+
+byId('confirm').addEventListener('click', async () => {
+  byId('confirm').disabled = true;
+  byId('successor').focus();
+  tell('', 'Switching over…');
+  try {
+    tell('good', `${await switchOver(byId('successor').value)} is the primary now.`);
+  } catch (error) {
+    tell('bad', error.message);
+    byId('confirm').disabled = false;
+  }
+});

@@ -1,0 +1,212 @@
+"""The status page in Chromium. `--screenshots DIR` keeps pictures of it, light and dark."""
+import atexit
+import contextlib
+import functools
+import os
+import sys
+import urllib.parse
+
+import browser
+import harness
+from followed import Follower, ask, group
+from harness import needs, only_azimuth
+from live import PASSWORD, Traffic, cluster_in, document
+from node import Node
+
+HOSTILE = '</script><img src=x onerror="document.title=1"> \'&amp; שלום \u202e'
+
+
+@functools.cache
+def chromium():
+    page = browser.Browser()
+    atexit.register(page.close)
+    return page
+
+
+@contextlib.contextmanager
+def page_at(port, login=""):
+    page = chromium()
+    page.faults.clear()
+    page.open(f"http://{login}127.0.0.1:{port}/")
+    try:
+        page.wait_text("#charts", "Writes")
+        yield page
+        assert not page.faults, page.faults
+    finally:
+        page.open("about:blank")
+
+
+def set_hidden(page, hidden):
+    page.value(f"Object.defineProperty(document, 'hidden', {{value: {int(hidden)}, configurable: true}});"
+               "document.dispatchEvent(new Event('visibilitychange'))")
+
+
+def photograph(stage, page, name):
+    if not stage.options.screenshots:
+        return
+    os.makedirs(stage.options.screenshots, exist_ok=True)
+    set_hidden(page, True)  # it stands still, so both pictures show the same moment
+    for scheme in ("dark", "light"):
+        page.prefer(scheme)
+        page.screenshot(os.path.join(stage.options.screenshots, f"{name}-{scheme}.png"))
+    set_hidden(page, False)
+
+
+def card(node):
+    return f'[data-node="{node.id}"]'
+
+
+def assert_fits_a_phone(stage, page, name):
+    page.resize(360, 740)
+    page.wait(lambda: page.value("document.documentElement.scrollWidth") <= 360, "nothing is wider than the screen")
+    photograph(stage, page, name)
+    page.resize(1200, 800)
+
+
+@only_azimuth
+@needs((6, 2))
+def a_replica_shows_the_cluster_lag_and_a_failover(stage):
+    with cluster_in(stage, "abc", text="lease_ms = 3000") as cluster:
+        primary = cluster.wait_whole()
+        viewer, slow = [node for node in cluster.nodes if node is not primary]
+        with Traffic(cluster.nodes), page_at(viewer.admin_port) as page:
+            page.value("window.sameLoad = true")
+            if stage.options.screenshots:
+                harness.wait_until(lambda: len(document(viewer, "history")["writes"]) >= 14, 120, "full charts")
+                page.value("document.querySelector('#spans button').click()")
+            page.wait_text("h1.good", f"{primary.id} is the primary")
+            page.wait_text(card(slow), "% here")
+            page.wait_text(card(slow), "zstd")
+            page.wait_text(card(primary), "100% at the primary")
+            page.wait(lambda: (page.count(".zone"), page.count("#streams path")) == (3, 2), "three zones, two streams")
+            assert page.count("#switch[hidden]") == 1
+            photograph(stage, page, "quiet")
+
+            with slow.redis.connect() as redis:
+                redis.cmd("CLIENT", "PAUSE", 120_000, "WRITE")
+                cluster.write(primary, "large", "x" * 200_000)
+                page.wait_text("#verdict", f"{slow.id} is lagging")
+                page.wait_text("#events", "Writes are slowed")
+                photograph(stage, page, "lagging")
+                redis.cmd("CLIENT", "UNPAUSE")
+            page.wait_text("#verdict", "2 replicas in sync")
+
+            primary.kill(redis=True)
+            page.wait_text(card(primary) + ".bad", "down")
+            photograph(stage, page, "failover")
+            successor = cluster.wait_primary(but=primary)
+            page.wait_text("h1.warning", f"{successor.id} is the primary")
+            page.wait_text("#events", f"{successor.id} became the primary")
+            page.wait_text("#events", f"{primary.id} has not renewed its lease")
+            photograph(stage, page, "after-failover")
+
+            viewer.kill()
+            page.wait_text(".stale #offline", "Out of date")
+            photograph(stage, page, "out-of-date")
+            viewer.start()
+            page.wait(lambda: page.count(".stale, #offline *") == 0, "up to date again")
+            assert page.value("window.sameLoad")
+
+
+@only_azimuth
+def a_sidecar_with_a_password_switches_over_by_keyboard(stage):
+    with cluster_in(stage, "abbc", witnesses=1, text="lease_ms = 3000") as cluster:
+        cluster.lead_by("a1")
+        others = list(cluster.nodes)
+        sidecar = cluster.add("s1", member=False)
+        sidecar.region, sidecar.zone, sidecar.admin_text = "eu-west-1", "eu-west-1a", f'password = "{PASSWORD}"'
+        sidecar.start()
+        with Traffic([sidecar]), page_at(sidecar.admin_port, f"me:{urllib.parse.quote(PASSWORD)}@") as page:
+            page.wait_text(card(sidecar), "Reads answered")
+            page.wait_text('[data-node="w1"]', "voting")
+            page.wait_text("#verdict", "2 replicas in sync")
+            photograph(stage, page, "sidecar")
+            assert_fits_a_phone(stage, page, "phone")
+
+            def switched():  # a busy machine may make a replica unfit for a moment
+                page.press("Escape")
+                page.tab_to("#switch")
+                page.press("Enter", "End")
+                chosen = page.value("document.getElementById('successor').value")
+                page.tab_to("#confirm")
+                page.press("Enter")
+                page.wait(lambda: page.count("#outcome.good, #outcome.bad"), "an outcome")
+                return page.count("#outcome.good") and chosen
+            chosen = page.wait(switched, "a switchover")
+            photograph(stage, page, "switchover")
+            assert cluster.wait_primary(among=others).id == chosen
+            page.wait_text("h1", f"{chosen} is the primary")
+
+
+@only_azimuth
+def a_single_redis_is_shown_to_everybody_and_after_a_sleep(stage):
+    redis = stage.redis()
+    node = Node(stage, redis)
+    with Traffic([node]), page_at(node.admin_port()) as page:
+        page.wait_text("h1.good", "Redis is up")
+        page.wait_text("#zones", "100% at the primary")
+        photograph(stage, page, "single")
+        loaded = page.value("performance.getEntries()"
+                            ".filter(each => each.initiatorType && each.initiatorType != 'fetch')"
+                            ".map(each => [new URL(each.name).port, each.decodedBodySize])")
+        assert {port for port, _ in loaded} == {str(node.admin_port())}, loaded
+        assert sum(size for _, size in loaded) < 100_000, loaded
+
+        colors = set()
+        for scheme in ("dark", "light"):
+            page.prefer(scheme)
+            colors.add(page.value("getComputedStyle(document.body).backgroundColor"))
+        assert len(colors) == 2
+        spoken = [(each["role"]["value"], each.get("name", {}).get("value"))
+                  for each in page.call("Accessibility.getFullAXTree")["nodes"] if not each["ignored"]]
+        assert ("heading", redis.endpoint) in spoken and ("slider", "Writes over time") in spoken, spoken
+        assert all(name for role, name in spoken if role in ("button", "link", "slider", "image", "region")), spoken
+        page.tab_to(".plot")
+        page.press("ArrowLeft")
+        page.wait(lambda: " at " in page.value("document.activeElement.ariaValueText"), "a past value")
+
+        set_hidden(page, True)
+        redis.kill()
+        page.value("{ const real = Date.now; Date.now = () => real() + 86_400_000; }")
+        set_hidden(page, False)
+        page.wait_text("body:not(.stale) h1.bad", "Redis is down")
+        page.wait_text("#events", "n1 lost Redis")
+        age_ms = "Date.now() - Date.parse(document.querySelector('time').dateTime)"
+        page.wait(lambda: abs(page.value(age_ms)) < 3_600_000, "times by the browser's clock")
+    node.stop()
+
+
+@only_azimuth
+def a_followed_group_is_shown_through_its_failover(stage):
+    first, second = group(stage, 2)
+    node = Follower(stage, nodes=[first], near=[second])
+    with Traffic([node]), page_at(node.admin_port()) as page:
+        page.wait_text("h1.good", f"{first.endpoint} is the primary")
+        page.wait_text(f'[data-node="{second.endpoint}"]', f"from {first.endpoint}")
+        page.wait_text('[data-node="n1"]', "Reads answered")
+        assert page.count(".zone") == 2
+        photograph(stage, page, "following")
+        first.kill()
+        page.wait_text(f'[data-node="{first.endpoint}"].bad', "down")
+        assert ask(second, "REPLICAOF", "NO", "ONE") == "OK"
+        for place in ("h1", "#events"):
+            page.wait_text(place, f"{second.endpoint} is the primary")
+
+
+@only_azimuth
+def what_users_chose_stays_text(stage):
+    node = Node(stage, stage.redis(), extra=("--redis", f"unix:/nonexistent/{HOSTILE}"))
+    with page_at(node.admin_port()) as page:
+        for place in ("#verdict", "h4"):
+            page.wait_text(place, HOSTILE[:-1])
+        assert page.count("img") == 1 and page.value("document.title") == "n1 · azimuth"
+        assert "\u202e" not in page.text("main")
+        assert_fits_a_phone(stage, page, "odd-names")
+    node.stop()
+
+
+if __name__ == "__main__":
+    if not browser.program():
+        print("skipped: Chromium is not installed")
+        sys.exit(harness.SKIP)
+    harness.run(__doc__, lambda parser: parser.add_argument("--screenshots", metavar="DIR"))

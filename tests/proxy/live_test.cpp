@@ -1,0 +1,203 @@
+#include <algorithm>
+#include <catch2/catch.hpp>
+#include <deque>
+#include <random>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "proxy/live/collector.h"
+#include "proxy/live/documents.h"
+#include "proxy/live/screen.h"
+
+namespace azimuth::live {
+namespace {
+
+constexpr Instant kMorning{1'700'000'000'000};
+
+NodeRecord record_named(const std::string& id, bool member = true) {
+  NodeRecord record;
+  record.id = record.address = id;
+  record.boot = 1;
+  record.member = record.wants_vote = member;
+  return record;
+}
+
+Event event_named(const std::string& name, const std::string& title, Instant at = kMorning) {
+  return {0, at, Tone::kPlain, name, title, ""};
+}
+
+// A viewer with 10 writes a second and another member with 100, whose clock is ahead by `skew`.
+struct TwoNodes {
+  Instant now = kMorning;
+  Duration skew;
+  NodeRecord other_record = record_named("other");
+  std::vector<const NodeRecord*> roster = {&other_record};
+  std::deque<std::pair<std::string, std::string>> datagrams;
+  Collector::Send send = [this](std::string_view to, std::string_view message) {
+    datagrams.emplace_back(to, message);
+  };
+  Collector viewer{1, send}, other{1, send};
+  Reading at_viewer, at_other;
+
+  void pass_second() {
+    now = now + seconds(1);
+    at_viewer.at = now;
+    at_other.at = now + skew;
+    at_viewer.writes[5] += 10;
+    at_other.writes[10] += 100;
+    viewer.record({}, at_viewer);
+    other.record({}, at_other);
+  }
+
+  // Delivers each datagram as many times as `copies` says.
+  template <class Copies>
+  void exchange(Copies copies) {
+    viewer.poll(now, roster, true);
+    for (; !datagrams.empty(); datagrams.pop_front()) {
+      const auto [to, message] = datagrams.front();
+      for (auto left = copies(); left > 0; --left) {
+        if (to == "other") other.on_message(now + skew, "viewer", "viewer", message);
+        if (to == "viewer") viewer.on_message(now, "other", "other", message);
+      }
+    }
+  }
+};
+
+NodeReport report_of_two() {
+  NodeReport node;
+  node.id = "viewer";
+  node.ready = true;
+  node.primary = "other";
+  node.cluster = ClusterReport{};
+  node.members = {{"other", "a", "r", "primary", true, true, {1, 900}},
+                  {"viewer", "b", "r", "replica", true, true, {1, 100}, 800}};
+  return node;
+}
+
+TEST_CASE("an hour of another node counts once, whatever its clock and the network do") {
+  TwoNodes two;
+  two.skew = milliseconds(GENERATE(0, 2500, -86'400'123));
+  std::mt19937 random(7);
+  for (int second = 0; second < 4000; ++second) two.pass_second();
+  const Instant elected = two.now;
+  two.other.note(event_named("leads", "other became the primary", elected + two.skew));
+  for (int second = 0; second < 200; ++second) {
+    two.pass_second();
+    two.exchange([&] { return second < 190 ? random() % 3 : 1; });
+  }
+  const int64_t last = two.viewer.settled_slot(two.now) - 1;
+  for (int64_t slot = last - 700; slot <= last; ++slot) {
+    const Load& load = two.viewer.history().at(slot);
+    REQUIRE(load.writes == 110);
+    REQUIRE(load.write_p99_us == Approx(1019).margin(1));
+  }
+  CHECK(two.viewer.history().size() <= kSlotsKept + 2);
+  REQUIRE(two.viewer.timeline().events().size() == 1);
+  CHECK(two.viewer.timeline().events()[0].at == elected);
+}
+
+TEST_CASE("the journal of a restarted node is read from its beginning") {
+  TwoNodes two;
+  for (uint64_t boot = 1; boot <= 2; ++boot) {
+    two.other_record.boot = boot;
+    two.other = Collector(boot, two.send);
+    two.other.note(event_named("started", "other started"));
+    two.exchange([] { return 1; });
+    CHECK(two.viewer.timeline().events().size() == boot);
+  }
+}
+
+TEST_CASE("a node that never answers is rarely asked, and is shown without figures") {
+  TwoNodes two;
+  for (int second = 0; second < 600; ++second) {
+    two.viewer.poll(two.now + seconds(second), two.roster, false);
+  }
+  CHECK(two.datagrams.size() < 15);
+  const Picture picture = picture_of(two.now, report_of_two(), two.roster, two.viewer);
+  CHECK(picture.tone == Tone::kGood);
+  CHECK_FALSE(picture.cards.at(0).load);
+  CHECK(picture.cards.at(1).lag.value().bytes == 800);
+}
+
+TEST_CASE("sidecars are asked only for a viewer, and thousands of them are one card") {
+  TwoNodes two;
+  std::deque<NodeRecord> sidecars;
+  for (int i = 0; i < 2000; ++i) {
+    two.roster.push_back(&sidecars.emplace_back(record_named("s" + std::to_string(i), false)));
+  }
+  two.viewer.poll(two.now, two.roster, false);
+  CHECK(two.datagrams.size() == 1);
+  two.viewer.poll(two.now, two.roster, true);
+  CHECK(two.datagrams.size() == 2 + kQueriesMax);
+  const Picture picture = picture_of(two.now, report_of_two(), two.roster, two.viewer);
+  REQUIRE(picture.cards.size() == 3);
+  CHECK(picture.cards[2].note == "Figures from 0 of 2000");
+}
+
+TEST_CASE("the largest journal fits a datagram, and a cut one is refused") {
+  const std::string text(1000, 'x');
+  NodeReport node;
+  node.redis = RedisFacts{};
+  node.redis->reason = node.redis->version = text;
+  for (uint64_t lag = 1; lag <= kMembersMax; ++lag) {
+    node.members.push_back({text, "", "", "replica", true, true, {1, 1}, lag});
+  }
+  Journal journal;
+  journal.observe(node);
+  for (const char* name : {"a", "b"}) {
+    journal.timeline().add({0, kMorning, Tone::kBad, text, name + text, text});
+  }
+  const std::string bytes = encode_excerpt({UINT64_MAX, kMorning, {}}, kMorning, journal);
+  CHECK(bytes.size() <= kMessageBytesMax);
+  const Excerpt excerpt = decode_excerpt(bytes).value();
+  CHECK(excerpt.events.size() == 1);
+  CHECK(excerpt.more);
+  CHECK(excerpt.vitals.lags.at(0).bytes == kMembersMax);
+  CHECK(decode_excerpt(bytes + "\x63\x03new"));  // a record of a later release
+  CHECK_FALSE(decode_excerpt(bytes.substr(0, bytes.size() - 10)));
+  CHECK_FALSE(decode_query(bytes));
+}
+
+TEST_CASE("the timeline lists a death once, and keeps it through a flood") {
+  Timeline timeline;
+  CHECK(timeline.add(event_named("node_dead", "a1 stopped answering")));
+  CHECK_FALSE(
+      timeline.add(event_named("node_dead", "a1 stopped answering", kMorning + seconds(1))));
+  for (int i = 0; i < 300; ++i) {
+    timeline.add(event_named("client_cut", "b1 reports client_cut", kMorning + seconds(100L * i)));
+  }
+  CHECK(timeline.events().size() == kEventsKept);
+  CHECK(timeline.events().front().name == "node_dead");
+}
+
+TEST_CASE("events show neither a line of the settings nor a user") {
+  const auto detail = [](const char* name, const char* key) {
+    return word_event({kMorning, LogLevel::kWarn, name, {{key, "secret"}}}, "a1").value().detail;
+  };
+  CHECK(detail("reload_error", "reason") == "see its log");
+  CHECK(detail("role_denied", "user").empty());
+  CHECK(detail("accept_failed", "reason") == "secret");
+}
+
+TEST_CASE("a frame of top fits any screen, and a node's text cannot control it") {
+  TwoNodes two;
+  for (int second = 0; second < 100; ++second) two.pass_second();
+  NodeReport node = report_of_two();
+  node.why = node.members[0].zone = "\033[2J\xc2\x9b\n\xff שלום";
+  two.viewer.note(event_named("odd", node.why));
+  const Snapshot snapshot = {
+      now_json(two.now, node, picture_of(two.now, node, two.roster, two.viewer), {}, false),
+      history_json(two.viewer.history(), slot_of(two.now)), events_json(two.viewer.timeline())};
+  const size_t size = GENERATE(1, 5, 40, 80, 300);
+  const std::vector<std::string> lines = draw(snapshot, {size, size}).value();
+  CHECK(lines.size() <= size);
+  for (const std::string& line : lines) {
+    CHECK(line.size() <= size);
+    CHECK(std::all_of(line.begin(), line.end(), [](char c) { return c >= ' ' && c <= '~'; }));
+  }
+  CHECK_FALSE(draw({"{}", "[]", "<html>"}, {}));
+}
+
+}  // namespace
+}  // namespace azimuth::live
