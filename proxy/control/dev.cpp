@@ -11,6 +11,7 @@
 #include <string>
 #include <vector>
 
+#include "proxy/control/dev_primary.h"
 #include "proxy/control/dev_process.h"
 #include "proxy/control/dev_zone.h"
 
@@ -19,6 +20,7 @@ namespace azimuth {
 namespace {
 
 constexpr uint64_t kTurnMs = 20;
+constexpr uint64_t kQuietTurnMs = 250;  // in a cluster in which nothing has died
 constexpr uint64_t kStartMsMax = 30'000;
 constexpr uint64_t kStopMsMax = 15'000;  // more than azimuth's own drain takes by default
 constexpr uint64_t kAgainMs = 1500;      // between a death in a cluster and the next start
@@ -125,11 +127,10 @@ class Dev {
   void start_azimuth(DevZone& zone) {
     zone.azimuth_again_ms = 0;
     zone.azimuth_processes.push_back(std::make_unique<DevProcess>());
-    const Outcome started =
-        zone.azimuth()->start(&loop_, azimuth_command(zone, is_cluster()), SIGKILL,
-                              [this, &zone](int64_t exit_code, int number) {
-                                on_azimuth_ended(zone, exit_code, number);
-                              });
+    const Outcome started = zone.azimuth()->start(
+        &loop_, azimuth_command(zone, is_cluster()), SIGKILL,
+        [this, &zone](int64_t exit_code, int number) { on_azimuth_ended(zone, exit_code, number); },
+        options_.verbose ? "" : zone.azimuth_log_file());
     if (!started.ok()) fail(started.error().message);
   }
 
@@ -146,15 +147,20 @@ class Dev {
         }
         return;
       case Phase::kStartAzimuth:
-        if (late) return fail("azimuth did not answer in time");
+        if (late) {
+          for (const auto& zone : zones_) print_azimuth_log_end(*zone);
+          return fail("azimuth did not answer in time");
+        }
         if (!all([this](const DevZone& zone) { return azimuth_answers(zone, is_cluster()); }) ||
             (is_cluster() && !is_whole(zones_))) {
           return;
         }
+        if (is_cluster() && primary_.look(zones_).empty()) return;
         phase_ = Phase::kRunning;
-        uv_timer_stop(&timer_);
-        return print_endpoints();
+        if (!is_cluster()) uv_timer_stop(&timer_);
+        return print_welcome();
       case Phase::kRunning:
+        tell_of_primary();
         return start_again();
       case Phase::kStopAzimuth:
         for (const auto& zone : zones_) {
@@ -200,11 +206,12 @@ class Dev {
         if (is_cluster() && !write_cluster(zones_, directory_).ok()) return fail(what);
         return start_redis(zone);
       }
-      if (exit_code != kExitNoProgram) print_log_end(zone);
+      if (exit_code != kExitNoProgram) print_log_end(zone.log_file(), "redis-server");
       return fail(what);
     }
     if (phase_ == Phase::kStartAzimuth) return fail(what);
     if (is_cluster()) {
+      primary_.on_death(zone);
       return on_death_in_cluster(what, zone.redis_processes.size(), zone.redis_again_ms);
     }
     on_death(what, "; start it again: redis-server --port " + std::to_string(zone.redis_port));
@@ -213,8 +220,10 @@ class Dev {
   void on_azimuth_ended(DevZone& zone, int64_t exit_code, int number) {
     if (stopping()) return;
     const std::string what = "azimuth of " + zone.name + " " + how_it_ended(exit_code, number);
+    if (exit_code != 0 || (number != 0 && number != SIGKILL)) print_azimuth_log_end(zone);
     if (starting()) return fail(what);
     if (is_cluster()) {
+      primary_.on_death(zone);
       return on_death_in_cluster(what, zone.azimuth_processes.size(), zone.azimuth_again_ms);
     }
     on_death(what, "");
@@ -235,9 +244,15 @@ class Dev {
     turn_from_now_on();
   }
 
+  void tell_of_primary() {
+    const std::string news = primary_.look(zones_);
+    if (news.empty()) return;
+    say(news + " (its Redis is process " + std::to_string(primary_.zone()->redis()->pid()) + ")");
+  }
+
   void start_again() {
     const uint64_t now_ms = uv_now(&loop_);
-    bool waiting = false;
+    bool waiting = primary_.awaits_successor();
     for (const auto& zone : zones_) {
       if (zone->redis_again_ms != 0 && zone->redis_again_ms <= now_ms) {
         start_redis(*zone);
@@ -251,7 +266,7 @@ class Dev {
       }
       waiting = waiting || zone->redis_again_ms != 0 || zone->azimuth_again_ms != 0;
     }
-    if (!waiting && phase_ == Phase::kRunning) uv_timer_stop(&timer_);
+    if (!waiting && phase_ == Phase::kRunning) uv_timer_set_repeat(&timer_, kQuietTurnMs);
   }
 
   void turn_from_now_on() {
@@ -293,18 +308,22 @@ class Dev {
     return !all([](const DevZone& zone) { return !zone.redis_runs(); });
   }
 
-  void print_log_end(const DevZone& zone) {
-    std::ifstream file(zone.log_file());
+  void print_azimuth_log_end(const DevZone& zone) {
+    if (!options_.verbose) print_log_end(zone.azimuth_log_file(), zone.name);
+  }
+
+  void print_log_end(const std::string& path, const std::string& whose) {
+    std::ifstream file(path);
     std::vector<std::string> lines;
     for (std::string line; std::getline(file, line);) {
       lines.push_back(line);
       if (lines.size() > 10) lines.erase(lines.begin());
     }
     for (const std::string& line : lines)
-      std::fprintf(stderr, "  redis-server: %s\n", line.c_str());
+      std::fprintf(stderr, "  %s: %s\n", whose.c_str(), line.c_str());
   }
 
-  void print_endpoints() {
+  void print_zones() {
     for (const auto& zone : zones_) {
       std::printf("%s\n", zone->name.c_str());
       std::printf("  clients    127.0.0.1:%u\n", static_cast<unsigned>(zone->listen_port));
@@ -313,12 +332,20 @@ class Dev {
       if (is_cluster()) std::printf("  azimuth    process %d\n", zone->azimuth()->pid());
       std::printf("  its Redis  127.0.0.1:%u (redis-server, process %d)\n",
                   static_cast<unsigned>(zone->redis_port), zone->redis()->pid());
+      if (!options_.verbose) std::printf("  log        %s\n", zone->azimuth_log_file().c_str());
     }
+  }
+
+  void print_welcome() {
     const auto port = static_cast<unsigned>(options_.base_port);
     const auto admin = static_cast<unsigned>(zones_[0]->admin_port);
-    std::printf("\nTry it, in another terminal:\n  redis-cli -p %u SET greeting hello\n", port);
+    std::printf("Try it, in another terminal:\n  redis-cli -p %u SET greeting hello\n", port);
     std::printf("  azimuth status --addr 127.0.0.1:%u\n", admin);
-    if (is_cluster()) print_failover(port, admin);
+    std::printf("  azimuth top --addr 127.0.0.1:%u\n", admin);
+    if (is_cluster()) std::printf("  azimuth switchover --addr 127.0.0.1:%u\n", admin);
+    std::printf("Or watch it in a browser: http://127.0.0.1:%u/\n\n", admin);
+    if (is_cluster()) print_failover(port);
+    print_zones();
     std::printf("\nFor @upstash/redis, put these into .env:\n");
     std::printf("UPSTASH_REDIS_REST_URL=http://127.0.0.1:%u\nUPSTASH_REDIS_REST_TOKEN=%s\n",
                 static_cast<unsigned>(zones_[0]->rest_port), rest_token(*zones_[0]).c_str());
@@ -332,17 +359,15 @@ class Dev {
     std::fflush(stdout);
   }
 
-  void print_failover(unsigned port, unsigned admin) {
-    std::printf("  azimuth switchover --addr 127.0.0.1:%u\n", admin);
-    const DevZone* const primary = primary_of(zones_);
-    if (primary == nullptr) return;
-    std::printf("\n%s is the primary. Kill its Redis, or the whole node, and watch:\n",
+  void print_failover(unsigned port) {
+    const DevZone* const primary = primary_.zone();
+    std::printf("%s is the primary. Kill its Redis, or the whole node, and watch:\n",
                 primary->name.c_str());
     std::printf("  while sleep 0.1; do redis-cli -p %u INCR n; done\n",
                 port + (primary->listen_port == port ? 1U : 0U));
     std::printf("  kill -9 %d\n  kill -9 %d %d\n", primary->redis()->pid(), primary->redis()->pid(),
                 primary->azimuth()->pid());
-    std::printf("What was killed starts again after %s s, and joins as a replica.\n",
+    std::printf("What was killed starts again after %s s, and joins as a replica.\n\n",
                 std::to_string(kAgainMs / 1000.0).substr(0, 3).c_str());
   }
 
@@ -352,6 +377,7 @@ class Dev {
   uv_timer_t timer_{};
   std::array<uv_signal_t, kSignals.size()> signals_{};
   DevZones zones_;
+  DevPrimary primary_;
   Phase phase_ = Phase::kStartRedis;
   uint64_t deadline_ms_ = 0;
   int exit_code_ = 0;

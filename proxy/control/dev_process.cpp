@@ -89,7 +89,7 @@ void remove_directory(const std::string& path) {
 }  // namespace
 
 Outcome DevProcess::start(uv_loop_t* loop, const std::vector<std::string>& command,
-                          int at_parent_death, Ended ended) {
+                          int at_parent_death, Ended ended, const std::string& log_file) {
   // "azimuth dev-child PARENT SIGNAL PROGRAM ARGUMENTS..."
   std::vector<std::string> words = {"azimuth", std::string(kDevChildCommand),
                                     std::to_string(::getpid()), std::to_string(at_parent_death)};
@@ -99,11 +99,15 @@ Outcome DevProcess::start(uv_loop_t* loop, const std::vector<std::string>& comma
   for (std::string& word : words) arguments.push_back(word.data());
   arguments.push_back(nullptr);
 
+  const int log = log_file.empty()
+                      ? STDERR_FILENO
+                      : ::open(log_file.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
+  if (log < 0) return errno_error("cannot write " + log_file, errno);
   uv_stdio_container_t stdio[3] = {};
   stdio[0].flags = UV_IGNORE;
   stdio[1].flags = UV_IGNORE;
   stdio[2].flags = UV_INHERIT_FD;
-  stdio[2].data.fd = STDERR_FILENO;
+  stdio[2].data.fd = log;
   uv_process_options_t options{};
   options.file = kOwnProgram;
   options.args = arguments.data();
@@ -118,7 +122,9 @@ Outcome DevProcess::start(uv_loop_t* loop, const std::vector<std::string>& comma
   };
   ended_ = std::move(ended);
   handle_.data = this;
-  if (const int code = uv_spawn(loop, &handle_, &options); code != 0) {
+  const int code = uv_spawn(loop, &handle_, &options);
+  if (!log_file.empty()) ::close(log);
+  if (code != 0) {
     uv_close(reinterpret_cast<uv_handle_t*>(&handle_), nullptr);
     return errno_error("cannot start " + command[0], -code);
   }

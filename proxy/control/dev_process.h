@@ -23,9 +23,10 @@ class DevProcess {
  public:
   using Ended = std::function<void(int64_t exit_code, int signal)>;
 
-  // `at_parent_death` is the signal it gets when this process is gone.
+  // `at_parent_death` is the signal it gets when this process is gone. Its standard error is
+  // appended to `log_file`, or else is this process's.
   Outcome start(uv_loop_t* loop, const std::vector<std::string>& command, int at_parent_death,
-                Ended ended);
+                Ended ended, const std::string& log_file = "");
   bool running() const { return running_; }
   int pid() const { return pid_; }
   void signal(int number);

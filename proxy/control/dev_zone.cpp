@@ -109,6 +109,15 @@ std::string settings_text(const DevZone& zone, const std::string& seeds, size_t 
   return text;
 }
 
+// An empty object if its azimuth does not answer.
+nlohmann::json status_of_zone(const DevZone& zone) {
+  if (!zone.azimuth_runs()) return nlohmann::json::object();
+  const Endpoint admin = tcp_endpoint("127.0.0.1", zone.admin_port);
+  const auto reply = http_request(admin, "GET", "/status", kAskMsMax);
+  const auto status = nlohmann::json::parse(reply.ok() ? reply->body : "", nullptr, false);
+  return status.is_object() ? status : nlohmann::json::object();
+}
+
 }  // namespace
 
 unsigned zones_kept_in(const std::string& directory) {
@@ -224,25 +233,16 @@ bool add_rest_user(DevZone& zone) {
 std::string rest_token(const DevZone& zone) { return kRestUser + ":" + zone.rest_password; }
 
 bool is_whole(const DevZones& zones) {
-  const Endpoint admin = tcp_endpoint("127.0.0.1", zones.front()->admin_port);
-  const auto reply = http_request(admin, "GET", "/status", kAskMsMax);
-  if (!reply.ok()) return false;
-  const auto status = nlohmann::json::parse(reply->body, nullptr, false);
-  if (!status.is_object() || !status.contains("members")) return false;
+  const nlohmann::json status = status_of_zone(*zones.front());
+  if (!status.contains("members")) return false;
   size_t ready = 0;
   for (const auto& member : status["members"]) ready += member.value("ready", false);
   return ready == zones.size();
 }
 
-const DevZone* primary_of(const DevZones& zones) {
-  const Endpoint admin = tcp_endpoint("127.0.0.1", zones.front()->admin_port);
-  const auto reply = http_request(admin, "GET", "/status", kAskMsMax);
-  if (!reply.ok()) return nullptr;
-  for (const auto& zone : zones) {
-    const std::string wanted = "\"primary\":\"" + zone->name + "\"";
-    if (reply->body.find(wanted) != std::string::npos) return zone.get();
-  }
-  return nullptr;
+uint64_t epoch_led_by(const DevZone& zone) {
+  const nlohmann::json status = status_of_zone(zone);
+  return status.value("role", "") == "primary" ? status.value("epoch", uint64_t{0}) : 0;
 }
 
 }  // namespace azimuth

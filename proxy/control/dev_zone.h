@@ -37,6 +37,7 @@ struct DevZone {
     if (azimuth_runs()) azimuth()->signal(number);
   }
   std::string log_file() const { return directory + "/redis.log"; }
+  std::string azimuth_log_file() const { return directory + "/azimuth.log"; }
   std::string settings_file() const { return directory + "/azimuth.toml"; }
 
  private:
@@ -67,7 +68,7 @@ bool add_rest_user(DevZone& zone);
 std::string rest_token(const DevZone& zone);
 // All members are in sync, as the first zone says: any one may be killed without a loss.
 bool is_whole(const DevZones& zones);
-// Who the primary is, as this zone's azimuth says; null if it does not.
-const DevZone* primary_of(const DevZones& zones);
+// The epoch in which its azimuth says that it is the primary; 0 if it does not.
+uint64_t epoch_led_by(const DevZone& zone);
 
 }  // namespace azimuth

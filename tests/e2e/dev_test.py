@@ -114,6 +114,16 @@ def it_serves_and_ctrl_c_ends_all_of_it(stage):
 
 
 @only_azimuth
+def what_to_type_comes_first_and_logs_go_to_a_file(stage):
+    dev, verbose = Dev(stage), Dev(stage, "--verbose")
+    assert dev.output.splitlines()[1] == f"  redis-cli -p {dev.port} SET greeting hello", dev.output
+    with open(re.search(r"^  log +(.+)", dev.output, re.M)[1]) as log:
+        assert "event=admin_open" in log.read()
+    assert "event=" not in dev.log() and "event=admin_open" in verbose.log()
+    assert dev.end(signal.SIGTERM) == verbose.end(signal.SIGTERM) == 0
+
+
+@only_azimuth
 def killed_it_leaves_nothing_either(stage):
     dev = Dev(stage)
     with Client(("127.0.0.1", dev.port)) as client:
@@ -226,6 +236,7 @@ def three_zones_are_a_cluster_that_survives_kills(stage):
     wait_until(lambda: f"redis-server of zone-{first + 1} was ended by signal 9; it starts again" in dev.log(),
                what="told")
     wait_until(lambda: f"redis-server of zone-{first + 1} has started again" in dev.log(), what="started again")
+    wait_until(lambda: re.search(rf"zone-\d took over from zone-{first + 1} after \d+ ms", dev.log()), what="who took over")
     wait_until(lambda: all_ready(dev, second), 40, "rejoined")
     os.kill(azimuth[second], signal.SIGKILL)
     rest = [zone for zone in range(3) if zone != second]
