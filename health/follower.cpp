@@ -70,6 +70,7 @@ void Follower::on_trouble(const Endpoint& address, Contact contact, const std::s
 void Follower::decide(Instant now) {
   panel_.deliberate(long_vacant(now));
   renew_servers();
+  time_refusals(now);
   const FollowedServer* const chosen =
       panel_.seats().empty() ? choose_among_nodes(now) : choose_with_sentinels(now);
   if (chosen != nullptr) {
@@ -93,6 +94,17 @@ void Follower::renew_servers() {
   });
   for (const Endpoint& address : known) {
     if (find(address) == nullptr) servers_.push_back({.address = address});
+  }
+}
+
+// A server cannot change its role while a script keeps it busy. Behind any other refusal it can.
+void Follower::time_refusals(Instant now) {
+  for (FollowedServer& each : servers_) {
+    if (each.answers() || each.trouble.starts_with("BUSY")) {
+      each.refusing_since = kNever;
+    } else if (each.contact == Contact::kRefuses) {
+      each.refusing_since = earlier_of(each.refusing_since, now);
+    }
   }
 }
 
@@ -159,6 +171,12 @@ Member Follower::member_of(const FollowedServer& server) const {
         ours.kind == theirs.kind && ours.major == theirs.major && ours.minor == theirs.minor;
   }
   return member;
+}
+
+bool Follower::shows_new_primary(std::string_view info) const {
+  const std::string_view replid = info_value(info, "master_replid");
+  if (info_value(info, "role") != "master" || lineage_.knows(replid)) return false;
+  return is_replid(replid) || info_value(info, "run_id") != last_.run_id;
 }
 
 Topology Follower::topology() const {

@@ -27,7 +27,8 @@ struct FollowedServer {
   bool listed = false;    // in the settings, as opposed to discovered
   std::string zone = {};  // from the settings, or else from Valkey's INFO
   Contact contact = Contact::kUnasked;
-  std::string trouble = {};  // why it does not answer
+  std::string trouble = {};         // why it does not answer
+  Instant refusing_since = kNever;  // its first refusal since its last answer, other than -BUSY
 
   // As of its last answer:
   std::string reached = {};  // its numeric address
@@ -52,8 +53,8 @@ struct FollowedServer {
 
 class Follower {
  public:
-  // How long a doubt lasts: about a lone primary that no replica follows, and about Sentinels that
-  // do not confirm a promotion.
+  // How long a doubt lasts: about a primary that was replaced, that no replica follows or that
+  // refuses the poll, and about Sentinels that do not confirm a promotion.
   static constexpr Duration kPatience = seconds(10);
   // The longest that requests are held for a failover that Sentinel has begun.
   static constexpr Duration kFailoverHold = seconds(1);
@@ -79,6 +80,8 @@ class Follower {
   const FollowedServer* find(const Endpoint& address) const;
   // Null while there is none.
   const FollowedServer* primary() const { return vacant_since_ ? nullptr : find(last_.address); }
+  // Whether this reply to INFO comes from another primary, and not from one that was replaced.
+  bool shows_new_primary(std::string_view info) const;
   Topology topology() const;
   // How many copies a `quorum` write takes: one at each online replica, and at least one.
   unsigned quorum_replicas() const;
@@ -96,6 +99,7 @@ class Follower {
 
   // follower.cpp
   void renew_servers();
+  void time_refusals(Instant now);
   void adopt(const FollowedServer& server);
   std::vector<const FollowedServer*> distinct(const Test& test) const;
   const FollowedServer* only(const Test& test) const;
@@ -110,6 +114,7 @@ class Follower {
   bool continues(const FollowedServer& server) const;
   bool succeeds(const FollowedServer& server) const;
   bool is_superseded(const FollowedServer& server) const;
+  bool is_abandoned(const FollowedServer& server) const;
   bool has_replica(const FollowedServer& server) const;
   bool long_vacant(Instant now) const;
   std::string why_vacant() const;

@@ -8,6 +8,10 @@ bool forks_from(const FollowedServer& later, const FollowedServer& earlier) {
   return !later.state.replid2.empty() && later.state.replid2 == earlier.state.replid;
 }
 
+bool long_refusing(const FollowedServer& server, Instant now) {
+  return server.refusing_since != kNever && now - server.refusing_since >= Follower::kPatience;
+}
+
 std::string condition_of(const FollowedServer& server) {
   const std::string name = to_string(server.address);
   if (server.contact == Contact::kUnasked) return name + " has not answered yet";
@@ -56,15 +60,19 @@ const FollowedServer* Follower::choose_among_nodes(Instant now) const {
     return each.leads() && !is_superseded(each);
   };
   const FollowedServer* current = incumbent();
-  if (current != nullptr && is_superseded(*current)) current = nullptr;
+  if (current != nullptr && (is_superseded(*current) || long_refusing(*current, now))) {
+    current = nullptr;
+  }
   if (current == nullptr) {
     const FollowedServer* const promoted =
         only([&](const FollowedServer& each) { return eligible(each) && succeeds(each); });
     if (promoted != nullptr) return promoted;
   }
   // Where histories tell nothing, as after two failovers between two looks, the replicas do.
-  const FollowedServer* const followed =
-      only([&](const FollowedServer& each) { return eligible(each) && has_replica(each); });
+  const bool last_resort = current == nullptr && long_vacant(now);
+  const FollowedServer* const followed = only([&](const FollowedServer& each) {
+    return eligible(each) && has_replica(each) && (last_resort || !is_abandoned(each));
+  });
   if (current != nullptr) {
     const bool attended =
         has_replica(*current) || (current->answers() && !current->acknowledged.empty());
@@ -123,6 +131,13 @@ bool Follower::is_superseded(const FollowedServer& server) const {
   return any([&](const FollowedServer& each) {
     return (each.leads() || each.replicates(each.state.replid)) && forks_from(each, server);
   });
+}
+
+// A replaced primary may keep its other replicas, so only its successor shows a failback.
+bool Follower::is_abandoned(const FollowedServer& server) const {
+  const FollowedServer* const successor = find(last_.address);
+  return lineage_.is_past(server.state.replid) &&
+         (successor == nullptr || !successor->replicates(server.state.replid));
 }
 
 bool Follower::has_replica(const FollowedServer& server) const {

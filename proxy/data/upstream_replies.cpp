@@ -3,9 +3,22 @@
 #include "proxy/data/replies.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
+#include "session/replication_info.h"
 #include "session/role_reply.h"
 
 namespace azimuth {
+namespace {
+
+bool is_replicas_tag(const Entry& question, std::string_view answer) {
+  return question.injected && (question.topic == Topic::kTag || question.tags) &&
+         info_value(answer, "role") == "slave";
+}
+
+bool is_unrepeatable_request(const Entry& entry, uint64_t) {
+  return !entry.injected && !entry.repeatable;
+}
+
+}  // namespace
 
 // --- reading -----------------------------------------------------------------------------------
 
@@ -184,6 +197,7 @@ void Upstream::finish_reply() {
   const Entry entry = queue_.front();
   if (may_load_ && type != '-') note_served(entry);
   std::string request(plan.keeps_request ? queue_.copy_of_front() : std::string_view());
+  const bool astray = queue_.followed() && role_ != Role::kReplica && is_replicas_tag(entry, text);
   queue_.pop();
   switch (plan.fate) {
     case Fate::kPass:
@@ -201,6 +215,10 @@ void Upstream::finish_reply() {
       break;
   }
   after_replies();
+  // Writes under way get their -READONLY first, or their outcome would be unknown.
+  if (astray && ready() && queue_.find(is_unrepeatable_request).index == queue_.size()) {
+    lost("it is a replica", false);
+  }
 }
 
 // Redis answers no command that touches data while it is loading.

@@ -8,6 +8,11 @@
 #include "session/own_command.h"
 
 namespace azimuth {
+namespace {
+
+constexpr Duration kScoutEvery = seconds(2);
+
+}  // namespace
 
 Following::Following(uv_loop_t* loop, const FollowSettings& follow, Lease& lease,
                      OnTopology on_topology)
@@ -41,6 +46,7 @@ void Following::start(const TlsContexts& tls) {
 }
 
 void Following::close() {
+  scout_.reset();
   servers_.clear();
   sentinels_.clear();
   uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr);
@@ -76,6 +82,7 @@ void Following::poll_all() {
   match(sentinels_, follower_.sentinels().seats(), sentinel_access_, sentinel_hooks());
   match(servers_, follower_.servers(), server_access_, server_hooks());
   for (PolledServer& each : sentinels_) each.poll();
+  if (sentinels_.empty() && servers_.size() == 1) scout(servers_.front());
   for (PolledServer& each : servers_) {
     const FollowedServer* const server = follower_.find(each.endpoint());
     if (server != nullptr && server->state.loading) each.look_closer();
@@ -83,6 +90,26 @@ void Following::poll_all() {
     each.poll();
   }
   decide_soon();
+}
+
+// A load balancer sends only new connections to a new primary. A second connection finds that out,
+// so that a failed connect or login does not cost the poll that works.
+void Following::scout(PolledServer& lone) {
+  if (std::exchange(address_moved_, false)) lone.look_elsewhere();
+  if (now() < scout_at_) return;
+  scout_at_ = now() + kScoutEvery;
+  if (!scout_) {
+    PolledServer::Hooks hooks = server_hooks();
+    hooks.on_round = [this](const PolledServer& from, const PolledServer::Round& round) {
+      address_moved_ = from.address() == servers_.front().address() &&
+                       follower_.shows_new_primary(round.replies.front());
+    };
+    hooks.on_trouble = [](const PolledServer&, Contact, const std::string&) {};
+    scout_.emplace(loop_, lone.endpoint(), server_access_, std::move(hooks));
+  }
+  if (topology_->vacant()) return;  // the poll itself is dialing again
+  scout_->look_elsewhere();
+  scout_->poll();
 }
 
 // Opens and closes connections until there is one for each of `wanted`.

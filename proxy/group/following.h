@@ -11,6 +11,7 @@
 #include <functional>
 #include <list>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -50,6 +51,7 @@ class Following {
   void arm_timer(std::uint64_t delay_ms);
   void on_timer();
   void poll_all();
+  void scout(PolledServer& lone);
   template <typename Wanted>
   void match(Polls& polls, const std::vector<Wanted>& wanted, const PolledServer::Access& access,
              const PolledServer::Hooks& hooks);
@@ -69,10 +71,12 @@ class Following {
   TlsContexts tls_;
   PolledServer::Access server_access_, sentinel_access_;
   Polls servers_, sentinels_;
+  std::optional<PolledServer> scout_;  // dials a lone address again and again
+  bool address_moved_ = false;         // the scout has reached a new primary
   uv_timer_t timer_{};
   uv_check_t turn_end_{};
   Duration interval_;
-  Instant poll_at_, hurry_until_;
+  Instant poll_at_, scout_at_, hurry_until_;
 };
 
 }  // namespace azimuth

@@ -59,7 +59,9 @@ void RedisProof::take(std::string_view reply) {
       why_ = "INFO names no " + key;
       return;
     }
-    process_ = process_of(id);
+    // Replicas have their primary's replication id.
+    const bool replica = subject_ == Subject::kReplid && info_value(reply, "role") != "master";
+    process_ = replica ? Lease::kNoProcess : process_of(id);
     if (!logs_in_) state_ = State::kAnswered;
   } else if (place == 2) {
     state_ = State::kAnswered;

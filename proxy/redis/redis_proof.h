@@ -40,7 +40,8 @@ class RedisProof {
   std::size_t feed(const char* p, std::size_t n);
 
   State state() const { return state_; }
-  // In kAnswered: process_of() the id that was asked for.
+  // In kAnswered: process_of() the id that was asked for; Lease::kNoProcess for a replica's
+  // kReplid.
   std::uint64_t process() const { return process_; }
   // In kRefused: the reason, usually Redis's error.
   const std::string& why() const { return why_; }

@@ -311,6 +311,40 @@ def one_address_that_leads_to_whichever_is_the_primary(stage):
 
 
 @only_azimuth
+def an_address_moves_while_its_connections_stay_with_the_old_primary(stage):
+    a, b = group(stage, 2)
+    service = ServiceEndpoint(stage, a)
+    node = Follower(stage, [service])
+    client = node.session()
+    write(client, "k", "v")
+    wait_in_sync(a, b)
+    promote(b)
+    ask(b, "SET", "k", "new")
+    service.target = b
+    wait_until(lambda: client.cmd("GET", "k") == b"new", 30, "a read at the new primary")
+    assert client.cmd("APPEND", "k", "er") == 5 and ask(a, "GET", "k") == b"v"
+
+
+@only_azimuth
+def a_connection_that_finds_itself_at_a_replica_is_replaced(stage):
+    a, b = group(stage, 2, "--rename-command", "reset", "") if harness.server_has((6, 2)) else group(stage, 2)
+    service = ServiceEndpoint(stage, a)
+    # With a login and without RESET, new connections are not checked.
+    node = Follower(stage, [service], redis='username = "default"\npassword = "any"\nconnect_timeout_ms = 20000')
+    node.wait_primary(service)
+    with a.connect() as direct:
+        direct.pipeline(["SELECT", 1], ["SET", "k", "stale"])
+        wait_in_sync(a, b)
+        cut_off(stage, b)
+        direct.cmd("SET", "k", "fresh")
+    service.target = b
+    client = node.session()
+    assert client.pipeline(["SELECT", 1], ["GET", "k"]) == ["OK", b"stale"]  # another database, so a new connection
+    service.target = a
+    wait_until(lambda: client.cmd("GET", "k") == b"fresh", 30, "a read at the primary")
+
+
+@only_azimuth
 def two_primaries_and_none_are_named(stage):
     a, b = stage.redis(*QUICK_SYNC), stage.redis()
     node = Follower(stage, [a, b], hold_ms=200)

@@ -28,7 +28,7 @@ std::string bulk_array(const std::vector<std::string>& words) {
 struct ModelGroup {
   struct Server {
     Contact contact = Contact::kAnswers;
-    std::string run_id, replid, replid2;
+    std::string run_id, replid, replid2, trouble = "away";
     size_t fork = 0, offset = 0;
     int source = kNobody;
   };
@@ -86,7 +86,7 @@ struct ModelGroup {
   void poll_server(int at) {
     const Server& server = servers[at];
     if (server.contact != Contact::kAnswers) {
-      return follower.on_trouble(server_at(at), server.contact, "away");
+      return follower.on_trouble(server_at(at), server.contact, server.trouble);
     }
     std::string info = "$1\r\n";
     const auto line = [&](const char* key, const std::string& value) {
@@ -216,6 +216,53 @@ TEST_CASE("follower: with a list of nodes") {
     group.servers[1].contact = group.servers[2].contact = Contact::kDown;
     CHECK(group.look() == kNobody);
     CHECK(group.look(Follower::kPatience) == 0);
+  }
+  SECTION("a replaced primary keeps a replica") {
+    group.promote(1);
+    REQUIRE(group.look() == 1);
+
+    SECTION("it is the last resort when its successor is down") {
+      group.servers[1].contact = Contact::kDown;
+      CHECK(group.look() == kNobody);
+      const bool returns = GENERATE(false, true);
+      if (returns) group.servers[1].contact = Contact::kAnswers;
+      CHECK(group.look(Follower::kPatience) == (returns ? 1 : 0));
+    }
+    SECTION("it does not return when its successor frees the backlog") {
+      group.servers[1].replid = "renamed";
+      group.servers[1].replid2.clear();
+      CHECK(group.look() == 1);
+      CHECK(group.look(seconds(60)) == 1);
+    }
+    SECTION("it returns at once when its successor replicates it") {
+      group.replicate(1, 0);
+      CHECK(group.look() == 0);
+    }
+  }
+  SECTION("a primary that refuses the poll is given up, unless a script is the cause") {
+    const bool busy = GENERATE(false, true);
+    group.servers[0].trouble = busy ? "BUSY Redis is busy" : "WRONGPASS invalid";
+    for (int round = 0; round < 2; ++round) {
+      group.servers[0].contact = Contact::kRefuses;
+      CHECK(group.look() == 0);
+      CHECK(group.look(Follower::kPatience) == (busy ? 0 : kNobody));
+      group.servers[0].contact = Contact::kAnswers;
+      CHECK(group.look() == 0);
+    }
+    CHECK(group.follower.topology().epoch == 1);
+  }
+  SECTION("a new primary is neither the present one, nor a replaced one, nor a replica") {
+    group.promote(1);
+    REQUIRE(group.look() == 1);
+    const auto is_new = [&](const std::string& role, const std::string& line) {
+      return group.follower.shows_new_primary("$1\r\nrole:" + role + "\r\n" + line + "\r\n");
+    };
+    CHECK(is_new("master", "master_replid:new"));
+    CHECK(is_new("master", "run_id:new"));
+    CHECK(!is_new("slave", "master_replid:new"));
+    CHECK(!is_new("master", "run_id:" + group.servers[1].run_id));
+    for (const int at : {0, 1})
+      CHECK(!is_new("master", "master_replid:" + group.servers[at].replid));
   }
   SECTION("silence deposes nobody, and an outage is no new epoch") {
     group.servers[0].contact = Contact::kSilent;

@@ -40,6 +40,16 @@ TEST_CASE("INFO names the process, and no byte behind the answer is taken") {
   }
 }
 
+TEST_CASE("a replica does not pass for the primary whose replication id it has") {
+  for (const std::string role : {"master", "slave"}) {
+    const std::string body = "role:" + role + "\r\nmaster_replid:" + kRunId + "\r\n";
+    RedisProof proof("", "", RedisProof::Subject::kReplid);
+    feed(proof, "$" + std::to_string(body.size()) + "\r\n" + body + "\r\n", 7);
+    REQUIRE(proof.state() == RedisProof::State::kAnswered);
+    CHECK((proof.process() == process_of(kRunId)) == (role == "master"));
+  }
+}
+
 TEST_CASE("a login is asked with, and taken back") {
   RedisProof proof("keeper", "secret");
   CHECK(proof.request() ==
