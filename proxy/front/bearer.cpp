@@ -25,6 +25,10 @@ rest::Failure login_failure(std::string_view reply) {
   if (reply.starts_with("-ERR unknown command")) {
     return {503, "ERR azimuth: REST needs the command AUTH, which this Redis has renamed"};
   }
+  // Its text may name nodes, if an earlier request on the connection has logged in (I9).
+  if (reply.starts_with("-CLUSTERDOWN") || reply.starts_with("-UNCERTAIN")) {
+    return {503, "CLUSTERDOWN azimuth: no Redis is in reach to check the token; nothing has run"};
+  }
   return {503, std::string(error_text(reply))};
 }
 

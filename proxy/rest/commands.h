@@ -36,6 +36,12 @@ class Commands {
   void end_argument();
   // The command must have an argument.
   void end_command();
+  // For a whole command that the caller encodes at room(). It must be none for Scripts.
+  char* room(size_t bytes) { return bytes_.room(bytes); }
+  void commit_command(char* end) {
+    bytes_.commit(end);
+    ++count_;
+  }
   void reset();
 
   // --- the result

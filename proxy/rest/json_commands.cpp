@@ -1,6 +1,8 @@
 #include "proxy/rest/json_commands.h"
 
 #include <algorithm>
+#include <cstddef>
+#include <cstring>
 #include <utility>
 
 #include "conf/letters.h"
@@ -8,7 +10,7 @@
 namespace azimuth::rest {
 namespace {
 
-constexpr size_t kWordBytesMax = 4 * kKiB;
+constexpr size_t kNumberBytesMax = 4 * kKiB;
 constexpr std::string_view kAnArgument = "a string, a number or a boolean";
 
 bool is_json_space(char c) { return c <= ' ' && (c == ' ' || c == '\n' || c == '\r' || c == '\t'); }
@@ -33,6 +35,40 @@ bool is_json_number(std::string_view text) {
   if (!take('e') && !take('E')) return text.empty();
   if (!take('+')) take('-');
   return take_digits() && text.empty();
+}
+
+// Decodes plain bytes and escaped quotes, which fill the values that the SDK has serialised. Stops
+// at anything else, or shortly before `end`. `to` needs room for all of the input.
+const char* unescape_quotes(const char* p, const char* end, char*& to) {
+  while (end - p > kWordBytes) {
+    if (copy_plain_word(p, to)) continue;
+    if (p[0] != '\\' || p[1] != '"') break;
+    *to++ = '"';
+    p += 2;
+  }
+  return p;
+}
+
+// The limits of read_short_commands(). With slack behind it, an argument is copied without a call.
+constexpr ptrdiff_t kShortArguments = 9, kShortBytes = 99, kSlackBytes = 32;
+
+// Reads a simple string or a positive integer, and returns its end; null for anything else.
+// `scratch` has room for kShortBytes.
+inline const char* short_argument(const char* p, const char* end, char* scratch,
+                                  std::string_view& value) {
+  if (*p != '"') {
+    value = {p, std::find_if_not(p, end, is_digit)};
+    return value.empty() || *p == '0' ? nullptr : p + value.size();
+  }
+  const char* const text = p + 1;
+  p = skip_plain(text, end);
+  value = {text, p};
+  if (p != end && *p == '\\') {
+    char* to = scratch;
+    p = unescape_quotes(text, text + std::min(end - text, kShortBytes), to);
+    value = {scratch, to};
+  }
+  return p != end && *p == '"' ? p + 1 : nullptr;
 }
 
 }  // namespace
@@ -81,7 +117,6 @@ const char* JsonCommands::fail(const char* p, std::string_view expected) {
   return p;
 }
 
-// Compact JSON falls through a whole command in one call.
 inline const char* JsonCommands::read_structure(const char* p, const char* end) {
   switch (state_) {
     case State::kList:
@@ -90,24 +125,17 @@ inline const char* JsonCommands::read_structure(const char* p, const char* end) 
       return p + 1;
     case State::kCommand:
       if (*p != '[') return fail(p, "a command as an array");
+      if (many_) p = read_short_commands(p, end);
       out_.begin_command();
       state_ = State::kArgument;
-      if (++p == end || *p != '"') return p;
-      [[fallthrough]];
+      return p + 1;
     case State::kArgument:
-      p = read_arguments(p, end);
-      if (state_ != State::kAfterArgument || p == end || *p != ']') return p;
-      [[fallthrough]];
+      return read_argument(p, end);
     case State::kAfterArgument:
-      if (*p == ',') {
-        state_ = State::kArgument;
-        return p + 1;
-      }
-      if (*p != ']') return fail(p, "',' or ']'");
-      out_.end_command();
-      state_ = many_ ? State::kAfterCommand : State::kEnd;
-      if (++p == end || !many_ || *p != ',') return p;
-      [[fallthrough]];
+      if (*p != ',' && *p != ']') return fail(p, "',' or ']'");
+      if (*p == ']') out_.end_command();
+      state_ = *p == ',' ? State::kArgument : many_ ? State::kAfterCommand : State::kEnd;
+      return p + 1;
     case State::kAfterCommand:
       if (*p != ',' && *p != ']') return fail(p, "',' or ']'");
       state_ = *p == ',' ? State::kCommand : State::kEnd;
@@ -117,30 +145,60 @@ inline const char* JsonCommands::read_structure(const char* p, const char* end) 
   }
 }
 
-// Reads adjacent strings that are whole and need no decoding, or begins any other argument.
-inline const char* JsonCommands::read_arguments(const char* p, const char* end) {
+// The fast path of pipelines: commands of a few short arguments, with the next command right
+// behind. It begins and ends at a command's opening bracket.
+const char* JsonCommands::read_short_commands(const char* p, const char* end) {
+  char scratch[kShortBytes] = {};
+  while (end - p > kSlackBytes && !Scripts::may_concern(p + 2)) {
+    char* const command = out_.room(4 + kShortArguments * (kShortBytes + 7));
+    char* to = put(command, "*0\r\n");
+    const char* q = p;
+    int count = 0;
+    do {
+      std::string_view value;
+      q = short_argument(q + 1, end, scratch, value);
+      if (q == nullptr || end - q < kSlackBytes) return p;
+      if (value.size() > kShortBytes || ++count > kShortArguments) return p;
+      to = put(put_number(put(to, "$"), value.size()), "\r\n");
+      std::memcpy(to, value.data(), kSlackBytes);
+      if (value.size() > kSlackBytes) put(to, value);
+      to = put(to + value.size(), "\r\n");
+    } while (*q == ',');
+    if (q[0] != ']' || q[1] != ',' || q[2] != '[') return p;
+    put_number(command + 1, count);
+    out_.commit_command(to);
+    p = q + 2;
+  }
+  return p;
+}
+
+// Reads a string that is whole and needs no decoding, or begins any other argument.
+inline const char* JsonCommands::read_argument(const char* p, const char* end) {
   if (*p != '"') {
     state_ = State::kWord;
     return p;
   }
-  for (;; ++p) {
-    const char* const begin = p + 1;
-    p = skip_plain(begin, end);
-    if (p == end || *p != '"') [[unlikely]] {
-      out_.begin_argument();
-      out_.add_piece({begin, p});
-      state_ = State::kString;
-      return p;
-    }
+  const char* const begin = p + 1;
+  p = skip_plain(begin, end);
+  if (p != end && *p == '"') {
     out_.add_argument({begin, p});
-    if (end - ++p < 2 || p[0] != ',' || p[1] != '"') break;
+    state_ = State::kAfterArgument;
+    return p + 1;
   }
-  state_ = State::kAfterArgument;
+  out_.begin_argument();
+  out_.add_piece({begin, p});
+  state_ = State::kString;
   return p;
 }
 
 const char* JsonCommands::read_string(const char* p, const char* end) {
   if (*p != '\\') drop_surrogate();
+  if (surrogate_ == 0 && !character_.unfinished()) {
+    char decoded[1024];
+    char* to = decoded;
+    p = unescape_quotes(p, p + std::min<size_t>(end - p, sizeof decoded), to);
+    out_.add_piece({decoded, to});
+  }
   const char* const begin = p;
   for (; p != end; ++p) {
     if (!character_.unfinished()) {
@@ -207,7 +265,7 @@ void JsonCommands::add_code_point(uint32_t code) {
 
 const char* JsonCommands::read_word(const char* p, const char* end) {
   for (; p != end && is_word_byte(*p); ++p) {
-    if (word_.size() == kWordBytesMax) return fail(p, "a shorter number");
+    if (word_.size() == kNumberBytesMax) return fail(p, "a shorter number");
     word_ += *p;
   }
   if (p == end) return p;

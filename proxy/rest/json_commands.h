@@ -43,7 +43,8 @@ class JsonCommands {
 
   // Each takes p != end, and returns where it stopped.
   const char* read_structure(const char* p, const char* end);
-  const char* read_arguments(const char* p, const char* end);
+  const char* read_short_commands(const char* p, const char* end);
+  const char* read_argument(const char* p, const char* end);
   const char* read_string(const char* p, const char* end);
   const char* read_escape(const char* p);
   const char* read_hex(const char* p);

@@ -1,5 +1,6 @@
 #include "proxy/rest/text.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "conf/letters.h"
@@ -33,6 +34,19 @@ void write_escape(Bytes& out, char c) {
     *to++ = "0123456789abcdef"[c & 15];
   }
   out.commit(to);
+}
+
+// The fast path for values that hold JSON: plain bytes and quotes. Returns where it stopped.
+const char* escape_quotes(Bytes& out, const char* p, const char* end) {
+  char* to = out.room(static_cast<size_t>(end - p) * 2);
+  while (end - p >= kWordBytes) {
+    if (copy_plain_word(p, to)) continue;
+    if (*p != '"') break;
+    to = put(to, "\\\"");
+    ++p;
+  }
+  out.commit(to);
+  return p;
 }
 
 }  // namespace
@@ -73,6 +87,7 @@ void Escaper::write(Bytes& out, std::string_view piece, bool last) {
       }
       if (!character_.unfinished()) out << character_.bytes();
     } else {
+      p = escape_quotes(out, p, p + std::min<size_t>(end - p, kKiB));
       const char* const plain = std::exchange(p, skip_plain(p, end));
       out << std::string_view(plain, p);
       if (p == end) break;

@@ -3,6 +3,7 @@
 
 #include <array>
 #include <bit>
+#include <cstddef>
 #include <cstdint>
 #include <cstring>
 #include <string_view>
@@ -31,6 +32,18 @@ inline const char* skip_plain(const char* p, const char* end) {
   }
   while (p != end && static_cast<signed char>(*p) >= ' ' && *p != '"' && *p != '\\') ++p;
   return p;
+}
+
+inline constexpr ptrdiff_t kWordBytes = 8;
+
+// Copies up to kWordBytes plain bytes, and advances both pointers. That many must be readable and
+// writable. False: `p` has stopped at another byte.
+inline bool copy_plain_word(const char*& p, char*& to) {
+  const ptrdiff_t plain = skip_plain(p, p + kWordBytes) - p;
+  std::memcpy(to, p, kWordBytes);
+  p += plain;
+  to += plain;
+  return plain == kWordBytes;
 }
 
 // Collects and checks one UTF-8 character of two to four bytes.

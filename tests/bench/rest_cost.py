@@ -2,7 +2,7 @@
 
     /usr/bin/python3 tests/bench/rest_cost.py --azimuth build/release/azimuth
 
-Each figure is the proxy's own CPU time for a request, with 50 connections and values of 16 bytes. REST requests carry
+Each figure is the proxy's own CPU time for a request, with 50 connections. REST requests carry
 the headers of @upstash/redis. The targets take turns; ratios are medians of the quotients of each round.
 Needs wrk and webdis. Not part of CI.
 """
@@ -19,7 +19,7 @@ import harness  # noqa: E402
 from machine import CLIENT_CORE, SERVER_CORE, Daemon, cpu_ns, pinned  # noqa: E402
 from rest import PASSWORD, Rest, Single  # noqa: E402
 
-COMMANDS = (["SET", "key:000000000001", "x" * 16], ["GET", "key:000000000001"])
+KEY = "key:000000000001"
 HEADERS = ["connection: keep-alive", "Content-Type: application/json", f"authorization: Bearer {PASSWORD}",
            "Upstash-Encoding: base64", "accept: */*", "accept-language: *", "sec-fetch-mode: cors", "user-agent: node",
            "pragma: no-cache", "cache-control: no-cache", "accept-encoding: gzip, deflate"]
@@ -84,9 +84,10 @@ def rest_cost(stage):
     client, pid = single.client(), single.azimuth.pid
     client.get("/ping")
     headers = HEADERS + ["upstash-sync-token: " + client.headers["upstash-sync-token"]]
+    commands = (["SET", KEY, stage.options.value], ["GET", KEY])
     print("| request | REST, us | RESP, us | REST / RESP | webdis, us | REST / webdis |\n|" + " --- |" * 6)
     with start_webdis(single.redis, webdis_port) as webdis:
-        for depth, command in [(depth, command) for depth in (1, 100) for command in COMMANDS]:
+        for depth, command in [(depth, command) for depth in (1, 100) for command in commands]:
             body = json.dumps([command] * depth, separators=(",", ":"))
             rest, resp, other = [], [], []
             for _ in range(stage.options.rounds):
@@ -98,5 +99,10 @@ def rest_cost(stage):
                   flush=True)
 
 
+def add_options(parser):
+    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--value", default="x" * 16)
+
+
 if __name__ == "__main__":
-    harness.run(__doc__, lambda parser: parser.add_argument("--rounds", type=int, default=5))
+    harness.run(__doc__, add_options)

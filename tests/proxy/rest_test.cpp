@@ -77,6 +77,21 @@ TEST_CASE("REST: JSON values become arguments with their text") {
   }
 }
 
+TEST_CASE("REST: the fast path of pipelines is right on both sides of its limits") {
+  std::string json, expected;
+  for (const size_t count : {1, 9, 10}) {
+    for (const size_t length : {0, 9, 10, 32, 33, 99, 100}) {
+      const std::string word(length, static_cast<char>('a' + length % 26));
+      for (size_t i = 0; i < count; ++i) json += (i == 0 ? "[\"" : ",\"") + word + '"';
+      json += "],";
+      expected += resp(Words(count, word));
+      json += R"([60,"\")" + word + R"(\"\""],[1.5],)";
+      expected += resp({"60", '"' + word + "\"\""}) + resp({"1.5"});
+    }
+  }
+  CHECK(post("/pipeline", "[" + json + "[1]]") == expected + resp({"1"}));
+}
+
 TEST_CASE("REST: a path command is its segments, its body and its parameters") {
   CHECK(post("/set/a%2fb+?EX=1&_token=t&NX", "[1]", "") ==
         resp({"set", "a/b+", "[1]", "EX", "1", "NX"}));
