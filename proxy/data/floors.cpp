@@ -218,7 +218,10 @@ void Floors::begin_request(Client& client, std::optional<Position> floor) {
   client.stateless = any_stateless_ = true;
   client.session.floor = {};
   client.tagged = false;
-  if (floor && floor->offset != kUnplaced && floor->epoch <= backend_.topology().epoch) {
+  const Topology& topology = backend_.topology();
+  if (floor && floor->offset == kUnplaced) floor.reset();
+  if (floor && topology.followed) floor = topology.lineage.from_token(*floor);
+  if (floor && floor->epoch <= topology.epoch) {
     client.session.floor = *floor;
     client.tagged = true;
   }
@@ -229,8 +232,14 @@ void Floors::begin_request(Client& client, std::optional<Position> floor) {
 }
 
 Position Floors::end_request(const Client& client, bool more_to_run) const {
-  const bool placed = backend_.clustered() && client.tagged && !more_to_run;
-  return placed ? client.session.floor : Position{backend_.topology().epoch, kUnplaced};
+  const Topology& topology = backend_.topology();
+  const Position floor = client.session.floor;
+  const Position unplaced{topology.epoch, kUnplaced};
+  if (!backend_.clustered() || !client.tagged || more_to_run) return unplaced;
+  if (!topology.followed || floor == Position{}) return floor;
+  // Each follower numbers its epochs by itself, so the token names the history instead.
+  const bool named = floor.epoch == topology.epoch && !topology.lineage.replid().empty();
+  return named ? topology.lineage.to_token(floor.offset) : unplaced;
 }
 
 }  // namespace azimuth

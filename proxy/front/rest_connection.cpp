@@ -7,6 +7,7 @@
 namespace azimuth {
 namespace {
 
+constexpr size_t kProgressBytesMin = 64 * kKiB;  // of a body, in each kRestStallMsMax
 constexpr uint64_t kIdleMs = 1'000;
 constexpr uint64_t kPingEveryMs = 15'000;  // load balancers close idle streams after 30 s or more
 constexpr uint64_t kLingerQuietMs = 200;
@@ -80,9 +81,15 @@ bool RestConnection::read(std::string_view& input) {
       !worker_.clients().unread().admits(client_)) {
     return false;
   }
-  if (!http_.in_request() || phase_ != Phase::kHead) since_ms_ = worker_.now_ms();
+  if (!http_.in_request()) since_ms_ = worker_.now_ms();
   using Event = rest::HttpReader::Event;
   const Event event = http_.next(input);
+  // A body that only trickles must not hold its memory or its file for ever.
+  if (event == Event::kBody) body_bytes_ += http_.body().size();
+  if (body_bytes_ >= kProgressBytesMin) {
+    body_bytes_ = 0;
+    since_ms_ = worker_.now_ms();
+  }
   if (phase_ == Phase::kSkip) {
     if (event == Event::kEnd) phase_ = Phase::kHead;
     if (event == Event::kFailed) phase_ = Phase::kLinger;
@@ -137,6 +144,7 @@ void RestConnection::check_token() {
   std::optional<rest::Failure> failure;
   if (shared_.bearers.admit(client_, call_.token(), attempt_, failure)) {
     phase_ = Phase::kBody;
+    since_ms_ = worker_.now_ms();
     const bool expects = equal_ignoring_case(http_.head()[rest::Header::kExpect], "100-continue");
     if (expects && http_.head().http_1_1) send(rest::kContinueResponse);
   }
@@ -152,6 +160,7 @@ void RestConnection::start() {
     last_ = true;
     return shared_.resp.feed(client_, call_.commands().in_memory());
   }
+  fed_bytes_ = 0;
   results_.begin(call_.kind(), call_.format(), call_.commands().count());
   phase_ = call_.kind() == rest::CallKind::kTransaction ? Phase::kMulti : Phase::kCommands;
   if (phase_ == Phase::kMulti) shared_.resp.feed(client_, "*1\r\n$5\r\nMULTI\r\n");
@@ -175,14 +184,29 @@ bool RestConnection::run() {
 }
 
 void RestConnection::send_commands() {
+  if (fed_bytes_ >= kReceiveBlockBytes) return wait_a_turn();
   rest::Bytes buffer;
   const std::optional<std::string_view> part = spool_.next(buffer);
-  if (part && !part->empty()) return shared_.resp.feed(client_, *part);
+  if (part && !part->empty()) {
+    fed_bytes_ += part->size();
+    return shared_.resp.feed(client_, *part);
+  }
   if (!part || client_.input) return worker_.clients().cut(client_, CutReason::kProtocol);
   phase_ = Phase::kReplies;
   if (call_.kind() == rest::CallKind::kTransaction) {
     shared_.resp.feed(client_, "*1\r\n$4\r\nEXEC\r\n");
   }
+}
+
+// Lets the worker serve others between the parts of a large request. A client that is merely
+// resumed would go on before the loop looks at any socket.
+void RestConnection::wait_a_turn() {
+  fed_bytes_ = 0;
+  client_.wait = Wait::kPace;
+  worker_.post([ref = client_.self](Worker& worker) {
+    Client* const client = worker.client(ref);
+    if (client != nullptr && client->wait == Wait::kPace) worker.clients().resume(*client);
+  });
 }
 
 void RestConnection::on_tick() {

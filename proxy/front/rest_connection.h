@@ -78,6 +78,7 @@ class RestConnection {
   void start();
   bool run();
   void send_commands();
+  void wait_a_turn();
 
   // rest_response.cpp
   void finish();
@@ -92,7 +93,7 @@ class RestConnection {
   void end_events();
   rest::ResponseHead results_head();
   std::string_view sync_token();
-  bool leaves_to_retry(rest::Trouble least, rest::Trouble most) const;
+  bool leaves_to_retry(rest::Trouble most) const;
 
   RestShared& shared_;
   Worker& worker_;
@@ -103,6 +104,8 @@ class RestConnection {
   bool last_ = false;      // the connection ends with this response
   uint64_t since_ms_ = 0;  // the start of the present time limit
   uint64_t heard_ms_ = 0;
+  size_t body_bytes_ = 0;  // received since `since_ms_`
+  size_t fed_bytes_ = 0;   // of commands, since the last wait_a_turn()
   std::string unread_;  // input that has to wait, from `unread_at_` on
   size_t unread_at_ = 0;
   rest::HttpReader http_;

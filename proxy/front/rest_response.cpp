@@ -28,7 +28,7 @@ void RestConnection::finish() {
   if (head_sent_) {
     if (chunked_) send(rest::kLastChunk);
     end_response();
-  } else if (leaves_to_retry(least, most)) {
+  } else if (leaves_to_retry(most)) {
     last_ = true;
     end_response();
   } else if (least > Trouble::kCommand) {
@@ -39,10 +39,11 @@ void RestConnection::finish() {
 }
 
 // Closing without a response is the only way to make the SDK try again.
-bool RestConnection::leaves_to_retry(Trouble least, Trouble most) const {
+bool RestConnection::leaves_to_retry(Trouble most) const {
   if (most != Trouble::kInterrupted && most != Trouble::kLost) return false;
   if (listener().on_loss == OnLoss::kError) return false;
-  if (most == Trouble::kInterrupted && least == most) return true;  // nothing has run
+  // Nothing has run. Outside a transaction, such an error could also be a script's own.
+  if (most == Trouble::kInterrupted && call_.kind() == rest::CallKind::kTransaction) return true;
   const rest::Commands& commands = call_.commands();
   return commands.moved_out() == 0 && rest::is_idempotent(commands.in_memory());
 }
@@ -90,7 +91,7 @@ void RestConnection::on_cut(CutReason reason) {
   if (!running()) return;
   const bool ran = call_.kind() != rest::CallKind::kTransaction || phase_ == Phase::kReplies;
   const Trouble trouble = ran ? Trouble::kLost : Trouble::kInterrupted;
-  if (leaves_to_retry(trouble, trouble)) return;
+  if (leaves_to_retry(trouble)) return;
   fail({rest::status_of(trouble),
         ran ? "UNCERTAIN azimuth: the request was broken off; its commands may have run"
             : "CLUSTERDOWN azimuth: the transaction was broken off; it did not run"});

@@ -84,6 +84,7 @@ def bad_input_gets_its_error_and_runs_nothing(stage):
         for path in ("/pipeline", "/multi-exec"):
             fails(client.post(path, b'[["set","k","v"]' + rest), 400, "ERR failed to parse")
     fails(client.post("/set/k", gzip.compress(b"v"), Content_Encoding="gzip"), 400, "compressed")
+    fails(client.post("/", ["eval", "return {err='EXECABORT azimuth: x'}", 0]), 503, "EXECABORT")  # invites no retry
     fails(client.get("/set/k/100%"), 400, "percent")
     fails(client.get("/set/k/v", Upstash_Response_Format="xml"), 400, "json or resp2")
     for unknown in ("favicon.ico", "post/1", "get%00/k"):

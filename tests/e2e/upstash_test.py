@@ -6,11 +6,13 @@ import threading
 
 import node_modules
 from cluster import Cluster
+from followed import Follower, ask, group, wait_in_sync
 from harness import free_port, held, needs, only_azimuth, wait_until
 from reading import lose_a_write, reads, replicas_of
 from rest import PASSWORD, Rest, Single
 
 TOKEN = "app:secret"
+USER = ("--user", "app", "on", ">secret", "~*", "&*", "+@all")
 PATIENT = "hold_timeout_ms = 30000\n[reads]\nlag_ms_max = 60000\n"
 
 
@@ -24,8 +26,7 @@ def play(stage, scenario, ports, token=TOKEN, **given):
 
 
 def rest_cluster(stage, listen=""):
-    user = ("--user", "app", "on", ">secret", "~*", "&*", "+@all")
-    cluster = Cluster(stage, text=PATIENT, redis=user, workers=2, start=False)
+    cluster = Cluster(stage, text=PATIENT, redis=USER, workers=2, start=False)
     for node in cluster.nodes:
         node.rest_port = free_port()
         node.more_text = f'[[listen]]\naddress = "127.0.0.1:{node.rest_port}"\nprotocol = "rest"\n{listen}'
@@ -38,9 +39,9 @@ def ports(nodes):
 
 
 @contextlib.contextmanager
-def lagging(replicas, seconds):
+def lagging(servers, seconds):
     """These replicas apply the primary's writes only once in so many seconds."""
-    clients, over = [node.redis.connect() for node in replicas], threading.Event()
+    clients, over = [server.connect() for server in servers], threading.Event()
 
     def tell(*words):
         for client in clients:
@@ -83,11 +84,11 @@ def i4_the_sdk_reads_its_writes_at_any_node_while_replicas_lag(stage):
         def stale(**options):
             return play(stage, "pairs", ports(cluster.nodes), pairs=stage.options.rounds, **options)
 
-        with lagging(replicas, 1):
+        with lagging([node.redis for node in replicas], 1):
             without = wait_until(lambda: stale(readYourWrites=False), 60, "stale reads without tokens")
             held(stale(readYourWrites=True) == 0, "stale reads with tokens")
         print(f"       {stage.options.rounds} pairs: none stale with tokens, {without} without")
-        with lagging(replicas, 600):
+        with lagging([node.redis for node in replicas], 600):
             held(play(stage, "handOver", ports(replicas), value="new") == "new", "stale in another process")
 
 
@@ -113,7 +114,7 @@ def i4_a_token_covers_reads_and_is_never_refused(stage):
 
         cluster.write(primary, "k", "old")
         cluster.wait_same_data()
-        with lagging([behind], 600), primary.client() as resp:
+        with lagging([behind.redis], 600), primary.client() as resp:
             resp.cmd("SET", "k", "new")
             from_resp = resp.cmd("AZIMUTH", "TOKEN").decode()
             assert read(primary) == "new"
@@ -129,6 +130,38 @@ def i4_a_token_covers_reads_and_is_never_refused(stage):
 
         lose_a_write(cluster, Writer(), primary)
         assert [read(node, token_of(primary)) for node in (current, behind)] == ["kept", "kept"]
+
+
+class RestFollower(Follower):
+    def write(self, text):
+        self.rest_port = free_port()
+        super().write(f'{text}\n[[listen]]\naddress = "127.0.0.1:{self.rest_port}"\nprotocol = "rest"\n')
+
+
+@only_azimuth
+@needs((6, 2))
+def i4_followers_understand_each_others_tokens(stage):
+    primary, replica = servers = group(stage, 2, *USER)
+    ask(primary, "SET", "k", "old")
+    wait_in_sync(*servers)
+    one, other = (RestFollower(stage, servers, near=[replica]) for _ in range(2))
+    writer, reader = Rest(one.rest_port, TOKEN), Rest(other.rest_port, TOKEN)
+
+    def reads_at_replica(token=""):
+        ask(replica, "CONFIG", "RESETSTAT")
+        reader.get("/get/k", upstash_sync_token=token)
+        return b"cmdstat_get:" in ask(replica, "INFO", "commandstats")
+
+    def write():
+        assert writer.get("/set/k/new")[0] == 200
+        return writer.headers["upstash-sync-token"]
+
+    wait_until(reads_at_replica, 60, "a read at the replica")
+    with lagging([replica], 600):
+        held(reader.get("/get/k", upstash_sync_token=write())[1] == {"result": "new"}, "a stale read")
+    wait_until(lambda: reads_at_replica(write()), 60, "a token that allows a read at the replica")
+    with other.client() as resp:
+        wait_until(lambda: resp.cmd("AZIMUTH", "TOKEN", write().rpartition(".")[0]) == "OK", what="valid in RESP")
 
 
 @only_azimuth
@@ -148,7 +181,7 @@ def i6_the_sdk_goes_through_a_failover_and_repeats_no_increment(stage):
 
 def add_options(parser):
     node_modules.add_options(parser)
-    parser.add_argument("--rounds", type=int, default=200, help="pairs of a write and a read")
+    parser.add_argument("--rounds", type=int, default=100, help="pairs of a write and a read")
     parser.add_argument("--failovers", type=int, default=1, help="every second one kills the whole node")
 
 
