@@ -95,8 +95,8 @@ def rest_cost(stage):
                 resp.append(cost_us(pid, by_resp, single.azimuth.address[1], command, depth))
                 if depth == 1:  # it has no pipelines
                     other.append(cost_us(webdis.pid, by_http, webdis_port, "/", "/".join(command), headers))
-            print(f"| {depth} {command[0]} | {statistics.median(rest):.1f} | {cells(rest, resp)} | {cells(rest, other)} |",
-                  flush=True)
+            print(f"| {depth} {command[0]} | {statistics.median(rest):.1f} | {cells(rest, resp)} | "
+                  f"{cells(rest, other)} |", flush=True)
 
 
 def add_options(parser):

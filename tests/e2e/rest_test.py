@@ -64,7 +64,8 @@ def i7_pipelined_requests_are_answered_in_order_however_they_arrive(stage):
     client = Single(stage).client()
     stream, expected = b"", []
     for n in range(1, 101):
-        stream += client.encode("POST", stage.random.choice(["/pipeline", "/multi-exec"]), [["incr", "n"], ["get", "n"]])
+        path = stage.random.choice(["/pipeline", "/multi-exec"])
+        stream += client.encode("POST", path, [["incr", "n"], ["get", "n"]])
         stream += client.encode("POST", "/", b"no JSON" * n)
         stream += client.encode("PUT", "/echo", Transfer_Encoding="chunked") + b"1\r\na\r\n2\r\nbc\r\n0\r\nA: b\r\n\r\n"
         expected += [results(n, str(n)), (400, mock.ANY), result("abc")]
@@ -240,7 +241,7 @@ def i8_large_requests_and_responses_take_little_memory(stage):
     assert client.read_head() == 100
     client.socket.sendall(value)
     assert client.read() == OK
-    assert client.post("/multi-exec", [["set", "text", text + "\n"], ["strlen", "text"]]) == results("OK", len(text) + 1)
+    assert client.post("/multi-exec", [["set", "text", text + "\n"], ["strlen", "raw"]]) == results("OK", size)
     assert client.post("/pipeline", [["incr", "n" * 100]] * 20_000) == results(*range(1, 20_001))
     assert client.post("/", ["rpush", "list", *["element" * 10] * 20_000]) == result(20_000)
     grown_kib = memory_kib(single.azimuth.pid, "VmHWM") - before

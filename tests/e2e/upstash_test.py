@@ -1,4 +1,4 @@
-"""@upstash/redis from npm, unchanged, and libraries on top of it; sync tokens in a cluster (I4), and a failover (I6)."""
+"""@upstash/redis from npm, unchanged, and libraries on top; sync tokens in a cluster (I4), and a failover (I6)."""
 import contextlib
 import json
 import subprocess

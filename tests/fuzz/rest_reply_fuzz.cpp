@@ -81,6 +81,7 @@ void as_events(const std::string& text, unsigned cuts) {
 
 }  // namespace
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's name
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   if (size < 3) return 0;
   const std::string text(reinterpret_cast<const char*>(data + 2), size - 2);

@@ -151,6 +151,7 @@ void as_http(const std::string& text, unsigned choice) {
 
 }  // namespace
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's name
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   if (size < 2) return 0;
   const std::string text(reinterpret_cast<const char*>(data + 1), size - 1);
