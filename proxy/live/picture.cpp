@@ -199,7 +199,9 @@ class Painter {
       Card& card = add_member(member);
       if (member.alive) add_own_account(card);
       const NodeRecord* const seen = collector_.last_seen(member.id);
-      if (seen != nullptr) std::tie(card.zone, card.region) = std::tie(seen->zone, seen->region);
+      if (seen != nullptr && card.zone.empty()) {  // it has left
+        std::tie(card.zone, card.region) = std::tie(seen->zone, seen->region);
+      }
       // A sidecar does not know who votes, only who wants to.
       const bool votes = cluster.voters.empty() ? seen != nullptr && seen->wants_vote
                                                 : std::count(cluster.voters.begin(),

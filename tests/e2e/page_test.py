@@ -81,6 +81,7 @@ def a_replica_shows_the_cluster_lag_and_a_failover(stage):
             page.wait(lambda: (page.count(".zone"), page.count("#streams path")) == (3, 2), "three zones, two streams")
             assert page.count("#switch[hidden]") == 1
             photograph(stage, page, "quiet")
+            page.value("document.getElementById('all-events').click()")
 
             with slow.redis.connect() as redis:
                 redis.cmd("CLIENT", "PAUSE", 120_000, "WRITE")
@@ -91,7 +92,8 @@ def a_replica_shows_the_cluster_lag_and_a_failover(stage):
                 redis.cmd("CLIENT", "UNPAUSE")
             page.wait_text("#verdict", "2 replicas in sync")
 
-            primary.kill(redis=True)
+            primary.kill()  # before its Redis, or it would call the election itself
+            primary.redis.kill()
             page.wait_text(card(primary) + ".bad", "down")
             photograph(stage, page, "failover")
             successor = cluster.wait_primary(but=primary)
