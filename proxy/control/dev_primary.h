@@ -23,9 +23,12 @@ class DevPrimary {
   bool awaits_successor() const { return died_.has_value(); }
 
  private:
+  std::string tell_of(const DevZone& successor) const;
+
   const DevZone* zone_ = nullptr;
   uint64_t epoch_ = 0;
-  std::optional<Instant> died_;
+  Instant confirmed_;  // when it was last seen to lead
+  std::optional<Instant> died_, replaced_;
 };
 
 }  // namespace azimuth

@@ -236,7 +236,8 @@ def three_zones_are_a_cluster_that_survives_kills(stage):
     wait_until(lambda: f"redis-server of zone-{first + 1} was ended by signal 9; it starts again" in dev.log(),
                what="told")
     wait_until(lambda: f"redis-server of zone-{first + 1} has started again" in dev.log(), what="started again")
-    wait_until(lambda: re.search(rf"zone-\d took over from zone-{first + 1} after \d+ ms", dev.log()), what="who took over")
+    took_over = rf"zone-\d took over from zone-{first + 1} (after|within) \d+ ms"
+    wait_until(lambda: re.search(took_over, dev.log()), what="who took over")
     wait_until(lambda: all_ready(dev, second), 40, "rejoined")
     os.kill(azimuth[second], signal.SIGKILL)
     rest = [zone for zone in range(3) if zone != second]
