@@ -84,7 +84,7 @@ azimuth_room(session azimuth_conf)
 azimuth_room(router azimuth_session)
 azimuth_room(health azimuth_router)
 azimuth_room(proxy azimuth_health PkgConfig::UV PkgConfig::HIREDIS PkgConfig::ZSTD spdlog::spdlog CLI11::CLI11
-             nlohmann_json::nlohmann_json OpenSSL::SSL ${HTTP_PARSER_LIBRARY}
+             nlohmann_json::nlohmann_json OpenSSL::SSL ${HTTP_PARSER_LIBRARY} resolv
              Threads::Threads)
 target_include_directories(azimuth_proxy SYSTEM PRIVATE ${HTTP_PARSER_INCLUDE_DIR})
 # The assembler embeds the status page's files, so the compiler does not list them as dependencies.

@@ -344,6 +344,20 @@ inline constexpr std::size_t kListenersMax = 16;
 inline constexpr std::size_t kSeedsMax = 64;
 // dns.name leaves room for a node's label in front of it, within the 253 bytes of a DNS name.
 inline constexpr std::size_t kDomainBytesMax = 180;
+
+// The DNS listener: a query or a UDP response (the size that no IPv6 path fragments), the nodes in
+// one answer, TCP connections, and how long one may take for a query.
+inline constexpr std::size_t kDnsDatagramBytesMax = 1232;
+inline constexpr std::size_t kDnsNodesMax = 64;
+inline constexpr std::size_t kDnsConnectionsMax = 64;
+inline constexpr std::uint64_t kDnsIdleMsMax = 10'000;
+
+// A client of a Sentinel listener, which may not have logged in: one request, and its channels or
+// patterns. Redis Sentinel has some forty channels, with short names.
+inline constexpr std::size_t kSentinelRequestBytesMax = 16 * kKiB;
+inline constexpr std::size_t kSentinelChannelsMax = 64;
+inline constexpr std::size_t kSentinelChannelBytesMax = 64;
+
 inline constexpr std::uint32_t kMembersMax = 128;
 inline constexpr std::uint32_t kClientsMax = 1'000'000;
 inline constexpr std::uint64_t kConfiguredBytesMax = std::uint64_t{1} << 40;  // 1 TiB: a typo above
@@ -402,10 +416,11 @@ inline constexpr std::size_t kDatagramSealBytes =
 inline constexpr std::size_t kGossipPacketBytesMax = 1200;
 
 // One record in a packet, and the address and replid in it (names are kNameBytesMax).
+// A node's listing shares the room of its address, which is numeric and needs half of it at most.
 inline constexpr std::size_t kGossipAddressBytesMax = 128;
 inline constexpr std::size_t kGossipReplidBytesMax = 40;
 inline constexpr std::size_t kGossipRecordBytesMax =
-    4 * kNameBytesMax + kGossipAddressBytesMax + kGossipReplidBytesMax + 90;
+    4 * kNameBytesMax + kGossipAddressBytesMax + kGossipReplidBytesMax + 91;
 
 // Nodes remembered, dead ones included; seeds; probes under way, of one's own and for others.
 inline constexpr std::size_t kGossipNodesMax = 8192;

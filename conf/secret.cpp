@@ -14,7 +14,7 @@ Error no_secret(std::string message) {
   return make_error(ErrorCode::kInvalid, Fault::kSelf, std::move(message));
 }
 
-// Editors add line ends, and so does `echo` on the way into a Kubernetes Secret.
+// `echo` adds a line end on the way into a Kubernetes Secret.
 std::string_view without_line_ends(std::string_view text) {
   text.remove_prefix(std::min(text.find_first_not_of("\r\n"), text.size()));
   return text.substr(0, text.find_last_not_of("\r\n") + 1);
@@ -42,7 +42,7 @@ Result<std::string> from_environment(std::string_view text, Environment environm
 
 Result<std::string> password_in_file(std::string_view bytes) {
   const std::string text = utf8_text(bytes);
-  const std::string_view line = without_line_ends(text);
+  const std::string_view line = trimmed(text);
   if (line.empty()) return no_secret("it is empty: write the password into it");
   if (line.size() > kSettingTextBytesMax) {
     return no_secret("it is longer than " + std::to_string(kSettingTextBytesMax) +
@@ -51,7 +51,9 @@ Result<std::string> password_in_file(std::string_view bytes) {
   if (line.find_first_of("\r\n") != std::string_view::npos) {
     return no_secret("it has more than one line: write the password alone into it");
   }
-  if (trimmed(line) != line) {
+  const auto start = static_cast<std::size_t>(line.data() - text.data());
+  const auto is_blank = [](char c) { return c == ' ' || c == '\t'; };
+  if ((start > 0 && is_blank(text[start - 1])) || is_blank(text[start + line.size()])) {
     return no_secret(
         "it has blanks around the password: take them away, or if they are part of it, set "
         "password instead");

@@ -70,8 +70,8 @@ struct FollowSettings {
 };
 
 // What the clients of a listener speak.
-enum class Protocol : std::uint8_t { kResp, kRest };
-inline constexpr std::array<std::string_view, 2> kProtocolNames = {"resp", "rest"};
+enum class Protocol : std::uint8_t { kResp, kRest, kSentinel };
+inline constexpr std::array<std::string_view, 3> kProtocolNames = {"resp", "rest", "sentinel"};
 
 // Whether a client must show a certificate, on a listener that has a tls_ca_file.
 enum class TlsClientAuth : std::uint8_t { kRequired, kOptional };
@@ -126,6 +126,16 @@ struct AdminSettings {
   std::string password = {};  // empty: there is no login
 
   friend bool operator==(const AdminSettings&, const AdminSettings&) = default;
+};
+
+// What clients that ask for a Sentinel are told.
+struct SentinelSettings {
+  std::string name;  // empty: the group's name, and "mymaster"
+  // The login at listeners with Protocol::kSentinel, which are open without a password.
+  std::string username = "default";
+  std::string password;
+
+  friend bool operator==(const SentinelSettings&, const SentinelSettings&) = default;
 };
 
 // The DNS listener, which answers one name with the nodes that are ready.
@@ -237,6 +247,7 @@ struct Settings {
   std::vector<ListenSettings> listen;
   std::optional<PeerSettings> peer;
   std::optional<AdminSettings> admin;
+  SentinelSettings sentinel;
   std::optional<DnsSettings> dns;
   std::optional<ClusterSettings> cluster;  // none: in front of a single Redis
   HoldSettings hold;

@@ -143,6 +143,16 @@ class Checker {
       say(origins_.of("listen", index, "tls_cert_file"),
           "a UNIX socket does not speak TLS: write a host and port as address, or no tls_ keys");
     }
+    const auto serves_data = [](const ListenSettings& each) {
+      return each.protocol == Protocol::kResp &&
+             (each.advertise || each.address.kind == Endpoint::Kind::kTcp);
+    };
+    if (listener.protocol == Protocol::kSentinel && !unread_ &&
+        std::none_of(settings_.listen.begin(), settings_.listen.end(), serves_data)) {
+      say(origins_.of("listen", index, "protocol"),
+          "a Sentinel only names where the data is: write another [[listen]] with a TCP address "
+          "and protocol = \"resp\"");
+    }
     if (!listener.cors_origins.empty() && listener.protocol != Protocol::kRest && !unread_ &&
         origins_.sound("listen", index, "protocol")) {
       say(origins_.of("listen", index, "cors_origins"),

@@ -103,6 +103,9 @@ constexpr SectionRow kSections[] = {
      "HTTP for operators: /metrics, /healthz, /readyz, /status and a status page. Without a "
      "password, keep it where only operators reach it.",
      add<&Settings::admin>, count<&Settings::admin>},
+    {"sentinel", Kind::kAlways, true,
+     "For clients that ask azimuth as their Sentinel. To follow real Sentinels, see [follow].",
+     add<&Settings::sentinel>, count<&Settings::sentinel>},
     {"dns", Kind::kOptional, false,
      "A DNS server for one name, which it answers with the nodes that are ready.",
      add<&Settings::dns>, count<&Settings::dns>},
@@ -349,7 +352,7 @@ constexpr SettingRow kRows[] = {
      .key = "protocol",
      .field = field<&Settings::listen, &ListenSettings::protocol>,
      .doc = "What clients speak. resp: the protocol of Redis. rest: HTTP, as the Upstash SDK "
-            "speaks it.",
+            "speaks it. sentinel: only what clients ask of a Sentinel.",
      .needs_restart = true},
     {.section = "listen",
      .key = "cors_origins",
@@ -478,6 +481,25 @@ constexpr SettingRow kRows[] = {
      .field = field<&Settings::admin, &AdminSettings::password>,
      .doc = "Required for all pages but /healthz and /readyz. With it, the status page has a "
             "switchover button.",
+     .sample = "\"secret\"",
+     .text = TextRule::kSecret},
+
+    // [sentinel]
+    {.section = "sentinel",
+     .key = "name",
+     .field = field<&Settings::sentinel, &SentinelSettings::name>,
+     .doc = "The master name that clients ask for. Unset: both mymaster and the name of the "
+            "cluster or the followed group.",
+     .sample = "\"mymaster\""},
+    {.section = "sentinel",
+     .key = "username",
+     .field = field<&Settings::sentinel, &SentinelSettings::username>,
+     .doc = "The user name that goes with the password."},
+    {.section = "sentinel",
+     .key = "password",
+     .field = field<&Settings::sentinel, &SentinelSettings::password>,
+     .doc = "The password of listeners with protocol sentinel. Unset: they tell anybody the nodes' "
+            "addresses, as Redis Sentinel does.",
      .sample = "\"secret\"",
      .text = TextRule::kSecret},
 

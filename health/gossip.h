@@ -62,6 +62,9 @@ struct NodeRecord {
   std::uint64_t begin = 0, after = 0;
   std::uint32_t founding = 0;  // of its group (GroupState), or the one that it follows; 0: none yet
   std::uint32_t release = 0;   // of its Redis (release_number); 0: not known
+  // Where it serves clients (proxy/base/directory.h); opaque to gossip. Together with `address`, at
+  // most kGossipAddressBytesMax.
+  std::string listing = {};
 
   friend bool operator==(const NodeRecord&, const NodeRecord&) = default;
 };

@@ -34,10 +34,18 @@ void Gossip::Machine::learn(Instant now, const GossipItem& item, bool direct, bo
   const bool facts = refuted || record.version > known.version;
   if (facts) {
     const NodeStatus status = known.status;
+    // An older release drops the listing from the records that it passes on.
+    const bool dropped =
+        record.listing.empty() && record.boot == known.boot && record.address == known.address;
+    std::string listing = dropped ? known.listing : record.listing;
     node->record = record;
+    node->record.listing = std::move(listing);
     node->record.status = status;
   } else if (direct) {
     node->record.offset = record.offset;
+    if (record.version == known.version && record.address == known.address) {
+      node->record.listing = record.listing;
+    }
   }
   if (learn_status(now, *node, item, refuted, facts) && tell_on) nodes.enqueue(*node);
 }

@@ -45,6 +45,7 @@ std::string encode_record(const NodeRecord& record) {
   out.number(record.after);
   out.number(record.founding);
   out.number(record.release);
+  out.text(record.listing);
   return out.take();
 }
 
@@ -85,6 +86,7 @@ bool decode_record(WireReader in, NodeRecord& record) {
   record.after = in.at_end() ? 0 : in.number();
   record.founding = in.at_end() ? 0 : number32(in);
   record.release = in.at_end() ? 0 : number32(in);
+  if (!in.at_end()) record.listing = in.text(kGossipAddressBytesMax - record.address.size());
   return in.ok() && !record.id.empty() && !record.address.empty();
 }
 

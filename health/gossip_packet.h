@@ -8,7 +8,7 @@
 //
 // Invariants: every packet carries its sender's own record, whole and fresh: whoever hears from a
 // node knows what it says of itself. No packet exceeds kGossipPacketBytesMax. What decodes is
-// within all bounds, and its texts are printable ASCII without spaces. Pure.
+// within all bounds, and its texts, but for the listing, are printable ASCII without spaces. Pure.
 #pragma once
 
 #include <cstdint>

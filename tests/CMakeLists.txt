@@ -51,6 +51,11 @@ if(AZIMUTH_FUZZ)
     target_link_libraries(${name} PRIVATE azimuth_health)
     if(name STREQUAL "peer_frame_fuzz")  # pure, though it lives among what is not
       target_sources(${name} PRIVATE ${PROJECT_SOURCE_DIR}/proxy/peer/frame.cpp)
+    elseif(name STREQUAL "dns_fuzz")
+      target_sources(${name} PRIVATE ${PROJECT_SOURCE_DIR}/proxy/base/directory.cpp
+                     ${PROJECT_SOURCE_DIR}/proxy/control/dns_message.cpp
+                     ${PROJECT_SOURCE_DIR}/proxy/control/dns_zone.cpp)
+      target_link_libraries(${name} PRIVATE resolv)
     elseif(name STREQUAL "pack_fuzz")
       target_sources(${name} PRIVATE ${PROJECT_SOURCE_DIR}/proxy/peer/frame.cpp
                      ${PROJECT_SOURCE_DIR}/proxy/peer/pack.cpp)
@@ -75,7 +80,7 @@ set(python /usr/bin/python3)  # Debian's own: it sees python3-redis, whatever el
 # What walks no code under a sanitizer that others there do not: partitions and pauses (the same
 # elections, at other moments), what is said on the command line, twenty sidecars (others have one).
 set(not_sanitized e2e.command_line e2e.command_table e2e.sidecars e2e.tools faults.consistency_checker faults.history
-    faults.loss faults.partition faults.pause faults.sentinel)
+    faults.loss faults.partition faults.pause faults.sentinel e2e.sentinel_clients)
 # ThreadSanitizer is there for what several threads do: nodes that come, go and lead, many clients.
 set(not_threads e2e.certificates e2e.client_command e2e.dev e2e.differential e2e.node_clients e2e.own e2e.protocol
     e2e.regressions e2e.tunnel_tree e2e.users faults.backpressure faults.catch_up faults.compression faults.consistency

@@ -4,6 +4,7 @@
 
 #include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
+#include "proxy/command/sentinel_command.h"
 #include "proxy/data/front.h"
 #include "session/reply_writer.h"
 #include "session/words.h"
@@ -51,6 +52,8 @@ Step before_login(Worker& worker, Client& client, const Request& request, const 
   const bool unknown = row == nullptr || (row->has_subcommands && request.frame.argc > 1);
   if (row == nullptr && is_cross_protocol(request.frame.args[0])) {
     worker.clients().cut(client, CutReason::kCrossProtocol);
+  } else if (is_sentinel_command(client, request)) {
+    answer(worker, client, kNoAuthReply);
   } else if (unknown) {
     answer(worker, client, unknown_command(request.args()));
   } else if (!arity_ok(*row, request.frame.argc)) {
@@ -399,6 +402,7 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
       [[unlikely]]
     return Step::kWait;
   if (row == nullptr && !is_cross_protocol(request.frame.args[0])) [[unlikely]] {
+    if (is_sentinel_command(client, request)) return handle_sentinel(worker, client, request);
     if (!find_real_name(worker, client, request.args(), row)) return Step::kWait;
     if (hides_a_name(request.args(), row)) return refuse_name(worker, client, request);
     if (row == nullptr && is_unnamed(client, request.frame.args[0])) {

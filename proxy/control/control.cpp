@@ -37,7 +37,8 @@ Control::Control(Process& process, const RunOptions& options,
       options_(options),
       settings_(std::move(settings)),
       listening_(std::move(listening)),
-      certificates_(options.certificates, options.tls) {
+      certificates_(options.certificates, options.tls),
+      front_door_(process.directory, *settings_, listening_) {
   AZIMUTH_CHECK(uv_loop_init(&loop_) == 0);
   loop_.data = this;
   mailbox_.open(&loop_, [](uv_async_t* handle) {
@@ -91,6 +92,7 @@ Outcome Control::open() {
   if (group_) {
     if (Outcome opened = group_->open(); !opened.ok()) return opened;
   }
+  if (Outcome opened = front_door_.open(&loop_); !opened.ok()) return opened;
   if (!settings_->admin) return Done{};
   admin_ = std::make_unique<AdminServer>(
       &loop_, [this](std::string_view path) { return admin_response(path); }, HttpLimits{},
@@ -223,7 +225,8 @@ void Control::watch_machine() {
 // --- reload ------------------------------------------------------------------------------------
 
 void Control::reload() {
-  if (options_.config_file.empty() && !certificates_.any()) {
+  const bool has_password_file = settings_->redis && !settings_->redis->password_file.empty();
+  if (options_.config_file.empty() && !certificates_.any() && !has_password_file) {
     return log_warning("reload_skipped", {{"reason", "the node runs without --config"}});
   }
   const Result<std::string> text = options_.config_file.empty()
@@ -257,6 +260,7 @@ void Control::apply(const Settings& wanted, std::shared_ptr<const LinkCertificat
   const std::vector<SettingChange> left = diff(*applied, wanted);
   settings_ = applied;
   set_log_level(settings_->log.level);
+  front_door_.set_settings(*settings_);
   for_each_live_worker([&applied](Worker& worker) {
     worker.post([applied](Worker& each) { each.apply_settings(applied); });
   });
@@ -363,6 +367,7 @@ void Control::finish() {
   if (following_) following_->close();
   if (watch_) watch_->close();
   if (admin_) admin_->close();
+  front_door_.close();
   mailbox_.close();
   uv_close(handle_of(&tick_), nullptr);
   for (uv_signal_t& each : signals_) uv_close(handle_of(&each), nullptr);

@@ -22,6 +22,7 @@
 #include "proxy/control/admin_server.h"
 #include "proxy/control/certificate_watch.h"
 #include "proxy/control/free_memory.h"
+#include "proxy/control/front_door.h"
 #include "proxy/control/quiet_workers.h"
 #include "proxy/control/redis_watch.h"
 #include "proxy/control/run.h"
@@ -141,6 +142,7 @@ class Control {
   std::unique_ptr<live::Site> site_;  // null if there is neither an admin listener nor a cluster
   WishLog wishes_;
   StatusBoard board_;
+  FrontDoor front_door_;
 };
 
 }  // namespace azimuth

@@ -185,7 +185,9 @@ void Control::append_links(ClusterReport& report) const {
 
 void Control::refresh_board() {
   board_.refresh_facts(kBoardFactsAgeMsMax);
-  board_.publish(node_status());
+  NodeReport report = node_status();
+  front_door_.refresh(clock_now(), report, group_.get());
+  board_.publish(std::move(report));
 }
 
 std::vector<const WorkerMetrics*> Control::metrics() const {

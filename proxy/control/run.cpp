@@ -19,6 +19,7 @@
 #include "proxy/data/worker.h"
 #include "proxy/front/resp.h"
 #include "proxy/front/rest.h"
+#include "proxy/front/sentinel.h"
 #include "proxy/group/group.h"
 #include "proxy/net/socket.h"
 
@@ -97,6 +98,7 @@ Result<std::vector<Listening>> open_listeners(const Settings& settings) {
 
 std::unique_ptr<Front> make_front(Worker& worker, const ListenSettings& listener) {
   if (listener.protocol == Protocol::kRest) return std::make_unique<RestFront>(worker);
+  if (listener.protocol == Protocol::kSentinel) return std::make_unique<SentinelFront>(worker);
   return std::make_unique<RespFront>(worker);
 }
 

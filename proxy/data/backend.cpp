@@ -106,6 +106,8 @@ void Backend::check_quiet() {
 void Backend::enter(Client& client) {
   client.sightings = replica_.generation();
   pool_.adopt(client, pool_.default_identity());
+  // A Sentinel listener has its own login, and answers while Redis is away.
+  if (worker_.settings().listen[client.listener].protocol == Protocol::kSentinel) return;
   login_.begin(client);
 }
 

@@ -12,6 +12,7 @@
 
 #include "health/leadership_messages.h"
 #include "proxy/base/applied.h"
+#include "proxy/base/directory.h"
 #include "proxy/base/lease.h"
 #include "proxy/base/scopes.h"
 #include "proxy/data/token.h"
@@ -31,6 +32,7 @@ struct Process {
   std::atomic<uint64_t> slowlog_ids{0};
   Lease lease;
   Applied applied;
+  DirectoryBoard directory;
   Scopes scopes;
   Tokens tokens;
   TlsContexts tls;

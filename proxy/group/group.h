@@ -25,6 +25,7 @@
 #include "health/gossip.h"
 #include "health/leadership.h"
 #include "proxy/base/applied.h"
+#include "proxy/base/directory.h"
 #include "proxy/base/lease.h"
 #include "proxy/group/copies.h"
 #include "proxy/group/gossip_log.h"
@@ -74,6 +75,8 @@ class Group {
   Outcome open();
   void start(const TlsContexts& tls);
   std::vector<PeerNode> peers() const { return living_peers(sight()); }
+  // Gossips where this node serves clients, and returns the same of the other living nodes.
+  std::vector<DirectoryEntry> exchange_listings(const DirectoryEntry& own);
   // The tunnel port requested by `want_tunnel` is listening.
   void on_tunnel_port(std::uint64_t epoch, std::uint16_t port);
   // That tunnel leads to `node` now, and nowhere else any more.

@@ -89,6 +89,13 @@ void Group::on_gossip_event(Instant now, const GossipOutbox::Event& event) {
 
 // --- what is shown -------------------------------------------------------------------------------
 
+std::vector<DirectoryEntry> Group::exchange_listings(const DirectoryEntry& own) {
+  NodeRecord record = gossip_.self();
+  record.listing = encode_listing(own, kGossipAddressBytesMax - record.address.size());
+  if (record.listing != gossip_.self().listing) gossip_.update_self(record);
+  return listed_peers(sight());
+}
+
 void Group::describe(NodeReport& report) const {
   azimuth::describe(sight(), report);
   if (!has_say() && !participation_.leaving()) report.why = participation_.why_no_say();

@@ -33,7 +33,8 @@ namespace {
 Endpoint client_endpoint(const Settings& settings, const Endpoint& advertise) {
   for (const ListenSettings& each : settings.listen) {
     const bool tcp = each.address.kind == Endpoint::Kind::kTcp && each.address.port != 0;
-    if (tcp) return tcp_endpoint(advertise.host, each.address.port);
+    if (tcp && each.protocol == Protocol::kResp)
+      return tcp_endpoint(advertise.host, each.address.port);
   }
   return advertise;
 }

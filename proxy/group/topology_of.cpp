@@ -136,6 +136,17 @@ std::vector<PeerNode> living_peers(const GroupSight& sight) {
   return peers;
 }
 
+std::vector<DirectoryEntry> listed_peers(const GroupSight& sight) {
+  std::vector<DirectoryEntry> entries;
+  for (const NodeRecord* each : sight.others) {
+    if (each->listing.empty() || !lives(*each) || is_foreign(sight.self.founding, *each)) continue;
+    DirectoryEntry& entry = entries.emplace_back(decode_listing(each->listing));
+    entry.id = each->id;
+    entry.zone = each->zone;
+  }
+  return entries;
+}
+
 GroupView view_by_gossip(const std::vector<const NodeRecord*>& others, std::uint64_t known,
                          std::uint32_t founding) {
   GroupView view;

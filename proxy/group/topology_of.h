@@ -13,6 +13,7 @@
 #include "health/gossip.h"
 #include "health/leadership.h"
 #include "health/local_redis.h"
+#include "proxy/base/directory.h"
 #include "proxy/group/report.h"
 #include "proxy/peer/peer_node.h"
 #include "router/topology.h"
@@ -32,6 +33,8 @@ struct GroupSight {
 Topology topology_of(const GroupSight& sight);
 // The other nodes of this group that are not known to be dead, sidecars included.
 std::vector<PeerNode> living_peers(const GroupSight& sight);
+// Those of them that say where they serve clients.
+std::vector<DirectoryEntry> listed_peers(const GroupSight& sight);
 // Who leads, for a node that neither votes nor has a Redis: leaders do not write to it, there may
 // be thousands. What the newest epoch's leader says of itself. `known`: the newest epoch that it
 // has heard of until now; it does not go back behind that.

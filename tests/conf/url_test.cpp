@@ -132,6 +132,7 @@ TEST_CASE("keys for TLS, following and DNS are refused where they would do nothi
       {kWhole + "cors_origins = ['*']", "is for HTTP"},
       {kWhole + "protocol = 'rest'\ncors_origins = ['https://a.example/']", "no origin"},
       {kWhole + "[follow]\nnodes = ['a:1']", "write no address"},
+      {kWhole + "protocol = 'sentinel'", "write another [[listen]]"},
       {follow, "names no server"},
       {follow + "sentinels = ['s:1']", "master name"},
       {follow + "nodes = [{zone = 'z'}]", "lacks its address"},
@@ -168,7 +169,7 @@ TEST_CASE("env: takes a password or a URL from the environment") {
 TEST_CASE("a password file is one line, however it was saved") {
   const std::string utf16("\xFF\xFEp\0 \0w\0\r\0\n\0", 12);
   for (const std::string& bytes :
-       Errors{"p w", "p w\n", "\np w\r\n\r\n", "\xEF\xBB\xBFp w", utf16}) {
+       Errors{"p w", "p w\n", "\np w\r\n \r\n", "\xEF\xBB\xBFp w", utf16}) {
     CHECK(password_in_file(bytes).value_or("") == "p w");
   }
   for (const std::string& bytes : Errors{"", "\n", "a\nb", "a \n", std::string(5000, 'a')}) {

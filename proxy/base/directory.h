@@ -1,0 +1,82 @@
+// Where clients can reach this node and the other nodes of its cluster: what SENTINEL and DNS
+// answer from. The control thread publishes immutable snapshots, which any thread may read.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <initializer_list>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "conf/endpoint.h"
+#include "conf/settings.h"
+
+namespace azimuth {
+
+// What an address offers. The numbers are sent between nodes.
+enum class Service : std::uint8_t {
+  kRedis = 0,
+  kRedisTls = 1,
+  kSentinel = 2,
+  kSentinelTls = 3,
+  kRest = 4,
+  kDns = 5
+};
+Service service_of(const ListenSettings& listener);
+
+struct ServiceAddress {
+  Service service = Service::kRedis;
+  std::string ip;  // 4 or 16 bytes, in network order
+  std::uint16_t port = 0;
+
+  Endpoint endpoint() const;
+  friend bool operator==(const ServiceAddress&, const ServiceAddress&) = default;
+};
+
+struct DirectoryEntry {
+  std::string id, zone;
+  // Clients should be sent here. Unlike readiness, it lasts through an ordinary failover.
+  bool serving = false;
+  std::vector<ServiceAddress> addresses;
+
+  // Returns the first address of that service, or null.
+  const ServiceAddress* find(Service service) const;
+  // The same for the first of these services that the node has.
+  const ServiceAddress* find_any(std::initializer_list<Service> services) const;
+};
+
+// `serving` and `addresses` as gossip carries them. Addresses beyond `bytes_max` are left out.
+std::string encode_listing(const DirectoryEntry& entry, std::size_t bytes_max);
+// The inverse. Bytes that are no listing give an entry that is not serving.
+DirectoryEntry decode_listing(std::string_view bytes);
+
+struct Directory {
+  DirectoryEntry self;
+  bool ready = false;                  // as /readyz says at this moment
+  std::vector<Endpoint> listeners;     // as bound, in the order of Settings::listen
+  std::vector<DirectoryEntry> others;  // the living nodes that list an address
+};
+
+class DirectoryBoard {
+ public:
+  void publish(Directory directory) {
+    auto next = std::make_shared<const Directory>(std::move(directory));
+    const std::lock_guard<std::mutex> lock(mutex_);
+    current_.swap(next);
+  }
+  // Never null.
+  std::shared_ptr<const Directory> read() const {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    return current_;
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  std::shared_ptr<const Directory> current_ = std::make_shared<const Directory>();
+};
+
+}  // namespace azimuth

@@ -1,0 +1,76 @@
+#include "proxy/command/sentinel_command.h"
+
+#include <string>
+#include <tuple>
+#include <vector>
+
+#include "proxy/net/socket.h"
+#include "session/words.h"
+
+namespace azimuth {
+namespace {
+
+std::vector<std::string> master_names(const Settings& settings) {
+  constexpr const char* kUsualName = "mymaster";
+  if (!settings.sentinel.name.empty()) return {settings.sentinel.name};
+  const std::string group = settings.cluster  ? settings.cluster->name
+                            : settings.follow ? settings.follow->name
+                                              : "";
+  if (group.empty() || group == kUsualName) return {kUsualName};
+  return {group, kUsualName};
+}
+
+// The RESP address for a client that came in at `local`, by the listener `own`: that listener if it
+// speaks RESP, otherwise the one that is most like it. Empty if there is none.
+Endpoint master_address(const Settings& settings, const Directory& directory, size_t own,
+                        const Endpoint& local) {
+  Endpoint best;
+  std::tuple<bool, bool, bool> best_fit;
+  for (size_t i = 0; i < directory.listeners.size(); ++i) {
+    const ListenSettings& listener = settings.listen[i];
+    Endpoint address = listener.advertise.value_or(directory.listeners[i]);
+    if (listener.protocol != Protocol::kResp || address.kind != Endpoint::Kind::kTcp) continue;
+    if (is_wildcard(address) && is_ipv6(address) == is_ipv6(local)) address.host = local.host;
+    if (is_wildcard(address)) continue;
+    const std::tuple fit(
+        i == own, is_loopback(local) || !is_loopback(address),
+        listener.tls_cert_file.empty() == settings.listen[own].tls_cert_file.empty());
+    if (best == Endpoint{} || fit > best_fit) std::tie(best, best_fit) = std::tie(address, fit);
+  }
+  return best;
+}
+
+}  // namespace
+
+SentinelView sentinel_view(Worker& worker, const Client& client) {
+  const Settings& settings = worker.settings();
+  const auto directory = worker.process().directory.read();
+  // A client of a UNIX socket is on this machine.
+  const Endpoint local =
+      parse_endpoint(local_text(client.wire.fd())).value_or(tcp_endpoint("127.0.0.1", 0));
+  SentinelView view;
+  view.names = master_names(settings);
+  view.master = {settings.node.id, master_address(settings, *directory, client.listener, local)};
+  view.serving = directory->self.serving;
+  for (const DirectoryEntry& node : directory->others) {
+    const ServiceAddress* const address = node.find(service_of(settings.listen[client.listener]));
+    if (address != nullptr) view.sentinels.push_back({node.id, address->endpoint()});
+  }
+  return view;
+}
+
+bool is_sentinel_command(const Client& client, const Request& request) {
+  const Session& session = client.session;
+  return equal_ignoring_case(request.args()[0], "sentinel") && !session.in_multi &&
+         !(session.subscribed && session.protocol == 2);
+}
+
+Step handle_sentinel(Worker& worker, Client& client, const Request& request) {
+  if (!drained_or_wait(client)) return Step::kWait;
+  worker.record_command(nullptr, CommandRoute::kLocal);
+  answer(worker, client,
+         sentinel_reply(sentinel_view(worker, client), request.args(), client.session.protocol));
+  return Step::kDone;
+}
+
+}  // namespace azimuth

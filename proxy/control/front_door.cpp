@@ -1,0 +1,115 @@
+#include "proxy/control/front_door.h"
+
+#include <netinet/in.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "proxy/base/clock.h"
+#include "proxy/base/log.h"
+#include "proxy/control/dns_zone.h"
+#include "proxy/group/group.h"
+
+namespace azimuth {
+namespace {
+
+// During a failover no node is ready, and commands wait at any of them. Sending clients away for
+// that moment would turn their delay into errors.
+constexpr Duration kServingGrace = seconds(3);
+
+std::string ip_bytes(const SocketAddress& address) {
+  if (address.family() == AF_INET) {
+    const in_addr& ip = reinterpret_cast<const sockaddr_in*>(address.get())->sin_addr;
+    return {reinterpret_cast<const char*>(&ip), sizeof(ip)};
+  }
+  const in6_addr& ip = reinterpret_cast<const sockaddr_in6*>(address.get())->sin6_addr;
+  return {reinterpret_cast<const char*>(&ip), sizeof(ip)};
+}
+
+// The endpoint with a number as its host; empty if its name does not resolve.
+Endpoint resolved(const Endpoint& endpoint) {
+  const Result<Endpoint> numeric = numeric_endpoint(endpoint, "address");
+  if (!numeric.ok()) log_warning("address_not_listed", {{"reason", numeric.error().message}});
+  return numeric.value_or({});
+}
+
+}  // namespace
+
+std::vector<ServiceAddress> listed_addresses(const Settings& settings,
+                                             const std::vector<Endpoint>& listeners) {
+  // A sidecar belongs to one application, and there may be thousands.
+  const bool listed_by_role = settings.peer && (settings.redis || votes(settings));
+  if (!listed_by_role && !settings.dns) return {};
+  const Endpoint dns = settings.dns ? resolved(settings.dns->address) : Endpoint{};
+  // Where others reach this machine, which also stands for a listener on every interface.
+  Endpoint machine = settings.peer ? resolved(settings.peer->advertise) : dns;
+  std::vector<ServiceAddress> addresses;
+  const auto list = [&](Service service, Endpoint endpoint, bool advertised) {
+    if (is_wildcard(endpoint) && is_ipv6(endpoint) == is_ipv6(machine))
+      endpoint.host = machine.host;
+    if (endpoint.kind != Endpoint::Kind::kTcp || is_wildcard(endpoint)) return;
+    if (!advertised && is_loopback(endpoint) && !is_loopback(machine)) return;
+    const auto address = numeric_address(endpoint);
+    if (!address) return;
+    addresses.push_back({service, ip_bytes(*address), endpoint.port});
+    if (is_wildcard(machine)) machine = endpoint;
+  };
+  for (size_t i = 0; i < listeners.size(); ++i) {
+    const std::optional<Endpoint>& advertise = settings.listen[i].advertise;
+    list(service_of(settings.listen[i]), advertise ? resolved(*advertise) : listeners[i],
+         advertise.has_value());
+  }
+  list(Service::kDns, dns, false);
+  return addresses;
+}
+
+FrontDoor::FrontDoor(DirectoryBoard& board, const Settings& settings,
+                     const std::vector<std::string>& listening)
+    : board_(board), dns_(settings.dns) {
+  for (const std::string& text : listening)
+    own_.listeners.push_back(parse_endpoint(text).value_or({}));
+  own_.self.id = settings.node.id;
+  own_.self.zone = settings.node.zone;
+  own_.self.addresses = listed_addresses(settings, own_.listeners);
+  // A lone node has nobody to leave its first clients to. They wait for Redis, as all others do.
+  if (!settings.cluster) serving_until_ = clock_now() + kServingGrace;
+}
+
+Outcome FrontDoor::open(uv_loop_t* loop) {
+  if (!dns_) return Done{};
+  dns_server_ = std::make_unique<DnsServer>(
+      loop, [this](std::string_view packet, const SocketAddress& sender, DnsTransport transport) {
+        return respond(packet, sender, transport);
+      });
+  Outcome opened = dns_server_->listen(dns_->address);
+  if (!opened.ok()) return opened;
+  log_info("dns_open", {{"addr", to_string(dns_->address)}, {"name", dns_->name}});
+  if (own_.self.find_any({Service::kRedis, Service::kRedisTls, Service::kRest}) == nullptr) {
+    log_warning(
+        "address_not_listed",
+        {{"reason", "no listener has an address to give to other machines; set listen.advertise"}});
+  }
+  return Done{};
+}
+
+void FrontDoor::refresh(Instant now, const NodeReport& report, Group* group) {
+  if (dns_server_) dns_server_->on_tick();
+  if (std::exchange(own_.ready, report.ready)) serving_until_ = now + kServingGrace;
+  own_.self.serving = report.ready || (!report.draining && now < serving_until_);
+  Directory directory = own_;
+  if (group != nullptr) directory.others = group->exchange_listings(own_.self);
+  board_.publish(std::move(directory));
+}
+
+std::string FrontDoor::respond(std::string_view packet, const SocketAddress& sender,
+                               DnsTransport transport) {
+  const std::optional<DnsQuery> query = parse_dns_query(packet);
+  if (!query || !dns_) return {};
+  // Query ids are random. A counter would fall into step with clients that ask for A and AAAA in
+  // turn.
+  const DnsAnswer answer =
+      answer_dns_query(*dns_, *board_.read(), *query, ip_bytes(sender), query->id);
+  return encode_dns_response(*query, answer, transport);
+}
+
+}  // namespace azimuth

@@ -1,0 +1,56 @@
+// Keeps the directory (proxy/base/directory.h) current: tells the cluster where this node serves
+// clients, gathers the same of the other nodes, and runs the DNS listener. Owned by the control
+// thread.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "conf/instant.h"
+#include "conf/result.h"
+#include "conf/settings.h"
+#include "proxy/base/directory.h"
+#include "proxy/control/dns_server.h"
+#include "proxy/group/report.h"
+
+namespace azimuth {
+
+class Group;
+
+// The addresses of a node that others may be sent to. `listeners` are as bound, in the order of the
+// settings. Resolves host names, so for start-up only.
+std::vector<ServiceAddress> listed_addresses(const Settings& settings,
+                                             const std::vector<Endpoint>& listeners);
+
+class FrontDoor {
+ public:
+  // `board` must outlive this object. `listening` lists the client endpoints as bound.
+  FrontDoor(DirectoryBoard& board, const Settings& settings,
+            const std::vector<std::string>& listening);
+
+  // Opens the DNS listener, if there is one. An error means that the node cannot start.
+  Outcome open(uv_loop_t* loop);
+  void close() { dns_server_.reset(); }
+  void set_settings(const Settings& settings) { dns_ = settings.dns; }
+
+  // Call it whenever the report may have changed, and once a second. `group` is null without a
+  // cluster.
+  void refresh(Instant now, const NodeReport& report, Group* group);
+
+ private:
+  std::string respond(std::string_view packet, const SocketAddress& sender, DnsTransport transport);
+
+  DirectoryBoard& board_;
+  Directory own_;            // without the other nodes
+  Instant serving_until_{};  // counts while the node is not ready
+  std::optional<DnsSettings> dns_;
+  std::unique_ptr<DnsServer> dns_server_;
+};
+
+}  // namespace azimuth

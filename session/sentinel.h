@@ -1,0 +1,40 @@
+// The SENTINEL command, for clients that find their Redis through Redis Sentinel.
+//
+// Every node takes writes and reads, so each names itself as the master and as its only replica,
+// and the other nodes as Sentinels. A node that cannot serve answers in the ways that make clients
+// try their next Sentinel. Pure.
+#pragma once
+
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "conf/endpoint.h"
+
+namespace azimuth {
+
+// The cluster as one client is to see it.
+struct SentinelView {
+  struct Node {
+    std::string id;
+    Endpoint address;
+  };
+
+  std::vector<std::string> names;  // the master names that are answered; the first is the main one
+  Node master;                     // this node; an empty address if it has none by TCP
+  bool serving = false;
+  std::vector<Node> sentinels;  // the other nodes
+};
+
+// The whole reply. `args` begins with "SENTINEL"; `protocol` is the client's, 2 or 3.
+std::string sentinel_reply(const SentinelView& view, std::span<const std::string_view> args,
+                           int protocol);
+
+// The text of a Sentinel's INFO.
+std::string sentinel_info(const SentinelView& view);
+
+// The release of Redis Sentinel that these answers follow. Clients choose their commands by it.
+inline constexpr std::string_view kSentinelVersion = "7.0.0";
+
+}  // namespace azimuth

@@ -1,0 +1,28 @@
+<?php
+// sentinel.mjs for phpredis. Like a web application, it asks and connects anew for each round.
+[, $library, $sentinelPassword] = $argv;
+
+function master(array $ports, string $password): array {
+    foreach ($ports as $port) {
+        try {
+            $sentinel = new RedisSentinel('127.0.0.1', (int) $port, 30, null, 0, 30, ...array_filter([$password]));
+            if ($address = $sentinel->getMasterAddrByName('orders')) return $address;
+        } catch (RedisException) {
+            continue;
+        }
+    }
+    throw new RedisException('no Sentinel knows a master');
+}
+
+while (true) {
+    try {
+        [$host, $port] = master(array_slice($argv, 3), $sentinelPassword);
+        $redis = new Redis();
+        $redis->connect($host, (int) $port);
+        $redis->auth('sesame');
+        echo $redis->incr($library) ? 'ok' : $redis->getLastError(), "\n";
+    } catch (RedisException $error) {
+        echo $error->getMessage(), "\n";
+    }
+    usleep(20000);
+}

@@ -1,0 +1,225 @@
+#!/usr/bin/python3
+"""How clients find a node: by SENTINEL, by the DNS listener (asked with dig, also through dnsmasq), and by HAProxy."""
+import contextlib
+import os
+import pathlib
+import re
+import shutil
+import socket
+import struct
+import subprocess
+import tempfile
+
+import harness
+from cluster import Cluster
+from harness import free_port, spawn, wait_until
+from node import Node
+from resp import Client, Closed
+
+NAME = "redis.test"
+QUERY = struct.pack(">6H", 7, 0, 1, 0, 0, 0) + b"\5redis\4test\0" + struct.pack(">2H", 1, 1)
+
+
+def sentinel_listener(port):
+    return f'[[listen]]\naddress = "127.0.0.1:{port}"\nprotocol = "sentinel"\n'
+
+
+def dns_table(port):
+    return f'[dns]\naddress = "127.0.0.1:{port}"\nname = "{NAME}"\nttl_s = 1\n'
+
+
+def master_by(client, name="mymaster"):
+    reply = client.cmd("SENTINEL", "get-master-addr-by-name", name)
+    return b":".join(reply).decode() if isinstance(reply, list) else reply
+
+
+def dig(port, *words):
+    return subprocess.run(["dig", "-r", "@127.0.0.1", "-p", str(port), "+time=10", "+tries=1", *words],
+                          capture_output=True, text=True, timeout=60).stdout
+
+
+def records(port, *words):
+    return dig(port, "+short", *words).splitlines()
+
+
+@contextlib.contextmanager
+def daemon(program, option, configuration, *more):
+    with tempfile.NamedTemporaryFile("w", dir=harness.directory(), delete=False) as file:
+        file.write(configuration)
+    path = shutil.which(program, path=os.environ["PATH"] + ":/usr/sbin")
+    process = spawn([path, option, file.name, *more], subprocess.DEVNULL)
+    try:
+        yield
+    finally:
+        process.kill()
+
+
+@harness.only_azimuth
+def sentinel_names_the_address_that_the_client_reaches(stage):
+    node = Node(stage, stage.redis(), listen=("127.0.0.1:0", "127.0.0.2:0", "127.0.0.1:0"),
+                extra=["--set", "listen.2.advertise=outside.test:7"])
+    node.wait_ready()
+    assert [master_by(node.client(i)) for i in range(3)] == [*node.addresses[:2], "outside.test:7"]
+    with node.client(resp=3) as client:
+        assert master_by(client, "another") is None
+        assert client.cmd("SENTINEL", "MASTER", "another") == "ERR No such master with that name"
+        assert "wrong number" in client.cmd("SENTINEL") and "wrong number" in client.cmd("SENTINEL", "REPLICAS")
+        assert "AZIMUTH SWITCHOVER" in client.cmd("SENTINEL", "FAILOVER", "mymaster")
+        assert client.pipeline(["INCR", "n"], ["SENTINEL", "MYID"], ["INCR", "n"]) == [1, b"n1", 2]
+        assert client.pipeline(["MULTI"], ["SENTINEL", "MYID"], ["EXEC"])[2].startswith("EXECABORT")
+        node.write('[sentinel]\nname = "another"')
+        node.reload()
+        wait_until(lambda: master_by(client, "another") == node.addresses[0], what="the new name")
+        assert master_by(client) is None
+    node.stop()
+
+
+@harness.only_azimuth
+def i9_a_sentinel_login_opens_nothing_of_redis(stage):
+    port = free_port()
+    node = Node(stage, stage.redis("--requirepass", "sesame"), sentinel_listener(port) + '[sentinel]\npassword = "own"')
+    node.wait_ready()
+    with node.client() as client:
+        assert master_by(client).startswith("NOAUTH")
+        assert client.cmd("AUTH", "own").startswith("WRONGPASS")
+    for _ in range(3):  # a later connection must not inherit the login with the slot
+        with Client(("127.0.0.1", port)) as client:
+            for command in (["SENTINEL", "MASTERS"], ["INFO"], ["ROLE"], ["HELLO", 3], ["PSUBSCRIBE", "*"], ["X"]):
+                assert client.cmd(*command).startswith("NOAUTH"), command
+            for command in (["AUTH", "sesame"], ["AUTH", "other", "own"], ["HELLO", 3, "AUTH", "default", "ow"]):
+                assert client.cmd(*command).startswith("WRONGPASS"), command
+            assert client.cmd("AUTH", "own") == "OK"
+            wait_until(lambda: master_by(client) == node.addresses[0], what="the master")
+            for command in (["GET", "k"], ["AZIMUTH", "STATUS"], ["CLIENT", "LIST"], ["PUBLISH", "+sdown", "x"]):
+                assert client.cmd(*command).startswith("ERR unknown"), command
+    node.stop()
+
+
+@harness.only_azimuth
+def a_sentinel_listener_bounds_its_clients(stage):
+    address = ("127.0.0.1", free_port())
+    node = Node(stage, stage.redis(start=False), sentinel_listener(address[1]))
+    with Client(address) as client:
+        for byte in b"\r\n*1\r\n$4\r\nROLE\r\nping\r\n":
+            client.send_raw(bytes([byte]))
+        assert client.read_n(2) == [[b"sentinel", [b"mymaster"]], "PONG"]
+        assert "too many" in client.cmd("SUBSCRIBE", *range(65))
+        assert client.pipeline(["SUBSCRIBE", "a"], ["PING"], ["UNSUBSCRIBE"], ["UNSUBSCRIBE"], ["QUIT"]) == [
+            [b"subscribe", b"a", 1], [b"pong", b""], [b"unsubscribe", b"a", 0], [b"unsubscribe", None, 0], "OK"]
+        assert client.read_to_end() == b""
+    for bad in (b"*x\r\n", b"*1\r\n$99999\r\n".ljust(16385, b"x")):
+        with Client(address) as client:
+            client.send_raw(bad)
+            assert client.read_to_end().startswith(b"-ERR Protocol error")
+    with Client(address, timeout=120) as deaf, contextlib.suppress(ConnectionError):
+        deaf.send_raw((b"PING " + b"x" * 8000 + b"\r\n") * 8000)
+        raise AssertionError("64 MB of replies are kept for a client that does not read")
+    node.stop()
+
+
+@harness.only_azimuth
+def dns_answers_as_resolvers_expect(stage):
+    port = free_port()
+    node = Node(stage, stage.redis(), dns_table(port))
+    node.wait_ready()
+    for words, pattern in (
+            ("ReDiS.tEsT", r"flags: qr aa rd;.*\nReDiS.tEsT.\s+1\s+IN\s+A\s+127.0.0.1"),
+            (f"+tcp +noedns SRV _redis._tcp.{NAME}", rf"0 1 {node.addresses[0].split(':')[1]} n1.node.*A\s+127.0.0.1"),
+            (f"NS {NAME}", r"NS\s+n1.ns.redis.test.*A\s+127.0.0.1"),
+            (f"AAAA {NAME}", r"NOERROR.*ANSWER: 0.*SOA\s+n1.ns.redis.test. hostmaster.* 1\n"),
+            (f"other.{NAME}", "NXDOMAIN.*SOA"),
+            ("notredis.test", "REFUSED"),
+            (f"+subnet=10.1.2.0/23 +dnssec {NAME}", "flags: do.*CLIENT-SUBNET: 10.1.2.0/23/23"),
+            (f"+edns=1 +noednsnegotiation {NAME}", "BADVERS"),
+            (f"+opcode=update {NAME}", "NOTIMP")):
+        said = dig(port, *words.split())
+        assert re.search(pattern, said, re.S) and "malformed" not in said, said
+
+    idle = [Client(("127.0.0.1", port)) for _ in range(70)]
+    assert idle[0].read_to_end() == b""  # it has made room
+    with Client(("127.0.0.1", port)) as client:
+        for byte in (struct.pack(">H", len(QUERY)) + QUERY) * 2 + b"\xff\xff":
+            client.send_raw(bytes([byte]))
+        assert client.read_to_end().count(socket.inet_aton("127.0.0.1")) == 2
+    with socket.socket(type=socket.SOCK_DGRAM) as sender:
+        for size in (0, 1, 11, 12, 13, 100, 5000):
+            sender.sendto(stage.random.randbytes(size), ("127.0.0.1", port))
+    assert records(port, NAME) == ["127.0.0.1"]
+    node.stop()
+
+
+@harness.only_azimuth
+def dns_and_sentinel_follow_nodes_that_die_and_return(stage):
+    with Cluster(stage, sidecars=1, start=False) as cluster:
+        a, b, c = cluster.members()
+        ip = {node: f"127.{index + 1}.0.5" for index, node in enumerate(cluster.nodes)}
+        dns, sentinel = ({node: free_port() for node in (a, b, c)} for _ in range(2))
+        resolver = free_port()
+
+        def start(node):
+            cluster.listen = f'advertise = "{ip[node]}:6380"\n'
+            if node.member:
+                cluster.listen += sentinel_listener(sentinel[node]) + dns_table(dns[node])
+            node.start()
+
+        def wait_listed(*nodes):
+            wanted = [ip[node] for node in nodes]
+            for port in [dns[node] for node in nodes] + [resolver]:
+                wait_until(lambda: sorted(records(port, NAME)) == wanted, 60, f"{wanted} at port {port}")
+
+        for node in cluster.nodes:
+            start(node)
+        forwards = "".join(f"server=/{NAME}/127.0.0.1#{port}\n" for port in dns.values())
+        with daemon("dnsmasq", "-C", f"port={resolver}\nlisten-address=127.0.0.1\nbind-interfaces\nno-resolv\n"
+                    f"no-hosts\nall-servers\n{forwards}", "--no-daemon"):
+            cluster.wait_whole()
+            wait_listed(a, b, c)
+            assert records(dns[a], "-b", "127.2.0.99", NAME)[0] == ip[b]
+            assert records(dns[a], "+subnet=127.3.0.0/24", NAME)[0] == ip[c]
+            assert records(resolver, f"z-a1.zone.{NAME}") == [ip[a]]
+
+            subscriber = Client(("127.0.0.1", sentinel[c]), timeout=60)
+            subscriber.pipeline(["SUBSCRIBE", "+switch-master"], ["PSUBSCRIBE", "[-+]sdown"])
+            a.kill()
+            switch = f"orders {ip[a]} 6380 {ip[c]} 6380".encode()
+            wait_until(lambda: subscriber.read() == [b"message", b"+switch-master", switch], 60, "+switch-master")
+            wait_listed(b, c)
+            assert sorted(records(dns[b], f"z-a1.zone.{NAME}")) == [ip[b], ip[c]]
+
+            b.kill()  # c is now in a minority, and sends everybody elsewhere
+            wait_until(lambda: subscriber.read()[2] == b"+sdown", 60, "+sdown")
+            wait_until(lambda: "SERVFAIL" in dig(dns[c], NAME), 60, "SERVFAIL")
+            assert master_by(Client(("127.0.0.1", sentinel[c]))) is None
+            start(a)
+            start(b)
+            wait_listed(a, b, c)
+
+
+@harness.only_azimuth
+def haproxy_leaves_out_a_node_that_is_not_ready(stage):
+    """With the configuration of the manual. The node still accepts connections, so only /readyz can tell."""
+    redises = [stage.redis() for _ in range(2)]
+    nodes = [Node(stage, redis) for redis in redises]
+    port = free_port()
+    manual = (pathlib.Path(__file__).parents[2] / "examples/front-door.md").read_text()
+    sample = re.search(r"```haproxy\n(.*?)```", manual, re.S)[1]
+    text = re.sub(r"(?m)^ +(bind|server) .*\n", "", sample) + f"    bind 127.0.0.1:{port}\n"
+    for index, node in enumerate(nodes):
+        text += f"    server n{index} {node.addresses[0]} port {node.admin_port()}{' backup' * index}\n"
+
+    def leads_to(redis):
+        with contextlib.suppress(OSError, Closed), Client(("127.0.0.1", port), timeout=1) as client:
+            return client.cmd("CONFIG", "GET", "port")[1] == str(redis.port).encode()
+
+    with daemon("haproxy", "-f", text, "-db", "-n", "100"):
+        wait_until(lambda: leads_to(redises[0]), 60, "the near node")
+        redises[0].kill()
+        wait_until(lambda: leads_to(redises[1]), 60, "the backup")
+        redises[0].restart()
+        wait_until(lambda: leads_to(redises[0]), 60, "the near node again")
+    for node in nodes:
+        node.stop()
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)

@@ -1,0 +1,96 @@
+#!/usr/bin/python3
+"""ioredis, node-redis, redis-py and phpredis in their Sentinel modes, with a cluster's nodes as their Sentinels."""
+import os
+import sys
+import tempfile
+
+import harness
+import node_modules
+from cluster import Cluster
+from harness import free_port, spawn, wait_until
+from resp import Client
+
+PROGRAMS = {
+    "ioredis": ["node", "sentinel.mjs"],
+    "node-redis-2": ["node", "sentinel.mjs"],
+    "node-redis-3": ["node", "sentinel.mjs"],
+    "redis-py": [sys.executable, os.path.join(node_modules.SOURCE, "sentinel_app.py")],
+    "phpredis": ["php", os.path.join(node_modules.SOURCE, "sentinel.php")],
+}
+
+
+class Application:
+    def __init__(self, stage, library, sentinel_password, ports):
+        self.library = library
+        with tempfile.NamedTemporaryFile(dir=harness.directory(), delete=False) as output:
+            self.output = output.name
+            self.process = spawn([*PROGRAMS[library], library, sentinel_password, *map(str, ports)], output,
+                                 stdout=output, cwd=node_modules.modules_directory(stage.options))
+
+    def rounds(self):
+        with open(self.output) as output:
+            lines = output.read().split("\n")[:-1]
+        assert self.process.poll() is None, (self.library, lines[-30:])
+        return lines
+
+    def wait_progress(self):
+        before = self.rounds().count("ok")
+        wait_until(lambda: self.rounds().count("ok") > before + 2, 90, f"{self.library} goes on")
+
+
+def ask(port, *command):
+    with Client(("127.0.0.1", port), timeout=60) as client:
+        client.cmd("AUTH", "sesame")
+        return client.cmd(*command)
+
+
+def knows_the_cluster(port):
+    others = ask(port, "SENTINEL", "SENTINELS", "orders")
+    return len(others) == 2 and isinstance(ask(port, "SENTINEL", "MASTER", "orders"), list)
+
+
+def switch_over_and_lose_a_node(stage, own_port):
+    applications, ports = [], []
+    with Cluster(stage, redis=("--requirepass", "sesame"), start=False, text="hold_timeout_ms = 30000") as cluster:
+        for node in cluster.nodes:
+            ports.append(free_port() if own_port else node.listen_port)
+            cluster.listen = f'[[listen]]\naddress = "127.0.0.1:{ports[-1]}"\nprotocol = "sentinel"' if own_port else ""
+            node.redis_text = 'password = "sesame"'
+            node.start()
+        cluster.wait_whole()
+        wait_until(lambda: all(map(knows_the_cluster, ports)), 30, "every node names the others")
+        try:
+            applications = [Application(stage, library, "" if own_port else "sesame", ports) for library in PROGRAMS]
+            for application in applications:
+                application.wait_progress()
+            for _ in range(stage.options.rounds):
+                wait_until(lambda: ask(cluster.nodes[0].listen_port, "AZIMUTH", "SWITCHOVER") == "OK", 60, "switched")
+                for application in applications:
+                    application.wait_progress()
+                    assert set(application.rounds()) == {"ok"}, (application.library, set(application.rounds()))
+            cluster.wait_whole()
+            cluster.nodes[0].kill(redis=True)  # everybody's first Sentinel, and so their master
+            for application in applications:
+                application.wait_progress()
+        finally:
+            for application in applications:
+                application.process.kill()
+
+
+@harness.only_azimuth
+def at_the_ordinary_listener_with_the_password_of_redis(stage):
+    switch_over_and_lose_a_node(stage, own_port=False)
+
+
+@harness.only_azimuth
+def at_a_sentinel_listener_without_a_password(stage):
+    switch_over_and_lose_a_node(stage, own_port=True)
+
+
+def add_options(parser):
+    node_modules.add_options(parser)
+    parser.add_argument("--rounds", type=int, default=1, help="switchovers in each test")
+
+
+if __name__ == "__main__":
+    node_modules.run(__doc__, add_options)

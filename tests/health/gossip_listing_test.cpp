@@ -1,0 +1,45 @@
+// A node's listing in a cluster with nodes of an older release, which pass records on without it.
+#include <catch2/catch.hpp>
+#include <string>
+
+#include "health/gossip.h"
+#include "health/gossip_packet.h"
+
+namespace azimuth {
+namespace {
+
+TEST_CASE("a listing survives records that an older release has passed on") {
+  const auto named = [](const std::string& id) {
+    NodeRecord record;
+    record.id = id;
+    record.address = id + ":1";
+    return record;
+  };
+  Gossip gossip(named("self"), {}, Instant{});
+  NodeRecord node = named("new");
+  const auto hear_directly = [&](const std::string& listing) {
+    NodeRecord whole = node;
+    whole.listing = listing;
+    gossip.on_packet(Instant{}, node.address, GossipPacketWriter({}, whole).take(), 1);
+    return gossip.find("new")->listing;
+  };
+  const auto hear_from_older = [&] {
+    GossipPacketWriter packet({}, named("old"));
+    REQUIRE(packet.add(node, {}));
+    gossip.on_packet(Instant{}, "old:1", packet.take(), 1);
+    return gossip.find("new")->listing;
+  };
+  CHECK(hear_from_older().empty());
+  CHECK(hear_directly("first") == "first");
+  ++node.version;
+  CHECK(hear_from_older() == "first");
+  CHECK(hear_directly("second") == "second");
+  --node.version;
+  CHECK(hear_directly("late") == "second");
+  ++node.boot;
+  ++node.incarnation;
+  CHECK(hear_from_older().empty());
+}
+
+}  // namespace
+}  // namespace azimuth

@@ -1,0 +1,132 @@
+// Which addresses a node lists, and the DNS answers that are made of them.
+#include "proxy/control/front_door.h"
+
+#include <catch2/catch.hpp>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "proxy/control/dns_zone.h"
+
+namespace azimuth {
+namespace {
+
+std::string door_ip(int subnet, int host) {
+  return {10, 0, static_cast<char>(subnet), static_cast<char>(host)};
+}
+
+// Three zones, "Z.0" to "Z.2", with the subnets 10.0.0.0/24 to 10.0.2.0/24. This node is in the
+// last.
+Directory three_zones(int nodes_in_each) {
+  Directory directory;
+  for (int i = 0; i < 3 * nodes_in_each; ++i) {
+    directory.others.push_back({"n" + std::to_string(i),
+                                "Z." + std::to_string(i % 3),
+                                true,
+                                {{Service::kRedis, door_ip(i % 3, i / 3), 6380}}});
+  }
+  directory.self = directory.others.back();
+  directory.others.pop_back();
+  return directory;
+}
+
+DnsQuery query_for(const std::string& name, DnsType type = DnsType::kA) {
+  DnsQuery query;
+  query.name = name;
+  query.type = type;
+  return query;
+}
+
+DnsAnswer look_up_in(const Directory& directory, const DnsQuery& query,
+                     const std::string& sender = door_ip(0, 99), std::uint32_t rotation = 0) {
+  DnsSettings settings;
+  settings.name = "Redis.Test.";
+  return answer_dns_query(settings, directory, query, sender, rotation);
+}
+
+TEST_CASE("DNS: the nodes of the asker's zone take turns at the head of the answer") {
+  const auto heads = [](const std::string& sender) {
+    std::set<std::string> found;
+    for (std::uint32_t rotation = 0; rotation < 6; ++rotation) {
+      const DnsAnswer answer =
+          look_up_in(three_zones(2), query_for("redis.test"), sender, rotation);
+      REQUIRE(answer.answers.size() == 6);
+      found.insert(answer.answers[0].data);
+    }
+    return found;
+  };
+  CHECK(heads(door_ip(1, 99)) == std::set{door_ip(1, 0), door_ip(1, 1)});
+  CHECK(heads(door_ip(100, 1)) == std::set{door_ip(2, 0), door_ip(2, 1)});  // far from all
+}
+
+TEST_CASE("DNS: names, and what exists under them") {
+  Directory directory = three_zones(1);
+  directory.self.addresses.push_back({Service::kRedis, std::string(16, 1), 6380});
+  CHECK(look_up_in(directory, query_for("redis.test", DnsType::kAaaa)).answers.size() == 1);
+  CHECK(look_up_in(directory, query_for("z-1.zone.redis.test")).answers.size() == 1);
+  CHECK(look_up_in(directory, query_for("redis.test", DnsType::kAxfr)).code == DnsCode::kRefused);
+  for (const std::string parent : {"_tcp", "zone", "node", "ns"}) {
+    CHECK(look_up_in(directory, query_for(parent + ".redis.test")).code == DnsCode::kNoError);
+  }
+  directory.others[1].serving = false;
+  CHECK(look_up_in(directory, query_for("redis.test", DnsType::kSrv)).answers ==
+        std::vector{srv_record("redis.test", 0, 6380, "n0.node.redis.test"),
+                    srv_record("redis.test", 1, 6380, "n2.node.redis.test")});
+}
+
+TEST_CASE("DNS: a response is marked as truncated only if answers are missing") {
+  const auto truncated = [](int nodes_in_each, const DnsQuery& query, DnsTransport transport) {
+    const DnsAnswer answer = look_up_in(three_zones(nodes_in_each), query);
+    return (encode_dns_response(query, answer, transport)[2] & 2) != 0;
+  };
+  DnsQuery query = query_for("redis.test", DnsType::kSrv);
+  CHECK_FALSE(truncated(4, query, DnsTransport::kUdp));  // without some additional records
+  CHECK(truncated(8, query, DnsTransport::kUdp));
+  CHECK_FALSE(truncated(8, query, DnsTransport::kTcp));
+  query.udp_bytes_max = kDnsDatagramBytesMax;
+  CHECK_FALSE(truncated(8, query, DnsTransport::kUdp));
+}
+
+TEST_CASE("a node lists only addresses that other machines can reach") {
+  const std::vector<Endpoint> listeners = {tcp_endpoint("127.0.0.1", 1), unix_endpoint("/s"),
+                                           tcp_endpoint("::", 2), tcp_endpoint("0.0.0.0", 3),
+                                           tcp_endpoint("0.0.0.0", 4)};
+  Settings settings;
+  settings.listen.resize(listeners.size());
+  settings.listen[4].advertise = tcp_endpoint("10.0.9.9", 5);
+  settings.listen[4].tls_cert_file = "c";
+  settings.cluster.emplace();
+  settings.peer.emplace().advertise = tcp_endpoint("10.0.1.5", 7380);
+  CHECK(listed_addresses(settings, listeners).empty());  // a sidecar
+
+  settings.redis.emplace();
+  const DirectoryEntry entry{"n", "z", true, listed_addresses(settings, listeners)};
+  CHECK(entry.addresses == std::vector<ServiceAddress>{{Service::kRedis, door_ip(1, 5), 3},
+                                                       {Service::kRedisTls, door_ip(9, 9), 5}});
+  CHECK(decode_listing(encode_listing(entry, 17)).addresses == entry.addresses);
+  CHECK(decode_listing(encode_listing(entry, 16)).addresses.size() == 1);
+}
+
+TEST_CASE("a node keeps serving through a failover, but not through a long outage or a drain") {
+  Settings settings;
+  settings.cluster.emplace();
+  DirectoryBoard board;
+  FrontDoor door(board, settings, {});
+  const auto serves = [&](int at_s, bool ready, bool draining = false) {
+    NodeReport report;
+    report.ready = ready;
+    report.draining = draining;
+    door.refresh(Instant{} + seconds(at_s), report, nullptr);
+    return board.read()->self.serving;
+  };
+  CHECK_FALSE(serves(1, false));
+  CHECK(serves(2, true));
+  CHECK(serves(10, false));
+  CHECK(serves(12, false));
+  CHECK_FALSE(serves(13, false));
+  CHECK(serves(14, true));
+  CHECK_FALSE(serves(14, false, true));
+}
+
+}  // namespace
+}  // namespace azimuth
