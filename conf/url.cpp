@@ -6,6 +6,7 @@
 
 #include "conf/letters.h"
 #include "conf/limits.h"
+#include "conf/place.h"
 #include "conf/plain_text.h"
 
 namespace azimuth {
@@ -42,6 +43,17 @@ std::string_view take_until(std::string_view& text, char separator) {
   const std::string_view taken = text.substr(0, text.find(separator));
   text.remove_prefix(std::min(taken.size() + 1, text.size()));
   return taken;
+}
+
+// Whether the text has a "?name=" in it.
+bool holds_option(std::string_view text) {
+  take_until(text, '?');
+  while (!text.empty()) {
+    const std::string_view part = take_until(text, '?');
+    const std::size_t equals = part.find('=');
+    if (equals != kNowhere && is_name(part.substr(0, equals))) return true;
+  }
+  return false;
 }
 
 // Reads what follows the scheme, and keeps the first mistake.
@@ -101,7 +113,10 @@ class UrlReader {
     if (login.find(kSchemeEnd) != kNowhere) {
       fail("holds more than one URL: write one, such as \"sentinel://s1,s2/mymaster\"");
     }
-    if (login.find(kPasswordOption) != kNowhere) fail("has an @ in an option: write it as %40");
+    // The end of that option would be taken for the host, and be sent the password.
+    if (holds_option(login) || login.find(kPasswordOption) != kNowhere) {
+      fail("has an @ behind an option: write @ in an option as %40, and ? in a password as %3F");
+    }
     if (login.find(':') != kNowhere) url_.username = decoded(take_until(login, ':'));
     url_.password = decoded(login);
   }

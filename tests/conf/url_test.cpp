@@ -70,6 +70,8 @@ TEST_CASE("a wrong URL gets one error, which names the cause and shows no passwo
       {"redis://:hunter2%@h", "%25"},
       {"redis://:hunter2%4g@h", "%25"},
       {"redis://h?password=a@hunter2", "%40"},
+      {"redis://:hunter2@h:1?username=me@corp.example", "%40"},
+      {"redis://:hunter2?@h:1?db=0&client_name=a@b", "%40"},
       {"redis://h?auth=hunter2", "unknown option"},
       {"redis://a,b", "more than one host"},
       {"sentinel://:hunter2@a;sentinel://:hunter2@b", "more than one URL"},

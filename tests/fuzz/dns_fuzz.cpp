@@ -9,6 +9,7 @@
 #include "conf/result.h"
 #include "proxy/control/dns_zone.h"
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's name
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   using namespace azimuth;
   const std::string_view packet(reinterpret_cast<const char*>(data), size);
