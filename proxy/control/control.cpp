@@ -36,9 +36,8 @@ Control::Control(Process& process, const RunOptions& options,
     : process_(process),
       options_(options),
       settings_(std::move(settings)),
-      listening_(std::move(listening)),
       certificates_(options.certificates, options.tls),
-      front_door_(process.directory, *settings_, listening_) {
+      front_door_(process.directory, *settings_, std::move(listening)) {
   AZIMUTH_CHECK(uv_loop_init(&loop_) == 0);
   loop_.data = this;
   mailbox_.open(&loop_, [](uv_async_t* handle) {

@@ -119,7 +119,6 @@ class Control {
   const RunOptions options_;
   std::shared_ptr<const Settings> settings_;
   std::shared_ptr<const Topology> topology_;
-  const std::vector<std::string> listening_;
 
   uv_loop_t loop_;
   uv_timer_t tick_;

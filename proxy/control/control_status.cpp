@@ -67,7 +67,7 @@ NodeReport Control::node_status() {
   node.epoch = topology_->epoch;
   node.workers = settings_->node.workers;
   node.uptime_s = board_.uptime_s();
-  node.listen = listening_;
+  node.listen = front_door_.listening();
   node.certificates = certificates_.expiries(*settings_);
   node.draining = shutdown_.begun();
   node.not_ready_reason = why_not_ready();

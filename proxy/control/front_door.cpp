@@ -64,9 +64,9 @@ std::vector<ServiceAddress> listed_addresses(const Settings& settings,
 }
 
 FrontDoor::FrontDoor(DirectoryBoard& board, const Settings& settings,
-                     const std::vector<std::string>& listening)
-    : board_(board), dns_(settings.dns) {
-  for (const std::string& text : listening)
+                     std::vector<std::string> listening)
+    : board_(board), listening_(std::move(listening)), dns_(settings.dns) {
+  for (const std::string& text : listening_)
     own_.listeners.push_back(parse_endpoint(text).value_or({}));
   own_.self.id = settings.node.id;
   own_.self.zone = settings.node.zone;

@@ -31,8 +31,9 @@ std::vector<ServiceAddress> listed_addresses(const Settings& settings,
 class FrontDoor {
  public:
   // `board` must outlive this object. `listening` lists the client endpoints as bound.
-  FrontDoor(DirectoryBoard& board, const Settings& settings,
-            const std::vector<std::string>& listening);
+  FrontDoor(DirectoryBoard& board, const Settings& settings, std::vector<std::string> listening);
+
+  const std::vector<std::string>& listening() const { return listening_; }
 
   // Opens the DNS listener, if there is one. An error means that the node cannot start.
   Outcome open(uv_loop_t* loop);
@@ -47,6 +48,7 @@ class FrontDoor {
   std::string respond(std::string_view packet, const SocketAddress& sender, DnsTransport transport);
 
   DirectoryBoard& board_;
+  const std::vector<std::string> listening_;
   Directory own_;            // without the other nodes
   Instant serving_until_{};  // counts while the node is not ready
   std::optional<DnsSettings> dns_;
