@@ -95,7 +95,7 @@ void DedicatedUpstream::close() {
 
 bool DedicatedUpstream::blocks() {
   return ready() && !queue_.empty() && queue_.front().topic == Topic::kBlocking &&
-         queue_.place_of(1) <= queue_.sent();
+         queue_.place_of(1) <= queue_.sent() && !path_.backlogged();
 }
 
 // Redis forgets a closed connection only at the end of its loop's turn, and would still give it an

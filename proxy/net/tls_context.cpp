@@ -30,12 +30,27 @@ TlsContext::Contents new_contents(const SSL_METHOD* method) {
   return {{context, SSL_CTX_free}, {}, {}, {}};
 }
 
+// A resumed handshake verifies nothing and yields a fresh ticket, so a client that reconnects often
+// enough would outlive its certificate.
+SSL_TICKET_RETURN judge_ticket(SSL* ssl, SSL_SESSION* session, const unsigned char*, size_t,
+                               SSL_TICKET_STATUS status, void*) {
+  if (status != SSL_TICKET_SUCCESS && status != SSL_TICKET_SUCCESS_RENEW) {
+    return SSL_TICKET_RETURN_IGNORE_RENEW;
+  }
+  const X509* const peer = SSL_SESSION_get0_peer(session);
+  if (peer != nullptr && X509_cmp_current_time(X509_get0_notAfter(peer)) <= 0) {
+    return SSL_TICKET_RETURN_IGNORE_RENEW;
+  }
+  return SSL_version(ssl) == TLS1_3_VERSION ? SSL_TICKET_RETURN_USE_RENEW : SSL_TICKET_RETURN_USE;
+}
+
 TlsContext::Contents new_server_contents() {
   TlsContext::Contents contents = new_contents(TLS_server_method());
   SSL_CTX* const context = contents.openssl.get();
   SSL_CTX_set_cipher_list(context, kTls12Ciphers);
   SSL_CTX_set_options(context, SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
   SSL_CTX_set_num_tickets(context, 1);
+  SSL_CTX_set_session_ticket_cb(context, nullptr, judge_ticket, nullptr);
   SSL_CTX_set_session_id_context(context, kSessionIdContext, sizeof kSessionIdContext);
   SSL_CTX_set_max_cert_list(context, static_cast<long>(kLinkCertificateBytesMax));
   return contents;

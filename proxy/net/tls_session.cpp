@@ -237,8 +237,11 @@ ssize_t TlsSession::write(std::span<const iovec> pieces) {
   wrote_ = true;
   RecordCutter cutter(pieces);
   size_t taken = 0;
+  // Towards Redis a call sends once, so that the lease is checked before each send (I2).
+  if (side_ == Side::kClient && !backlog_.empty()) return flush();
+  const size_t most = side_ == Side::kClient ? kBatchBytes : kWriteBytesMax;
   int error = flush();
-  while (error == 0 && backlog_.empty() && !cutter.done() && taken < kWriteBytesMax) {
+  while (error == 0 && backlog_.empty() && !cutter.done() && taken < most) {
     size_t batch = 0;
     while (batch < kBatchBytes && !cutter.done() && error == 0) {
       const std::string_view payload = cutter.next();

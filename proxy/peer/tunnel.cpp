@@ -25,6 +25,7 @@ class TunnelListener::Tunnel final : public Pipe {
     attach_accepted(fd, port_.tls_);
   }
 
+  using Pipe::connecting;  // its TLS handshake has not ended
   bool begun() const { return gate_ != nullptr; }
   void begin() {
     gate_ = std::make_unique<SyncGate>(port_.replid_, port_.announced_);
@@ -81,6 +82,7 @@ class TunnelListener::Tunnel final : public Pipe {
  private:
   bool may_write() override { return !port_.cut_; }
   bool may_read() override { return true; }
+  void on_connected() override { port_.begin_all(); }
   void on_not_connected(const Wire& wire) override {
     const std::string& fault = wire.tls()->fault();
     if (fault.empty()) return;
@@ -208,7 +210,10 @@ void TunnelListener::on_accept(uv_poll_t* handle, int, int) {
   // Redis has one; an older one that is still here is one that Redis has given up.
   self->buried_.clear();
   if (self->tunnels_.size() >= kTunnelConnectionsMax) {
-    self->tunnels_.front()->call_off();
+    // Connections that have shown no certificate yet must not displace one that has.
+    const auto unproven = std::find_if(self->tunnels_.begin(), self->tunnels_.end(),
+                                       [](const auto& each) { return each->connecting(); });
+    (unproven != self->tunnels_.end() ? *unproven : self->tunnels_.front())->call_off();
   }
   self->tunnels_.push_back(std::make_unique<Tunnel>(*self, fd));
   self->begin_all();
@@ -218,7 +223,7 @@ void TunnelListener::begin_all() {
   if (source_.size == 0 || cut_) return;
   const Duration wait = retry_.next_at() - clock_now();
   for (auto& tunnel : tunnels_) {
-    if (tunnel->begun()) continue;
+    if (tunnel->begun() || tunnel->connecting()) continue;
     if (wait.ms <= 0) {
       tunnel->begin();
     } else {

@@ -301,7 +301,11 @@ def a_cluster_whose_redises_listen_by_tls_only(stage):
         cluster.wait_same_data()
 
         tunnel = ("127.0.0.1", int(cluster.by_id("b1").redis_info("master_port")))
+        replica = cluster.by_id("b1").redis.connect()
+        link = replica.cmd("CLIENT", "LIST", "TYPE", "master").split()[1]
+        silent = [Client(tunnel) for _ in range(8)]
         assert not served(tunnel, None) and not served(tunnel, context_of(both, anonymous=True))
+        assert silent[0].read_to_end() == b"" and link in replica.cmd("CLIENT", "LIST", "TYPE", "master")
 
         primary.redis.kill()
         cluster.write(cluster.wait_primary(but=primary), "after", "failover")

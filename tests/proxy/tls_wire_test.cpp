@@ -1,4 +1,5 @@
 // TLS under a Wire: the backlog, input that epoll does not see, and a relay whose lease ends.
+#include <openssl/ssl.h>
 #include <sys/socket.h>
 
 #include <catch2/catch.hpp>
@@ -74,6 +75,13 @@ struct TlsPair {
   }
 };
 
+bool resumes(const TlsContexts& contexts) {
+  TlsPair pair(contexts);
+  REQUIRE(pair.server.socket->write("+OK") == 3);
+  REQUIRE(pair.loop.until([&] { return pair.client.heard == "+OK"; }));
+  return pair.client.socket->tls()->resumed();
+}
+
 TEST_CASE("TLS carries pieces of any size through a full socket, with a bounded backlog (I8)") {
   TlsPair pair;
   std::mt19937 random(7);
@@ -98,19 +106,26 @@ TEST_CASE("TLS carries pieces of any size through a full socket, with a bounded 
 
 TEST_CASE("later connections to a server resume the first one's session, until a renewal") {
   const TlsContexts contexts = self_signed_contexts();
-  const auto resumes = [&] {
-    TlsPair pair(contexts);
-    REQUIRE(pair.server.socket->write("+OK") == 3);
-    REQUIRE(pair.loop.until([&] { return pair.client.heard == "+OK"; }));
-    return pair.client.socket->tls()->resumed();
-  };
-  CHECK_FALSE(resumes());
-  CHECK(resumes());
-  CHECK(resumes());
+  CHECK_FALSE(resumes(contexts));
+  CHECK(resumes(contexts));
+  CHECK(resumes(contexts));
   const TlsContexts fresh = self_signed_contexts();
   contexts.redis->renew(*fresh.redis);
   contexts.listener(0)->renew(*fresh.listener(0));
-  CHECK_FALSE(resumes());
+  CHECK_FALSE(resumes(contexts));
+}
+
+TEST_CASE("a session does not resume once its client certificate has expired") {
+  const long until_s = GENERATE(-60L, 3600L);
+  const TlsContexts contexts = self_signed_contexts();
+  const Signed client = sign({.until_s = until_s});
+  SSL_CTX_use_certificate(contexts.redis->contents().openssl.get(), client.certificate.get());
+  SSL_CTX_use_PrivateKey(contexts.redis->contents().openssl.get(), client.key.get());
+  // Full handshakes pass, as they did while it was valid.
+  SSL_CTX_set_verify(contexts.listener(0)->contents().openssl.get(), SSL_VERIFY_PEER,
+                     [](int, X509_STORE_CTX*) { return 1; });
+  CHECK_FALSE(resumes(contexts));
+  CHECK(resumes(contexts) == (until_s > 0));
 }
 
 TEST_CASE("input inside a TLS session is reported, but only while it is watched") {
