@@ -1,0 +1,251 @@
+#include "health/merge/change.h"
+
+#include <algorithm>
+#include <cmath>
+#include <cstdio>
+#include <iterator>
+#include <utility>
+
+#include "health/merge/record.h"
+
+namespace azimuth::merge {
+namespace {
+
+constexpr std::size_t kCommandWordsMax = 1000;  // a script can pass on about 8,000
+
+// For commands that take any number of fields, members or elements.
+void extend(std::vector<Command>& commands, const char* name, const std::string& key,
+            Command words) {
+  const bool fits = !commands.empty() && commands.back()[0] == name && commands.back()[1] == key &&
+                    commands.back().size() < kCommandWordsMax;
+  if (!fits) commands.push_back({name, key});
+  std::move(words.begin(), words.end(), std::back_inserter(commands.back()));
+}
+
+void append_removal(std::vector<Command>& commands, const std::string& key, const Write& write) {
+  if (write.kind == Kind::kNone) commands.push_back({"UNLINK", key});
+  if (write.kind == Kind::kTtl) commands.push_back({"PERSIST", key});
+  if (write.kind == Kind::kHash) extend(commands, "HDEL", key, {write.field});
+  if (write.kind == Kind::kSet) extend(commands, "SREM", key, {write.field});
+  if (write.kind == Kind::kZset) extend(commands, "ZREM", key, {write.field});
+}
+
+Command increment_command(const std::string& key, const Write& write) {
+  if (write.kind == Kind::kHash) return {"HINCRBY", key, write.field, write.increment};
+  if (write.kind == Kind::kZset) return {"ZINCRBY", key, write.increment, write.field};
+  return {"INCRBY", key, write.increment};
+}
+
+// Empty if Redis would not take the sum as one increment.
+std::string increment_text(long double sum) {
+  if (!(std::fabs(sum) <= static_cast<long double>(INT64_MAX))) return {};
+  std::array<char, 40> text{};
+  std::snprintf(text.data(), text.size(), "%.19Lg", sum);
+  return text.data();
+}
+
+void add_parts(Change& change, const Touch& touch, const std::vector<Reply>& replies) {
+  const Kind kind = collection_of(touch.style);
+  auto reply = replies.begin();
+  for (const auto& [name, part] : touch.parts) {
+    Write write{kind, name};
+    if (kind != Kind::kSet) write.value = reply->text;
+    if (kind == Kind::kSet && reply->number() == 1) write.value = "";
+    change.writes.push_back(std::move(write));
+    ++reply;
+  }
+}
+
+// `replies`: the length, and at least as many elements of each end as were added there.
+void add_elements(Change& change, const std::vector<Reply>& replies) {
+  const std::int64_t length = replies[0].number();
+  const std::vector<Reply>&head = replies[1].elements, &tail = replies[2].elements;
+  const std::int64_t left = std::min<std::int64_t>(change.did.left.added, std::ssize(head));
+  const auto right =
+      std::min<std::int64_t>({change.did.right.added, length - left, std::ssize(tail)});
+  change.drained = change.did.shared_elements(length) == 0;
+  for (std::int64_t i = 1; i <= left; ++i) {
+    change.writes.push_back({Kind::kList, std::to_string(-i), head[left - i].text});
+  }
+  for (std::int64_t i = 0; i < right; ++i) {
+    change.writes.push_back({Kind::kList, std::to_string(i), tail[tail.size() - right + i].text});
+  }
+}
+
+void add_history(Write& write, const Touch& touch) {
+  write.stamp = touch.written;
+  if (touch.style == Style::kCounter && touch.replaced == 0) {
+    write.increment = increment_text(touch.sum);
+  }
+  if (collection_of(touch.style) == Kind::kNone) return;
+  const auto part = touch.parts.find(write.field);
+  write.stamp = part == touch.parts.end() ? touch.replaced : part->second.written;
+  if (part != touch.parts.end() && part->second.only_incremented && write.value) {
+    write.increment = increment_text(part->second.sum);
+  }
+}
+
+void change_fields(auto& visit, auto& change) {
+  auto& did = change.did;
+  visit(change.db, change.key, change.type, change.expires_ms, change.drained, change.maybe_evicted,
+        change.maybe_same, change.withheld, did.style, did.written, did.replaced, did.trimmed,
+        did.ttl, did.deleted, did.left.taken, did.right.taken, did.offset);
+}
+
+void write_fields(auto& visit, auto& write) {
+  visit(write.kind, write.field, write.value, write.increment, write.field_expires_ms, write.stamp);
+}
+
+}  // namespace
+
+Kind kind_named(std::string_view name) {
+  const auto found = std::find(kKindNames.begin(), kKindNames.end(), name);
+  return found == kKindNames.end() ? Kind::kDump : static_cast<Kind>(found - kKindNames.begin());
+}
+
+Kind collection_of(Style style) {
+  if (style == Style::kHash) return Kind::kHash;
+  if (style == Style::kSet) return Kind::kSet;
+  return style == Style::kZset ? Kind::kZset : Kind::kNone;
+}
+
+void append_commands(std::vector<Command>& commands, const std::string& key, const Write& write) {
+  if (!write.value) return append_removal(commands, key, write);
+  if (!write.increment.empty()) return commands.push_back(increment_command(key, write));
+  const std::string& value = *write.value;
+  switch (write.kind) {
+    case Kind::kNone:
+      return;
+    case Kind::kString:
+      return commands.push_back({"SET", key, value, "KEEPTTL"});
+    case Kind::kHash:
+      extend(commands, "HSET", key, {write.field, value});
+      if (write.field_expires_ms == 0) return;
+      return commands.push_back(
+          {"HPEXPIREAT", key, std::to_string(write.field_expires_ms), "FIELDS", "1", write.field});
+    case Kind::kSet:
+      return extend(commands, "SADD", key, {write.field});
+    case Kind::kZset:
+      return extend(commands, "ZADD", key, {value, write.field});
+    case Kind::kList:
+      return extend(commands, write.field.starts_with('-') ? "LPUSH" : "RPUSH", key, {value});
+    case Kind::kDump:
+      return commands.push_back({"RESTORE", key, "0", value, "REPLACE"});
+    case Kind::kTtl:
+      return commands.push_back({"PEXPIREAT", key, value});
+    case Kind::kStream:
+    case Kind::kCommand:
+      if (Command command = decode(value); command.size() > 1) {
+        commands.push_back(std::move(command));
+      }
+  }
+}
+
+bool Change::is_whole() const {
+  if (did.written == 0) return false;
+  return type == Kind::kString || did.replaced != 0 || did.trimmed != 0 ||
+         did.style == Style::kList || did.style == Style::kOpaque;
+}
+
+Command whole_read(const std::string& key, Kind type) {
+  if (type == Kind::kString) return {"GET", key};
+  if (type == Kind::kHash) return {"HGETALL", key};
+  if (type == Kind::kSet) return {"SMEMBERS", key};
+  if (type == Kind::kZset) return {"ZRANGE", key, "0", "-1", "WITHSCORES"};
+  if (type == Kind::kList) return {"LRANGE", key, "0", "-1"};
+  return {"DUMP", key};
+}
+
+std::vector<Write> whole_writes(Kind type, const Reply& reply) {
+  if (reply.error) return {};
+  if (reply.text) return {{type == Kind::kString ? type : Kind::kDump, "", reply.text}};
+  std::vector<Write> writes;
+  const std::vector<Reply>& items = reply.elements;
+  if (type == Kind::kList) {
+    for (const Reply& item : items)
+      writes.push_back({type, std::to_string(writes.size()), item.text});
+    return writes;
+  }
+  const std::size_t step = type == Kind::kSet ? 1 : 2;
+  for (std::size_t i = 0; i + step <= items.size(); i += step) {
+    writes.push_back({type, items[i].text.value_or(""), step == 1 ? "" : items[i + 1].text});
+  }
+  std::sort(writes.begin(), writes.end(),
+            [](const Write& a, const Write& b) { return a.field < b.field; });
+  return writes;
+}
+
+Command part_read(const std::string& key, Kind type, const std::string& name) {
+  return {type == Kind::kHash ? "HGET" : type == Kind::kSet ? "SISMEMBER" : "ZSCORE", key, name};
+}
+
+Change begin_change(int db, const std::string& key, const Touch& touch, Kind type) {
+  Change change;
+  change.db = db;
+  change.key = key;
+  change.did = static_cast<const Summary&>(touch);
+  change.type = type;
+  if (type == Kind::kNone && !touch.shrunk) {  // it has expired since the tail was read
+    change.did.style = Style::kNone;
+    change.did.deleted = true;
+    change.did.written = change.did.replaced = std::max(touch.written, touch.ttl);
+  }
+  return change;
+}
+
+std::vector<Command> value_reads(const Change& change, const Touch& touch) {
+  const std::string& key = change.key;
+  if (change.is_whole()) {
+    if (change.type == Kind::kNone) return {};
+    return {whole_read(key, change.type)};
+  }
+  if (touch.style == Style::kQueue) {
+    return {{"LLEN", key},
+            {"LRANGE", key, "0", std::to_string(touch.left.added)},
+            {"LRANGE", key, std::to_string(-touch.right.added - 1), "-1"}};
+  }
+  std::vector<Command> reads;
+  reads.reserve(touch.parts.size());
+  for (const auto& [name, part] : touch.parts) {
+    reads.push_back(part_read(key, collection_of(touch.style), name));
+  }
+  return reads;
+}
+
+void add_values(Change& change, const Touch& touch, const std::vector<Reply>& replies) {
+  if (change.is_whole()) {
+    if (replies.empty()) return;
+    change.writes = whole_writes(change.type, replies[0]);
+  } else if (touch.style == Style::kQueue) {
+    add_elements(change, replies);
+  } else if (touch.style == Style::kStream) {
+    for (const std::string& command : touch.commands) {
+      change.writes.push_back({Kind::kStream, std::to_string(change.writes.size()), command});
+    }
+  } else {
+    add_parts(change, touch, replies);
+  }
+  for (Write& write : change.writes) add_history(write, touch);
+}
+
+Command to_record(const Change& change) {
+  Command record;
+  RecordWriter writer(record);
+  change_fields(writer, change);
+  for (const Write& write : change.writes) write_fields(writer, write);
+  return record;
+}
+
+std::optional<Change> change_from(const Words& record) {
+  Change change;
+  RecordReader reader(record);
+  change_fields(reader, change);
+  while (!reader.at_end()) {
+    write_fields(reader, change.writes.emplace_back());
+    if (change.writes.back().kind > Kind::kCommand) return std::nullopt;
+  }
+  if (!reader.ok() || change.type > Kind::kDump) return std::nullopt;
+  return change;
+}
+
+}  // namespace azimuth::merge

@@ -1,0 +1,82 @@
+// What the losing side did to one key, with the values: all that a merge needs once that side's
+// Redis has been overwritten. Pure.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "health/merge/command.h"
+#include "health/merge/touches.h"
+
+namespace azimuth::merge {
+
+// The numbers are stored in files.
+enum class Kind : std::uint8_t {
+  kNone,  // there is no such key; as a write, its deletion
+  kString,
+  kHash,
+  kSet,
+  kZset,
+  kList,     // one element; `field` counts from 0 at the right end and from -1 at the left
+  kStream,   // `value` is an encoded command, `field` its number
+  kDump,     // any other type; `value` is what DUMP gave
+  kTtl,      // `value` is the deadline in Unix milliseconds
+  kCommand,  // `value` is an encoded command that belongs to no key
+};
+inline constexpr std::array<std::string_view, 10> kKindNames = {
+    "none", "string", "hash", "set", "zset", "list", "stream", "dump", "ttl", "command"};
+// By its name, or by the reply to TYPE. An unknown name is kDump.
+Kind kind_named(std::string_view name);
+// The type that a style of named parts belongs to; kNone for other styles.
+Kind collection_of(Style style);
+
+// The smallest thing that a merge takes or gives up.
+struct Write {
+  Kind kind = Kind::kNone;
+  std::string field = {};
+  std::optional<std::string> value = {};  // nothing: removed
+  std::string increment = {};             // if only increments led to `value`: their sum
+  std::int64_t field_expires_ms = 0;      // Unix time; 0: never
+  Stamp stamp = 0;                        // 0: a member that is unchanged since the fork
+};
+
+// Appends the commands that carry out `write` on `key`. May extend the last command instead.
+void append_commands(std::vector<Command>& commands, const std::string& key, const Write& write);
+
+struct Change {
+  int db = 0;
+  std::string key;
+  Summary did;
+  Kind type = Kind::kNone;      // in the end
+  std::int64_t expires_ms = 0;  // Unix time; 0: never
+  bool drained = false;         // a queue that has no element from before the fork left
+  bool maybe_evicted = false;   // the loser evicts keys, so a DEL may not be a client's
+  bool maybe_same = false;      // the tail is lost, so the key may not have been written at all
+  std::string withheld;         // if not empty: why this goes to the file of losers in any case
+  std::vector<Write> writes;
+
+  // Whether `writes` hold the whole value, and not only the parts that changed.
+  bool is_whole() const;
+};
+
+// The command that reads all of a key, and its reply as writes: fields and members by name,
+// elements in order. `type` must not be kNone.
+Command whole_read(const std::string& key, Kind type);
+std::vector<Write> whole_writes(Kind type, const Reply& reply);
+// The command that reads one field or member.
+Command part_read(const std::string& key, Kind type, const std::string& name);
+
+// A change is made in three steps: begin it, send its reads to the loser, and add their replies.
+Change begin_change(int db, const std::string& key, const Touch& touch, Kind type);
+std::vector<Command> value_reads(const Change& change, const Touch& touch);
+void add_values(Change& change, const Touch& touch, const std::vector<Reply>& replies);
+
+// A change as the words of one record in a file, and back. Nothing if the words are not a change.
+Command to_record(const Change& change);
+std::optional<Change> change_from(const Words& record);
+
+}  // namespace azimuth::merge

@@ -1,0 +1,43 @@
+// The ids of stream entries, and where XADD has its own. Pure.
+#pragma once
+
+#include <compare>
+#include <cstddef>
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "conf/letters.h"
+#include "health/numbers.h"
+
+namespace azimuth::merge {
+
+struct EntryId {
+  std::uint64_t ms = 0, sequence = 0;
+
+  // "5" is 5-0, and what is no id is 0-0.
+  static EntryId of(std::string_view text) {
+    const std::size_t dash = text.find('-');
+    return {leading_number(text), dash == text.npos ? 0 : leading_number(text.substr(dash + 1))};
+  }
+  EntryId next() const { return {sequence == UINT64_MAX ? ms + 1 : ms, sequence + 1}; }
+  EntryId previous() const { return {sequence == 0 ? ms - 1 : ms, sequence - 1}; }
+  std::string text() const { return std::to_string(ms) + "-" + std::to_string(sequence); }
+
+  friend auto operator<=>(const EntryId&, const EntryId&) = default;
+};
+
+// The index of the id among the words of a replicated XADD; at most that of the last word.
+template <class Strings>
+std::size_t entry_id_index(const Strings& xadd) {
+  std::size_t at = 2;
+  while (at + 1 < xadd.size() && !xadd[at].empty() && is_letter(xadd[at][0])) {
+    const std::string option = lower_case(xadd[at++]);
+    if (option == "maxlen" || option == "minid") at += xadd[at] == "=" || xadd[at] == "~" ? 2 : 1;
+    if (option == "limit" || option == "idmpauto") at += 1;
+    if (option == "idmp") at += 2;
+  }
+  return at < xadd.size() ? at : xadd.size() - 1;
+}
+
+}  // namespace azimuth::merge

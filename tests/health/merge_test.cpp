@@ -1,0 +1,129 @@
+// What real servers seldom show: odd lineages, streams without a SELECT, and races (I5, I10).
+#include <catch2/catch.hpp>
+#include <initializer_list>
+#include <string>
+#include <vector>
+
+#include "health/merge/rules.h"
+#include "health/merge/split.h"
+
+namespace azimuth::merge {
+namespace {
+
+using Stream = std::initializer_list<Words>;
+using Commands = std::vector<Command>;
+
+// Of the key "k" in database 0.
+Touch touch_of(Touches touches, Stream stream, Stamp stamp) {
+  touches.track(0, "k");
+  for (const Words& words : stream) touches.add(words, 1, stamp);
+  return touches.track(0, "k");
+}
+
+Touch winner_after(Stream stream) { return touch_of(Touches::of_winner("id"), stream, kLatest); }
+
+Change change_after(Stream stream, Kind type, const std::vector<Reply>& values) {
+  const Touch touch = touch_of(Touches::of_loser(0), stream, 3);
+  Change change = begin_change(0, "k", touch, type);
+  REQUIRE(value_reads(change, touch).size() == values.size());
+  add_values(change, touch, values);
+  return change;
+}
+
+Present present_as(Kind type) { return {type, 0, 1000, {}, false}; }
+
+LocalRedis master(const char* replid, std::uint64_t offset, const char* replid2 = "",
+                  std::int64_t second_offset = -1) {
+  LocalRedis redis;
+  redis.master = true;
+  redis.empty = false;
+  redis.replid = replid;
+  redis.offset = offset;
+  redis.replid2 = replid2;
+  redis.second_offset = second_offset;
+  return redis;
+}
+
+TEST_CASE("merge: only a former primary past the fork has a split") {
+  const std::vector<Fork> forks = {{1, "a", 0}, {3, "c", 100}};
+  const auto id_of = [&](const LocalRedis& redis, const Fork& led) {
+    const auto split = find_split(forks, redis, led);
+    return split ? split->id() : "none";
+  };
+  CHECK(id_of(master("a", 101), {}) == "a-100");
+  CHECK(id_of(master("a", 100), forks[0]) == "none");
+  CHECK(id_of(master("c", 900), forks[0]) == "none");
+  CHECK(id_of(master("foreign", 900), forks[0]) == "none");
+  CHECK(id_of(master("restarted", 900, "a", 151), forks[0]) == "a-100");
+  CHECK(id_of(master("restarted", 900, "a", 101), forks[0]) == "none");
+  CHECK(id_of(master("restarted", 900, "a", 151), {}) == "none");
+  // Epoch 2 was dropped. What it inherited beyond the fork is for epoch 1's primary to merge.
+  CHECK(id_of(master("b", 900, "a", 121), {2, "b", 120}) == "b-120");
+}
+
+TEST_CASE("merge: a saved tail is merged only into a history that lacks all of it") {
+  const Split split{1, "a", 100, 200, "a", 100};
+  CHECK(standing_of(split, {{1, "a", 0}, {2, "b", 100}, {3, "c", 500}}) == Standing::kApart);
+  CHECK(standing_of(split, {{1, "a", 0}, {3, "a", 200}}) == Standing::kIncluded);
+  CHECK(standing_of(split, {{1, "a", 0}, {3, "c", 150}}) == Standing::kUnknown);
+  CHECK(standing_of(split, {{1, "x", 0}}) == Standing::kUnknown);
+}
+
+TEST_CASE("merge: a SELECT inside a value is not taken for one") {
+  const std::string lure = encode({"SET", "k", "x" + encode({"SELECT", "9"})});
+  CHECK(last_selected(lure.substr(3) + encode({"select", "4"}) + lure) == 4);
+  CHECK_FALSE(last_selected(lure.substr(3) + lure));
+  Words words;
+  for (std::size_t size = 0; size < lure.size(); ++size)
+    CHECK(parse_command(lure.substr(0, size), words) == 0);
+  CHECK(parse_command("*1\r\n$-1\r\n", words) == kMalformed);
+}
+
+TEST_CASE("merge: what is not understood on the winner protects its keys") {
+  const Change change = change_after({{"SET", "k", "old"}}, Kind::kString, {{"old"}});
+  const auto verdict = [&](Stream stream) {
+    return plan_merge(change, winner_after(stream), present_as(Kind::kString), "m").verdict;
+  };
+  CHECK(verdict({{"PING"}, {"SELECT", "1"}, {"SET", "k", "v"}}) == Verdict::kTaken);
+  CHECK(verdict({{"SET", "k", "v"}}) == Verdict::kSuperseded);
+  CHECK(verdict({{"SELECT", "0"}, {"MODULE.COPY", "from", "k"}}) == Verdict::kSuperseded);
+  CHECK(verdict({{"SELECT", "0"}, {"LMOVE", "k"}}) == Verdict::kSuperseded);
+  CHECK(verdict({{"SELECT", "1"}, {"COPY", "a", "k", "DB", "0"}}) == Verdict::kSuperseded);
+  CHECK(verdict({{"SELECT", "1"}, {"SWAPDB", "0", "2"}}) == Verdict::kSuperseded);
+}
+
+TEST_CASE("merge: an increment is merged once, by its owner") {
+  const Stream merged = {{"SELECT", "0"},      {"MULTI"}, {"SET", "azimuth:merge:id", "3"},
+                         {"INCRBY", "k", "5"}, {"EXEC"},  {"INCR", "k"}};
+  const Change change = change_after(merged, Kind::kString, {{"6"}});
+  const Present present = present_as(Kind::kString);
+  CHECK(plan_merge(change, {}, present, "m").commands == Commands{{"INCRBY", "k", "1"}});
+  CHECK(plan_merge(change, winner_after(merged), present, "m").commands.empty());
+}
+
+TEST_CASE("merge: expiry and eviction take nothing from a key in use") {
+  const Touch in_use = winner_after({{"SELECT", "0"}, {"HSET", "k", "f", "v"}});
+  Change evicted = change_after({{"DEL", "k"}}, Kind::kNone, {});
+  evicted.maybe_evicted = true;
+  CHECK(plan_merge(evicted, in_use, present_as(Kind::kHash), "m").verdict == Verdict::kSuperseded);
+
+  Change overdue = change_after({{"PEXPIREAT", "k", "999"}}, Kind::kHash, {});
+  overdue.expires_ms = 999;
+  CHECK(plan_merge(overdue, in_use, present_as(Kind::kHash), "m").commands.empty());
+
+  const Change expired = change_after({{"INCR", "k"}}, Kind::kNone, {});
+  CHECK(plan_merge(expired, {}, present_as(Kind::kNone), "m").verdict == Verdict::kUnchanged);
+}
+
+TEST_CASE("merge: what is overwritten in a busy key is guarded") {
+  const Change change = change_after({{"HSET", "k", "f", "v"}, {"HINCRBY", "k", "n", "2"}},
+                                     Kind::kHash, {{"v"}, {"2"}});
+  Present present = present_as(Kind::kHash);
+  present.busy = true;
+  const Plan plan = plan_merge(change, {}, present, "m");
+  CHECK_FALSE(plan.complete);
+  CHECK(plan.guards == Commands{{"HGET", "k", "f"}});
+}
+
+}  // namespace
+}  // namespace azimuth::merge
