@@ -27,6 +27,7 @@
 #include "proxy/control/run.h"
 #include "proxy/control/status_client.h"
 #include "proxy/control/top.h"
+#include "proxy/merge/losers_command.h"
 #include "proxy/peer/cluster_key.h"
 
 namespace azimuth {
@@ -141,6 +142,15 @@ int check(const SettingsArguments& arguments) {
   return 0;
 }
 
+int losers(const SettingsArguments& arguments, merge::LosersOptions wanted) {
+  if (!arguments.config_file.empty()) {
+    RunOptions options;
+    if (const int wrong = load(arguments, true, options); wrong != 0) return wrong;
+    wanted.data_dir = options.settings.node.data_dir;
+  }
+  return merge::run_losers(wanted);
+}
+
 int keygen() {
   std::array<unsigned char, kKeyBytes> key{};
   size_t have = 0;
@@ -176,6 +186,7 @@ struct CommandLine {
   SettingsArguments settings;
   bool print_defaults = false;
   DevOptions dev;
+  merge::LosersOptions losers;
   std::string address = "127.0.0.1:" + std::to_string(kUsualAdminPort);
   bool as_json = false, once = false;
   std::string successor, forced, member;
@@ -196,6 +207,8 @@ struct CommandLine {
       "remove", "Take a member or a witness out, a dead one too; the primary hands over first");
   CLI::App* add_command = member_command->add_subcommand(
       "add", "Let one that was taken out in again; a new one joins by itself");
+  CLI::App* losers_command =
+      app.add_subcommand("losers", "List or restore the values that merges on this node gave up");
   CLI::App* keygen_command =
       app.add_subcommand("keygen", "Print a new cluster key (write it to a file of mode 0600)");
 };
@@ -275,6 +288,30 @@ void mask_passwords(int argc, char** argv) {
   }
 }
 
+void add_losers_options(CommandLine& line) {
+  CLI::App& command = *line.losers_command;
+  merge::LosersOptions& wanted = line.losers;
+  add_settings_options(command, line.settings, false);
+  command.add_option("--data-dir", wanted.data_dir, "The node's data_dir")
+      ->type_name("DIR")
+      ->excludes("--config")
+      ->capture_default_str();
+  command.add_option("--key", wanted.key, "Only keys that match")->type_name("PATTERN");
+  command.add_option("--db", wanted.db, "Only this database")
+      ->type_name("N")
+      ->check(CLI::NonNegativeNumber);
+  command.add_option("--merge", wanted.merge, "Only this merge")->type_name("ID");
+  command.add_option("--reason", wanted.reason, "Only this reason, such as superseded or unmerged")
+      ->type_name("REASON");
+  command.add_option("--since", wanted.since, "Only from this time on, in UTC")
+      ->type_name("YYYY-MM-DD[THH:MM:SS]");
+  command.add_flag("--json", wanted.json, "Print the file's own lines, with whole values");
+  command
+      .add_flag("--restore", wanted.restore,
+                "Print the commands that bring the values back, for redis-cli --pipe")
+      ->excludes("--json");
+}
+
 int parse_and_run(int argc, char** argv) {
   CommandLine line;
   CLI::App& app = line.app;
@@ -287,6 +324,7 @@ int parse_and_run(int argc, char** argv) {
   add_node_options(line);
   add_dev_options(line);
   add_asking_options(line);
+  add_losers_options(line);
   try {
     app.parse(argc, argv);
     if (app.get_subcommands().empty()) throw CLI::RequiredError("A subcommand");
@@ -303,6 +341,7 @@ int parse_and_run(int argc, char** argv) {
   if (line.elect_command->parsed()) return run_elect_force(line.address, line.forced);
   if (line.remove_command->parsed()) return run_member_change(line.address, false, line.member);
   if (line.add_command->parsed()) return run_member_change(line.address, true, line.member);
+  if (line.losers_command->parsed()) return losers(line.settings, line.losers);
   if (line.keygen_command->parsed()) return keygen();
   return kExitMistake;
 }

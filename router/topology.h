@@ -52,6 +52,7 @@ struct Topology {
   // Of the history that goes on, as far as it is known: the last one is `epoch`'s. Empty: not
   // known.
   std::vector<EpochStart> starts;
+  MergedTail merged = {};  // of this node's own Redis
   // Taken out of the group by an operator: their Redises get nothing from this node's.
   std::vector<std::string> removed = {};
   std::string why;       // there is no primary, for people; empty: not known

@@ -201,6 +201,20 @@ void append_syncs(Text& text, const SyncsReport& syncs) {
              static_cast<uint64_t>(syncs.redis.write_bytes_per_s));
 }
 
+void append_merges(Text& text, const merge::MergeReport& merges) {
+  text.gauge("azimuth_merge_in_progress", "Whether this node has writes of a split to merge.",
+             merges.last.under_way() ? 1 : 0);
+  text.gauge("azimuth_merge_keys_left", "Keys that wait to be merged.", merges.last.keys_left);
+  text.family("azimuth_merges_total", "counter", "Merges that have ended, by outcome.");
+  text.sample(merges.done, {{"outcome", "done"}});
+  text.sample(merges.failed, {{"outcome", "failed"}});
+  text.family("azimuth_merge_keys_total", "counter", "Their keys, by outcome.");
+  for (size_t i = 0; i < merges.counts.size(); ++i) {
+    text.sample(merges.counts[i], {{"outcome", merge::kVerdictNames[i]}});
+  }
+  text.counter("azimuth_merge_losers_total", "Lines added to the file of losers.", merges.losers);
+}
+
 void append_member_facts(Text& text, const NodeReport& node) {
   text.gauge("azimuth_vacant", "Whether the group has no primary, as far as the node knows.",
              node.primary ? 0 : 1);
@@ -267,6 +281,7 @@ void append_group_facts(Text& text, const NodeReport& node) {
   }
   append_peers(text, node.cluster->peers);
   if (node.cluster->syncs) append_syncs(text, *node.cluster->syncs);
+  if (node.cluster->merges) append_merges(text, *node.cluster->merges);
 }
 
 void append_certificates(Text& text, const NodeReport& node) {

@@ -121,6 +121,19 @@ void add_syncs(Json& cluster, const SyncsReport& syncs) {
                         {"covers_s", covers_s < 0 ? Json(nullptr) : Json(covers_s)}};
 }
 
+Json merge_json(const merge::MergeStatus& status) {
+  Json object = {{"state", merge::kStageNames[static_cast<size_t>(status.stage)]},
+                 {"id", status.id},
+                 {"reason", status.reason},
+                 {"tail_bytes", status.tail_bytes},
+                 {"keys", status.keys},
+                 {"keys_left", status.keys_left}};
+  for (size_t i = 0; i < status.counts.size(); ++i) {
+    object[std::string(merge::kVerdictNames[i])] = status.counts[i];
+  }
+  return object;
+}
+
 Json cluster_json(const ClusterReport& cluster) {
   Json witnesses = Json::array();
   for (const WitnessStatus& each : cluster.witnesses) {
@@ -152,6 +165,7 @@ Json cluster_json(const ClusterReport& cluster) {
   object["sources"] = Json::object();
   for (const auto& [member, source] : cluster.sources) object["sources"][member] = source;
   if (cluster.syncs) add_syncs(object, *cluster.syncs);
+  if (cluster.merges) object["merge"] = merge_json(cluster.merges->last);
   return object;
 }
 

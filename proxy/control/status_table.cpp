@@ -154,6 +154,17 @@ std::string copy_line(const Json& copy) {
   return out + " (" + text_of(copy, "reason") + ")";
 }
 
+// The node's present or last merge; empty if it has had none.
+std::string merge_line(const Json& merge) {
+  std::string out = text_of(merge, "state");
+  if (out == "-" || out == "none") return "";
+  for (const char* const name :
+       {"keys", "keys_left", "taken", "merged", "superseded", "set_aside"}) {
+    if (number_of(merge, name) > 0) out += std::string(", ") + name + " " + text_of(merge, name);
+  }
+  return text_of(merge, "reason") == "-" ? out : out + " (" + text_of(merge, "reason") + ")";
+}
+
 std::string way_text(const Json& way) {
   return size_text(member(way, "bytes")) + " as " + size_text(member(way, "wire"));
 }
@@ -226,6 +237,8 @@ Result<std::string> status_table(std::string_view document) {
     if (!chains.empty()) rows.push_back({"replicates", chains});
     const std::string sync = sync_line(member(cluster, "sync"));
     if (!sync.empty()) rows.push_back({"catches up", sync});
+    const std::string merging = merge_line(member(cluster, "merge"));
+    if (!merging.empty()) rows.push_back({"merge", merging});
     for (const Json& each : member(cluster, "copies")) rows.push_back({"copy to", copy_line(each)});
     for (const Json& each : member(cluster, "witnesses")) {
       rows.push_back({"witness", text_of(each, "id") + " in zone " + text_of(each, "zone") +

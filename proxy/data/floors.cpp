@@ -156,6 +156,7 @@ bool Floors::carry(Client& client) {
                      (client.scope == nullptr || client.stateless || !client.scope->owes_word());
   if (floor.epoch == topology.epoch || floor == Position{}) [[likely]]
     return clear;
+  if (topology.merged.holds(floor)) floor = topology.merged.at;
   const Position before = floor;
   if (azimuth::carry(floor, topology.starts) != FloorFate::kLost) return clear;
   // A scope is told once. But unrelated applications may share a follower's default scope, so there

@@ -65,6 +65,7 @@ void Peers::on_tick() {
 
 void Peers::close() {
   tunnel_.reset();
+  command_pipes_.close();
   if (links_) links_->close();
   if (relays_) relays_->close();
 }

@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "proxy/data/target.h"
+#include "proxy/peer/command_pipes.h"
 #include "proxy/peer/links.h"
 #include "proxy/peer/relay.h"
 #include "proxy/peer/tunnel.h"
@@ -26,6 +27,7 @@ class Peers {
   // Null without a cluster, or without a Redis.
   Relays* relays() { return relays_ ? &*relays_ : nullptr; }
   std::unique_ptr<TunnelListener>& tunnel() { return tunnel_; }
+  CommandPipes& command_pipes() { return command_pipes_; }
   // Any thread.
   const LinkMetrics& metrics() const { return metrics_; }
 
@@ -42,6 +44,7 @@ class Peers {
   std::optional<Relays> relays_;
   std::optional<Links> links_;
   std::unique_ptr<TunnelListener> tunnel_;
+  CommandPipes command_pipes_;
 };
 
 }  // namespace azimuth

@@ -82,6 +82,12 @@ class RedisControl {
   bool closed() const;
 
   const RedisPilot& pilot() const { return pilot_; }
+  const RedisSettings& settings() const { return settings_; }
+  // Returns a function that opens another socket to the same Redis, on any thread.
+  std::function<int(RedisSocket&)> opener() const {
+    return
+        [address = address_, tls = tls_](RedisSocket& socket) { return socket.open(address, tls); };
+  }
   bool tap_attached() const { return tap_.attached(); }
 
  private:

@@ -28,6 +28,12 @@ int RedisSocket::open(const SocketAddress& address, const TlsTarget& tls) {
   return 0;
 }
 
+void RedisSocket::adopt(int fd) {
+  close();
+  socket_.open(loop_, fd, this);
+  update_poll();
+}
+
 bool RedisSocket::handshaking() const {
   return !closed() && !connected_ && socket_->tls() != nullptr && socket_->tls()->begun();
 }

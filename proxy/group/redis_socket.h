@@ -2,7 +2,7 @@
 // it, read in bounded bites.
 //
 // Invariants: on_lost comes once for each connection that was lost, and never after close(); no
-// hook is called from within open(), send() or close(). Owned by the control thread.
+// hook is called from within open(), send() or close(). Owned by its loop's thread.
 #pragma once
 
 #include <uv.h>
@@ -31,6 +31,8 @@ class RedisSocket {
 
   // Closes what was open. The negative errno of a connect that fails at once; 0 otherwise.
   int open(const SocketAddress& address, const TlsTarget& tls = {});
+  // As open(), for a plain socket that is connected already. Takes over `fd`.
+  void adopt(int fd);
   // Written at once as far as the socket takes it, the rest when it does.
   void send(std::string_view bytes);
   void close();

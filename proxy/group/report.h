@@ -12,6 +12,7 @@
 #include "conf/position.h"
 #include "proxy/group/peer_report.h"
 #include "proxy/group/sync_report.h"
+#include "proxy/merge/progress.h"
 
 namespace azimuth {
 
@@ -76,6 +77,7 @@ struct ClusterReport {
   std::vector<NamedCount> links;                   // three gauges, then totals since the start
   std::vector<PeerReport> peers;                   // link traffic by peer
   std::optional<SyncsReport> syncs;                // set if this node has a Redis
+  std::optional<merge::MergeReport> merges;        // likewise
   std::optional<int64_t> certificate_ends_unix_s;  // unset if links use only the cluster key
 };
 

@@ -1,0 +1,94 @@
+// Keeps a former primary's Redis from being overwritten while it holds writes that the group lacks,
+// and runs their merge (proxy/merge) on a thread that exists only meanwhile.
+//
+//   ordered to follow -> fenced -> tail saved -> merged, or the wait is over -> follows
+//
+// Invariants: it only ever replaces an order to follow by a fence, and for a bounded time once
+// Redis answers. A saved tail is merged into whoever leads, also after this node has rejoined or
+// restarted. Owned by the control thread, which waits for the other one only in close().
+#pragma once
+
+#include <cstdint>
+#include <filesystem>
+#include <functional>
+#include <future>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <vector>
+
+#include "conf/result.h"
+#include "conf/settings.h"
+#include "health/leadership.h"
+#include "proxy/group/redis_control.h"
+#include "proxy/merge/apply.h"
+#include "proxy/merge/progress.h"
+#include "proxy/merge/save.h"
+#include "router/topology.h"
+
+namespace azimuth {
+
+class Merges {
+ public:
+  // Joins the socket `fd` to the Redis of `node`, which leads `epoch`, or closes it. It is called
+  // on the merging thread.
+  using PipeToPrimary = std::function<void(int fd, const SocketAddress& address,
+                                           const std::string& node, std::uint64_t epoch)>;
+  // What the group knows at one moment.
+  struct Sight {
+    Instant now;
+    const RedisControl& redis;
+    const GroupView& view;
+    const std::vector<Fork>& forks;
+    const Topology& topology;
+  };
+
+  // `saved`: the node's state from before it started.
+  Merges(const Settings& settings, const std::optional<GroupState>& saved, PipeToPrimary pipe);
+
+  // Call in every round. Returns the order that Redis is to get in place of `wanted`.
+  RedisOrder on_round(const RedisOrder& wanted, const Sight& sight);
+  Instant next_wakeup(Instant now) const;
+  merge::MergeReport report() const { return progress_.get(); }
+  const MergedTail& merged_tail() const { return merged_tail_; }
+  void close();
+
+ private:
+  // The way of the local Redis into one epoch.
+  struct Rejoin {
+    std::uint64_t epoch = 0;
+    bool allowed = false;
+    Instant found = kNever, saved = kNever;  // its tail
+  };
+  enum class Job : std::uint8_t { kSave, kApply };
+
+  bool may_follow(std::uint64_t epoch, const Sight& sight);
+  bool has_nothing_to_save(const Sight& sight);
+  bool has_waited_for_merge(const Sight& sight) const;
+  void start_saving(const merge::Split& split, const Sight& sight);
+  void start_applying(const Sight& sight);
+  void start(Job job, const Sight& sight, std::function<void()> work);
+  void collect(Instant now);
+  void on_failure(Instant now, const std::string& why);
+  bool may_start(Instant now) const { return !closed_ && !thread_.valid() && now >= retry_at_; }
+
+  const std::filesystem::path data_dir_;
+  const bool quorum_only_;
+  const PipeToPrimary pipe_;
+  merge::Progress progress_;
+  MergedTail merged_tail_;
+  Fork led_;  // the epoch that this node led last, until its Redis follows another
+  Rejoin rejoin_;
+  bool pending_ = false;  // there are tail files
+  bool closed_ = false;
+
+  Job job_ = Job::kSave;
+  std::uint64_t job_epoch_ = 0;
+  int failures_ = 0;  // in a row
+  std::string last_error_;
+  Instant retry_at_{};
+  std::stop_source stop_;
+  std::future<Outcome> thread_;
+};
+
+}  // namespace azimuth

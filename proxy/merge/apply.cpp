@@ -1,0 +1,190 @@
+#include "proxy/merge/apply.h"
+
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "proxy/base/clock.h"
+#include "proxy/base/log.h"
+#include "proxy/merge/save.h"
+#include "proxy/merge/tail_file.h"
+#include "proxy/merge/winner.h"
+
+namespace azimuth::merge {
+namespace {
+
+// A batch is one transaction, for which the primary's clients wait. A key is never split.
+constexpr std::size_t kBatchKeysMax = 200;
+constexpr std::size_t kBatchBytesMax = 512 * kKiB;
+constexpr std::size_t kBytesPerWrite = 256;  // stands for its time in Redis
+constexpr int kConfirmSecondsMax = 300;
+
+std::size_t weight_of(const Change& change) {
+  std::size_t bytes = change.key.size();
+  for (const Write& write : change.writes) {
+    bytes += kBytesPerWrite + write.field.size() + (write.value ? write.value->size() : 0);
+  }
+  return bytes;
+}
+
+class Applier {
+ public:
+  // Reads the file once to its end, so that nothing of a damaged one is merged.
+  Applier(const std::filesystem::path& file, const Primary& primary, Progress& progress)
+      : data_dir_(file.parent_path()),
+        primary_(primary),
+        progress_(progress),
+        reader_(file),
+        split_(reader_.header().split),
+        next_(reader_.next()),
+        touches_(Touches::of_winner(split_.id())),
+        losers_(data_dir_, split_.id()),
+        status_{Stage::kMerging, split_.id(), split_.end - split_.begin},
+        whole_(reader_.header().complete) {
+    TailReader keys(file);
+    while (const std::optional<Change> change = keys.next()) {
+      touches_.track(change->db, change->key);
+      status_.keys_left = ++status_.keys;
+    }
+  }
+
+  // Returns why the tail was not merged; empty if it was.
+  std::string run(bool last_attempt) {
+    publish();
+    try {
+      merge_all();
+      return {};
+    } catch (const Failure& failure) {
+      if (!last_attempt && dynamic_cast<const LastingFailure*>(&failure) == nullptr) throw;
+      set_rest_aside();
+      return status_.stage == Stage::kConfirming ? "" : failure.what();
+    }
+  }
+
+  void report(const std::string& failure) {
+    progress_.update([&](MergeReport& report) {
+      for (std::size_t i = 0; i < report.counts.size(); ++i) report.counts[i] += status_.counts[i];
+      report.done += failure.empty() ? 1 : 0;
+    });
+    if (!failure.empty()) {
+      return report_failure(progress_, status_.id, failure, data_dir_ / kLosersName);
+    }
+    log_info("merge_done", {{"merge", status_.id},
+                            {"taken", count(Verdict::kTaken)},
+                            {"merged", count(Verdict::kMerged)},
+                            {"superseded", count(Verdict::kSuperseded)},
+                            {"set_aside", count(Verdict::kSetAside)},
+                            {"losers", losers_.added()},
+                            {"ms", (clock_now() - began_).ms}});
+    status_.stage = Stage::kDone;
+    publish();
+  }
+
+ private:
+  void merge_all() {
+    const Standing standing = standing_of(split_, primary_.forks);
+    if (standing == Standing::kUnknown) {
+      throw LastingFailure("the group's history no longer leads through the fork");
+    }
+    if (standing == Standing::kIncluded) {
+      count(Verdict::kUnchanged) = std::exchange(status_.keys_left, 0);
+      return;
+    }
+    Winner winner(primary_.server, primary_.forks.back().replid, split_, touches_, losers_);
+    while (next_batch()) winner.merge(batch_);
+    losers_.sync();
+    if (!winner.has_tail() && count(Verdict::kSetAside) != 0) {
+      throw LastingFailure(
+          "the primary's backlog no longer reaches the fork; raise cluster.backlog_outage_ms and "
+          "backlog_bytes_max to merge after longer splits");
+    }
+    confirm(winner);
+  }
+
+  // Counts the batch that is done and reads the next one. Returns false at the end.
+  bool next_batch() {
+    for (const Item& item : batch_) {
+      ++count(item.plan.verdict);
+      whole_ = whole_ && item.plan.gives_nothing_up;
+    }
+    status_.keys_left -= batch_.size();
+    batch_.clear();
+    publish();
+    for (std::size_t bytes = 0; next_ && batch_.size() < kBatchKeysMax; next_ = reader_.next()) {
+      bytes += weight_of(*next_);
+      if (!batch_.empty() && (bytes > kBatchBytesMax || next_->db != batch_[0].change.db)) break;
+      batch_.push_back({std::move(*next_)});
+    }
+    return !batch_.empty();
+  }
+
+  // Merged writes are replicated like any others. Without a quorum for minutes they are left as
+  // safe as all `async` writes are.
+  void confirm(Winner& winner) {
+    const Position merged{primary_.forks.back().epoch, winner.offset()};
+    progress_.update([&](MergeReport& report) {
+      if (whole_) report.whole = {{split_.epoch, split_.begin}, merged};
+    });
+    status_.stage = Stage::kConfirming;
+    publish();
+    if (count(Verdict::kTaken) + count(Verdict::kMerged) == 0) return;
+    for (int second = 0; second < kConfirmSecondsMax; ++second) {
+      if (winner.reaches(primary_.replicas)) return;
+    }
+  }
+
+  void set_rest_aside() {
+    do {
+      for (Item& item : batch_) {
+        const Change& change = item.change;
+        if (item.done || touches_.track(change.db, change.key).merged) continue;
+        item.plan.verdict = Verdict::kSetAside;
+        losers_.add(change, losses_of(change, reason::kUnmerged));
+      }
+    } while (next_batch());
+    losers_.sync();
+  }
+
+  std::uint64_t& count(Verdict verdict) {
+    return status_.counts[static_cast<std::size_t>(verdict)];
+  }
+
+  void publish() {
+    progress_.update([&](MergeReport& report) {
+      report.last = status_;
+      report.losers += losers_.added() - std::exchange(losers_published_, losers_.added());
+    });
+  }
+
+  const Instant began_ = clock_now();
+  const std::filesystem::path data_dir_;
+  const Primary& primary_;
+  Progress& progress_;
+  TailReader reader_;
+  const Split& split_;
+  std::optional<Change> next_;
+  std::vector<Item> batch_;
+  Touches touches_;
+  LosersFile losers_;
+  std::uint64_t losers_published_ = 0;
+  MergeStatus status_;
+  bool whole_;  // nothing of the tail was given up so far
+};
+
+}  // namespace
+
+void apply_tail(const std::filesystem::path& file, const Primary& primary, bool last_attempt,
+                Progress& progress) {
+  try {
+    Applier applier(file, primary, progress);
+    const std::string failure = applier.run(last_attempt);
+    std::filesystem::remove(file);
+    applier.report(failure);
+  } catch (const DamagedFile& damage) {
+    const std::string kept = file.string() + ".damaged";
+    std::filesystem::rename(file, kept);
+    report_failure(progress, file.stem(), damage.what(), kept);
+  }
+}
+
+}  // namespace azimuth::merge

@@ -1,0 +1,149 @@
+#include "proxy/merge/losers.h"
+
+#include <openssl/evp.h>
+
+#include <algorithm>
+#include <array>
+#include <ctime>
+#include <fstream>
+#include <functional>
+#include <nlohmann/json.hpp>
+#include <stdexcept>
+#include <utility>
+
+#include "proxy/base/log.h"
+
+namespace azimuth::merge {
+namespace {
+
+using Json = nlohmann::ordered_json;
+
+std::string to_base64(const std::string& bytes) {
+  std::string text((bytes.size() + 2) / 3 * 4, '\0');
+  EVP_EncodeBlock(reinterpret_cast<unsigned char*>(text.data()),
+                  reinterpret_cast<const unsigned char*>(bytes.data()),
+                  static_cast<int>(bytes.size()));
+  return text;
+}
+
+std::string from_base64(const std::string& text) {
+  std::string bytes(text.size(), '\0');
+  const int size = EVP_DecodeBlock(reinterpret_cast<unsigned char*>(bytes.data()),
+                                   reinterpret_cast<const unsigned char*>(text.data()),
+                                   static_cast<int>(text.size()));
+  const int padding = text.ends_with("==") ? 2 : text.ends_with('=') ? 1 : 0;
+  if (size < padding) throw std::invalid_argument("not base64");
+  bytes.resize(static_cast<std::size_t>(size - padding));
+  return bytes;
+}
+
+// JSON holds only UTF-8, so a name beyond ASCII is also given exactly.
+void put_name(Json& object, const std::string& field, const std::string& name) {
+  object[field] = name;
+  const bool ascii = std::all_of(name.begin(), name.end(), [](unsigned char c) { return c < 128; });
+  if (!ascii) object[field + "_base64"] = to_base64(name);
+}
+
+std::string get_name(const Json& object, const std::string& field) {
+  const auto exact = object.find(field + "_base64");
+  return exact != object.end() ? from_base64(*exact) : object.at(field).get<std::string>();
+}
+
+// Of all but the time, which comes first.
+std::size_t line_hash(std::string_view line) {
+  return std::hash<std::string_view>()(line.substr(line.find(',') + 1));
+}
+
+std::string time_text() {
+  const std::time_t now = std::time(nullptr);
+  std::tm utc{};
+  std::array<char, 32> text{};
+  return {text.data(), std::strftime(text.data(), text.size(), "%FT%TZ", ::gmtime_r(&now, &utc))};
+}
+
+}  // namespace
+
+std::string to_line(const Loser& loser) {
+  const Write& write = loser.loss.write;
+  Json object;
+  object["time"] = loser.time;
+  object["merge"] = loser.merge;
+  object["side"] = loser.loss.of_winner ? "winner" : "loser";
+  object["database"] = loser.db == Touches::kUnknownDb ? Json() : Json(loser.db);
+  put_name(object, "key", loser.key);
+  object["type"] = kKindNames[static_cast<std::size_t>(write.kind)];
+  put_name(object, "field", write.field);
+  object["value"] = write.value ? Json(to_base64(*write.value)) : Json();
+  if (!write.increment.empty()) object["increment"] = write.increment;
+  if (write.field_expires_ms != 0) object["field_expires_ms"] = write.field_expires_ms;
+  object["offset"] = loser.offset;
+  object["reason"] = loser.loss.reason;
+  return object.dump(-1, ' ', false, Json::error_handler_t::replace);
+}
+
+std::optional<Loser> loser_from(std::string_view line) {
+  try {
+    const Json object = Json::parse(line);
+    Loser loser;
+    Write& write = loser.loss.write;
+    object.at("time").get_to(loser.time);
+    object.at("merge").get_to(loser.merge);
+    loser.loss.of_winner = object.at("side") == "winner";
+    const Json& db = object.at("database");
+    loser.db = db.is_null() ? Touches::kUnknownDb : db.get<int>();
+    loser.key = get_name(object, "key");
+    write.kind = kind_named(object.at("type").get<std::string>());
+    write.field = get_name(object, "field");
+    if (!object.at("value").is_null()) write.value = from_base64(object.at("value"));
+    write.increment = object.value("increment", "");
+    write.field_expires_ms = object.value("field_expires_ms", std::int64_t{0});
+    object.at("offset").get_to(loser.offset);
+    object.at("reason").get_to(loser.loss.reason);
+    return loser;
+  } catch (const std::exception&) {
+    return std::nullopt;
+  }
+}
+
+LosersFile::LosersFile(std::filesystem::path data_dir, std::string merge_id,
+                       std::uint64_t bytes_max)
+    : data_dir_(std::move(data_dir)), merge_id_(std::move(merge_id)), bytes_max_(bytes_max) {}
+
+void LosersFile::add(int db, const std::string& key, std::uint64_t offset, const Loss& loss) {
+  if (!file_) open();
+  const std::string line = to_line({time_, merge_id_, db, key, offset, loss});
+  if (known_.contains(line_hash(line))) return;
+  if (file_->size() >= bytes_max_) rotate();
+  file_->append(line + "\n");
+  known_.insert(line_hash(line));
+  ++added_;
+}
+
+void LosersFile::add(const Change& change, const std::vector<Loss>& losses) {
+  for (const Loss& loss : losses) add(change.db, change.key, change.did.offset, loss);
+}
+
+void LosersFile::sync() {
+  if (file_) file_->sync();
+}
+
+void LosersFile::open() {
+  time_ = time_text();
+  known_.clear();
+  file_ = std::make_unique<OutputFile>(data_dir_ / kLosersName);
+  std::ifstream earlier(data_dir_ / kLosersName);
+  for (std::string line; std::getline(earlier, line);) {
+    if (line.find(merge_id_) != std::string::npos) known_.insert(line_hash(line));
+    if (earlier.eof()) file_->append("\n");  // a crash has cut the last line short
+  }
+}
+
+void LosersFile::rotate() {
+  const std::filesystem::path older = data_dir_ / kOlderLosersName;
+  log_warning("losers_rotated",
+              {{"to", older.string()}, {"dropped_older", std::filesystem::exists(older)}});
+  std::exchange(file_, nullptr)->rename(older);
+  open();
+}
+
+}  // namespace azimuth::merge

@@ -1,0 +1,68 @@
+// The file of losers, `data_dir/losers.jsonl`: one JSON object a line for each value that a merge
+// gave up. examples/merging.md describes the fields.
+//
+// Invariants: a merge that is repeated adds no line twice. A full file becomes `losers.1.jsonl` and
+// replaces the one before, so both take about twice `bytes_max` at most.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <filesystem>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <unordered_set>
+#include <vector>
+
+#include "conf/limits.h"
+#include "health/merge/rules.h"
+#include "proxy/merge/output_file.h"
+
+namespace azimuth::merge {
+
+inline constexpr const char* kLosersName = "losers.jsonl";
+inline constexpr const char* kOlderLosersName = "losers.1.jsonl";
+inline constexpr std::uint64_t kLosersBytesMax = 256 * kMiB;
+
+struct Loser {
+  std::string time;  // when it was recorded: 2026-01-31T23:59:59Z
+  std::string merge;
+  int db = 0;  // or Touches::kUnknownDb
+  std::string key;
+  std::uint64_t offset = 0;
+  Loss loss;
+};
+
+// Without a line end.
+std::string to_line(const Loser& loser);
+// Nothing if the line is damaged.
+std::optional<Loser> loser_from(std::string_view line);
+
+// Appends the losers of one merge. It touches the disk only once there is one. Throws Failure.
+class LosersFile {
+ public:
+  LosersFile(std::filesystem::path data_dir, std::string merge_id,
+             std::uint64_t bytes_max = kLosersBytesMax);
+
+  void add(int db, const std::string& key, std::uint64_t offset, const Loss& loss);
+  void add(const Change& change, const std::vector<Loss>& losses);
+  // Returns when all that was added is on the disk.
+  void sync();
+  // How many lines this object has written.
+  std::uint64_t added() const { return added_; }
+
+ private:
+  void open();
+  void rotate();
+
+  const std::filesystem::path data_dir_;
+  const std::string merge_id_;
+  const std::uint64_t bytes_max_;
+  std::string time_;
+  std::unique_ptr<OutputFile> file_;
+  std::unordered_set<std::size_t> known_;  // hashes of this merge's lines in the file
+  std::uint64_t added_ = 0;
+};
+
+}  // namespace azimuth::merge

@@ -1,0 +1,68 @@
+// How far this node's merges are, for /status, the metrics and the group.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <mutex>
+#include <string>
+#include <string_view>
+
+#include "session/floor.h"
+
+namespace azimuth::merge {
+
+enum class Stage : std::uint8_t {
+  kNone,
+  kSaving,      // the tail is read from the local Redis
+  kWaiting,     // it is on disk, and waits for a primary or for the next attempt
+  kMerging,     // it is written to the primary
+  kConfirming,  // ... and has yet to reach a quorum of members
+  kDone,
+  kFailed,
+};
+inline constexpr std::array<std::string_view, 7> kStageNames = {
+    "none", "saving", "waiting", "merging", "confirming", "done", "failed"};
+
+// Keys by their Verdict (health/merge/rules.h).
+inline constexpr std::array<std::string_view, 5> kVerdictNames = {"unchanged", "taken", "merged",
+                                                                  "superseded", "set_aside"};
+using KeyCounts = std::array<std::uint64_t, kVerdictNames.size()>;
+
+// The present merge, or the last one.
+struct MergeStatus {
+  Stage stage = Stage::kNone;
+  std::string id = {};
+  std::uint64_t tail_bytes = 0;
+  std::uint64_t keys = 0, keys_left = 0;
+  KeyCounts counts{};
+  std::string reason = {};  // why it waits, or has failed
+
+  bool under_way() const { return stage > Stage::kNone && stage < Stage::kDone; }
+};
+
+struct MergeReport {
+  MergeStatus last;
+  // Since the node started.
+  std::uint64_t done = 0, failed = 0, losers = 0;
+  KeyCounts counts{};
+  MergedTail whole;  // the last one of which nothing was given up
+};
+
+// Thread-safe.
+class Progress {
+ public:
+  MergeReport get() const {
+    const std::lock_guard lock(mutex_);
+    return report_;
+  }
+  void update(const auto& change) {
+    const std::lock_guard lock(mutex_);
+    change(report_);
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  MergeReport report_;
+};
+
+}  // namespace azimuth::merge

@@ -1,0 +1,122 @@
+// Blocking access to one Redis, for the thread that merges: commands, and the replication stream.
+// Whatever goes wrong is thrown as a Failure.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "conf/limits.h"
+#include "health/merge/command.h"
+
+struct redisReader;
+
+namespace azimuth::merge {
+
+// The most that one key may take in Redis's memory if it has to be read whole.
+inline constexpr std::size_t kValueBytesMax = 64 * kMiB;
+// The most that the summary of one side's tail may take in azimuth's.
+inline constexpr std::size_t kTouchesBytesMax = 256 * kMiB;
+
+// Another attempt may succeed.
+struct Failure : std::runtime_error {
+  using std::runtime_error::runtime_error;
+};
+// Another attempt would fail in the same way.
+struct LastingFailure : Failure {
+  using Failure::Failure;
+};
+
+// A connection as bytes.
+class Channel {
+ public:
+  virtual ~Channel() = default;
+  virtual void send(std::string_view bytes) = 0;
+  // Waits for more bytes, for a bounded time.
+  virtual std::string receive() = 0;
+};
+
+// How to reach a Redis.
+struct Server {
+  std::function<std::unique_ptr<Channel>()> connect;
+  std::string username, password;
+};
+
+// Throws if so many bytes of replies or commands are too many to hold at once.
+void check_size(std::size_t bytes);
+// Throws if `reply` is an error. `command` is its name.
+const Reply& expect(const Reply& reply, std::string_view command);
+
+struct Info {
+  std::map<std::string, std::string, std::less<>> fields;
+
+  // Empty, or 0, if there is no such field.
+  std::string text(std::string_view name) const;
+  std::uint64_t number(std::string_view name) const;
+  // Whether the backlog holds everything behind `offset`.
+  bool backlog_reaches(std::uint64_t offset) const;
+};
+
+class Redis {
+ public:
+  // Connects and logs in.
+  explicit Redis(const Server& server);
+
+  // For pipelines: commands leave at the next read(), which returns errors as replies.
+  void send(const Command& command) { unsent_ += encode(command); }
+  Reply read();
+  // Bytes so far.
+  std::size_t received() const { return received_; }
+  // One command with nothing outstanding. An error is thrown.
+  Reply ask(const Command& command);
+  Info info();
+  // Whether the server has a command of this name, which must take arguments.
+  bool has_command(const std::string& name);
+
+  struct KeyFacts {
+    std::string type;
+    std::int64_t expires_ms = 0;  // Unix time; 0: never
+  };
+  // With nothing outstanding. The commands `first` go ahead in the same pipeline.
+  std::vector<KeyFacts> look_up(const std::vector<std::string>& keys,
+                                const std::vector<Command>& first = {});
+
+  std::unique_ptr<Channel> release() && { return std::move(channel_); }
+
+ private:
+  std::unique_ptr<Channel> channel_;
+  std::unique_ptr<redisReader, void (*)(redisReader*)> reader_;
+  std::string unsent_;
+  std::size_t received_ = 0;
+  std::map<std::string, bool> commands_;
+};
+
+// A server's replication stream. It acknowledges only offset 0, so it never counts as a copy (I3).
+class Feed {
+ public:
+  // Begins behind `offset` of the lineage `replid`, which the backlog must reach.
+  Feed(const Server& server, const std::string& replid, std::uint64_t offset);
+
+  // Calls `take` with each command and the offset of its end, until `end` is reached.
+  void read_commands(std::uint64_t end,
+                     const std::function<void(const Words&, std::uint64_t)>& take);
+  std::string read_bytes(std::size_t count);
+
+ private:
+  void receive();
+
+  std::unique_ptr<Channel> channel_;
+  std::string buffer_;
+  std::size_t used_ = 0;
+  std::uint64_t offset_;  // of the last byte used
+};
+
+std::int64_t unix_ms();
+
+}  // namespace azimuth::merge

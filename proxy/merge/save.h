@@ -1,0 +1,32 @@
+// The first half of a merge: saves what the local Redis wrote beyond the fork in `data_dir`, after
+// which that Redis may be overwritten. It needs no other node, and writes nothing to Redis.
+#pragma once
+
+#include <filesystem>
+#include <string>
+
+#include "health/merge/split.h"
+#include "proxy/merge/progress.h"
+#include "proxy/merge/redis.h"
+
+namespace azimuth::merge {
+
+struct FormerPrimary {
+  Server server;       // fenced
+  std::string run_id;  // of the process that `split` was found in
+  Split split;
+  // All its clients wait for a quorum, so none of them was told that a write of the tail succeeded.
+  bool quorum_only = false;
+};
+
+// Writes a tail file, unless there is one already or the tail holds no writes. If that can never
+// succeed, it puts the tail's commands into the file of losers, if it can, and logs why. Throws
+// Failure if it is worth another attempt.
+void save_tail(const FormerPrimary& loser, const std::filesystem::path& data_dir,
+               Progress& progress);
+
+// Logs that a tail will not be merged, and counts it. `kept`: where it is instead.
+void report_failure(Progress& progress, const std::string& id, const std::string& why,
+                    const std::string& kept);
+
+}  // namespace azimuth::merge

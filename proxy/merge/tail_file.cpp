@@ -1,0 +1,139 @@
+#include "proxy/merge/tail_file.h"
+
+#include <algorithm>
+#include <system_error>
+#include <utility>
+
+#include "health/merge/record.h"
+
+namespace azimuth::merge {
+namespace {
+
+constexpr std::string_view kTailFormat = "azimuth tail 1";
+constexpr std::uint64_t kTailFileBytesMax = 512 * kMiB;
+constexpr std::size_t kChunkBytes = 128 * kKiB;
+
+void header_fields(auto& visit, auto& header) {
+  auto& split = header.split;
+  visit(split.epoch, split.replid, split.begin, split.end, split.shared_replid, split.fork,
+        split.evidence, header.complete);
+}
+
+const std::filesystem::path& removed(const std::filesystem::path& path) {
+  std::error_code ignored;
+  std::filesystem::remove(path, ignored);
+  return path;
+}
+
+}  // namespace
+
+std::filesystem::path tail_path(const std::filesystem::path& data_dir, const Split& split) {
+  return data_dir / ("merge-" + split.id() + ".tail");
+}
+
+std::vector<std::filesystem::path> pending_tails(const std::filesystem::path& data_dir) {
+  std::vector<std::filesystem::path> paths;
+  std::error_code ignored;
+  for (const auto& entry : std::filesystem::directory_iterator(data_dir, ignored)) {
+    const std::string name = entry.path().filename();
+    if (name.starts_with("merge-") && name.ends_with(".tail")) paths.push_back(entry.path());
+  }
+  return paths;
+}
+
+// --- writing -------------------------------------------------------------------------------------
+
+TailWriter::TailWriter(const std::filesystem::path& data_dir, const TailHeader& header)
+    : path_(tail_path(data_dir, header.split)),
+      draft_(data_dir / "merge.draft"),
+      file_(removed(draft_)),
+      zstd_(ZSTD_createCCtx(), ZSTD_freeCCtx),
+      chunk_(kChunkBytes, '\0') {
+  ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_compressionLevel, 1);
+  ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_checksumFlag, 1);
+  Command record = {std::string(kTailFormat)};
+  RecordWriter writer(record);
+  header_fields(writer, header);
+  compress(encode(record), ZSTD_e_continue);
+}
+
+TailWriter::~TailWriter() { removed(draft_); }
+
+void TailWriter::add(const Change& change) {
+  compress(encode(to_record(change)), ZSTD_e_continue);
+  if (file_.size() <= kTailFileBytesMax) return;
+  throw LastingFailure("the values of the tail take more than " +
+                       std::to_string(kTailFileBytesMax / kMiB) + " MiB on disk");
+}
+
+void TailWriter::commit() {
+  compress("", ZSTD_e_end);
+  file_.rename(path_);
+}
+
+void TailWriter::compress(std::string_view bytes, ZSTD_EndDirective directive) {
+  ZSTD_inBuffer in{bytes.data(), bytes.size(), 0};
+  for (bool more = true; more;) {
+    ZSTD_outBuffer out{chunk_.data(), chunk_.size(), 0};
+    const std::size_t left = ZSTD_compressStream2(zstd_.get(), &out, &in, directive);
+    if (ZSTD_isError(left) != 0) throw Failure(ZSTD_getErrorName(left));
+    file_.append({chunk_.data(), out.pos});
+    more = directive == ZSTD_e_end ? left != 0 : in.pos < in.size;
+  }
+}
+
+// --- reading -------------------------------------------------------------------------------------
+
+TailReader::TailReader(const std::filesystem::path& path)
+    : path_(path), file_(path, std::ios::binary), zstd_(ZSTD_createDCtx(), ZSTD_freeDCtx) {
+  if (!file_) throw Failure("cannot open " + path_.string());
+  if (!read_record()) fail();
+  RecordReader reader(record_);
+  std::string format;
+  reader(format);
+  header_fields(reader, header_);
+  if (!reader.ok() || format != kTailFormat) fail();
+}
+
+std::optional<Change> TailReader::next() {
+  if (!read_record()) return std::nullopt;
+  std::optional<Change> change = change_from(record_);
+  if (!change) fail();
+  return change;
+}
+
+bool TailReader::read_record() {
+  while (!ended_ || used_ < plain_.size()) {
+    const std::size_t size = parse_command(std::string_view(plain_).substr(used_), record_);
+    if (size == kMalformed || (size == 0 && ended_)) fail();
+    used_ += size;
+    if (size != 0) return true;
+    // Doubling what is there keeps the time for a long record linear.
+    plain_.erase(0, std::exchange(used_, 0));
+    for (const std::size_t had = plain_.size(); !ended_ && plain_.size() <= 2 * had;) decompress();
+  }
+  return false;
+}
+
+void TailReader::decompress() {
+  if (packed_.empty()) {
+    packed_.resize(kChunkBytes);
+    packed_.resize(static_cast<std::size_t>(file_.read(packed_.data(), kChunkBytes).gcount()));
+  }
+  const std::size_t had = plain_.size();
+  plain_.resize(had + kChunkBytes);
+  ZSTD_inBuffer in{packed_.data(), packed_.size(), 0};
+  ZSTD_outBuffer out{plain_.data(), plain_.size(), had};
+  const std::size_t left = ZSTD_decompressStream(zstd_.get(), &out, &in);
+  ended_ = left == 0;
+  const bool stuck = !ended_ && in.pos == 0 && out.pos == had;
+  if (ZSTD_isError(left) != 0 || stuck) fail();
+  plain_.resize(out.pos);
+  packed_.erase(0, in.pos);
+}
+
+void TailReader::fail() const {
+  throw DamagedFile(path_.string() + " is damaged, or was written by a later release");
+}
+
+}  // namespace azimuth::merge

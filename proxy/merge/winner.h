@@ -1,0 +1,72 @@
+// The primary that a tail is merged into. It takes changes in batches, each in one transaction:
+//
+//   WATCH -> read the keys -> ROLE -> follow the stream that far -> plan -> MULTI ... EXEC
+//
+// Invariants:
+//   - A plan has seen every write before its EXEC. For a key that is too busy for WATCH, a script
+//     checks instead that what the plan overwrites still has the value that was read.
+//   - A key changes only in a transaction that sets the merge's marker, so the stream tells a later
+//     attempt, also at another primary, which keys are done (I6).
+//   - Every transaction watches the marker, so one that an earlier attempt left on its way cannot
+//     run in addition to its repetition.
+//   - A key's losses are on disk before it changes, because it is not looked at again (I10).
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "health/merge/rules.h"
+#include "health/merge/split.h"
+#include "proxy/merge/losers.h"
+#include "proxy/merge/redis.h"
+
+namespace azimuth::merge {
+
+// One key on its way into the winner.
+struct Item {
+  Change change;
+  Present present = {};
+  Plan plan = {};
+  bool done = false;  // then `plan.verdict` says how
+};
+
+class Winner {
+ public:
+  // `replid`: the primary's lineage. `touches` must track the tail's keys; it and `losers` must
+  // outlive this object.
+  Winner(const Server& server, const std::string& replid, const Split& split, Touches& touches,
+         LosersFile& losers);
+
+  // False if the backlog no longer reaches the fork. Then nobody knows what the winner has written,
+  // and all that differs goes to the file of losers.
+  bool has_tail() const { return feed_ != nullptr; }
+  // All items must be of one database. If it throws, some of them may be done.
+  void merge(std::span<Item> items);
+  // The primary's replication offset.
+  std::uint64_t offset();
+  // Waits for up to a second until so many replicas hold all that was merged.
+  bool reaches(std::size_t replicas);
+
+ private:
+  using Items = std::vector<Item*>;
+
+  void merge_alone(Item& item);
+  bool attempt(std::span<Item> items);
+  void read(const Items& items);
+  void catch_up();
+  bool plan(const Items& items);
+  bool commit(const Items& items);
+  std::vector<Reply> transact(const std::vector<Command>& commands);
+
+  Redis redis_;
+  std::unique_ptr<Feed> feed_;
+  const std::string marker_;
+  const Stamp stamp_;
+  Touches& touches_;
+  LosersFile& losers_;
+};
+
+}  // namespace azimuth::merge
