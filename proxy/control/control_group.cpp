@@ -1,4 +1,6 @@
 // The control thread between the group and the workers: topology, tunnels, hand-over, wishes.
+#include <unistd.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -65,6 +67,13 @@ void Control::make_group(Membership membership) {
     process_.workers[0]->post([release](Worker& worker) {
       if (worker.peers().tunnel() != nullptr) worker.peers().tunnel()->set_release(release);
     });
+  };
+  hooks.pipe_to_primary = [this](int fd, const SocketAddress& address, const std::string& node,
+                                 std::uint64_t epoch) {
+    const bool posted = process_.workers[0]->post([=](Worker& worker) {
+      worker.peers().command_pipes().open(*worker.peers().links(), fd, address, node, epoch);
+    });
+    if (!posted) ::close(fd);
   };
   group_ = std::make_unique<Group>(&loop_, *settings_, std::move(membership), process_.lease,
                                    process_.applied, std::move(hooks), clock_now());

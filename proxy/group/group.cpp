@@ -75,9 +75,9 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       redis_(settings.redis, *settings.cluster, lease),
       sidecar_(gossip_),
       seeds_(settings.cluster->seeds, membership_.address),
-      copies_(lease.safe, [this](const std::string& node, const GroupMessage& message) {
-        messenger_.send(node, message);
-      }) {
+      copies_(lease.safe, [this](const std::string& node,
+                                 const GroupMessage& message) { messenger_.send(node, message); }),
+      merges_(settings, membership_.saved, hooks_.pipe_to_primary) {
   topology_ = std::make_shared<const Topology>(topology_of(sight()));
 }
 
@@ -195,22 +195,26 @@ void Group::take_leadership(Instant now) {
       messenger_.count_unsent();
     }
   }
-  if (redis_.started()) order(outbox.order);
+  if (redis_.started()) order(now, outbox.order);
   std::set<std::string> elsewhere = leadership_.copied_elsewhere();
-  if (elsewhere != elsewhere_) hooks_.on_elsewhere(elsewhere_ = std::move(elsewhere));
+  if (elsewhere != nodes_.elsewhere) hooks_.on_elsewhere(nodes_.elsewhere = std::move(elsewhere));
   std::set<std::string> too_old = leadership_.too_old();
-  if (too_old != too_old_) hooks_.on_too_old(too_old_ = std::move(too_old));
+  if (too_old != nodes_.too_old) hooks_.on_too_old(nodes_.too_old = std::move(too_old));
   if (outbox.view_changed) turns_.request_round();
 }
 
-// Passes leadership's order on to Redis. A node without a say orders a fence instead.
-void Group::order(const RedisOrder& wanted) {
+// Passes leadership's order on to Redis. A node without a say orders a fence instead, and so does
+// one that has a tail to merge.
+void Group::order(Instant now, const RedisOrder& wanted) {
   if (participation_.leaving()) return;
   RedisOrder now_wanted = wanted;
   if (!has_say()) {
     now_wanted = {};
     now_wanted.epoch = wanted.epoch;
   }
+  now_wanted = merges_.on_round(now_wanted, {now, redis_.control(), leadership_.view(),
+                                             leadership_.state().forks, *topology_});
+  topology_stale_ |= merges_.merged_tail() != topology_->merged;
   if (redis_.order(std::move(now_wanted))) topology_stale_ = true;
   route_tunnel();
 }
@@ -263,6 +267,7 @@ void Group::publish(Instant now) {
   Topology topology = topology_of(sight());
   // Other replicas may replicate from this Redis only while it follows the current primary.
   topology.fed_epoch = has_say() && redis_.follows(published_.epoch) ? published_.epoch : 0;
+  topology.merged = merges_.merged_tail();
   if (topology != *topology_) {
     topology_ = std::make_shared<const Topology>(std::move(topology));
     hooks_.on_topology(topology_);
@@ -312,6 +317,7 @@ Instant Group::next_wakeup(Instant now) const {
   next = earlier_of(next, earlier_of(seeds_.next_wakeup(), wishes_.next_wakeup()));
   next = earlier_of(next, member_wishes_.next_wakeup());
   next = earlier_of(next, participation_.next_wakeup());
+  next = earlier_of(next, merges_.next_wakeup(now));
   return earlier_of(next, back_pressure_.next_wakeup());
 }
 
@@ -404,6 +410,7 @@ void Group::close() {
   lease_.drop();
   wishes_.end("the node stops");
   member_wishes_.end("the node stops");
+  merges_.close();
   messenger_.close();
   if (redis_.started()) redis_.control().close();
 }

@@ -32,6 +32,7 @@
 #include "proxy/group/member_redis.h"
 #include "proxy/group/member_wishes.h"
 #include "proxy/group/membership.h"
+#include "proxy/group/merges.h"
 #include "proxy/group/messenger.h"
 #include "proxy/group/participation.h"
 #include "proxy/group/report.h"
@@ -63,6 +64,7 @@ class Group {
     std::function<void(const std::set<std::string>& nodes)> on_too_old;
     // The local Redis is now a different server or version.
     std::function<void(const ServerRelease& release)> on_release;
+    Merges::PipeToPrimary pipe_to_primary = {};
   };
 
   Group(uv_loop_t* loop, const Settings& settings, Membership membership, Lease& lease,
@@ -137,7 +139,7 @@ class Group {
   void take_gossip(Instant now);
   void take_leadership(Instant now);
   void set_lease();
-  void order(const RedisOrder& wanted);
+  void order(Instant now, const RedisOrder& wanted);
   void route_tunnel();
   void publish(Instant now);
   void apply_back_pressure(Instant now);
@@ -183,13 +185,16 @@ class Group {
   Wishes wishes_;
   MemberWishes member_wishes_;
   Copies copies_;
+  Merges merges_;
 
   // What was last published through the hooks, which are called only for changes.
   GroupView published_;  // leadership's view, except that a node without a say never leads
   std::shared_ptr<const Topology> topology_;
   bool topology_stale_ = false;
   std::uint32_t write_delay_us_ = 0;
-  std::set<std::string> elsewhere_, too_old_;
+  struct {
+    std::set<std::string> elsewhere, too_old;
+  } nodes_;
 
   std::uint64_t source_changes_ = 0;  // for /status
 };

@@ -112,6 +112,7 @@ void Group::describe(NodeReport& report) const {
     report.cluster->sources.emplace_back(gossip_.self().id, redis_.source());
   }
   report.cluster->source_changes = source_changes_;
+  if (redis_.started()) report.cluster->merges = merges_.report();
   for (MemberStatus& member : report.members) {
     const auto known = back_pressure_.replicas().find(member.id);
     if (known == back_pressure_.replicas().end()) continue;
