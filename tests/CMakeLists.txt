@@ -80,7 +80,7 @@ set(python /usr/bin/python3)  # Debian's own: it sees python3-redis, whatever el
 # What walks no code under a sanitizer that others there do not: partitions and pauses (the same
 # elections, at other moments), what is said on the command line, twenty sidecars (others have one).
 set(not_sanitized e2e.command_line e2e.command_table e2e.sidecars e2e.tools faults.consistency_checker faults.history
-    faults.loss faults.partition faults.pause faults.sentinel e2e.sentinel_clients)
+    faults.loss faults.merge_partition faults.partition faults.pause faults.sentinel e2e.sentinel_clients)
 # ThreadSanitizer is there for what several threads do: nodes that come, go and lead, many clients.
 set(not_threads e2e.certificates e2e.client_command e2e.dev e2e.differential e2e.node_clients e2e.own e2e.protocol
     e2e.regressions e2e.tunnel_tree e2e.users faults.backpressure faults.catch_up faults.compression faults.consistency
@@ -128,7 +128,9 @@ if(NOT AZIMUTH_SANITIZE)
   azimuth_program(redis-6.0.faults.empty faults/empty --server redis-6.0 --only who_may_not)  # a login, and no RESET
   azimuth_program(redis-8.0.e2e.rights e2e/rights --server redis-8.0 --only changed_password)  # unanswered logins
   azimuth_program(valkey-9.e2e.follow e2e/follow --server valkey-9 --only zone)
+  azimuth_program(redis-6.0.faults.merge faults/merge --server redis-6.0 --only random_histories)
   foreach(server redis-8.0 valkey-9)
+    azimuth_program(${server}.faults.merge faults/merge --server ${server} --only by_the_rules)  # I10
     azimuth_program(${server}.e2e.differential e2e/differential --server ${server} --commands 60000)  # I7
     azimuth_program(${server}.e2e.clients e2e/clients --server ${server})
     azimuth_program(${server}.e2e.command_table e2e/command_table --server ${server})

@@ -211,7 +211,8 @@ class Writers:
         """Each acknowledged write once and in order, no refused one, an uncertain one at most once.
 
         An async write may be missing if it was acknowledged within one of the `forgiven` spans (from, to)
-        and no survivor had it (`survivors`: tokens seen there). Returns how many are missing."""
+        and no survivor had it (`survivors`: tokens seen there). Or it may stand later in its list, where a merge has put it.
+        Returns how many are missing."""
         lost = 0
         with redis.connect(timeout=120) as admin:  # (after ten minutes these lists are long)
             for client in self.clients:
@@ -239,8 +240,10 @@ class Writers:
         expected = [write.token for write in client.acknowledged if write.token not in gone]
         strangers = seen - set(expected) - unsure
         held(not strangers, f"{who}: not asked for: {sorted(strangers)[:10]}")
-        order = [token for token in kept if token not in unsure]
-        held(order == expected, f"{who}: out of order")
+        merged = {write.token for write in client.acknowledged
+                  if client.durability != "quorum" and any(begin <= write.acked <= end for begin, end in forgiven)}
+        order = [token for token in kept if token not in unsure and token not in merged]
+        held(order == [token for token in expected if token not in merged], f"{who}: out of order")
         return len(missing)
 
     def summary(self):

@@ -1,0 +1,298 @@
+"""Random histories for both sides of a split, and a judge of their merge.
+
+The judge shares nothing with azimuth. It never sees a replication stream: it goes by what the generator meant each
+command to do, by Redis's replies, and by snapshots at the fork, of both sides, and of the result.
+"""
+import collections
+import itertools
+import time
+from typing import Any, NamedTuple
+
+DATABASES = (0, 1, 5)
+TYPES = ("string", "counter", "sketch", "hash", "set", "zset", "queue", "stream")
+KEYS = (*TYPES, "moved", "spare")
+COLLECTIONS = ("hash", "set", "zset")
+HOUR_MS = 3_600_000
+RUN_ALL = """local replies = {}
+for i, line in ipairs(ARGV) do
+  local words = {}
+  for word in line:gmatch('%S+') do table.insert(words, word) end
+  replies[i] = redis.pcall(unpack(words))
+end
+return replies"""
+
+
+class Step(NamedTuple):
+    """A command, and what it does if it takes effect: (key, how, part) each. `sure`: it does unless it fails; otherwise
+    an empty or zero reply means that it did not."""
+    words: tuple
+    effects: tuple
+    sure: bool = True
+
+
+class State(NamedTuple):
+    type: str = "none"
+    value: Any = None  # a dict for hashes, sets and sorted sets; a list for lists, and of a stream's payloads
+    expires: Any = None  # in hours, since Redis 6 tells it only roughly
+
+
+class Case(NamedTuple):
+    """All that is known of one key. `ours` and `theirs` are the loser's and the winner's (how, part), in order."""
+    key: str
+    fork: State
+    loser: State
+    winner: State
+    result: State
+    ours: list
+    theirs: list
+    filed: set  # (field, value) in the file of losers
+
+
+class Histories:
+    """`count` histories side by side, each with keys of its own."""
+
+    def __init__(self, rng, count):
+        self.rng = rng
+        self.homes = {f"{number}:": rng.choice(DATABASES) for number in range(count)}
+        self.serial = itertools.count(1)
+
+    def unique(self):
+        return f"v{next(self.serial)}"
+
+    def steps(self, prefix, name):
+        """A write that suits the key, or now and then one for a key of any type."""
+        rng, key, spare = self.rng, prefix + name, prefix + "spare"
+        luck = rng.random()
+        if luck < 0.05:
+            return [Step((rng.choice(("DEL", "UNLINK")), key), ((key, "delete", None),), False)]
+        if luck < 0.11:
+            deadline = (int(time.time() * 1000) // HOUR_MS + rng.randint(5, 500)) * HOUR_MS
+            words = ("PERSIST", key) if luck < 0.07 else ("PEXPIREAT", key, deadline)
+            return [Step(words, ((key, "ttl", None),), False)]
+        if luck < 0.14 and name not in ("counter", "sketch"):
+            made = rng.choice((("SET", spare, self.unique()), ("HSET", spare, "a", next(self.serial)),
+                               ("SADD", spare, "a", "e")))
+            return [Step(made, ()), Step(("RENAME", spare, key), ((spare, "delete", None), (key, "replace", None)))]
+        return [rng.choice(self.writes(prefix, name))]
+
+    def writes(self, prefix, name):
+        key, moved = prefix + name, prefix + "moved"
+        value, number, part, by = self.unique(), next(self.serial), self.rng.choice("abcd"), self.rng.randint(1, 9)
+
+        def step(how, *words, of=None, sure=True):
+            return Step((words[0], key, *words[1:]), ((key, how, of),), sure)
+
+        return {
+            "string": [step("replace", "SET", value), step("replace", "MSET", value), step("replace", "GETSET", value),
+                       step("edit", "APPEND", value), step("edit", "SETRANGE", 1, value)],
+            "counter": [step("add", "INCR"), step("add", "INCRBY", by), step("add", "DECRBY", by)] * 3
+            + [step("replace", "SET", number)],
+            "sketch": [step("unite", "PFADD", part, sure=False)],
+            "hash": [step("hash", "HSET", part, number, of=part), step("hash", "HDEL", part, of=part, sure=False),
+                     step("hash+", "HINCRBY", part, by, of=part)],
+            "set": [step("set", "SADD", part, of=part, sure=False), step("set", "SREM", part, of=part, sure=False)],
+            "zset": [step("zset", "ZADD", "CH", number, part, of=part, sure=False),
+                     step("zset+", "ZINCRBY", by, part, of=part),
+                     step("zset", "ZREM", part, of=part, sure=False)] * 2 + [step("zset-", "ZPOPMIN", sure=False)],
+            "queue": [step("queue", "LPUSH", value), step("queue", "RPUSH", value, self.unique()),
+                      step("queue", "LPOP", sure=False), step("queue", "RPOP", sure=False),
+                      Step(("RPOPLPUSH", key, moved), ((key, "queue", None), (moved, "queue", None)), False)] * 4
+            + [step("list", "LSET", 0, value)],
+            "stream": [step("stream", "XADD", "*", "payload", value)],
+        }[name]
+
+    def play(self, client, length):
+        """Continues each history by up to `length` writes. Returns key -> [(how, part)]."""
+        sent = []
+        for prefix, database in self.homes.items():
+            names = self.rng.choices(TYPES, k=self.rng.randint(0, length))
+            steps = [step for name in names for step in self.steps(prefix, name)]
+            plain = [[str(word) for word in step.words] for step in steps]
+            script = [["EVAL", RUN_ALL, 0, *map(" ".join, plain)]]
+            form = self.rng.choice((plain, [["MULTI"], *plain, ["EXEC"]], script))
+            sent.append((steps, form is plain, [["SELECT", database], *form]))
+        done = collections.defaultdict(list)
+        for (steps, is_plain, _), replies in zip(sent, ask_groups(client, [each[2] for each in sent])):
+            for step, reply in zip(steps, replies[1:] if is_plain else replies[-1], strict=True):
+                failed = isinstance(reply, str) and reply != "OK"
+                assert not failed or "WRONGTYPE" in reply or reply.startswith("ERR no such key"), (step, reply)
+                for key, how, part in step.effects if not failed and (step.sure or reply) else ():
+                    done[key].append((how, part))
+        return done
+
+    def snapshot(self, client):
+        """key -> State"""
+        states = {}
+        for database in DATABASES:
+            keys = [prefix + name for prefix, home in self.homes.items() if home == database for name in KEYS]
+            client.cmd("SELECT", database)
+            facts = list(ask_groups(client, [[["TYPE", key], ["PTTL", key]] for key in keys]))
+            values = ask_groups(client, [[read_command(key, kind)] for key, (kind, _) in zip(keys, facts)])
+            for key, (kind, ttl), (value,) in zip(keys, facts, values):
+                expires = round((time.time() * 1000 + ttl) / HOUR_MS) if ttl >= 0 else None
+                states[key] = State(str(kind), value_of(kind, value), expires)
+        return states
+
+
+def ask_groups(client, groups):
+    """Yields the replies to each group of commands, with few round trips."""
+    for first in range(0, len(groups), 100):
+        some = groups[first:first + 100]
+        replies = iter(client.pipeline(*itertools.chain(*some), timeout=120))
+        yield from [list(itertools.islice(replies, len(group))) for group in some]
+
+
+def read_command(key, kind):
+    return {"hash": ["HGETALL", key], "set": ["SMEMBERS", key], "zset": ["ZRANGE", key, 0, -1, "WITHSCORES"],
+            "list": ["LRANGE", key, 0, -1], "stream": ["XRANGE", key, "-", "+"]}.get(kind, ["GET", key])
+
+
+def value_of(kind, reply):
+    if kind in ("hash", "zset"):
+        return {name.decode(): value for name, value in zip(reply[::2], reply[1::2])}
+    if kind == "set":
+        return {name.decode(): b"" for name in reply}
+    if kind == "stream":
+        return [fields[1] for _, fields in reply]
+    return registers(reply) if kind == "string" and reply.startswith(b"HYLL") else reply
+
+
+def registers(sketch):
+    """The registers that are set in a sparse HyperLogLog."""
+    found, index, codes = set(), 0, iter(sketch[16:])
+    for code in codes:
+        run = (code & 3 if code & 0x80 else (code & 0x3F) << 8 | next(codes) if code & 0x40 else code) + 1
+        if code & 0x80:
+            found.update(range(index, index + run))
+        index += run
+    return frozenset(found)
+
+
+# --- the judge -----------------------------------------------------------------------------------
+
+WHOLE = {"delete", "replace"}
+
+
+def hows(done):
+    return {how for how, _ in done} - {"ttl"}
+
+
+def changed_ttl(done):
+    return any(how in WHOLE or how == "ttl" for how, _ in done)
+
+
+def since_replaced(done):
+    return done[max((at + 1 for at, (how, _) in enumerate(done) if how in WHOLE), default=0):]
+
+
+def rule_for(case):
+    """The row of the table in session/guarantees.md that the key falls under."""
+    ours, theirs = hows(case.ours), hows(case.theirs)
+    if not ours:
+        return "winner"
+    if theirs & WHOLE or ("delete" in ours and changed_ttl(case.theirs)):
+        return "later"
+    if not theirs:
+        return "loser"
+    if ours == theirs and ours in ({"add"}, {"unite"}, {"queue"}, {"stream"}):
+        return min(ours)
+    if ours == {"queue"} and "list" in theirs:
+        return "pushes"
+    types = {how.rstrip("+-") for how in theirs | hows(since_replaced(case.ours))} | {case.loser.type} - {"none"}
+    if case.loser.type == "none" and ours & WHOLE:
+        types = {how.rstrip("+-") for how in theirs}
+    return "parts" if len(types) == 1 and min(types) in COLLECTIONS else "later"
+
+
+def judge(case):
+    """What is wrong with the result, or None."""
+    rule = rule_for(case)
+    fork, loser, winner, result = (state.value for state in (case.fork, case.loser, case.winner, case.result))
+    if rule == "parts":
+        return judge_parts(case) or judge_ttl(case, rule)
+    if rule in ("queue", "pushes", "stream"):
+        fork, loser, winner, result = fork or [], loser or [], winner or [], result or []
+        new = [each for each in loser if each not in fork]
+        kept = [each for each in winner if each in loser or each not in fork or rule == "pushes"]
+        cuts = [0] if rule == "stream" else range(len(new) + 1)
+        right = any(result == new[:cut] + kept + new[cut:] for cut in cuts)
+    elif rule == "add":
+        right = int(result or 0) == int(loser) + int(winner) - int(fork or 0)
+    elif rule == "unite":
+        right = result == loser | winner
+    else:
+        right = case.result[:2] == (case.loser if rule == "loser" else case.winner)[:2]
+    if not right:
+        return f"the value breaks the rule '{rule}'"
+    if rule == "later" and not is_filed(case):
+        return "the loser's value is not in the file"
+    return judge_ttl(case, rule)
+
+
+def is_filed(case):
+    loser, values = case.loser.value, [value for _, value in case.filed if value is not None]
+    before = case.fork.value if case.fork.type == case.loser.type else None
+    if case.loser.type in COLLECTIONS:
+        return set(loser.items()) - set((before or {}).items()) <= case.filed
+    if case.loser.type == "list":
+        return set(loser) - set(before or []) <= set(values)
+    if case.loser.type == "string":
+        return loser in [value_of("string", value) for value in values]
+    return case.loser.type == "none" or bool(values)
+
+
+def judge_parts(case):
+    fork, loser, winner, result = (state.value or {} for state in (case.fork, case.loser, case.winner, case.result))
+    replaced = bool(hows(case.ours) & WHOLE)
+    popped = "zset-" in hows(case.ours) | hows(case.theirs)
+    for name in {*loser, *winner, *result}:
+        ours, theirs = ({how for how, part in done if part == name} for done in (case.ours, case.theirs))
+        later = loser if not theirs and (ours or replaced or name not in loser) else winner
+        if ours and theirs and not replaced and all(how.endswith("+") for how in ours | theirs):
+            if not popped and int(result.get(name, 0)) != int(loser[name]) + int(winner[name]) - int(fork.get(name, 0)):
+                return f"the increments of {name} do not add up"
+        elif result.get(name) != later.get(name):
+            return f"{name} is not the later write"
+        elif theirs and (ours or replaced) and name in loser and (name, loser[name]) not in case.filed:
+            return f"the loser's {name} is not in the file"
+    return None
+
+
+def judge_ttl(case, rule):
+    if case.result.type == "none":
+        return None
+    if rule == "later" or case.loser.type == "none" or (rule == "winner" and case.loser.type != case.winner.type):
+        expected = case.winner
+    elif not case.theirs or case.winner.type == "none":
+        expected = case.loser
+    else:
+        expected = case.loser if changed_ttl(case.ours) and not changed_ttl(case.theirs) else case.winner
+    return None if case.result.expires == expected.expires else "the TTL is not the later change"
+
+
+# --- results that the judge must not accept --------------------------------------------------------
+
+def _value(make):
+    return lambda case: case._replace(result=case.result._replace(value=make(case)))
+
+
+# name -> (the rule that it gets wrong, what it makes of a case)
+MISTAKES = {
+    "nothing is merged": ("loser", lambda case: case._replace(result=case.winner)),
+    "the older write wins": ("later", lambda case: case._replace(result=case.loser)),
+    "untouched keys are copied": ("winner", lambda case: case._replace(result=case.loser)),
+    "losers are not filed": ("later", lambda case: case._replace(filed=set())),
+    "fields are not filed": ("parts", lambda case: case._replace(filed=set())),
+    "TTLs are dropped": ("loser", lambda case: case._replace(result=case.result._replace(expires=None))),
+    "increments count twice": ("add", _value(lambda case: 2 * int(case.result.value) - int(case.winner.value))),
+    "sketches do not unite": ("unite", _value(lambda case: case.winner.value)),
+    "deleted fields return": ("parts", _value(lambda case: {**(case.winner.value or {}), **(case.result.value or {})})),
+    "older fields win": ("parts", _value(lambda case: {**(case.result.value or {}), **(case.loser.value or {})})),
+    "queues are concatenated": ("queue", _value(lambda case: (case.winner.value or []) + (case.loser.value or []))),
+    "entries are dropped": ("stream", _value(lambda case: case.winner.value)),
+}
+
+
+def mistakes_missed(cases):
+    return [name for name, (rule, spoil) in MISTAKES.items()
+            if not any(judge(spoil(case)) for case in cases if rule_for(case) == rule)]

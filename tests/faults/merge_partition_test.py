@@ -1,0 +1,149 @@
+"""A primary is cut off with its clients, in network namespaces: no acknowledged write disappears (I10)."""
+import itertools
+import signal
+import threading
+import time
+
+from splits import ask, losers_of, wait_settled
+
+import netns
+from harness import held, only_azimuth, wait_until
+from netns import PlacedCluster
+from resp import Closed
+
+
+def options(parser):
+    parser.add_argument("--rounds", type=int, default=1, help="how often each fault strikes")
+
+
+class Bookkeeper(threading.Thread):
+    """Writes each token as a key, a field and an element, and counts it, in one transaction."""
+
+    def __init__(self, node, prefix):
+        super().__init__(daemon=True)
+        self.node, self.prefix = node, prefix
+        self.acknowledged = []
+        self.over = threading.Event()
+        self.start()
+
+    def run(self):
+        tokens = (f"{self.prefix}{self.node.id}-{serial}".encode() for serial in itertools.count())
+        while not self.over.wait(0.01):
+            try:
+                with self.node.client() as client:
+                    while not self.over.wait(0.005):
+                        self.write(client, next(tokens))
+            except (OSError, Closed):
+                pass
+
+    def write(self, client, token):
+        replies = client.pipeline(["MULTI"], ["SET", token, 1], ["HSET", self.prefix + "hash", token, 1],
+                                  ["RPUSH", self.prefix + "list", token], ["INCR", self.prefix + "count"], ["EXEC"])
+        if isinstance(replies[-1], list):
+            self.acknowledged.append(token)
+
+
+def replaced(cluster, primary):
+    cluster.wait_primary(but=primary, among=[node for node in cluster.nodes if node is not primary])
+
+
+def unplugged(stage, cluster, primary):
+    cluster.unplug(primary)
+    replaced(cluster, primary)
+    cluster.plug_in(primary)
+
+
+def one_way(cluster, primary, direction):
+    pairs = [(primary, node)[::direction] for node in cluster.nodes if node is not primary]
+    for pair in pairs:
+        cluster.cut(*pair)
+    replaced(cluster, primary)
+    for pair in pairs:
+        cluster.mend(*pair)
+
+
+def unheard(stage, cluster, primary):
+    one_way(cluster, primary, 1)
+
+
+def deaf(stage, cluster, primary):
+    one_way(cluster, primary, -1)
+
+
+def flapping(stage, cluster, primary):
+    for _ in range(3):
+        cluster.unplug(primary)
+        time.sleep(stage.random.uniform(0.3, 1.6))  # the fault itself
+        cluster.plug_in(primary)
+        time.sleep(stage.random.uniform(0.0, 0.4))  # the fault itself
+
+
+def frozen(stage, cluster, primary):
+    for process in (primary.process, primary.redis.process):
+        process.send_signal(signal.SIGSTOP)
+    replaced(cluster, primary)
+    for process in (primary.process, primary.redis.process):
+        process.send_signal(signal.SIGCONT)
+
+
+def audit(cluster, prefix, acknowledged):
+    keys, fields, elements, count = ask(wait_settled(cluster), f"KEYS {prefix}*-*", f"HKEYS {prefix}hash",
+                                        f"LRANGE {prefix}list 0 -1", f"GET {prefix}count")
+    lines = [line for node in cluster.nodes for line in losers_of(node, "--key", prefix + "*")]
+    for found, filed in ((keys, {line["key"].encode() for line in lines}),
+                         (fields, {line["field"].encode() for line in lines}),
+                         (elements, {line["value"] for line in lines})):
+        missing = acknowledged - set(found) - filed
+        held(not missing, f"{prefix} acknowledged, and neither there nor in the file: {sorted(missing)[:10]}")
+    assert not lines, (lines[:3], [node.events("merge_failed") for node in cluster.nodes])
+    assert len(keys) == len(fields) == len(elements) == int(count), prefix
+
+
+@only_azimuth
+def no_acknowledged_write_disappears(stage):
+    with PlacedCluster(stage, text="hold_timeout_ms = 500\n") as cluster:
+        total = 0
+        for turn, fault in itertools.product(range(stage.options.rounds), (unplugged, unheard, deaf, flapping, frozen)):
+            primary, prefix = cluster.wait_whole(), f"{fault.__name__}{turn}:"
+            writers = [Bookkeeper(node, prefix) for node in cluster.nodes]
+            try:
+                wait_until(lambda: all(writer.acknowledged for writer in writers), what="writes")
+                fault(stage, cluster, primary)
+                wait_settled(cluster)
+            finally:
+                for writer in writers:
+                    writer.over.set()
+            for writer in writers:
+                writer.join()
+            acknowledged = {token for writer in writers for token in writer.acknowledged}
+            audit(cluster, prefix, acknowledged)
+            total += len(acknowledged)
+        merges = [line for node in cluster.nodes for line in node.events("merge_done")]
+        taken = sum(int(line.split("taken=")[1].split()[0]) for line in merges)
+        print(f"       {total} transactions acknowledged; {len(merges)} merges brought back {taken}", flush=True)
+        assert taken > 0, "no fault left a tail"
+
+
+@only_azimuth
+def a_session_reads_its_merged_write_or_is_told(stage):
+    with PlacedCluster(stage) as cluster:
+        for superseded in (False, True):
+            primary = wait_settled(cluster)
+            merges = len(primary.events("merge_done"))
+            with primary.client() as client:
+                client.cmd("SET", "k", "shared")
+                cluster.unplug(primary)
+                assert client.cmd("SET", "k", "mine") == "OK"
+                replaced(cluster, primary)
+                if superseded:
+                    cluster.write(next(node for node in cluster.nodes if node is not primary), "k", "later")
+                cluster.plug_in(primary)
+                wait_until(lambda: len(primary.events("merge_done")) > merges, 60, "merged")
+                wait_settled(cluster)
+                if superseded:
+                    assert client.cmd("GET", "k").startswith("TRYAGAIN azimuth: ")
+                assert client.cmd("GET", "k") == (b"later" if superseded else b"mine")
+
+
+if __name__ == "__main__":
+    netns.run(__doc__, options)

@@ -1,0 +1,288 @@
+"""A former primary's tail is merged: by the rules, once, and with a record of the rest (I10)."""
+import collections
+import glob
+import os
+import random
+import signal
+import subprocess
+import threading
+
+from histories import Case, Histories, judge, mistakes_missed, rule_for
+from splits import Split, ask, azimuth_losers, losers_of, merge_of, run_all, wait_merge
+
+import harness
+from cluster import Cluster
+from harness import held, needs, only_azimuth, wait_until
+
+BASIC_RIGHTS = "-@all +info +role +config +replicaof +psync +replconf +ping +command"
+MERGE_RIGHTS = "~* +@read +@write +@transaction +select +eval +wait"
+
+
+def options(parser):
+    parser.add_argument("--histories", type=int, help="so many histories by --seed, instead of 200 fixed ones")
+    parser.add_argument("--rounds", type=int, default=1, help="how often each process is killed in a merge")
+
+
+def cluster_with_login(stage, rights):
+    cluster = Cluster(stage, start=False)
+    for node in cluster.nodes:
+        at_redis(node, f"ACL SETUSER azimuth on >secret {rights}")
+        node.redis_text = 'username = "azimuth"\npassword = "secret"'
+        node.start()
+    return cluster
+
+
+def at_redis(node, *commands):
+    with node.redis.connect() as client:
+        return run_all(client, *commands)
+
+
+def filed(node):
+    return {(line["key"], line["value"], line["reason"]) for line in losers_of(node)}
+
+
+def restore(node, *filters):
+    commands = azimuth_losers(node, "--restore", *filters).stdout
+    subprocess.run(["redis-cli", "-p", str(node.listen_port), "--pipe"], input=commands, capture_output=True,
+                   check=True, timeout=60)
+
+
+# --- the rules -----------------------------------------------------------------------------------
+
+@only_azimuth
+def random_histories_are_merged_by_the_rules(stage):
+    """With the login that the manual gives."""
+    count = stage.options.histories
+    histories = Histories(stage.random if count else random.Random(1), count or 200)
+    with cluster_with_login(stage, f"{BASIC_RIGHTS} {MERGE_RIGHTS}") as cluster:
+        with cluster.wait_whole().client() as client:
+            histories.play(client, 50)
+            fork = histories.snapshot(client)
+        split = Split(cluster)
+        with split.losing_side() as client:
+            ours, loser = histories.play(client, 30), histories.snapshot(client)
+        with split.winner.client() as client:
+            theirs, winner = histories.play(client, 30), histories.snapshot(client)
+            status = split.heal()
+            result = histories.snapshot(client)
+            assert not client.cmd("KEYS", "azimuth*")
+        lines = collections.defaultdict(set)
+        for line in losers_of(split.loser):
+            lines[line["key"]].add((line["field"], line["value"]))
+        cases = [Case(key, fork[key], loser[key], winner[key], result[key], ours[key], theirs[key], lines[key])
+                 for key in fork]
+        wrong = [f"{judge(case)}: {case}" for case in cases if judge(case)]
+        assert not wrong, f"{len(wrong)} keys:\n" + "\n".join(wrong[:6])
+        print(f"       {dict(collections.Counter(map(rule_for, cases)))}\n       {status}", flush=True)
+        assert not mistakes_missed(cases), mistakes_missed(cases)
+        assert status["set_aside"] == 0
+        cluster.wait_same_data()
+
+
+@only_azimuth
+def flushes_groups_and_expiries_follow_their_rules_and_losers_can_be_restored(stage):
+    with Cluster(stage) as cluster:
+        ask(cluster.wait_whole(), "SELECT 2", "SET flushed 1", "SELECT 3", "HSET session user ann", "XADD jobs 1-1 n 1",
+            "XGROUP CREATE jobs old 0", "XREADGROUP GROUP old c STREAMS jobs >", "SADD from a b",
+            "SET big 9223372036854775800")
+        split = Split(cluster).write(
+            loser=["SELECT 3", ["SET", b"\xff\n", b"\0loser"], "PEXPIRE session 1", "XACK jobs old 1-1",
+                   "XADD jobs 2-1 n loser", "XGROUP CREATE jobs new $", "SUNIONSTORE to from", "MOVE from 6",
+                   "INCRBY big 5", "SELECT 2", "FLUSHDB", "SET after 1", "SELECT 4", "SET early 1"],
+            winner=["SELECT 3", ["SET", b"\xff\n", "winner"], "EXPIRE session 9000", "XADD jobs 2-1 n winner",
+                    "INCRBY big 5", "SELECT 4", "SET other 1", "FLUSHDB"])
+        split.heal()
+        node = split.loser
+        assert ask(node, "SELECT 2", "MGET flushed after", "SELECT 4", "DBSIZE", "SELECT 6", "SCARD from")[1::2] == [
+            [b"1", b"1"], 0, 2]
+        user, pending, offered, stored, moved = ask(
+            node, "SELECT 3", "HGET session user", "XPENDING jobs old", "XREADGROUP GROUP new c STREAMS jobs >",
+            "SCARD to", "EXISTS from")[1:]
+        assert (user, pending[0], stored, moved) == (b"ann", 0, 2, 0)
+        assert offered[0][1] == [[b"2-1", [b"n", b"winner"]], [b"2-2", [b"n", b"loser"]]], offered
+        reasons = {line["key"]: line["reason"] for line in losers_of(node)}
+        assert reasons == {"": "not-carried", "early": "superseded", "session": "superseded", "\ufffd\n": "superseded",
+                           "jobs": "renumbered", "big": "refused"}, reasons
+        assert b"db=4 key=early type=string value=1\n" in azimuth_losers(node, "--key", "ear*").stdout
+        assert 'azimuth_merges_total{outcome="done"} 1' in str(node.get("/metrics")[1])
+        assert os.stat(os.path.join(node.data_dir, "losers.jsonl")).st_mode & 0o077 == 0
+        restore(node, "--db", "3", "--reason", "superseded")
+        restore(node, "--db", "2")
+        replies = ask(node, "SELECT 3", ["GET", b"\xff\n"], "SELECT 4", "DBSIZE", "SELECT 2", "DBSIZE")
+        assert replies[1::2] == [b"\0loser", 0, 2]
+
+
+@only_azimuth
+@needs((7, 4), (9, 0))
+def fields_keep_their_ttls_by_the_rules(stage):
+    with Cluster(stage) as cluster:
+        ask(cluster.wait_whole(), "HSET h a 1 b 1")
+        split = Split(cluster).write(loser=["HPEXPIREAT h 9000000000000 FIELDS 2 a b"], winner=["HSET h b 2"])
+        split.heal()
+        assert ask(split.loser, "HPEXPIRETIME h FIELDS 2 a b", "HMGET h a b") == [[9000000000000, -1], [b"1", b"2"]]
+
+
+@only_azimuth
+def a_third_side_is_ordered_by_its_epoch(stage):
+    with Cluster(stage, members=5) as cluster:
+        cluster.wait_whole()
+        first = Split(cluster).write(loser=["SET k first", "HSET h a first b first", "INCRBY n 1"])
+        second = Split(cluster, first.winner).write(loser=["SET k second", "HSET h a second", "INCRBY n 10"],
+                                                    winner=["INCRBY n 100"])
+        first.heal()
+        second.heal()
+        assert ask(cluster.wait_whole(), "MGET k n", "HMGET h a b") == [[b"second", b"111"], [b"second", b"first"]]
+        assert {(line["key"], line["side"]) for line in losers_of(second.loser)} == {("k", "winner"), ("h", "winner")}
+
+
+@only_azimuth
+def what_no_quorum_client_was_promised_is_only_filed(stage):
+    """Its client has repeated it."""
+    with Cluster(stage, listen='durability = "quorum"') as cluster:
+        split = Split(cluster).write(loser=["INCR n"], winner=["INCR n"])
+        split.heal()
+        assert ask(split.loser, "GET n") == [b"1"] and filed(split.loser) == {("n", b"1", "unacknowledged")}
+
+
+# --- while other things happen -------------------------------------------------------------------
+
+@only_azimuth
+def keys_that_are_written_without_pause_are_merged(stage):
+    with cluster_with_login(stage, f"{BASIC_RIGHTS} {MERGE_RIGHTS}") as cluster:
+        split = Split(cluster).write(
+            loser=["INCRBY n 1000", "RPUSH q loser", "HSET h own loser both loser", "XADD s * by loser"])
+        winner, over, rounds = split.winner, threading.Event(), []
+
+        def write():
+            with winner.client() as client:
+                while not over.is_set():
+                    rounds.append(run_all(client, "INCR n", "RPUSH q w", "HSET h both winner", "XADD s * by winner"))
+
+        writers = [threading.Thread(target=write) for _ in range(4)]
+        for writer in writers:
+            writer.start()
+        try:
+            wait_until(lambda: rounds, what="writes")
+            split.heal()
+        finally:
+            over.set()
+            for writer in writers:
+                writer.join()
+        count = len(rounds)
+        assert ask(winner, "GET n", "LLEN q", "XLEN s", "HMGET h own both") == [
+            b"%d" % (count + 1000), count + 1, count + 1, [b"loser", b"winner"]]
+        print(f"       guarded by a script: {winner.redis_info('cmdstat_eval')}", flush=True)
+
+
+def restart(node, azimuth, redis):
+    if azimuth:
+        node.kill()
+    if redis:
+        node.redis.kill()
+        node.redis.restart()
+    if azimuth:
+        node.start()
+
+
+@only_azimuth
+def a_merge_counts_once_whichever_process_is_killed(stage):
+    keys = 3000
+    with Cluster(stage) as cluster:
+        for turn in range(stage.options.rounds):
+            names = [f"{turn}:{index}" for index in range(keys)]
+            split = Split(cluster).write(
+                loser=[f"HINCRBY {name} n 1" for name in names] + [f"HSET {name} f old" for name in names],
+                winner=[f"HINCRBY {name} n 10" for name in names] + [f"HSET {name} f new" for name in names])
+            loser = split.loser.start()
+            wait_merge(loser, "saving", "waiting", "merging", "confirming", "done")
+            restart(loser, azimuth=True, redis=False)
+            # (Which side, whether azimuth or Redis.) Only one Redis in a turn, since these keep nothing on disk.
+            victims = [(True, True), (False, True), (turn % 2 == 1, False)]
+            stage.random.shuffle(victims)
+            for left, (of_loser, azimuth) in zip(sorted(stage.random.sample(range(keys), 3), reverse=True), victims):
+                wait_until(lambda: is_over(loser) or has_come_to(loser, left), 120, "progress")
+                restart(loser if of_loser else cluster.wait_primary(), azimuth, not azimuth)
+            wait_until(lambda: is_over(loser), 120, "the merge is over")
+            replies = ask(cluster.wait_whole(), *[f"HMGET {name} n f" for name in names])
+            values = collections.Counter(map(tuple, replies))
+            held(all(int(count or 0) <= 11 for count, _ in values), f"merged twice: {values}")
+            assert values == {(b"11", b"new"): keys}, (values, loser.events("merge_failed"))
+            listed = azimuth_losers(loser, "--key", f"{turn}:*", check=False)  # a kill may have torn a line
+            assert len(listed.stdout.splitlines()) == keys, loser.events("merge_failed")
+
+
+def has_come_to(node, keys_left):
+    status = merge_of(node)
+    return status.get("state") in ("merging", "confirming") and status["keys_left"] <= keys_left
+
+
+def is_over(node):
+    return node.redis_role() == "slave" and not glob.glob(f"{node.data_dir}/*.tail")
+
+
+@only_azimuth
+def a_member_that_is_needed_rejoins_first_and_merges_even_as_the_primary(stage):
+    """The winner is out of memory. A damaged copy of the tail's file is left alone."""
+    with Cluster(stage, members=2, witnesses=1) as cluster:
+        wait_until(lambda: len(cluster.wait_whole().status()["cluster"]["voters"]) == 3, what="the witness votes")
+        split = Split(cluster).write(loser=["INCRBY n 5"])
+        loser, winner = split.loser, split.winner
+        at_redis(winner, "CONFIG SET maxmemory 1")
+        loser.start()
+        wait_until(lambda: "OOM" in merge_of(loser)["reason"], 60, "it says why it waits")
+        cluster.wait_whole()
+        (saved,) = glob.glob(f"{loser.data_dir}/*.tail")
+        with open(saved, "rb") as file, open(f"{loser.data_dir}/copy", "wb") as copy:
+            copy.write(file.read()[:-1])
+        os.rename(copy.name, f"{loser.data_dir}/merge-copy.tail")
+        cluster.lead_by(loser.id)
+        wait_until(lambda: not glob.glob(f"{loser.data_dir}/*.tail"), 60, "the merge is over")
+        assert os.path.exists(f"{loser.data_dir}/merge-copy.tail.damaged")
+        # Its own backlog begins with its full copy, and reaches the fork only if the winner had not even pinged.
+        restore(loser)
+        assert ask(loser, "GET n") == [b"5"]
+
+
+# --- what cannot be merged -----------------------------------------------------------------------
+
+@only_azimuth
+def without_rights_to_keys_the_commands_are_filed(stage):
+    with cluster_with_login(stage, BASIC_RIGHTS) as cluster:
+        ask(cluster.wait_whole(), "SELECT 2", "SET kept 1")
+        split = Split(cluster).write(loser=["SELECT 2", "FLUSHDB", "INCRBY n 5"], winner=["SELECT 2", "INCR n"])
+        assert MERGE_RIGHTS in split.heal("failed")["reason"]
+        restore(split.loser)
+        assert ask(split.loser, "SELECT 2", "MGET kept n")[1] == [b"1", b"6"]
+
+
+@only_azimuth
+def beyond_the_backlogs_nothing_later_is_overwritten(stage):
+    filler = [["SET", "filler", "x" * 20_000]] * 150
+    with Cluster(stage, text="backlog_bytes_min = 1048576\nbacklog_bytes_max = 1048576",
+                 redis=("--repl-backlog-size", "1mb")) as cluster:
+        # The last SELECT is in no backlog either.
+        ask(cluster.wait_whole(), "SET elsewhere 1", "SELECT 7", *filler)
+        split = Split(cluster).write(loser=["SELECT 7", "SET k loser"],
+                                     winner=["SELECT 7", "SET k winner", "DEL k", *filler])
+        assert "backlog" in split.heal("failed")["reason"]
+        (line,) = losers_of(split.loser)
+        assert (line["database"], line["value"], line["reason"]) == (7, b"loser", "unmerged")
+        assert ask(split.loser, "SELECT 7", "GET k")[1] is None
+
+
+@only_azimuth
+@needs((7, 0))
+def a_snapshot_past_the_fork_is_compared(stage):
+    with Cluster(stage) as cluster:
+        ask(cluster.wait_whole(), "MSET same 1 both 1 deleted 1", "HSET h a 1")
+        split = Split(cluster).write(loser=["MSET own loser both loser", "HSET h b 2", "SAVE"],
+                                     winner=["SET both winner", "DEL deleted", "HSET h c 3"])
+        split.loser.redis.kill(signal.SIGTERM)
+        split.loser.redis.restart()
+        assert split.heal()["unchanged"] == 1
+        assert ask(split.loser, "MGET own both deleted", "HLEN h") == [[b"loser", b"winner", None], 3]
+        assert ("both", b"loser", "superseded") in filed(split.loser)
+
+
+if __name__ == "__main__":
+    harness.run(__doc__, options)

@@ -1,0 +1,97 @@
+"""A split on loopback whose two sides a test writes by hand, and what a node says of its merge."""
+import base64
+import contextlib
+import json
+import os
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+
+from harness import wait_until  # noqa: E402
+from resp import RespError  # noqa: E402
+
+
+def run_all(client, *commands):
+    """Each command is a list of words, or a text. None may fail."""
+    replies = client.pipeline(*[each.split() if isinstance(each, str) else each for each in commands], timeout=120)
+    assert not [reply for reply in replies if isinstance(reply, RespError)], replies[:20]
+    return replies
+
+
+def ask(node, *commands):
+    with node.client(timeout=60) as client:
+        return run_all(client, "AZIMUTH CONSISTENCY strong", *commands)[1:]
+
+
+def merge_of(node):
+    return (node.status() or {}).get("cluster", {}).get("merge", {})
+
+
+def wait_merge(node, *states):
+    def reached():
+        status = merge_of(node)
+        return status if status.get("state") in (*states, "done", "failed") else None
+    status = wait_until(reached, 180, f"the merge is {states}")
+    assert status["state"] in states, (status, node.log()[-3000:])
+    return status
+
+
+def wait_settled(cluster):
+    """Until the group is whole and no member has a merge under way; the primary."""
+    def settled():
+        primary = cluster.wait_whole()
+        rejoined = all(node is primary or node.redis_role() == "slave" for node in cluster.members())
+        states = {merge_of(node).get("state") for node in cluster.members()}
+        return rejoined and states <= {"none", "done", "failed"} and primary
+    return wait_until(settled, 120, "all merges are over")
+
+
+def azimuth_losers(node, *options, check=True):
+    return subprocess.run([node.cluster.stage.binary, "losers", "--config", node.file, *options],
+                          capture_output=True, check=check, timeout=120)
+
+
+def losers_of(node, *filters):
+    """The lines of its file of losers, with their values decoded."""
+    lines = [json.loads(line) for line in azimuth_losers(node, "--json", *filters).stdout.splitlines()]
+    return [{**line, "value": None if line["value"] is None else base64.b64decode(line["value"])} for line in lines]
+
+
+class Split:
+    """The primary's azimuth dies, so that nobody gets what its Redis is told afterwards, and the others elect."""
+
+    def __init__(self, cluster, primary=None):
+        self.cluster = cluster
+        self.loser = primary or cluster.wait_whole()
+        others = [node for node in cluster.members() if node.runs() and node is not self.loser]
+        written = int(self.loser.redis_info("master_repl_offset"))
+        wait_until(lambda: all(int(node.redis_info("master_repl_offset")) >= written for node in others), 60,
+                   "replicated")
+        self.loser.kill()
+
+    @contextlib.contextmanager
+    def losing_side(self):
+        with self.loser.redis.connect(timeout=60) as client:
+            client.cmd("CONFIG", "SET", "min-replicas-to-write", "0")
+            yield client
+            client.cmd("CONFIG", "SET", "min-replicas-to-write", "999999")
+
+    @property
+    def winner(self):
+        return self.cluster.wait_primary(but=self.loser)
+
+    def write(self, loser=(), winner=()):
+        with self.losing_side() as client:
+            run_all(client, *loser)
+        ask(self.winner, *winner)
+        return self
+
+    def heal(self, state="done"):
+        """Starts the loser's azimuth, if it is dead. Returns what it says of its merge, once it has rejoined."""
+        if not self.loser.runs():
+            self.loser.start()
+        status = wait_merge(self.loser, state)
+        wait_until(lambda: self.loser.redis_info("master_link_status") == "up", 60, "it has rejoined")
+        assert not [name for name in os.listdir(self.loser.data_dir) if name.endswith(".tail")]
+        return status
