@@ -20,8 +20,9 @@ namespace {
 // How long a member stays out: to save its tail, and then for the merge, which can go on without
 // it.
 constexpr Duration kSaveWithin = seconds(60);
+constexpr Duration kSaveWithinIfNeeded = seconds(5);
 constexpr Duration kMergeWithin = seconds(10);
-constexpr Duration kMergeWithinIfNeeded = seconds(1);  // `quorum` writes wait for this member
+constexpr Duration kMergeWithinIfNeeded = seconds(1);
 
 constexpr Duration kMergePoll = milliseconds(20);
 // The n-th attempt in a row waits n steps, so the last one comes after about five minutes.
@@ -33,6 +34,16 @@ bool is_quorum_only(const Settings& settings) {
          std::all_of(settings.listen.begin(), settings.listen.end(), [](const auto& listener) {
            return listener.durability == Durability::kQuorum;
          });
+}
+
+// Whether `quorum` writes wait for this member.
+bool is_needed(const Merges::Sight& sight) {
+  const std::vector<Member>& members = sight.topology.members;
+  const auto replicas = std::count_if(members.begin(), members.end(), [&](const Member& member) {
+    return member.alive && member.readiness == Readiness::kReady &&
+           member.id != sight.view.leader && sight.view.electorate.has(member.id);
+  });
+  return std::cmp_less(replicas + 1, sight.view.quorum_copies);
 }
 
 merge::Server server_at(const char* name, const RedisSettings& login, const std::stop_token& stop,
@@ -88,7 +99,11 @@ void Merges::close() {
 // --- when Redis may follow -----------------------------------------------------------------------
 
 bool Merges::may_follow(std::uint64_t epoch, const Sight& sight) {
-  if (rejoin_.epoch != epoch) rejoin_ = {epoch};
+  if (rejoin_.epoch != epoch) {
+    rejoin_ = {epoch};
+    failures_ = 0;
+    retry_at_ = sight.now;
+  }
   if (!rejoin_.allowed) {
     rejoin_.allowed =
         rejoin_.saved == kNever ? has_nothing_to_save(sight) : has_waited_for_merge(sight);
@@ -117,7 +132,10 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
     return true;
   }
   rejoin_.found = earlier_of(rejoin_.found, sight.now);
-  if (sight.now - rejoin_.found > kSaveWithin) {
+  const bool will_merge =
+      failures_ == 0 && !quorum_only_ && split->evidence != merge::Evidence::kNone;
+  const Duration within = !will_merge && is_needed(sight) ? kSaveWithinIfNeeded : kSaveWithin;
+  if (sight.now - rejoin_.found > within) {
     const std::string why = failures_ == 0 ? "saving the tail took too long" : last_error_;
     merge::report_failure(progress_, split->id(), why, "nowhere");
     return true;
@@ -128,13 +146,7 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
 
 bool Merges::has_waited_for_merge(const Sight& sight) const {
   if (!pending_ || progress_.get().last.stage == merge::Stage::kConfirming) return true;
-  const std::vector<Member>& members = sight.topology.members;
-  const auto replicas = std::count_if(members.begin(), members.end(), [&](const Member& member) {
-    return member.alive && member.readiness == Readiness::kReady &&
-           member.id != sight.view.leader && sight.view.electorate.has(member.id);
-  });
-  const bool needed = std::cmp_less(replicas + 1, sight.view.quorum_copies);
-  return sight.now - rejoin_.saved > (needed ? kMergeWithinIfNeeded : kMergeWithin);
+  return sight.now - rejoin_.saved > (is_needed(sight) ? kMergeWithinIfNeeded : kMergeWithin);
 }
 
 // --- the thread ----------------------------------------------------------------------------------

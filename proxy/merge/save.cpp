@@ -76,6 +76,7 @@ class Saver {
     if (Touches touches = summarize(); !touches.databases().contains(Touches::kUnknownDb)) {
       return touches;
     } else if (!find_select()) {
+      pops_are_sure_ = false;
       first_db_ = database_holding(touches.databases().at(Touches::kUnknownDb));
     }
     return summarize();
@@ -124,7 +125,7 @@ class Saver {
     return candidates.begin()->first;
   }
 
-  // Without a tail, any key may have been replaced.
+  // Without a tail, any key may have been replaced, but must not beat any write that is known.
   Touches list_all_keys() {
     const std::map<int, std::uint64_t> keyspace = keyspace_of(info_);
     std::uint64_t total = 0;
@@ -142,7 +143,7 @@ class Saver {
         cursor = page.elements.at(0).text.value_or("0");
         for (const Reply& key : page.elements.at(1).elements) {
           Touch& touch = touches.track(db, key.text.value_or(""));
-          touch.written = touch.replaced = touch.ttl = split_.epoch;
+          touch.written = touch.replaced = touch.ttl = 1;
           touch.offset = split_.end;
         }
       } while (cursor != "0");
@@ -157,7 +158,8 @@ class Saver {
     for (const auto& [db, keys] : touches.databases()) total += keys.size();
     if (total == 0 && touches.skipped().empty()) return;
     announce(total);
-    TailWriter file(data_dir_, {split_, has_tail_ && touches.skipped().empty()});
+    TailWriter file(
+        data_dir_, {split_, has_tail_ && split_.fork == split_.begin && touches.skipped().empty()});
     for (const auto& [db, keys] : touches.databases()) {
       redis_.ask({"SELECT", std::to_string(db)});
       for (auto next = keys.begin(); next != keys.end();) {
@@ -200,12 +202,16 @@ class Saver {
                                     const std::vector<std::string>& names) {
     const bool evicts = info_.number("evicted_keys") != 0;
     std::vector<Change> changes;
-    for (const Redis::KeyFacts& facts : redis_.look_up(names)) {
+    const std::vector<Redis::KeyFacts> found = redis_.look_up(names);
+    if (has_tail_) note_expiries(touches);
+    for (const Redis::KeyFacts& facts : found) {
       const std::string& key = names[changes.size()];
       Change change =
           begin_change(db, key, touches.databases().at(db).at(key), kind_named(facts.type));
       change.expires_ms = facts.expires_ms;
       change.maybe_evicted = evicts;
+      if (change.type == Kind::kNone && expired_.contains(key)) change.did.deleted = true;
+      if (!pops_are_sure_) change.did.left.taken = change.did.right.taken = 0;
       change.maybe_same = !has_tail_;
       if (touches.swapped(db)) change.withheld = reason::kUnmerged;
       if (split_.evidence == Evidence::kNone) change.withheld = reason::kUnverified;
@@ -213,6 +219,19 @@ class Saver {
       changes.push_back(std::move(change));
     }
     return changes;
+  }
+
+  // Keys go on expiring behind the end of the tail, not least because they are looked up.
+  void note_expiries(const Touches& touches) {
+    if (!behind_tail_)
+      behind_tail_ = std::make_unique<Feed>(loser_.server, split_.replid, split_.end);
+    const std::uint64_t end = verified_info().number("master_repl_offset");
+    behind_tail_->read_commands(end, [&](const Words& words, std::uint64_t) {
+      if (!equal_ignoring_case(words[0], "del") && !equal_ignoring_case(words[0], "unlink")) return;
+      for (const auto& [db, keys] : touches.databases()) {
+        if (keys.contains(words.back())) expired_.emplace(words.back());
+      }
+    });
   }
 
   void withhold_large(std::vector<Change>& changes) {
@@ -241,6 +260,8 @@ class Saver {
       for (const Command& read : reads[i]) replies.push_back(expect(redis_.read(), read[0]));
       add_values(change, keys.at(change.key), replies);
       if (fields_expire && change.type == Kind::kHash) read_field_ttls(change);
+      const bool expired_meanwhile = change.expires_ms != 0 && change.expires_ms <= unix_ms() + 1;
+      if (expired_meanwhile) change.did.deleted = true;
       file.add(change);
     }
   }
@@ -290,6 +311,10 @@ class Saver {
   const bool has_tail_;
   LosersFile losers_;
   int first_db_ = Touches::kUnknownDb;
+  // Pops are carried over by position, which takes the right list as it was at the fork.
+  bool pops_are_sure_ = split_.fork == split_.begin;
+  std::unique_ptr<Feed> behind_tail_;
+  std::set<std::string, std::less<>> expired_;  // keys of the tail, since its end
   std::set<std::string, std::less<>> too_large_;
 };
 

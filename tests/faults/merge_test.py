@@ -123,6 +123,17 @@ def fields_keep_their_ttls_by_the_rules(stage):
 
 
 @only_azimuth
+def a_key_that_expires_while_the_tail_is_saved_stays_if_the_winner_has_prolonged_it(stage):
+    with Cluster(stage) as cluster:
+        ask(cluster.wait_whole(), "SET session 1", "RPUSH q a b")
+        split = Split(cluster).write(
+            loser=["DEBUG SET-ACTIVE-EXPIRE 0", "SET session 2 PX 100", "LPOP q", "PEXPIRE q 100", "DEBUG SLEEP 0.2"],
+            winner=["EXPIRE session 9000", "EXPIRE q 9000"])
+        split.heal()
+        assert ask(split.loser, "GET session", "LLEN q") == [b"1", 2]
+
+
+@only_azimuth
 def a_third_side_is_ordered_by_its_epoch(stage):
     with Cluster(stage, members=5) as cluster:
         cluster.wait_whole()
