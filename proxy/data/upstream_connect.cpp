@@ -65,10 +65,7 @@ void Upstream::dial_server(const SocketAddress& address, const Endpoint& endpoin
   }
   tune(fd, worker_.settings().limits.tcp_keepalive_s);
   const TlsTarget tls = worker_.process().tls.target(endpoint);
-  // A Redis that is slow at a crowd's handshakes only gets slower if they all start again.
-  const bool patient = tls.context && role_ == Role::kDedicated;
-  const uint64_t hold_ends_ms = worker_.now_ms() + worker_.settings().hold.timeout_ms;
-  connector_.on_dialed(std::max(dial_deadline_ms(worker_), patient ? hold_ends_ms : 0));
+  connector_.on_dialed(dial_deadline_ms(worker_));
   path_.open(worker_.loop(), fd, tls, on_poll, this);
 }
 
@@ -317,7 +314,11 @@ void Upstream::on_tick(uint64_t now_ms) {
     }
   }
   if (retired_ && forsaken()) return close();
-  if (connector_.timed_out(now_ms)) {
+  // A Redis that is slow at many TLS handshakes only gets slower if they all start again.
+  const TlsSession* const tls = path_.wire() != nullptr ? path_.wire()->tls() : nullptr;
+  const bool patient = tls != nullptr && tls->begun() && role_ != Role::kReplica;
+  const uint64_t grace_ms = patient ? worker_.settings().hold.timeout_ms : 0;
+  if (connector_.timed_out(now_ms - std::min(now_ms, grace_ms))) {
     worker_.metrics().upstream_connect_failures.add();
     lost("connect timed out", false);
   }
