@@ -359,7 +359,11 @@ Step pass_on(Worker& worker, Client& client, const Request& request, const Comma
   const bool refused = hides_a_name(request.args(), row) ||
                        (row != nullptr && row->handling == Handling::kRefused) ||
                        !kept_by(worker, client, row, request).empty();
-  if (refused || (replicates && !sync_allowed(worker, client))) {
+  // MONITOR's filter cannot begin among unparsed replies, and azimuth's own questions would show
+  // the secret names of renamed commands.
+  const bool unfiltered =
+      row != nullptr && row->handling == Handling::kMonitor && !client.session.monitoring;
+  if (refused || unfiltered || (replicates && !sync_allowed(worker, client))) {
     // Replies are not parsed, so an error could not be inserted at the right place.
     worker.metrics().count_error(ErrorKind::kRefused);
     worker.clients().cut(client, CutReason::kProtocol);

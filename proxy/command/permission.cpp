@@ -64,6 +64,15 @@ void finish_permission(Worker& worker, Client& client, const std::string& reply)
   answer(worker, client, says_no ? reply : not_permitted(reply));
 }
 
+void finish_user_exists(Worker& worker, Client& client, const std::string& reply) {
+  if (reply.starts_with('-')) {
+    answer(worker, client, reply);
+    return worker.clients().close_when_flushed(client);
+  }
+  client.identity->existed_ms = worker.now_ms();
+  worker.clients().resume(client);  // the command is dispatched again
+}
+
 // --- a command under another name --------------------------------------------------------------
 
 void ask_name(Worker& worker, Client& client, Upstream& asked, Continuation then) {
@@ -181,6 +190,16 @@ Step ask_permission(Worker& worker, Client& client, const Request& request, cons
   inquire(worker, client, asked, row, bytes, finish_permission);
   if (queued) asked.send(own_entry(), {}, "*1\r\n$7\r\ndiscarD\r\n");
   return Step::kDone;
+}
+
+bool user_exists_or_wait(Worker& worker, Client& client) {
+  if (!worker.backend().sparing() || !client.identity->logged_in ||
+      worker.now_ms() - client.identity->existed_ms <= kAnswerMsMax) {
+    return true;
+  }
+  inquire(worker, client, asker(worker, client), command_row(CommandId::kHello),
+          own_request(std::vector<std::string_view>{"HELLO", "2"}), finish_user_exists);
+  return false;
 }
 
 // The hidden command might be forbidden, or change the state of a shared connection.

@@ -18,6 +18,9 @@ void inquire(Worker& worker, Client& client, Upstream& upstream, const CommandRo
              std::string_view bytes, Continuation then);
 // Asks whether the user may run this CLIENT or AZIMUTH command, and performs it if so.
 Step ask_permission(Worker& worker, Client& client, const Request& request, const CommandRow& row);
+// For commands that describe the cluster without asking Redis. A sidecar closes idle connections,
+// so it may have missed that the user was deleted. False: the client waits for Redis.
+bool user_exists_or_wait(Worker& worker, Client& client);
 // Behind the EXEC of a transaction that logs in: asks who the client is now.
 void ask_who(Worker& worker, Client& client);
 

@@ -4,6 +4,7 @@
 #include <tuple>
 #include <vector>
 
+#include "proxy/command/permission.h"
 #include "proxy/net/socket.h"
 #include "session/words.h"
 
@@ -66,7 +67,7 @@ bool is_sentinel_command(const Client& client, const Request& request) {
 }
 
 Step handle_sentinel(Worker& worker, Client& client, const Request& request) {
-  if (!drained_or_wait(client)) return Step::kWait;
+  if (!drained_or_wait(client) || !user_exists_or_wait(worker, client)) return Step::kWait;
   worker.record_command(nullptr, CommandRoute::kLocal);
   answer(worker, client,
          sentinel_reply(sentinel_view(worker, client), request.args(), client.session.protocol));

@@ -123,7 +123,9 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
       if (client.extra_) client.extra_->login_in_multi.clear();
       session.in_multi = session.watching = false;
       ++client.ending;
-      return forward_dedicated(worker, client, request, row, EntryKind::kNotify, Topic::kDiscard);
+      forward_dedicated(worker, client, request, row, EntryKind::kNotify, Topic::kDiscard);
+      drained_or_wait(client);  // an ACL may refuse DISCARD, and then the transaction goes on
+      return Step::kDone;
   }
   return forward_plain(worker, client, request, &row);
 }

@@ -1,5 +1,7 @@
 #include "proxy/data/dedicated_upstream.h"
 
+#include <sys/random.h>
+
 #include <utility>
 
 #include "proxy/data/worker.h"
@@ -159,7 +161,9 @@ void DedicatedUpstream::prepare_wait(std::span<const std::string_view> args) {
 // Redis echoes the name of an unknown command, whatever the user's rights are.
 void DedicatedUpstream::prove_in_step() {
   if (!distrusted_) return;
-  secret_word_ = "azimuth-" + std::to_string(worker_.random());
+  uint64_t secret = 0;
+  AZIMUTH_CHECK(::getrandom(&secret, sizeof secret, 0) == sizeof secret);
+  secret_word_ = "azimuth-" + std::to_string(secret);
   send(own_entry(Topic::kInStep), {}, encode_request(std::vector<std::string_view>{secret_word_}));
 }
 

@@ -51,6 +51,7 @@ struct Identity {
   }
   // Likewise for TOUCH, by which reads at replicas count at the primary.
   uint64_t touch_denied_until_ms = 0;
+  uint64_t existed_ms = 0;  // when user_exists_or_wait() last heard that Redis knows the user
   // When Redis last let the user SELECT this database, and LoginRule::changes() at that time.
   uint64_t selected_ms = 0, selected_changes = 0;
   // What Redis says about command names that azimuth does not know. A row: it is that command,

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Who can do or learn at azimuth what Redis would refuse? Nobody, also while nobody knows."""
+import contextlib
 import json
 import socket
 import time
@@ -120,7 +121,7 @@ def the_lua_debugger_is_not_taken_for_redis(stage):
 
 @only_azimuth
 def a_queued_hello_logs_nobody_in(stage):
-    """Behind a refused DISCARD, Redis is inside a transaction that azimuth believes to be over."""
+    """Behind a refused DISCARD, Redis is still inside the transaction."""
     front = stage.azimuth(stage.redis())
     with front.connect() as boss:
         user(boss, "guest", "+@all", "-discard")
@@ -131,6 +132,44 @@ def a_queued_hello_logs_nobody_in(stage):
                 client.cmd("WATCH", "k")
                 client.cmd("HELLO", "2", "AUTH", "admin", "wrong")
                 assert b"user=admin" not in boss.cmd("CLIENT", "LIST")
+
+
+@only_azimuth
+def a_login_behind_a_refused_discard_is_listed(stage):
+    front = stage.azimuth(stage.redis())
+    with front.connect() as boss:
+        user(boss, "guest", "+multi", "+exec")
+        user(boss, "admin", "+@all")
+        with as_user(front, "guest") as client:
+            client.pipeline(["MULTI"], ["DISCARD"], ["EXEC"])
+            assert client.cmd("AUTH", "admin", "admin") == "OK"
+            assert boss.cmd("CLIENT", "KILL", "USER", "admin") == 1
+
+
+@only_azimuth
+def no_monitor_sees_azimuths_own_questions(stage):
+    """They hold the secret names of renamed commands, and cannot be filtered out of replies that pass unread."""
+    with stage.azimuth(stage.redis()).connect() as client:
+        assert client.pipeline(["MULTI"], ["UNSUBSCRIBE"], ["DISCARD"]) == ["OK", "QUEUED", "OK"]
+        client.send("MONITOR")
+        assert client.read_to_end() == b""
+
+
+@only_azimuth
+def a_sidecar_tells_a_deleted_user_nothing_of_the_cluster(stage):
+    with Cluster(stage, members=1, sidecars=1) as cluster:
+        with cluster.wait_whole().redis.connect() as boss:
+            user(boss, "eve", "+@all")
+            questions = (["AZIMUTH", "ROUTE", "SET", "k", "v"], ["SENTINEL", "MASTERS"])
+            clients = [cluster.by_id("s1").client() for _ in questions]
+            for client, question in zip(clients, questions):
+                assert client.cmd("AUTH", "eve", "eve") == "OK"
+                assert not isinstance(client.cmd(*question), RespError)
+            wait_until(lambda: b"user=eve" not in boss.cmd("CLIENT", "LIST"), 60, "her idle connections are closed")
+            assert boss.cmd("ACL", "DELUSER", "eve") == 1
+            for client, question in zip(clients, questions):
+                with client, contextlib.suppress(Closed, ConnectionError):
+                    assert refused(client.cmd(*question), "WRONGPASS")
 
 
 @only_azimuth
