@@ -92,7 +92,7 @@ function(azimuth_program name program)
   set_tests_properties(${name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 900)
   # Whether a group stays quiet, or how long it takes, is not to depend on many others that are being
   # tormented: there are two of these at a time, and the longest begin first.
-  if(name MATCHES "cluster|members|reads|scopes|certificates|dev|page|backpressure|catch_up|compression")
+  if(name MATCHES "cluster|members|reads|scopes|certificates|dev|page|upstash|backpressure|catch_up|compression")
     set_tests_properties(${name} PROPERTIES RESOURCE_LOCK groups COST 200)
   elseif(name MATCHES "(^|[.])faults[.]")
     set_tests_properties(${name} PROPERTIES RESOURCE_LOCK faults COST 200)
