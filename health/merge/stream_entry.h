@@ -24,6 +24,7 @@ struct EntryId {
   EntryId previous() const { return {sequence == 0 ? ms - 1 : ms, sequence - 1}; }
   std::string text() const { return std::to_string(ms) + "-" + std::to_string(sequence); }
 
+  // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 means a 0 that the compiler generates
   friend auto operator<=>(const EntryId&, const EntryId&) = default;
 };
 

@@ -30,10 +30,12 @@ constexpr Duration kMergeRetryStep = milliseconds(250);
 constexpr int kMergeAttemptsMax = 50;
 
 bool is_quorum_only(const Settings& settings) {
-  return !settings.listen.empty() &&
-         std::all_of(settings.listen.begin(), settings.listen.end(), [](const auto& listener) {
-           return listener.durability == Durability::kQuorum;
-         });
+  const auto has = [&](Durability durability) {
+    return std::any_of(settings.listen.begin(), settings.listen.end(), [&](const auto& listener) {
+      return listener.protocol != Protocol::kSentinel && listener.durability == durability;
+    });
+  };
+  return has(Durability::kQuorum) && !has(Durability::kAsync);
 }
 
 // Whether `quorum` writes wait for this member.
