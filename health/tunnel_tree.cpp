@@ -201,8 +201,8 @@ std::string TunnelTree::head_of(const Names& candidates, const Names& dependants
 // Where each would be best, by where they are and who is fit.
 TunnelTree::Wanted TunnelTree::wanted() const {
   Wanted want;
-  using Place = std::pair<std::string, std::string>;
-  std::map<Place, Names> zones;  // region, zone: all there
+  using RegionAndZone = std::pair<std::string, std::string>;
+  std::map<RegionAndZone, Names> zones;  // region, zone: all there
   for (const TreeNode& node : sight_.nodes) {
     want[node.id];
     const bool near = node.region == sight_.region && node.zone == sight_.zone;

@@ -24,14 +24,14 @@ namespace {
 
 namespace fs = std::filesystem;
 
-class Directory {
+class TempDirectory {
  public:
-  Directory() {
+  TempDirectory() {
     std::string name = (fs::temp_directory_path() / "azimuth-group-XXXXXX").string();
     REQUIRE(::mkdtemp(name.data()) != nullptr);
     path_ = name;
   }
-  ~Directory() {
+  ~TempDirectory() {
     std::error_code ignored;
     fs::permissions(path_, fs::perms::owner_all, ignored);
     fs::remove_all(path_, ignored);
@@ -81,7 +81,7 @@ std::string read_text(const std::string& path) {
 }  // namespace
 
 TEST_CASE("what was saved is there after a restart, and nothing where there never was a file") {
-  Directory directory;
+  TempDirectory directory;
   const std::string data_dir = directory.file("deep/er");  // is made
   {
     const auto file = open_file(data_dir);
@@ -101,7 +101,7 @@ TEST_CASE("what was saved is there after a restart, and nothing where there neve
 }
 
 TEST_CASE("I1: a file that is cut short or altered is never taken for none") {
-  Directory directory;
+  TempDirectory directory;
   const auto file = open_file(directory.path());
   REQUIRE(file->save(some_state()).ok());
   const std::string whole = read_text(file->path());
@@ -120,7 +120,7 @@ TEST_CASE("I1: a file that is cut short or altered is never taken for none") {
 }
 
 TEST_CASE("the state of another node or cluster is not this one's") {
-  Directory directory;
+  TempDirectory directory;
   const auto file = open_file(directory.path());
   REQUIRE(file->save(some_state()).ok());
   CHECK(file->load("orders", "a1").ok());
@@ -133,7 +133,7 @@ TEST_CASE("the state of another node or cluster is not this one's") {
 }
 
 TEST_CASE("a data_dir has one azimuth at a time, also after one was killed") {
-  Directory directory;
+  TempDirectory directory;
   const pid_t child = ::fork();
   if (child == 0) {
     const auto file = StateFile::open(directory.path());
@@ -149,7 +149,7 @@ TEST_CASE("a data_dir has one azimuth at a time, also after one was killed") {
 }
 
 TEST_CASE("a directory that cannot be written is told with what to do") {
-  Directory directory;
+  TempDirectory directory;
   write_text(directory.file("plain"), "x");
   const auto in_a_file = StateFile::open(directory.file("plain/data"));
   REQUIRE_FALSE(in_a_file.ok());
