@@ -22,8 +22,8 @@ AZIMUTH_TEST_PACKAGES="python3 python3-redis python3-hiredis python3-celery pyth
 php-cli php-redis ruby-sidekiq ca-certificates git procps iproute2 openssl clang libclang-rt-14-dev clang-tidy python3-flake8"
 # In front of a cluster: dig, a resolver and a load balancer.
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES bind9-dnsutils dnsmasq-base haproxy"
-# The status page is tested in a browser.
-AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES chromium"
+# The status page is tested in a browser, and its width is measured in the font that it asks for.
+AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES chromium fonts-inter"
 
 # For tests/packaging: a bare root file system, the image, the manual page, systemd-analyze.
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES $AZIMUTH_CPACK_PACKAGES debootstrap buildah groff-base systemd"

@@ -1,6 +1,7 @@
 """`azimuth dev`: it serves, tells of deaths, and leaves no process and no file behind, however it ends."""
 import json
 import os
+import pathlib
 import re
 import signal
 import socket
@@ -50,7 +51,7 @@ def named(pids, name):
 class Dev:
     def __init__(self, stage, *arguments, wait=True, environment=None):
         self.temporary = tempfile.mkdtemp(prefix="dev-", dir=harness.directory())
-        self.port = free_ports(3)  # a zone each
+        self.port = free_ports(3, distances=(1000, 2000, 3000))  # a zone each, with its peer, REST and admin ports
         self.log_name = os.path.join(harness.directory(), f"dev-{self.port}.log")
         with open(self.log_name, "wb") as log:
             self.process = spawn(
@@ -117,9 +118,10 @@ def it_serves_and_ctrl_c_ends_all_of_it(stage):
 def what_to_type_comes_first_and_logs_go_to_a_file(stage):
     dev, verbose = Dev(stage), Dev(stage, "--verbose")
     assert dev.output.splitlines()[1] == f"  redis-cli -p {dev.port} SET greeting hello", dev.output
-    with open(re.search(r"^  log +(.+)", dev.output, re.M)[1]) as log:
-        assert "event=admin_open" in log.read()
-    assert "event=" not in dev.log() and "event=admin_open" in verbose.log()
+    file = pathlib.Path(re.search(r"^  log +(.+)", dev.output, re.M)[1])
+    wait_until(lambda: "event=admin_open" in file.read_text(), what="the log in its file")
+    wait_until(lambda: "event=admin_open" in verbose.log(), what="the log in the terminal")
+    assert "event=" not in dev.log()
     assert dev.end(signal.SIGTERM) == verbose.end(signal.SIGTERM) == 0
 
 

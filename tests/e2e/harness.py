@@ -166,14 +166,14 @@ def claim_port(port):
     return claim
 
 
-def free_ports(count):
+def free_ports(count, distances=()):
     """The first of so many ports in a row that nobody listens on now, outside the kernel's own range for outgoing
     ones. No other test that runs beside this one is given them: abstract sockets of their names stand for them as
-    long as this process lives."""
+    long as this process lives. The rows that lie `distances` above that one are claimed too."""
     pick = random.Random(os.urandom(8))
     while True:
-        first = pick.randrange(12000, 32000)
-        claims = [claim_port(first + i) for i in range(count)]
+        first = pick.randrange(12000, 32000 - max(distances, default=0))
+        claims = [claim_port(first + distance + i) for distance in (0, *distances) for i in range(count)]
         if all(claims):
             _ports_taken.extend(claims)
             return first
