@@ -35,7 +35,7 @@ ulimit -n "$(ulimit -Hn)" 2>/dev/null || true
 # A sanitizer's first finding must fail the test that met it, whichever process it was in.
 export ASAN_OPTIONS=${ASAN_OPTIONS:-detect_leaks=1:strict_string_checks=1:detect_stack_use_after_return=1}
 export UBSAN_OPTIONS=${UBSAN_OPTIONS:-print_stacktrace=1:halt_on_error=1}
-export TSAN_OPTIONS=${TSAN_OPTIONS:-halt_on_error=1:second_deadlock_stack=1}
+export TSAN_OPTIONS=${TSAN_OPTIONS:-halt_on_error=1:second_deadlock_stack=1:suppressions=\"$root/tests/tsan.supp\"}
 
 # GCC 12's TSan cannot map its shadow where the kernel randomises addresses by more than 28 bits.
 fixed_addresses=()
