@@ -320,8 +320,11 @@ void RedisPilot::Machine::finish_round(Instant now) {
     LocalRedis next = facts;
     next.alive = facts.alive && busy && now - whole_at < silence_max;
     publish(next);
-    const bool follows = known.role == RedisRole::kReplica || effective() == OrderKind::kFollow;
-    if (busy && follows && asked.empty()) end_script(now);
+    // A fence that names a leader is for a former primary whose tail has yet to be read.
+    const bool another_leads = known.role == RedisRole::kReplica ||
+                               effective() == OrderKind::kFollow ||
+                               (order.kind == OrderKind::kFence && !order.leader.empty());
+    if (busy && another_leads && asked.empty()) end_script(now);
     poll_at = now + kAwaitInterval;
     return;
   }

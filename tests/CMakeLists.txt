@@ -82,10 +82,11 @@ set(python /usr/bin/python3)  # Debian's own: it sees python3-redis, whatever el
 set(not_sanitized e2e.command_line e2e.command_table e2e.sidecars e2e.tools faults.consistency_checker faults.history
     faults.loss faults.merge_partition faults.partition faults.pause faults.sentinel e2e.sentinel_clients)
 # ThreadSanitizer is there for what several threads do: nodes that come, go and lead, many clients.
-set(not_threads e2e.certificates e2e.client_command e2e.dev e2e.differential e2e.node_clients e2e.own e2e.protocol
+set(not_threads e2e.addresses e2e.certificates e2e.client_command e2e.dev e2e.differential e2e.node_clients e2e.own e2e.protocol
     e2e.regressions e2e.tunnel_tree e2e.users faults.backpressure faults.catch_up faults.compression faults.consistency
     faults.empty faults.tunnel_tree faults.vanished)
-list(APPEND not_sanitized e2e.page)  # a browser; e2e.live walks the same code in the binary
+# A browser and the SDK: e2e.live and e2e.rest walk the same code in the binary.
+list(APPEND not_sanitized e2e.page e2e.upstash)
 function(azimuth_program name program)
   add_test(NAME ${name} COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/${program}_test.py
            --azimuth $<TARGET_FILE:azimuth> ${ARGN})

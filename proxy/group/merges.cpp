@@ -85,7 +85,7 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   const bool may_have_to_save = holding && rejoin_.saved == kNever && redis.alive;
   if (may_have_to_save && job_ == Job::kApply) stop_.request_stop();
   if (pending_ && has_begun && !may_have_to_save && may_start(sight.now)) start_applying(sight);
-  return holding ? RedisOrder{OrderKind::kFence, wanted.epoch, {}, {}} : wanted;
+  return holding ? RedisOrder{OrderKind::kFence, wanted.epoch, wanted.leader, {}} : wanted;
 }
 
 Instant Merges::next_wakeup(Instant now) const {
