@@ -29,6 +29,9 @@ foreach(room ${rooms})
     target_link_libraries(unit_${room} PRIVATE catch_main azimuth_${room})
     # (What is undefined is looked for in what is tested: in assertions it takes a third of the time.)
     target_compile_options(unit_${room} PRIVATE -O1 -fno-sanitize=undefined)
+    if(NOT AZIMUTH_SANITIZE AND NOT room STREQUAL "health")  # they compile for far longer than they run
+      target_compile_options(unit_${room} PRIVATE -O0)
+    endif()
     set_target_properties(unit_${room} PROPERTIES UNITY_BUILD OFF)  # tests may share names
     target_precompile_headers(unit_${room} PRIVATE <algorithm> <catch2/catch.hpp> <functional> <map> <memory> <optional>
                               <string> <vector>)
