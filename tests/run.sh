@@ -6,7 +6,7 @@ usage() {
   cat <<'TEXT'
 usage: tests/run.sh [quick | PRESET...]
 
-No argument: the release suite, the fuzz corpora, the dev (ASan and UBSan) and tsan suites; about 35 minutes on two cores.
+No argument: the release suite, the fuzz corpora, the dev (ASan and UBSan) and tsan suites; about an hour on two cores.
 quick: the release suite alone. PRESET: release, dev, tsan, fuzz. AZIMUTH_TEST_JOBS: tests at once (one more than there are cores: most of them wait).
 TEXT
 }
