@@ -53,6 +53,7 @@ void Worker::end_turn() {
   if (backend_.holding()) backend_.check_quiet();
   if (Links* const links = peers_.links()) links->flush();
   pool.free_closed();
+  turn_timed_ = false;  // flushing may have read the clock, and the loop sleeps now
 }
 
 void Worker::on_tick() {
