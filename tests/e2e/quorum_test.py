@@ -147,7 +147,7 @@ def a_primary_that_leaves_the_counting_to_redis(stage):
 @only_azimuth
 def what_stands_in_front_of_a_transaction_is_told_before_exec(stage):
     """A client that goes by the reply of its write before it sends EXEC gets it; and before what blocks is over."""
-    with Cluster(stage, members=3, text=TEXT) as cluster:
+    with Cluster(stage, members=3, text="redis_silence_ms = 120000\nhold_timeout_ms = 20000\n") as cluster:
         primary = cluster.wait_whole()
         for node in cluster.nodes:
             with node.client(timeout=30) as client, primary.client(timeout=30) as other:

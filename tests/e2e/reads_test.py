@@ -349,9 +349,8 @@ def the_latency_of_a_write_includes_the_wait_for_redis(stage):
     takes_3_ms = """local function us() local t = redis.call('TIME') return t[1] * 1e6 + t[2] end
         local ends = us() + 3000 while us() < ends do end"""  # replicates nothing, so only the reply wakes the node
     with Cluster(stage, members=2) as cluster:
-        node = replicas_of(cluster, cluster.wait_whole())[0]
+        node = cluster.wait_whole()
         with node.client() as client:
-            reads_next_door(client)
             for _ in range(40):
                 assert client.cmd("EVAL", takes_3_ms, 0) is None and client.cmd("PING") == "PONG"
         assert node.status()["counters"]["latency_us"]["writes"]["p50"] >= 2048

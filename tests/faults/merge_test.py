@@ -1,6 +1,7 @@
 """A former primary's tail is merged: by the rules, once, and with a record of the rest (I10)."""
 import collections
 import glob
+import json
 import os
 import random
 import signal
@@ -217,9 +218,14 @@ def a_merge_counts_once_whichever_process_is_killed(stage):
             replies = ask(cluster.wait_whole(), *[f"HMGET {name} n f" for name in names])
             values = collections.Counter(map(tuple, replies))
             held(all(int(count or 0) <= 11 for count, _ in values), f"merged twice: {values}")
-            assert values == {(b"11", b"new"): keys}, (values, loser.events("merge_failed"))
-            listed = azimuth_losers(loser, "--key", f"{turn}:*", check=False)  # a kill may have torn a line
-            assert len(listed.stdout.splitlines()) == keys, loser.events("merge_failed")
+            listed = azimuth_losers(loser, "--json", "--key", f"{turn}:*", check=False)  # a kill may have torn a line
+            lines = [json.loads(line) for line in listed.stdout.splitlines()]
+            unmerged = {line["key"] for line in lines if line["reason"] == "unmerged"}
+            # A member that is elected after a full copy has no backlog from the fork on. Then the rest is filed.
+            assert all("backlog no longer reaches" in event for event in loser.events("merge_failed"))
+            for name, reply in zip(names, replies):
+                assert reply == [b"11", b"new"] or (reply == [b"10", b"new"] and name in unmerged), (name, reply)
+            assert {line["key"] for line in lines} == set(names) and (unmerged or len(lines) == keys)
 
 
 def has_come_to(node, keys_left):
@@ -228,7 +234,9 @@ def has_come_to(node, keys_left):
 
 
 def is_over(node):
-    return node.redis_role() == "slave" and not glob.glob(f"{node.data_dir}/*.tail")
+    """A member that has rejoined may have been elected since."""
+    rejoined = node.redis_role() == "slave" or (node.status() or {}).get("role") == "primary"
+    return rejoined and not glob.glob(f"{node.data_dir}/*.tail")
 
 
 @only_azimuth
