@@ -177,7 +177,7 @@ file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cpp)
 file(GLOB sim_machines CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/session/*.cpp
      ${PROJECT_SOURCE_DIR}/router/*.cpp ${PROJECT_SOURCE_DIR}/health/*.cpp)
 foreach(part group/topology_of group/copies redis/request_queue redis/position_tags redis/salvage
-        redis/hand_over_hold base/scopes base/log)
+        redis/hand_over_hold base/directory base/scopes base/log)
   list(APPEND sim_machines ${PROJECT_SOURCE_DIR}/proxy/${part}.cpp)
 endforeach()
 if(NOT AZIMUTH_SANITIZE STREQUAL "thread")  # it has one
