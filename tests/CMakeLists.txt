@@ -40,6 +40,8 @@ foreach(room ${rooms})
     add_test(NAME unit.${room} COMMAND unit_${room})
   endif()
 endforeach()
+# A false alarm of GCC 12 inside std::string, at -O1.
+set_source_files_properties(health/merge_test.cpp PROPERTIES COMPILE_OPTIONS -Wno-array-bounds)
 
 if(AZIMUTH_FUZZ)
   file(GLOB rest_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/proxy/rest/*.cpp)

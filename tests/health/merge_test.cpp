@@ -20,9 +20,7 @@ Touch touch_of(Touches touches, Stream stream, Stamp stamp) {
   return touches.track(0, "k");
 }
 
-Touch winner_after(Stream stream) {
-  return touch_of(Touches::of_winner("b8545fc7c1065eb0-0"), stream, kLatest);
-}
+Touch winner_after(Stream stream) { return touch_of(Touches::of_winner("id"), stream, kLatest); }
 
 Change change_after(Stream stream, Kind type, const std::vector<Reply>& values) {
   const Touch touch = touch_of(Touches::of_loser(0), stream, 3);
@@ -95,9 +93,8 @@ TEST_CASE("merge: what is not understood on the winner protects its keys") {
 }
 
 TEST_CASE("merge: an increment is merged once, by its owner") {
-  const Stream merged = {
-      {"SELECT", "0"},      {"MULTI"}, {"SET", "azimuth:merge:b8545fc7c1065eb0-0", "3"},
-      {"INCRBY", "k", "5"}, {"EXEC"},  {"INCR", "k"}};
+  const Stream merged = {{"SELECT", "0"},      {"MULTI"}, {"SET", "azimuth:merge:id", "3"},
+                         {"INCRBY", "k", "5"}, {"EXEC"},  {"INCR", "k"}};
   const Change change = change_after(merged, Kind::kString, {{"6"}});
   const Present present = present_as(Kind::kString);
   CHECK(plan_merge(change, {}, present, "m").commands == Commands{{"INCRBY", "k", "1"}});
