@@ -37,6 +37,10 @@ Settings overridden(std::vector<std::string> overrides) {
   return result.settings;
 }
 
+Settings with_tls() {
+  return overridden({"listen.0.tls_cert_file=/a.crt", "listen.0.tls_key_file=/a.key"});
+}
+
 std::vector<std::string> keys(const std::vector<SettingChange>& changes) {
   std::vector<std::string> names;
   for (const SettingChange& change : changes) names.push_back(change.key);
@@ -55,7 +59,7 @@ TEST_CASE("a reload takes what needs no restart and leaves the rest") {
   CHECK(applied.log.level == LogLevel::kDebug);
   CHECK(applied.slowlog.threshold_us == 5);
   CHECK_FALSE(applied.admin);
-  CHECK(keys(diff(applied, wanted)) == std::vector<std::string>{"admin.address"});
+  CHECK(keys(diff(applied, wanted)) == std::vector<std::string>{"admin.address", "admin.password"});
 }
 
 TEST_CASE("the hold times of a node without a cluster are in force after a reload") {
@@ -92,6 +96,11 @@ TEST_CASE("what is said of an endpoint goes to no other one") {
   }
 }
 
+TEST_CASE("a reload turns a listener's TLS neither on nor off") {
+  CHECK(without_restart(with(""), with_tls()) == with(""));
+  CHECK(without_restart(with_tls(), with("")) == with_tls());
+}
+
 TEST_CASE("a reload of the same file changes nothing") {
   const Settings running = with("[limits]\nclients_max = 7\n");
   CHECK(without_restart(running, running) == running);
@@ -99,7 +108,7 @@ TEST_CASE("a reload of the same file changes nothing") {
 
 TEST_CASE("each key is either applied by a reload or named as needing a restart") {
   // Two files that differ in every number and every name that the table has a row for.
-  const Settings before = with("");
+  const Settings before = with_tls();
   Settings after = before;
   for (const SettingRow& row : setting_rows()) {
     const Field field = row.field(after, 0);
