@@ -29,6 +29,9 @@ foreach(room ${rooms})
     target_link_libraries(unit_${room} PRIVATE catch_main azimuth_${room})
     # (What is undefined is looked for in what is tested: in assertions it takes a third of the time.)
     target_compile_options(unit_${room} PRIVATE -O1 -fno-sanitize=undefined)
+    if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")  # false alarms at -O1, where tests join constant strings
+      target_compile_options(unit_${room} PRIVATE -Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread)
+    endif()
     if(NOT AZIMUTH_SANITIZE AND NOT room STREQUAL "health")  # they compile for far longer than they run
       target_compile_options(unit_${room} PRIVATE -O0)
     endif()
@@ -40,8 +43,6 @@ foreach(room ${rooms})
     add_test(NAME unit.${room} COMMAND unit_${room})
   endif()
 endforeach()
-# A false alarm of GCC 12 inside std::string, at -O1.
-set_source_files_properties(health/merge_test.cpp PROPERTIES COMPILE_OPTIONS -Wno-array-bounds)
 
 if(AZIMUTH_FUZZ)
   file(GLOB rest_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/proxy/rest/*.cpp)
