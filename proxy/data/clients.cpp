@@ -11,7 +11,8 @@
 namespace azimuth {
 namespace {
 
-constexpr uint64_t kTlsHandshakeSecondsMax = 10;
+// Includes the wait for a turn, which in a storm of thousands of handshakes exceeds ten seconds.
+constexpr uint64_t kTlsHandshakeSecondsMax = 30;
 constexpr std::string_view kCutShortReply =
     "-CLUSTERDOWN azimuth: this node stops; the command had not come whole and did not run\r\n";
 
