@@ -91,6 +91,8 @@ set(not_sanitized e2e.command_line e2e.command_table e2e.sidecars e2e.tools faul
 set(not_threads e2e.addresses e2e.certificates e2e.client_command e2e.dev e2e.differential e2e.node_clients e2e.own e2e.protocol
     e2e.regressions e2e.tunnel_tree e2e.users faults.backpressure faults.catch_up faults.compression faults.consistency
     faults.empty faults.tunnel_tree faults.vanished)
+# Long programs whose threads do what they do in faults.kill and e2e.loss.
+list(APPEND not_threads e2e.answers e2e.job_queues faults.power_cut)
 # A browser and the SDK: e2e.live and e2e.rest walk the same code in the binary.
 list(APPEND not_sanitized e2e.page e2e.upstash)
 function(azimuth_program name program)
