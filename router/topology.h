@@ -8,12 +8,14 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "conf/endpoint.h"
 #include "conf/position.h"
+#include "router/shard_map.h"
 #include "session/floor.h"
 #include "session/lineage.h"
 
@@ -68,6 +70,10 @@ struct Topology {
   bool followed = false;
   Lineage lineage = {};   // if followed
   bool provable = false;  // if followed: new connections check the primary's replication id
+
+  // In front of a Redis Cluster, once it has been read. `primary` is then the home server, which
+  // judges logins and answers what has no key.
+  std::shared_ptr<const ShardMap> shards = {};
 
   bool vacant() const noexcept { return primary < 0; }
   // Null while vacant.

@@ -15,6 +15,7 @@
 #include "proxy/base/directory.h"
 #include "proxy/base/lease.h"
 #include "proxy/base/scopes.h"
+#include "proxy/base/shard_counts.h"
 #include "proxy/data/token.h"
 #include "proxy/net/tls_context.h"
 #include "proxy/net/tls_faults.h"
@@ -34,6 +35,7 @@ struct Process {
   Applied applied;
   DirectoryBoard directory;
   Scopes scopes;
+  ShardCounts shard_counts;
   Tokens tokens;
   TlsContexts tls;
   TlsRefusalLog tls_refusals;
@@ -45,6 +47,8 @@ struct Process {
   std::function<std::string(bool with_info)> status_json;
   // Azimuth's section of INFO.
   std::function<std::string()> info_section;
+  // In front of a Redis Cluster: a redirect or a lost connection suggests that its map is old.
+  std::function<void()> doubt_shards;
 
   // --- the same; unset without a cluster
   // A worker has nothing in flight any more, so this hand-over may go on.

@@ -1,0 +1,45 @@
+// A Redis Cluster as one moment saw it: its servers, and which of them serves each slot.
+//
+// Invariant: a map is built by the control thread and never changed afterwards. Pure.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "conf/endpoint.h"
+
+namespace azimuth {
+
+struct ShardServer {
+  std::string id;       // the cluster's own name for it
+  Endpoint endpoint;    // as the cluster announces it, with a missing host filled in
+  std::string address;  // numeric "host:port" that `endpoint` resolves to; empty: unresolved
+  std::string zone;     // empty: unknown
+  bool online = true;   // neither failed nor loading
+
+  friend bool operator==(const ShardServer&, const ShardServer&) = default;
+};
+
+struct SlotRange {
+  std::uint16_t first = 0;
+  std::uint16_t last = 0;  // inclusive
+
+  friend bool operator==(const SlotRange&, const SlotRange&) = default;
+};
+
+struct Shard {
+  ShardServer primary;
+  std::vector<ShardServer> replicas;
+  std::vector<SlotRange> slots;  // ascending; empty for a primary that has just joined
+
+  friend bool operator==(const Shard&, const Shard&) = default;
+};
+
+struct ShardMap {
+  std::vector<Shard> shards;  // by their first slots; those without any come last
+
+  friend bool operator==(const ShardMap&, const ShardMap&) = default;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,48 @@
+// Hash slots of a Redis Cluster: which arguments of a request are keys, the slot of a key, and the
+// errors by which a server turns a request away. Source: Redis's cluster specification. Pure.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "router/command_table.h"
+
+namespace azimuth {
+
+inline constexpr std::size_t kSlotCount = 16384;
+
+// Below kSlotCount. Only the hash tag counts, if the key has one: "{user1}:cart".
+std::uint16_t slot_of(std::string_view key) noexcept;
+
+// Replaces `keys` by the keys (or shard channels) among `args`, which are all of the request's,
+// the name first. A malformed request yields fewer or none; Redis words its error.
+void find_keys(const CommandRow& row, std::span<const std::string_view> args,
+               std::vector<std::string_view>& keys);
+
+// The whole error reply for a command or transaction that needs both keys at one moment.
+std::string cross_slot_reply(std::string_view first, std::string_view second);
+
+// What an error reply says about a request. With any kind but kNone, the request did not run.
+struct Redirect {
+  enum class Kind : std::uint8_t {
+    kNone,      // an ordinary error, for the client
+    kMoved,     // the slot belongs to another server
+    kAsk,       // the key has gone ahead to another server
+    kTryAgain,  // the slot is moving, and the keys are on both sides
+    kDown,      // the cluster is down, or the server is loading or no longer a primary
+    kUnserved,  // no server has the slot
+  };
+  Kind kind = Kind::kNone;
+  // Of kMoved and kAsk. `host` lies in the reply, without brackets; empty: the one that was asked.
+  std::uint16_t slot = 0;
+  std::string_view host;
+  std::uint16_t port = 0;
+};
+// Only the servers' exact wordings count, since a script that has run may return a similar error.
+Redirect redirect_of(std::string_view reply) noexcept;
+
+}  // namespace azimuth
