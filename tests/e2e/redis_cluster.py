@@ -1,0 +1,300 @@
+"""A real Redis or Valkey Cluster on loopback, with its resharding and failovers. It follows --server and --tls.
+
+    cluster = RedisCluster.of(stage, shards=3, replicas=1)
+    front = stage.azimuth(cluster)
+    a, b = cluster.key(0), cluster.key(1)
+    cluster.move(slot_of(a), to=1).finish()
+
+A new cluster refuses commands for two seconds, so tests that can should use `RedisCluster.shared`.
+"""
+import binascii
+import contextlib
+import itertools
+import queue
+import ssl
+import time
+
+import harness
+from harness import RedisServer, wait_until
+from resp import Closed, RespError, to_bytes
+
+SLOTS = 16384
+BUS_DISTANCE = 10000  # from a node's port to that of its cluster bus
+PATIENT_MS = 120_000  # a cluster-node-timeout that no overloaded machine reaches
+
+
+def slot_of(key):
+    key = to_bytes(key)
+    tag, closed, _ = key.partition(b"{")[2].partition(b"}")
+    return binascii.crc_hqx(tag if tag and closed else key, 0) % SLOTS
+
+
+def fields(text):
+    """The reply to INFO or CLUSTER INFO as a dict."""
+    return dict(line.split(":", 1) for line in text.decode().splitlines() if ":" in line)
+
+
+class ClusterNode(RedisServer):
+    def __init__(self, options, password):
+        super().__init__("--cluster-enabled", "yes", "--cluster-node-timeout", str(PATIENT_MS),
+                         "--cluster-replica-validity-factor", "0", "--cluster-migration-barrier", "99",
+                         "--cluster-replica-no-failover", "yes", "--repl-diskless-sync", "no", *options, start=False)
+        self.password = password
+        self.promoted_at = 0.0
+        self._idle = queue.SimpleQueue()  # connections, since a TLS handshake for each question is slow
+        if password:
+            self.options += ["--requirepass", password, "--masterauth", password]
+        if self.identity:
+            self.options += ["--tls-cluster", "yes"]
+        self.port = harness.free_ports(1, distances=(BUS_DISTANCE,))
+        self.start()
+        self.id = self.ask("CLUSTER", "MYID").decode()
+
+    def admin(self):
+        """A new connection, logged in."""
+        client = self.connect(timeout=60)
+        assert not self.password or client.cmd("AUTH", self.password) == "OK"
+        return client
+
+    def pipeline(self, *commands):
+        try:
+            client = self._idle.get_nowait()
+            replies = client.pipeline(*commands)
+        except (queue.Empty, Closed, ConnectionError, ssl.SSLError):
+            client = self.admin()
+            replies = client.pipeline(*commands)
+        self._idle.put(client)
+        return replies
+
+    def ask(self, *command):
+        return self.pipeline(command)[0]
+
+    def do(self, *command):
+        """As `ask`, but an error fails the test."""
+        reply = self.ask(*command)
+        assert not isinstance(reply, RespError), (self.endpoint, command[:6], reply)
+        return reply
+
+    def info(self, section="replication"):
+        return fields(self.do("INFO", section))
+
+    def calls(self, command):
+        """How often it has run the command, named in lower case."""
+        return int(self.info("commandstats").get(f"cmdstat_{command}", "calls=0").split(",")[0][len("calls="):])
+
+    def is_up(self):
+        return self.process.poll() is None and not self.is_frozen()
+
+
+class Shard:
+    def __init__(self, nodes):
+        self.nodes = nodes
+        self.primary = nodes[0]
+
+    @property
+    def replicas(self):
+        """Those that are up."""
+        return [node for node in self.nodes if node is not self.primary and node.is_up()]
+
+    def wait_in_sync(self):
+        """Until its replicas have all that the primary has now."""
+        def has_all(replica):
+            now, history = replica.info(), self.primary.info()["master_replid"]
+            return (now.get("master_link_status") == "up" and now["master_replid"] == history
+                    and int(now["slave_repl_offset"]) >= goal)
+        goal = int(self.primary.info()["master_repl_offset"])
+        wait_until(lambda: all(map(has_all, self.replicas)), 60, "replicas in sync")
+
+
+class Move:
+    """A slot that has begun to move key by key. Each step is the caller's."""
+
+    def __init__(self, cluster, slot, to):
+        self.cluster, self.slot, self.to = cluster, slot, to
+        self.source, self.target = cluster.primaries[cluster.owners[slot]], cluster.primaries[to]
+        self.target.do("CLUSTER", "SETSLOT", slot, "IMPORTING", self.source.id)
+        self.source.do("CLUSTER", "SETSLOT", slot, "MIGRATING", self.target.id)
+
+    def keys_left(self, count=1000):
+        return self.source.do("CLUSTER", "GETKEYSINSLOT", self.slot, count)
+
+    def carry(self, *keys):
+        login = ["AUTH", self.target.password] if self.target.password else []
+        self.source.do("MIGRATE", self.target.host, self.target.port, "", 0, 60000, *login, "KEYS", *keys)
+        return self
+
+    def finish(self):
+        """Carries the remaining keys and hands the slot over."""
+        while keys := self.keys_left():
+            self.carry(*keys)
+        for node in dict.fromkeys([self.target, self.source, *self.cluster.primaries]):
+            node.do("CLUSTER", "SETSLOT", self.slot, "NODE", self.target.id)
+        self.cluster.owners[self.slot] = self.to
+        self.cluster.wait_whole()
+
+
+class RedisCluster:
+    """Shards are named by their index in `shards`; `owners[slot]` is such an index, or None.
+
+    No replica is promoted, and no node declared failed, except in `fail_over`.
+    """
+
+    _shared = {}
+
+    def __init__(self, *options, shards=3, replicas=0, password=None):
+        """`options` are those of every server, such as `--user`. `password` is the default user's."""
+        self.options, self.password = options, password
+        self.shards = [Shard([ClusterNode(options, password) for _ in range(1 + replicas)]) for _ in range(shards)]
+        self.azimuth_identity = self.nodes[0].identity
+        self.owners = [slot * shards // SLOTS for slot in range(SLOTS)]
+        for epoch, node in enumerate(self.nodes, 1):
+            node.do("CLUSTER", "SET-CONFIG-EPOCH", epoch)
+        for index, primary in enumerate(self.primaries):
+            primary.do("CLUSTER", "ADDSLOTS", *(slot for slot, owner in enumerate(self.owners) if owner == index))
+        self._gossip()
+        for shard in self.shards:
+            for replica in shard.replicas:
+                wait_until(lambda: replica.ask("CLUSTER", "REPLICATE", shard.primary.id) == "OK", 60, "a replica")
+        for shard in self.shards:
+            shard.wait_in_sync()
+            shard.primary.do("FLUSHALL")  # CLUSTER SLOTS leaves out a replica whose offset is 0
+        self.wait_whole()
+
+    @classmethod
+    def of(cls, stage, *options, **named):
+        """A cluster that ends with the test."""
+        return stage._keep(cls(*options, **named))
+
+    @classmethod
+    def shared(cls, *options, **named):
+        """An empty, whole cluster that outlives the test. Earlier tests may have moved its slots and primaries."""
+        kind = (options, *sorted(named.items()))
+        if cluster := cls._shared.pop(kind, None):
+            with contextlib.suppress(AssertionError, OSError, Closed):
+                cluster.reset()
+                return cls._shared.setdefault(kind, cluster)
+            cluster.kill()
+        return cls._shared.setdefault(kind, cls(*options, **named))
+
+    @property
+    def nodes(self):
+        return [node for shard in self.shards for node in shard.nodes]
+
+    @property
+    def primaries(self):
+        return [shard.primary for shard in self.shards]
+
+    @property
+    def endpoint(self):
+        """What `--redis` takes."""
+        return f"cluster://{self.primaries[0].endpoint}"
+
+    def shard_of(self, key):
+        return self.shards[self.owners[slot_of(key)]]
+
+    def key(self, shard, prefix="k"):
+        """A key that this shard serves now."""
+        keys = (f"{prefix}{number}" for number in itertools.count())
+        return next(key for key in keys if self.owners[slot_of(key)] == shard)
+
+    def keys(self, prefix="k"):
+        """One key of each shard."""
+        return [self.key(shard, prefix) for shard in range(len(self.shards))]
+
+    def everywhere(self, *command):
+        """The replies of all nodes that are up: for ACL SETUSER and CONFIG SET."""
+        return [node.do(*command) for node in self.nodes if node.is_up()]
+
+    def add_shard(self):
+        """A new primary without slots; its index."""
+        self.shards.append(Shard([ClusterNode(self.options, self.password)]))
+        self.wait_whole()
+        return len(self.shards) - 1
+
+    def move(self, slot, to):
+        return Move(self, slot, to)
+
+    def move_at_once(self, slot, to):
+        """By Valkey 9's atomic migration."""
+        source = self.primaries[self.owners[slot]]
+        source.do("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", slot, slot, "NODE", self.primaries[to].id)
+        self.owners[slot] = to
+        self.wait_whole()
+
+    def fail_over(self, index, how="planned"):
+        """Makes the shard's first replica its primary, and returns the former one.
+
+        "planned" loses nothing. For the other two, kill or freeze the primary first: "takeover" promotes at once,
+        and "election" lets the cluster notice and vote, which takes seconds.
+        """
+        shard = self.shards[index]
+        former, heir = shard.primary, shard.replicas[0]
+
+        def promoted():
+            if how != "election":
+                heir.ask("CLUSTER", "FAILOVER", *["TAKEOVER"] * (how == "takeover"))
+            with contextlib.suppress(harness.Late):
+                return wait_until(lambda: heir.info()["role"] == "master", 2)
+
+        # For two seconds Redis counts the votes of a node's last election again, and then takes the promotion back.
+        time.sleep(max(0, heir.promoted_at + 2.5 - time.monotonic()))
+        heir.do("CONFIG", "SET", "cluster-replica-no-failover", "no")
+        if how != "takeover":  # the pause between two votes is a multiple of this timeout, too
+            self.everywhere("CONFIG", "SET", "cluster-node-timeout", 1000)
+        wait_until(promoted, 90, "the replica is promoted")
+        heir.do("CONFIG", "SET", "cluster-replica-no-failover", "yes")
+        shard.primary, heir.promoted_at = heir, time.monotonic()
+        self.wait_whole()
+        self.everywhere("CONFIG", "SET", "cluster-node-timeout", PATIENT_MS)
+        return former
+
+    def revive(self):
+        """Thaws and restarts whatever is down."""
+        for node in self.nodes:
+            if node.process.poll() is None:
+                node.thaw()
+            else:
+                node.restart()
+        self.wait_whole()
+
+    def reset(self):
+        assert not any(b"[" in text for text in self.everywhere("CLUSTER", "NODES")), "a slot is still moving"
+        self.revive()
+        self.everywhere("SCRIPT", "FLUSH")
+        for shard in self.shards:
+            shard.primary.do("FLUSHALL")
+            shard.primary.ask("FUNCTION", "FLUSH")
+            shard.wait_in_sync()
+
+    def wait_whole(self):
+        """Until the nodes that are up agree on every slot's primary and replicas, and the replicas are in sync."""
+        def agreed():
+            with contextlib.suppress(harness.Late, Closed):
+                return wait_until(lambda: all(self._knows_all(node) for node in self.nodes if node.is_up()), 0.2)
+            self._gossip()
+        wait_until(agreed, 90, "the cluster's nodes agree")
+        for shard in self.shards:
+            shard.wait_in_sync()
+
+    def _knows_all(self, node):
+        replies = info, ranges, names = node.pipeline(*(["CLUSTER", each] for each in ("INFO", "SLOTS", "NODES")))
+        if any(isinstance(reply, RespError) for reply in replies) or fields(info)["cluster_state"] != "ok":
+            return False
+        owners = [None] * SLOTS
+        for first, last, *members in ranges:
+            ids = [member[2].decode() for member in members]
+            index = next((index for index, each in enumerate(self.primaries) if each.id == ids[0]), None)
+            if index is None or any(each.id not in ids for each in self.shards[index].replicas):
+                return False
+            owners[first:last + 1] = [index] * (last + 1 - first)
+        return owners == self.owners and all(each.id.encode() in names for each in self.nodes)
+
+    def _gossip(self):
+        """Makes the nodes talk now. By themselves they ping one peer a second."""
+        up = [node for node in self.nodes if node.is_up()]
+        for node in up:
+            node.pipeline(*(["CLUSTER", "MEET", each.host, each.port] for each in up if each is not node))
+
+    def kill(self):
+        for node in self.nodes:
+            node.kill()
