@@ -1,0 +1,152 @@
+"""Azimuth in front of a Redis Cluster, and clusters of simulated nodes."""
+import json
+import types
+
+from followed import MockServer
+from harness import wait_until
+from node import get_page
+from redis_cluster import SLOTS, RedisCluster, fields, slot_of
+from resp import RespError, to_bytes
+
+MIB = 1 << 20
+
+
+def expect(got, wanted):
+    assert got == wanted, f"{got!r:.600} instead of {wanted!r:.600}"
+
+
+def expect_error(reply, start, *words):
+    assert isinstance(reply, RespError) and reply.startswith(start) and all(word in reply for word in words), (
+        f"{reply!r:.600} instead of {start} {words}")
+
+
+def expect_cross_slot(reply, *keys):
+    expect_error(reply, "CROSSSLOT", "tag", *keys)
+
+
+class Sharded:
+    """Three shards behind an azimuth with two workers; `keys` has a key of each.
+
+    With `--azimuth direct`, clients talk to a single redis-server instead, and the cluster idles beside it.
+    """
+
+    def __init__(self, stage, cluster=None, near=(), settings=(), hold_ms=60000, **options):
+        """`near`: the servers in azimuth's zone. `options`: see harness.Azimuth."""
+        self.cluster = cluster or RedisCluster.shared(replicas=1)
+        self.keys = self.cluster.keys()
+        self.single = stage.redis(*self.cluster.options) if stage.direct else None
+        settings = [f"cluster.hold_timeout_ms={hold_ms}", "redis.connect_timeout_ms=20000", 'node.zone="here"',
+                    *settings]
+        if near:
+            entries = (f'{{address = "{node.endpoint}", zone = "{"here" if node in near else "far"}"}}'
+                       for node in self.cluster.nodes)
+            settings.append(f"shards.nodes=[{', '.join(entries)}]")
+        options.setdefault("workers", stage.options.workers or 2)
+        self.front = stage.azimuth(self.single or self.cluster, settings=settings, admin=True, **options)
+        if not stage.direct:
+            wait_until(lambda: self.get("/readyz")[0] == 200, 60, "azimuth is ready")
+        self._clients = []
+        stage._keep(self)
+
+    def connect(self, *login, resp=2, errors=False):
+        client = self.front.connect(timeout=60)
+        self._clients.append(client)
+        if login:
+            expect(client.cmd("AUTH", *login), "OK")
+        if resp == 3:
+            expect(client.cmd("HELLO", 3)[b"proto"], 3)
+        if errors and not self.single:
+            expect(client.cmd("AZIMUTH", "ERRORS", "on"), "OK")
+        return client
+
+    def get(self, path):
+        return get_page(self.front.admin_port, path)
+
+    def status(self):
+        return json.loads(self.get("/status")[1])
+
+    def ask_primaries(self, *command):
+        if not self.single:
+            return [node.do(*command) for node in self.cluster.primaries]
+        with self.single.connect() as client:
+            return [client.cmd(*command)]
+
+    def wait_blocked(self, count):
+        def blocked():
+            return sum(int(fields(text)["blocked_clients"]) for text in self.ask_primaries("INFO", "clients"))
+        wait_until(lambda: blocked() == count, 60, f"{count} blocked clients")
+
+    def move(self, key):
+        """Begins to move the key's slot to the next shard."""
+        slot = slot_of(key)
+        return self.cluster.move(slot, (self.cluster.owners[slot] + 1) % len(self.cluster.shards))
+
+    def kill(self):
+        """What the stage calls at the end of a test."""
+        for client in self._clients:
+            client.close()
+
+
+def seeds(*nodes):
+    """For `Stage.azimuth`: a cluster that is named by these nodes."""
+    return types.SimpleNamespace(endpoint="cluster://" + ",".join(node.endpoint for node in nodes))
+
+
+def as_reply(value):
+    if isinstance(value, list):
+        return b"*%d\r\n" % len(value) + b"".join(map(as_reply, value))
+    if isinstance(value, int):
+        return b":%d\r\n" % value
+    return b"$%d\r\n%s\r\n" % (len(to_bytes(value)), to_bytes(value))
+
+
+class SimulatedNode(MockServer):
+    """Describes its cluster itself, and passes other commands on, except those whose replies are in `lies`."""
+
+    def __init__(self, stage, cluster, number):
+        self.cluster, self.id = cluster, f"{number + 1:040x}"
+        self.lies = {}  # by the command's name in capitals; None closes the connection
+        self.connections = set()
+        super().__init__(stage)
+
+    def serve(self, sock):
+        self.connections.add(sock)
+        try:
+            with self.cluster.backend.connect() as backend:
+                for request in self.requests(sock):
+                    name = request[0].upper()
+                    if name in self.lies:
+                        reply = self.lies[name]
+                    else:
+                        reply = self.describe(request[1].upper()) if name == b"CLUSTER" else backend.raw(*request)
+                    if reply is None:
+                        return
+                    sock.sendall(reply)
+        finally:
+            self.connections.remove(sock)
+
+    def describe(self, what):
+        ranges = self.cluster.ranges
+        if what == b"SLOTS":
+            return as_reply([[first, last, [node.host, node.port, node.id]] for first, last, node in ranges])
+        if what == b"NODES":
+            return as_reply("".join(f"{node.id} {node.endpoint}@0 {'myself,' * (node is self)}master - 0 0 1 connected "
+                                    f"{first}-{last}\n" for first, last, node in ranges))
+        if what == b"INFO":
+            return self.cluster.info
+        return as_reply(self.id) if what == b"MYID" else b"-ERR unknown subcommand\r\n"
+
+
+class SimulatedCluster:
+    """So many primaries, whose data is all in one real server."""
+
+    def __init__(self, stage, count):
+        self.backend = RedisCluster.shared(shards=1).primaries[0]
+        self.info = as_reply(self.backend.do("CLUSTER", "INFO"))
+        self.nodes = [SimulatedNode(stage, self, number) for number in range(count)]
+        self.ranges = [(SLOTS * n // count, SLOTS * (n + 1) // count - 1, node) for n, node in enumerate(self.nodes)]
+        self.endpoint = seeds(self.nodes[0]).endpoint
+
+    def keys(self):
+        return [next(f"k{n}" for n in range(SLOTS) if first <= slot_of(f"k{n}") <= last)
+                for first, last, _ in self.ranges]
