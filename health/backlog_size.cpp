@@ -78,7 +78,9 @@ void BacklogSizer::on_rate(Instant now, double bytes_per_s, std::uint64_t maxmem
     wanted_ = std::max(size_, std::min(rules_.least, part));
     return;
   }
-  const std::uint64_t needed = std::max(backlog_bytes_for(rules_, bytes_per_s, maxmemory), floor_);
+  BacklogRules rules = rules_;
+  if (stretched_) rules.least = std::max(rules.least, rules.most);
+  const std::uint64_t needed = std::max(backlog_bytes_for(rules, bytes_per_s, maxmemory), floor_);
   const std::uint64_t most = std::max(part, floor_);
   if (needed >= size_ || size_ > most) {
     wanted_ = size_ > most ? most : needed;

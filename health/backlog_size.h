@@ -58,6 +58,8 @@ class BacklogSizer {
  public:
   void set_rules(const BacklogRules& rules) { rules_ = rules; }
   const BacklogRules& rules() const { return rules_; }
+  // While a split may last, the backlog is as large as it may be, whatever the rate.
+  void stretch(bool wanted) { stretched_ = wanted; }
   // Another process of Redis: it has read its own configuration.
   void forget();
   // What the setting is now; `resizable`: without losing what it holds. What it is at first may
@@ -78,6 +80,7 @@ class BacklogSizer {
   std::uint64_t floor_ = 0;   // as somebody else has set it
   std::uint64_t wanted_ = 0;  // as it should be
   bool resizable_ = false;
+  bool stretched_ = false;
   bool inherited_ = true;  // this process of Redis was there before us
   Instant plenty_since_ = kNever;
 };

@@ -77,6 +77,8 @@ class RedisPilot {
   // So long a Redis whose connection stands may be silent before it counts as dead.
   void set_silence(Duration most);
   void set_backlog(const BacklogRules& rules);
+  // See BacklogSizer::stretch().
+  void stretch_backlog(bool wanted);
   // The owner saves the mark when the facts change, and restores it before the first connection.
   void set_aof_mark(std::optional<AofMark> saved);
   const std::optional<AofMark>& aof_mark() const;

@@ -53,6 +53,8 @@ void RedisPilot::set_backlog(const BacklogRules& rules) {
                           PilotSettings::Rule::kAtLeast);
 }
 
+void RedisPilot::stretch_backlog(bool wanted) { machine_->backlog.stretch(wanted); }
+
 void RedisPilot::on_primary(std::string_view replid, std::uint64_t offset) {
   machine_->primary_replid = replid;
   machine_->primary_offset = offset;

@@ -4,6 +4,7 @@
 #include <cmath>
 #include <cstdio>
 #include <iterator>
+#include <set>
 #include <utility>
 
 #include "health/merge/record.h"
@@ -85,11 +86,23 @@ void add_history(Write& write, const Touch& touch) {
   }
 }
 
+// A whole value does not show when its missing parts were removed.
+void add_removals(Change& change, const Touch& touch) {
+  const Kind kind = collection_of(touch.style);
+  if (kind == Kind::kNone) return;
+  std::set<std::string> present;
+  for (const Write& write : change.writes) present.insert(write.field);
+  for (const auto& [name, part] : touch.parts) {
+    if (is_timed(part.written) && !present.contains(name)) change.writes.push_back({kind, name});
+  }
+}
+
 void change_fields(auto& visit, auto& change) {
   auto& did = change.did;
   visit(change.db, change.key, change.type, change.expires_ms, change.drained, change.maybe_evicted,
-        change.maybe_same, change.withheld, did.style, did.written, did.replaced, did.trimmed,
-        did.ttl, did.deleted, did.left.taken, did.right.taken, did.offset);
+        change.maybe_expired, change.maybe_same, change.withheld, did.style, did.written,
+        did.replaced, did.trimmed, did.ttl, did.deleted, did.left.taken, did.right.taken,
+        did.offset);
 }
 
 void write_fields(auto& visit, auto& write) {
@@ -145,6 +158,12 @@ bool Change::is_whole() const {
   if (did.written == 0) return false;
   return type == Kind::kString || did.replaced != 0 || did.trimmed != 0 ||
          did.style == Style::kList || did.style == Style::kOpaque;
+}
+
+void Change::shift(std::int64_t ms) {
+  const auto move = [ms](Stamp& stamp) { stamp += is_timed(stamp) ? static_cast<Stamp>(ms) : 0; };
+  for (Stamp* stamp : {&did.written, &did.replaced, &did.trimmed, &did.ttl}) move(*stamp);
+  for (Write& write : writes) move(write.stamp);
 }
 
 Command whole_read(const std::string& key, Kind type) {
@@ -214,8 +233,8 @@ std::vector<Command> value_reads(const Change& change, const Touch& touch) {
 
 void add_values(Change& change, const Touch& touch, const std::vector<Reply>& replies) {
   if (change.is_whole()) {
-    if (replies.empty()) return;
-    change.writes = whole_writes(change.type, replies[0]);
+    if (!replies.empty()) change.writes = whole_writes(change.type, replies[0]);
+    add_removals(change, touch);
   } else if (touch.style == Style::kQueue) {
     add_elements(change, replies);
   } else if (touch.style == Style::kStream) {

@@ -55,12 +55,15 @@ struct Change {
   std::int64_t expires_ms = 0;  // Unix time; 0: never
   bool drained = false;         // a queue that has no element from before the fork left
   bool maybe_evicted = false;   // the loser evicts keys, so a DEL may not be a client's
+  bool maybe_expired = false;   // likewise, since keys have expired there
   bool maybe_same = false;      // the tail is lost, so the key may not have been written at all
   std::string withheld;         // if not empty: why this goes to the file of losers in any case
   std::vector<Write> writes;
 
   // Whether `writes` hold the whole value, and not only the parts that changed.
   bool is_whole() const;
+  // Adds `ms` to the times of its writes, for a winner whose clock is ahead by so much.
+  void shift(std::int64_t ms);
 };
 
 // The command that reads all of a key, and its reply as writes: fields and members by name,

@@ -42,8 +42,9 @@ class Planner {
 
   Plan plan() && {
     plan_.verdict = decide();
-    plan_.gives_nothing_up =
-        !winner_.merged && plan_.losses.empty() && plan_.verdict < Verdict::kSuperseded;
+    plan_.gives_nothing_up = !winner_.merged && plan_.verdict < Verdict::kSuperseded &&
+                             std::all_of(plan_.losses.begin(), plan_.losses.end(),
+                                         [](const Loss& loss) { return loss.of_winner; });
     return std::move(plan_);
   }
 
@@ -62,7 +63,10 @@ class Planner {
     if (gone && winner_.replaced >= loser_.written) return Verdict::kSuperseded;
     if (!merge_value()) {
       plan_.losses = losses_of(change_, reason::kSuperseded);
-      return Verdict::kSuperseded;
+      if (present_.type == change_.type && loser_.ttl > std::max(winner_.written, winner_.ttl)) {
+        merge_ttl();
+      }
+      return plan_.commands.empty() ? Verdict::kSuperseded : Verdict::kMerged;
     }
     merge_ttl();
     if (!plan_.commands.empty()) return winner_.written == 0 ? Verdict::kTaken : Verdict::kMerged;
@@ -72,23 +76,27 @@ class Planner {
   // Returns false if the winner's version stands whole.
   bool merge_value() {
     if (loser_.written == 0) return present_.type == change_.type;
-    if (winner_.replaced >= loser_.written || outlived_the_loser()) return false;
+    if (winner_.replaced >= loser_.written) return false;
+    const bool is_later = loser_.written > winner_.written;
+    const bool made_anew = change_.type != Kind::kNone && is_later && loser_.written > winner_.ttl;
+    if (outlived_the_loser() && !made_anew) return false;
     const bool alone = winner_.written == 0;
     if (alone && change_.is_whole() && (loser_.replaced != 0 || loser_.style != Style::kZset)) {
+      if (change_.maybe_same) displace_whole();
       take_whole();
     } else if (const Kind type = shared_collection(); type != Kind::kNone) {
       merge_parts(type);
-    } else if (both(Style::kQueue) || (only(Style::kQueue) && winner_.style == Style::kList)) {
+    } else if (only(Style::kQueue) && can_add_to(Kind::kList)) {
       merge_queue();
-    } else if (both(Style::kStream)) {
+    } else if (only(Style::kStream) && can_add_to(Kind::kStream)) {
       merge_stream();
     } else if (both(Style::kCounter) && !string_write().increment.empty()) {
       take(string_write());
     } else if (both(Style::kSketch)) {
       plan_.commands.push_back({"SET", marker_, string_write().value.value_or("")});
       plan_.commands.push_back({"PFMERGE", key_, marker_});
-    } else if (loser_.written > winner_.written && change_.is_whole()) {
-      displace({Kind::kDump}, {"DUMP", key_});
+    } else if (is_later && change_.is_whole()) {
+      displace_whole();
       take_whole();
     } else {
       return false;
@@ -100,12 +108,17 @@ class Planner {
   // may take anything from a key that the winner has kept in use.
   bool outlived_the_loser() const {
     if (!loser_.deleted) return false;
-    return winner_.ttl > winner_.replaced || (change_.maybe_evicted && winner_.written != 0);
+    if (change_.maybe_evicted && winner_.written != 0) return true;
+    return winner_.ttl != 0 && (winner_.replaced == 0 || change_.maybe_expired);
   }
 
   bool only(Style style) const { return loser_.style == style && loser_.replaced == 0; }
   bool both(Style style) const {
     return only(style) && winner_.replaced == 0 && (winner_.style == style || winner_.written == 0);
+  }
+  bool can_add_to(Kind type) const {
+    const bool fits = present_.type == type || present_.type == Kind::kNone;
+    return fits && winner_.style != Style::kOpaque;
   }
   Write string_write() const { return change_.writes.empty() ? Write{} : change_.writes[0]; }
 
@@ -135,7 +148,8 @@ class Planner {
     Kind ours = change_.type != Kind::kNone ? change_.type : collection_of(loser_.style);
     Kind theirs = present_.type != Kind::kNone ? present_.type : collection_of(winner_.style);
     if (change_.type == Kind::kNone && loser_.replaced != 0) ours = theirs;
-    if (winner_.written == 0) theirs = ours;
+    const bool deleted = present_.type == Kind::kNone && winner_.replaced != 0;
+    if (winner_.written == 0 || deleted) theirs = ours;
     const bool has_parts = ours == Kind::kHash || ours == Kind::kSet || ours == Kind::kZset;
     // Without a tail, a member that the winner has popped looks like one that the loser has added.
     if (change_.maybe_same && winner_.trimmed != 0) return Kind::kNone;
@@ -152,10 +166,12 @@ class Planner {
     for (const Write& write : change_.writes) {
       if (!write.value) merge_part(write);
     }
-    if (!change_.is_whole()) return;
+    if (!change_.is_whole() || outlived_the_loser()) return;
     const Stamp removed = std::max(loser_.replaced, loser_.trimmed);
     for (const Write& theirs : whole_writes(type, read(whole_read(key_, type)))) {
-      if (kept.contains(theirs.field) || winners_part(theirs.field).written >= removed) continue;
+      // A pop cannot have taken a member that the winner wrote, however late it was.
+      const Stamp written = winners_part(theirs.field).written;
+      if (kept.contains(theirs.field) || (written != 0 && written >= loser_.replaced)) continue;
       merge_part({.kind = type, .field = theirs.field, .stamp = removed});
     }
   }
@@ -174,7 +190,7 @@ class Planner {
     if (adds_up) return take(write);
     if (theirs.written >= write.stamp) return lose(std::move(write), reason::kSuperseded);
     const Command current = part_read(key_, write.kind, write.field);
-    if (theirs.written != 0) displace({write.kind, write.field}, current);
+    if (theirs.written != 0 || change_.maybe_same) displace(write, current);
     guard(current);
     write.increment.clear();
     take(write);
@@ -288,7 +304,8 @@ class Planner {
     const bool untouched = winner_.written == 0 && winner_.ttl == 0;
     const bool created = present_.type == Kind::kNone && !present_.busy;
     // A deadline that has passed would delete what the winner may have written after it.
-    const bool passed = change_.expires_ms != 0 && change_.expires_ms <= present_.now_ms;
+    const bool passed = change_.expires_ms != 0 && change_.expires_ms <= present_.now_ms &&
+                        winner_.written >= loser_.ttl;
     const bool is_later = loser_.ttl > winner_.ttl && !passed;
     const std::int64_t wanted =
         untouched || created || is_later ? change_.expires_ms : present_.expires_ms;
@@ -306,11 +323,18 @@ class Planner {
     plan_.losses.push_back({std::move(write), std::string(why)});
   }
 
-  // Records the value of the winner's that `current` reads, since a later one overwrites it.
-  void displace(Write write, const Command& current) {
-    write.value = read(current).text;
-    if (!write.value || (write.kind == Kind::kSet && write.value == "0")) return;
-    plan_.losses.push_back({std::move(write), std::string(reason::kSuperseded), true});
+  // Records the winner's value, which `current` reads, unless `later` writes the same.
+  void displace(const Write& later, const Command& current) {
+    Write old{later.kind, later.field, read(current).text};
+    if (old.kind == Kind::kSet && std::exchange(old.value, "") != "1") return;
+    if (!old.value || old.value == later.value) return;
+    plan_.losses.push_back({std::move(old), std::string(reason::kSuperseded), true});
+  }
+
+  void displace_whole() {
+    if (present_.type == Kind::kNone) return;
+    const Kind kind = present_.type == Kind::kString ? Kind::kString : Kind::kDump;
+    displace(kind == change_.type ? string_write() : Write{kind}, whole_read(key_, kind));
   }
 
   const Reply& read(const Command& command) {

@@ -23,6 +23,7 @@ inline constexpr std::string_view kNotCarried = "not-carried";
 inline constexpr std::string_view kUnacknowledged = "unacknowledged";
 inline constexpr std::string_view kUnverified = "unverified";
 inline constexpr std::string_view kUnmerged = "unmerged";
+inline constexpr std::string_view kInherited = "inherited";
 inline constexpr std::string_view kRefused = "refused";
 inline constexpr std::string_view kTooLarge = "too-large";
 }  // namespace reason

@@ -2,11 +2,64 @@
 
 #include <algorithm>
 
+#include "conf/split_epoch.h"
+
 namespace azimuth::merge {
 namespace {
 
-// The offset up to which the history holds the lineage `replid`: unbounded for its present one,
-// nothing for one that it does not know.
+// Which lineage the data of `redis` is of, where it ends, and what shows that.
+std::optional<Split> place_data(const std::vector<Fork>& forks, const LocalRedis& redis,
+                                const Reign& reign) {
+  const Fork led = reign.forks.empty() ? Fork{} : reign.forks.back();
+  const auto ends_at = [&](std::uint64_t end, Evidence evidence) {
+    return Split{.epoch = led.epoch, .replid = led.replid, .end = end, .evidence = evidence};
+  };
+  if (led.epoch != 0 && redis.replid == led.replid)
+    return ends_at(redis.offset, Evidence::kProcess);
+  if (const std::uint64_t epoch = epoch_of(forks, redis.replid); epoch != 0) {
+    return Split{.epoch = epoch, .replid = redis.replid, .end = redis.offset};
+  }
+  if (led.epoch == 0 || redis.empty) return std::nullopt;
+  if (redis.second_offset > 0) {  // only an RDB file gives a second lineage
+    const auto end = static_cast<std::uint64_t>(redis.second_offset - 1);
+    if (redis.replid2 == led.replid) return ends_at(end, Evidence::kSnapshot);
+    if (reach_of(forks, redis.replid2) >= end) return std::nullopt;
+    return ends_at(0, Evidence::kNone);
+  }
+  const AofMark mark = redis.aof_mark.value_or(AofMark{});
+  return ends_at(mark.replid == led.replid ? mark.offset : 0, Evidence::kLog);
+}
+
+// Finds where the loser's history leaves `forks`, and where the part begins that this node keeps.
+bool place_fork(Split& split, const std::vector<Fork>& forks, const Reign& reign) {
+  if (const auto reach = reach_of(forks, split.replid)) {
+    split.shared_replid = split.replid;
+    split.shared_end = split.end;
+    split.begin = split.fork = *reach;
+    return true;
+  }
+  std::uint64_t kept = UINT64_MAX, left = UINT64_MAX;
+  for (auto own = reign.forks.rbegin(); own != reign.forks.rend(); ++own) {
+    if (own->epoch >= reign.since) kept = std::min(kept, own->begin);
+    if (const auto reach = reach_of(forks, own->replid)) {
+      split.shared_replid = own->replid;
+      split.shared_end = left;
+      split.fork = std::min(left, *reach);
+      split.begin = std::max(split.fork, kept);
+      return true;
+    }
+    left = std::min(left, own->begin);
+  }
+  // After many elections no shared lineage is left. A side's own epochs can still be filed.
+  for (auto own = reign.forks.rbegin(); own != reign.forks.rend(); ++own) {
+    if (!is_split_epoch(own->epoch)) break;
+    split.begin = split.fork = own->begin;
+  }
+  return is_split_epoch(split.epoch);
+}
+
+}  // namespace
+
 std::optional<std::uint64_t> reach_of(const std::vector<Fork>& forks, const std::string& replid) {
   const std::uint64_t epoch = epoch_of(forks, replid);
   if (epoch == 0) return std::nullopt;
@@ -17,45 +70,30 @@ std::optional<std::uint64_t> reach_of(const std::vector<Fork>& forks, const std:
   return reach;
 }
 
-}  // namespace
-
 std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis& redis,
-                                const Fork& led) {
-  if (!redis.master) return std::nullopt;
-  const auto leaving = [](std::uint64_t epoch, const std::string& replid, std::uint64_t fork,
-                          std::uint64_t end, Evidence evidence) -> std::optional<Split> {
-    if (end <= fork && evidence != Evidence::kNone) return std::nullopt;
-    return Split{epoch, replid, fork, end, replid, fork, evidence};
-  };
-  if (const auto fork = reach_of(forks, redis.replid)) {
-    return leaving(epoch_of(forks, redis.replid), redis.replid, *fork, redis.offset,
-                   Evidence::kProcess);
-  }
-  if (led.epoch == 0) return std::nullopt;
-  const auto inherited =
-      static_cast<std::uint64_t>(std::max<std::int64_t>(redis.second_offset, 1) - 1);
-  if (redis.replid == led.replid) {
-    const auto reach = reach_of(forks, redis.replid2);
-    if (!reach || redis.offset <= inherited) return std::nullopt;
-    return Split{led.epoch,    led.replid,    inherited,
-                 redis.offset, redis.replid2, std::min(inherited, *reach)};
-  }
-  const auto fork = reach_of(forks, led.replid);
-  if (!fork || redis.empty) return std::nullopt;
-  if (redis.replid2 == led.replid) {
-    return leaving(led.epoch, led.replid, *fork, inherited, Evidence::kSnapshot);
-  }
-  if (!redis.aof_mark) return std::nullopt;
-  return leaving(led.epoch, led.replid, *fork, *fork, Evidence::kNone);
+                                const Reign& reign) {
+  std::optional<Split> split = redis.master ? place_data(forks, redis, reign) : std::nullopt;
+  if (!split || !place_fork(*split, forks, reign)) return std::nullopt;
+  split->begin = std::max(split->begin, reign.saved_before);
+  if (split->end > split->begin) return split;
+  if (split->evidence < Evidence::kLog || split->begin == UINT64_MAX) return std::nullopt;
+  split->end = split->begin;
+  split->evidence = Evidence::kNone;
+  return split;
 }
 
-Standing standing_of(const Split& split, const std::vector<Fork>& forks) {
+std::optional<std::uint64_t> fork_in(const std::vector<Fork>& forks, const Split& split) {
   if (const auto reach = reach_of(forks, split.replid)) {
-    if (*reach == split.begin && split.begin == split.fork) return Standing::kApart;
-    return *reach >= split.end ? Standing::kIncluded : Standing::kUnknown;
+    return *reach <= split.begin ? reach : std::nullopt;
   }
   const auto reach = reach_of(forks, split.shared_replid);
-  return reach && *reach >= split.fork ? Standing::kApart : Standing::kUnknown;
+  // A history that has more of the shared lineage by now may hold the beginning of the tail.
+  if (!reach || std::min(*reach, split.shared_end) > split.begin) return std::nullopt;
+  return std::min(*reach, split.shared_end);
+}
+
+bool is_included(const Split& split, const std::vector<Fork>& forks) {
+  return !fork_in(forks, split) && reach_of(forks, split.replid) >= split.end;
 }
 
 }  // namespace azimuth::merge

@@ -10,6 +10,7 @@
 
 #include "health/group_state.h"
 #include "health/local_redis.h"
+#include "health/merge/custody.h"
 
 namespace azimuth::merge {
 
@@ -17,7 +18,8 @@ namespace azimuth::merge {
 enum class Evidence : std::uint8_t {
   kProcess,   // it is the very process that led, and may still have its tail in the backlog
   kSnapshot,  // it has restarted from an RDB file that ends past the fork
-  kNone,      // it has restarted from an append-only file, which keeps no offset
+  kLog,       // ... from an append-only file whose mark (health/aof_mark.h) is past the fork
+  kNone,      // ... from a file that may be older, or another group's
 };
 
 struct Split {
@@ -27,25 +29,27 @@ struct Split {
   std::uint64_t end = 0;
   // The last lineage and offset that both sides share. They differ from `replid` and `begin` if the
   // group has dropped the loser's whole epoch.
-  std::string shared_replid;
+  std::string shared_replid = {};  // empty: they no longer show one
   std::uint64_t fork = 0;
   Evidence evidence = Evidence::kProcess;
+  std::uint64_t shared_end = 0;  // how much of the shared lineage the loser has
 
   // The same in each attempt to merge this tail.
   std::string id() const { return replid.substr(0, 16) + "-" + std::to_string(begin); }
 };
 
-// `forks`: the history of the primary that `redis` is about to follow. `led`: the epoch that this
-// node led last, unless it has followed since; else epoch 0. `redis` must be fenced.
-std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis& redis,
-                                const Fork& led);
+// The offset up to which the history holds the lineage `replid`: unbounded for its present one,
+// nothing for one that it does not know.
+std::optional<std::uint64_t> reach_of(const std::vector<Fork>& forks, const std::string& replid);
 
-// Elections go on while a tail waits to be merged.
-enum class Standing : std::uint8_t {
-  kApart,     // the history still leaves the tail's at the same offset
-  kIncluded,  // the loser was elected after all, so its tail is part of the history
-  kUnknown,
-};
-Standing standing_of(const Split& split, const std::vector<Fork>& forks);
+// `forks`: the history of the primary that `redis` is about to follow. `redis` must be fenced.
+std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis& redis,
+                                const Reign& reign);
+
+// Elections go on while a tail waits to be merged. This is where the history leaves the loser's by
+// now; nothing if it may hold some of the tail, or no longer tells.
+std::optional<std::uint64_t> fork_in(const std::vector<Fork>& forks, const Split& split);
+// The loser was elected after all, so its tail is part of the history.
+bool is_included(const Split& split, const std::vector<Fork>& forks);
 
 }  // namespace azimuth::merge

@@ -163,10 +163,11 @@ bool Touches::take_framing(const std::string& name, const Words& words) {
     db_ = small_number(words[1]);
     return true;
   }
-  if (!in_transaction_ || !open_marker_.empty() || name != "set") return false;
+  if (!in_transaction_ || name != "set") return false;
   if (!words[1].starts_with(kMarkerPrefix)) return false;
   open_marker_ = words[1];
-  marker_stamp_ = std::max<Stamp>(leading_number(words.back()), 1);
+  read_number(words.back(), marker_stamp_);  // the key also serves to hold a HyperLogLog
+  raise_to(marker_stamp_, 1);
   return true;
 }
 
@@ -386,8 +387,7 @@ void Touches::swap_databases(int a, int b) {
   swapped_.insert({a, b});
 }
 
-// A promotion is followed by a SELECT, but a primary that was elected again just goes on. Until its
-// next SELECT, any word may be a key of any database.
+// While the database is not known, any word may be a key of any database.
 void Touches::replace_everywhere(const Words& words) {
   open_marker_.clear();
   stamp_ = kLatest;

@@ -16,15 +16,13 @@
 
 #include "health/merge/command.h"
 #include "health/merge/stream_entry.h"
+#include "health/merge/timeline.h"
 
 namespace azimuth::merge {
 
-// Orders the writes of different sides: the higher stamp is the later write. 0 means never.
-using Stamp = std::uint64_t;
-inline constexpr Stamp kLatest = UINT64_MAX;
-
-// Each transaction of a merge first sets the key kMarkerPrefix + its id to its stamp, and finally
-// deletes it. So a replication stream shows which writes were merged, though no key remains.
+// Each transaction of a merge sets the key kMarkerPrefix + its id to the stamp of the writes that
+// follow, and finally deletes it. So a stream shows which writes were merged, though no key
+// remains.
 inline constexpr std::string_view kMarkerPrefix = "azimuth:merge:";
 
 // The commands that a key has seen since it was last replaced. The numbers are stored in files.
@@ -101,6 +99,8 @@ class Touches {
 
   // The reference is valid until the next add(); for a winner, as long as this object.
   Touch& track(int db, std::string_view key);
+  // Before the first add().
+  void begin_in(int db) { db_ = db; }
   // Takes the next command of the stream, which ends at `offset`. `words` must not be empty.
   void add(const Words& words, std::uint64_t offset, Stamp stamp);
 

@@ -77,7 +77,7 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       seeds_(settings.cluster->seeds, membership_.address),
       copies_(lease.safe, [this](const std::string& node,
                                  const GroupMessage& message) { messenger_.send(node, message); }),
-      merges_(settings, membership_.saved, hooks_.pipe_to_primary) {
+      merges_(loop, settings, membership_, hooks_.pipe_to_primary) {
   topology_ = std::make_shared<const Topology>(topology_of(sight()));
 }
 
@@ -213,7 +213,7 @@ void Group::order(Instant now, const RedisOrder& wanted) {
     now_wanted.epoch = wanted.epoch;
   }
   now_wanted = merges_.on_round(now_wanted, {now, redis_.control(), leadership_.view(),
-                                             leadership_.state().forks, *topology_});
+                                             leadership_.state().forks, *topology_, gossip_});
   topology_stale_ |= merges_.merged_tail() != topology_->merged;
   if (redis_.order(std::move(now_wanted))) topology_stale_ = true;
   route_tunnel();

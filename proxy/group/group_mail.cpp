@@ -25,6 +25,7 @@ void Group::start_redis(const TlsContexts& tls) {
 // reported for a quorum, the tap's own `replid` must match too, because the pilot's facts may still
 // describe a previous Redis process.
 void Group::on_applied(std::string_view replid, std::uint64_t offset) {
+  merges_.on_written(offset);
   if (published_.leading) return copies_.on_written(offset);
   if (!is_readable(redis_.control().pilot().facts(), published_)) return;
   const Position applied{published_.epoch, offset};

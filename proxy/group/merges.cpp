@@ -10,6 +10,7 @@
 #include <system_error>
 #include <utility>
 
+#include "conf/split_epoch.h"
 #include "proxy/base/log.h"
 #include "proxy/group/blocking_socket.h"
 #include "proxy/merge/tail_file.h"
@@ -24,10 +25,15 @@ constexpr Duration kSaveWithinIfNeeded = seconds(5);
 constexpr Duration kMergeWithin = seconds(10);
 constexpr Duration kMergeWithinIfNeeded = seconds(1);
 
+// Members look apart for a moment at each start and switchover, which needs no larger backlog.
+constexpr Duration kStretchAfter = seconds(1);
+
 constexpr Duration kMergePoll = milliseconds(20);
 // The n-th attempt in a row waits n steps, so the last one comes after about five minutes.
 constexpr Duration kMergeRetryStep = milliseconds(250);
 constexpr int kMergeAttemptsMax = 50;
+
+constexpr const char* kReignName = "merge.reign";
 
 bool is_quorum_only(const Settings& settings) {
   const auto has = [&](Durability durability) {
@@ -48,6 +54,18 @@ bool is_needed(const Merges::Sight& sight) {
   return std::cmp_less(replicas + 1, sight.view.quorum_copies);
 }
 
+// Whether a voter with a Redis is not following this node's primary, and so may have another.
+bool is_apart(const Merges::Sight& sight) {
+  const std::vector<std::string>& voters = sight.view.electorate.voters;
+  return std::any_of(voters.begin(), voters.end(), [&](const std::string& id) {
+    if (id == sight.gossip.self().id) return false;
+    const NodeRecord* const node = sight.gossip.find(id);
+    if (node == nullptr) return true;
+    return node->member && (node->status != NodeStatus::kAlive || node->epoch != sight.view.epoch ||
+                            node->leader != sight.view.leader || node->replid != sight.view.replid);
+  });
+}
+
 merge::Server server_at(const char* name, const RedisSettings& login, const std::stop_token& stop,
                         const std::function<int(RedisSocket&)>& open) {
   return {[=] { return std::make_unique<BlockingSocket>(name, stop, open); }, login.username,
@@ -56,14 +74,21 @@ merge::Server server_at(const char* name, const RedisSettings& login, const std:
 
 }  // namespace
 
-Merges::Merges(const Settings& settings, const std::optional<GroupState>& saved, PipeToPrimary pipe)
+Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& membership,
+               PipeToPrimary pipe)
     : data_dir_(settings.node.data_dir),
+      directory_(*membership.file),
       quorum_only_(is_quorum_only(settings)),
+      sides_go_on_(settings.cluster && settings.cluster->partition == Partition::kMerge),
       pipe_(std::move(pipe)),
+      marks_(loop),
+      stored_(merge::reign_from(directory_.read(kReignName))),
+      custody_(membership.saved ? stored_ : merge::Reign{}),
       pending_(settings.redis && !merge::pending_tails(data_dir_).empty()) {
+  const std::optional<GroupState>& saved = membership.saved;
   if (saved && saved->leader == saved->node && !saved->forks.empty() &&
       saved->forks.back().epoch == saved->accepted) {
-    led_ = saved->forks.back();
+    custody_.on_lead(saved->forks);
   }
   if (pending_) progress_.update([](auto& report) { report.last.stage = merge::Stage::kWaiting; });
 }
@@ -73,12 +98,16 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   // tail.
   const bool has_begun = !sight.forks.empty() && sight.forks.back().epoch == wanted.epoch;
   const LocalRedis& redis = sight.redis.pilot().facts();
-  if (wanted.kind == OrderKind::kLead && has_begun) led_ = sight.forks.back();
-  if (redis.done == OrderKind::kFollow) led_ = {};
-
   collect(sight.now);
+  if (has_begun) keep_custody(wanted, sight);
+  if (sides_go_on_ && !closed_) prepare_for_merge(sight);
+  // After a full copy, the spool should soon reach the new backlog, in case this member is elected.
+  const bool followed = std::exchange(follows_, redis.done == OrderKind::kFollow);
+  if (follows_ && !followed) retry_at_ = sight.now;
   const bool holding =
       wanted.kind == OrderKind::kFollow && has_begun && !may_follow(wanted.epoch, sight);
+  // With `pause` the node's state tells enough until then, so a failover need not wait for this.
+  if (sides_go_on_ || (holding && rejoin_.found != kNever) || !stored_.forks.empty()) store_reign();
   if (thread_.valid() && (job_epoch_ != wanted.epoch || (job_ == Job::kSave && !holding))) {
     stop_.request_stop();
   }
@@ -89,13 +118,43 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
 }
 
 Instant Merges::next_wakeup(Instant now) const {
-  return thread_.valid() ? now + kMergePoll : kNever;
+  return thread_.valid() ? now + kMergePoll : marks_.next_wakeup(now);
 }
 
 void Merges::close() {
   closed_ = true;
+  marks_.close();
   stop_.request_stop();
   thread_ = {};
+}
+
+// --- before a merge ------------------------------------------------------------------------------
+
+void Merges::keep_custody(const RedisOrder& wanted, const Sight& sight) {
+  if (sight.view.epoch == wanted.epoch) {
+    custody_.observe(sight.forks, sight.view.leader, [&](const std::string& id) {
+      const NodeRecord& self = sight.gossip.self();
+      const NodeRecord* const node = id == self.id ? &self : sight.gossip.find(id);
+      return node == nullptr ? std::string_view() : std::string_view(node->replid);
+    });
+  }
+  if (sight.redis.pilot().facts().done == OrderKind::kFollow) custody_.on_follow();
+  if (wanted.kind == OrderKind::kLead) custody_.on_lead(sight.forks);
+}
+
+void Merges::store_reign() {
+  if (stored_ == custody_.reign()) return;
+  stored_ = custody_.reign();
+  const Outcome saved = directory_.replace(kReignName, to_text(stored_));
+  if (!saved.ok()) log_warning("merge_state_not_saved", {{"reason", saved.error().message}});
+}
+
+// Replicas keep their backlogs, too, since any of them may lead when the split ends.
+void Merges::prepare_for_merge(const Sight& sight) {
+  const bool apart = is_split_epoch(sight.view.epoch) || is_apart(sight);
+  apart_since_ = apart ? earlier_of(apart_since_, sight.now) : kNever;
+  sight.redis.stretch_backlog(apart && sight.now - apart_since_ >= kStretchAfter);
+  marks_.on_round(sight.now, apart, sight.view, sight.redis);
 }
 
 // --- when Redis may follow -----------------------------------------------------------------------
@@ -116,20 +175,22 @@ bool Merges::may_follow(std::uint64_t epoch, const Sight& sight) {
 // Starts to save the tail if there is one.
 bool Merges::has_nothing_to_save(const Sight& sight) {
   const LocalRedis& redis = sight.redis.pilot().facts();
-  const bool may_have_led = led_.epoch != 0 || epoch_of(sight.forks, redis.replid) != 0;
+  const merge::Reign& reign = custody_.reign();
+  const bool may_have_led = !reign.forks.empty() || epoch_of(sight.forks, redis.replid) != 0;
   if (!redis.run_id.empty() && (!redis.master || !may_have_led)) return true;
   // Only an offset that was measured behind the fence shows where the tail ends.
   const bool fenced = redis.done == OrderKind::kFence && redis.done_epoch == rejoin_.epoch;
   if (!fenced || !redis.alive || redis.loading) return false;
 
-  const std::optional<merge::Split> split = merge::find_split(sight.forks, redis, led_);
+  const std::optional<merge::Split> split = merge::find_split(sight.forks, redis, reign);
   if (!split) {
     if (!redis.empty &&
         !position_of(sight.forks, redis.replid, redis.offset, redis.replid2, redis.second_offset)) {
-      log_warning("merge_impossible", {{"epoch", led_.epoch},
-                                       {"reason",
-                                        "the data of this former primary has no place in the "
-                                        "group's history, and will be overwritten"}});
+      log_warning("merge_impossible",
+                  {{"epoch", reign.forks.empty() ? 0 : reign.forks.back().epoch},
+                   {"reason",
+                    "the data of this former primary has no place in the "
+                    "group's history, and will be overwritten"}});
     }
     return true;
   }
@@ -155,6 +216,7 @@ bool Merges::has_waited_for_merge(const Sight& sight) const {
 
 void Merges::start_saving(const merge::Split& split, const Sight& sight) {
   stop_ = {};
+  job_end_ = split.end;
   merge::FormerPrimary loser{
       server_at("the local Redis", sight.redis.settings(), stop_.get_token(), sight.redis.opener()),
       sight.redis.pilot().facts().run_id, split, quorum_only_};
@@ -165,6 +227,7 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
 void Merges::start_applying(const Sight& sight) {
   const std::uint64_t epoch = sight.forks.back().epoch;
   if (sight.topology.vacant() || sight.topology.epoch != epoch) return;
+  if (is_split_epoch(epoch)) return;  // that side may lose in turn
   const Member& leader = sight.topology.members[static_cast<std::size_t>(sight.topology.primary)];
   const Result<Endpoint> endpoint = parse_endpoint(leader.peer);
   const auto address = endpoint.ok() ? numeric_address(*endpoint) : std::nullopt;
@@ -216,6 +279,7 @@ void Merges::collect(Instant now) {
   pending_ = !merge::pending_tails(data_dir_).empty();
   if (outcome.ok()) {
     failures_ = 0;
+    if (job_ == Job::kSave) custody_.on_saved(job_end_);
     if (job_ == Job::kSave && job_epoch_ == rejoin_.epoch) rejoin_.saved = now;
     return;
   }

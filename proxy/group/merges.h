@@ -19,8 +19,12 @@
 
 #include "conf/result.h"
 #include "conf/settings.h"
+#include "health/gossip.h"
 #include "health/leadership.h"
+#include "health/merge/custody.h"
+#include "proxy/group/membership.h"
 #include "proxy/group/redis_control.h"
+#include "proxy/group/time_marks.h"
 #include "proxy/merge/apply.h"
 #include "proxy/merge/progress.h"
 #include "proxy/merge/save.h"
@@ -37,17 +41,21 @@ class Merges {
   // What the group knows at one moment.
   struct Sight {
     Instant now;
-    const RedisControl& redis;
+    RedisControl& redis;
     const GroupView& view;
     const std::vector<Fork>& forks;
     const Topology& topology;
+    const Gossip& gossip;
   };
 
-  // `saved`: the node's state from before it started.
-  Merges(const Settings& settings, const std::optional<GroupState>& saved, PipeToPrimary pipe);
+  // `membership` must outlive this object.
+  Merges(uv_loop_t* loop, const Settings& settings, const Membership& membership,
+         PipeToPrimary pipe);
 
   // Call in every round. Returns the order that Redis is to get in place of `wanted`.
   RedisOrder on_round(const RedisOrder& wanted, const Sight& sight);
+  // The tap has seen the local Redis reach `offset`.
+  void on_written(std::uint64_t offset) { marks_.on_written(offset); }
   Instant next_wakeup(Instant now) const;
   merge::MergeReport report() const { return progress_.get(); }
   const MergedTail& merged_tail() const { return merged_tail_; }
@@ -62,6 +70,9 @@ class Merges {
   };
   enum class Job : std::uint8_t { kSave, kApply };
 
+  void keep_custody(const RedisOrder& wanted, const Sight& sight);
+  void store_reign();
+  void prepare_for_merge(const Sight& sight);
   bool may_follow(std::uint64_t epoch, const Sight& sight);
   bool has_nothing_to_save(const Sight& sight);
   bool has_waited_for_merge(const Sight& sight) const;
@@ -73,17 +84,24 @@ class Merges {
   bool may_start(Instant now) const { return !closed_ && !thread_.valid() && now >= retry_at_; }
 
   const std::filesystem::path data_dir_;
+  const StateFile& directory_;
   const bool quorum_only_;
+  const bool sides_go_on_;  // partition = "merge"
   const PipeToPrimary pipe_;
+  TimeMarks marks_;
+  Instant apart_since_ = kNever;
   merge::Progress progress_;
   MergedTail merged_tail_;
-  Fork led_;  // the epoch that this node led last, until its Redis follows another
+  merge::Reign stored_;  // as it is on disk
+  merge::Custody custody_;
   Rejoin rejoin_;
   bool pending_ = false;  // there are tail files
+  bool follows_ = false;
   bool closed_ = false;
 
   Job job_ = Job::kSave;
   std::uint64_t job_epoch_ = 0;
+  std::uint64_t job_end_ = 0;  // of the tail that is being saved
   int failures_ = 0;  // in a row
   std::string last_error_;
   Instant retry_at_{};

@@ -63,6 +63,7 @@ class RedisControl {
     pilot_.set_silence(most);
   }
   void set_backlog(const BacklogRules& rules) { pilot_.set_backlog(rules); }
+  void stretch_backlog(bool wanted) { pilot_.stretch_backlog(wanted); }
   void set_aof_mark(const std::optional<AofMark>& saved) { pilot_.set_aof_mark(saved); }
   // Before start().
   void set_tls(const TlsContexts& tls);

@@ -1,5 +1,6 @@
 #include "proxy/merge/apply.h"
 
+#include <cstdlib>
 #include <optional>
 #include <string>
 #include <utility>
@@ -7,6 +8,7 @@
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/merge/save.h"
+#include "proxy/merge/spool.h"
 #include "proxy/merge/tail_file.h"
 #include "proxy/merge/winner.h"
 
@@ -18,6 +20,11 @@ constexpr std::size_t kBatchKeysMax = 200;
 constexpr std::size_t kBatchBytesMax = 512 * kKiB;
 constexpr std::size_t kBytesPerWrite = 256;  // stands for its time in Redis
 constexpr int kConfirmSecondsMax = 300;
+constexpr std::int64_t kClocksAgreeMs = 100;
+
+std::filesystem::path spool_path(std::filesystem::path tail) {
+  return tail.replace_extension(".spool");
+}
 
 std::size_t weight_of(const Change& change) {
   std::size_t bytes = change.key.size();
@@ -32,6 +39,7 @@ class Applier {
   // Reads the file once to its end, so that nothing of a damaged one is merged.
   Applier(const std::filesystem::path& file, const Primary& primary, Progress& progress)
       : data_dir_(file.parent_path()),
+        spool_path_(spool_path(file)),
         primary_(primary),
         progress_(progress),
         reader_(file),
@@ -82,23 +90,63 @@ class Applier {
 
  private:
   void merge_all() {
-    const Standing standing = standing_of(split_, primary_.forks);
-    if (standing == Standing::kUnknown) {
-      throw LastingFailure("the group's history no longer leads through the fork");
-    }
-    if (standing == Standing::kIncluded) {
+    if (is_included(split_, primary_.forks)) {
       count(Verdict::kUnchanged) = std::exchange(status_.keys_left, 0);
       return;
     }
-    Winner winner(primary_.server, primary_.forks.back().replid, split_, touches_, losers_);
-    while (next_batch()) winner.merge(batch_);
+    const std::optional<std::uint64_t> fork = fork_in(primary_.forks, split_);
+    if (!fork) throw LastingFailure("the group's history no longer leads through the fork");
+    Spool spool(spool_path_, primary_.forks, *fork);
+    Winner winner(primary_.server, primary_.forks.back().replid, split_, spool, touches_, losers_);
+    if (spool.notes().finished == 0) {
+      merge_keys(winner, *fork == split_.begin);
+      SpoolNotes notes = spool.notes();
+      notes.finished = winner.offset();
+      notes.counts = status_.counts;
+      spool.set_notes(notes);
+    } else {
+      status_.counts = spool.notes().counts;
+      status_.keys_left = 0;
+      next_.reset();
+      whole_ = false;
+    }
+    confirm(winner);
+  }
+
+  // Pops are carried over by position, which takes a tail that begins `at_fork`.
+  void merge_keys(Winner& winner, bool at_fork) {
+    const bool timed = reader_.header().timed;
+    const bool by_time = winner.read_history(timed);
+    if (timed && !by_time && winner.has_tail()) {
+      log_warning("merge_untimed", {{"merge", status_.id},
+                                    {"reason", "the primary's writes have no time marks"},
+                                    {"believed", "primary"}});
+    }
+    const std::int64_t shift_ms = by_time ? clock_shift(winner.clock()) : 0;
+    while (next_batch()) {
+      for (Item& item : batch_) {
+        item.change.shift(shift_ms);
+        if (!at_fork) item.change.did.left.taken = item.change.did.right.taken = 0;
+      }
+      winner.merge(batch_);
+    }
+    winner.catch_up();
     losers_.sync();
     if (!winner.has_tail() && count(Verdict::kSetAside) != 0) {
       throw LastingFailure(
           "the primary's backlog no longer reaches the fork; raise cluster.backlog_outage_ms and "
           "backlog_bytes_max to merge after longer splits");
     }
-    confirm(winner);
+  }
+
+  std::int64_t clock_shift(ClockSight::Ahead primary) const {
+    if (std::abs(primary.by.ms) - primary.give_or_take.ms <= kClocksAgreeMs) return 0;
+    log_warning("merge_clocks_differ",
+                {{"merge", status_.id},
+                 {"ahead_ms", -primary.by.ms},
+                 {"believed", "primary"},
+                 {"effect", "this side's times are corrected by that much"}});
+    return primary.by.ms;
   }
 
   // Counts the batch that is done and reads the next one. Returns false at the end.
@@ -157,7 +205,7 @@ class Applier {
   }
 
   const Instant began_ = clock_now();
-  const std::filesystem::path data_dir_;
+  const std::filesystem::path data_dir_, spool_path_;
   const Primary& primary_;
   Progress& progress_;
   TailReader reader_;
@@ -179,10 +227,12 @@ void apply_tail(const std::filesystem::path& file, const Primary& primary, bool 
     Applier applier(file, primary, progress);
     const std::string failure = applier.run(last_attempt);
     std::filesystem::remove(file);
+    std::filesystem::remove(spool_path(file));
     applier.report(failure);
   } catch (const DamagedFile& damage) {
     const std::string kept = file.string() + ".damaged";
     std::filesystem::rename(file, kept);
+    std::filesystem::remove(spool_path(file));
     report_failure(progress, file.stem(), damage.what(), kept);
   }
 }

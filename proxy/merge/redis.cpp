@@ -26,6 +26,11 @@ Reply reply_of(const redisReply& from) {
 
 }  // namespace
 
+Command login(const std::string& username, const std::string& password) {
+  if (password.empty()) return {};
+  return username.empty() ? Command{"AUTH", password} : Command{"AUTH", username, password};
+}
+
 void check_size(std::size_t bytes) {
   if (bytes <= kMessageBytesMax) return;
   throw LastingFailure("the values to be read at once exceed " +
@@ -40,7 +45,7 @@ const Reply& expect(const Reply& reply, std::string_view command) {
   const std::string refuses = "Redis refuses " + std::string(command);
   if (error.starts_with("NOPERM")) {  // its text may name a key
     throw LastingFailure(refuses + ": to merge, azimuth's login needs the rights " +
-                         "~* +@read +@write +@transaction +select +eval +wait");
+                         std::string(kMergeRights));
   }
   if (error.starts_with("ERR")) throw LastingFailure(refuses + ": " + error);
   throw Failure(refuses + ": " + error);
@@ -59,13 +64,22 @@ bool Info::backlog_reaches(std::uint64_t offset) const {
          offset <= number("master_repl_offset");
 }
 
+std::map<int, std::uint64_t> Info::keyspace() const {
+  std::map<int, std::uint64_t> sizes;
+  for (const auto& [name, value] : fields) {
+    int db = 0;
+    if (name.starts_with("db") && read_number(name.substr(2), db)) {
+      sizes[db] = leading_number(value.substr(value.find('=') + 1));
+    }
+  }
+  return sizes;
+}
+
 // --- commands ------------------------------------------------------------------------------------
 
 Redis::Redis(const Server& server)
     : channel_(server.connect()), reader_(redisReaderCreate(), redisReaderFree) {
-  if (server.password.empty()) return;
-  ask(server.username.empty() ? Command{"AUTH", server.password}
-                              : Command{"AUTH", server.username, server.password});
+  if (const Command auth = login(server.username, server.password); !auth.empty()) ask(auth);
 }
 
 Reply Redis::read() {
@@ -143,8 +157,7 @@ void Feed::receive() {
   buffer_ += channel_->receive();
 }
 
-void Feed::read_commands(std::uint64_t end,
-                         const std::function<void(const Words&, std::uint64_t)>& take) {
+void Feed::read_commands(std::uint64_t end, const TakeCommand& take) {
   channel_->send(encode({"REPLCONF", "ACK", "0"}));  // or Redis hangs up after repl-timeout
   Words words;
   while (offset_ < end) {
@@ -156,6 +169,7 @@ void Feed::read_commands(std::uint64_t end,
       receive();
       continue;
     }
+    command_ = std::string_view(buffer_).substr(used_, size);
     used_ += size;
     offset_ += size;
     take(words, offset_);

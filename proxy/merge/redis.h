@@ -24,6 +24,9 @@ inline constexpr std::size_t kValueBytesMax = 64 * kMiB;
 // The most that the summary of one side's tail may take in azimuth's.
 inline constexpr std::size_t kTouchesBytesMax = 256 * kMiB;
 
+inline constexpr std::string_view kMergeRights =
+    "~* +@read +@write +@transaction +select +eval +wait +time";
+
 // Another attempt may succeed.
 struct Failure : std::runtime_error {
   using std::runtime_error::runtime_error;
@@ -48,6 +51,8 @@ struct Server {
   std::string username, password;
 };
 
+// The AUTH command; empty without a password.
+Command login(const std::string& username, const std::string& password);
 // Throws if so many bytes of replies or commands are too many to hold at once.
 void check_size(std::size_t bytes);
 // Throws if `reply` is an error. `command` is its name.
@@ -61,6 +66,8 @@ struct Info {
   std::uint64_t number(std::string_view name) const;
   // Whether the backlog holds everything behind `offset`.
   bool backlog_reaches(std::uint64_t offset) const;
+  // The number of keys in each database that has any.
+  std::map<int, std::uint64_t> keyspace() const;
 };
 
 class Redis {
@@ -97,15 +104,19 @@ class Redis {
   std::map<std::string, bool> commands_;
 };
 
+// Takes a command of a stream, and the offset of its end.
+using TakeCommand = std::function<void(const Words&, std::uint64_t)>;
+
 // A server's replication stream. It acknowledges only offset 0, so it never counts as a copy (I3).
 class Feed {
  public:
   // Begins behind `offset` of the lineage `replid`, which the backlog must reach.
   Feed(const Server& server, const std::string& replid, std::uint64_t offset);
 
-  // Calls `take` with each command and the offset of its end, until `end` is reached.
-  void read_commands(std::uint64_t end,
-                     const std::function<void(const Words&, std::uint64_t)>& take);
+  // Calls `take` with each command until `end` is reached.
+  void read_commands(std::uint64_t end, const TakeCommand& take);
+  // Within `take`: the bytes of its command.
+  std::string_view command() const { return command_; }
   std::string read_bytes(std::size_t count);
 
  private:
@@ -113,6 +124,7 @@ class Feed {
 
   std::unique_ptr<Channel> channel_;
   std::string buffer_;
+  std::string_view command_;
   std::size_t used_ = 0;
   std::uint64_t offset_;  // of the last byte used
 };

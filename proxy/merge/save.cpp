@@ -4,6 +4,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <set>
 #include <utility>
 #include <vector>
@@ -13,6 +14,7 @@
 #include "health/numbers.h"
 #include "proxy/base/log.h"
 #include "proxy/merge/losers.h"
+#include "proxy/merge/survey.h"
 #include "proxy/merge/tail_file.h"
 
 namespace azimuth::merge {
@@ -22,18 +24,6 @@ constexpr std::size_t kKeysPerRead = 200;
 // Without a tail the whole data set is compared, while the member waits to rejoin.
 constexpr std::uint64_t kComparedKeysMax = 250'000;
 constexpr std::uint64_t kComparedBytesMax = 256 * kMiB;
-
-// The number of keys in each database that has any.
-std::map<int, std::uint64_t> keyspace_of(const Info& info) {
-  std::map<int, std::uint64_t> sizes;
-  for (const auto& [name, value] : info.fields) {
-    int db = 0;
-    if (name.starts_with("db") && read_number(name.substr(2), db)) {
-      sizes[db] = leading_number(value.substr(value.find('=') + 1));
-    }
-  }
-  return sizes;
-}
 
 class Saver {
  public:
@@ -47,6 +37,7 @@ class Saver {
         has_tail_(split_.evidence == Evidence::kProcess && info_.backlog_reaches(split_.begin)),
         losers_(data_dir, split_.id()) {
     if (has_tail_) split_.end = info_.number("master_repl_offset");
+    if (split_.evidence == Evidence::kLog && !syncs_its_log()) split_.evidence = Evidence::kNone;
   }
 
   void run() {
@@ -69,65 +60,47 @@ class Saver {
     return info;
   }
 
-  // --- which keys --------------------------------------------------------------------------------
-
-  // A tail begins in whichever database was selected at the fork.
-  Touches read_tail() {
-    if (Touches touches = summarize(); !touches.databases().contains(Touches::kUnknownDb)) {
-      return touches;
-    } else if (!find_select()) {
-      pops_are_sure_ = false;
-      first_db_ = database_holding(touches.databases().at(Touches::kUnknownDb));
-    }
-    return summarize();
+  // Otherwise a power cut may have taken more from the file than its mark allows for.
+  bool syncs_its_log() {
+    const Reply setting = redis_.ask({"CONFIG", "GET", "appendfsync"});
+    return setting.elements.size() == 2 && setting.elements[1].text != "no";
   }
 
-  Touches summarize() {
+  // --- which keys --------------------------------------------------------------------------------
+
+  Touches read_tail() {
+    const Survey survey = survey_of(split_.begin, split_.end);
+    timed_ = !survey.timeline().empty();
+    std::optional<int> db = survey.find_database(loser_.server, split_.begin);
+    pops_are_sure_ = db.has_value();
+    if (!db) db = survey.guess_database(loser_.server);
+    if (!db) throw LastingFailure("the tail does not say which database it is of");
+    first_db_ = *db;
+    const bool inherits = split_.fork < split_.begin && split_.replid != split_.shared_replid;
+    if (timed_ && inherits && info_.backlog_reaches(split_.fork)) keep_inherited();
+
     Touches touches = Touches::of_loser(first_db_);
-    each_command([&](const Words& words, std::uint64_t offset) {
-      touches.add(words, offset, split_.epoch);
+    const Stamp untimed = std::min(split_.epoch, kBeforeMarks - 1);
+    each_command(split_.begin, split_.end, [&](const Words& words, std::uint64_t offset) {
+      touches.add(words, offset, survey.timeline().at(offset, untimed));
       if (touches.bytes() > kTouchesBytesMax) throw LastingFailure("the tail has too many writes");
     });
     return touches;
   }
 
-  void each_command(const std::function<void(const Words&, std::uint64_t)>& take) {
-    Feed(loser_.server, split_.replid, split_.begin).read_commands(split_.end, take);
+  Survey survey_of(std::uint64_t begin, std::uint64_t end) {
+    Survey survey;
+    each_command(begin, end, [&](const Words& words, std::uint64_t) { survey.add(words); });
+    return survey;
   }
 
-  // Looks for the last SELECT in the backlog before the tail.
-  bool find_select() {
-    constexpr std::uint64_t kMargin = 64 * kKiB;  // a full backlog moves on as keys expire
-    const bool full =
-        info_.number("repl_backlog_histlen") + kMargin >= info_.number("repl_backlog_size");
-    const std::uint64_t oldest =
-        info_.number("repl_backlog_first_byte_offset") - 1 + (full ? kMargin : 0);
-    const std::uint64_t held = split_.begin - std::min(oldest, split_.begin);
-    const std::uint64_t count = std::min<std::uint64_t>(held, 16 * kMiB);
-    Feed before(loser_.server, split_.replid, split_.begin - count);
-    first_db_ = last_selected(before.read_bytes(count)).value_or(Touches::kUnknownDb);
-    return first_db_ != Touches::kUnknownDb;
-  }
-
-  // For a database that has been selected for longer than the backlog reaches.
-  int database_holding(const Touches::Keys& keys) {
-    std::map<int, std::uint64_t> candidates = keyspace_of(info_);
-    if (candidates.size() > 1 && !keys.empty()) {
-      Command exists = {"EXISTS"};
-      for (const auto& [key, touch] : keys) exists.push_back(key);
-      std::erase_if(candidates, [&](const auto& candidate) {
-        redis_.ask({"SELECT", std::to_string(candidate.first)});
-        return redis_.ask(exists).number() == 0;
-      });
-    }
-    if (candidates.size() != 1)
-      throw LastingFailure("the tail does not say which database it is of");
-    return candidates.begin()->first;
+  void each_command(std::uint64_t begin, std::uint64_t end, const TakeCommand& take) {
+    Feed(loser_.server, split_.replid, begin).read_commands(end, take);
   }
 
   // Without a tail, any key may have been replaced, but must not beat any write that is known.
   Touches list_all_keys() {
-    const std::map<int, std::uint64_t> keyspace = keyspace_of(info_);
+    const std::map<int, std::uint64_t> keyspace = info_.keyspace();
     std::uint64_t total = 0;
     for (const auto& [db, keys] : keyspace) total += keys;
     if (total > kComparedKeysMax || info_.number("used_memory_dataset") > kComparedBytesMax) {
@@ -159,7 +132,8 @@ class Saver {
     if (total == 0 && touches.skipped().empty()) return;
     announce(total);
     TailWriter file(
-        data_dir_, {split_, has_tail_ && split_.fork == split_.begin && touches.skipped().empty()});
+        data_dir_,
+        {split_, has_tail_ && split_.fork == split_.begin && touches.skipped().empty(), timed_});
     for (const auto& [db, keys] : touches.databases()) {
       redis_.ask({"SELECT", std::to_string(db)});
       for (auto next = keys.begin(); next != keys.end();) {
@@ -201,6 +175,7 @@ class Saver {
   std::vector<Change> begin_changes(const Touches& touches, int db,
                                     const std::vector<std::string>& names) {
     const bool evicts = info_.number("evicted_keys") != 0;
+    const bool expires = info_.number("expired_keys") != 0;
     std::vector<Change> changes;
     const std::vector<Redis::KeyFacts> found = redis_.look_up(names);
     if (has_tail_) note_expiries(touches);
@@ -210,6 +185,7 @@ class Saver {
           begin_change(db, key, touches.databases().at(db).at(key), kind_named(facts.type));
       change.expires_ms = facts.expires_ms;
       change.maybe_evicted = evicts;
+      change.maybe_expired = expires || expired_.contains(key);
       if (change.type == Kind::kNone && expired_.contains(key)) change.did.deleted = true;
       if (!pops_are_sure_) change.did.left.taken = change.did.right.taken = 0;
       change.maybe_same = !has_tail_;
@@ -261,7 +237,7 @@ class Saver {
       add_values(change, keys.at(change.key), replies);
       if (fields_expire && change.type == Kind::kHash) read_field_ttls(change);
       const bool expired_meanwhile = change.expires_ms != 0 && change.expires_ms <= unix_ms() + 1;
-      if (expired_meanwhile) change.did.deleted = true;
+      if (expired_meanwhile) change.did.deleted = change.maybe_expired = true;
       file.add(change);
     }
   }
@@ -286,19 +262,34 @@ class Saver {
 
   // --- if there are no values to be had ----------------------------------------------------------
 
-  void keep_commands(std::string_view why, const std::function<bool(const Words&)>& wanted) {
-    if (first_db_ == Touches::kUnknownDb) find_select();
-    int db = first_db_;
-    each_command([&](const Words& words, std::uint64_t offset) {
+  using Wanted = std::function<bool(const Words&)>;
+
+  void keep_commands(std::string_view why, const Wanted& wanted) {
+    each_command(split_.begin, split_.end, keeper(first_db_, why, wanted));
+    losers_.sync();
+  }
+
+  // An earlier primary of this side has to merge these, but it may never return.
+  void keep_inherited() {
+    const auto db = survey_of(split_.fork, split_.begin).find_database(loser_.server, split_.fork);
+    each_command(split_.fork, split_.begin,
+                 keeper(db.value_or(Touches::kUnknownDb), reason::kInherited,
+                        [](const Words&) { return true; }));
+    losers_.sync();
+  }
+
+  // Files the wanted commands of a stream that begins in database `db`.
+  TakeCommand keeper(int db, std::string_view why, const Wanted& wanted) {
+    return [this, db, why, wanted](const Words& words, std::uint64_t offset) mutable {
       if (equal_ignoring_case(words[0], "select")) read_number(words.back(), db);
       const Touches::Reach reach = Touches::reach_of(words[0]);
       if (reach == Touches::Reach::kNothing || !wanted(words)) return;
       const bool of_keys = reach == Touches::Reach::kKeys && words.size() > 1;
+      if (of_keys && words[1].starts_with(kMarkerPrefix)) return;
       losers_.add(db, std::string(of_keys ? words[1] : ""), offset,
                   {{Kind::kCommand, "", encode({words.begin(), words.end()})},
                    std::string(of_keys ? why : reason::kNotCarried)});
-    });
-    losers_.sync();
+    };
   }
 
   const FormerPrimary& loser_;
@@ -312,7 +303,8 @@ class Saver {
   LosersFile losers_;
   int first_db_ = Touches::kUnknownDb;
   // Pops are carried over by position, which takes the right list as it was at the fork.
-  bool pops_are_sure_ = split_.fork == split_.begin;
+  bool pops_are_sure_ = false;
+  bool timed_ = false;
   std::unique_ptr<Feed> behind_tail_;
   std::set<std::string, std::less<>> expired_;  // keys of the tail, since its end
   std::set<std::string, std::less<>> too_large_;

@@ -9,14 +9,14 @@
 namespace azimuth::merge {
 namespace {
 
-constexpr std::string_view kTailFormat = "azimuth tail 1";
+constexpr std::string_view kTailFormat = "azimuth tail 2";
 constexpr std::uint64_t kTailFileBytesMax = 512 * kMiB;
 constexpr std::size_t kChunkBytes = 128 * kKiB;
 
 void header_fields(auto& visit, auto& header) {
   auto& split = header.split;
   visit(split.epoch, split.replid, split.begin, split.end, split.shared_replid, split.fork,
-        split.evidence, header.complete);
+        split.evidence, split.shared_end, header.complete, header.timed);
 }
 
 const std::filesystem::path& removed(const std::filesystem::path& path) {

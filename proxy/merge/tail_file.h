@@ -27,6 +27,7 @@ namespace azimuth::merge {
 struct TailHeader {
   Split split;
   bool complete = true;  // the changes stand for every command of the tail
+  bool timed = false;    // its side was writable at the same time as another
 };
 
 struct DamagedFile : LastingFailure {

@@ -2,7 +2,11 @@
 
 #include <algorithm>
 #include <iterator>
+#include <optional>
 #include <utility>
+
+#include "proxy/base/clock.h"
+#include "proxy/merge/survey.h"
 
 namespace azimuth::merge {
 namespace {
@@ -10,6 +14,8 @@ namespace {
 constexpr int kWatchedAttempts = 3;  // for a key on its own, before it counts as busy
 constexpr int kGuardedAttempts = 30;
 constexpr int kReadRoundsMax = 4;
+constexpr int kClockQuestions = 5;
+constexpr std::uint64_t kSpoolGrowthMax = 512 * kMiB;  // beyond what the backlog held
 
 // ARGV holds commands, each behind the reply that it must give and its length. A reply is "-" for
 // nil or "+" and its text; a write has "". Returns 0 if a reply differs.
@@ -43,18 +49,45 @@ Command guarded(const Item& item) {
 
 }  // namespace
 
-Winner::Winner(const Server& server, const std::string& replid, const Split& split,
+Winner::Winner(const Server& server, const std::string& replid, const Split& split, Spool& spool,
                Touches& touches, LosersFile& losers)
-    : redis_(server),
+    : server_(server),
+      replid_(replid),
+      redis_(server),
       marker_(std::string(kMarkerPrefix) + split.id()),
-      stamp_(split.epoch),
+      spool_(spool),
       touches_(touches),
       losers_(losers) {
-  const Info info = redis_.info();
-  if (info.text("master_replid") != replid) throw Failure("the primary has changed");
-  if (!info.backlog_reaches(split.fork)) return;
-  feed_ = std::make_unique<Feed>(server, replid, split.fork);
+  if (redis_.info().text("master_replid") != replid) throw Failure("the primary has changed");
+}
+
+bool Winner::read_history(bool timed) {
+  SpoolNotes notes = spool_.notes();
+  if (notes.met == 0) notes.met = offset();
+  if (redis_.info().backlog_reaches(spool_.end())) {
+    feed_ = std::make_unique<Feed>(server_, replid_, spool_.end());
+    feed_->read_commands(notes.met,
+                         [&](const Words&, std::uint64_t) { spool_.append(feed_->command()); });
+    spool_.flush();
+  }
+  Survey survey;
+  spool_.replay([&](const Words& words, std::uint64_t) { survey.add(words); });
+  if (notes.first_db == Touches::kUnknownDb) {
+    std::optional<int> db = survey.find_database(server_, spool_.begin());
+    if (!db) db = survey.guess_database(server_);
+    notes.first_db = db.value_or(Touches::kUnknownDb);
+  }
+  spool_.set_notes(notes);
+
+  // The loser was fenced before they met, so what came after is later whatever the clocks say.
+  const Timeline& timeline = survey.timeline();
+  const std::uint64_t timed_until = timed ? std::min(notes.met, timeline.end()) : 0;
+  touches_.begin_in(notes.first_db);
+  spool_.replay([&](const Words& words, std::uint64_t end) {
+    note(words, end, end <= timed_until ? timeline.at(end, kBeforeMarks) : kLatest);
+  });
   catch_up();
+  return timed_until != 0;
 }
 
 std::uint64_t Winner::offset() {
@@ -63,15 +96,31 @@ std::uint64_t Winner::offset() {
   return static_cast<std::uint64_t>(role.elements.at(1).number());
 }
 
-// The lease puts all of the winner's own writes behind the tail, whatever the clocks say.
 void Winner::catch_up() {
   if (!feed_) return;
   feed_->read_commands(offset(), [&](const Words& words, std::uint64_t end) {
-    touches_.add(words, end, kLatest);
-    if (touches_.bytes() > kTouchesBytesMax) {
-      throw LastingFailure("the primary has written too many fields of the same keys");
-    }
+    if (end <= spool_.notes().met + kSpoolGrowthMax) spool_.append(feed_->command());
+    note(words, end, kLatest);
   });
+  spool_.flush();
+}
+
+void Winner::note(const Words& words, std::uint64_t end, Stamp stamp) {
+  touches_.add(words, end, stamp);
+  if (touches_.bytes() > kTouchesBytesMax) {
+    throw LastingFailure("the primary has written too many fields of the same keys");
+  }
+}
+
+ClockSight::Ahead Winner::clock() {
+  ClockSight sight;
+  for (int i = 0; i < kClockQuestions; ++i) {
+    const Instant asked = clock_now();
+    const std::vector<Reply> time = redis_.ask({"TIME"}).elements;
+    const Duration there{time.at(0).number() * 1000 + time.at(1).number() / 1000};
+    sight.on_answer(asked, clock_now(), there, Duration{unix_ms()});
+  }
+  return sight.ahead().value_or(ClockSight::Ahead{});
 }
 
 // WAIT goes by the connection's last write, and the merged ones may be an earlier attempt's.
@@ -164,9 +213,14 @@ bool Winner::plan(const Items& items) {
 bool Winner::commit(const Items& items) {
   std::vector<Command> commands;
   bool has_losses = false;
+  Stamp stamp = 0;
   for (Item* item : items) {
     Plan& plan = item->plan;
     if (!plan.guards.empty()) plan.commands = {guarded(*item)};
+    const Stamp own = std::max(item->change.did.written, item->change.did.ttl);
+    if (std::exchange(stamp, own) != own) {
+      plan.commands.insert(plan.commands.begin(), Command{"SET", marker_, std::to_string(own)});
+    }
     commands.insert(commands.end(), plan.commands.begin(), plan.commands.end());
     losers_.add(item->change, plan.losses);
     has_losses = has_losses || !plan.losses.empty();
@@ -178,7 +232,7 @@ bool Winner::commit(const Items& items) {
   auto next = replies.begin() + 1;
   for (Item* item : items) {
     const auto first = std::exchange(next, next + std::ssize(item->plan.commands));
-    if (!item->plan.guards.empty() && first->text == "0") return false;  // a busy key is alone
+    if (!item->plan.guards.empty() && next[-1].text == "0") return false;  // a busy key is alone
     if (std::any_of(first, next, [](const Reply& reply) { return reply.error; })) {
       losers_.add(item->change, losses_of(item->change, reason::kRefused));
       losers_.sync();
@@ -194,7 +248,7 @@ bool Winner::commit(const Items& items) {
 std::vector<Reply> Winner::transact(const std::vector<Command>& commands) {
   // If MULTI were refused, commands behind it in a pipeline would run on their own.
   redis_.ask({"MULTI"});
-  redis_.send({"SET", marker_, std::to_string(stamp_)});
+  redis_.send({"SET", marker_, ""});
   for (const Command& command : commands) redis_.send(command);
   redis_.send({"DEL", marker_});
   redis_.send({"EXEC"});

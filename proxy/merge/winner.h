@@ -18,10 +18,12 @@
 #include <string>
 #include <vector>
 
+#include "health/clock_sight.h"
 #include "health/merge/rules.h"
 #include "health/merge/split.h"
 #include "proxy/merge/losers.h"
 #include "proxy/merge/redis.h"
+#include "proxy/merge/spool.h"
 
 namespace azimuth::merge {
 
@@ -35,18 +37,25 @@ struct Item {
 
 class Winner {
  public:
-  // `replid`: the primary's lineage. `touches` must track the tail's keys; it and `losers` must
+  // `replid`: the primary's lineage. `touches` must track the tail's keys. All references must
   // outlive this object.
-  Winner(const Server& server, const std::string& replid, const Split& split, Touches& touches,
-         LosersFile& losers);
+  Winner(const Server& server, const std::string& replid, const Split& split, Spool& spool,
+         Touches& touches, LosersFile& losers);
 
-  // False if the backlog no longer reaches the fork. Then nobody knows what the winner has written,
-  // and all that differs goes to the file of losers.
+  // Reads what the winner has written since the fork; call it once, before merge(). Unless the tail
+  // is `timed`, all of that counts as later. Returns whether it goes by time instead.
+  bool read_history(bool timed);
+  // Reads what it has written since.
+  void catch_up();
+  // False if the backlog no longer reaches the end of the spool. Then nobody knows what the winner
+  // has written, and all that differs goes to the file of losers.
   bool has_tail() const { return feed_ != nullptr; }
   // All items must be of one database. If it throws, some of them may be done.
   void merge(std::span<Item> items);
   // The primary's replication offset.
   std::uint64_t offset();
+  // How far its clock is ahead of this machine's.
+  ClockSight::Ahead clock();
   // Waits for up to a second until so many replicas hold all that was merged.
   bool reaches(std::size_t replicas);
 
@@ -56,15 +65,17 @@ class Winner {
   void merge_alone(Item& item);
   bool attempt(std::span<Item> items);
   void read(const Items& items);
-  void catch_up();
+  void note(const Words& words, std::uint64_t end, Stamp stamp);
   bool plan(const Items& items);
   bool commit(const Items& items);
   std::vector<Reply> transact(const std::vector<Command>& commands);
 
+  const Server& server_;
+  const std::string& replid_;
   Redis redis_;
   std::unique_ptr<Feed> feed_;
   const std::string marker_;
-  const Stamp stamp_;
+  Spool& spool_;
   Touches& touches_;
   LosersFile& losers_;
 };

@@ -16,7 +16,7 @@ from cluster import Cluster
 from harness import held, needs, only_azimuth, wait_until
 
 BASIC_RIGHTS = "-@all +info +role +config +replicaof +psync +replconf +ping +command"
-MERGE_RIGHTS = "~* +@read +@write +@transaction +select +eval +wait"
+MERGE_RIGHTS = "~* +@read +@write +@transaction +select +eval +wait +time"
 
 
 def options(parser):

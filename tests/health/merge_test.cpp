@@ -1,7 +1,9 @@
 // What real servers seldom show: odd lineages, streams without a SELECT, and races (I5, I10).
 #include <catch2/catch.hpp>
 #include <initializer_list>
+#include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "health/merge/rules.h"
@@ -47,13 +49,14 @@ LocalRedis master(const char* replid, std::uint64_t offset, const char* replid2 
 TEST_CASE("merge: only a former primary past the fork has a split") {
   const std::vector<Fork> forks = {{1, "a", 0}, {3, "c", 100}};
   const auto id_of = [&](const LocalRedis& redis, const Fork& led) {
-    const auto split = find_split(forks, redis, led);
+    const Reign reign = led.epoch == 0 ? Reign{} : Reign{{forks[0], led}, led.epoch};
+    const auto split = find_split(forks, redis, reign);
     return split ? split->id() : "none";
   };
   CHECK(id_of(master("a", 101), {}) == "a-100");
   CHECK(id_of(master("a", 100), forks[0]) == "none");
   CHECK(id_of(master("c", 900), forks[0]) == "none");
-  CHECK(id_of(master("foreign", 900), forks[0]) == "none");
+  CHECK(id_of(master("foreign", 900), {}) == "none");
   CHECK(id_of(master("restarted", 900, "a", 151), forks[0]) == "a-100");
   CHECK(id_of(master("restarted", 900, "a", 101), forks[0]) == "none");
   CHECK(id_of(master("restarted", 900, "a", 151), {}) == "none");
@@ -61,12 +64,99 @@ TEST_CASE("merge: only a former primary past the fork has a split") {
   CHECK(id_of(master("b", 900, "a", 121), {2, "b", 120}) == "b-120");
 }
 
+TEST_CASE("merge: each write has one keeper") {
+  const std::vector<Fork> side = {{1, "a", 0}, {2, "b", 120}},
+                          winner = {{1, "a", 0}, {9, "c", 100}};
+  Custody custody({});
+  const auto begin_while_first_has = [&](std::string_view replid) {
+    custody.observe(side, "second",
+                    [&](const std::string& id) { return id == "first" ? replid : "b"; });
+    custody.on_lead(side);
+    const Reign stored = reign_from(to_text(custody.reign()));
+    return find_split(winner, master("b", 900), stored).value_or(Split{}).begin;
+  };
+  custody.observe({side[0]}, "first", [](const std::string&) { return "a"; });
+  CHECK(begin_while_first_has("a") == 120);
+  CHECK(begin_while_first_has("") == 120);
+  CHECK(begin_while_first_has("b") == 100);
+  custody.on_saved(500);
+  CHECK(begin_while_first_has("b") == 100);
+  custody.on_lead({{10, "b", 500}});
+  CHECK(find_split(winner, master("b", 900), custody.reign()).value_or(Split{}).begin == 500);
+  CHECK(reign_from(to_text(custody.reign()).substr(1)) == Reign{});
+}
+
 TEST_CASE("merge: a saved tail is merged only into a history that lacks all of it") {
   const Split split{1, "a", 100, 200, "a", 100};
-  CHECK(standing_of(split, {{1, "a", 0}, {2, "b", 100}, {3, "c", 500}}) == Standing::kApart);
-  CHECK(standing_of(split, {{1, "a", 0}, {3, "a", 200}}) == Standing::kIncluded);
-  CHECK(standing_of(split, {{1, "a", 0}, {3, "c", 150}}) == Standing::kUnknown);
-  CHECK(standing_of(split, {{1, "x", 0}}) == Standing::kUnknown);
+  CHECK(fork_in({{1, "a", 0}, {2, "b", 100}, {3, "c", 500}}, split) == 100);
+  CHECK(fork_in({{1, "a", 0}, {3, "c", 80}}, split) == 80);
+  CHECK(is_included(split, {{1, "a", 0}, {3, "a", 200}}));
+  for (const std::vector<Fork>& forks :
+       {std::vector<Fork>{{1, "a", 0}, {3, "c", 150}}, std::vector<Fork>{{1, "x", 0}}}) {
+    CHECK_FALSE(fork_in(forks, split));
+    CHECK_FALSE(is_included(split, forks));
+  }
+}
+
+TEST_CASE("merge: a restarted Redis is believed only if its file is known to be past the fork") {
+  const auto evidence = [](LocalRedis redis, const std::optional<AofMark>& mark) {
+    redis.aof_mark = mark;
+    return find_split({{1, "a", 0}, {3, "c", 100}}, redis, {{{1, "a", 0}}, 1})
+        .value_or(Split{})
+        .evidence;
+  };
+  CHECK(evidence(master("new", 0), AofMark{"a", 101}) == Evidence::kLog);
+  CHECK(evidence(master("new", 0), AofMark{"a", 100}) == Evidence::kNone);
+  CHECK(evidence(master("new", 0), AofMark{"older", 900}) == Evidence::kNone);
+  CHECK(evidence(master("new", 0), std::nullopt) == Evidence::kNone);
+  CHECK(evidence(master("new", 900, "foreign", 901), AofMark{"a", 101}) == Evidence::kNone);
+}
+
+void read_mark(Timeline& timeline, std::string_view requests) {
+  for (Words words; !requests.empty(); timeline.add(words)) {
+    requests.remove_prefix(parse_command(requests, words));
+  }
+}
+
+TEST_CASE("merge: marks give each write its time") {
+  MarkWriter writer(100);
+  Timeline timeline;
+  writer.on_written(150, 1000);
+  writer.on_written(170, 1000);
+  writer.on_written(200, 1007);
+  read_mark(timeline, writer.take(1020));
+  writer.on_written(900, 5000);
+  writer.on_written(950, 4000);  // the clock was set back
+  read_mark(timeline, writer.take(4001));
+  timeline.add({"SET", kClockKey, "2000 99999999999999999999"});
+  CHECK(timeline.at(100, 3) == 3);
+  CHECK(timeline.at(101, 3) == stamp_at(1000));
+  CHECK(timeline.at(170, 3) == stamp_at(1000));
+  CHECK(timeline.at(200, 3) == stamp_at(1007));
+  CHECK(timeline.at(201, 3) == stamp_at(5000));
+  CHECK(timeline.at(3000, 3) == stamp_at(5000));
+  CHECK(timeline.end() == 950);
+}
+
+TEST_CASE("merge: a mark does not call for another") {
+  MarkWriter writer(100);
+  CHECK(writer.has_news());
+  const std::uint64_t end = 100 + writer.take(1000).size();
+  writer.on_written(end, 1001);
+  CHECK_FALSE(writer.has_news());
+  writer.on_written(end + 1, 1002);
+  CHECK(writer.has_news());
+}
+
+TEST_CASE("merge: a later expiry on the loser leaves a key that the winner has renewed") {
+  const Touch renewed = touch_of(Touches::of_winner("id"),
+                                 {{"SELECT", "0"}, {"SET", "k", "v", "PXAT", "9000"}}, stamp_at(1));
+  Change change = begin_change(0, "k", touch_of(Touches::of_loser(0), {{"DEL", "k"}}, stamp_at(2)),
+                               Kind::kNone);
+  const Present present = present_as(Kind::kString);
+  CHECK(plan_merge(change, renewed, present, "m").commands == Commands{{"UNLINK", "k"}});
+  change.maybe_expired = true;
+  CHECK(plan_merge(change, renewed, present, "m").commands.empty());
 }
 
 TEST_CASE("merge: a SELECT inside a value is not taken for one") {

@@ -1,0 +1,68 @@
+#include "health/merge/custody.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "conf/limits.h"
+#include "health/merge/record.h"
+
+namespace azimuth::merge {
+
+std::string to_text(const Reign& reign) {
+  Command record;
+  RecordWriter write(record);
+  write(reign.since, reign.saved, reign.saved_before);
+  for (const Fork& fork : reign.forks) write(fork.epoch, fork.replid, fork.begin);
+  return encode(record);
+}
+
+Reign reign_from(std::string_view text) {
+  Words record;
+  if (parse_command(text, record) != text.size()) return {};
+  Reign reign;
+  RecordReader read(record);
+  read(reign.since, reign.saved, reign.saved_before);
+  while (!read.at_end()) {
+    Fork& fork = reign.forks.emplace_back();
+    read(fork.epoch, fork.replid, fork.begin);
+  }
+  return read.ok() ? reign : Reign{};
+}
+
+Custody::Custody(Reign saved) : reign_(std::move(saved)) {}
+
+void Custody::observe(const std::vector<Fork>& forks, const std::string& leader,
+                      const ReplidOf& replid_of) {
+  if (!leader.empty() && keepers_.try_emplace(forks.back().epoch, leader).second) {
+    std::erase_if(keepers_, [&](const auto& keeper) {
+      return std::none_of(forks.begin(), forks.end(),
+                          [&](const Fork& fork) { return fork.epoch == keeper.first; });
+    });
+  }
+  for (auto& [epoch, node] : keepers_) {
+    if (!node.empty() && epoch_of(forks, replid_of(node)) > epoch) node.clear();
+  }
+}
+
+void Custody::on_lead(const std::vector<Fork>& forks) {
+  if (reign_.forks.empty() || reign_.forks.back().replid != forks.back().replid) {
+    reign_ = {forks, forks.back().epoch};
+  } else if (reign_.forks.back() != forks.back()) {
+    // The same Redis leads again. The old rows stay, since the fork may lie among them.
+    reign_.saved_before = reign_.saved;
+    if (reign_.forks.size() >= 2 * kForksMax) reign_.forks.pop_back();
+    reign_.forks.push_back(forks.back());
+  }
+  for (auto fork = reign_.forks.rbegin(); fork != reign_.forks.rend(); ++fork) {
+    if (fork->epoch >= reign_.since) continue;
+    if (fork->replid != forks.back().replid && !has_passed_on(fork->epoch)) break;
+    reign_.since = fork->epoch;
+  }
+}
+
+bool Custody::has_passed_on(std::uint64_t epoch) const {
+  const auto found = keepers_.find(epoch);
+  return found != keepers_.end() && found->second.empty();
+}
+
+}  // namespace azimuth::merge

@@ -1,0 +1,56 @@
+// Which writes this node has to merge if its side of a split loses.
+//
+// Invariant: each write has one keeper, so none is merged twice (I6). That is the primary that took
+// it. Once that member has followed a successor, it can no longer read its tail, and the successor
+// is the keeper. Pure.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "health/group_state.h"
+
+namespace azimuth::merge {
+
+// What this node led last. It is empty once its Redis has followed another.
+struct Reign {
+  std::vector<Fork> forks;  // the history then, which the winner's replaces in the node's state
+  std::uint64_t since = 0;  // the first epoch whose writes it keeps
+  // Offsets up to which its tail has been saved: at all, and before it led again.
+  std::uint64_t saved = 0, saved_before = 0;
+
+  friend bool operator==(const Reign&, const Reign&) = default;
+};
+
+// For a file. Damaged text is an empty reign.
+std::string to_text(const Reign& reign);
+Reign reign_from(std::string_view text);
+
+class Custody {
+ public:
+  // The lineage that a node's Redis has now; empty if it is not known.
+  using ReplidOf = std::function<std::string_view(const std::string& node)>;
+
+  explicit Custody(Reign saved);
+
+  // `leader` leads the last epoch of `forks`, which must not be empty.
+  void observe(const std::vector<Fork>& forks, const std::string& leader,
+               const ReplidOf& replid_of);
+  // This node does.
+  void on_lead(const std::vector<Fork>& forks);
+  void on_follow() { reign_ = {}; }
+  void on_saved(std::uint64_t offset) { reign_.saved = offset; }
+  const Reign& reign() const { return reign_; }
+
+ private:
+  bool has_passed_on(std::uint64_t epoch) const;
+
+  Reign reign_;
+  std::map<std::uint64_t, std::string> keepers_;  // by epoch; empty: its successor's
+};
+
+}  // namespace azimuth::merge

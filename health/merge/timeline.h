@@ -1,0 +1,73 @@
+// When the commands of a replication stream were written. A stream has no times of its own, so
+// during a split each primary adds marks to it: "the bytes up to these offsets came at these
+// times". Marks reach the replicas like any write, and so survive a failover or a restart. Pure.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "health/merge/command.h"
+
+namespace azimuth::merge {
+
+// Orders the writes of different sides: the higher stamp is the later write. In ascending order: 0
+// for never, a loser's epoch for its writes without a time, kBeforeMarks, times, kLatest.
+using Stamp = std::uint64_t;
+// The winner's writes from before it noticed the split, when no other side was writable.
+inline constexpr Stamp kBeforeMarks = Stamp{1} << 62;
+inline constexpr Stamp kLatest = UINT64_MAX;
+constexpr Stamp stamp_at(std::uint64_t unix_ms) { return kBeforeMarks + unix_ms; }
+constexpr bool is_timed(Stamp stamp) { return stamp > kBeforeMarks; }
+
+// A mark is a transaction in database 0 that sets and deletes this key.
+inline constexpr std::string_view kClockKey = "azimuth:merge:clock";
+bool is_mark(const Words& words);
+
+// Makes the marks of one primary.
+class MarkWriter {
+ public:
+  // The first mark covers what is written behind `offset`.
+  explicit MarkWriter(std::uint64_t offset) : from_(offset) {}
+
+  // The stream has reached `offset`. If no marks are taken, old samples are dropped.
+  void on_written(std::uint64_t offset, std::uint64_t unix_ms);
+  // Whether the stream has grown by more than the last mark, or there has been none yet.
+  bool has_news() const { return end() >= news_at_; }
+  // The next mark, as requests in RESP.
+  std::string take(std::uint64_t unix_ms);
+
+ private:
+  struct Sample {
+    std::uint64_t offset, unix_ms;
+  };
+  std::uint64_t end() const { return samples_.empty() ? from_ : samples_.back().offset; }
+
+  std::uint64_t from_;
+  std::uint64_t news_at_ = 0;
+  std::vector<Sample> samples_;
+};
+
+// Reads them. A mark follows its writes, so a stream must be read to its end before it is asked.
+class Timeline {
+ public:
+  // Takes the next command of the stream, and ignores it unless it is a mark.
+  void add(const Words& words);
+  bool empty() const { return spans_.empty(); }
+  // The offset up to which the last mark tells the times; 0 if there is none.
+  std::uint64_t end() const { return empty() ? 0 : spans_.back().behind; }
+  // For the command that ends at `offset`. If no mark covers it, it gets the last time before it,
+  // or else `earliest`. Stamps never fall, even if a clock was set back.
+  Stamp at(std::uint64_t offset, Stamp earliest) const;
+
+ private:
+  struct Span {
+    std::uint64_t behind;  // it lasts from this offset to the next span
+    Stamp stamp;
+  };
+  std::deque<Span> spans_;
+};
+
+}  // namespace azimuth::merge

@@ -1,0 +1,122 @@
+#include "proxy/merge/spool.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <system_error>
+#include <utility>
+
+#include "health/merge/record.h"
+#include "health/merge/split.h"
+
+namespace azimuth::merge {
+namespace {
+
+constexpr std::size_t kSpoolHeaderBytes = 512;  // one sector, so it is overwritten whole
+constexpr std::size_t kSpoolChunkBytes = 256 * kKiB;
+
+void note_fields(auto& visit, auto& notes) {
+  visit(notes.first_db, notes.met, notes.finished);
+  for (auto& count : notes.counts) visit(count);
+}
+
+}  // namespace
+
+Spool::Spool(std::filesystem::path path, const std::vector<Fork>& forks, std::uint64_t fork)
+    : path_(std::move(path)),
+      file_(::open(path_.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600)),
+      begin_(fork),
+      end_(fork) {
+  if (file_.fd < 0) fail();
+  const std::uint64_t reach = read_header() ? reach_of(forks, replid_).value_or(0) : 0;
+  if (reach <= begin_) notes_ = {};
+  if (reach < notes_.met) notes_.met = 0;
+  if (reach < notes_.finished) notes_.finished = 0;
+  cut_at(std::clamp(reach, begin_, replay([](const Words&, std::uint64_t) {})));
+  replid_ = forks.back().replid;
+  set_notes(notes_);
+}
+
+bool Spool::read_header() {
+  const std::string header = read_at(0, kSpoolHeaderBytes);
+  Words record;
+  parse_command(header, record);
+  RecordReader reader(record);
+  std::uint64_t begin = 0;
+  reader(replid_, begin);
+  note_fields(reader, notes_);
+  return reader.ok() && begin == begin_;
+}
+
+void Spool::set_notes(const SpoolNotes& notes) {
+  notes_ = notes;
+  Command record;
+  RecordWriter writer(record);
+  writer(replid_, begin_);
+  note_fields(writer, notes_);
+  std::string header = encode(record);
+  header.resize(kSpoolHeaderBytes);
+  write_at(0, header);
+}
+
+// The cut must be durable before the header names another primary.
+void Spool::cut_at(std::uint64_t offset) {
+  end_ = offset;
+  const std::uint64_t size = kSpoolHeaderBytes + end_ - begin_;
+  if (std::filesystem::file_size(path_) <= size) return;
+  if (::ftruncate(file_.fd, static_cast<off_t>(size)) != 0 || ::fdatasync(file_.fd) != 0) fail();
+}
+
+void Spool::append(std::string_view command) {
+  unwritten_ += command;
+  end_ += command.size();
+  if (unwritten_.size() >= kSpoolChunkBytes) flush();
+}
+
+void Spool::flush() {
+  write_at(kSpoolHeaderBytes + end_ - begin_ - unwritten_.size(), unwritten_);
+  unwritten_.clear();
+}
+
+std::uint64_t Spool::replay(const TakeCommand& take) const {
+  std::uint64_t offset = begin_;
+  Words words;
+  for (std::size_t wanted = kSpoolChunkBytes;;) {
+    const std::string chunk = read_at(kSpoolHeaderBytes + offset - begin_, wanted);
+    std::string_view rest = chunk;
+    while (const std::size_t size = parse_command(rest, words)) {
+      if (size == kMalformed) return offset;
+      take(words, offset += size);
+      rest.remove_prefix(size);
+    }
+    if (chunk.size() < wanted) return offset;
+    check_size(rest.size());
+    wanted = std::max(kSpoolChunkBytes, 2 * rest.size());
+  }
+}
+
+std::string Spool::read_at(std::uint64_t place, std::size_t count) const {
+  std::string bytes(count, '\0');
+  const ssize_t size = ::pread(file_.fd, bytes.data(), count, static_cast<off_t>(place));
+  if (size < 0) fail();
+  bytes.resize(static_cast<std::size_t>(size));
+  return bytes;
+}
+
+void Spool::write_at(std::uint64_t place, std::string_view bytes) const {
+  while (!bytes.empty()) {
+    const ssize_t size = ::pwrite(file_.fd, bytes.data(), bytes.size(), static_cast<off_t>(place));
+    if (size <= 0) fail();
+    bytes.remove_prefix(static_cast<std::size_t>(size));
+    place += static_cast<std::uint64_t>(size);
+  }
+}
+
+void Spool::fail() const {
+  const std::string why = std::generic_category().message(errno);
+  throw Failure("cannot use " + path_.string() + ": " + why);
+}
+
+}  // namespace azimuth::merge

@@ -1,0 +1,62 @@
+// `data_dir/merge-ID.spool`: a copy of the winner's replication stream from the fork on. With it a
+// merge can go on at a primary whose backlog begins later.
+//
+// Invariant: it holds only whole commands of the present history. It is not synced: what a crash
+// has torn is cut off, and read again from the primary. Errors are thrown as a Failure.
+#pragma once
+
+#include <cstdint>
+#include <filesystem>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "health/group_state.h"
+#include "health/merge/touches.h"
+#include "proxy/merge/progress.h"
+#include "proxy/merge/redis.h"
+#include "proxy/net/owned_fd.h"
+
+namespace azimuth::merge {
+
+// What one attempt leaves for the next. An offset is 0 until it is known.
+struct SpoolNotes {
+  int first_db = Touches::kUnknownDb;
+  std::uint64_t met = 0;       // the winner's offset when the loser first reached it
+  std::uint64_t finished = 0;  // ... and when all keys were merged
+  KeyCounts counts{};          // once finished
+};
+
+class Spool {
+ public:
+  // Keeps as much of an earlier attempt's file as the history `forks` still holds behind `fork`.
+  Spool(std::filesystem::path path, const std::vector<Fork>& forks, std::uint64_t fork);
+
+  std::uint64_t begin() const { return begin_; }
+  std::uint64_t end() const { return end_; }
+  // Takes the bytes of the next command. They are in the file after flush().
+  void append(std::string_view command);
+  void flush();
+  // Calls `take` with each command in the file. Returns the offset of the last one's end.
+  std::uint64_t replay(const TakeCommand& take) const;
+
+  const SpoolNotes& notes() const { return notes_; }
+  void set_notes(const SpoolNotes& notes);
+
+ private:
+  bool read_header();
+  std::string read_at(std::uint64_t place, std::size_t count) const;
+  void write_at(std::uint64_t place, std::string_view bytes) const;
+  void cut_at(std::uint64_t offset);
+  [[noreturn]] void fail() const;
+
+  const std::filesystem::path path_;
+  const OwnedFd file_;
+  const std::uint64_t begin_;
+  std::uint64_t end_;
+  std::string replid_;  // of the primary that was read last
+  SpoolNotes notes_;
+  std::string unwritten_;
+};
+
+}  // namespace azimuth::merge

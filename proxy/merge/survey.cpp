@@ -1,0 +1,49 @@
+#include "proxy/merge/survey.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <map>
+
+#include "conf/letters.h"
+#include "health/merge/touches.h"
+
+namespace azimuth::merge {
+
+void Survey::add(const Words& words) {
+  constexpr std::size_t kKeysMax = 1000;
+  timeline_.add(words);
+  selected_ = selected_ || equal_ignoring_case(words[0], "select");
+  if (selected_ || Touches::reach_of(words[0]) == Touches::Reach::kNothing) return;
+  marked_ = marked_ || is_mark(words);
+  if (keys_.size() < kKeysMax) keys_.emplace(words.size() > 1 ? words[1] : "");
+}
+
+std::optional<int> Survey::find_database(const Server& server, std::uint64_t offset) const {
+  if (marked_) return 0;
+  if (keys_.empty()) return Touches::kUnknownDb;
+  constexpr std::uint64_t kMargin = 256 * kKiB;  // a full backlog moves on meanwhile
+  const Info info = Redis(server).info();
+  const bool full =
+      info.number("repl_backlog_histlen") + kMargin >= info.number("repl_backlog_size");
+  const std::uint64_t oldest =
+      info.number("repl_backlog_first_byte_offset") - 1 + (full ? kMargin : 0);
+  if (oldest >= offset) return std::nullopt;
+  const std::uint64_t count = std::min<std::uint64_t>(offset - oldest, 16 * kMiB);
+  return last_selected(Feed(server, info.text("master_replid"), offset - count).read_bytes(count));
+}
+
+std::optional<int> Survey::guess_database(const Server& server) const {
+  Redis redis(server);
+  std::map<int, std::uint64_t> candidates = redis.info().keyspace();
+  if (candidates.size() > 1) {
+    Command exists = {"EXISTS"};
+    exists.insert(exists.end(), keys_.begin(), keys_.end());
+    std::erase_if(candidates, [&](const auto& candidate) {
+      redis.ask({"SELECT", std::to_string(candidate.first)});
+      return redis.ask(exists).number() == 0;
+    });
+  }
+  return candidates.size() == 1 ? std::optional(candidates.begin()->first) : std::nullopt;
+}
+
+}  // namespace azimuth::merge
