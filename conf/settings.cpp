@@ -171,7 +171,10 @@ class Parser {
       }
     }
     if (settings_.node.id.empty()) settings_.node.id = node_id_for(host_name);
-    if (settings_.follow && !settings_.redis) settings_.redis.emplace();
+    if ((settings_.follow || settings_.shards) && !settings_.redis) settings_.redis.emplace();
+    if (settings_.shards && !origins_.given("cluster", 0, "hold_timeout_ms")) {
+      settings_.hold.timeout_ms = ShardSettings::kHoldTimeoutMs;
+    }
     if (settings_.peer && settings_.peer->advertise == Endpoint{}) {
       settings_.peer->advertise = settings_.peer->address;
     }
@@ -396,13 +399,17 @@ class Parser {
 
 }  // namespace
 
+bool has_own_redis(const Settings& settings) noexcept {
+  return settings.redis && !settings.follow && !settings.shards;
+}
+
 bool allows_sync(const Settings& settings, const ListenSettings& listener) noexcept {
-  return listener.allow_sync.value_or(settings.redis && !settings.cluster && !settings.follow);
+  return listener.allow_sync.value_or(has_own_redis(settings) && !settings.cluster);
 }
 
 SessionScope session_scope(const Settings& settings, const ListenSettings& listener) noexcept {
   if (listener.session_scope != SessionScope::kByRole) return listener.session_scope;
-  return settings.redis && !settings.follow ? SessionScope::kConnection : SessionScope::kNode;
+  return has_own_redis(settings) ? SessionScope::kConnection : SessionScope::kNode;
 }
 
 bool votes(const Settings& settings) noexcept {

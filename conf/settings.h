@@ -33,7 +33,7 @@ struct NodeSettings {
 };
 
 struct RedisSettings {
-  Endpoint address;  // empty with [follow]
+  Endpoint address;  // empty with [follow] or [shards]
   std::string username;
   std::string password;
   std::string password_file;  // read into `password` before the settings are used
@@ -69,6 +69,17 @@ struct FollowSettings {
   friend bool operator==(const FollowSettings&, const FollowSettings&) = default;
 };
 
+// A Redis Cluster. Settings::redis is then present too, as with FollowSettings.
+struct ShardSettings {
+  // The default of HoldSettings::timeout_ms. With the default cluster-node-timeout of 15 s, a
+  // failover takes up to about 25 s.
+  static constexpr std::uint32_t kHoldTimeoutMs = 30'000;
+
+  std::vector<FollowedNode> nodes;  // at least one; the others are found through these
+
+  friend bool operator==(const ShardSettings&, const ShardSettings&) = default;
+};
+
 // What the clients of a listener speak.
 enum class Protocol : std::uint8_t { kResp, kRest, kSentinel };
 inline constexpr std::array<std::string_view, 3> kProtocolNames = {"resp", "rest", "sentinel"};
@@ -85,6 +96,7 @@ struct ListenSettings {
   OnLoss on_loss = OnLoss::kDisconnect;
   SessionScope session_scope = SessionScope::kByRole;  // see session_scope()
   std::optional<bool> allow_sync;                      // see allows_sync()
+  bool cluster_mode = false;                           // it poses as a Redis Cluster of one node
   std::uint32_t unix_mode = 0660;
   std::optional<Endpoint> advertise;
   Protocol protocol = Protocol::kResp;
@@ -244,6 +256,7 @@ struct Settings {
   NodeSettings node;
   std::optional<RedisSettings> redis;  // none: a sidecar
   std::optional<FollowSettings> follow;  // never together with `cluster`
+  std::optional<ShardSettings> shards;   // never together with `cluster` or `follow`
   std::vector<ListenSettings> listen;
   std::optional<PeerSettings> peer;
   std::optional<AdminSettings> admin;
@@ -267,6 +280,8 @@ constexpr std::string_view to_string(LogLevel value) noexcept {
   return name_of(kLogLevelNames, value);
 }
 
+// Whether redis.address names one server, which this node stands in front of.
+bool has_own_redis(const Settings& settings) noexcept;
 // What an unset switch means: SYNC and PSYNC are served in front of a single Redis only, where no
 // cluster owns the replication; a member votes and a sidecar does not.
 bool allows_sync(const Settings& settings, const ListenSettings& listener) noexcept;

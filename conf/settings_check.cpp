@@ -25,6 +25,7 @@ class Checker {
     for (std::size_t i = 0; i < settings_.listen.size(); ++i) check_listener(i);
     check_redis();
     check_follow();
+    check_shards();
     check_peer();
     check_cluster();
     check_back_pressure();
@@ -66,7 +67,7 @@ class Checker {
 
   void check_required() {
     for (const SettingRow& row : setting_rows()) {
-      if (!row.required || (settings_.follow && row.section == "redis")) continue;
+      if (!row.required || (!has_own_redis(settings_) && row.section == "redis")) continue;
       const std::size_t count = find_section(row.section)->count(settings_);
       for (std::size_t index = 0; index < count; ++index) {
         if (origins_.given(row.section, index, row.key)) continue;
@@ -194,8 +195,10 @@ class Checker {
       say("redis", "address",
           "[follow] says where Redis is: write no address under [redis], or no [follow]");
     }
-    for (const FollowedNode& node : follow.nodes) check_not_own("nodes", node.address);
-    for (const Endpoint& sentinel : follow.sentinels) check_not_own("sentinels", sentinel);
+    for (const FollowedNode& node : follow.nodes) check_not_own("follow", "nodes", node.address);
+    for (const Endpoint& sentinel : follow.sentinels) {
+      check_not_own("follow", "sentinels", sentinel);
+    }
     for (const std::string_view key : {"sentinels", "name", "nodes"}) {
       if (unread_ || !origins_.sound("follow", 0, key)) return;
     }
@@ -210,10 +213,31 @@ class Checker {
     check_needs("follow", 0, "sentinel_password", "sentinels");
   }
 
-  void check_not_own(std::string_view key, const Endpoint& followed) {
+  void check_shards() {
+    if (!settings_.shards) return;
+    if (settings_.cluster || settings_.follow) {
+      const std::string other = settings_.cluster ? "cluster" : "follow";
+      say(later(origins_.of("shards", 0), origins_.of(other, 0)),
+          "[shards] is for a Redis Cluster, and [" + other +
+              "] for one primary and its replicas: write one of them");
+    } else if (settings_.redis->address != Endpoint{}) {
+      say("redis", "address",
+          "[shards] says where Redis is: write no address under [redis], or no [shards]");
+    }
+    for (const FollowedNode& node : settings_.shards->nodes) {
+      check_not_own("shards", "nodes", node.address);
+      if (node.address.kind != Endpoint::Kind::kUnix) continue;
+      say("shards", "nodes", "a Redis Cluster is reached by TCP: write host:port in nodes");
+    }
+    if (settings_.shards->nodes.empty() && !unread_ && origins_.sound("shards", 0, "nodes")) {
+      say("shards", "", "[shards] names no server: write nodes = [\"10.0.1.5:6379\"]");
+    }
+  }
+
+  void check_not_own(std::string_view section, std::string_view key, const Endpoint& followed) {
     for (const Listener& listener : listeners()) {
       if (!reaches(followed, *listener.address)) continue;
-      say("follow", key,
+      say(section, key,
           std::string(key) + " holds " + quoted_in_error(to_string(followed)) +
               ", where azimuth itself listens: write another address");
     }

@@ -94,6 +94,11 @@ constexpr SectionRow kSections[] = {
      "It takes the place of redis.address; the other keys of [redis] apply to every server. Not "
      "together with [cluster].",
      add<&Settings::follow>, count<&Settings::follow>},
+    {"shards", Kind::kOptional, false,
+     "A Redis or Valkey Cluster, which clients then see as one Redis. It takes the place of "
+     "redis.address; the other keys of [redis] apply to every server. Not together with [cluster] "
+     "or [follow].",
+     add<&Settings::shards>, count<&Settings::shards>},
     {"listen", Kind::kRepeated, true,
      "Where clients connect. Write a [[listen]] table for each endpoint.", add<&Settings::listen>,
      count<&Settings::listen>},
@@ -285,6 +290,16 @@ constexpr SettingRow kRows[] = {
      .most = 10'000,
      .needs_restart = true},
 
+    // [shards]
+    {.section = "shards",
+     .key = "nodes",
+     .field = field<&Settings::shards, &ShardSettings::nodes>,
+     .doc = "Some servers of the cluster, each an address or a table with address and zone. The "
+            "others are found through them.",
+     .sample = "[{address = \"10.0.1.5:6379\", zone = \"use1-az1\"}, \"10.0.2.5:6379\"]",
+     .endpoint = EndpointRule::kConnect,
+     .needs_restart = true},
+
     // [[listen]]
     {.section = "listen",
      .key = "address",
@@ -325,7 +340,7 @@ constexpr SettingRow kRows[] = {
             "one connection, of all connections of its user, of its client-name (CLIENT SETNAME), "
             "or of the whole node, so that an application sees its own writes whichever connection "
             "of its pool it draws. A session changes it with AZIMUTH SESSION. by-role: connection "
-            "for a member, node for a sidecar and with [follow]."},
+            "for a member, node for a sidecar and with [follow] or [shards]."},
     {.section = "listen",
      .key = "allow_sync",
      .field = field<&Settings::listen, &ListenSettings::allow_sync>,
@@ -666,7 +681,8 @@ constexpr SettingRow kRows[] = {
      .field = field<&Settings::hold, &HoldSettings::timeout_ms>,
      .doc = "How long a command waits for a Redis or a primary that is away before its client is "
             "disconnected (listen.on_loss), and a quorum write for its copies before it answers "
-            "UNCERTAIN. In force without a cluster too. 0: at once.",
+            "UNCERTAIN. In force without a cluster too. 0: at once. With [shards] the default is "
+            "30000.",
      .least = 0,
      .most = 600'000},
     {.section = "cluster",

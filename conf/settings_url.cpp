@@ -14,6 +14,9 @@ std::string_view why_unsuitable(const SettingRow& row, const Url& url) {
   if (url.kind == Url::Kind::kSentinel && row.section != "redis") {
     return "cannot be a sentinel:// URL: write host and port alone, or that URL as redis.address";
   }
+  if (url.kind == Url::Kind::kCluster && row.section != "redis") {
+    return "cannot be a cluster:// URL: write host and port alone, or that URL as redis.address";
+  }
   if (row.endpoint == EndpointRule::kConnect) {
     return http ? "is an HTTP URL, and Redis speaks no HTTP: write redis:// or rediss://" : "";
   }
@@ -40,10 +43,11 @@ void add_implied(const SettingRow& row, const Url& url, std::vector<ImpliedSetti
     imply("redis", "password", url.password);
     imply("redis", "tls", tls);
   }
-  if (url.kind != Url::Kind::kSentinel) return;
-  std::string sentinels;
-  for (const Endpoint& address : url.addresses) sentinels += to_string(address) + ",";
-  imply("follow", "sentinels", sentinels);
+  if (!url.names_group()) return;
+  std::string addresses;
+  for (const Endpoint& address : url.addresses) addresses += to_string(address) + ",";
+  if (url.kind == Url::Kind::kCluster) return imply("shards", "nodes", addresses);
+  imply("follow", "sentinels", addresses);
   imply("follow", "name", url.master_name);
   imply("follow", "sentinel_username", url.sentinel_username);
   imply("follow", "sentinel_password", url.sentinel_password);
@@ -69,7 +73,7 @@ Result<Endpoint> address_in_url(const SettingRow& row, std::string_view text) {
   if (!url) return url.error();
   const std::string_view why = why_unsuitable(row, *url);
   if (!why.empty()) return make_error(ErrorCode::kInvalid, Fault::kSelf, std::string(why));
-  return url->kind == Url::Kind::kSentinel ? Endpoint{} : url->addresses.front();
+  return url->names_group() ? Endpoint{} : url->addresses.front();
 }
 
 std::vector<ImpliedSetting> implied_by(const SettingRow& row, const TomlValue& value) {

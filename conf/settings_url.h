@@ -14,8 +14,8 @@ namespace azimuth {
 // Whether the row's addresses may be written as URLs.
 bool takes_url(const SettingRow& row);
 
-// The address that the row gets from the URL. It is empty for sentinel://, which sets [follow]
-// instead. An error's message is a phrase that follows the key's name.
+// The address that the row gets from the URL. It is empty for sentinel:// and cluster://, which set
+// a table instead. An error's message is a phrase that follows the key's name.
 Result<Endpoint> address_in_url(const SettingRow& row, std::string_view text);
 
 struct ImpliedSetting {

@@ -34,6 +34,9 @@ constexpr Scheme kSchemes[] = {
     {"redis-sentinel", Url::Kind::kSentinel, false, 26379},
     {"rediss+sentinel", Url::Kind::kSentinel, true, 26379},
     {"rediss-sentinel", Url::Kind::kSentinel, true, 26379},
+    {"cluster", Url::Kind::kCluster, false, 6379},
+    {"redis+cluster", Url::Kind::kCluster, false, 6379},
+    {"rediss+cluster", Url::Kind::kCluster, true, 6379},
     {"http", Url::Kind::kHttp, false, 80},
     {"https", Url::Kind::kHttp, true, 443},
 };
@@ -127,8 +130,8 @@ class UrlReader {
       const bool has_port = host.find(':') != kNowhere && !host.ends_with(']');
       add_address(has_port ? host : host + ":" + std::to_string(default_port_));
     } while (!hosts.empty());
-    if (url_.addresses.size() > 1 && url_.kind != Url::Kind::kSentinel) {
-      fail("names more than one host: write one, or list them as nodes under [follow]");
+    if (url_.addresses.size() > 1 && !url_.names_group()) {
+      fail("names more than one host: write one, or list them as nodes under [follow] or [shards]");
     }
   }
 
@@ -207,7 +210,8 @@ Result<Url> parse_url(std::string_view text) {
     return UrlReader(scheme).read(text.substr(end + kSchemeEnd.size()));
   }
   return wrong(
-      "does not begin with a known scheme: write redis://, rediss://, unix:// or sentinel://, or "
+      "does not begin with a known scheme: write redis://, rediss://, unix://, cluster:// or "
+      "sentinel://, or "
       "host:port alone");
 }
 

@@ -3,6 +3,7 @@
 //   redis://[[user:]password@]host[:port][/0]         rediss:// is the same with TLS
 //   unix://[[user:]password@]/path
 //   sentinel://[[user:]password@]host[:port],.../name[/0][?sentinel_password=...]
+//   cluster://[[user:]password@]host[:port],...       rediss+cluster:// is the same with TLS
 //   http://host[:port]                                https:// is the same with TLS
 //
 // Invariant: no error quotes any part of a URL, since a mistyped one may have its password
@@ -21,14 +22,15 @@ namespace azimuth {
 
 // All texts are percent-decoded, and empty where the URL has none.
 struct Url {
-  enum class Kind : std::uint8_t { kRedis, kUnix, kSentinel, kHttp };
+  enum class Kind : std::uint8_t { kRedis, kUnix, kSentinel, kCluster, kHttp };
 
   Kind kind = Kind::kRedis;
   bool tls = false;
-  std::vector<Endpoint> addresses;  // one; of kSentinel, one or more
+  std::vector<Endpoint> addresses;  // one, unless it names a group
   std::string username, password;
   std::string master_name, sentinel_username, sentinel_password;  // of kSentinel
 
+  bool names_group() const { return kind == Kind::kSentinel || kind == Kind::kCluster; }
   bool has_login() const { return !username.empty() || !password.empty(); }
 };
 

@@ -2,6 +2,7 @@
 
 #include <optional>
 
+#include "health/announced_address.h"
 #include "health/numbers.h"
 #include "session/reply_framer.h"
 #include "session/request_framer.h"
@@ -30,15 +31,6 @@ std::optional<SentinelEntry> read_sentinel_entry(ReplyReader& reader) {
     if (key.text == "down-after-milliseconds") entry.down_after_ms = value.text;
   }
   return entry;
-}
-
-// Never a UNIX socket, whatever the host is called.
-std::optional<Endpoint> announced_address(std::string_view host, std::string_view port) {
-  const bool ipv6 = host.find(':') != std::string_view::npos;
-  const std::string name = ipv6 ? "[" + std::string(host) + "]" : std::string(host);
-  const Result<Endpoint> address = parse_endpoint(name + ":" + std::string(port));
-  if (!address.ok() || address->port == 0 || is_wildcard(*address)) return std::nullopt;
-  return *address;
 }
 
 // An error, as for a user who may not ask, is an empty list.

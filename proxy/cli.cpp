@@ -225,9 +225,9 @@ void add_node_options(CommandLine& line) {
                   "Where HTTP clients connect; adds a listener with protocol = \"rest\"")
       ->type_name("ADDR:PORT|unix:PATH");
   run_command
-      .add_option(
-          "--redis", line.settings.redis,
-          "The redis-server, also as redis://, rediss:// or sentinel://; stands for redis.address")
+      .add_option("--redis", line.settings.redis,
+                  "The redis-server, also as redis://, rediss://, cluster:// or sentinel://; "
+                  "stands for redis.address")
       ->type_name("ADDR:PORT|unix:PATH|URL|env:NAME");
   run_command
       .add_option("--workers", line.settings.workers, "Worker threads; stands for node.workers")

@@ -16,7 +16,7 @@ struct ShardServer {
   Endpoint endpoint;    // as the cluster announces it, with a missing host filled in
   std::string address;  // numeric "host:port" that `endpoint` resolves to; empty: unresolved
   std::string zone;     // empty: unknown
-  bool online = true;   // neither failed nor loading
+  bool online = true;   // the cluster does not count it as failed
 
   friend bool operator==(const ShardServer&, const ShardServer&) = default;
 };

@@ -50,6 +50,8 @@ Control::Control(Process& process, const RunOptions& options,
     topology_ = group_->topology();
   } else if (settings_->follow) {
     make_following(*settings_->follow);
+  } else if (settings_->shards) {
+    make_shard_watch(*settings_->shards);
   } else {
     topology_ = std::make_shared<const Topology>(
         single_redis(settings_->node.id, settings_->node.zone, settings_->node.region,

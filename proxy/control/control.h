@@ -31,7 +31,7 @@
 #include "proxy/control/status_board.h"
 #include "proxy/control/wish_log.h"
 #include "proxy/control/worker_pulses.h"
-#include "proxy/group/following.h"
+#include "proxy/group/followed.h"
 #include "proxy/group/group.h"
 #include "proxy/group/syncs.h"
 #include "proxy/live/site.h"
@@ -96,6 +96,7 @@ class Control {
 
   // control_follow.cpp
   void make_following(const FollowSettings& follow);
+  void make_shard_watch(const ShardSettings& shards);
   void on_followed(const std::shared_ptr<const Topology>& topology);
   // What the watch is for: the local Redis, or a followed primary. Nothing if there is neither.
   std::optional<RedisSettings> watched_redis() const;
@@ -129,7 +130,7 @@ class Control {
   SocketAddress redis_address_;   // as last sent to the workers
   std::unique_ptr<Group> group_;  // null in front of a single Redis
   std::unique_ptr<Syncs> syncs_;  // null if group_ is
-  std::unique_ptr<Following> following_;  // null without [follow]
+  std::unique_ptr<Followed> following_;  // null without [follow] or [shards]
   QuietWorkers quiet_;
   std::uint64_t tunnel_wanted_ = 0;    // the epoch of the last tunnel requested
   std::uint64_t tunnel_to_retry_ = 0;  // that epoch if its port failed to open, else 0

@@ -1,21 +1,35 @@
-// The control thread between a followed group and the workers.
+// The control thread between a followed group or a Redis Cluster, and the workers.
 #include <utility>
 
 #include "proxy/control/control.h"
 #include "proxy/data/worker.h"
+#include "proxy/group/following.h"
+#include "proxy/group/shard_watch.h"
 
 namespace azimuth {
 
 void Control::make_following(const FollowSettings& follow) {
-  following_ = std::make_unique<Following>(
+  auto following = std::make_unique<Following>(
       &loop_, follow, process_.lease,
       [this](const std::shared_ptr<const Topology>& topology) { on_followed(topology); });
+  process_.await_copies = [this, to = following.get()] { post([to] { to->await_copies(); }); };
+  following_ = std::move(following);
   following_->set_settings(*settings_);
   topology_ = following_->topology();
   process_.lease.safe.set_workers(settings_->node.workers,
                                   [this](unsigned index) { process_.workers[index]->wake(); });
-  process_.await_copies = [this] { post([this] { following_->await_copies(); }); };
   process_.worker_quiet = [](unsigned, std::uint64_t) {};  // Sentinel waits for nobody
+}
+
+void Control::make_shard_watch(const ShardSettings& shards) {
+  auto watch = std::make_unique<ShardWatch>(
+      &loop_, shards, process_.shard_counts,
+      [this](const std::shared_ptr<const Topology>& topology) { on_followed(topology); });
+  process_.doubt_shards = [to = watch.get()] { to->doubt(); };
+  process_.await_copies = [] {};  // no replica is polled for its progress
+  following_ = std::move(watch);
+  following_->set_settings(*settings_);
+  topology_ = following_->topology();
 }
 
 // The primary is watched as a single Redis is: for its modules' commands, its disk and its machine.

@@ -155,7 +155,7 @@ int run_proxy(const RunOptions& options) {
     close_all(listening);
     return fail_start(control_opened.error().message);
   }
-  const bool has_redis = settings->redis && !settings->follow;
+  const bool has_redis = has_own_redis(*settings);
   const SocketAddress redis = has_redis ? redis_address(*settings->redis) : SocketAddress{};
   for (unsigned i = 0; i < settings->node.workers; ++i) {
     process.workers.push_back(

@@ -1,14 +1,10 @@
 // Follows a group whose failover belongs to Sentinel or a managed service: polls its servers and
 // Sentinels, gives their answers to health/follower.h, and publishes what that decides.
-//
-// Invariant: nothing that it sends changes a server or a Sentinel. Owned by the control thread;
-// freed after close(), once the loop has ended.
 #pragma once
 
 #include <uv.h>
 
 #include <cstdint>
-#include <functional>
 #include <list>
 #include <memory>
 #include <optional>
@@ -19,30 +15,27 @@
 #include "health/follower.h"
 #include "proxy/base/lease.h"
 #include "proxy/group/follow_report.h"
+#include "proxy/group/followed.h"
 #include "proxy/group/polled_server.h"
 
 namespace azimuth {
 
-class Following {
+class Following final : public Followed {
  public:
-  using OnTopology = std::function<void(const std::shared_ptr<const Topology>&)>;
-
-  // `lease` gets what `quorum` writes are acknowledged by. `on_topology` is called at each change,
-  // in the loop's check phase.
+  // `lease` gets what `quorum` writes are acknowledged by.
   Following(uv_loop_t* loop, const FollowSettings& follow, Lease& lease, OnTopology on_topology);
-  Following(const Following&) = delete;
-  Following& operator=(const Following&) = delete;
 
-  // Before start(), and after a reload. New logins are used from the next connect on.
-  void set_settings(const Settings& settings);
-  void start(const TlsContexts& tls);
-  void close();
+  void set_settings(const Settings& settings) override;
+  void start(const TlsContexts& tls) override;
+  void close() override;
 
   // `quorum` writes are waiting: polls the replicas without pause for kTellCopiesMs.
   void await_copies();
 
-  const std::shared_ptr<const Topology>& topology() const { return topology_; }
-  void describe(NodeReport& node) const { describe_followed(follower_, *topology_, name_, node); }
+  const std::shared_ptr<const Topology>& topology() const override { return topology_; }
+  void describe(NodeReport& node) const override {
+    describe_followed(follower_, *topology_, name_, node);
+  }
 
  private:
   using Polls = std::list<PolledServer>;

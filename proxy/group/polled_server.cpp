@@ -4,14 +4,12 @@
 #include <cstring>
 #include <utility>
 
-#include "conf/limits.h"
 #include "proxy/redis/handshake.h"
 #include "session/own_command.h"
 
 namespace azimuth {
 namespace {
 
-constexpr std::size_t kPolledReplyBytesMax = 1 * kMiB;
 constexpr std::size_t kPolledErrorBytesMax = 200;
 constexpr Duration kLookUpNameEvery = seconds(1);
 constexpr Duration kThoroughEvery = seconds(1);
@@ -138,7 +136,7 @@ void PolledServer::on_bytes(std::string_view bytes) {
     const std::size_t taken = cursor_.feed(bytes.data(), bytes.size(), whole);
     reply_.append(bytes.substr(0, taken));
     bytes.remove_prefix(taken);
-    if (cursor_.failed() || phase_ == Phase::kIdle || reply_.size() > kPolledReplyBytesMax) {
+    if (cursor_.failed() || phase_ == Phase::kIdle || reply_.size() > access_.reply_bytes_max) {
       return fail(Contact::kDown, "it does not answer as Redis does");
     }
     if (whole) on_reply(std::exchange(reply_, {}));

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "conf/instant.h"
+#include "conf/limits.h"
 #include "health/backoff.h"
 #include "health/sentinel_panel.h"
 #include "proxy/group/redis_socket.h"
@@ -30,6 +31,7 @@ class PolledServer {
     std::string username, password;
     std::function<TlsTarget(const Endpoint&)> tls;
     Duration timeout;  // for a connect or a round; then the server counts as silent
+    std::size_t reply_bytes_max = 1 * kMiB;
   };
   struct Round {
     std::vector<std::string> replies;
@@ -54,6 +56,12 @@ class PolledServer {
 
   const Endpoint& endpoint() const { return endpoint_; }
   const SocketAddress& address() const { return address_; }
+  // It is connected, and no round is open.
+  bool idle() const { return phase_ == Phase::kIdle; }
+  // Its name has several addresses, and not all of them have failed yet.
+  bool has_untried_address() const {
+    return addresses_.size() > 1 && attempts_ < addresses_.size();
+  }
   // It needs no login, or knows RESET.
   bool can_log_out() const { return can_log_out_; }
 

@@ -26,7 +26,8 @@ Greeting greeting_of(std::string_view reply) {
   if (reply.starts_with("-WRONGPASS")) return Greeting::kWrongPassword;
   if (reply.starts_with("-BUSY")) return Greeting::kBusy;
   const bool forbidden = reply.starts_with("-DENIED") || reply.starts_with("-NOPERM") ||
-                         reply.starts_with("-ERR DB index");
+                         reply.starts_with("-ERR DB index") ||
+                         reply.starts_with("-ERR SELECT is not allowed in cluster mode");
   return forbidden ? Greeting::kForbidden : Greeting::kUnavailable;
 }
 

@@ -1,0 +1,21 @@
+// The address that a Sentinel or a Redis Cluster gives for a server. Pure.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "conf/endpoint.h"
+
+namespace azimuth {
+
+// Nothing if nobody can connect to it. Never a UNIX socket, whatever the host is called.
+inline std::optional<Endpoint> announced_address(std::string_view host, std::string_view port) {
+  const bool ipv6 = host.find(':') != std::string_view::npos;
+  const std::string name = ipv6 ? "[" + std::string(host) + "]" : std::string(host);
+  const Result<Endpoint> address = parse_endpoint(name + ":" + std::string(port));
+  if (!address.ok() || address->port == 0 || is_wildcard(*address)) return std::nullopt;
+  return *address;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,139 @@
+#include "proxy/group/shard_watch.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "conf/limits.h"
+#include "proxy/base/log.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::uint64_t kShardTickMs = 25;
+constexpr Duration kShardRoundEvery = seconds(1);
+constexpr Duration kShardRoundGapLeast = milliseconds(50);
+// CLUSTER SLOTS repeats a shard's servers for each of up to 16,384 ranges.
+constexpr std::size_t kShardReplyBytesMax = 16 * kMiB;
+
+void log_shard_change(const Topology& before, const Topology& now) {
+  if (now.why != before.why && !now.why.empty()) log_info("shards_unread", {{"reason", now.why}});
+  if (!now.vacant() && (before.vacant() || before.members[0].peer != now.members[0].peer)) {
+    log_info("shards_home", {{"server", now.members[0].id}, {"addr", now.members[0].peer}});
+  }
+}
+
+}  // namespace
+
+ShardWatch::ShardWatch(uv_loop_t* loop, const ShardSettings& shards, ShardCounts& counts,
+                       OnTopology on_topology)
+    : loop_(loop),
+      counts_(counts),
+      on_topology_(std::move(on_topology)),
+      survey_(shards),
+      topology_(std::make_shared<const Topology>(survey_.topology())) {
+  uv_timer_init(loop, &timer_);
+  uv_check_init(loop, &turn_end_);
+  timer_.data = turn_end_.data = this;
+}
+
+void ShardWatch::set_settings(const Settings& settings) {
+  if (!settings.redis) return;
+  const RedisSettings& redis = *settings.redis;
+  access_ = {redis.username, redis.password,
+             [this](const Endpoint& each) { return tls_.target(each); },
+             milliseconds(redis.connect_timeout_ms), kShardReplyBytesMax};
+}
+
+void ShardWatch::start(const TlsContexts& tls) {
+  tls_ = tls;
+  const auto due = [](uv_timer_t* timer) { static_cast<ShardWatch*>(timer->data)->on_timer(); };
+  uv_timer_start(&timer_, due, 0, kShardTickMs);
+}
+
+void ShardWatch::close() {
+  polls_.clear();
+  uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr);
+  uv_close(reinterpret_cast<uv_handle_t*>(&turn_end_), nullptr);
+}
+
+void ShardWatch::describe(NodeReport& node) const {
+  node.role = "follower";
+  node.why = topology_->why;
+  if (const Member* const home = topology_->primary_member()) node.primary = home->id;
+}
+
+// --- polling -----------------------------------------------------------------------------------
+
+void ShardWatch::on_timer() {
+  // What a round costs a server grows with the cluster.
+  const Duration gap = std::max(kShardRoundGapLeast,
+                                milliseconds(static_cast<std::int64_t>(survey_.server_count())));
+  const Duration waited = now() - round_at_;
+  const bool round = waited >= kShardRoundEvery ||
+                     (waited >= gap && (doubted_.exchange(false) || topology_->vacant()));
+  for (PolledServer& each : polls_) {
+    if (round || !each.idle()) each.poll();
+  }
+  if (!round) return;
+  round_at_ = now();
+  read_counts();
+  decide_soon();
+}
+
+// A server that the workers have lost may be down, or its name may have a new address.
+void ShardWatch::read_counts() {
+  ShardCounts::ByServer before = std::exchange(counted_, counts_.all());
+  for (const auto& [id, counts] : counted_) {
+    if (counts.losses != before[id].losses) survey_.suspect(id);
+  }
+}
+
+void ShardWatch::match_polls() {
+  std::vector<Endpoint> missing = survey_.wanted(now());
+  polls_.remove_if(
+      [&missing](const PolledServer& each) { return std::erase(missing, each.endpoint()) == 0; });
+  for (const Endpoint& each : missing) polls_.emplace_back(loop_, each, access_, hooks()).poll();
+}
+
+PolledServer::Hooks ShardWatch::hooks() {
+  PolledServer::Hooks hooks;
+  hooks.questions = [](bool) { return shard_questions(); };
+  hooks.on_round = [this](const PolledServer& from, const PolledServer::Round& round) {
+    survey_.on_replies(from.endpoint(), address_text(from.address(), false), round.replies, now());
+    decide_soon();
+  };
+  hooks.on_trouble = [this](const PolledServer& from, Contact contact, const std::string& why) {
+    if (contact != Contact::kRefuses && from.has_untried_address()) return;
+    const bool reached = contact == Contact::kRefuses;
+    survey_.on_trouble(from.endpoint(), reached ? address_text(from.address(), false) : "", why,
+                       now());
+    decide_soon();
+  };
+  return hooks;
+}
+
+// --- publishing --------------------------------------------------------------------------------
+
+void ShardWatch::decide_soon() {
+  uv_check_start(&turn_end_, [](uv_check_t* handle) {
+    uv_check_stop(handle);
+    static_cast<ShardWatch*>(handle->data)->decide();
+  });
+}
+
+void ShardWatch::decide() {
+  survey_.decide(now());
+  match_polls();
+  auto logged = std::exchange(troubles_, survey_.troubles());
+  for (const auto& [server, why] : troubles_) {
+    if (logged[server] != why) log_warning("shards_trouble", {{"server", server}, {"reason", why}});
+  }
+  Topology topology = survey_.topology();
+  if (topology == *topology_) return;
+  log_shard_change(*topology_, topology);
+  topology_ = std::make_shared<const Topology>(std::move(topology));
+  on_topology_(topology_);
+}
+
+}  // namespace azimuth

@@ -1,0 +1,216 @@
+#include "router/slots.h"
+
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <utility>
+
+#include "conf/letters.h"
+#include "conf/quoted.h"
+#include "session/strict_integer.h"
+#include "session/words.h"
+
+namespace azimuth {
+namespace {
+
+using KeyArgs = std::span<const std::string_view>;
+using FoundKeys = std::vector<std::string_view>;
+
+// CRC16/XMODEM. Table n holds the CRC of a byte followed by n zeros, so four bytes take one step.
+constexpr auto kCrcTables = [] {
+  std::array<std::array<std::uint16_t, 256>, 4> tables{};
+  for (unsigned byte = 0; byte < 256; ++byte) {
+    unsigned crc = byte << 8U;
+    for (auto& table : tables) {
+      for (int bit = 0; bit < 8; ++bit) crc = (crc << 1U) ^ ((crc & 0x8000U) != 0 ? 0x1021U : 0U);
+      table[byte] = static_cast<std::uint16_t>(crc);
+    }
+  }
+  return tables;
+}();
+
+unsigned crc16(std::string_view text) noexcept {
+  const auto at = [text](std::size_t i) -> unsigned { return static_cast<unsigned char>(text[i]); };
+  unsigned crc = 0;
+  std::size_t i = 0;
+  for (; i + 4 <= text.size(); i += 4) {
+    crc = kCrcTables[3][at(i) ^ (crc >> 8U)] ^ kCrcTables[2][at(i + 1) ^ (crc & 0xffU)] ^
+          kCrcTables[1][at(i + 2)] ^ kCrcTables[0][at(i + 3)];
+  }
+  for (; i < text.size(); ++i) crc = ((crc & 0xffU) << 8U) ^ kCrcTables[0][at(i) ^ (crc >> 8U)];
+  return crc;
+}
+
+// --- keys --------------------------------------------------------------------------------------
+
+void add_fixed_keys(const CommandRow& row, KeyArgs args, FoundKeys& keys) {
+  if (row.first_key <= 0 || row.key_step <= 0) return;
+  const std::ptrdiff_t count = std::ssize(args);
+  const std::ptrdiff_t last = row.last_key < 0 ? count + row.last_key : row.last_key;
+  for (std::ptrdiff_t i = row.first_key; i <= last && i < count; i += row.key_step) {
+    keys.push_back(args[static_cast<std::size_t>(i)]);
+  }
+}
+
+// "numkeys key ...", with numkeys at `at`.
+void add_counted_keys(KeyArgs args, std::size_t at, std::size_t step, FoundKeys& keys) {
+  if (at >= args.size()) return;
+  const auto count = static_cast<std::uint64_t>(parse_integer(args[at]).value_or(0));
+  if (count > (args.size() - at - 1) / step) return;
+  for (std::size_t i = 0; i < count; ++i) keys.push_back(args[at + 1 + i * step]);
+}
+
+// An option, and how many values follow it. A value may be spelled like an option.
+using ValuedOption = std::pair<std::string_view, std::size_t>;
+constexpr ValuedOption kXreadOptions[] = {{"GROUP", 2}, {"COUNT", 1}, {"BLOCK", 1}, {"CLAIM", 1}};
+constexpr ValuedOption kSortOptions[] = {{"LIMIT", 2}, {"BY", 1}, {"GET", 1}};
+constexpr ValuedOption kMigrateOptions[] = {{"AUTH", 1}, {"AUTH2", 2}};
+
+bool is_option(std::string_view arg, std::string_view option) {
+  return equal_ignoring_case(until_nul(arg), option);
+}
+
+// The arguments behind the first `option` at or after `from`; empty if there is none.
+KeyArgs behind_option(KeyArgs args, std::size_t from, std::string_view option,
+                      std::span<const ValuedOption> others) {
+  for (std::size_t i = from; i < args.size(); ++i) {
+    const std::string_view arg = args[i];
+    if (is_option(arg, option)) return args.subspan(i + 1);
+    for (const auto& [other, values] : others) i += is_option(arg, other) ? values : 0;
+  }
+  return {};
+}
+
+// Of several destinations, the last one counts.
+void add_sort_destination(KeyArgs args, FoundKeys& keys) {
+  for (KeyArgs rest = behind_option(args, 2, "STORE", kSortOptions); !rest.empty();
+       rest = behind_option(rest, 1, "STORE", kSortOptions)) {
+    keys = {args[1], rest.front()};
+  }
+}
+
+void add_geo_destination(KeyArgs args, FoundKeys& keys) {
+  for (std::size_t i = 5; i + 1 < args.size(); ++i) {
+    if (is_option(args[i], "STORE") || is_option(args[i], "STOREDIST")) keys = {args[1], args[++i]};
+  }
+}
+
+void add_movable_keys(const CommandRow& row, KeyArgs args, FoundKeys& keys) {
+  using enum CommandId;
+  switch (static_cast<CommandId>(row.id)) {
+    case kLmpop:
+    case kSintercard:
+    case kZdiff:
+    case kZinter:
+    case kZintercard:
+    case kZmpop:
+    case kZunion:
+      return add_counted_keys(args, 1, 1, keys);
+    case kBlmpop:
+    case kBzmpop:
+    case kEval:
+    case kEvalRo:
+    case kEvalsha:
+    case kEvalshaRo:
+    case kFcall:
+    case kFcallRo:
+    case kZdiffstore:
+    case kZinterstore:
+    case kZunionstore:
+      return add_counted_keys(args, 2, 1, keys);
+    case kMsetex:
+      return add_counted_keys(args, 1, 2, keys);
+    case kSort:
+      return add_sort_destination(args, keys);
+    case kGeoradius:
+    case kGeoradiusbymember:
+      return add_geo_destination(args, keys);
+    case kXread:
+    case kXreadgroup: {
+      const KeyArgs rest = behind_option(args, 1, "STREAMS", kXreadOptions);
+      if (rest.size() % 2 == 0) keys.assign(rest.begin(), rest.begin() + std::ssize(rest) / 2);
+      return;
+    }
+    case kMigrate: {
+      const KeyArgs rest = behind_option(args, 6, "KEYS", kMigrateOptions);
+      if (!rest.empty() && args[3].empty()) keys.assign(rest.begin(), rest.end());
+      return;
+    }
+    default:  // SORT_RO, and a module's command
+      return;
+  }
+}
+
+// --- refusals ----------------------------------------------------------------------------------
+
+constexpr std::pair<std::string_view, Redirect::Kind> kFixedRefusals[] = {
+    {"-TRYAGAIN Multiple keys request during rehashing of slot", Redirect::Kind::kTryAgain},
+    {"-CLUSTERDOWN Hash slot not served", Redirect::Kind::kUnserved},
+    {"-CLUSTERDOWN The cluster is down", Redirect::Kind::kDown},
+    {"-CLUSTERDOWN The cluster is down and only accepts read commands", Redirect::Kind::kDown},
+    {"-LOADING Redis is loading the dataset in memory", Redirect::Kind::kDown},
+    {"-LOADING Valkey is loading the dataset in memory", Redirect::Kind::kDown},
+    {"-READONLY You can't write against a read only replica.", Redirect::Kind::kDown},
+    {"-READONLY Can not run script with write flag on readonly replica", Redirect::Kind::kDown},
+    {"-MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.",
+     Redirect::Kind::kDown},
+    {"-MASTERDOWN Link with MASTER is down, replica-serve-stale-data is set to 'no' and "
+     "'allow-stale' flag is not set on the script.",
+     Redirect::Kind::kDown},
+    {"-UNBLOCKED force unblock from blocking operation, instance state changed (master -> "
+     "replica?)",
+     Redirect::Kind::kDown},
+};
+
+// "3999 127.0.0.1:6381". A server that should announce a host name and has none says "?".
+Redirect read_redirect(Redirect::Kind kind, std::string_view text) noexcept {
+  const std::size_t blank = text.find(' ');
+  const std::size_t colon = text.rfind(':');
+  if (colon == std::string_view::npos || blank > colon || text.rfind(' ') != blank) return {};
+  const std::int64_t slot = parse_integer(text.substr(0, blank)).value_or(-1);
+  const std::int64_t port = parse_integer(text.substr(colon + 1)).value_or(-1);
+  if (slot < 0 || slot >= std::int64_t{kSlotCount} || port < 0 || port > UINT16_MAX) return {};
+  std::string_view host = text.substr(blank + 1, colon - blank - 1);
+  if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
+  if (host == "?") host = {};
+  return {kind, static_cast<std::uint16_t>(slot), host, static_cast<std::uint16_t>(port)};
+}
+
+}  // namespace
+
+std::uint16_t slot_of(std::string_view key) noexcept {
+  if (const std::size_t open = key.find('{'); open != std::string_view::npos) {
+    const std::string_view rest = key.substr(open + 1);
+    const std::size_t size = rest.find('}');
+    if (size != std::string_view::npos && size != 0) key = rest.substr(0, size);
+  }
+  return static_cast<std::uint16_t>(crc16(key) % kSlotCount);
+}
+
+void find_keys(const CommandRow& row, std::span<const std::string_view> args,
+               std::vector<std::string_view>& keys) {
+  keys.clear();
+  if (is(row, CommandId::kClusterscan)) return;  // COMMAND calls its cursor a key
+  add_fixed_keys(row, args, keys);
+  if (has_flag(row, kMovableKeys)) add_movable_keys(row, args, keys);
+}
+
+std::string cross_slot_reply(std::string_view first, std::string_view second) {
+  return "-CROSSSLOT azimuth: the keys " + quoted_in_error(first) + " and " +
+         quoted_in_error(second) +
+         " are needed together but are in different slots of the cluster. Give them one hash tag, "
+         "as in {user1}:cart and {user1}:orders\r\n";
+}
+
+Redirect redirect_of(std::string_view reply) noexcept {
+  if (!reply.starts_with('-')) return {};
+  if (reply.ends_with("\r\n")) reply.remove_suffix(2);
+  if (reply.starts_with("-MOVED ")) return read_redirect(Redirect::Kind::kMoved, reply.substr(7));
+  if (reply.starts_with("-ASK ")) return read_redirect(Redirect::Kind::kAsk, reply.substr(5));
+  for (const auto& [text, kind] : kFixedRefusals) {
+    if (reply == text) return {kind, 0, {}, 0};
+  }
+  return {};
+}
+
+}  // namespace azimuth
