@@ -342,6 +342,11 @@ constexpr SettingRow kRows[] = {
             "of its pool it draws. A session changes it with AZIMUTH SESSION. by-role: connection "
             "for a member, node for a sidecar and with [follow] or [shards]."},
     {.section = "listen",
+     .key = "cluster_mode",
+     .field = field<&Settings::listen, &ListenSettings::cluster_mode>,
+     .doc = "For cluster clients: the listener answers as a Redis Cluster whose one node, itself, "
+            "has all slots."},
+    {.section = "listen",
      .key = "allow_sync",
      .field = field<&Settings::listen, &ListenSettings::allow_sync>,
      .doc = "Whether SYNC, PSYNC and REPLCONF are served, for redis-cli --rdb and --replica. "
