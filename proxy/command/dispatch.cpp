@@ -18,7 +18,8 @@ std::string upper(std::string_view text) {
   return out;
 }
 
-// Redis's error for an unknown command (server.c, commandCheckExistence).
+}  // namespace
+
 std::string unknown_command(std::span<const std::string_view> args) {
   const CommandRow* container = find_command(args[0]);
   if (container != nullptr && container->has_subcommands && args.size() > 1) {
@@ -36,6 +37,8 @@ std::string unknown_command(std::span<const std::string_view> args) {
 std::string wrong_arity(const CommandRow& row) {
   return error_line("wrong number of arguments for '" + std::string(row.name) + "' command");
 }
+
+namespace {
 
 // Handles a request of a client that has not logged in. If `known`, the default user needs a
 // password. Otherwise Redis has not said so yet, and the client is disconnected or told why.
@@ -62,7 +65,7 @@ Step before_login(Worker& worker, Client& client, const Request& request, const 
     answer(worker, client,
            "-EXECABORT Transaction discarded because of: NOAUTH Authentication required.\r\n");
   } else if (!has_flag(*row, kNoAuth)) {
-    answer(worker, client, "-NOAUTH Authentication required.\r\n");
+    answer(worker, client, kNoAuthReply);
   } else {
     switch (row->handling) {
       case Handling::kAuth:
@@ -397,6 +400,9 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
     if (login.awaits(client)) return Step::kWait;
     const std::optional<bool> lets = login.lets(client);
     if (lets != true) return before_login(worker, client, request, row, lets.has_value());
+  }
+  if (ShardPath* const shards = worker.shards()) {
+    if (const std::optional<Step> step = shards->take(client, request, row)) return *step;
   }
   const bool queues = client.inflight != 0 && client.upstream == client.dedicated;
   if (queues && !room_or_wait(client, *client.dedicated)) return Step::kWait;

@@ -11,6 +11,11 @@
 
 namespace azimuth {
 
+// --- dispatch.cpp
+// Redis's own errors, as whole replies (server.c, commandCheckExistence and commandCheckArity).
+std::string unknown_command(std::span<const std::string_view> args);
+std::string wrong_arity(const CommandRow& row);
+
 // --- login.cpp
 Step handle_auth(Worker& worker, Client& client, const Request& request);
 Step handle_hello(Worker& worker, Client& client, const Request& request);
@@ -50,5 +55,10 @@ void perform_azimuth(Worker& worker, Client& client, std::span<const std::string
 // --- scripts.cpp
 // EVAL, EVALSHA, SCRIPT LOAD and SCRIPT FLUSH.
 Step handle_script(Worker& worker, Client& client, const Request& request, const CommandRow& row);
+// These change what every worker remembers. `name` is the SHA1 of `body`.
+void remember_script(Worker& worker, const std::string& name, std::string_view body,
+                     ScriptCache::Origin origin);
+void note_evaluated(Worker& worker, std::string_view body);
+void forget_scripts(Worker& worker);
 
 }  // namespace azimuth

@@ -18,20 +18,6 @@ void on_all_workers(Worker& worker, const Mailbox<Worker>::Task& task) {
   }
 }
 
-void remember_script(Worker& worker, const std::string& name, std::string_view body,
-                     ScriptCache::Origin origin) {
-  const auto copy = std::make_shared<const std::string>(body);
-  on_all_workers(worker,
-                 [=](Worker& each) { each.backend().scripts().remember(name, copy, origin); });
-}
-
-// Redis caches what EVAL runs, and libraries rely on it: they send EVAL once, then EVALSHA.
-void note_evaluated(Worker& worker, std::string_view body) {
-  if (worker.backend().scripts().has_evaluated(body)) return;
-  const std::string name = script_name(body);
-  if (!name.empty()) remember_script(worker, name, body, ScriptCache::Origin::kEvaluated);
-}
-
 // The EVALSHA continues even if the load has failed; Redis then reports the error.
 void finish_script(Worker& worker, Client& client, const std::string& reply) {
   ReplyElement sha;
@@ -65,12 +51,29 @@ void finish_load(Worker& worker, Client& client, const std::string& reply) {
 }
 
 void finish_flush(Worker& worker, Client& client, const std::string& reply) {
-  if (!reply.starts_with('-'))
-    on_all_workers(worker, [](Worker& each) { each.backend().scripts().clear(); });
+  if (!reply.starts_with('-')) forget_scripts(worker);
   answer(worker, client, reply);
 }
 
 }  // namespace
+
+void remember_script(Worker& worker, const std::string& name, std::string_view body,
+                     ScriptCache::Origin origin) {
+  const auto copy = std::make_shared<const std::string>(body);
+  on_all_workers(worker,
+                 [=](Worker& each) { each.backend().scripts().remember(name, copy, origin); });
+}
+
+// Redis caches what EVAL runs, and libraries rely on it: they send EVAL once, then EVALSHA.
+void note_evaluated(Worker& worker, std::string_view body) {
+  if (worker.backend().scripts().has_evaluated(body)) return;
+  const std::string name = script_name(body);
+  if (!name.empty()) remember_script(worker, name, body, ScriptCache::Origin::kEvaluated);
+}
+
+void forget_scripts(Worker& worker) {
+  on_all_workers(worker, [](Worker& each) { each.backend().scripts().clear(); });
+}
 
 Step handle_script(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   const bool in_multi = client.session.in_multi;

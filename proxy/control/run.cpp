@@ -22,6 +22,7 @@
 #include "proxy/front/sentinel.h"
 #include "proxy/group/group.h"
 #include "proxy/net/socket.h"
+#include "proxy/shards/shards.h"
 
 namespace azimuth {
 namespace {
@@ -161,6 +162,7 @@ int run_proxy(const RunOptions& options) {
     process.workers.push_back(
         std::make_unique<Worker>(process, i, settings, control.topology(), redis));
     Worker& worker = *process.workers.back();
+    if (settings->shards) worker.set_shards(std::make_unique<shards::Shards>(worker));
     for (size_t j = 0; j < endpoints.size(); ++j) {
       worker.add_listener(listening[j].sockets[i], j, make_front(worker, settings->listen[j]));
     }

@@ -63,6 +63,7 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   topology_ = std::move(topology);
   redis_address_ = redis_address;
   hand_over_ = hand_over;
+  if (ShardPath* const shards = worker_.shards()) shards->set_topology(*topology_);
   floors_.carry_scopes();
   set_holding(topology_->holding);
   const Target before = std::exchange(target_, target_of(*topology_));
@@ -112,7 +113,7 @@ void Backend::enter(Client& client) {
 }
 
 void Backend::leave(Client& client) {
-  disown_requests(client);
+  disown_requests(worker_, client);
   --std::exchange(client.identity, nullptr)->clients;
   floors_.leave_scope(client);
 }

@@ -1,5 +1,5 @@
 // One data set as one worker reaches it: where its primary is, the connections to it, and the rules
-// that depend on its state. Today a worker has one.
+// that depend on its state. In front of a Redis Cluster, this is the home server.
 //
 // Invariant: target() follows from the topology alone, and when it changes every connection
 // follows. Owned by one worker.

@@ -31,8 +31,7 @@ std::string canned_text(Canned canned, const Topology& topology, const Connector
                         bool logged_in) {
   switch (canned) {
     case Canned::kUncertain:
-      return "-UNCERTAIN azimuth: the connection to Redis was lost after the command was sent; it "
-             "may have run\r\n";
+      return std::string(kUncertainReply);
     case Canned::kNotSent:
       return "-CLUSTERDOWN azimuth: the connection to Redis was lost before the command was sent "
              "whole; it did not run\r\n";

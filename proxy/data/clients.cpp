@@ -16,10 +16,11 @@ constexpr uint64_t kTlsHandshakeSecondsMax = 30;
 constexpr std::string_view kCutShortReply =
     "-CLUSTERDOWN azimuth: this node stops; the command had not come whole and did not run\r\n";
 
-size_t bytes_held(const Client& client) {
+size_t bytes_held(const Client& client, const ShardPath* shards) {
   return client.output_size() + client.wire.backlog() +
          (client.input ? client.input->bytes.capacity() : 0) +
          (client.refused ? client.refused->bytes : 0) +
+         (shards != nullptr ? shards->bytes_held(client) : 0) +
          (client.translated ? client.front->bytes_held(client) : 0);
 }
 
@@ -298,7 +299,7 @@ void Clients::on_tick(uint64_t now_ms) {
   Client* largest = nullptr;
   size_t largest_bytes = 0;
   for_each([&](Client& each) {
-    const size_t bytes = bytes_held(each);
+    const size_t bytes = bytes_held(each, worker_.shards());
     held += bytes;
     if (bytes > largest_bytes) {
       largest = &each;

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -20,6 +21,9 @@ namespace azimuth {
 
 class DedicatedUpstream;
 class Upstream;
+namespace shards {
+struct Account;
+}
 
 struct Identity {
   bool logged_in = false;  // false: Redis's default user, without AUTH
@@ -38,6 +42,7 @@ struct Identity {
   }
   std::array<Upstream*, static_cast<size_t>(Role::kReplica) + kReplicasReadMax> slots{};
   std::vector<DedicatedUpstream*> idle;  // ready to be lent; the longest unused first
+  std::shared_ptr<shards::Account> account;  // its connections to the shards of a Redis Cluster
   uint32_t clients = 0;
   uint64_t unused_since_ms = 0;
 

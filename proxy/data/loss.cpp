@@ -26,7 +26,8 @@ bool asks_azimuth(uint16_t command) {
 
 }  // namespace
 
-void disown_requests(Client& client) {
+void disown_requests(Worker& worker, Client& client) {
+  if (ShardPath* const shards = worker.shards()) shards->forget(client);
   ++client.self.generation;  // replies that still come find no client
   client.resuming = false;
   client.refused.reset();
@@ -74,14 +75,14 @@ bool Losses::ends_for_lost_write(Client& client, uint16_t command) {
 
 void Losses::end(Client& client) {
   worker_.metrics().count_cut(CutReason::kUpstream);
-  disown_requests(client);
+  disown_requests(worker_, client);
   client.wait = Wait::kNone;
   worker_.clients().close_when_flushed(client);
 }
 
 void Losses::end_later(Client& client) {
   worker_.metrics().count_cut(CutReason::kUpstream);
-  disown_requests(client);
+  disown_requests(worker_, client);
   client.wait = Wait::kAnswer;  // no answer will come; this only stops reading
   leaving_.push_back(client.self);
 }

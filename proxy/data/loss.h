@@ -25,7 +25,7 @@ class Worker;
 
 // Gives up all that is outstanding for the client, wherever it is. Its own connection is closed, so
 // that Redis forgets a partial request, an open transaction or a blocked command.
-void disown_requests(Client& client);
+void disown_requests(Worker& worker, Client& client);
 
 class Losses {
  public:

@@ -43,6 +43,11 @@ class ScriptCache {
   // True if this text is remembered from an earlier EVAL.
   bool has_evaluated(std::string_view body) const { return evaluated_.bodies.contains(body); }
 
+  // Null for a script that is not remembered.
+  Body body(std::string_view sha) const {
+    const Script* const script = find(sha);
+    return script != nullptr ? script->body : nullptr;
+  }
   // The body, if the primary's Redis may have lost this script.
   Body lost(std::string_view sha) const {
     const Script* const script = find(sha);

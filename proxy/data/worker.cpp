@@ -47,6 +47,7 @@ void Worker::end_turn() {
   // Clients that go on queue requests, and writing those may let other clients go on.
   do {
     clients_.run_resumed();
+    if (shards_) shards_->end_turn();
     pool.flush();
     clients_.flush();
   } while (clients_.any_resumed() || pool.any_dirty());
@@ -59,6 +60,7 @@ void Worker::end_turn() {
 void Worker::on_tick() {
   slowlog_budget_ = kSlowlogEntriesPerTickMax;
   backend_.on_tick(now_ms());
+  if (shards_) shards_->on_tick();
   peers_.on_tick();
   for (const auto& listener : listeners_) listener->on_tick();
   clients_.on_tick(now_ms());
@@ -99,6 +101,7 @@ void Worker::end_if_drained() {
   mailbox_.close();
   on_mail();  // another thread may be waiting for a task that it has posted
   backend_.close();
+  if (shards_) shards_->close();
   peers_.close();
   uv_close(reinterpret_cast<uv_handle_t*>(&tick_), nullptr);
   uv_close(reinterpret_cast<uv_handle_t*>(&before_sleep_), nullptr);

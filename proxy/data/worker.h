@@ -24,6 +24,7 @@
 #include "proxy/data/listener.h"
 #include "proxy/data/peers.h"
 #include "proxy/data/process.h"
+#include "proxy/data/shard_path.h"
 #include "proxy/net/splice.h"
 #include "router/extra_commands.h"
 
@@ -40,6 +41,8 @@ class Worker {
   // --- life cycle
   // Before run(). Takes over a listening socket; `index` is its place in Settings::listen.
   void add_listener(int fd, size_t index, std::unique_ptr<Front> front);
+  // Before run(), in front of a Redis Cluster.
+  void set_shards(std::unique_ptr<ShardPath> shards) { shards_ = std::move(shards); }
   // Runs the loop until drain() has finished.
   void run();
   // Accepts no more clients, and ends the loop when the last one has gone.
@@ -65,6 +68,8 @@ class Worker {
   Client* client(ClientRef ref) { return clients_.find(ref); }
   Backend& backend() { return backend_; }
   Peers& peers() { return peers_; }
+  // Null unless it stands in front of a Redis Cluster.
+  ShardPath* shards() { return shards_.get(); }
 
   // --- the thread's context
   Process& process() { return process_; }
@@ -126,6 +131,7 @@ class Worker {
   Clients clients_{*this};
   Backend backend_;
   Peers peers_{*this};
+  std::unique_ptr<ShardPath> shards_;
 };
 
 }  // namespace azimuth

@@ -119,7 +119,7 @@ const char* RespFront::dispatch_all(Client& client, const BlockRef& block, const
         if (client.wait != Wait::kAnswer && client.wait != Wait::kBlocked) {
           end_request(client.session);
         }
-        if (p != end && client.inflight != 0 && client.wait == Wait::kNone) {
+        if (p != end && client.inflight != 0 && client.wait == Wait::kNone && !worker_.shards()) {
           p = forward_run(worker_, client, frame_, block, p, end);
         }
         break;

@@ -5,7 +5,8 @@ Pure: each rule takes a file's path from the root and its text, and yields (line
 import re
 
 # Each includes only from its left.
-FOLDERS = ["base", "rest", "net", "redis", "peer", "data", "command", "front", "merge", "group", "live", "control"]
+FOLDERS = ["base", "rest", "net", "redis", "peer", "data", "command", "shards", "front", "merge",
+           "group", "live", "control"]
 PROGRAM = ["main.cpp", "cli.h", "cli.cpp"]  # to the right of all folders
 
 # proxy/redis is tested and simulated without sockets. <sys/uio.h> is allowed: iovec only describes memory.

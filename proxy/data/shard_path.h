@@ -1,0 +1,41 @@
+// The way to the shards of a Redis Cluster. proxy/shards implements it; the interface is here
+// because the worker and dispatch() call it and may not include that folder.
+//
+// Invariant (I7): a client's outstanding replies are all on this path, or all on one upstream.
+// Client::upstream is null while they are here. Owned by one worker.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+
+#include "proxy/data/client.h"
+#include "router/topology.h"
+
+namespace azimuth {
+
+struct Request;
+enum class Step : uint8_t;
+
+class ShardPath {
+ public:
+  virtual ~ShardPath() = default;
+
+  // Offered each request of a client that has logged in; `row` is null for an unknown name.
+  // Nothing: the request is for the home server, and no shard owes the client a reply.
+  virtual std::optional<Step> take(Client& client, const Request& request,
+                                   const CommandRow* row) = 0;
+  // Drops all that is outstanding for the client.
+  virtual void forget(Client& client) = 0;
+  // Requests and replies that are kept for the client.
+  virtual size_t bytes_held(const Client& client) const = 0;
+
+  virtual void set_topology(const Topology& topology) = 0;
+  // Before the loop sleeps: passes replies on, and writes requests.
+  virtual void end_turn() = 0;
+  // Called every 100 ms.
+  virtual void on_tick() = 0;
+  virtual void close() = 0;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,47 @@
+#include "proxy/shards/bells.h"
+
+#include <array>
+
+#include "proxy/shards/lane.h"
+#include "proxy/shards/waiter.h"
+
+namespace azimuth::shards {
+
+void Bells::attach(Lane& lane) {
+  lane.say(own_request(std::array<std::string_view, 3>{"CLIENT", "TRACKING", "ON"}));
+  lane.on_push = [this, &lane](std::string_view frame) { on_invalidation(lane.account(), frame); };
+}
+
+void Bells::enter(const Account& account, const std::string& key, Waiter& waiter) {
+  lines_[{&account, key}].push_back(&waiter);
+}
+
+void Bells::leave(const Account& account, const std::string& key, Waiter& waiter) {
+  const auto found = lines_.find({&account, key});
+  if (found == lines_.end()) return;
+  Line& line = found->second;
+  const bool was_first = line.front() == &waiter;
+  line.remove(&waiter);
+  if (line.empty()) {
+    lines_.erase(found);
+  } else if (was_first) {
+    line.front()->ring();
+  }
+}
+
+// An element of a queue is for one waiter, an entry of a stream for all.
+void Bells::on_invalidation(const Account& account, std::string_view frame) {
+  ReplyReader reader(frame);
+  ReplyElement element;
+  if (!reader.next(element) || !reader.skip() || !reader.next(element)) return;
+  while (reader.next(element)) {
+    const auto found = lines_.find({&account, std::string(element.text)});
+    if (found == lines_.end()) continue;
+    for (Waiter* each : found->second) {
+      each->ring();
+      if (!each->reads_streams()) break;
+    }
+  }
+}
+
+}  // namespace azimuth::shards

@@ -1,0 +1,105 @@
+// A call is one request to one server, with its reply. A client's command makes one call, or one
+// for each key or shard that it is split over. Owned by one worker.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "proxy/data/scripts.h"
+#include "proxy/shards/joins.h"
+#include "router/slots.h"
+
+namespace azimuth::shards {
+
+class Pipeline;
+struct Call;
+struct Server;
+
+// The kind of connection that a call takes. kOwn stays last: the others are shared.
+enum class Via : uint8_t {
+  kShared,
+  kBell,  // RESP3, and reports changes of the keys that were read on it (bells.h)
+  kOwn,   // the client's own
+};
+
+// Takes a command's reply in the client's place. `last` is the command's last call.
+using Then = std::function<void(const Call& last, std::string_view reply)>;
+
+// The part of a call that owns no memory.
+struct CallFacts {
+  enum class State : uint8_t { kSent, kBounced, kAnswered };
+  static constexpr uint16_t kNoSlot = kSlotCount;  // any primary will do
+
+  Pipeline* pipeline = nullptr;  // null: nobody waits for the reply
+  Call* next = nullptr;          // in the pipeline
+  const CommandRow* row = nullptr;
+  Server* server = nullptr;  // where it went last; with `asking` or `pinned`, where it must go
+  Join join = nullptr;       // of a split command's last call
+  uint32_t start_us = 0;
+  uint32_t queued = 0;  // of a transaction: the replies in front of EXEC's
+  uint16_t slot = kNoSlot;
+  State state = State::kSent;
+  Via via = Via::kShared;
+
+  // Set by the command.
+  bool last = true;     // the command has no further call
+  bool writes = false;  // it must not be sent again if it may have run (I6)
+  bool blocks = false;
+  bool silent = false;  // CLIENT REPLY OFF
+  bool pinned = false;  // it goes to `server`, once, and is not redirected
+
+  // Set on the way.
+  bool asking = false;     // ASKING goes in front of it
+  bool migrating = false;  // it has met a slot that moves key by key
+  bool probing = false;    // it was told to wait, so it is tried alone of its slot
+  bool refused = false;    // it is pinned and did not run
+  bool lost = false;       // `reply` is azimuth's error about a loss (data/loss.h)
+};
+
+struct Call : CallFacts {
+  std::string request;
+  std::string reply;
+  std::vector<ScriptCache::Body> scripts;  // that it runs by name, so the server must have them
+  Then then;                               // of a command's last call
+
+  // Its reply goes to the client as it is.
+  bool plain() const { return last && join == nullptr && !then; }
+};
+
+// Finished calls keep their buffers, so that a request allocates nothing.
+class CallPool {
+ public:
+  // The call must come back through give().
+  Call& take() {
+    if (free_.empty()) return *new Call;
+    Call* const call = free_.back().release();
+    free_.pop_back();
+    return *call;
+  }
+  void give(Call& call) {
+    std::unique_ptr<Call> owned(&call);
+    if (free_.size() >= kCallsMax || call.request.capacity() + call.reply.capacity() > kBytesMax) {
+      return;
+    }
+    static_cast<CallFacts&>(call) = {};
+    call.request.clear();
+    call.reply.clear();
+    call.scripts.clear();
+    call.then = nullptr;
+    free_.push_back(std::move(owned));
+  }
+
+ private:
+  static constexpr size_t kCallsMax = 8192;
+  static constexpr size_t kBytesMax = 2048;
+
+  std::vector<std::unique_ptr<Call>> free_;
+};
+
+}  // namespace azimuth::shards

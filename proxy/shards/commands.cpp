@@ -1,0 +1,169 @@
+#include "proxy/shards/commands.h"
+
+#include <algorithm>
+#include <string>
+
+#include "proxy/command/handlers.h"
+#include "proxy/command/permission.h"
+#include "proxy/shards/shards.h"
+#include "session/reply_writer.h"
+
+namespace azimuth::shards {
+namespace {
+
+// Each key of a split command takes about 200 bytes while it is outstanding.
+constexpr size_t kSplitKeysMax = 250'000;
+
+void count_shared(const Command& command) {
+  command.worker.record_command(
+      &command.row, repeatable(command.row) ? CommandRoute::kReads : CommandRoute::kWrites);
+}
+
+Step run_at_slot(const Command& command, uint16_t slot) {
+  Pipeline& pipeline = command.guest.pipeline;
+  if (!pipeline.room_or_wait() || !pipeline.unfenced_or_wait(slot, !repeatable(command.row))) {
+    return Step::kWait;
+  }
+  Call& call = pipeline.make(command.row, slot, command.request.bytes);
+  if (command.row.handling != Handling::kForward) note_script(command, call.scripts);
+  if (command.keys.size() > 1) pipeline.fence(call);
+  count_shared(command);
+  pipeline.send(call);
+  return Step::kDone;
+}
+
+// For a command that blocks, or whose error might pass for two replies (may_forge).
+Step run_on_own_lane(const Command& command, uint16_t slot, bool blocks) {
+  Pipeline& pipeline = command.guest.pipeline;
+  if (!alone_or_wait(command.guest)) return Step::kWait;
+  command.guest.client.wait = blocks ? Wait::kBlocked : Wait::kAnswer;
+  command.worker.record_command(&command.row, CommandRoute::kDedicated);
+  Call& call = pipeline.make(command.row, slot, command.request.bytes);
+  call.via = Via::kOwn;
+  call.blocks = blocks;
+  call.then = [&pipeline](const Call& last, std::string_view reply) {
+    if (!last.blocks) pipeline.close_own_lanes();
+    pipeline.finish(reply);
+  };
+  pipeline.send(call);
+  return Step::kDone;
+}
+
+// Null for a command that cannot be split.
+Join join_of_split(const CommandRow& row) {
+  switch (static_cast<CommandId>(row.id)) {
+    case CommandId::kMget:
+      return join_values;
+    case CommandId::kExists:
+    case CommandId::kTouch:
+      return join_sum;
+    case CommandId::kMset:
+    case CommandId::kDel:
+    case CommandId::kUnlink:
+      return join_writes;
+    default:
+      return nullptr;
+  }
+}
+
+// Each key gets the same command by itself. Random keys rarely share a slot, and a single key is
+// never told to try again.
+Step split_by_key(const Command& command, Join join) {
+  Pipeline& pipeline = command.guest.pipeline;
+  const auto step = static_cast<size_t>(command.row.key_step);
+  if ((command.args.size() - 1) % step != 0) {
+    return refuse_command(command.guest, wrong_arity(command.row));
+  }
+  if (command.keys.size() > kSplitKeysMax) {
+    return refuse_command(command.guest, too_many_keys(kSplitKeysMax));
+  }
+  if (!pipeline.room_or_wait()) return Step::kWait;
+  for (size_t i = 0; i < command.keys.size() && !pipeline.empty(); ++i) {
+    if (!pipeline.unfenced_or_wait(slot_of(command.keys[i]), !repeatable(command.row))) {
+      return Step::kWait;
+    }
+  }
+  std::string head;
+  append_array(head, 1 + step);
+  append_bulk(head, command.args[0]);
+  for (size_t i = 1; i < command.args.size(); i += step) {
+    Call& call = pipeline.make(command.row, slot_of(command.args[i]), head);
+    for (const std::string_view arg : command.args.subspan(i, step)) append_bulk(call.request, arg);
+    call.last = i + step == command.args.size();
+    call.join = join;
+    pipeline.send(call);
+  }
+  count_shared(command);
+  return Step::kDone;
+}
+
+Step run_with_keys(const Command& command) {
+  Client& client = command.guest.client;
+  const CommandRow& row = command.row;
+  const auto keys = command.keys;
+  const bool blocks = row.handling != Handling::kForward && asks_to_block(row, command.args);
+  // As in Redis, a client that has left must not pop an element that nobody would receive.
+  if (blocks && (client.eof || client.hung_up)) {
+    if (!drained_or_wait(client)) return Step::kWait;
+    command.worker.clients().close_when_flushed(client);
+    return Step::kDone;
+  }
+  const uint16_t slot = keys.empty() ? Call::kNoSlot : slot_of(keys[0]);
+  for (size_t i = 1; i < keys.size(); ++i) {
+    if (slot_of(keys[i]) == slot) continue;
+    if (const Join join = join_of_split(row)) return split_by_key(command, join);
+    if (is_search(row)) return Waiter::begin(command);
+    return refuse_command(command.guest, cross_slot_reply(keys[0], keys[i]));
+  }
+  const bool own = blocks || (has_flag(row, kNoScript) && may_forge(row, command.args));
+  return own ? run_on_own_lane(command, slot, blocks) : run_at_slot(command, slot);
+}
+
+}  // namespace
+
+std::optional<Step> run_command(const Command& command) {
+  Guest& guest = command.guest;
+  const Handling handling = command.row.handling;
+  if (handling == Handling::kQuit) return std::nullopt;
+  if (handling == Handling::kReset) {
+    if (guest.pipeline.empty()) guest.shards.forget(guest.client);
+    return std::nullopt;
+  }
+  if (guest.client.session.subscribed && guest.client.session.protocol == 2) return std::nullopt;
+  if (!guest.transaction && (handling == Handling::kMulti || handling == Handling::kWatch)) {
+    guest.transaction = std::make_unique<Transaction>(guest);
+  }
+  if (guest.transaction) {
+    if (const std::optional<Step> step = guest.transaction->take(command)) return step;
+  }
+  if (handling == Handling::kSubscribe || handling == Handling::kUnsubscribe) return std::nullopt;
+  if (command.keys.empty() && !is_script(command.row)) return run_everywhere(command);
+  return run_with_keys(command);
+}
+
+bool alone_or_wait(Guest& guest) {
+  return drained_or_wait(guest.client) && guest.pipeline.room_or_wait();
+}
+
+Step refuse_command(Guest& guest, std::string_view reply) {
+  if (!guest.pipeline.room_or_wait()) return Step::kWait;
+  guest.shards.worker().metrics().count_error(ErrorKind::kRefused);
+  guest.pipeline.answer(reply);
+  return Step::kDone;
+}
+
+std::string too_many_keys(size_t most) {
+  return "-ERR azimuth: over several slots, this command may have " + std::to_string(most) +
+         " keys at most\r\n";
+}
+
+void note_script(const Command& command, std::vector<ScriptCache::Body>& needed) {
+  if (command.row.handling == Handling::kEval) note_evaluated(command.worker, command.args[1]);
+  if (command.row.handling != Handling::kEvalsha) return;
+  ScriptCache::Body body = command.worker.backend().scripts().body(command.args[1]);
+  if (body && std::find(needed.begin(), needed.end(), body) == needed.end()) {
+    needed.push_back(std::move(body));
+  }
+}
+
+}  // namespace azimuth::shards

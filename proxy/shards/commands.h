@@ -1,0 +1,47 @@
+// Turns a command into calls. commands.md says the same for users. Called on the thread that owns
+// the client.
+#pragma once
+
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "proxy/command/forwarding.h"
+
+namespace azimuth::shards {
+
+struct Guest;
+
+// A known command with the right number of arguments. The spans end with the call of run_command().
+struct Command {
+  Guest& guest;
+  Worker& worker;
+  const Request& request;
+  const CommandRow& row;
+  std::span<const std::string_view> args;  // all of them, the name first
+  std::span<const std::string_view> keys;
+};
+
+// Nothing: the command is for the home server.
+std::optional<Step> run_command(const Command& command);
+
+// everywhere.cpp: commands without a key that concern every shard. Nothing: this is none of them.
+std::optional<Step> run_everywhere(const Command& command);
+bool concerns_all_shards(const CommandRow& row);
+
+// --- steps that commands share
+// For a command that the client's next one must wait for. False: replies are still outstanding.
+bool alone_or_wait(Guest& guest);
+// Answers with an error of azimuth's, in the command's turn.
+Step refuse_command(Guest& guest, std::string_view reply);
+std::string too_many_keys(size_t most);
+// Remembers the script of an EVAL. For an EVALSHA, adds its script to `needed` if that is known.
+void note_script(const Command& command, std::vector<ScriptCache::Body>& needed);
+// What EXEC and blocking commands answer when there is no result.
+inline std::string_view nil_array(const Client& client) {
+  return client.session.protocol == 3 ? "_\r\n" : "*-1\r\n";
+}
+
+}  // namespace azimuth::shards

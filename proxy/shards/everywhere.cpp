@@ -1,0 +1,181 @@
+// Commands without a key that concern every shard, and SCAN.
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <string>
+#include <utility>
+
+#include "proxy/command/handlers.h"
+#include "proxy/command/permission.h"
+#include "proxy/shards/commands.h"
+#include "proxy/shards/scan_cursor.h"
+#include "proxy/shards/shards.h"
+#include "session/reply_writer.h"
+
+namespace azimuth::shards {
+namespace {
+
+// Replicas get what they would need as primaries and do not replicate: users and settings.
+enum class Reach : uint8_t { kPrimaries, kAllServers };
+
+struct Broadcast {
+  CommandId id;
+  Join join;
+  Reach reach = Reach::kPrimaries;
+};
+
+constexpr auto kBroadcasts = std::to_array<Broadcast>({
+    {CommandId::kDbsize, join_sum},
+    {CommandId::kKeys, join_lists},
+    {CommandId::kRandomkey, join_any_value},
+    {CommandId::kFlushall, join_writes},
+    {CommandId::kFlushdb, join_writes},
+    {CommandId::kScriptLoad, join_first},
+    {CommandId::kScriptExists, join_all_true},
+    {CommandId::kScriptFlush, join_first},
+    {CommandId::kScriptKill, join_kill},
+    {CommandId::kFunctionLoad, join_writes},
+    {CommandId::kFunctionDelete, join_writes},
+    {CommandId::kFunctionFlush, join_writes},
+    {CommandId::kFunctionRestore, join_writes},
+    {CommandId::kFunctionKill, join_kill},
+    {CommandId::kSave, join_first},
+    {CommandId::kBgsave, join_first},
+    {CommandId::kBgrewriteaof, join_first},
+    {CommandId::kMemoryPurge, join_first},
+    {CommandId::kClientPause, join_first},
+    {CommandId::kClientUnpause, join_first},
+    {CommandId::kConfigSet, join_writes, Reach::kAllServers},
+    {CommandId::kConfigResetstat, join_first, Reach::kAllServers},
+    {CommandId::kConfigRewrite, join_first, Reach::kAllServers},
+    {CommandId::kAclSetuser, join_writes, Reach::kAllServers},
+    {CommandId::kAclDeluser, join_first, Reach::kAllServers},
+    {CommandId::kAclLoad, join_writes, Reach::kAllServers},
+    {CommandId::kAclSave, join_first, Reach::kAllServers},
+});
+
+std::vector<Call*> calls_for(const Command& command, Reach reach) {
+  Pipeline& pipeline = command.guest.pipeline;
+  Servers& servers = command.guest.shards.servers();
+  std::vector<Call*> calls;
+  for (const uint16_t slot : servers.first_slots()) {
+    calls.push_back(&pipeline.make(command.row, slot, command.request.bytes));
+  }
+  for (auto& [id, server] : servers.all()) {
+    if (reach != Reach::kAllServers || !server.online) continue;
+    if (server.primary && !server.shard->slots.empty()) continue;
+    Call& call = pipeline.make(command.row, Call::kNoSlot, command.request.bytes);
+    call.pinned = true;
+    call.server = &server;
+    calls.push_back(&call);
+  }
+  return calls;
+}
+
+// What azimuth itself must learn from the command.
+void note_broadcast(Worker& worker, const Call& call, std::string_view reply) {
+  if (call.row->handling == Handling::kAclChange) LoginRule::on_change();
+  ReplyElement name;
+  if (!ReplyReader(reply).next(name) || name.is_error()) return;
+  if (call.row->handling == Handling::kScriptFlush) forget_scripts(worker);
+  if (call.row->handling != Handling::kScriptLoad) return;
+  std::vector<std::string_view> args;
+  collect_args(call.request.data(), call.request.data() + call.request.size(), args);
+  remember_script(worker, std::string(name.text), args[2], ScriptCache::Origin::kLoaded);
+}
+
+Step broadcast(const Command& command, const Broadcast& rule) {
+  Guest& guest = command.guest;
+  if (!alone_or_wait(guest)) return Step::kWait;
+  if (const auto step = keep_local(command.worker, guest.client, command.request, &command.row)) {
+    return *step;
+  }
+  guest.client.wait = Wait::kAnswer;
+  command.worker.record_command(&command.row, CommandRoute::kDedicated);
+  std::vector<Call*> calls = calls_for(command, rule.reach);
+  // RANDOMKEY takes the first key that it is given.
+  std::swap(calls.front(), calls[command.worker.random() % calls.size()]);
+  const bool forges = may_forge(command.row, command.args);
+  calls.back()->then = [&guest, forges](const Call& last, std::string_view reply) {
+    forges ? guest.pipeline.close_own_lanes() : note_broadcast(guest.shards.worker(), last, reply);
+    guest.pipeline.finish(reply);
+  };
+  // SCRIPT KILL and CLIENT UNPAUSE must not queue behind what they are to end.
+  const bool urgent =
+      command.row.handling == Handling::kUrgent || command.row.handling == Handling::kClient;
+  for (Call* call : calls) {
+    call->via = forges || urgent ? Via::kOwn : Via::kShared;
+    call->last = call == calls.back();
+    call->join = rule.join;
+    guest.pipeline.send(*call);
+  }
+  return Step::kDone;
+}
+
+std::optional<uint64_t> parse_cursor(std::string_view text) {
+  uint64_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  return number;
+}
+
+Step scan(const Command& command) {
+  Pipeline& pipeline = command.guest.pipeline;
+  const std::optional<uint64_t> number = parse_cursor(command.args[1]);
+  if (!number) return refuse_command(command.guest, "-ERR invalid cursor\r\n");
+  if (!alone_or_wait(command.guest)) return Step::kWait;
+  Servers& servers = command.guest.shards.servers();
+  std::string primaries;
+  for (const uint16_t slot : servers.first_slots()) {
+    if (const Server* const owner = servers.owner(slot)) primaries += owner->id;
+  }
+  const uint64_t digest = slot_of(primaries);
+  const size_t shards = servers.first_slots().size();
+  const ScanCursor cursor = ScanCursor::decode(*number, shards, digest);
+  const std::string own = std::to_string(cursor.own);
+  std::vector<std::string_view> args(command.args.begin(), command.args.end());
+  args[1] = own;
+
+  command.guest.client.wait = Wait::kAnswer;
+  command.worker.record_command(&command.row, CommandRoute::kReads);
+  Call& call =
+      pipeline.make(command.row, servers.first_slots()[cursor.shard], encode_request(args));
+  call.then = [&pipeline, cursor, shards, digest](const Call&, std::string_view reply) {
+    if (reply.starts_with('-')) return pipeline.finish(reply);
+    ReplyReader reader(reply);
+    ReplyElement element;
+    const bool pair = reader.next(element) && element.children == 2 && reader.next(element);
+    const std::optional<uint64_t> answered = pair ? parse_cursor(element.text) : std::nullopt;
+    if (!answered) return pipeline.finish(kOddPartReply);
+    std::string out = "*2\r\n";
+    append_bulk(out, std::to_string(cursor.next(*answered, shards, digest)));
+    pipeline.finish(out.append(reader.rest()));
+  };
+  pipeline.send(call);
+  return Step::kDone;
+}
+
+const Broadcast* broadcast_of(const CommandRow& row) {
+  const auto* const found = std::find_if(kBroadcasts.begin(), kBroadcasts.end(),
+                                         [&](const Broadcast& each) { return is(row, each.id); });
+  return found != kBroadcasts.end() ? found : nullptr;
+}
+
+}  // namespace
+
+bool concerns_all_shards(const CommandRow& row) {
+  return is(row, CommandId::kScan) || broadcast_of(row) != nullptr;
+}
+
+std::optional<Step> run_everywhere(const Command& command) {
+  if (is(command.row, CommandId::kScan)) return scan(command);
+  if (const Broadcast* const rule = broadcast_of(command.row)) return broadcast(command, *rule);
+  if (command.row.handling != Handling::kPinned && command.row.handling != Handling::kSync) {
+    return std::nullopt;
+  }
+  return refuse_command(command.guest,
+                        "-ERR azimuth: '" + std::string(command.row.name) +
+                            "' acts on one server: connect to a node of the cluster for it\r\n");
+}
+
+}  // namespace azimuth::shards

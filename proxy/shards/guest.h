@@ -1,0 +1,23 @@
+// What a client has at the shards. It lives from the client's first command until the client leaves
+// or sends RESET, and stays in memory to the end of that turn. Owned by one worker, through Shards.
+#pragma once
+
+#include <memory>
+
+#include "proxy/shards/pipeline.h"
+#include "proxy/shards/transaction.h"
+#include "proxy/shards/waiter.h"
+
+namespace azimuth::shards {
+
+struct Guest {
+  Guest(Shards& all, Client& one) : shards(all), client(one), pipeline(all, one) {}
+
+  Shards& shards;
+  Client& client;
+  Pipeline pipeline;
+  std::unique_ptr<Transaction> transaction;  // from its first WATCH or MULTI on
+  std::unique_ptr<Waiter> waiter;            // of its last BLPOP or the like over several slots
+};
+
+}  // namespace azimuth::shards

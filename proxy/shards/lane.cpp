@@ -1,0 +1,286 @@
+#include "proxy/shards/lane.h"
+
+#include <algorithm>
+#include <array>
+#include <cstring>
+#include <utility>
+
+#include "proxy/base/log.h"
+#include "proxy/shards/shards.h"
+#include "session/reply_writer.h"
+
+namespace azimuth::shards {
+namespace {
+
+// Calls beyond so many unwritten bytes stay unsent, and can go elsewhere if the lane ends.
+constexpr size_t kStagedBytesMax = 64 * kKiB;
+constexpr size_t kLaneScriptsMax = 1024;
+// A former primary that is alive redirects what it was sent well within this time.
+constexpr uint64_t kDeposedSilenceMsMax = 1000;
+constexpr uint64_t kRedialMs = 50;
+
+}  // namespace
+
+Lane::Lane(Shards& shards, std::shared_ptr<Account> account, Server& server, Via via)
+    : shards_(shards),
+      account_(std::move(account)),
+      server_(server),
+      via_(via),
+      made_ms_(shards.worker().now_ms()),
+      heard_ms_(made_ms_) {}
+
+// --- connecting --------------------------------------------------------------------------------
+
+void Lane::dial() {
+  Worker& worker = shards_.worker();
+  const Result<Endpoint> endpoint = parse_endpoint(server_.address);
+  const auto address = endpoint.ok() ? numeric_address(*endpoint) : std::nullopt;
+  if (!address) return fail("its name does not resolve");
+  const int fd = connect_to(*address);
+  if (fd < 0) return fail(std::strerror(-fd));
+  tune(fd, worker.settings().limits.tcp_keepalive_s);
+  connector_.on_dialed(worker.now_ms() + worker.settings().redis->connect_timeout_ms);
+  path_.open(worker.loop(), fd, worker.process().tls.target(server_.endpoint), on_poll, this);
+}
+
+void Lane::on_poll(uv_poll_t* handle, int status, int events) {
+  auto& self = *static_cast<Lane*>(handle->data);
+  if (status < 0 || self.connector_.state() == Connector::State::kConnecting) [[unlikely]] {
+    Wire& wire = *self.path_.wire();
+    const int error = wire.take_error(status);
+    return error == 0 ? self.start_handshake() : self.fail(wire.describe(error));
+  }
+  if ((events & UV_READABLE) != 0) self.on_readable();
+  if ((events & UV_WRITABLE) == 0 || self.closed()) return;
+  self.path_.on_writable();
+  if (self.path_.flush() != 0) return self.fail("the connection was reset");
+  self.flush();
+  self.path_.update_watch();
+}
+
+void Lane::start_handshake() {
+  Handshake::Terms terms = account_->terms();
+  if (via_ == Via::kBell) terms.protocol = 3;
+  connector_.on_connected(Handshake(terms, std::nullopt));
+  std::string request = connector_.handshake().request();
+  iovec piece{request.data(), request.size()};
+  path_.on_writable();
+  if (path_.write(&piece, 1) != static_cast<ssize_t>(request.size())) {
+    return fail("handshake not sent");
+  }
+  path_.update_watch();
+}
+
+const char* Lane::consume_handshake(const char* p, const char* end) {
+  const Handshake::Progress progress = connector_.handshake().feed(p, end);
+  if (progress == Handshake::Progress::kGarbage) fail("the peer does not speak RESP");
+  if (progress != Handshake::Progress::kAnswered) return p;
+  const std::string reply = connector_.handshake().reply();
+  const Greeting greeting = greeting_of(reply);
+  if (greeting == Greeting::kAccepted) {
+    connector_.on_ready();
+    server_.retry_at_ms = 0;
+    shards_.worker().metrics().upstream_connects.add();
+    shards_.lanes().mark_dirty(*this);
+  } else if (greeting == Greeting::kUnavailable) {
+    fail(error_text(reply));
+  } else {
+    connector_.set_refusal(greeting == Greeting::kNeedsLogin ? std::string(kNoAuthReply) : reply);
+    close();
+  }
+  return p;
+}
+
+// --- requests ----------------------------------------------------------------------------------
+
+void Lane::send(Call& call) {
+  unsent_.push(&call);
+  shards_.lanes().mark_dirty(*this);
+}
+
+void Lane::say(std::string_view request) {
+  out_.append(request);
+  sent_.push(nullptr);
+  shards_.lanes().mark_dirty(*this);
+}
+
+void Lane::stage(Call& call) {
+  // Waiting for NOSCRIPT and repeating the call would let later ones overtake it.
+  for (const ScriptCache::Body& body : call.scripts) {
+    if (scripts_.size() >= kLaneScriptsMax) scripts_.clear();
+    if (!scripts_.insert(body).second) continue;
+    say(own_request(std::array<std::string_view, 3>{"SCRIPT", "LOAD", *body}));
+  }
+  if (call.asking) say(own_request(std::array<std::string_view, 1>{"ASKING"}));
+  out_.append(call.request);
+  sent_.push(&call);
+  ++server_.counts.requests;
+}
+
+void Lane::flush() {
+  if (connector_.idle()) return dial();
+  while (ready() && !path_.full()) {
+    for (; !unsent_.empty() && out_.size() < kStagedBytesMax; unsent_.pop()) {
+      Call& call = *unsent_.front();
+      call.pipeline != nullptr ? stage(call) : shards_.calls().give(call);
+    }
+    if (out_.empty()) return;
+    std::array<iovec, kIovecsMax> pieces;
+    const ssize_t n = path_.write(pieces.data(), out_.fill(pieces.data(), kIovecsMax));
+    if (n < 0) return fail(path_.wire()->describe(n));
+    shards_.worker().metrics().upstream_bytes_out.add(static_cast<uint64_t>(n));
+    out_.consume(static_cast<size_t>(n));
+  }
+}
+
+// Clients that give up on a silent server and reconnect must not pile up calls here.
+void Lane::drop_abandoned() {
+  for (size_t left = unsent_.size(); left != 0; --left) {
+    Call* const call = unsent_.front();
+    unsent_.pop();
+    if (call->pipeline != nullptr) {
+      unsent_.push(call);
+    } else {
+      shards_.calls().give(*call);
+    }
+  }
+}
+
+// --- replies -----------------------------------------------------------------------------------
+
+void Lane::on_readable() {
+  Worker& worker = shards_.worker();
+  const ReceiveBuffer::Space space = worker.receive_buffer().space();
+  const ssize_t n = path_.wire()->read(space.data, space.size);
+  if (n == -EAGAIN) return;
+  if (n <= 0) return fail(n == 0 ? "closed by redis" : path_.wire()->describe(n));
+  worker.metrics().upstream_bytes_in.add(static_cast<uint64_t>(n));
+  heard_ms_ = worker.now_ms();
+  const char* const end = space.data + n;
+  for (const char* p = space.data; p != end && !closed();) {
+    p = ready() ? consume(p, end) : consume_handshake(p, end);
+    if (cursor_.failed()) fail("the peer does not speak RESP");
+  }
+  if (!sent_.empty()) check_pause();
+}
+
+const char* Lane::consume(const char* p, const char* end) {
+  Call* const call = sent_.empty() ? nullptr : sent_.front();
+  const bool begins = cursor_.at_start();
+  if (begins ? call == nullptr || *p == '>' || queued_ != call->queued : !aside_.empty()) {
+    return consume_aside(p, end);
+  }
+  size_t size = begins ? ReplyCursor::quick(p, end) : 0;
+  bool whole = size != 0;
+  if (!whole) size = cursor_.feed(p, static_cast<size_t>(end - p), whole);
+  if (call != nullptr && call->pipeline != nullptr) call->pipeline->on_piece(*call, {p, size});
+  if (whole) finish_front();
+  return p + size;
+}
+
+// A push, the reply to say(), or one to a command that a transaction queues.
+const char* Lane::consume_aside(const char* p, const char* end) {
+  bool whole = false;
+  const size_t size = cursor_.feed(p, static_cast<size_t>(end - p), whole);
+  aside_.append(p, size);
+  if (aside_.size() > shards_.worker().settings().limits.client_output_bytes_max) {
+    fail("a push is larger than limits.client_output_bytes_max");
+  }
+  if (!whole || closed()) return p + size;
+  std::string frame = std::exchange(aside_, {});
+  if (frame.starts_with('>')) {
+    if (on_push) on_push(frame);
+  } else if (sent_.empty()) {
+    fail("it sent a reply that nothing had asked for");
+  } else if (sent_.front() == nullptr) {
+    sent_.pop();
+  } else {
+    ++queued_;
+    if (frame.starts_with('-') && queue_error_.empty()) queue_error_ = std::move(frame);
+  }
+  return p + size;
+}
+
+void Lane::finish_front() {
+  Call& call = *sent_.front();
+  sent_.pop();
+  if (!call.scripts.empty() && call.reply.starts_with("-NOSCRIPT")) scripts_.clear();
+  call.pipeline != nullptr ? call.pipeline->on_reply(call, queue_error_)
+                           : shards_.calls().give(call);
+  queued_ = 0;
+  queue_error_.clear();
+}
+
+// Replies that a client has no room for stay in Redis. Other clients' replies wait behind them for
+// at most kHeldUpMsMax; then the lane reads on, and the slow client meets its output limit.
+void Lane::check_pause() {
+  const Call* const front = sent_.empty() ? nullptr : sent_.front();
+  Pipeline* const slow = front != nullptr ? front->pipeline : nullptr;
+  if (slow == nullptr || slow->has_room_for(*front)) return path_.pause(false);
+  const uint64_t now_ms = shards_.worker().now_ms();
+  if (paused_ms_ == 0) paused_ms_ = now_ms;
+  const auto holds_others = [slow](Ring<Call*>& calls) {
+    for (size_t i = 0; i < calls.size(); ++i) {
+      const Pipeline* const waiting = calls[i] != nullptr ? calls[i]->pipeline : nullptr;
+      if (waiting != nullptr && waiting != slow) return true;
+    }
+    return false;
+  };
+  if (now_ms - paused_ms_ > kHeldUpMsMax && (holds_others(sent_) || holds_others(unsent_))) {
+    return path_.pause(false);
+  }
+  heard_ms_ = now_ms;
+  path_.pause(true);
+  slow->go_alone();
+  shards_.lanes().on_paused(*this);
+}
+
+// --- ending ------------------------------------------------------------------------------------
+
+void Lane::on_tick(uint64_t now_ms) {
+  if (connector_.timed_out(now_ms)) return fail("connect timed out");
+  drop_abandoned();
+  if (server_.deposed_ms < made_ms_) return;
+  if (now_ms - std::max(server_.deposed_ms, heard_ms_) <= kDeposedSilenceMsMax) return;
+  outstanding() != 0 ? fail("it is silent, and the cluster has given it up") : close();
+}
+
+void Lane::fail(std::string_view why) {
+  if (closed()) return;
+  Worker& worker = shards_.worker();
+  if (outstanding() != 0 && server_.retry_at_ms == 0) {
+    log_warning("shard_lost", {{"server", to_string(server_.endpoint)}, {"reason", why}});
+  }
+  if (!ready()) {
+    worker.metrics().upstream_connect_failures.add();
+    server_.retry_at_ms = worker.now_ms() + kRedialMs;
+    shards_.servers().forget_moves();
+  }
+  ++server_.counts.losses;
+  shards_.doubt_map();
+  close();
+}
+
+void Lane::close() {
+  if (closed()) return;
+  path_.close();
+  connector_.close();
+  shards_.lanes().bury(*this);
+  if (borrower != nullptr) std::exchange(borrower, nullptr)->on_own_lane_lost(*this);
+  for (Ring<Call*>* calls : {&sent_, &unsent_}) {
+    for (; !calls->empty(); calls->pop()) {
+      Call* const call = calls->front();
+      if (call == nullptr) continue;
+      if (call->pipeline == nullptr) {
+        shards_.calls().give(*call);
+      } else if (connector_.refusal().empty()) {
+        call->pipeline->on_lost(*call, calls == &sent_);
+      } else {
+        call->pipeline->on_piece(*call, connector_.refusal());
+        call->pipeline->on_reply(*call, {});
+      }
+    }
+  }
+}
+
+}  // namespace azimuth::shards

@@ -1,0 +1,95 @@
+// A lane is one connection to one server of the cluster, for one account. It writes calls in the
+// order in which they were queued, and hands each reply to the call's pipeline.
+//
+// A lane never reconnects: when it ends, its calls return to their pipelines, which know where the
+// slots are by then. Owned by one worker, through Lanes.
+#pragma once
+
+#include <uv.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <set>
+#include <string>
+#include <string_view>
+
+#include "proxy/data/path.h"
+#include "proxy/redis/connector.h"
+#include "proxy/shards/call.h"
+
+namespace azimuth::shards {
+
+class Shards;
+struct Account;
+
+class Lane {
+ public:
+  Lane(Shards& shards, std::shared_ptr<Account> account, Server& server, Via via);
+  Lane(const Lane&) = delete;
+  Lane& operator=(const Lane&) = delete;
+
+  Account& account() const { return *account_; }
+  Server& server() const { return server_; }
+  Via via() const { return via_; }
+  bool ready() const { return connector_.state() == Connector::State::kReady; }
+  bool closed() const { return connector_.state() == Connector::State::kClosed; }
+  // Redis's id for the connection; 0 unless it is ready.
+  uint64_t client_id() const { return connector_.client_id(); }
+  size_t outstanding() const { return unsent_.size() + sent_.size(); }
+  // When the server last sent something, or the lane was made.
+  uint64_t heard_ms() const { return heard_ms_; }
+
+  // Neither writes or fails at once: that happens in flush(), at the end of the turn.
+  void send(Call& call);
+  // A request of azimuth's own with one reply, which is dropped. It goes in front of the calls that
+  // are not written yet.
+  void say(std::string_view request);
+  void flush();
+
+  // Reads again if the client that it has paused for has room now.
+  void check_pause();
+  void on_tick(uint64_t now_ms);
+  // The object stays until the end of the turn.
+  void close();
+
+  std::function<void(std::string_view frame)> on_push;  // gets whole RESP3 pushes
+  Pipeline* borrower = nullptr;                         // of a kOwn lane that is not idle
+  bool dirty = false;                                   // in the list of lanes to flush
+
+ private:
+  static void on_poll(uv_poll_t* handle, int status, int events);
+  void dial();
+  void start_handshake();
+  const char* consume_handshake(const char* p, const char* end);
+  void stage(Call& call);
+  void drop_abandoned();
+  void on_readable();
+  const char* consume(const char* p, const char* end);
+  const char* consume_aside(const char* p, const char* end);
+  void finish_front();
+  void fail(std::string_view why);
+
+  Shards& shards_;
+  const std::shared_ptr<Account> account_;
+  Server& server_;
+  const Via via_;
+  const uint64_t made_ms_;
+  uint64_t heard_ms_;
+  uint64_t paused_ms_ = 0;  // when it first paused for a slow client
+  Path path_;
+  Connector connector_;
+
+  Ring<Call*> unsent_;
+  Ring<Call*> sent_;  // in `out_` or beyond, so they may have run; null stands for say()
+  OutQueue out_{OutQueue::kLongTailBytes};
+  std::set<std::weak_ptr<const std::string>, std::owner_less<>> scripts_;  // loaded by this lane
+
+  ReplyCursor cursor_;
+  std::string aside_;        // a partial frame that is not the front call's own reply
+  uint32_t queued_ = 0;      // replies to the front call that came in front of its EXEC's
+  std::string queue_error_;  // the first error among those
+};
+
+}  // namespace azimuth::shards

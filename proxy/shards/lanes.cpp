@@ -1,0 +1,110 @@
+#include "proxy/shards/lanes.h"
+
+#include <utility>
+
+#include "proxy/shards/shards.h"
+
+namespace azimuth::shards {
+namespace {
+
+// Where its account keeps the lane for new calls; null for one that is lent or has been replaced.
+Lane** sharing(const Lane& lane) {
+  if (lane.via() == Via::kOwn) return nullptr;
+  Lane*& place = lane.account().at(lane.server()).shared[static_cast<size_t>(lane.via())];
+  return place == &lane ? &place : nullptr;
+}
+
+}  // namespace
+
+Account::Account(const Identity& identity)
+    : origin(&identity),
+      protocol(identity.protocol),
+      logged_in(identity.logged_in),
+      user(identity.user),
+      secret(identity.secret),
+      db(identity.db) {}
+
+Lane* Lanes::make(Account& account, Server& server, Via via) {
+  if (shards_.worker().now_ms() < server.retry_at_ms) return nullptr;
+  auto fresh = std::make_unique<Lane>(shards_, account.shared_from_this(), server, via);
+  Lane* const lane = fresh.get();
+  open_.emplace(lane, std::move(fresh));
+  if (via == Via::kBell) shards_.bells().attach(*lane);
+  return lane;
+}
+
+Lane* Lanes::lend(Account& account, Server& server, Pipeline& borrower) {
+  std::vector<Lane*>& idle = account.at(server).idle;
+  Lane* const lane = idle.empty() ? make(account, server, Via::kOwn) : idle.back();
+  if (!idle.empty()) idle.pop_back();
+  if (lane != nullptr) lane->borrower = &borrower;
+  return lane;
+}
+
+void Lanes::take_back(Lane& lane) {
+  lane.borrower = nullptr;
+  std::vector<Lane*>& idle = lane.account().at(lane.server()).idle;
+  const bool tls = shards_.worker().settings().redis->tls;
+  idle.size() < (tls ? kTlsDedicatedIdleMax : kDedicatedIdleMax) ? idle.push_back(&lane)
+                                                                 : lane.close();
+}
+
+void Lanes::on_paused(Lane& lane) {
+  std::erase(paused_, &lane);
+  paused_.push_back(&lane);
+  if (Lane** const place = sharing(lane)) {
+    *place = nullptr;
+    shards_.servers().note_new_route();
+  }
+}
+
+void Lanes::bury(Lane& lane) {
+  if (Lane** const place = sharing(lane)) *place = nullptr;
+  std::erase(lane.account().at(lane.server()).idle, &lane);
+  std::erase(dirty_, &lane);
+  std::erase(paused_, &lane);
+  closed_.push_back(std::move(open_.extract(&lane).mapped()));
+}
+
+void Lanes::flush() {
+  while (!dirty_.empty()) {
+    Lane& lane = *dirty_.back();
+    dirty_.pop_back();
+    lane.flush();
+    lane.dirty = false;
+  }
+  for (Lane* each : std::exchange(paused_, {})) each->check_pause();
+}
+
+// A shared lane stays as long as its identity: after a change of password no new one could be made.
+bool Lanes::is_needless(Lane& lane, uint64_t now_ms) const {
+  if (lane.outstanding() != 0 || lane.borrower != nullptr) return false;
+  if (lane.via() == Via::kOwn) return now_ms - lane.heard_ms() > kDedicatedIdleMsMax;
+  const Identity* const identity = shards_.worker().backend().pool().known(lane.account().origin);
+  return sharing(lane) == nullptr || identity == nullptr ||
+         identity->account.get() != &lane.account();
+}
+
+void Lanes::on_tick(uint64_t now_ms) {
+  std::vector<Lane*> all;
+  all.reserve(open_.size());
+  for (const auto& each : open_) all.push_back(each.first);
+  for (Lane* each : all) {
+    if (!each->closed()) is_needless(*each, now_ms) ? each->close() : each->on_tick(now_ms);
+  }
+  // The pool has just set these to the home server's figures.
+  WorkerMetrics& metrics = shards_.worker().metrics();
+  metrics.upstream_connections.add(static_cast<int64_t>(open_.size()));
+  for (const auto& [each, owned] : open_) {
+    Gauge& calls = each->ready() ? metrics.upstream_in_flight : metrics.upstream_queued;
+    calls.add(static_cast<int64_t>(each->outstanding()));
+    if (each->via() != Via::kOwn) continue;
+    (each->borrower != nullptr ? metrics.dedicated_in_use : metrics.dedicated_idle).add(1);
+  }
+}
+
+void Lanes::close() {
+  while (!open_.empty()) open_.begin()->first->close();
+}
+
+}  // namespace azimuth::shards

@@ -1,0 +1,81 @@
+// A worker's lanes. Each is made when a call first needs it, so a worker holds one connection to
+// each primary for each account in use, however many clients it has. Owned by one worker.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "proxy/data/identity.h"
+#include "proxy/shards/lane.h"
+#include "proxy/shards/servers.h"
+
+namespace azimuth::shards {
+
+// The login, protocol and database of an Identity, and its lanes. Two users never share one (I9).
+struct Account : std::enable_shared_from_this<Account> {
+  explicit Account(const Identity& identity);
+  Handshake::Terms terms() const { return {protocol, logged_in, user, secret, db}; }
+
+  struct AtServer {
+    std::array<Lane*, static_cast<size_t>(Via::kOwn)> shared{};  // by Via
+    std::vector<Lane*> idle;                                     // ready to be lent
+  };
+  AtServer& at(const Server& server) {
+    if (server.index >= lanes.size()) lanes.resize(server.index + 1);
+    return lanes[server.index];
+  }
+
+  const Identity* const origin;  // may have gone: see Pool::known()
+  const uint8_t protocol;
+  const bool logged_in;
+  const std::string user, secret;
+  const int32_t db;
+  std::vector<AtServer> lanes;  // by Server::index
+  // When Redis last let the user run MULTI, and LoginRule::changes() at that time.
+  uint64_t multi_ms = 0, multi_changes = 0;
+};
+
+class Lanes {
+ public:
+  explicit Lanes(Shards& shards) : shards_(shards) {}
+
+  // Both return null if a new lane is needed and the server has just failed to accept one.
+  Lane* shared(Account& account, Server& server, Via via) {
+    Lane*& lane = account.at(server).shared[static_cast<size_t>(via)];
+    if (lane == nullptr) lane = make(account, server, via);
+    return lane;
+  }
+  Lane* lend(Account& account, Server& server, Pipeline& borrower);
+  // The lane must have no state left in Redis.
+  void take_back(Lane& lane);
+
+  // --- called by lanes
+  void mark_dirty(Lane& lane) {
+    if (!lane.dirty) dirty_.push_back(&lane);
+    lane.dirty = true;
+  }
+  // The lane takes no further clients, and check_pause() is called in each turn while it pauses.
+  void on_paused(Lane& lane);
+  void bury(Lane& lane);
+
+  void flush();
+  void free_closed() { closed_.clear(); }
+  void on_tick(uint64_t now_ms);
+  void close();
+
+ private:
+  Lane* make(Account& account, Server& server, Via via);
+  bool is_needless(Lane& lane, uint64_t now_ms) const;
+
+  Shards& shards_;
+  std::unordered_map<Lane*, std::unique_ptr<Lane>> open_;
+  std::vector<std::unique_ptr<Lane>> closed_;
+  std::vector<Lane*> dirty_, paused_;
+};
+
+}  // namespace azimuth::shards

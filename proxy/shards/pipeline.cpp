@@ -1,0 +1,255 @@
+#include "proxy/shards/pipeline.h"
+
+#include <array>
+#include <string>
+#include <utility>
+
+#include "proxy/base/log.h"
+#include "proxy/command/forwarding.h"
+#include "proxy/data/replies.h"
+#include "proxy/shards/shards.h"
+
+namespace azimuth::shards {
+namespace {
+
+// A client with more outstanding than this waits for its replies: about 2,000 short requests.
+constexpr size_t kPipelinedBytesMax = 512 * kKiB;
+
+size_t cost_of(const Call& call) { return sizeof(Call) + call.request.size(); }
+
+void record_latency(Worker& worker, const Client& client, const Call& call) {
+  if (call.row == nullptr || call.blocks) return;
+  const uint32_t took_us = worker.now_us() - call.start_us;
+  (call.writes ? worker.metrics().write_latency : worker.metrics().read_latency).record(took_us);
+  if (!worker.slowlog().is_slow(took_us)) return;
+  Entry entry;
+  entry.command = call.row->id;
+  worker.record_slow(client, entry, took_us);
+}
+
+}  // namespace
+
+Pipeline::~Pipeline() {
+  while (front_ != nullptr) {
+    Call& call = *std::exchange(front_, front_->next);
+    call.pipeline = nullptr;
+    call.then = nullptr;
+    if (call.state != Call::State::kSent) shards_.calls().give(call);  // else its lane does
+  }
+}
+
+void Pipeline::abandon() {
+  gone_ = true;
+  // Redis would still give an element to a closed connection within the same turn of its loop. So
+  // CLIENT UNBLOCK goes in front of this worker's next writes.
+  for (const Lane* own : own_lanes_) {
+    Lane* const shared = account_->at(own->server()).shared[static_cast<size_t>(Via::kShared)];
+    if (empty() || !front_->blocks || !own->ready() || shared == nullptr) continue;
+    const std::string id = std::to_string(own->client_id());
+    shared->say(own_request(std::array<std::string_view, 3>{"CLIENT", "UNBLOCK", id}));
+  }
+  close_own_lanes();
+}
+
+void Pipeline::mark_dirty() {
+  if (!gone_ && !std::exchange(dirty_, true)) shards_.mark_dirty(*this);
+}
+
+// --- calls out ---------------------------------------------------------------------------------
+
+bool Pipeline::room_or_wait() {
+  if (!empty()) {
+    const bool same_routes = !redirected_ && version_ == shards_.servers().version();
+    return (same_routes && request_bytes_ < kPipelinedBytesMax) || drained_or_wait(client_);
+  }
+  if (!drained_or_wait(client_)) return false;  // the home server owes it replies
+  version_ = shards_.servers().version();
+  Identity& identity = *client_.identity;
+  if (!identity.account) identity.account = std::make_shared<Account>(identity);
+  if (account_ != identity.account) {
+    close_own_lanes();
+    account_ = identity.account;
+  }
+  return true;
+}
+
+bool Pipeline::unfenced_or_wait(uint16_t slot, bool writes) {
+  const uint64_t fences = write_fences_ | (writes ? read_fences_ : 0);
+  return (fences & bit(slot)) == 0 || drained_or_wait(client_);
+}
+
+Call& Pipeline::make(const CommandRow& row, uint16_t slot, std::string_view request) {
+  Call& call = shards_.calls().take();
+  call.row = &row;
+  call.slot = slot;
+  call.request.append(request);
+  call.writes = !repeatable(row);
+  call.silent = !reply_wanted(client_.session);
+  call.start_us = shards_.worker().now_us();
+  return call;
+}
+
+void Pipeline::append(Call& call) {
+  call.pipeline = this;
+  (empty() ? front_ : back_->next) = &call;
+  back_ = &call;
+  if (open_ == nullptr) open_ = &call;
+  request_bytes_ += cost_of(call);
+  client_.upstream = nullptr;
+  if (call.last) ++client_.inflight;
+}
+
+void Pipeline::send(Call& call) {
+  append(call);
+  launch(call);
+}
+
+void Pipeline::launch(Call& call) {
+  if (!call.asking && !call.pinned) call.server = shards_.servers().owner(call.slot);
+  call.state = Call::State::kSent;
+  ++sent_;
+  if (call.server == nullptr) return on_lost(call, false);
+  const bool own = call.via == Via::kOwn || (alone_ && call.via == Via::kShared);
+  Lane* const lane =
+      own ? own_lane(*call.server) : shards_.lanes().shared(*account_, *call.server, call.via);
+  lane != nullptr ? lane->send(call) : on_lost(call, false);
+}
+
+void Pipeline::answer(std::string_view reply) {
+  if (empty()) return azimuth::answer(shards_.worker(), client_, reply);
+  Call& call = shards_.calls().take();
+  call.silent = !reply_wanted(client_.session);
+  call.state = Call::State::kAnswered;
+  set_reply(call, reply);
+  append(call);
+}
+
+void Pipeline::finish(std::string_view reply) {
+  azimuth::answer(shards_.worker(), client_, reply);
+  shards_.worker().clients().answered(client_);
+}
+
+// --- own lanes ---------------------------------------------------------------------------------
+
+Lane* Pipeline::own_lane(Server& server) {
+  for (Lane* each : own_lanes_) {
+    if (&each->server() == &server) return each;
+  }
+  Lane* const lane = shards_.lanes().lend(*account_, server, *this);
+  if (lane != nullptr) own_lanes_.push_back(lane);
+  return lane;
+}
+
+void Pipeline::close_own_lanes() {
+  while (!own_lanes_.empty()) own_lanes_.back()->close();
+}
+
+void Pipeline::on_own_lane_lost(Lane& lane) {
+  std::erase(own_lanes_, &lane);
+  ++own_lanes_lost_;
+}
+
+void Pipeline::go_alone() {
+  if (!std::exchange(alone_, true)) shards_.servers().note_new_route();
+}
+
+// --- replies in --------------------------------------------------------------------------------
+
+void Pipeline::on_piece(Call& call, std::string_view bytes) {
+  call.reply.append(bytes);
+  reply_bytes_ += bytes.size();
+  mark_dirty();
+}
+
+void Pipeline::on_reply(Call& call, std::string_view queue_error) {
+  --sent_;
+  call.state = Call::State::kAnswered;
+  if (call.reply.starts_with('-') && !(torn_ && &call == front_)) [[unlikely]] {
+    on_error(call, queue_error);
+  }
+  if (call.state == Call::State::kAnswered) trouble_ = {};
+}
+
+bool Pipeline::has_room_for(const Call& call) const {
+  Worker& worker = shards_.worker();
+  const uint64_t most = worker.settings().limits.client_output_bytes_max / 4;
+  // A reply that must be whole, or that a retry waits for, would never make room.
+  if (gone_ || reply_bytes_ + client_.unread < most || bounced_ != 0) return true;
+  if (call.plain() && &call != front_) return false;
+  return worker.clients().unread().keeps_more(client_);
+}
+
+void Pipeline::advance() {
+  dirty_ = false;
+  if (gone_ || empty()) return;
+  if (bounced_ != 0 && sent_ == 0) retry();
+  while (!gone_ && open_ != nullptr && open_->state == Call::State::kAnswered) {
+    Call& call = *std::exchange(open_, open_->next);
+    if (call.last) pass_command(call);
+  }
+  if (!gone_ && !empty()) pass_partial();
+  shards_.output().flush();
+  if (gone_) return;
+  if (empty()) return on_empty();
+  Worker& worker = shards_.worker();
+  if (reply_bytes_ <= worker.settings().limits.client_output_bytes_max) return;
+  log_warning("client_cut",
+              {{"reason", "output-limit"}, {"id", client_.id}, {"bytes", reply_bytes_}});
+  worker.clients().cut(client_, CutReason::kOutputLimit);
+}
+
+// The calls from the front up to `last` are answered.
+void Pipeline::pass_command(Call& last) {
+  Worker& worker = shards_.worker();
+  Output& output = shards_.output();
+  bool lost = last.lost;
+  for (const Call* each = front_; each != &last; each = each->next) lost = lost || each->lost;
+  Losses& losses = worker.backend().losses();
+  if (lost && (torn_ || last.blocks || !losses.hears_errors(client_))) {
+    output.flush();
+    if (!gone_) losses.end(client_);
+    return;
+  }
+  const std::string_view reply = last.join != nullptr ? output.join(*front_, last) : last.reply;
+  record_latency(worker, client_, last);
+  if (last.then) {
+    output.flush();
+    if (!gone_) last.then(last, reply);
+  } else if (!last.silent) {
+    output.add(client_, reply);
+  }
+  if (gone_) return;
+  torn_ = false;
+  --client_.inflight;
+  drop_through(last);
+}
+
+// A large reply whose turn has come passes piece by piece.
+void Pipeline::pass_partial() {
+  Call& call = *front_;
+  if (!call.plain() || call.reply.size() < kStreamThresholdBytes) return;
+  torn_ = true;
+  if (!call.silent) shards_.output().add(client_, call.reply);
+  set_reply(call, {});
+}
+
+void Pipeline::drop_through(const Call& last) {
+  for (const Call* const end = last.next; front_ != end && front_ != nullptr;) {
+    Call& call = *std::exchange(front_, front_->next);
+    request_bytes_ -= cost_of(call);
+    reply_bytes_ -= call.reply.size();
+    shards_.calls().give(call);
+  }
+}
+
+void Pipeline::on_empty() {
+  read_fences_ = write_fences_ = 0;
+  redirected_ = false;
+  trouble_ = {};
+  for (; !keeps_lanes_ && !own_lanes_.empty(); own_lanes_.pop_back()) {
+    shards_.lanes().take_back(*own_lanes_.back());
+  }
+  on_drained(shards_.worker(), client_);
+}
+
+}  // namespace azimuth::shards

@@ -1,0 +1,125 @@
+// One client's outstanding calls, in the order of its requests. They travel on several lanes at
+// once, and each reply waits here until those in front of it have left (I7).
+//
+// A call that a server turns away has *bounced*. Until it is answered the client sends nothing new,
+// and it is sent again only when all other calls are back, so that a slot's calls run in order.
+//
+// Lanes only record what has happened. All that reaches the client happens in advance(), at the end
+// of the turn. Owned by one worker.
+//
+//   pipeline.cpp  calls out, replies in order        pipeline_retry.cpp  redirects and losses
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string_view>
+#include <vector>
+
+#include "proxy/data/client.h"
+#include "proxy/shards/lanes.h"
+
+namespace azimuth::shards {
+
+class Pipeline {
+ public:
+  Pipeline(Shards& shards, Client& client) : shards_(shards), client_(client) {}
+  ~Pipeline();
+  Pipeline(const Pipeline&) = delete;
+  Pipeline& operator=(const Pipeline&) = delete;
+
+  bool empty() const { return front_ == nullptr; }
+  size_t bytes_held() const { return request_bytes_ + reply_bytes_; }
+  // Valid after room_or_wait().
+  Account& account() const { return *account_; }
+
+  // --- a command: each `_or_wait` returns true if it may go on, and else makes the client wait
+  // Must precede a command's first call.
+  bool room_or_wait();
+  // Must precede a call with keys. While a slot moves, a call with several keys may be told to try
+  // again although later ones succeed. So it sets a fence, which only a read behind a read passes.
+  bool unfenced_or_wait(uint16_t slot, bool writes);
+  void fence(const Call& call) { (call.writes ? write_fences_ : read_fences_) |= bit(call.slot); }
+  // The caller fills the call in, and passes it to send().
+  Call& make(const CommandRow& row, uint16_t slot, std::string_view request);
+  void send(Call& call);
+  // A reply of azimuth's own, which takes its turn.
+  void answer(std::string_view reply);
+  // Ends a command that has set the client's wait to kAnswer or kBlocked.
+  void finish(std::string_view reply);
+
+  // --- the client's own lanes, which return to the pool when nothing is outstanding
+  // They stay while they hold state, such as watched keys.
+  void keep_own_lanes(bool keep) { keeps_lanes_ = keep; }
+  // Redis forgets their state.
+  void close_own_lanes();
+  // Counts those that have ended.
+  uint32_t own_lanes_lost() const { return own_lanes_lost_; }
+  // The client reads too slowly to share lanes. Its later calls take its own.
+  void go_alone();
+
+  // --- called by lanes
+  void on_piece(Call& call, std::string_view bytes);
+  // `queue_error`: why a transaction's command was not queued; else empty.
+  void on_reply(Call& call, std::string_view queue_error);
+  void on_lost(Call& call, bool may_have_run);
+  void on_own_lane_lost(Lane& lane);
+  // Whether more of this call's reply should be read now (I8).
+  bool has_room_for(const Call& call) const;
+
+  // Passes on the replies whose turn has come, and sends bounced calls again if they are due.
+  void advance();
+  // The client has gone. Its calls are given up when the object is destroyed.
+  void abandon();
+
+ private:
+  static uint64_t bit(uint16_t slot) { return uint64_t{1} << (slot % 64); }
+  void mark_dirty();
+  void append(Call& call);
+  void launch(Call& call);
+  Lane* own_lane(Server& server);
+  void pass_command(Call& last);
+  void pass_partial();
+  void drop_through(const Call& last);
+  void on_empty();
+
+  // pipeline_retry.cpp
+  void on_error(Call& call, std::string_view queue_error);
+  void set_reply(Call& call, std::string_view reply);
+  void bounce(Call& call);
+  void give_up(Call& call, std::string_view reply, ErrorKind kind);
+  void retry();
+  void give_up_overtaken();
+  void resend();
+
+  Shards& shards_;
+  Client& client_;
+  std::shared_ptr<Account> account_;
+  std::vector<Lane*> own_lanes_;
+
+  Call* front_ = nullptr;
+  Call* back_ = nullptr;
+  Call* open_ = nullptr;  // all calls in front of it are answered
+  size_t request_bytes_ = 0;
+  size_t reply_bytes_ = 0;
+  uint64_t read_fences_ = 0;  // a bit for each slot, modulo 64
+  uint64_t write_fences_ = 0;
+  uint32_t sent_ = 0;
+  uint32_t bounced_ = 0;
+  uint32_t version_ = 0;  // of Servers, when the first outstanding call left
+  uint32_t own_lanes_lost_ = 0;
+
+  struct Trouble {
+    uint64_t since_ms = 0;  // when a call bounced and none has been answered since; 0: no such call
+    uint64_t due_ms = 0;    // of the next try
+    uint32_t tries = 0;
+  } trouble_;
+  bool redirected_ = false;  // a call has bounced since the pipeline was last empty
+  bool torn_ = false;        // the client has got part of the front call's reply
+  bool alone_ = false;
+  bool keeps_lanes_ = false;
+  bool dirty_ = false;
+  bool gone_ = false;
+};
+
+}  // namespace azimuth::shards

@@ -1,0 +1,166 @@
+// What becomes of a call that a server turns away, or whose lane ends.
+#include <algorithm>
+#include <bitset>
+#include <string>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "proxy/data/canned.h"
+#include "proxy/shards/pipeline.h"
+#include "proxy/shards/shards.h"
+
+namespace azimuth::shards {
+namespace {
+
+// The first tries follow at once, as a redirect needs. Later ones wait ever longer.
+constexpr uint32_t kPromptTries = 2;
+constexpr uint64_t kRetryDelayMsMax = 100;
+
+std::string did_not_run(const std::string& why) {
+  return "-CLUSTERDOWN azimuth: " + why + "; the command did not run\r\n";
+}
+
+std::string slot_name(const Call& call) { return "slot " + std::to_string(call.slot); }
+
+}  // namespace
+
+void Pipeline::set_reply(Call& call, std::string_view reply) {
+  reply_bytes_ += reply.size() - call.reply.size();
+  call.reply = reply;
+}
+
+void Pipeline::on_error(Call& call, std::string_view queue_error) {
+  using Kind = Redirect::Kind;
+  Servers& servers = shards_.servers();
+  const std::string error(queue_error.empty() ? call.reply : queue_error);
+  const Redirect redirect = redirect_of(error);
+  const bool names_server = redirect.kind == Kind::kMoved || redirect.kind == Kind::kAsk;
+  if (redirect.kind == Kind::kNone || (names_server && redirect.slot != call.slot)) {
+    shards_.worker().metrics().count_error(ErrorKind::kRedis);
+    // The client has heard +QUEUED from azimuth, so it learns the cause here.
+    const bool aborted = !queue_error.empty() && call.reply.starts_with("-EXECABORT");
+    return set_reply(
+        call, aborted ? "-EXECABORT Transaction discarded because of: " + error.substr(1) : error);
+  }
+  // No failover will help with these, so nothing is held.
+  if (redirect.kind == Kind::kUnserved) {
+    return set_reply(call, did_not_run(slot_name(call) + " is not served by any node"));
+  }
+  if (!servers.whole() && error.starts_with("-CLUSTERDOWN")) {
+    return set_reply(call, did_not_run("the cluster is down, because some slots are not served "
+                                       "(see cluster-require-full-coverage)"));
+  }
+  Server* const to = names_server ? servers.named_by(redirect, *call.server) : nullptr;
+  if (names_server) ++call.server->counts.redirects;
+  if (names_server && call.blocks && shards_.worker().now_ms() > trouble_.due_ms + kStuckMsMax) {
+    trouble_ = {};  // it has been blocked since the last try, not held
+  }
+  call.asking = redirect.kind == Kind::kAsk && to != nullptr;
+  call.migrating =
+      call.migrating || redirect.kind == Kind::kAsk || redirect.kind == Kind::kTryAgain;
+  call.probing = to == nullptr;
+  if (call.asking) call.server = to;
+  if (redirect.kind == Kind::kMoved && to != nullptr) servers.move(call.slot, *to);
+  if (!call.asking && redirect.kind != Kind::kTryAgain) shards_.doubt_map();
+  bounce(call);
+}
+
+void Pipeline::on_lost(Call& call, bool may_have_run) {
+  --sent_;
+  mark_dirty();
+  if (gone_) {
+    call.state = Call::State::kAnswered;
+  } else if (may_have_run && (call.writes || call.blocks || (torn_ && &call == front_))) {
+    give_up(call, kUncertainReply, ErrorKind::kUncertain);
+  } else {
+    call.asking = false;
+    call.probing = true;
+    bounce(call);
+  }
+}
+
+void Pipeline::bounce(Call& call) {
+  if (call.pinned) {
+    call.state = Call::State::kAnswered;
+    call.refused = true;
+    return set_reply(call, did_not_run(to_string(call.server->endpoint) + " is not available"));
+  }
+  set_reply(call, {});
+  call.state = Call::State::kBounced;
+  ++bounced_;
+  redirected_ = true;
+}
+
+void Pipeline::give_up(Call& call, std::string_view reply, ErrorKind kind) {
+  if (call.state == Call::State::kBounced) --bounced_;
+  call.state = Call::State::kAnswered;
+  call.lost = true;
+  set_reply(call, reply);
+  shards_.worker().metrics().count_error(kind);
+}
+
+// Every call is back, and some have bounced.
+void Pipeline::retry() {
+  Worker& worker = shards_.worker();
+  const uint64_t now_ms = worker.now_ms();
+  if (now_ms < trouble_.due_ms) return;
+  if (trouble_.since_ms == 0) trouble_.since_ms = now_ms;
+  const uint64_t held_ms = now_ms - trouble_.since_ms;
+  // A client that has given up may repeat its writes on a new connection.
+  if (client_.hung_up && trouble_.tries > kPromptTries) {
+    return worker.clients().cut(client_, CutReason::kClosed);
+  }
+  if (held_ms >= worker.settings().hold.timeout_ms && trouble_.tries >= kPromptTries) {
+    for (Call* call = open_; call != nullptr; call = call->next) {
+      if (call->state != Call::State::kBounced) continue;
+      const char* const state = call->migrating ? " has been moving" : " has been out of reach";
+      give_up(*call, did_not_run(slot_name(*call) + state + " for longer than hold_timeout_ms"),
+              ErrorKind::kClusterDown);
+    }
+    return;
+  }
+  give_up_overtaken();
+  resend();
+  trouble_.due_ms = now_ms;
+  if (++trouble_.tries < kPromptTries) return;
+  trouble_.due_ms += std::min(1 + held_ms / 2, kRetryDelayMsMax);
+  shards_.wake_at(trouble_.due_ms, client_, [](Guest& guest) { guest.pipeline.mark_dirty(); });
+}
+
+// A server may refuse one call and accept the next, for example as it finishes loading. The first
+// cannot run in its turn any more. (A slot that moves is another matter: it refuses key by key.)
+void Pipeline::give_up_overtaken() {
+  std::vector<Call*> calls;
+  for (Call* call = open_; call != nullptr; call = call->next) calls.push_back(call);
+  std::bitset<kSlotCount + 1> ran, wrote;
+  for (auto each = calls.rbegin(); each != calls.rend(); ++each) {
+    Call& call = **each;
+    if (call.state == Call::State::kBounced) {
+      if (call.migrating || !(call.writes ? ran : wrote)[call.slot]) continue;
+      give_up(call, did_not_run("a later command for " + slot_name(call) + " has overtaken it"),
+              ErrorKind::kClusterDown);
+    } else if (!call.reply.starts_with("-NOPERM") && !call.reply.starts_with("-ERR wrong number")) {
+      ran.set(call.slot);  // Redis gives those two errors before it looks at the slot
+      if (call.writes) wrote.set(call.slot);
+    }
+  }
+}
+
+// A slot's first bounced call leaves, and with it those behind it that take the same lane.
+void Pipeline::resend() {
+  std::unordered_map<uint16_t, const Server*> destinations;  // null: no further call may follow
+  for (Call* call = open_; call != nullptr; call = call->next) {
+    if (call->state != Call::State::kBounced) continue;
+    const Server* const to = call->asking ? call->server : shards_.servers().owner(call->slot);
+    const auto [entry, first] = destinations.try_emplace(call->slot, to);
+    const bool leaves = first || (to != nullptr && entry->second == to);
+    if (std::exchange(call->probing, false) || !leaves) entry->second = nullptr;
+    if (!leaves) continue;
+    --bounced_;
+    shards_.worker().metrics().commands_resent.add();
+    launch(*call);
+  }
+}
+
+}  // namespace azimuth::shards

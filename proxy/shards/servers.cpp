@@ -1,0 +1,96 @@
+#include "proxy/shards/servers.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace azimuth::shards {
+
+void Servers::set_map(std::shared_ptr<const ShardMap> map, uint64_t now_ms) {
+  if (map == nullptr || map == map_) return;
+  for (auto& [id, server] : servers_) server.shard = nullptr;
+  map_ = std::move(map);
+  for (const Shard& shard : map_->shards) {
+    enter(shard.primary, shard, now_ms);
+    for (const ShardServer& replica : shard.replicas) enter(replica, shard, now_ms);
+  }
+  for (auto& [id, server] : servers_) {
+    if (server.shard != nullptr) continue;
+    server.primary = server.online = false;
+    server.deposed_ms = now_ms;
+  }
+  assign_slots();
+}
+
+void Servers::enter(const ShardServer& listed, const Shard& shard, uint64_t now_ms) {
+  const auto [place, fresh] = servers_.try_emplace(listed.id);
+  Server& server = place->second;
+  const bool primary = &listed == &shard.primary;
+  if (fresh) {
+    server.index = servers_.size() - 1;
+  } else if ((server.primary && !primary) || (server.online && !listed.online) ||
+             server.address != listed.address) {
+    server.deposed_ms = now_ms;
+  }
+  static_cast<ShardServer&>(server) = listed;
+  server.shard = &shard;
+  server.primary = primary;
+}
+
+void Servers::assign_slots() {
+  std::fill(owners_.begin(), owners_.end(), nullptr);
+  Server* any = nullptr;
+  for (const Shard& shard : map_->shards) {
+    any = &servers_.at(shard.primary.id);
+    for (const SlotRange range : shard.slots) {
+      std::fill(owners_.begin() + range.first, owners_.begin() + range.last + 1, any);
+    }
+  }
+  whole_ = std::find(owners_.begin(), owners_.end(), nullptr) == owners_.end();
+  for (Server*& each : owners_) each = each != nullptr ? each : any;
+  moved_ = false;
+  first_slots_.clear();
+  ++version_;
+}
+
+const std::vector<uint16_t>& Servers::first_slots() {
+  if (!first_slots_.empty()) return first_slots_;
+  if (owners_[0] == nullptr) return first_slots_ = {0};
+  std::vector<bool> seen(servers_.size());
+  for (size_t slot = 0; slot < kSlotCount; ++slot) {
+    if (seen[owners_[slot]->index]) continue;
+    seen[owners_[slot]->index] = true;
+    first_slots_.push_back(static_cast<uint16_t>(slot));
+  }
+  return first_slots_;
+}
+
+Server* Servers::named_by(const Redirect& redirect, const Server& asked) {
+  const bool hostless = redirect.host.empty();
+  const Endpoint named =
+      tcp_endpoint(hostless ? asked.endpoint.host : redirect.host, redirect.port);
+  const std::string address = to_string(named);
+  Server* found = nullptr;
+  for (auto& [id, server] : servers_) {
+    const bool matches = server.endpoint == named || server.address == address;
+    // A new server may have the address of one that has failed.
+    if (server.shard != nullptr && matches && (found == nullptr || server.online)) found = &server;
+  }
+  return found;
+}
+
+void Servers::move(uint16_t slot, Server& to) {
+  Server* const from = owners_[slot];
+  if (from == &to) return;
+  // A move within a shard is a failover, which takes all slots along.
+  if (from->shard == to.shard) std::replace(owners_.begin(), owners_.end(), from, &to);
+  owners_[slot] = &to;
+  moved_ = true;
+  first_slots_.clear();
+  ++version_;
+}
+
+void Servers::forget_moves() {
+  if (moved_) assign_slots();
+}
+
+}  // namespace azimuth::shards

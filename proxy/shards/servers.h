@@ -1,0 +1,75 @@
+// The cluster's servers as one worker knows them, and the owner of each slot: the control thread's
+// map, corrected by the redirects that this worker has seen since.
+//
+// Invariant: a Server never moves or goes, so it may be kept as a pointer. Without I/O.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "proxy/base/shard_counts.h"
+#include "router/shard_map.h"
+#include "router/slots.h"
+
+namespace azimuth::shards {
+
+// Times are milliseconds of the worker's clock.
+struct Server : ShardServer {
+  size_t index = 0;              // dense, from 0
+  const Shard* shard = nullptr;  // in the present map; null: it has left the cluster
+  bool primary = false;
+  uint64_t deposed_ms = 0;     // when it last failed, moved or stopped being a primary
+  uint64_t retry_at_ms = 0;    // no connection is tried before
+  ShardCounts::Counts counts;  // since the last tick
+};
+
+class Servers {
+ public:
+  void set_map(std::shared_ptr<const ShardMap> map, uint64_t now_ms);
+  // Null while no server has any slot. A slot without an owner is given to some primary, whose
+  // view may be newer. kSlotCount stands for no slot, and gives the home server.
+  Server* owner(uint16_t slot) const { return owners_[slot < kSlotCount ? slot : home_slot_]; }
+  // `slot` is one of the home server's.
+  void set_home(uint16_t slot) {
+    home_slot_ = slot;
+    ++version_;
+  }
+  // Every slot has an owner in the map.
+  bool whole() const { return whole_; }
+  // The lowest slot of each primary, ascending; {0} while none is known. A command for all shards
+  // is addressed to these, and so follows a failover like any other.
+  const std::vector<uint16_t>& first_slots();
+  // By id.
+  std::map<std::string, Server>& all() { return servers_; }
+
+  // The server that a redirect from `asked` names. Null if the map has none such: a script can
+  // forge a redirect, and no password may follow it out of the cluster.
+  Server* named_by(const Redirect& redirect, const Server& asked);
+  void move(uint16_t slot, Server& to);
+  // Returns to what the map says.
+  void forget_moves();
+
+  // Changes whenever a slot's calls begin to take another connection. A client must then wait for
+  // its outstanding calls, or later ones could overtake them.
+  uint32_t version() const { return version_; }
+  void note_new_route() { ++version_; }
+
+ private:
+  void enter(const ShardServer& listed, const Shard& shard, uint64_t now_ms);
+  void assign_slots();
+
+  std::shared_ptr<const ShardMap> map_;
+  std::map<std::string, Server> servers_;
+  std::vector<Server*> owners_ = std::vector<Server*>(kSlotCount);
+  std::vector<uint16_t> first_slots_;  // empty: to be computed
+  uint32_t version_ = 0;
+  uint16_t home_slot_ = 0;
+  bool whole_ = false;
+  bool moved_ = false;  // `owners_` differs from the map
+};
+
+}  // namespace azimuth::shards

@@ -1,0 +1,134 @@
+#include "proxy/shards/shards.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "proxy/command/permission.h"
+#include "proxy/data/front.h"
+#include "proxy/shards/commands.h"
+
+namespace azimuth::shards {
+
+Shards::Shards(Worker& worker) : worker_(worker), output_(worker.clients()) {
+  uv_timer_init(worker.loop(), &timer_);
+  timer_.data = this;
+  set_topology(worker.backend().topology());
+}
+
+void Shards::close() {
+  gone_.clear();
+  lanes_.close();
+  uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr);
+}
+
+void Shards::set_topology(const Topology& topology) {
+  servers_.set_map(topology.shards, worker_.now_ms());
+  if (topology.vacant()) return;
+  for (const uint16_t slot : servers_.first_slots()) {
+    const Server* const owner = servers_.owner(slot);
+    if (owner != nullptr && owner->address == topology.primary_member()->peer)
+      servers_.set_home(slot);
+  }
+}
+
+// --- clients -----------------------------------------------------------------------------------
+
+Guest* Shards::find(const Client& client) const {
+  return client.self.index < guests_.size() ? guests_[client.self.index].get() : nullptr;
+}
+
+std::optional<Step> Shards::take(Client& client, const Request& request, const CommandRow* row) {
+  if (client.self.index >= guests_.size()) guests_.resize(client.self.index + 1);
+  std::unique_ptr<Guest>& place = guests_[client.self.index];
+  if (!place) place = std::make_unique<Guest>(*this, client);
+  Guest& guest = *place;
+
+  std::span<const std::string_view> args = request.args();
+  if (row == nullptr && !hides_a_name(args, row) && !find_real_name(worker_, client, args, row)) {
+    return Step::kWait;
+  }
+  const bool valid = row != nullptr && arity_ok(*row, request.frame.argc) &&
+                     !(row->has_subcommands && args.size() > 1) &&
+                     (!client.translated || row->handling == Handling::kForward ||
+                      client.front->offers(client, row, args));
+  std::optional<Step> step;
+  if (valid) {
+    if (args.size() != request.frame.argc) {
+      args_.clear();
+      collect_args(request.bytes.data(), request.bytes.data() + request.bytes.size(), args_);
+      args = args_;
+    }
+    find_keys(*row, args, keys_);
+    step = run_command({guest, worker_, request, *row, args, keys_});
+  } else if (guest.transaction && guest.transaction->open()) {
+    step = guest.transaction->reject(row, request);
+  }
+  if (!step && !guest.pipeline.empty() && !drained_or_wait(client)) return Step::kWait;
+  return step;
+}
+
+void Shards::forget(Client& client) {
+  Guest* const guest = find(client);
+  if (guest == nullptr) return;
+  guest->pipeline.abandon();
+  if (guest->waiter) guest->waiter->stop();
+  gone_.push_back(std::move(guests_[client.self.index]));
+}
+
+size_t Shards::bytes_held(const Client& client) const {
+  const Guest* const guest = find(client);
+  if (guest == nullptr) return 0;
+  return guest->pipeline.bytes_held() + (guest->transaction ? guest->transaction->bytes_held() : 0);
+}
+
+// --- time --------------------------------------------------------------------------------------
+
+void Shards::end_turn() {
+  do {
+    while (!dirty_.empty()) {
+      advancing_.swap(dirty_);
+      worker_.clients().flush();  // Output needs the clients' spans for itself
+      for (Pipeline* each : advancing_) each->advance();
+      advancing_.clear();
+    }
+    gone_.clear();  // before the lanes write, so that these clients' unsent calls do not run
+    lanes_.flush();
+  } while (!dirty_.empty());
+  lanes_.free_closed();
+  if (std::exchange(doubts_map_, false)) worker_.process().doubt_shards();
+}
+
+void Shards::on_tick() {
+  lanes_.on_tick(worker_.now_ms());
+  for (auto& [id, server] : servers_.all()) {
+    if (server.counts == ShardCounts::Counts()) continue;
+    worker_.process().shard_counts.add(id, std::exchange(server.counts, {}));
+  }
+  output_.trim();
+  std::vector<std::string_view>().swap(args_);
+  std::vector<std::string_view>().swap(keys_);
+}
+
+void Shards::wake_at(uint64_t when_ms, const Client& client, void (*wake)(Guest&)) {
+  alarms_.emplace(when_ms, Alarm{client.self, wake});
+  arm_timer();
+}
+
+void Shards::arm_timer() {
+  if (alarms_.empty()) return;
+  const uint64_t now_ms = worker_.now_ms();
+  uv_timer_start(
+      &timer_, [](uv_timer_t* handle) { static_cast<Shards*>(handle->data)->on_timer(); },
+      std::max(alarms_.begin()->first, now_ms) - now_ms, 0);
+}
+
+void Shards::on_timer() {
+  while (!alarms_.empty() && alarms_.begin()->first <= worker_.now_ms()) {
+    const Alarm alarm = alarms_.extract(alarms_.begin()).mapped();
+    const Client* const client = worker_.client(alarm.client);
+    if (Guest* const guest = client != nullptr ? find(*client) : nullptr) alarm.wake(*guest);
+  }
+  arm_timer();
+}
+
+}  // namespace azimuth::shards

@@ -1,0 +1,74 @@
+// A Redis Cluster as one worker reaches it: the parts of this folder, and the order in which they
+// act in a turn of the loop. Owned by one worker.
+#pragma once
+
+#include <uv.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "proxy/data/worker.h"
+#include "proxy/shards/bells.h"
+#include "proxy/shards/guest.h"
+#include "proxy/shards/output.h"
+
+namespace azimuth::shards {
+
+class Shards final : public ShardPath {
+ public:
+  explicit Shards(Worker& worker);
+
+  std::optional<Step> take(Client& client, const Request& request, const CommandRow* row) override;
+  void forget(Client& client) override;
+  size_t bytes_held(const Client& client) const override;
+  void set_topology(const Topology& topology) override;
+  void end_turn() override;
+  void on_tick() override;
+  void close() override;
+
+  Worker& worker() { return worker_; }
+  Servers& servers() { return servers_; }
+  Lanes& lanes() { return lanes_; }
+  CallPool& calls() { return calls_; }
+  Output& output() { return output_; }
+  Bells& bells() { return bells_; }
+  // Null for a client that has sent no command.
+  Guest* find(const Client& client) const;
+
+  // Has the control thread read the cluster's map again.
+  void doubt_map() { doubts_map_ = true; }
+  // The pipeline advances at the end of this turn.
+  void mark_dirty(Pipeline& pipeline) { dirty_.push_back(&pipeline); }
+  // Calls `wake` at that time of the worker's clock, if the client is still there. It cannot be
+  // cancelled, so `wake` must check that there is still something to do.
+  void wake_at(uint64_t when_ms, const Client& client, void (*wake)(Guest&));
+
+ private:
+  struct Alarm {
+    ClientRef client;
+    void (*wake)(Guest&);
+  };
+  void arm_timer();
+  void on_timer();
+
+  Worker& worker_;
+  Servers servers_;
+  CallPool calls_;
+  Lanes lanes_{*this};
+  Output output_;
+  Bells bells_;
+  std::vector<std::unique_ptr<Guest>> guests_;  // by ClientRef::index
+  std::vector<std::unique_ptr<Guest>> gone_;
+  std::vector<Pipeline*> dirty_, advancing_;
+  std::vector<std::string_view> args_, keys_;  // of the request that is being taken
+  std::multimap<uint64_t, Alarm> alarms_;
+  uv_timer_t timer_{};
+  bool doubts_map_ = false;
+};
+
+}  // namespace azimuth::shards

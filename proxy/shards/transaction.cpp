@@ -1,0 +1,240 @@
+#include "proxy/shards/transaction.h"
+
+#include <utility>
+
+#include "proxy/command/handlers.h"
+#include "proxy/command/permission.h"
+#include "proxy/shards/shards.h"
+#include "session/reply_writer.h"
+
+namespace azimuth::shards {
+namespace {
+
+// The transaction will share a lane, so it must leave no state there and have one reply a command.
+bool may_queue(const Command& command) {
+  switch (command.row.handling) {
+    case Handling::kForward:
+    case Handling::kPing:
+    case Handling::kEcho:
+    case Handling::kInfo:
+    case Handling::kUnwatch:
+    case Handling::kWait:
+    case Handling::kBlocking:
+    case Handling::kBlockingIfAsked:
+    case Handling::kEval:
+    case Handling::kEvalsha:
+      return !needs_look(command.row, command.args) && !concerns_all_shards(command.row) &&
+             !is(command.row, CommandId::kReadonly) && !is(command.row, CommandId::kAsking);
+    case Handling::kSelect:
+      return command.args[1] == std::to_string(command.guest.client.session.db);
+    default:
+      return false;
+  }
+}
+
+std::string not_in_transaction(const CommandRow& row) {
+  return "-ERR azimuth: '" + std::string(row.name) +
+         "' cannot be part of a transaction, which runs on one shard: send it by itself\r\n";
+}
+
+}  // namespace
+
+std::optional<Step> Transaction::take(const Command& command) {
+  const Handling handling = command.row.handling;
+  if (!open()) {
+    if (handling == Handling::kMulti) return begin(command);
+    if (handling == Handling::kWatch) return watch(command);
+    if (handling == Handling::kUnwatch && watching()) return end_with(std::string(kOkReply));
+    return std::nullopt;
+  }
+  switch (handling) {
+    case Handling::kMulti:
+      return refuse_command(guest_, "-ERR MULTI calls can not be nested\r\n");
+    case Handling::kWatch:
+      return refuse_command(guest_, "-ERR WATCH inside MULTI is not allowed\r\n");
+    case Handling::kExec:
+      return execute(command);
+    case Handling::kDiscard:
+      return end_with(std::string(kOkReply));
+    default:
+      return enqueue(command);
+  }
+}
+
+// Without the right to MULTI the commands would run one by one, so an empty transaction asks first.
+Step Transaction::begin(const Command& command) {
+  Pipeline& pipeline = guest_.pipeline;
+  Worker& worker = command.worker;
+  if (!pipeline.room_or_wait()) return Step::kWait;
+  Account& account = pipeline.account();
+  const uint64_t changes = LoginRule::changes();
+  const bool allowed = account.multi_ms != 0 && account.multi_changes == changes &&
+                       worker.now_ms() - account.multi_ms < kAnswerMsMax;
+  if (!allowed && !drained_or_wait(guest_.client)) return Step::kWait;
+  worker.record_command(&command.row, CommandRoute::kLocal);
+  queue_.requests = command.request.bytes;
+  queue_.count = 1;
+  if (allowed) {
+    pipeline.answer(kOkReply);
+    return Step::kDone;
+  }
+  guest_.client.wait = Wait::kAnswer;
+  Call& call =
+      pipeline.make(command.row, Call::kNoSlot, "*1\r\n$5\r\nmultI\r\n*1\r\n$4\r\nexeC\r\n");
+  call.queued = 1;
+  call.writes = false;
+  call.via = watching() ? Via::kBell : Via::kShared;  // EXEC on its own lane would end the WATCH
+  call.then = [this, &account, changes](const Call& last, std::string_view reply) {
+    // What the client has pipelined behind MULTI must not run by itself.
+    if (last.lost) return guest_.shards.worker().backend().losses().end(guest_.client);
+    if (reply.starts_with('-') && !reply.starts_with("-EXECABORT")) {
+      queue_ = {};
+      return guest_.pipeline.finish(reply);
+    }
+    account.multi_ms = guest_.shards.worker().now_ms();
+    account.multi_changes = changes;
+    guest_.pipeline.finish(kOkReply);
+  };
+  pipeline.send(call);
+  return Step::kDone;
+}
+
+// The error for a command with a key outside the transaction's slot; else empty.
+std::string Transaction::check_slot(const Command& command) const {
+  for (const std::string_view key : command.keys) {
+    const std::string_view first = first_key_ ? *first_key_ : command.keys[0];
+    if (slot_of(key) != slot_of(first)) return cross_slot_reply(first, key);
+  }
+  return {};
+}
+
+Step Transaction::enqueue(const Command& command) {
+  if (!guest_.pipeline.room_or_wait()) return Step::kWait;
+  if (!may_queue(command)) return spoil(not_in_transaction(command.row));
+  if (const std::string error = check_slot(command); !error.empty()) return spoil(error);
+  for (const std::string_view key : command.keys) {
+    if (!first_key_) first_key_ = key;
+    queue_.several_keys = queue_.several_keys || key != *first_key_;
+  }
+  note_script(command, queue_.scripts);
+  queue_.requests += command.request.bytes;
+  queue_.writes = queue_.writes || !repeatable(command.row);
+  ++queue_.count;
+  command.worker.record_command(&command.row, CommandRoute::kWrites);
+  guest_.pipeline.answer("+QUEUED\r\n");
+  return Step::kDone;
+}
+
+Step Transaction::spoil(std::string_view reply) {
+  queue_.spoiled = true;
+  return refuse_command(guest_, reply);
+}
+
+Step Transaction::reject(const CommandRow* row, const Request& request) {
+  if (row == nullptr || (row->has_subcommands && request.frame.argc > 1)) {
+    return spoil(unknown_command(request.args()));
+  }
+  if (arity_ok(*row, request.frame.argc)) return spoil(not_in_transaction(*row));
+  if (row->handling != Handling::kExec) return spoil(wrong_arity(*row));
+  return end_with("-EXECABORT Transaction discarded because of: " +
+                  wrong_arity(*row).substr(std::string_view("-ERR ").size()));
+}
+
+Step Transaction::watch(const Command& command) {
+  Pipeline& pipeline = guest_.pipeline;
+  if (!alone_or_wait(guest_)) return Step::kWait;
+  if (const std::string error = check_slot(command); !error.empty()) {
+    return refuse_command(guest_, error);
+  }
+  guest_.client.wait = Wait::kAnswer;
+  command.worker.record_command(&command.row, CommandRoute::kDedicated);
+  Call& call = pipeline.make(command.row, slot_of(command.keys[0]), command.request.bytes);
+  call.via = Via::kOwn;
+  call.writes = false;
+  call.then = [this, key = std::string(command.keys[0]), lanes_lost = pipeline.own_lanes_lost()](
+                  const Call& last, std::string_view reply) {
+    // A transaction that the client has pipelined behind WATCH must not run without it.
+    if (last.lost) return guest_.shards.worker().backend().losses().end(guest_.client);
+    if (!reply.starts_with('-')) {
+      if (!watching()) watch_ = {last.server, lanes_lost, last.asking};
+      if (!first_key_) first_key_ = key;
+      watch_.scattered = watch_.scattered || watch_.server != last.server;
+      guest_.pipeline.keep_own_lanes(true);
+    }
+    guest_.pipeline.finish(reply);
+  };
+  pipeline.send(call);
+  return Step::kDone;
+}
+
+bool Transaction::watch_holds() const {
+  return !watch_.scattered && watch_.lanes_lost == guest_.pipeline.own_lanes_lost();
+}
+
+void Transaction::send_to_watched(Call& call, Then then) {
+  guest_.client.wait = Wait::kAnswer;
+  call.via = Via::kOwn;
+  call.pinned = true;
+  call.server = watch_.server;
+  call.asking = watch_.asking;
+  call.then = [this, go_on = std::move(then)](const Call& last, std::string_view reply) {
+    if (reply.starts_with('-')) guest_.pipeline.close_own_lanes();  // keys may still be watched
+    go_on(last, reply);
+  };
+  guest_.pipeline.send(call);
+}
+
+Step Transaction::execute(const Command& command) {
+  Pipeline& pipeline = guest_.pipeline;
+  if (queue_.spoiled) {
+    return end_with("-EXECABORT Transaction discarded because of previous errors.\r\n");
+  }
+  const uint16_t slot = first_key_ ? slot_of(*first_key_) : Call::kNoSlot;
+  const bool may_go = watching() ? alone_or_wait(guest_) : pipeline.room_or_wait();
+  if (!may_go || !pipeline.unfenced_or_wait(slot, queue_.writes)) return Step::kWait;
+  if (watching() && !watch_holds()) return end_with(std::string(nil_array(guest_.client)));
+  command.worker.record_command(&command.row, CommandRoute::kWrites);
+  Call& call = pipeline.make(command.row, slot, queue_.requests);
+  call.request += command.request.bytes;
+  call.queued = queue_.count;
+  call.writes = queue_.writes;
+  call.scripts = std::move(queue_.scripts);
+  if (watching()) {
+    send_to_watched(call, [this](const Call& last, std::string_view reply) {
+      guest_.pipeline.finish(last.refused ? nil_array(guest_.client) : reply);
+    });
+  } else {
+    if (queue_.several_keys) pipeline.fence(call);
+    pipeline.send(call);
+  }
+  clear();
+  return Step::kDone;
+}
+
+// Ends the transaction and the WATCH without running anything.
+Step Transaction::end_with(std::string reply) {
+  Pipeline& pipeline = guest_.pipeline;
+  if (!(watching() ? alone_or_wait(guest_) : pipeline.room_or_wait())) return Step::kWait;
+  if (watching() && watch_holds()) {
+    Call& call =
+        pipeline.make(command_row(CommandId::kUnwatch), Call::kNoSlot, "*1\r\n$7\r\nUNWATCH\r\n");
+    call.writes = false;
+    send_to_watched(call, [&pipeline, text = std::move(reply)](const Call&, std::string_view) {
+      pipeline.finish(text);
+    });
+  } else {
+    if (watching()) pipeline.close_own_lanes();
+    pipeline.answer(reply);
+  }
+  clear();
+  return Step::kDone;
+}
+
+void Transaction::clear() {
+  std::exchange(queue_, {});  // an assignment would keep a large transaction's memory
+  watch_ = {};
+  first_key_.reset();
+  guest_.pipeline.keep_own_lanes(false);
+}
+
+}  // namespace azimuth::shards

@@ -1,0 +1,65 @@
+// A client's WATCH and MULTI. The shard is not known before the first key, so azimuth answers MULTI
+// and +QUEUED itself, and sends the whole transaction as one call at EXEC. That call shares a lane
+// and follows redirects like any other. Only watched keys take a lane of the client's own; if it
+// is lost or the slot moves, EXEC answers nil. Owned by one worker.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "proxy/shards/call.h"
+#include "proxy/shards/commands.h"
+
+namespace azimuth::shards {
+
+class Transaction {
+ public:
+  explicit Transaction(Guest& guest) : guest_(guest) {}
+
+  bool open() const { return queue_.count != 0; }
+  bool watching() const { return watch_.server != nullptr; }
+  size_t bytes_held() const { return queue_.requests.size(); }
+
+  // Nothing: the command has nothing to do with the transaction.
+  std::optional<Step> take(const Command& command);
+  // While open: the request is unknown (`row` is null), malformed or not offered.
+  Step reject(const CommandRow* row, const Request& request);
+
+ private:
+  struct Queue {
+    std::string requests;  // from MULTI on
+    uint32_t count = 0;
+    std::vector<ScriptCache::Body> scripts;
+    bool writes = false;
+    bool several_keys = false;
+    bool spoiled = false;  // a command was refused, so EXEC will be
+  };
+  struct Watch {
+    Server* server = nullptr;
+    uint32_t lanes_lost = 0;  // Pipeline::own_lanes_lost() when it began
+    bool asking = false;
+    bool scattered = false;  // its keys are on two servers, because their slot is moving
+  };
+
+  Step begin(const Command& command);
+  Step enqueue(const Command& command);
+  Step spoil(std::string_view reply);
+  Step watch(const Command& command);
+  Step execute(const Command& command);
+  Step end_with(std::string reply);
+  std::string check_slot(const Command& command) const;
+  bool watch_holds() const;
+  void send_to_watched(Call& call, Then then);
+  void clear();
+
+  Guest& guest_;
+  Queue queue_;
+  Watch watch_;
+  std::optional<std::string> first_key_;  // watched or queued
+};
+
+}  // namespace azimuth::shards

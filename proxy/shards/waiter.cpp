@@ -1,0 +1,152 @@
+#include "proxy/shards/waiter.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "proxy/shards/shards.h"
+
+namespace azimuth::shards {
+namespace {
+
+constexpr uint64_t kLookEveryMs = 500;
+constexpr size_t kSearchedKeysMax = 10'000;
+
+}  // namespace
+
+Step Waiter::begin(const Command& command) {
+  Guest& guest = command.guest;
+  if (!alone_or_wait(guest)) return Step::kWait;
+  if (command.keys.size() > kSearchedKeysMax) {
+    return refuse_command(guest, too_many_keys(kSearchedKeysMax));
+  }
+  Result<Search> search = Search::parse(command.row, command.args, command.keys);
+  if (!search) return refuse_command(guest, search.error().message);
+  command.worker.record_command(&command.row, CommandRoute::kWrites);
+  guest.client.wait = search->timeout_ms ? Wait::kBlocked : Wait::kAnswer;
+  guest.waiter = std::make_unique<Waiter>(guest, command.row, std::move(*search));
+  guest.waiter->start();
+  return Step::kDone;
+}
+
+Waiter::Waiter(Guest& guest, const CommandRow& row, Search search)
+    : guest_(guest),
+      row_(row),
+      search_(std::move(search)),
+      deadline_ms_(search_.timeout_ms == 0U
+                       ? UINT64_MAX
+                       : guest.shards.worker().now_ms() + search_.timeout_ms.value_or(0)) {}
+
+void Waiter::ask_each(const CommandRow& row, Via via,
+                      const std::function<std::string(size_t)>& request, Join join, Next next) {
+  for (size_t i = 0; i < search_.keys.size(); ++i) {
+    Call& call = guest_.pipeline.make(row, slot_of(search_.keys[i]), request(i));
+    call.via = via;
+    call.join = join;
+    call.last = i + 1 == search_.keys.size();
+    if (call.last) call.then = [this, next](const Call&, auto reply) { (this->*next)(reply); };
+    guest_.pipeline.send(call);
+  }
+}
+
+void Waiter::start() {
+  for (const std::string& key : search_.keys) {
+    guest_.shards.bells().enter(guest_.pipeline.account(), key, *this);
+  }
+  const bool from_now = std::find(search_.ids.begin(), search_.ids.end(), "$") != search_.ids.end();
+  if (!from_now || !is(row_, CommandId::kXread)) return look();
+  // "$" must mean the same entry at every look.
+  const auto last_entry = [this](size_t i) {
+    return encode_request(
+        std::array<std::string_view, 6>{"XREVRANGE", search_.keys[i], "+", "-", "COUNT", "1"});
+  };
+  ask_each(command_row(CommandId::kXrevrange), Via::kShared, last_entry, join_raw,
+           &Waiter::on_last_ids);
+}
+
+void Waiter::on_last_ids(std::string_view replies) {
+  ReplyReader all(replies);
+  for (std::string& id : search_.ids) {
+    const std::string_view rest = all.rest();
+    all.skip();
+    const std::string_view reply = rest.substr(0, rest.size() - all.rest().size());
+    if (reply.starts_with('-')) return finish(reply);
+    ReplyReader reader(reply);
+    ReplyElement element;
+    const bool any = reader.next(element) && reader.next(element) && reader.next(element);
+    if (id == "$") id = any ? element.text : "0-0";
+  }
+  look();
+}
+
+void Waiter::look() {
+  state_ = State::kLooking;
+  rung_ = false;
+  const auto exists = [this](size_t i) {
+    return own_request(std::array<std::string_view, 2>{"EXISTS", search_.keys[i]});
+  };
+  ask_each(command_row(CommandId::kExists), Via::kBell, exists, join_raw, &Waiter::on_looked);
+}
+
+void Waiter::on_looked(std::string_view replies) {
+  if (reads_streams()) {
+    const auto request = [this](size_t i) { return search_.request(i); };
+    return ask_each(row_, Via::kShared, request, join_lists, &Waiter::on_streams);
+  }
+  ReplyReader reader(replies);
+  worth_a_try_.clear();
+  while (worth_a_try_.size() < search_.keys.size()) {
+    worth_a_try_.push_back(!reader.rest().starts_with(":0"));
+    reader.skip();
+  }
+  const bool none = std::find(worth_a_try_.begin(), worth_a_try_.end(), true) == worth_a_try_.end();
+  if (!std::exchange(tried_, true) && none) worth_a_try_[0] = true;
+  take_from(0);
+}
+
+void Waiter::on_streams(std::string_view reply) { is_nil(reply) ? sleep() : finish(reply); }
+
+void Waiter::take_from(size_t index) {
+  while (index < worth_a_try_.size() && !worth_a_try_[index]) ++index;
+  if (index == worth_a_try_.size()) return sleep();
+  Call& call = guest_.pipeline.make(row_, slot_of(search_.keys[index]), search_.request(index));
+  call.then = [this, index](const Call&, std::string_view reply) {
+    const std::optional<std::string> result = search_.result(index, reply);
+    result ? finish(*result) : take_from(index + 1);
+  };
+  guest_.pipeline.send(call);
+}
+
+void Waiter::sleep() {
+  const uint64_t now_ms = guest_.shards.worker().now_ms();
+  if (now_ms >= deadline_ms_) return finish(nil_array(guest_.client));
+  if (rung_) return look();
+  state_ = State::kAsleep;
+  alarm_ms_ = std::min(deadline_ms_, now_ms + kLookEveryMs);
+  guest_.shards.wake_at(alarm_ms_, guest_.client, [](Guest& guest) {
+    if (guest.waiter) guest.waiter->on_alarm();
+  });
+}
+
+void Waiter::on_alarm() {
+  if (state_ == State::kAsleep && guest_.shards.worker().now_ms() >= alarm_ms_) look();
+}
+
+void Waiter::ring() {
+  rung_ = true;
+  if (state_ == State::kAsleep) look();
+}
+
+void Waiter::stop() {
+  if (std::exchange(state_, State::kDone) == State::kDone) return;
+  for (const std::string& key : search_.keys) {
+    guest_.shards.bells().leave(guest_.pipeline.account(), key, *this);
+  }
+}
+
+void Waiter::finish(std::string_view reply) {
+  stop();
+  guest_.pipeline.finish(reply);
+}
+
+}  // namespace azimuth::shards

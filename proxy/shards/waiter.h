@@ -1,0 +1,58 @@
+// Runs a search (search.h) whose keys are in several slots. Blocking at two servers could take an
+// element from both, so the waiter blocks at none: it looks at all keys, takes from one at a time,
+// and sleeps until a bell rings. It also looks twice a second, because a bell stays silent if its
+// lane was lost or the user may not turn tracking on. Owned by one worker.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "proxy/shards/call.h"
+#include "proxy/shards/commands.h"
+#include "proxy/shards/search.h"
+
+namespace azimuth::shards {
+
+class Waiter {
+ public:
+  static Step begin(const Command& command);
+  Waiter(Guest& guest, const CommandRow& row, Search search);
+
+  bool reads_streams() const { return search_.reads_streams(); }
+  // One of its keys may have changed.
+  void ring();
+  // Leaves the bells, without an answer.
+  void stop();
+
+ private:
+  enum class State : uint8_t { kLooking, kAsleep, kDone };
+  using Next = void (Waiter::*)(std::string_view reply);
+
+  void ask_each(const CommandRow& row, Via via, const std::function<std::string(size_t)>& request,
+                Join join, Next next);
+  void start();
+  void on_last_ids(std::string_view replies);
+  void look();
+  void on_looked(std::string_view replies);
+  void on_streams(std::string_view reply);
+  void take_from(size_t index);
+  void sleep();
+  void on_alarm();
+  void finish(std::string_view reply);
+
+  Guest& guest_;
+  const CommandRow& row_;
+  Search search_;
+  std::vector<bool> worth_a_try_;  // by key
+  uint64_t deadline_ms_;
+  uint64_t alarm_ms_ = 0;
+  State state_ = State::kLooking;
+  bool rung_ = false;   // while it was looking
+  bool tried_ = false;  // Redis has seen its request, and so judged syntax and rights
+};
+
+}  // namespace azimuth::shards
