@@ -1,0 +1,127 @@
+// The parts of proxy/shards that need no socket: joins, searches, SCAN's cursor and the slot table.
+#include <catch2/catch.hpp>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "proxy/shards/joins.h"
+#include "proxy/shards/scan_cursor.h"
+#include "proxy/shards/search.h"
+#include "proxy/shards/servers.h"
+#include "session/request_framer.h"
+
+namespace azimuth::shards {
+namespace {
+
+using Texts = std::vector<std::string_view>;
+
+std::string joined(Join join, const Texts& parts) {
+  std::string out;
+  join(parts, out);
+  return out;
+}
+
+Result<Search> search_of(const Texts& args) {
+  const CommandRow& row = *find_command(args[0]);
+  Texts keys;
+  find_keys(row, args, keys);
+  return Search::parse(row, args, keys);
+}
+
+ShardServer server_at(uint16_t port) {
+  ShardServer server;
+  server.id = std::to_string(port);
+  server.endpoint = tcp_endpoint("redis.test", port);
+  server.address = "127.0.0.1:" + server.id;
+  return server;
+}
+
+std::shared_ptr<ShardMap> two_shards() {
+  auto map = std::make_shared<ShardMap>();
+  map->shards.push_back({server_at(1), {server_at(3)}, {{0, 99}}});
+  map->shards.push_back({server_at(2), {}, {{100, 16383}}});
+  return map;
+}
+
+TEST_CASE("joins keep the order of the parts") {
+  CHECK(joined(join_values, {"*1\r\n$1\r\na\r\n", "*1\r\n_\r\n"}) == "*2\r\n$1\r\na\r\n_\r\n");
+  CHECK(joined(join_lists, {"*1\r\n:1\r\n", "*-1\r\n", "*2\r\n:2\r\n:3\r\n"}) ==
+        "*3\r\n:1\r\n:2\r\n:3\r\n");
+  CHECK(joined(join_lists, {"%1\r\n:1\r\n:2\r\n", "%1\r\n:3\r\n:4\r\n"}) ==
+        "%2\r\n:1\r\n:2\r\n:3\r\n:4\r\n");
+  CHECK(joined(join_lists, {"_\r\n", "_\r\n"}) == "_\r\n");
+  CHECK(joined(join_all_true, {"*2\r\n:0\r\n:1\r\n", "*2\r\n:1\r\n:1\r\n"}) ==
+        "*2\r\n:0\r\n:1\r\n");
+}
+
+TEST_CASE("a part of the wrong shape fails the command") {
+  CHECK(joined(join_values, {"*1\r\n:1\r\n", "*2\r\n:1\r\n:2\r\n"}) == kOddPartReply);
+  CHECK(joined(join_all_true, {"*1\r\n:1\r\n", "*0\r\n"}) == kOddPartReply);
+  CHECK(joined(join_sum, {":1\r\n", "+OK\r\n"}) == kOddPartReply);
+  CHECK(joined(join_lists, {"*0\r\n", ":1\r\n"}) == kOddPartReply);
+}
+
+TEST_CASE("a split write claims to have failed only if no part may have run") {
+  CHECK(joined(join_writes, {":1\r\n", ":1\r\n"}) == ":2\r\n");
+  CHECK(joined(join_writes, {"-OOM\r\n", "-OOM\r\n"}) == "-OOM\r\n");
+  CHECK(joined(join_writes, {"+OK\r\n", "-OOM\r\n"}).starts_with("-UNCERTAIN "));
+  CHECK(joined(join_writes, {"-OOM\r\n", "-UNCERTAIN x\r\n"}) == "-UNCERTAIN x\r\n");
+}
+
+TEST_CASE("a search is restated for one key, without blocking") {
+  const auto pop = search_of({"BZPOPMIN", "a", "b", "0.0001"});
+  CHECK(pop->timeout_ms == 1U);
+  CHECK(pop->request(1) == encode_request(Texts{"zpopmin", "b"}));
+  CHECK(pop->result(1, "*2\r\n$1\r\nm\r\n,1\r\n") == "*3\r\n$1\r\nb\r\n$1\r\nm\r\n,1\r\n");
+  CHECK_FALSE(pop->result(1, "*0\r\n").has_value());
+  CHECK(search_of({"BLMPOP", "0", "2", "a", "b", "LEFT", "COUNT", "3"})->request(0) ==
+        encode_request(Texts{"lmpop", "1", "a", "LEFT", "COUNT", "3"}));
+  CHECK_FALSE(search_of({"LMPOP", "2", "a", "b", "LEFT"})->timeout_ms.has_value());
+
+  const auto read =
+      search_of({"XREADGROUP", "GROUP", "block", "c", "BLOCK", "5", "STREAMS", "a", "b", ">", "0"});
+  CHECK(read->timeout_ms == 5U);
+  CHECK(read->request(1) ==
+        encode_request(Texts{"xreadgroup", "GROUP", "block", "c", "STREAMS", "b", "0"}));
+  for (const std::string_view bad : {"-1", "nan", "inf", "1x", ""}) {
+    CHECK_FALSE(search_of({"BLPOP", "a", "b", bad}).ok());
+  }
+}
+
+TEST_CASE("SCAN's cursor walks every shard, and starts over when the primaries change") {
+  constexpr uint64_t kLargest = (uint64_t{1} << 33) - 1;
+  const ScanCursor second = ScanCursor::decode(ScanCursor().next(0, 2, 7), 2, 7);
+  CHECK(second.shard == 1);
+  CHECK(second.next(0, 2, 7) == 0);
+  const uint64_t number = second.next(kLargest, 2, 7);
+  CHECK(number < uint64_t{1} << 53);
+  CHECK(ScanCursor::decode(number, 2, 7).own == kLargest);
+  CHECK(ScanCursor::decode(number, 2, 8).own == 0);
+  CHECK(ScanCursor::decode(number, 1, 7).shard == 0);
+}
+
+TEST_CASE("a redirect is followed only to a server of the map") {
+  Servers servers;
+  servers.set_map(two_shards(), 1);
+  const Server& asked = *servers.owner(0);
+  for (const char* reply :
+       {"-MOVED 5 redis.test:2\r\n", "-MOVED 5 127.0.0.1:2\r\n", "-ASK 5 :2\r\n"}) {
+    CHECK(servers.named_by(redirect_of(reply), asked) == servers.owner(100));
+  }
+  CHECK(servers.named_by(redirect_of("-MOVED 5 other.test:2\r\n"), asked) == nullptr);
+}
+
+TEST_CASE("a move to another shard takes one slot, and a move to a replica takes all") {
+  Servers servers;
+  servers.set_map(two_shards(), 1);
+  servers.move(5, servers.all().at("2"));
+  CHECK(servers.first_slots() == std::vector<uint16_t>{0, 5});
+  servers.move(6, servers.all().at("3"));
+  CHECK(servers.owner(99)->id == "3");
+  servers.forget_moves();
+  CHECK(servers.owner(5)->id == "1");
+}
+
+}  // namespace
+}  // namespace azimuth::shards
