@@ -34,6 +34,8 @@ struct TrackingState {
   bool noloop = false;
   std::uint64_t redirect = 0;                   // 0: to this connection itself
   std::set<std::string, std::less<>> prefixes;  // one empty prefix: every key
+
+  friend bool operator==(const TrackingState&, const TrackingState&) = default;
 };
 
 struct TrackingRequest {

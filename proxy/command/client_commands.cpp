@@ -47,6 +47,9 @@ void finish_kill(Worker& worker, Client& client, const ClientQuery& query,
 void finish_unblock(Worker& worker, Client& client, const ClientQuery& query,
                     const FoundClients& found) {
   if (!found.error.empty()) return answer(worker, client, found.error);
+  if (ShardPath* const shards = worker.shards()) {
+    return shards->finish_unblock(client, views(query.words), found.lines);
+  }
   if (found.lines.empty() || worker.backend().target().epoch != query.epoch) {
     return answer(worker, client, ":0\r\n");
   }

@@ -9,6 +9,7 @@
 #include "proxy/command/ask_all.h"
 #include "proxy/data/worker.h"
 #include "session/tracking.h"
+#include "session/words.h"
 
 namespace azimuth {
 namespace {
@@ -75,11 +76,15 @@ void describe(Worker& worker, Client& client, Described& out) {
     line.redir = tracking_redirect(session.extra_->tracking);
     if (session.extra_->tracking.bcast) line.flags |= kClientBcast;
   }
+  if (const ShardPath* const shards = worker.shards()) shards->describe(client, line);
 }
 
 // The id by which the asker's node can unblock `client` at Redis, as a line; empty if there is
 // none.
 std::string blocked_connection(Worker& worker, Client& client, const ClientQuery& query) {
+  if (ShardPath* const shards = worker.shards()) {
+    return shards->begin_unblock(client, same_word(query.words.back(), "error"));
+  }
   // At another primary the id would mean somebody else.
   if (client.dedicated == nullptr || client.dedicated->parked()) return {};
   if (worker.backend().target().epoch != query.epoch) return {};

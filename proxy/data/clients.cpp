@@ -326,7 +326,8 @@ void Clients::cut_if_late(Client& client, uint64_t now_ms) {
   const uint32_t idle_s = settings.limits.client_idle_timeout_s;
   const bool idle = !client.pinned() && client.wait == Wait::kNone && client.inflight == 0;
   if (idle_s != 0 && idle && now_ms / 1000 - client.active_s > idle_s) {
-    return cut(client, CutReason::kIdle);
+    const ShardPath* const shards = worker_.shards();
+    if (shards == nullptr || !shards->holds_state(client)) return cut(client, CutReason::kIdle);
   }
   if (!worker_.draining()) {
     // A silent Redis must not keep the descriptor of a client that has closed.

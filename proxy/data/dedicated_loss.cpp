@@ -35,8 +35,7 @@ bool transaction_is_open(const Session& session, std::span<const Salvaged> reque
 // the acknowledgement may have gone through another.
 bool is_celery_worker(const Subscriptions& subscriptions) {
   const Subscriptions::Names& patterns = subscriptions.names(PubsubFamily::kPattern);
-  return std::any_of(patterns.begin(), patterns.end(),
-                     [](const std::string& each) { return each.ends_with(".pidbox"); });
+  return std::any_of(patterns.begin(), patterns.end(), is_celery_pattern);
 }
 
 // Libraries start a transaction again if they are disconnected after WATCH, but not during it: RQ

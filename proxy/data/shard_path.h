@@ -8,6 +8,9 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
+#include <string>
+#include <string_view>
 
 #include "proxy/data/client.h"
 #include "router/topology.h"
@@ -29,6 +32,14 @@ class ShardPath {
   virtual void forget(Client& client) = 0;
   // Requests and replies that are kept for the client.
   virtual size_t bytes_held(const Client& client) const = 0;
+  // What Client::holds_state() says of the home server: a transaction, subscriptions, tracking.
+  virtual bool holds_state(const Client& client) const = 0;
+  // Adds that state to the client's line in CLIENT LIST.
+  virtual void describe(const Client& client, ClientDescription& line) const = 0;
+  // CLIENT UNBLOCK. The blocked client's worker gives lines, with which the asker's worker answers.
+  virtual std::string begin_unblock(Client& blocked, bool with_error) = 0;
+  virtual void finish_unblock(Client& asker, std::span<const std::string_view> command,
+                              std::string_view lines) = 0;
 
   virtual void set_topology(const Topology& topology) = 0;
   // Before the loop sleeps: passes replies on, and writes requests.

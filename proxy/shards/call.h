@@ -52,6 +52,7 @@ struct CallFacts {
   bool writes = false;  // it must not be sent again if it may have run (I6)
   bool blocks = false;
   bool silent = false;  // CLIENT REPLY OFF
+  bool untracked = false;  // CLIENT CACHING NO goes in front of it (tracker.h)
   bool pinned = false;  // it goes to `server`, once, and is not redirected
 
   // Set on the way.

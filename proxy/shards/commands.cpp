@@ -129,14 +129,18 @@ std::optional<Step> run_command(const Command& command) {
     if (guest.pipeline.empty()) guest.shards.forget(guest.client);
     return std::nullopt;
   }
-  if (guest.client.session.subscribed && guest.client.session.protocol == 2) return std::nullopt;
+  if (guest.subscriber) [[unlikely]] {
+    if (const std::optional<Step> step = guest.subscriber->intercept(command)) return step;
+  }
   if (!guest.transaction && (handling == Handling::kMulti || handling == Handling::kWatch)) {
     guest.transaction = std::make_unique<Transaction>(guest);
   }
   if (guest.transaction) {
     if (const std::optional<Step> step = guest.transaction->take(command)) return step;
   }
-  if (handling == Handling::kSubscribe || handling == Handling::kUnsubscribe) return std::nullopt;
+  if (handling != Handling::kForward) {
+    if (const std::optional<Step> step = guest.shards.audience().take(command)) return step;
+  }
   if (command.keys.empty() && !is_script(command.row)) return run_everywhere(command);
   return run_with_keys(command);
 }
@@ -149,6 +153,13 @@ Step refuse_command(Guest& guest, std::string_view reply) {
   if (!guest.pipeline.room_or_wait()) return Step::kWait;
   guest.shards.worker().metrics().count_error(ErrorKind::kRefused);
   guest.pipeline.answer(reply);
+  return Step::kDone;
+}
+
+Step answer_command(const Command& command, std::string_view reply) {
+  if (!command.guest.pipeline.room_or_wait()) return Step::kWait;
+  command.worker.record_command(&command.row, CommandRoute::kLocal);
+  command.guest.pipeline.answer(reply);
   return Step::kDone;
 }
 

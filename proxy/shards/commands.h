@@ -36,6 +36,8 @@ bool concerns_all_shards(const CommandRow& row);
 bool alone_or_wait(Guest& guest);
 // Answers with an error of azimuth's, in the command's turn.
 Step refuse_command(Guest& guest, std::string_view reply);
+// The same for a reply that is no error.
+Step answer_command(const Command& command, std::string_view reply);
 std::string too_many_keys(size_t most);
 // Remembers the script of an EVAL. For an EVALSHA, adds its script to `needed` if that is known.
 void note_script(const Command& command, std::vector<ScriptCache::Body>& needed);

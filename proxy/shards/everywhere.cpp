@@ -28,6 +28,8 @@ constexpr auto kBroadcasts = std::to_array<Broadcast>({
     {CommandId::kDbsize, join_sum},
     {CommandId::kKeys, join_lists},
     {CommandId::kRandomkey, join_any_value},
+    {CommandId::kPubsubShardchannels, join_lists},
+    {CommandId::kPubsubShardnumsub, join_named_sums},
     {CommandId::kFlushall, join_writes},
     {CommandId::kFlushdb, join_writes},
     {CommandId::kScriptLoad, join_first},

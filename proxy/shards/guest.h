@@ -4,7 +4,10 @@
 
 #include <memory>
 
+#include "proxy/shards/inbox.h"
 #include "proxy/shards/pipeline.h"
+#include "proxy/shards/subscriber.h"
+#include "proxy/shards/tracker.h"
 #include "proxy/shards/transaction.h"
 #include "proxy/shards/waiter.h"
 
@@ -18,6 +21,9 @@ struct Guest {
   Pipeline pipeline;
   std::unique_ptr<Transaction> transaction;  // from its first WATCH or MULTI on
   std::unique_ptr<Waiter> waiter;            // of its last BLPOP or the like over several slots
+  std::unique_ptr<Inbox> inbox;              // from when it joins the audience
+  std::unique_ptr<Subscriber> subscriber;
+  std::unique_ptr<Tracker> tracker;
 };
 
 }  // namespace azimuth::shards

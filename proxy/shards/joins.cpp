@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <utility>
 #include <vector>
 
 #include "session/reply_framer.h"
@@ -63,6 +64,26 @@ void join_sum(Parts parts, std::string& out) {
     sum += static_cast<uint64_t>(count.integer);
   }
   append_integer(out, static_cast<int64_t>(sum));
+}
+
+void join_named_sums(Parts parts, std::string& out) {
+  std::vector<std::pair<std::string_view, uint64_t>> sums;
+  for (const std::string_view& part : parts) {
+    ReplyReader reader(part);
+    ReplyElement list, name, count;
+    if (!reader.next(list) || list.type != '*') return reject(part, out);
+    if (&part == parts.data()) sums.resize(list.children / 2);
+    if (list.children != 2 * sums.size()) return reject(part, out);
+    for (auto& each : sums) {
+      if (!reader.next(name) || !reader.next(count) || count.type != ':') return reject(part, out);
+      each = {name.text, each.second + static_cast<uint64_t>(count.integer)};
+    }
+  }
+  append_array(out, 2 * sums.size());
+  for (const auto& [name, sum] : sums) {
+    append_bulk(out, name);
+    append_integer(out, static_cast<int64_t>(sum));
+  }
 }
 
 void join_first(Parts parts, std::string& out) { join_preferring(parts, out, is_failure); }

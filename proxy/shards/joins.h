@@ -18,6 +18,8 @@ void join_values(Parts parts, std::string& out);
 // Arrays or maps of any length become one; nil if all are: KEYS, XREAD.
 void join_lists(Parts parts, std::string& out);
 void join_sum(Parts parts, std::string& out);
+// Arrays of the same names, each followed by a count: PUBSUB SHARDNUMSUB.
+void join_named_sums(Parts parts, std::string& out);
 // The first reply, for commands that every server answers alike.
 void join_first(Parts parts, std::string& out);
 // For writes: -UNCERTAIN if only some parts failed, since the others stay. Otherwise the sum of

@@ -60,7 +60,7 @@ void Lane::on_poll(uv_poll_t* handle, int status, int events) {
 
 void Lane::start_handshake() {
   Handshake::Terms terms = account_->terms();
-  if (via_ == Via::kBell) terms.protocol = 3;
+  if (via_ == Via::kBell || is_feed()) terms.protocol = 3;
   connector_.on_connected(Handshake(terms, std::nullopt));
   std::string request = connector_.handshake().request();
   iovec piece{request.data(), request.size()};
@@ -111,6 +111,7 @@ void Lane::stage(Call& call) {
     if (!scripts_.insert(body).second) continue;
     say(own_request(std::array<std::string_view, 3>{"SCRIPT", "LOAD", *body}));
   }
+  if (call.untracked) say(own_request(std::array<std::string_view, 3>{"CLIENT", "CACHING", "NO"}));
   if (call.asking) say(own_request(std::array<std::string_view, 1>{"ASKING"}));
   out_.append(call.request);
   sent_.push(&call);
@@ -119,6 +120,7 @@ void Lane::stage(Call& call) {
 
 void Lane::flush() {
   if (connector_.idle()) return dial();
+  if (listener != nullptr && !unsent_.empty() && listener->holds_calls(*this)) return;
   while (ready() && !path_.full()) {
     for (; !unsent_.empty() && out_.size() < kStagedBytesMax; unsent_.pop()) {
       Call& call = *unsent_.front();
@@ -191,13 +193,15 @@ const char* Lane::consume_aside(const char* p, const char* end) {
   if (frame.starts_with('>')) {
     if (on_push) on_push(frame);
   } else if (sent_.empty()) {
-    fail("it sent a reply that nothing had asked for");
+    if (!is_feed()) fail("it sent a reply that nothing had asked for");
   } else if (sent_.front() == nullptr) {
     sent_.pop();
   } else {
     ++queued_;
     if (frame.starts_with('-') && queue_error_.empty()) queue_error_ = std::move(frame);
+    return p + size;
   }
+  if (listener != nullptr) listener->on_frame(*this, frame);
   return p + size;
 }
 
@@ -266,6 +270,7 @@ void Lane::close() {
   path_.close();
   connector_.close();
   shards_.lanes().bury(*this);
+  if (listener != nullptr) std::exchange(listener, nullptr)->on_closed(*this);
   if (borrower != nullptr) std::exchange(borrower, nullptr)->on_own_lane_lost(*this);
   for (Ring<Call*>* calls : {&sent_, &unsent_}) {
     for (; !calls->empty(); calls->pop()) {

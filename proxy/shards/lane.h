@@ -21,8 +21,25 @@
 
 namespace azimuth::shards {
 
+class Lane;
 class Shards;
 struct Account;
+
+// A request that no server refuses, and whose reply is a map.
+inline constexpr std::string_view kFeedHello = "*2\r\n$5\r\nhellO\r\n$1\r\n3\r\n";
+
+// Hears a lane that belongs to one client. It may close the lane in either callback.
+class LaneListener {
+ public:
+  // A whole frame that answers no call: a push, the reply to say(), or anything on a feed.
+  virtual void on_frame(Lane& lane, std::string_view frame) = 0;
+  virtual void on_closed(Lane& lane) = 0;
+  // The lane writes no call yet. The next say() makes it ask again.
+  virtual bool holds_calls(const Lane&) const { return false; }
+
+ protected:
+  ~LaneListener() = default;
+};
 
 class Lane {
  public:
@@ -37,6 +54,10 @@ class Lane {
   bool closed() const { return connector_.state() == Connector::State::kClosed; }
   // Redis's id for the connection; 0 unless it is ready.
   uint64_t client_id() const { return connector_.client_id(); }
+  // The reply with which the server has refused the login; else empty.
+  std::string_view refusal() const { return connector_.refusal(); }
+  // A feed speaks RESP3, carries no calls, and stays until its listener closes it.
+  bool is_feed() const { return listener != nullptr && borrower == nullptr; }
   size_t outstanding() const { return unsent_.size() + sent_.size(); }
   // When the server last sent something, or the lane was made.
   uint64_t heard_ms() const { return heard_ms_; }
@@ -56,6 +77,8 @@ class Lane {
 
   std::function<void(std::string_view frame)> on_push;  // gets whole RESP3 pushes
   Pipeline* borrower = nullptr;                         // of a kOwn lane that is not idle
+  LaneListener* listener = nullptr;
+  bool single_use = false;                              // it is not lent again
   bool dirty = false;                                   // in the list of lanes to flush
 
  private:

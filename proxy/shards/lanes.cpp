@@ -41,8 +41,15 @@ Lane* Lanes::lend(Account& account, Server& server, Pipeline& borrower) {
   return lane;
 }
 
+Lane* Lanes::open_feed(Account& account, Server& server, LaneListener& listener) {
+  Lane* const lane = make(account, server, Via::kOwn);
+  if (lane != nullptr) lane->listener = &listener;
+  return lane;
+}
+
 void Lanes::take_back(Lane& lane) {
   lane.borrower = nullptr;
+  if (lane.single_use) return lane.close();
   std::vector<Lane*>& idle = lane.account().at(lane.server()).idle;
   const bool tls = shards_.worker().settings().redis->tls;
   idle.size() < (tls ? kTlsDedicatedIdleMax : kDedicatedIdleMax) ? idle.push_back(&lane)
@@ -78,7 +85,7 @@ void Lanes::flush() {
 
 // A shared lane stays as long as its identity: after a change of password no new one could be made.
 bool Lanes::is_needless(Lane& lane, uint64_t now_ms) const {
-  if (lane.outstanding() != 0 || lane.borrower != nullptr) return false;
+  if (lane.outstanding() != 0 || lane.borrower != nullptr || lane.is_feed()) return false;
   if (lane.via() == Via::kOwn) return now_ms - lane.heard_ms() > kDedicatedIdleMsMax;
   const Identity* const identity = shards_.worker().backend().pool().known(lane.account().origin);
   return sharing(lane) == nullptr || identity == nullptr ||
@@ -99,7 +106,8 @@ void Lanes::on_tick(uint64_t now_ms) {
     Gauge& calls = each->ready() ? metrics.upstream_in_flight : metrics.upstream_queued;
     calls.add(static_cast<int64_t>(each->outstanding()));
     if (each->via() != Via::kOwn) continue;
-    (each->borrower != nullptr ? metrics.dedicated_in_use : metrics.dedicated_idle).add(1);
+    const bool used = each->borrower != nullptr || each->is_feed();
+    (used ? metrics.dedicated_in_use : metrics.dedicated_idle).add(1);
   }
 }
 

@@ -44,13 +44,14 @@ class Lanes {
  public:
   explicit Lanes(Shards& shards) : shards_(shards) {}
 
-  // Both return null if a new lane is needed and the server has just failed to accept one.
+  // These return null if a new lane is needed and the server has just failed to accept one.
   Lane* shared(Account& account, Server& server, Via via) {
     Lane*& lane = account.at(server).shared[static_cast<size_t>(via)];
     if (lane == nullptr) lane = make(account, server, via);
     return lane;
   }
   Lane* lend(Account& account, Server& server, Pipeline& borrower);
+  Lane* open_feed(Account& account, Server& server, LaneListener& listener);
   // The lane must have no state left in Redis.
   void take_back(Lane& lane);
 

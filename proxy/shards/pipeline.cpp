@@ -100,6 +100,10 @@ void Pipeline::append(Call& call) {
 }
 
 void Pipeline::send(Call& call) {
+  if (tracker_ != nullptr && call.via != Via::kBell) [[unlikely]] {
+    call.via = Via::kOwn;
+    call.untracked = tracker_->skips() && !has_flag(*call.row, kWrite);
+  }
   append(call);
   launch(call);
 }
@@ -136,8 +140,11 @@ Lane* Pipeline::own_lane(Server& server) {
     if (&each->server() == &server) return each;
   }
   Lane* const lane = shards_.lanes().lend(*account_, server, *this);
-  if (lane != nullptr) own_lanes_.push_back(lane);
-  return lane;
+  if (lane == nullptr) return nullptr;
+  own_lanes_.push_back(lane);
+  if (tracker_ == nullptr || tracker_->attach(*lane)) return lane;
+  lane->close();
+  return nullptr;
 }
 
 void Pipeline::close_own_lanes() {
@@ -246,7 +253,7 @@ void Pipeline::on_empty() {
   read_fences_ = write_fences_ = 0;
   redirected_ = false;
   trouble_ = {};
-  for (; !keeps_lanes_ && !own_lanes_.empty(); own_lanes_.pop_back()) {
+  for (; !keeps_lanes_ && tracker_ == nullptr && !own_lanes_.empty(); own_lanes_.pop_back()) {
     shards_.lanes().take_back(*own_lanes_.back());
   }
   on_drained(shards_.worker(), client_);

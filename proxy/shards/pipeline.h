@@ -21,6 +21,8 @@
 
 namespace azimuth::shards {
 
+class Tracker;
+
 class Pipeline {
  public:
   Pipeline(Shards& shards, Client& client) : shards_(shards), client_(client) {}
@@ -30,6 +32,8 @@ class Pipeline {
 
   bool empty() const { return front_ == nullptr; }
   size_t bytes_held() const { return request_bytes_ + reply_bytes_; }
+  // No reply is kept here, or has reached the client in part.
+  bool between_replies() const { return reply_bytes_ == 0 && !torn_; }
   // Valid after room_or_wait().
   Account& account() const { return *account_; }
 
@@ -49,6 +53,11 @@ class Pipeline {
   void finish(std::string_view reply);
 
   // --- the client's own lanes, which return to the pool when nothing is outstanding
+  // Borrows one if need be. Null: the server is away.
+  Lane* own_lane(Server& server);
+  const std::vector<Lane*>& own_lanes() const { return own_lanes_; }
+  // While there is a tracker, all calls take them, and they stay. There must be none yet.
+  void set_tracker(Tracker* tracker) { tracker_ = tracker; }
   // They stay while they hold state, such as watched keys.
   void keep_own_lanes(bool keep) { keeps_lanes_ = keep; }
   // Redis forgets their state.
@@ -77,7 +86,6 @@ class Pipeline {
   void mark_dirty();
   void append(Call& call);
   void launch(Call& call);
-  Lane* own_lane(Server& server);
   void pass_command(Call& last);
   void pass_partial();
   void drop_through(const Call& last);
@@ -96,6 +104,7 @@ class Pipeline {
   Client& client_;
   std::shared_ptr<Account> account_;
   std::vector<Lane*> own_lanes_;
+  Tracker* tracker_ = nullptr;
 
   Call* front_ = nullptr;
   Call* back_ = nullptr;

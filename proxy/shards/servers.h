@@ -33,6 +33,7 @@ class Servers {
   // Null while no server has any slot. A slot without an owner is given to some primary, whose
   // view may be newer. kSlotCount stands for no slot, and gives the home server.
   Server* owner(uint16_t slot) const { return owners_[slot < kSlotCount ? slot : home_slot_]; }
+  const std::vector<Server*>& owners() const { return owners_; }
   // `slot` is one of the home server's.
   void set_home(uint16_t slot) {
     home_slot_ = slot;

@@ -29,6 +29,7 @@ void Shards::set_topology(const Topology& topology) {
     if (owner != nullptr && owner->address == topology.primary_member()->peer)
       servers_.set_home(slot);
   }
+  audience_.follow_map();
 }
 
 // --- clients -----------------------------------------------------------------------------------
@@ -37,11 +38,19 @@ Guest* Shards::find(const Client& client) const {
   return client.self.index < guests_.size() ? guests_[client.self.index].get() : nullptr;
 }
 
-std::optional<Step> Shards::take(Client& client, const Request& request, const CommandRow* row) {
+Guest& Shards::guest_of(Client& client) {
   if (client.self.index >= guests_.size()) guests_.resize(client.self.index + 1);
   std::unique_ptr<Guest>& place = guests_[client.self.index];
   if (!place) place = std::make_unique<Guest>(*this, client);
-  Guest& guest = *place;
+  return *place;
+}
+
+std::optional<Step> Shards::take(Client& client, const Request& request, const CommandRow* row) {
+  Guest* const known = find(client);
+  Guest& guest = known != nullptr ? *known : guest_of(client);
+  if (guest.inbox) [[unlikely]] {
+    if (const std::optional<Step> step = audience_.catch_up(guest)) return step;
+  }
 
   std::span<const std::string_view> args = request.args();
   if (row == nullptr && !hides_a_name(args, row) && !find_real_name(worker_, client, args, row)) {
@@ -64,6 +73,7 @@ std::optional<Step> Shards::take(Client& client, const Request& request, const C
     step = guest.transaction->reject(row, request);
   }
   if (!step && !guest.pipeline.empty() && !drained_or_wait(client)) return Step::kWait;
+  if (guest.tracker && step != Step::kWait) guest.tracker->end_request(row);
   return step;
 }
 
@@ -72,13 +82,17 @@ void Shards::forget(Client& client) {
   if (guest == nullptr) return;
   guest->pipeline.abandon();
   if (guest->waiter) guest->waiter->stop();
+  if (guest->inbox) audience_.leave(*guest);
   gone_.push_back(std::move(guests_[client.self.index]));
 }
 
 size_t Shards::bytes_held(const Client& client) const {
   const Guest* const guest = find(client);
   if (guest == nullptr) return 0;
-  return guest->pipeline.bytes_held() + (guest->transaction ? guest->transaction->bytes_held() : 0);
+  return guest->pipeline.bytes_held() +
+         (guest->transaction ? guest->transaction->bytes_held() : 0) +
+         (guest->inbox ? guest->inbox->bytes_held() : 0) +
+         (guest->subscriber ? guest->subscriber->bytes_held() : 0);
 }
 
 // --- time --------------------------------------------------------------------------------------
@@ -91,6 +105,7 @@ void Shards::end_turn() {
       for (Pipeline* each : advancing_) each->advance();
       advancing_.clear();
     }
+    audience_.deliver();
     gone_.clear();  // before the lanes write, so that these clients' unsent calls do not run
     lanes_.flush();
   } while (!dirty_.empty());
@@ -99,6 +114,7 @@ void Shards::end_turn() {
 }
 
 void Shards::on_tick() {
+  audience_.on_tick();
   lanes_.on_tick(worker_.now_ms());
   for (auto& [id, server] : servers_.all()) {
     if (server.counts == ShardCounts::Counts()) continue;

@@ -9,10 +9,13 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
+#include <string>
 #include <string_view>
 #include <vector>
 
 #include "proxy/data/worker.h"
+#include "proxy/shards/audience.h"
 #include "proxy/shards/bells.h"
 #include "proxy/shards/guest.h"
 #include "proxy/shards/output.h"
@@ -30,6 +33,12 @@ class Shards final : public ShardPath {
   void end_turn() override;
   void on_tick() override;
   void close() override;
+  // shards_clients.cpp
+  bool holds_state(const Client& client) const override;
+  void describe(const Client& client, ClientDescription& line) const override;
+  std::string begin_unblock(Client& blocked, bool with_error) override;
+  void finish_unblock(Client& asker, std::span<const std::string_view> command,
+                      std::string_view lines) override;
 
   Worker& worker() { return worker_; }
   Servers& servers() { return servers_; }
@@ -37,6 +46,8 @@ class Shards final : public ShardPath {
   CallPool& calls() { return calls_; }
   Output& output() { return output_; }
   Bells& bells() { return bells_; }
+  Audience& audience() { return audience_; }
+  Guest& guest_of(Client& client);
   // Null for a client that has sent no command.
   Guest* find(const Client& client) const;
 
@@ -62,6 +73,7 @@ class Shards final : public ShardPath {
   Lanes lanes_{*this};
   Output output_;
   Bells bells_;
+  Audience audience_{*this};
   std::vector<std::unique_ptr<Guest>> guests_;  // by ClientRef::index
   std::vector<std::unique_ptr<Guest>> gone_;
   std::vector<Pipeline*> dirty_, advancing_;

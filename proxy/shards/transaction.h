@@ -21,6 +21,8 @@ class Transaction {
   explicit Transaction(Guest& guest) : guest_(guest) {}
 
   bool open() const { return queue_.count != 0; }
+  // While open: the commands behind MULTI.
+  uint32_t queued() const { return queue_.count - 1; }
   bool watching() const { return watch_.server != nullptr; }
   size_t bytes_held() const { return queue_.requests.size(); }
 

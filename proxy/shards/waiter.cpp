@@ -119,6 +119,7 @@ void Waiter::take_from(size_t index) {
 
 void Waiter::sleep() {
   const uint64_t now_ms = guest_.shards.worker().now_ms();
+  if (fails_) return finish("-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n");
   if (now_ms >= deadline_ms_) return finish(nil_array(guest_.client));
   if (rung_) return look();
   state_ = State::kAsleep;
@@ -135,6 +136,13 @@ void Waiter::on_alarm() {
 void Waiter::ring() {
   rung_ = true;
   if (state_ == State::kAsleep) look();
+}
+
+bool Waiter::unblock(bool with_error) {
+  if (state_ == State::kDone || std::exchange(deadline_ms_, 0) == 0) return false;
+  fails_ = with_error;
+  if (state_ == State::kAsleep) sleep();
+  return true;
 }
 
 void Waiter::stop() {

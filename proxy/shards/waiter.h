@@ -25,6 +25,8 @@ class Waiter {
   bool reads_streams() const { return search_.reads_streams(); }
   // One of its keys may have changed.
   void ring();
+  // CLIENT UNBLOCK. A look that is under way may still find an element. False: it has ended.
+  bool unblock(bool with_error);
   // Leaves the bells, without an answer.
   void stop();
 
@@ -51,6 +53,7 @@ class Waiter {
   uint64_t deadline_ms_;
   uint64_t alarm_ms_ = 0;
   State state_ = State::kLooking;
+  bool fails_ = false;  // at the deadline, by CLIENT UNBLOCK ERROR
   bool rung_ = false;   // while it was looking
   bool tried_ = false;  // Redis has seen its request, and so judged syntax and rights
 };

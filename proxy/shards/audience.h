@@ -1,0 +1,55 @@
+// The clients of a worker that subscribe, monitor or track keys. It takes their commands, empties
+// their inboxes, and tells them when slots or servers have moved. Owned by one worker.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <set>
+#include <unordered_set>
+#include <vector>
+
+#include "proxy/shards/commands.h"
+
+namespace azimuth::shards {
+
+class Inbox;
+class Shards;
+struct Server;
+
+class Audience {
+ public:
+  explicit Audience(Shards& shards) : shards_(shards) {}
+
+  // For a command outside MULTI. Nothing: it is none of those that this class serves.
+  std::optional<Step> take(const Command& command);
+  // Precedes each request of a guest that has an inbox. Nothing: the request may go on.
+  std::optional<Step> catch_up(Guest& guest);
+  // Gives the guest an inbox, if it has none.
+  Inbox& enter(Guest& guest);
+  void leave(Guest& guest);
+
+  // Where PUBLISH goes; null while there is no such server.
+  Server* home() const { return home_; }
+  // The servers that own slots.
+  const std::set<Server*>& primaries() const { return primaries_; }
+
+  // Its inbox is tried at the end of each turn, until it is empty.
+  void mark_due(const Guest& guest);
+  void deliver();
+  void follow_map();
+  void on_tick();
+
+ private:
+  Server* find_home() const;
+
+  Shards& shards_;
+  std::unordered_set<Guest*> members_;
+  std::vector<ClientRef> due_;
+  // As the members know them.
+  Server* home_ = nullptr;
+  std::set<Server*> primaries_;
+  std::vector<Server*> owners_;
+  std::optional<uint32_t> version_;
+};
+
+}  // namespace azimuth::shards

@@ -1,0 +1,337 @@
+#include "proxy/shards/feeds.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "proxy/shards/shards.h"
+#include "session/pubsub.h"
+
+namespace azimuth::shards {
+namespace {
+
+// The pause between two tries doubles, from none up to about a second.
+constexpr uint32_t kPauseDoublingsMax = 10;
+
+bool is_celery_control(const Interest& interest) {
+  return interest.kind == Interest::Kind::kPattern && is_celery_pattern(interest.name);
+}
+
+// A Celery worker must notice the loss of whichever primary has its queues.
+bool needs_all_primaries(const Interest& interest) {
+  switch (interest.kind) {
+    case Interest::Kind::kChannel:
+      return is_event_channel(interest.name);
+    case Interest::Kind::kPattern:
+      return may_match_events(interest.name) || is_celery_control(interest);
+    default:
+      return interest.kind == Interest::Kind::kMonitor;
+  }
+}
+
+Interest::Kind kind_of_family(PubsubFamily family) {
+  if (family == PubsubFamily::kShard) return Interest::Kind::kShard;
+  return family == PubsubFamily::kPattern ? Interest::Kind::kPattern : Interest::Kind::kChannel;
+}
+
+}  // namespace
+
+bool Feeds::Feed::erase(const Interest& interest) {
+  if (interests.erase(interest) == 0) return false;
+  bytes -= interest.cost();
+  return true;
+}
+
+size_t Feeds::bytes_held() const {
+  size_t bytes = 0;
+  for (const auto& [server, feed] : feeds_) bytes += feed.bytes;
+  return bytes;
+}
+
+// --- changes -----------------------------------------------------------------------------------
+
+void Feeds::add(std::span<const Interest> interests, std::string_view verb) {
+  Worker& worker = guest_.shards.worker();
+  Account& account = guest_.pipeline.account();
+  const bool other_user = account_ && account_->user != account.user;
+  account_ = account.shared_from_this();
+  if (other_user) {  // the former user's rights must not decide (I9)
+    close();
+    arrange();
+  }
+  change_ = std::make_unique<Change>();
+  change_->adds = true;
+  change_->deadline_ms = worker.now_ms() + worker.settings().hold.timeout_ms;
+  tries_ = 0;
+  for (const Interest& each : interests) {
+    if (!wanted_.insert(each).second) continue;
+    verbs_[static_cast<size_t>(each.kind)] = verb;
+    change_->interests.insert(each);
+    place(each);
+  }
+  check_change();
+}
+
+void Feeds::remove(std::span<const Interest> interests) {
+  change_ = std::make_unique<Change>();
+  change_->interests.insert(interests.begin(), interests.end());
+  for (const Interest& each : interests) withdraw(each);
+  check_change();
+}
+
+// May disconnect the client, so nothing follows a call of it.
+void Feeds::check_change() {
+  if (!change_ || change_->awaited != 0) return;
+  Worker& worker = guest_.shards.worker();
+  const auto placed = [this](const Interest& each) { return is_placed(each); };
+  if (change_->adds && change_->error.empty() &&
+      !std::all_of(change_->interests.begin(), change_->interests.end(), placed)) {
+    if (worker.now_ms() < change_->deadline_ms || tries_ < 2) return arrange_later();
+    worker.metrics().count_error(ErrorKind::kClusterDown);
+    if (!worker.backend().losses().hears_errors(guest_.client)) return guest_.inbox->disconnect();
+    change_->error =
+        "-CLUSTERDOWN azimuth: the server to listen at has been out of reach for longer than "
+        "hold_timeout_ms; the command did not run\r\n";
+  }
+  const std::unique_ptr<Change> done = std::move(change_);
+  if (!done->error.empty()) {
+    for (const Interest& each : done->interests) withdraw(each);
+  }
+  guest_.subscriber->on_changed(done->error);
+}
+
+// --- where interests are -----------------------------------------------------------------------
+
+Server* Feeds::main_server(const Interest& interest) const {
+  if (interest.kind != Interest::Kind::kShard) return guest_.shards.audience().home();
+  return guest_.shards.servers().owner(slot_of(interest.name));
+}
+
+bool Feeds::belongs(const Interest& interest, Server& server) const {
+  return &server == main_server(interest) ||
+         (needs_all_primaries(interest) && guest_.shards.audience().primaries().contains(&server));
+}
+
+// A primary that is away has no events, so only the main server is waited for.
+bool Feeds::is_placed(const Interest& interest) const {
+  const auto found = feeds_.find(main_server(interest));
+  return found != feeds_.end() && found->second.interests.contains(interest);
+}
+
+void Feeds::place(const Interest& interest) {
+  place_at(interest, main_server(interest));
+  if (!needs_all_primaries(interest)) return;
+  for (Server* each : guest_.shards.audience().primaries()) place_at(interest, each);
+}
+
+void Feeds::place_at(const Interest& interest, Server* server) {
+  if (server == nullptr) return arrange_later();
+  if (!feeds_.contains(server)) {
+    Lane* const lane = guest_.shards.lanes().open_feed(*account_, *server, *this);
+    if (lane == nullptr) return arrange_later();
+    feeds_[server].lane = lane;
+  }
+  Feed& feed = feeds_[server];
+  const auto [entry, fresh] = feed.interests.try_emplace(interest, Stage::kAskAgain);
+  if (fresh) feed.bytes += interest.cost();
+  if (entry->second != Stage::kAskAgain) return;
+  entry->second = Stage::kAsked;
+  ask(feed, interest, true);
+}
+
+void Feeds::withdraw(const Interest& interest) {
+  wanted_.erase(interest);
+  for (auto& [server, feed] : feeds_) {
+    if (feed.erase(interest)) ask(feed, interest, false);
+  }
+}
+
+// A server also sends `sunsubscribe` unasked, so confirmations cannot be counted. The reply to
+// HELLO, which every user may send at any time, marks the end of each answer instead.
+void Feeds::ask(Feed& feed, const Interest& interest, bool subscribes) {
+  const bool monitors = interest.kind == Interest::Kind::kMonitor;
+  if (monitors && !subscribes) return;  // it ends with the feed
+  const std::string verb =
+      subscribes ? verbs_[static_cast<size_t>(interest.kind)] : verb_of(interest.kind, false);
+  std::vector<std::string_view> words = {verb};
+  if (!monitors) words.emplace_back(interest.name);
+  feed.lane->say(encode_request(words).append(kFeedHello));
+  const bool awaited = change_ && change_->interests.contains(interest);
+  if (awaited) ++change_->awaited;
+  feed.asks.push_back({interest, subscribes, awaited});
+}
+
+void Feeds::arrange() {
+  for (auto next = feeds_.begin(); next != feeds_.end();) {
+    auto& [server, feed] = *next++;
+    std::vector<Interest> strays;
+    for (const auto& [interest, stage] : feed.interests) {
+      if (!belongs(interest, *server)) strays.push_back(interest);
+    }
+    if (strays.size() == feed.interests.size()) {
+      if (feed.worked && !server->online) on_server_lost();
+      drop(server);
+      continue;
+    }
+    for (const Interest& each : strays) {
+      feed.erase(each);
+      ask(feed, each, false);
+    }
+  }
+  for (const Interest& each : wanted_) place(each);
+}
+
+void Feeds::arrange_later() {
+  const uint64_t pause_ms = (uint64_t{1} << std::min(tries_, kPauseDoublingsMax)) - 1;
+  const uint64_t due_ms = guest_.shards.worker().now_ms() + pause_ms;
+  if (alarm_ms_ != 0 && alarm_ms_ <= due_ms) return;
+  alarm_ms_ = due_ms;
+  guest_.shards.wake_at(due_ms, guest_.client, [](Guest& guest) {
+    if (guest.subscriber) guest.subscriber->feeds().on_alarm();
+  });
+}
+
+void Feeds::on_alarm() {
+  if (alarm_ms_ == 0 || guest_.shards.worker().now_ms() < alarm_ms_) return;
+  alarm_ms_ = 0;
+  ++tries_;
+  arrange();
+  check_change();
+}
+
+void Feeds::on_moved(bool new_home) {
+  // What is on its way from the new home server may have come from the old one already.
+  const auto home = feeds_.find(guest_.shards.audience().home());
+  if (new_home && home != feeds_.end()) {
+    for (auto& [interest, stage] : home->second.interests) {
+      if (interest.kind == Interest::Kind::kPattern) stage = Stage::kAskAgain;
+    }
+  }
+  tries_ = 0;
+  arrange();
+  if (change_) arrange_later();  // it may have waited for a feed that is gone now
+}
+
+// --- what servers send -------------------------------------------------------------------------
+
+void Feeds::on_frame(Lane& lane, std::string_view frame) {
+  Feed& feed = feeds_.at(&lane.server());
+  feed.worked = true;
+  if (frame.starts_with('>')) return on_push(feed, frame);
+  if (frame.starts_with('+')) {
+    const bool shown = !frame.starts_with("+OK") && MonitorFilter().next(frame).shown &&
+                       guest_.shards.audience().primaries().contains(&lane.server());
+    if (shown) guest_.subscriber->on_message({Interest::Kind::kMonitor, {}}, frame);
+    return;
+  }
+  if (feed.asks.empty()) return lane.close();
+  if (frame.starts_with('-')) return on_error(feed, frame);
+  if (feed.asks.front().awaited) --change_->awaited;
+  feed.asks.pop_front();
+  check_change();
+}
+
+void Feeds::on_push(Feed& feed, std::string_view frame) {
+  const PubsubFrame push = classify_pubsub(frame, 3);
+  const Interest::Kind kind = kind_of_family(push.family);
+  if (push.kind != PubsubKind::kConfirmation) return on_message(feed, kind, frame);
+  const Interest interest{kind, std::string(push.channel)};
+  const auto found = feed.interests.find(interest);
+  if (found == feed.interests.end()) return;
+  if (push.subscribes) {
+    found->second = Stage::kHeard;
+  } else if (found->second == Stage::kHeard) {  // its slot has left; asking again tells where to
+    feed.erase(interest);
+    arrange_later();
+  }
+}
+
+void Feeds::on_message(Feed& feed, Interest::Kind kind, std::string_view frame) {
+  ReplyReader reader(frame);
+  ReplyElement element;
+  if (!reader.next(element) || !reader.skip() || !reader.next(element)) return;
+  const Interest interest{kind, std::string(element.text)};
+  if (kind == Interest::Kind::kPattern && !reader.next(element)) return;
+  const Audience& audience = guest_.shards.audience();
+  Server* const server = &feed.lane->server();
+  const bool sharded = kind == Interest::Kind::kShard;
+  bool passes = false;
+  if (!sharded && is_event_channel(element.text)) {
+    passes = audience.primaries().contains(server);  // a replica repeats its primary's events
+  } else if (sharded || server == audience.home()) {
+    // A client that unsubscribes still gets what was published before.
+    const auto found = feed.interests.find(interest);
+    passes = found != feed.interests.end() ? found->second == Stage::kHeard
+                                           : !wanted_.contains(interest);
+  }
+  if (passes) guest_.subscriber->on_message(interest, frame);
+}
+
+void Feeds::on_error(Feed& feed, std::string_view error) {
+  const Ask& asked = feed.asks.front();
+  Server& server = feed.lane->server();
+  const Redirect redirect = redirect_of(error);
+  const bool moved = redirect.kind == Redirect::Kind::kMoved;
+  if (!asked.subscribes) {
+    if (moved) return;
+    drop(&server);  // which is the other way to unsubscribe
+    return arrange_later();
+  }
+  feed.erase(asked.interest);
+  const bool lasting = redirect.kind == Redirect::Kind::kNone && !error.starts_with("-BUSY");
+  if (asked.awaited && (lasting || redirect.kind == Redirect::Kind::kUnserved)) {
+    if (change_->error.empty()) change_->error = error;
+    return;
+  }
+  if (lasting) return guest_.inbox->disconnect();  // or it would wait for messages in vain
+  Servers& servers = guest_.shards.servers();
+  if (Server* const to = moved ? servers.named_by(redirect, server) : nullptr) {
+    servers.move(redirect.slot, *to);
+  }
+  guest_.shards.doubt_map();
+  arrange_later();
+}
+
+// --- ending ------------------------------------------------------------------------------------
+
+void Feeds::on_closed(Lane& lane) {
+  if (feeds_.at(&lane.server()).worked) on_server_lost();
+  if (!lane.refusal().empty()) {
+    if (change_ && change_->adds) {
+      change_->error = lane.refusal();
+    } else {
+      guest_.inbox->disconnect();
+    }
+  }
+  drop(&lane.server());
+  arrange_later();
+}
+
+void Feeds::on_server_lost() {
+  if (std::any_of(wanted_.begin(), wanted_.end(), is_celery_control)) guest_.inbox->disconnect();
+}
+
+void Feeds::drop(Server* server) {
+  const Feed feed = std::move(feeds_.extract(server).mapped());
+  for (const Ask& each : feed.asks) {
+    if (each.awaited) --change_->awaited;
+  }
+  feed.lane->listener = nullptr;
+  feed.lane->close();
+}
+
+void Feeds::on_tick() {
+  bool in_place = alarm_ms_ == 0;
+  for (auto next = feeds_.begin(); next != feeds_.end();) {
+    const auto& [server, feed] = *next++;
+    in_place = in_place && feed.asks.empty();
+    if (feed.interests.empty() && feed.asks.empty()) drop(server);
+  }
+  if (in_place) tries_ = 0;
+}
+
+void Feeds::close() {
+  while (!feeds_.empty()) drop(feeds_.begin()->first);
+}
+
+}  // namespace azimuth::shards

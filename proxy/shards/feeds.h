@@ -1,0 +1,101 @@
+// Keeps one client's interests subscribed at the right servers, each on a *feed*: a RESP3 lane that
+// carries no calls. Feeds are not shared, so Redis counts subscribers and judges their rights.
+//
+//   channels and patterns       at the home server, where every azimuth sends PUBLISH
+//   keyspace events, MONITOR    there and at every primary
+//   shard channels              at the owner of their slot
+//
+// When an interest moves, its old feed is ignored before the new one is asked: a message can be
+// missed then, but does not come twice. Owned by one worker.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <list>
+#include <map>
+#include <memory>
+#include <set>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "proxy/shards/interest.h"
+#include "proxy/shards/lane.h"
+
+namespace azimuth::shards {
+
+struct Guest;
+
+class Feeds final : private LaneListener {
+ public:
+  explicit Feeds(Guest& guest) : guest_(guest) {}
+
+  // One change at a time. It ends in Subscriber::on_changed(), possibly before these return. If
+  // one interest is refused, none is added. `verb`: the command's name, which may be a secret one.
+  void add(std::span<const Interest> interests, std::string_view verb);
+  void remove(std::span<const Interest> interests);
+
+  bool wants(const Interest& interest) const { return wanted_.contains(interest); }
+  size_t bytes_held() const;
+  // Slots have other owners, or the home server is another.
+  void on_moved(bool new_home);
+  void on_tick();
+  void close();
+
+ private:
+  // Only kHeard passes published messages on. kAskAgain: it is subscribed, but for events only.
+  enum class Stage : uint8_t { kAskAgain, kAsked, kHeard };
+  struct Ask {
+    Interest interest;
+    bool subscribes = false;
+    bool awaited = false;  // by the change
+  };
+  struct Feed {
+    Lane* lane = nullptr;
+    std::map<Interest, Stage> interests;
+    std::list<Ask> asks;  // unanswered, the oldest first
+    size_t bytes = 0;     // of `interests`
+    bool worked = false;  // its server has answered
+
+    bool erase(const Interest& interest);
+  };
+  struct Change {
+    std::set<Interest> interests;
+    bool adds = false;
+    size_t awaited = 0;
+    uint64_t deadline_ms = 0;
+    std::string error;
+  };
+
+  Server* main_server(const Interest& interest) const;
+  bool belongs(const Interest& interest, Server& server) const;
+  bool is_placed(const Interest& interest) const;
+  void place(const Interest& interest);
+  void place_at(const Interest& interest, Server* server);
+  void withdraw(const Interest& interest);
+  void ask(Feed& feed, const Interest& interest, bool subscribes);
+  void drop(Server* server);
+  void arrange();
+  void arrange_later();
+  void on_alarm();
+  void check_change();
+
+  void on_frame(Lane& lane, std::string_view frame) override;
+  void on_closed(Lane& lane) override;
+  void on_push(Feed& feed, std::string_view frame);
+  void on_message(Feed& feed, Interest::Kind kind, std::string_view frame);
+  void on_error(Feed& feed, std::string_view error);
+  void on_server_lost();
+
+  Guest& guest_;
+  std::shared_ptr<Account> account_;
+  std::set<Interest> wanted_;
+  std::array<std::string, Interest::kKinds> verbs_;
+  std::map<Server*, Feed> feeds_;
+  std::unique_ptr<Change> change_;
+  uint64_t alarm_ms_ = 0;  // of the next arrange(); 0: none is due
+  uint32_t tries_ = 0;     // since all was last in place
+};
+
+}  // namespace azimuth::shards

@@ -1,0 +1,37 @@
+#include "proxy/shards/inbox.h"
+
+#include <utility>
+
+#include "proxy/base/log.h"
+#include "proxy/shards/shards.h"
+
+namespace azimuth::shards {
+
+void Inbox::add(std::string_view frames) {
+  if (frames_.empty()) guest_.shards.audience().mark_due(guest_);
+  frames_ += frames;
+}
+
+void Inbox::disconnect() {
+  disconnects_ = true;
+  guest_.shards.audience().mark_due(guest_);
+}
+
+bool Inbox::deliver() {
+  Worker& worker = guest_.shards.worker();
+  Client& client = guest_.client;
+  const bool home_replies = client.inflight != 0 && client.upstream != nullptr;
+  if (!frames_.empty() && !home_replies && guest_.pipeline.between_replies()) {
+    const std::string frames = std::exchange(frames_, {});
+    if (!client.close_after_flush) worker.clients().reply(client, frames);
+  }
+  if (frames_.size() > worker.settings().limits.client_output_bytes_max) {
+    log_warning("client_cut",
+                {{"reason", "output-limit"}, {"id", client.id}, {"bytes", frames_.size()}});
+    worker.clients().cut(client, CutReason::kOutputLimit);
+  }
+  if (std::exchange(disconnects_, false) && !client.closing) worker.backend().losses().end(client);
+  return frames_.empty();
+}
+
+}  // namespace azimuth::shards

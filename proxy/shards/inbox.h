@@ -1,0 +1,34 @@
+// What servers have sent a client unasked: messages, invalidations and MONITOR's lines.
+//
+// They leave only while no reply is kept for the client or has reached it in part. So none lands
+// inside a reply, and no invalidation overtakes the value that it is about. While some wait, the
+// client's next command waits too, so that this moment comes. Owned by one worker.
+#pragma once
+
+#include <cstddef>
+#include <string>
+#include <string_view>
+
+namespace azimuth::shards {
+
+struct Guest;
+
+class Inbox {
+ public:
+  explicit Inbox(Guest& guest) : guest_(guest) {}
+
+  size_t bytes_held() const { return frames_.size(); }
+  // Neither acts before deliver(), so lanes may call them at any time.
+  void add(std::string_view frames);
+  void disconnect();
+
+  // False: the frames must wait. May disconnect the client.
+  bool deliver();
+
+ private:
+  Guest& guest_;
+  std::string frames_;
+  bool disconnects_ = false;
+};
+
+}  // namespace azimuth::shards

@@ -1,0 +1,142 @@
+#include "proxy/shards/subscriber.h"
+
+#include <iterator>
+#include <utility>
+
+#include "proxy/command/handlers.h"
+#include "proxy/shards/shards.h"
+#include "session/reply_writer.h"
+
+namespace azimuth::shards {
+namespace {
+
+// Each takes about a kilobyte until it is confirmed.
+constexpr size_t kNamesMax = 100'000;
+
+Interest::Kind kind_of_command(const CommandRow& row) {
+  switch (static_cast<CommandId>(row.id)) {
+    case CommandId::kPsubscribe:
+    case CommandId::kPunsubscribe:
+      return Interest::Kind::kPattern;
+    case CommandId::kSsubscribe:
+    case CommandId::kSunsubscribe:
+      return Interest::Kind::kShard;
+    case CommandId::kMonitor:
+      return Interest::Kind::kMonitor;
+    default:
+      return Interest::Kind::kChannel;
+  }
+}
+
+bool changes_subscriptions(const CommandRow& row) {
+  return row.handling == Handling::kSubscribe || row.handling == Handling::kUnsubscribe;
+}
+
+}  // namespace
+
+bool Subscriber::serves(const CommandRow& row) {
+  return changes_subscriptions(row) || row.handling == Handling::kMonitor;
+}
+
+Step Subscriber::take(const Command& command) {
+  if (!alone_or_wait(guest_)) return Step::kWait;
+  const Interest::Kind kind = kind_of_command(command.row);
+  const bool subscribes = command.row.handling != Handling::kUnsubscribe;
+  if (subscribes && command.args.size() - 1 > kNamesMax) {
+    return refuse_command(guest_, "-ERR azimuth: one command may subscribe to " +
+                                      std::to_string(kNamesMax) + " names at most\r\n");
+  }
+  command.worker.record_command(&command.row, CommandRoute::kDedicated);
+  guest_.client.wait = Wait::kAnswer;
+  pending_ = {kind, subscribes, {}, {}};
+  std::vector<Interest>& interests = pending_.interests;
+  for (const std::string_view name : command.args.subspan(1)) {
+    interests.push_back({kind, std::string(name)});
+  }
+  if (kind == Interest::Kind::kMonitor) interests.push_back({kind, {}});
+  if (interests.empty()) {
+    const auto first = confirmed_.lower_bound({kind, {}});
+    interests.assign(first, std::next(first, count(kind)));
+  }
+  subscribes ? feeds_.add(interests, command.args[0]) : feeds_.remove(interests);
+  return Step::kDone;
+}
+
+std::optional<Step> Subscriber::intercept(const Command& command) {
+  const CommandRow& row = command.row;
+  if (monitors() && (row.flags & (kReadonly | kWrite | kMayReplicate)) != 0) {
+    constexpr std::string_view kReply = "-ERR Replica can't interact with the keyspace\r\n";
+    const bool queues = guest_.transaction && guest_.transaction->open();
+    return queues ? guest_.transaction->reject(&row, command.request)
+                  : refuse_command(guest_, kReply);
+  }
+  if (!subscribed() || guest_.client.session.protocol != 2 || changes_subscriptions(row) ||
+      row.handling == Handling::kAzimuth) {
+    return std::nullopt;
+  }
+  if (row.handling != Handling::kPing) {
+    return refuse_command(guest_, "-ERR Can't execute '" + std::string(row.name) +
+                                      "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / "
+                                      "RESET are allowed in this context\r\n");
+  }
+  if (command.args.size() > 2) return refuse_command(guest_, wrong_arity(row));
+  std::string pong = "*2\r\n$4\r\npong\r\n";
+  append_bulk(pong, command.args.size() == 2 ? command.args[1] : "");
+  return answer_command(command, pong);
+}
+
+void Subscriber::on_message(const Interest& interest, std::string_view frame) {
+  const bool as_array = frame.starts_with('>') && guest_.client.session.protocol == 2;
+  const std::string_view type = as_array ? "*" : frame.substr(0, 1);
+  if (confirmed_.contains(interest)) {
+    guest_.inbox->add(type);
+    guest_.inbox->add(frame.substr(1));
+  } else if (feeds_.wants(interest)) {
+    pending_.early.append(type).append(frame.substr(1));
+  }
+}
+
+void Subscriber::on_changed(std::string_view error) {
+  Inbox& inbox = *guest_.inbox;
+  if (error.empty()) {
+    if (pending_.interests.empty()) inbox.add(confirmation(nullptr));
+    for (const Interest& each : pending_.interests) {
+      record(each);
+      inbox.add(confirmation(&each));
+    }
+    inbox.add(pending_.early);
+  } else if (reply_wanted(guest_.client.session)) {
+    inbox.add(error);
+  }
+  std::exchange(pending_, {});  // an assignment would keep the memory
+  inbox.deliver();
+  guest_.shards.worker().clients().answered(guest_.client);
+}
+
+// The name is kept here and in Feeds.
+void Subscriber::record(const Interest& interest) {
+  int& count = counts_[static_cast<size_t>(interest.kind)];
+  if (pending_.subscribes && confirmed_.insert(interest).second) {
+    ++count;
+    bytes_ += 2 * interest.cost();
+  } else if (!pending_.subscribes && confirmed_.erase(interest) != 0) {
+    --count;
+    bytes_ -= 2 * interest.cost();
+  }
+}
+
+// `interest` is null if there was nothing to unsubscribe from.
+std::string Subscriber::confirmation(const Interest* interest) const {
+  using Kind = Interest::Kind;
+  if (pending_.kind == Kind::kMonitor) return std::string(kOkReply);
+  const int protocol = guest_.client.session.protocol;
+  std::string out = protocol == 3 ? ">3\r\n" : "*3\r\n";
+  append_bulk(out, verb_of(pending_.kind, pending_.subscribes));
+  interest != nullptr ? append_bulk(out, interest->name) : append_null(out, protocol);
+  append_integer(out, pending_.kind == Kind::kShard
+                          ? count(Kind::kShard)
+                          : count(Kind::kChannel) + count(Kind::kPattern));
+  return out;
+}
+
+}  // namespace azimuth::shards

@@ -1,0 +1,60 @@
+// A client's subscriptions and its MONITOR, as the client sees them. Each server knows only some of
+// them (feeds.h), so azimuth writes the confirmations and their counts. Owned by one worker.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "proxy/shards/commands.h"
+#include "proxy/shards/feeds.h"
+
+namespace azimuth::shards {
+
+class Subscriber {
+ public:
+  explicit Subscriber(Guest& guest) : guest_(guest), feeds_(guest) {}
+
+  // SUBSCRIBE, UNSUBSCRIBE, their kin, and MONITOR.
+  static bool serves(const CommandRow& row);
+  Step take(const Command& command);
+  // Answers what Redis treats differently for a monitor or a RESP2 subscriber. Nothing: all else.
+  std::optional<Step> intercept(const Command& command);
+
+  int count(Interest::Kind kind) const { return counts_[static_cast<size_t>(kind)]; }
+  bool monitors() const { return count(Interest::Kind::kMonitor) != 0; }
+  bool subscribed() const { return confirmed_.size() > (monitors() ? 1U : 0U); }
+  size_t bytes_held() const { return bytes_ + pending_.early.size() + feeds_.bytes_held(); }
+  Feeds& feeds() { return feeds_; }
+
+  // --- called by feeds
+  // `frame` is in RESP3.
+  void on_message(const Interest& interest, std::string_view frame);
+  // `error` is a whole reply, or empty.
+  void on_changed(std::string_view error);
+
+ private:
+  // The command that the client waits for.
+  struct Pending {
+    Interest::Kind kind = Interest::Kind::kChannel;
+    bool subscribes = false;
+    std::vector<Interest> interests;
+    std::string early;  // messages that must follow its confirmations
+  };
+
+  void record(const Interest& interest);
+  std::string confirmation(const Interest* interest) const;
+
+  Guest& guest_;
+  Feeds feeds_;
+  std::set<Interest> confirmed_;
+  std::array<int, Interest::kKinds> counts_{};
+  size_t bytes_ = 0;
+  Pending pending_;
+};
+
+}  // namespace azimuth::shards

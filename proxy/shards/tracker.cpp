@@ -1,0 +1,272 @@
+#include "proxy/shards/tracker.h"
+
+#include <array>
+#include <memory>
+#include <utility>
+
+#include "proxy/command/ask_all.h"
+#include "proxy/shards/shards.h"
+#include "session/permission.h"
+#include "session/reply_writer.h"
+#include "session/words.h"
+
+namespace azimuth::shards {
+namespace {
+
+constexpr std::string_view kInvalidateHead = ">2\r\n$10\r\ninvalidate\r\n";
+constexpr std::string_view kInvalidateAll = ">2\r\n$10\r\ninvalidate\r\n_\r\n";
+
+// Null if the client has gone.
+Guest* guest_at(Worker& worker, ClientRef ref) {
+  Client* const client = worker.client(ref);
+  return client != nullptr ? &static_cast<Shards*>(worker.shards())->guest_of(*client) : nullptr;
+}
+
+// As in Redis, a RESP2 client hears of it only while it has some subscription.
+void pass_redirected(Guest& to, std::string_view frame) {
+  if (to.client.session.protocol == 3) return to.shards.audience().enter(to).add(frame);
+  if (!to.subscriber || !to.subscriber->subscribed() || to.client.translated) return;
+  to.inbox->add("*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n");
+  to.inbox->add(frame == kInvalidateAll ? "$-1\r\n" : frame.substr(kInvalidateHead.size()));
+}
+
+}  // namespace
+
+// --- commands ----------------------------------------------------------------------------------
+
+std::optional<Step> Tracker::take(const Command& command) {
+  if (is(command.row, CommandId::kClientTracking)) return ask_right(command);
+  if (!state_.on) return std::nullopt;
+  if (is(command.row, CommandId::kClientCaching)) return set_caching(command);
+  if (is(command.row, CommandId::kClientTrackinginfo)) return answer_command(command, info());
+  if (!is(command.row, CommandId::kClientGetredir)) return std::nullopt;
+  return answer_command(command, ":" + std::to_string(state_.redirect) + "\r\n");
+}
+
+Step Tracker::ask_right(const Command& command) {
+  Pipeline& pipeline = guest_.pipeline;
+  if (!alone_or_wait(guest_)) return Step::kWait;
+  command.worker.record_command(&command.row, CommandRoute::kDedicated);
+  guest_.client.wait = Wait::kAnswer;
+  Call& call =
+      pipeline.make(command.row, Call::kNoSlot, own_request(question_for(command.args).words));
+  call.writes = false;
+  call.then = [this, words = std::vector<std::string>(command.args.begin(), command.args.end())](
+                  const Call&, std::string_view reply) {
+    says_yes(views(words), reply) ? find_recipient(words) : guest_.pipeline.finish(reply);
+  };
+  pipeline.send(call);
+  return Step::kDone;
+}
+
+void Tracker::find_recipient(const std::vector<std::string>& words) {
+  const auto request =
+      parse_client_tracking(views(words), state_, [](int64_t id) { return id > 0; });
+  if (!request) return guest_.pipeline.finish(request.error().message);
+  verb_ = words[0];
+  if (request->redirect == 0) return apply(*request, {});
+  Worker& worker = guest_.shards.worker();
+  const auto found = std::make_shared<Recipient>();  // ids are unique, so one thread writes it
+  const auto look = [found, id = request->redirect](Worker& each, const Tell& tell) {
+    if (const Client* const client = each.clients().find_by_id(id)) *found = {&each, client->self};
+    tell({});
+  };
+  const auto go_on = [&worker, ref = guest_.client.self, found,
+                      wanted = *request](const std::string&) {
+    Guest* const guest = guest_at(worker, ref);
+    if (guest == nullptr) return;
+    if (found->worker != nullptr) return guest->tracker->apply(wanted, *found);
+    guest->pipeline.finish("-ERR The client ID you want redirect to does not exist\r\n");
+  };
+  gather_from_workers(worker, look, go_on);
+}
+
+// Other options take new lanes, which do not know what the client has read.
+void Tracker::apply(const TrackingRequest& request, Recipient recipient) {
+  Pipeline& pipeline = guest_.pipeline;
+  const TrackingState before = state_;
+  apply_tracking(state_, request);
+  if (state_ == before) return pipeline.finish(kOkReply);
+  recipient_ = recipient;
+  caching_ = broken_ = false;
+  starting_ = true;
+  pipeline.close_own_lanes();
+  pipeline.set_tracker(state_.on ? this : nullptr);
+  const auto finish = [this, was_on = before.on] {
+    starting_ = false;
+    if (was_on) invalidate(kInvalidateAll);
+    guest_.pipeline.finish(kOkReply);
+  };
+  if (!state_.bcast) return finish();
+  // Every change after the +OK must be reported, so each primary has to answer first.
+  const std::vector<uint16_t> slots = guest_.shards.servers().first_slots();
+  for (const uint16_t slot : slots) {
+    Call& call = pipeline.make(command_row(CommandId::kPing), slot, "*1\r\n$4\r\npinG\r\n");
+    call.last = slot == slots.back();
+    if (call.last) call.then = [finish](const Call&, std::string_view) { finish(); };
+    pipeline.send(call);
+  }
+}
+
+Step Tracker::set_caching(const Command& command) {
+  const bool yes = same_word(command.args[2], "yes");
+  if (!yes && !same_word(command.args[2], "no")) {
+    return refuse_command(guest_, "-ERR syntax error\r\n");
+  }
+  if (!(yes ? state_.optin : state_.optout)) {
+    return refuse_command(guest_, std::string("-ERR CLIENT CACHING ") + (yes ? "YES" : "NO") +
+                                      " is only valid when tracking is enabled in " +
+                                      (yes ? "OPTIN" : "OPTOUT") + " mode.\r\n");
+  }
+  caching_ = true;
+  return answer_command(command, kOkReply);
+}
+
+void Tracker::end_request(const CommandRow* row) {
+  const bool queues = guest_.transaction && guest_.transaction->open();
+  if (!queues && (row == nullptr || row->handling != Handling::kClient)) caching_ = false;
+}
+
+std::string Tracker::info() const {
+  const auto flags = std::to_array<std::pair<bool, std::string_view>>({
+      {true, "on"},
+      {state_.bcast, "bcast"},
+      {state_.optin, "optin"},
+      {state_.optout, "optout"},
+      {caching_, state_.optin ? "caching-yes" : "caching-no"},
+      {state_.noloop, "noloop"},
+      {broken_, "broken_redirect"},
+  });
+  std::string names;
+  size_t count = 0;
+  for (const auto& [set, name] : flags) {
+    if (!set) continue;
+    append_bulk(names, name);
+    ++count;
+  }
+  const int protocol = guest_.client.session.protocol;
+  std::string out;
+  append_map(out, protocol, 3);
+  append_bulk(out, "flags");
+  out += (protocol == 3 ? "~" : "*") + std::to_string(count) + "\r\n" + names;
+  append_bulk(out, "redirect");
+  append_integer(out, tracking_redirect(state_));
+  append_bulk(out, "prefixes");
+  append_array(out, state_.prefixes.size());
+  for (const std::string& prefix : state_.prefixes) append_bulk(out, prefix);
+  return out;
+}
+
+// --- lanes -------------------------------------------------------------------------------------
+
+bool Tracker::attach(Lane& lane) {
+  Lane* feed = nullptr;
+  if (state_.redirect != 0 && lane.account().protocol == 2) {
+    feed = guest_.shards.lanes().open_feed(lane.account(), lane.server(), *this);
+    if (feed == nullptr) return false;
+  }
+  lane.listener = this;
+  Tracked& tracked = tracked_[&lane.server()] = {&lane, feed};
+  feed != nullptr ? feed->say(kFeedHello) : turn_on(tracked);
+  return true;
+}
+
+bool Tracker::holds_calls(const Lane& lane) const { return !tracked_.at(&lane.server()).asked; }
+
+// OPTIN becomes OPTOUT with the opposite choices. ASKING cancels a CLIENT CACHING in front of it,
+// and that must not leave a cached key untracked.
+void Tracker::turn_on(Tracked& tracked) {
+  std::vector<std::string_view> words = {verb_, "TRACKING", "ON"};
+  if (state_.bcast) words.emplace_back("BCAST");
+  if (state_.optin || state_.optout) words.emplace_back("OPTOUT");
+  if (state_.noloop) words.emplace_back("NOLOOP");
+  if (!state_.prefixes.contains("")) {
+    for (const std::string& prefix : state_.prefixes) words.insert(words.end(), {"PREFIX", prefix});
+  }
+  const std::string id = tracked.feed != nullptr ? std::to_string(tracked.feed->client_id()) : "";
+  if (!id.empty()) words.insert(words.end(), {"REDIRECT", id});
+  tracked.lane->say(own_request(words));
+  tracked.asked = true;
+}
+
+void Tracker::on_frame(Lane& lane, std::string_view frame) {
+  if (frame.starts_with(kInvalidateHead)) return invalidate(frame);
+  Tracked& tracked = tracked_.at(&lane.server());
+  if (frame.starts_with('>') || tracked.confirmed) return;
+  if (&lane == tracked.feed) return turn_on(tracked);
+  tracked.confirmed = true;
+  if (frame != kOkReply) {
+    guest_.inbox->disconnect();
+    return lane.close();
+  }
+  // With BCAST, the client may have read through other connections while this lane was missing.
+  if (state_.bcast && !starting_) invalidate(kInvalidateAll);
+}
+
+void Tracker::on_closed(Lane& lane) {
+  const Tracked tracked = tracked_.extract(&lane.server()).mapped();
+  for (Lane* each : {tracked.lane, tracked.feed}) {
+    if (each == nullptr) continue;
+    each->listener = nullptr;
+    each->close();
+  }
+  if (tracked.confirmed && !starting_) invalidate(kInvalidateAll);
+  if (!lane.refusal().empty()) guest_.inbox->disconnect();
+}
+
+void Tracker::on_tick() {
+  settle();
+  if (!state_.bcast) return;
+  for (Server* each : guest_.shards.audience().primaries()) {
+    if (!tracked_.contains(each)) guest_.pipeline.own_lane(*each);
+  }
+}
+
+// --- invalidations -----------------------------------------------------------------------------
+
+// A server reports the keys that leave it one by one, but not those that it was found to lack.
+void Tracker::on_slots_moved() {
+  if (tracked_.empty()) return;
+  invalidate(kInvalidateAll);
+  unsettled_ = !guest_.pipeline.empty();
+  for (auto next = tracked_.begin(); next != tracked_.end();) {
+    Lane& lane = *(next++)->second.lane;
+    const bool leads = guest_.shards.audience().primaries().contains(&lane.server());
+    if (!leads && lane.outstanding() == 0) lane.close();  // a replica would repeat invalidations
+  }
+}
+
+bool Tracker::settle() {
+  if (guest_.pipeline.empty() && std::exchange(unsettled_, false)) invalidate(kInvalidateAll);
+  return !unsettled_;
+}
+
+void Tracker::invalidate(std::string_view frame) {
+  if (!state_.on || broken_) return;
+  // The client may read the key again on another connection, which must avoid older replicas.
+  if (state_.bcast || state_.redirect != 0) {
+    guest_.shards.worker().process().scopes.told.tell(guest_.pipeline.account().user,
+                                                      uv_hrtime() / 1'000'000 + 1);
+  }
+  if (state_.redirect == 0) {
+    if (guest_.client.session.protocol == 3) guest_.inbox->add(frame);
+    return;
+  }
+  const auto report_gone = [from = guest_.client.self, id = state_.redirect](Worker& here) {
+    Guest* const guest = guest_at(here, from);
+    if (guest != nullptr && guest->tracker) guest->tracker->on_recipient_gone(id);
+  };
+  recipient_.worker->post([&origin = guest_.shards.worker(), report_gone, to = recipient_.client,
+                           text = std::string(frame)](Worker& there) {
+    if (Guest* const guest = guest_at(there, to)) return pass_redirected(*guest, text);
+    origin.post(report_gone);
+  });
+}
+
+void Tracker::on_recipient_gone(uint64_t id) {
+  if (id != state_.redirect || std::exchange(broken_, true)) return;
+  if (guest_.client.session.protocol != 3) return;
+  guest_.inbox->add(">2\r\n$21\r\ntracking-redir-broken\r\n:" + std::to_string(id) + "\r\n");
+}
+
+}  // namespace azimuth::shards

@@ -1,0 +1,82 @@
+// A client's CLIENT TRACKING. While it is on, the client's calls take lanes of its own, and each of
+// those tracks at its server. If a lane is lost or a slot moves, changes may go unreported, so the
+// client is told to drop its whole cache, as after FLUSHALL.
+//
+// A RESP2 lane cannot carry invalidations: for REDIRECT it sends them to a feed beside it.
+// Owned by one worker.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "proxy/shards/commands.h"
+#include "proxy/shards/lane.h"
+#include "session/tracking.h"
+
+namespace azimuth::shards {
+
+class Tracker final : private LaneListener {
+ public:
+  explicit Tracker(Guest& guest) : guest_(guest) {}
+
+  const TrackingState& state() const { return state_; }
+  // CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO. Nothing: another command, or one that the
+  // home server can answer because tracking is off.
+  std::optional<Step> take(const Command& command);
+  // Follows each request that is taken; `row` is null for an unknown one.
+  void end_request(const CommandRow* row);
+
+  // --- called by the pipeline
+  // Turns tracking on for a lane that it has just borrowed. False: the server is away.
+  bool attach(Lane& lane);
+  // By OPTIN or OPTOUT, the client will not cache what its present command reads.
+  bool skips() const { return caching_ ? state_.optout : state_.optin; }
+
+  void on_slots_moved();
+  // False: replies from before a move are outstanding, and no command may follow them yet.
+  bool settle();
+  void on_tick();
+
+ private:
+  struct Tracked {
+    Lane* lane = nullptr;
+    Lane* feed = nullptr;
+    bool asked = false;
+    bool confirmed = false;
+  };
+  // The client that REDIRECT names.
+  struct Recipient {
+    Worker* worker = nullptr;
+    ClientRef client;
+  };
+
+  Step ask_right(const Command& command);
+  void find_recipient(const std::vector<std::string>& words);
+  void apply(const TrackingRequest& request, Recipient recipient);
+  Step set_caching(const Command& command);
+  std::string info() const;
+  void turn_on(Tracked& tracked);
+  void invalidate(std::string_view frame);
+  void on_recipient_gone(uint64_t id);
+
+  void on_frame(Lane& lane, std::string_view frame) override;
+  void on_closed(Lane& lane) override;
+  bool holds_calls(const Lane& lane) const override;
+
+  Guest& guest_;
+  TrackingState state_;
+  std::string verb_;  // CLIENT, or its secret name
+  Recipient recipient_;
+  std::map<const Server*, Tracked> tracked_;
+  bool caching_ = false;    // CLIENT CACHING applies to the next command
+  bool starting_ = false;   // CLIENT TRACKING has not been answered
+  bool unsettled_ = false;  // see settle()
+  bool broken_ = false;     // the recipient has gone
+};
+
+}  // namespace azimuth::shards
