@@ -91,6 +91,9 @@ set(not_sanitized e2e.command_line e2e.command_table e2e.sidecars e2e.tools faul
 set(not_threads e2e.addresses e2e.certificates e2e.client_command e2e.dev e2e.differential e2e.node_clients e2e.own e2e.protocol
     e2e.regressions e2e.tunnel_tree e2e.users faults.backpressure faults.catch_up faults.compression faults.consistency
     faults.empty faults.tunnel_tree faults.vanished)
+# In front of a Redis Cluster, faults.shards has the threads, and applications walk no further code.
+list(APPEND not_threads e2e.shards e2e.shards_bad_input e2e.shards_moves e2e.shards_reads e2e.shards_sessions)
+list(APPEND not_sanitized e2e.shards_apps)
 # Long programs whose threads do what they do in faults.kill and e2e.loss.
 list(APPEND not_threads e2e.answers e2e.job_queues faults.power_cut)
 # A browser and the SDK: e2e.live and e2e.rest walk the same code in the binary.
@@ -136,6 +139,8 @@ if(NOT AZIMUTH_SANITIZE)
   azimuth_program(redis-6.0.e2e.cluster e2e/cluster --server redis-6.0 --only may_not_switch_over)  # no FAILOVER
   azimuth_program(redis-6.0.faults.empty faults/empty --server redis-6.0 --only who_may_not)  # a login, and no RESET
   azimuth_program(redis-8.0.e2e.rights e2e/rights --server redis-8.0 --only changed_password)  # unanswered logins
+  azimuth_program(valkey-9.e2e.shards e2e/shards --server valkey-9 --only no_command)
+  azimuth_program(valkey-9.faults.shards faults/shards --server valkey-9 --only at_once)
   azimuth_program(valkey-9.e2e.follow e2e/follow --server valkey-9 --only zone)
   azimuth_program(redis-6.0.faults.merge faults/merge --server redis-6.0 --only random_histories)
   foreach(server redis-8.0 valkey-9)

@@ -20,6 +20,8 @@ AZIMUTH_DEV_PACKAGES="redis-server redis-tools"
 # clients, openssl for certificates, clang for libFuzzer, the linters.
 AZIMUTH_TEST_PACKAGES="python3 python3-redis python3-hiredis python3-celery python3-rq python3-yaml nodejs npm \
 php-cli php-redis ruby-sidekiq ca-certificates git procps iproute2 openssl clang libclang-rt-14-dev clang-tidy python3-flake8"
+# Laravel's queue, in front of a Redis Cluster.
+AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES php-illuminate-queue php-illuminate-redis php-illuminate-events"
 # In front of a cluster: dig, a resolver and a load balancer.
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES bind9-dnsutils dnsmasq-base haproxy"
 # The status page is tested in a browser, and its width is measured in the font that it asks for.

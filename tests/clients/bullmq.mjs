@@ -5,7 +5,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Queue, Worker } from "bullmq";
 import { Redis } from "ioredis";
 
-const { REDIS_URL, GATE_FILE, DONE_FILE } = process.env;
+const { REDIS_URL, GATE_FILE, DONE_FILE, QUEUE_TAG } = process.env;
+const prefix = `${QUEUE_TAG}bull`;
 const [part, count] = process.argv.slice(2);
 
 const { sendCommand } = Redis.prototype;
@@ -26,12 +27,12 @@ const connection = new Redis(REDIS_URL, { maxRetriesPerRequest: null });
 if (part === "work") {
   // What a lost connection has left behind is found again soon.
   const stalled = { lockDuration: 3000, stalledInterval: 1000, maxStalledCount: 100 };
-  const worker = new Worker("test", note, { connection, concurrency: 4, ...stalled });
+  const worker = new Worker("test", note, { connection, prefix, concurrency: 4, ...stalled });
   worker.once("ready", () => console.error("worker ready"));
   worker.on("error", (error) => console.error(String(error)));
   worker.on("failed", (job, error) => console.error("failed", job?.data.number, String(error)));
 } else {
-  const queue = new Queue("test", { connection });
+  const queue = new Queue("test", { connection, prefix });
   const jobs = Array.from({ length: Number(count) }, (_, number) => ({ name: "note", data: { number } }));
   while (jobs.length > 0) await queue.addBulk(jobs.splice(0, 500));
   await queue.close();

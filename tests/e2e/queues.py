@@ -1,4 +1,4 @@
-"""Real job queues: BullMQ, Celery, RQ and Sidekiq, each with two workers. Their programs are in tests/clients.
+"""Real job queues: BullMQ, Celery, Laravel, RQ and Sidekiq, each with two workers. Their code is in tests/clients.
 
 Jobs are numbered from 0. A job waits until GATE_FILE is longer than its number, so that a test can have all queues at
 work in the same moment, however fast each is. Then it appends its number to DONE_FILE, so that what was done is known
@@ -32,7 +32,9 @@ class JobQueue:
     lost_max = 0
     failed_max = 0
 
-    def __init__(self, address, jobs, folder=CLIENTS):
+    def __init__(self, address, jobs, folder=CLIENTS, tag=""):
+        """`tag`: a hash tag in front of all its keys, for a Redis Cluster. That has only database 0."""
+        self.tag, self.database = tag, 0 if tag else self.database
         self.name = type(self).__name__
         self.address, self.jobs, self.folder = address, jobs, folder
         files = pathlib.Path(tempfile.mkdtemp(prefix="queue-", dir=harness.directory()))
@@ -41,7 +43,7 @@ class JobQueue:
             file.touch()
         self.url = f"redis://{address[0]}:{address[1]}/{self.database}"
         self.environment = dict(os.environ, REDIS_URL=self.url, GATE_FILE=self.gate_file, DONE_FILE=self.done_file,
-                                PYTHONPATH=CLIENTS, PYTHONDONTWRITEBYTECODE="1")
+                                QUEUE_TAG=tag, PYTHONPATH=CLIENTS, PYTHONDONTWRITEBYTECODE="1")
         self.workers = []
         self.restarts = 0
 
@@ -135,10 +137,10 @@ class BullMq(JobQueue):
         return ["node", "bullmq.mjs", "work"]
 
     def waiting(self):
-        return self.ask("LLEN", "bull:test:wait") + self.ask("LLEN", "bull:test:active")
+        return self.ask("LLEN", f"{self.tag}bull:test:wait") + self.ask("LLEN", f"{self.tag}bull:test:active")
 
     def failed(self):
-        return self.ask("ZCARD", "bull:test:failed")
+        return self.ask("ZCARD", f"{self.tag}bull:test:failed")
 
 
 class Celery(JobQueue):
@@ -146,9 +148,9 @@ class Celery(JobQueue):
 
     database, lost_max = 1, WORKERS
 
-    def __init__(self, address, jobs, processes=2, patched=False):
+    def __init__(self, address, jobs, processes=2, patched=False, tag=""):
         """Each of a worker's `processes` prefetches one job. `patched`: with the workaround in celery_tasks.py."""
-        super().__init__(address, jobs)
+        super().__init__(address, jobs, tag=tag)
         self.processes = processes
         if patched:
             self.environment["PATCH_KOMBU"] = "1"
@@ -161,10 +163,10 @@ class Celery(JobQueue):
                 "-l", "warning", "-n", f"worker{len(self.workers)}@test"]
 
     def waiting(self):
-        return self.ask("LLEN", "celery")
+        return self.ask("LLEN", f"{self.tag}celery")
 
     def postponed(self):
-        return {int(json.loads(entry)[0]["headers"]["id"]) for entry in self.ask("HVALS", "unacked")}
+        return {int(json.loads(entry)[0]["headers"]["id"]) for entry in self.ask("HVALS", 2 * self.tag + "unacked")}
 
     def failed(self):
         return self.log().count("raised unexpected")
@@ -175,6 +177,20 @@ class Celery(JobQueue):
         with contextlib.suppress(Late):
             wait_until(lambda: self.log().count("LOCAL VARIABLES") >= WORKERS, 5)
         super().show_stall()
+
+
+class Laravel(JobQueue):
+    def producer(self):
+        return ["php", "laravel_queue.php", "add"]
+
+    def worker(self):
+        return ["php", "laravel_queue.php", "work"]
+
+    def waiting(self):
+        return self.ask("LLEN", f"queues:{self.tag}default") + self.ask("ZCARD", f"queues:{self.tag}default:reserved")
+
+    def failed(self):
+        return self.log().count("attempted too many times")
 
 
 class Rq(JobQueue):

@@ -269,10 +269,16 @@ class RedisCluster:
     def wait_whole(self):
         """Until the nodes that are up agree on every slot's primary and replicas, and the replicas are in sync."""
         def agreed():
-            with contextlib.suppress(harness.Late, Closed):
-                return wait_until(lambda: all(self._knows_all(node) for node in self.nodes if node.is_up()), 0.2)
+            with contextlib.suppress(Closed):
+                return all(self._knows_all(node) for node in self.nodes if node.is_up())
+
+        for patience in (0.1, 0.2, 0.4, 0.8, 2, 4, 8, 16):  # too much gossip keeps busy nodes from answering it
+            with contextlib.suppress(harness.Late):
+                wait_until(agreed, patience)
+                break
             self._gossip()
-        wait_until(agreed, 90, "the cluster's nodes agree")
+        else:
+            wait_until(agreed, 60, "the cluster's nodes agree")
         for shard in self.shards:
             shard.wait_in_sync()
 

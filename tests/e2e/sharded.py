@@ -24,6 +24,12 @@ def expect_cross_slot(reply, *keys):
     expect_error(reply, "CROSSSLOT", "tag", *keys)
 
 
+def hears(subscriber, publish):
+    """The next message. A cluster drops some: between nodes that have just met, and while a subscription moves."""
+    wait_until(lambda: publish() is not None and not subscriber.silent(0.05), 60, "a message")
+    return subscriber.read()
+
+
 class Sharded:
     """Three shards behind an azimuth with two workers; `keys` has a key of each.
 

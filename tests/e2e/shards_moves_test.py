@@ -1,0 +1,310 @@
+"""Slots move and shards fail over behind azimuth, one step at a time. Under load: faults/shards_test.py."""
+import contextlib
+
+import harness
+from harness import needs, only_azimuth, test, wait_until
+from redis_cluster import RedisCluster, slot_of
+from resp import Closed, encode
+from sharded import MIB, Sharded, expect, expect_error, hears
+
+COUNT = "return redis.call('incr', KEYS[1])"
+
+
+def send(client, *commands):
+    client.send_raw(b"".join(map(encode, commands)))
+
+
+def lose_primary(cluster, index, how="takeover"):
+    cluster.shards[index].wait_in_sync()
+    cluster.primaries[index].kill()
+    cluster.fail_over(index, how)
+
+
+def changes(site, key):
+    """Ways to give the key another primary and lose nothing, as functions."""
+    cluster, slot = site.cluster, slot_of(key)
+    yield lambda: site.move(key).finish()
+    yield lambda: cluster.fail_over(cluster.owners[slot])
+    if harness.server_has(None, valkey=(9,)):
+        yield lambda: cluster.move_at_once(slot, (cluster.owners[slot] + 1) % 3)
+
+
+@test
+def every_step_of_a_move_is_hidden(stage):
+    site = Sharded(stage)
+    client = site.connect()
+    sha = client.cmd("SCRIPT", "LOAD", COUNT)
+    large = b"x" * MIB
+
+    def use(*keys):
+        for key in keys:
+            expect(client.pipeline(["SET", key, large], ["GET", key], ["SET", key, 1], ["INCR", key],
+                                   ["EVALSHA", sha, 1, key], ["MULTI"], ["INCR", key], ["GET", key], ["EXEC"],
+                                   ["MGET", "b", key], ["BLPOP", key + ":none", 0.01]),
+                   ["OK", large, "OK", 2, 3, "OK", "QUEUED", "QUEUED", [4, b"4"], [None, b"4"], None])
+            expect([client.cmd(*each) for each in (["MULTI"], ["INCR", key], ["EXEC"])], ["OK", "QUEUED", [5]])
+
+    use("{a}goes", "{a}stays")
+    move = site.move("a")
+    use("{a}goes", "{a}stays", "{a}new")
+    move.carry("{a}goes")
+    use("{a}goes", "{a}stays", "{a}new")
+    move.finish()
+    use("{a}goes", "{a}stays", "{a}new")
+    expect(client.cmd("DBSIZE"), 3)
+
+
+@test
+def i7_nothing_overtakes_a_command_whose_keys_are_on_both_sides(stage):
+    site = Sharded(stage)
+    client, other = site.connect(), site.connect()
+    for commands, replies in (
+            ([["MSET", "{a}1", 10, "{a}2", 20]], ["OK"]),
+            ([["EVAL", "return redis.call('mset', KEYS[1], 10, KEYS[2], 20)", 2, "{a}1", "{a}2"]], ["OK"]),
+            ([["MULTI"], ["INCRBY", "{a}2", 20], ["INCRBY", "{a}1", 10], ["EXEC"]],
+             ["OK", "QUEUED", "QUEUED", [20, 10]])):
+        client.cmd("MSET", "{a}1", 0, "{a}2", 0, "{a}3", 0)
+        move = site.move("a").carry("{a}1")
+        send(client, *commands, ["INCR", "{a}2"], ["INCR", "{a}1"])
+        expect([other.cmd("INCR", "{a}3") for _ in range(20)], list(range(1, 21)))
+        move.finish()
+        expect(client.read_n(len(replies) + 2), [*replies, 21, 11])
+
+
+@only_azimuth
+def a_move_that_never_ends_is_not_waited_for_for_ever(stage):
+    site = Sharded(stage, hold_ms=1500)
+    client = site.connect(errors=True)
+    site.cluster.shard_of("a").primary.do("MSET", "{a}1", 1, "{a}2", 2)
+    move = site.move("a").carry("{a}1")
+    expect_error(client.cmd("RENAME", "{a}1", "{a}2"), ("TRYAGAIN", "CLUSTERDOWN"))
+    move.finish()
+    expect(move.target.do("MGET", "{a}1", "{a}2"), [b"1", b"2"])
+
+
+@test
+def i6_a_script_whose_error_looks_like_a_redirect_runs_once(stage):
+    site = Sharded(stage)
+    client = site.connect()
+    for runs, error in enumerate(("TRYAGAIN later", "CLUSTERDOWN for lunch", "MOVED house", "ASK me"), 1):
+        expect(client.cmd("EVAL", "redis.call('incr', KEYS[1]) return {err=ARGV[1]}", 1, "a", error), error)
+        expect(int(client.cmd("GET", "a")), runs)
+
+
+@test
+def scripts_transactions_and_watches_follow_their_key(stage):
+    site = Sharded(stage)
+    client, watcher, opened = (site.connect() for _ in range(3))
+    sha = client.cmd("SCRIPT", "LOAD", COUNT)
+    for change in changes(site, "a"):
+        expect(watcher.pipeline(["SET", "a", 0], ["WATCH", "a"]), ["OK", "OK"])
+        expect(opened.pipeline(["MULTI"], ["INCR", "a"]), ["OK", "QUEUED"])
+        change()
+        expect(client.pipeline(["MULTI"], ["EVALSHA", sha, 1, "a"], ["EXEC"], ["EVALSHA", sha, 1, "a"])[2:], [[1], 2])
+        expect(watcher.pipeline(["GET", "a"], ["MULTI"], ["SET", "a", 9], ["EXEC"]), [b"2", "OK", "QUEUED", None])
+        expect(opened.pipeline(["INCR", "a"], ["EXEC"]), ["QUEUED", [3, 4]])
+        expect(watcher.pipeline(["WATCH", "a"], ["MULTI"], ["INCR", "a"], ["EXEC"])[3], [5])
+
+
+@test
+def a_key_that_has_gone_ahead_can_be_watched(stage):
+    site = Sharded(stage)
+    client, other = site.connect(), site.connect()
+    client.cmd("SET", "a", 0)
+    move = site.move("a").carry("a")
+    expect(client.pipeline(["WATCH", "a"], ["GET", "a"], ["MULTI"], ["INCR", "a"], ["EXEC"], ["WATCH", "a"]),
+           ["OK", b"0", "OK", "QUEUED", [1], "OK"])
+    expect(other.cmd("INCR", "a"), 2)
+    expect(client.pipeline(["MULTI"], ["INCR", "a"], ["EXEC"])[2], None)
+    move.finish()
+
+
+@test
+def blocked_clients_follow_their_queue(stage):
+    site = Sharded(stage)
+    producer, on_one, on_several = (site.connect() for _ in range(3))
+    for change in changes(site, "c"):
+        site.wait_blocked(0)
+        on_one.send("BLPOP", "c", 0)
+        site.wait_blocked(1)
+        on_several.send("BLPOP", "a", "b", "c", 0)
+        change()
+        expect(producer.cmd("RPUSH", "c", "job", "job", "left"), 3)
+        expect([on_one.read(), on_several.read()], [[b"c", b"job"]] * 2)
+        expect(producer.cmd("LPOP", "c"), b"left")
+
+
+@test
+@needs(redis=(7, 0))
+def sharded_subscribers_follow_their_channel(stage):
+    site = Sharded(stage)
+    publisher = site.connect()
+    for change in (*changes(site, "a"), lambda: lose_primary(site.cluster, site.cluster.owners[slot_of("a")])):
+        subscriber = site.connect()
+        expect(subscriber.cmd("SSUBSCRIBE", "a"), [b"ssubscribe", b"a", 1])
+        change()
+        expect(hears(subscriber, lambda: publisher.cmd("SPUBLISH", "a", "x")), [b"smessage", b"a", b"x"])
+
+
+@test
+def subscribers_and_idle_clients_outlast_every_primary(stage):
+    site = Sharded(stage)
+    client = site.connect()
+    site.cluster.everywhere("CONFIG", "SET", "notify-keyspace-events", "E$")
+    client.cmd("CONFIG", "SET", "notify-keyspace-events", "E$")
+    for index, key in enumerate(site.keys):
+        news, events = site.connect(), site.connect()
+        news.cmd("SUBSCRIBE", "news")
+        events.cmd("SUBSCRIBE", "__keyevent@0__:set")
+        lose_primary(site.cluster, index)
+        expect(hears(news, lambda: client.cmd("PUBLISH", "news", "x")), [b"message", b"news", b"x"])
+        expect(hears(events, lambda: client.cmd("SET", key, 1))[2].decode(), key)
+        expect(site.connect().cmd("DBSIZE"), index + 1)
+
+
+@test
+def a_cache_hears_of_a_change_at_the_next_primary_or_is_cut(stage):
+    site = Sharded(stage)
+    for change in (*changes(site, "c"), lambda: lose_primary(site.cluster, site.cluster.owners[slot_of("c")])):
+        site.connect().cmd("INCR", "c")
+        cache = site.connect(resp=3)
+        expect(cache.pipeline(["CLIENT", "TRACKING", "ON"], ["EXISTS", "c"]), ["OK", 1])
+        change()
+        site.connect().cmd("INCR", "c")
+        with contextlib.suppress(Closed):
+            assert cache.push() in ([b"invalidate", [b"c"]], [b"invalidate", None])
+
+
+@test
+def a_shard_joins_and_leaves(stage):
+    site = Sharded(stage, RedisCluster.of(stage, shards=2))
+    client = site.connect()
+    sha = client.cmd("SCRIPT", "LOAD", COUNT)
+    client.cmd("MSET", "a", 1, "b", 1)
+    move = site.cluster.move(slot_of("a"), site.cluster.add_shard()).carry("a")
+    expect(client.cmd("EVALSHA", sha, 1, "a"), 2)
+    move.finish()
+    expect(client.cmd("INCR", "a"), 3)
+    wait_until(lambda: client.cmd("DBSIZE") == 2, what="the new shard is counted")
+    move.target.ask("CONFIG", "SET", "cluster-allow-replica-migration", "no")
+    site.move("a").finish()
+    move.target.kill()
+    expect(client.pipeline(["GET", "a"], ["DBSIZE"]), [b"3", 2])
+
+
+@only_azimuth
+def writes_are_held_until_the_cluster_has_elected(stage):
+    site = Sharded(stage)
+    client, (a, b, c) = site.connect(), site.keys
+    site.cluster.primaries[1].kill()
+    send(client, ["INCR", b], ["INCR", c], ["MSET", a, 5, b, 5], ["MULTI"], ["INCR", b], ["EXEC"], ["DBSIZE"])
+    site.cluster.fail_over(1, "election")
+    expect(client.read_n(7), [1, 1, "OK", "OK", "QUEUED", [6], 3])
+
+
+@only_azimuth
+def clients_outlast_a_restart_of_the_whole_cluster(stage):
+    site = Sharded(stage, RedisCluster.of(stage, shards=2))
+    client = site.connect(errors=True)
+    sha = client.cmd("SCRIPT", "LOAD", COUNT)
+    expect(client.cmd("EXISTS", *site.keys), 0)
+    site.cluster.kill()
+    site.cluster.revive()
+    wait_until(lambda: client.cmd("EXISTS", *site.keys) == 0, what="the client has been told of each loss")
+    expect(client.pipeline(*(["EVALSHA", sha, 1, key] for key in site.keys)), [1, 1])
+
+
+@only_azimuth
+def sigterm_waits_for_a_command_that_is_being_redirected(stage):
+    site = Sharded(stage, settings=["limits.drain_timeout_ms=60000"])
+    client = site.connect()
+    client.cmd("MSET", "{a}1", 1, "{a}2", 2)
+    move = site.move("a").carry("{a}1")
+    send(client, ["INCR", "b"], ["RENAME", "{a}1", "{a}2"])
+    expect(client.read(), 1)
+    site.front.process.terminate()
+    wait_until(lambda: site.status()["draining"], what="azimuth drains")
+    move.finish()
+    expect(client.read_to_end(), b"+OK\r\n")
+    site.front.check(site.front.process.wait(60))
+
+
+@only_azimuth
+def a_dead_or_frozen_shard_delays_only_its_own_clients(stage):
+    for index, fault in ((1, "freeze"), (2, "kill"), (0, "kill"), (0, "freeze")):
+        site = Sharded(stage, hold_ms=120_000, workers=1, settings=["redis.connect_timeout_ms=1000"])
+        waiting, old = site.connect(), site.connect()
+        others = [key for key in site.keys if key != site.keys[index]]
+        expect([client.cmd("EXISTS", *site.keys) for client in (waiting, old)], [0, 0])
+        getattr(site.cluster.primaries[index], fault)()
+        waiting.send("MGET", *site.keys)
+        for client in (old, site.connect(resp=3)):
+            expect(client.pipeline(["MULTI"], ["DEL", others[0]], ["EXEC"]), ["OK", "QUEUED", [0]])
+            expect(client.pipeline(*(["INCR", key] for key in others), ["DEL", *others], ["PING"]), [1, 1, 2, "PONG"])
+        site.cluster.fail_over(index, "takeover")
+        expect(waiting.read()[index], None)
+
+
+@only_azimuth
+def a_shard_that_stays_away_ends_the_wait(stage):
+    site = Sharded(stage, hold_ms=1500)
+    plain, told, key = site.connect(), site.connect(errors=True), site.keys[2]
+    site.cluster.primaries[2].kill()
+    plain.send("INCR", key)
+    for reply in told.pipeline(["INCR", key], ["MGET", *site.keys], ["DBSIZE"]):
+        expect_error(reply, "CLUSTERDOWN azimuth")
+    expect(plain.read_to_end(), b"")
+    site.cluster.fail_over(2, "takeover")
+    wait_until(lambda: told.cmd("GET", key) is None, what="the shard is back, and nothing has run")
+
+
+@only_azimuth
+@needs(redis=(6, 2))
+def i6_a_write_that_may_have_run_is_never_repeated(stage):
+    site = Sharded(stage)
+    a, b, c = site.keys
+    for errors, write in ((False, ["INCR", b]), (True, ["INCR", b]), (True, ["MSET", b, 1, "{%s}x" % a, 1])):
+        client, primary = site.connect(errors=errors), site.cluster.primaries[1]
+        client.cmd("DEL", a, b, c)
+        primary.do("CLIENT", "PAUSE", 60000, "WRITE")
+        send(client, ["INCR", a], write, ["INCR", c])
+        site.wait_blocked(1)
+        expect(client.read(), 1)
+        primary.do("CLIENT", "KILL", "TYPE", "normal")
+        primary.do("CLIENT", "UNPAUSE")
+        if errors:
+            expect_error(client.read(), "UNCERTAIN azimuth")
+            expect(client.read(), 1)
+        else:
+            expect(client.read_to_end(), b"")
+        expect(site.connect().cmd("INCR", b), 1)
+
+
+@only_azimuth
+def a_split_write_that_one_shard_refuses_is_uncertain(stage):
+    site = Sharded(stage)
+    client, (a, b, _) = site.connect(errors=True), site.keys
+    site.cluster.primaries[1].do("CONFIG", "SET", "maxmemory", 1)
+    try:
+        expect_error(client.cmd("SET", b, 1), "OOM")
+        expect_error(client.cmd("MSET", a, 1, b, 1), "UNCERTAIN")
+    finally:
+        site.cluster.primaries[1].do("CONFIG", "SET", "maxmemory", 0)
+
+
+@only_azimuth
+def a_script_that_hangs_at_any_shard_can_be_killed(stage):
+    site = Sharded(stage)
+    stuck, admin = site.connect(), site.connect()
+    site.cluster.everywhere("CONFIG", "SET", "lua-time-limit", 50)
+    expect_error(admin.cmd("SCRIPT", "KILL"), "NOTBUSY")
+    for key, primary in zip(site.keys, site.cluster.primaries):
+        stuck.send("EVAL", "while true do end", 1, key)
+        wait_until(lambda: primary.ask("PING").startswith("BUSY"), what="the script runs")
+        expect(admin.cmd("SCRIPT", "KILL"), "OK")
+        expect_error(stuck.read(), "ERR", "killed")
+    site.cluster.everywhere("CONFIG", "SET", "lua-time-limit", 5000)
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)

@@ -1,0 +1,225 @@
+"""Reads at the replicas of a Redis Cluster in azimuth's zone: never older than the session (I4)."""
+import contextlib
+
+import harness
+from harness import only_azimuth, wait_until
+from redis_cluster import RedisCluster
+from sharded import Sharded, expect, expect_error
+
+
+def beside_replicas(stage, cluster=None):
+    cluster = cluster or RedisCluster.shared(replicas=1)
+    return Sharded(stage, cluster, near=[shard.replicas[0] for shard in cluster.shards])
+
+
+def session(site, *level, **options):
+    """A client that shares its session with no other."""
+    client = site.connect(errors=True, **options)
+    expect(client.cmd("AZIMUTH", "SESSION", "connection"), "OK")
+    if level:
+        expect(client.cmd("AZIMUTH", "CONSISTENCY", *level), "OK")
+    return client
+
+
+def fill(client, keys, value):
+    expect(client.cmd("MSET", *(word for key in keys for word in (key, value))), "OK")
+
+
+def wait_for_local_reads(site, client, keys):
+    """Until a read of each key, which must exist, is answered without its primary."""
+    def local(key):
+        primary = site.cluster.shard_of(key).primary
+        before = primary.calls("strlen")
+        return client.cmd("STRLEN", key) > 0 and primary.calls("strlen") == before
+    for key in keys:
+        wait_until(lambda: local(key), what=f"{key} is read at a replica")
+
+
+@contextlib.contextmanager
+def lagging(cluster):
+    """The replicas apply nothing, while their links stay up and they answer reads."""
+    replicas = [shard.replicas[0] for shard in cluster.shards]
+    for shard, replica in zip(cluster.shards, replicas):
+        shard.wait_in_sync()
+        replica.do("CLIENT", "PAUSE", 120_000, "WRITE")
+    try:
+        yield
+    finally:
+        for replica in replicas:
+            replica.do("CLIENT", "UNPAUSE")
+
+
+@only_azimuth
+def only_replicas_in_the_own_zone_are_read(stage):
+    cluster = RedisCluster.shared(replicas=1)
+    site = Sharded(stage, cluster, near=[cluster.primaries[0], *cluster.shards[1].replicas])
+    client = session(site)
+    fill(client, site.keys, "v")
+    wait_for_local_reads(site, client, [site.keys[1]])
+    cluster.everywhere("CONFIG", "RESETSTAT")
+    expect([client.cmd("GET", key) for key in site.keys * 20], [b"v"] * 60)
+    expect([cluster.primaries[index].calls("get") for index in (0, 2)], [20, 20])
+
+
+@only_azimuth
+@harness.needs(None, valkey=(8, 1))
+def valkey_names_its_zones_itself(stage):
+    cluster = RedisCluster.of(stage, "--availability-zone", "far", shards=2, replicas=1)
+    for shard in cluster.shards:
+        shard.replicas[0].do("CONFIG", "SET", "availability-zone", "here")
+    site = Sharded(stage, cluster)
+    fill(site.connect(), site.keys, "v")
+    wait_for_local_reads(site, session(site), site.keys)
+
+
+@only_azimuth
+@harness.needs(redis=(6, 2))
+def i4_a_session_reads_what_it_has_written_in_any_way(stage):
+    site = beside_replicas(stage)
+    key = site.keys[1]
+    for writes, value in (([["SET", key, 2]], b"2"), ([["MSET", site.keys[0], 2, key, 2]], b"2"),
+                          ([["MULTI"], ["INCR", key], ["EXEC"]], b"2"),
+                          ([["WATCH", key], ["MULTI"], ["INCR", key], ["EXEC"]], b"2"),
+                          ([["EVAL", "redis.call('incr', KEYS[1])", 1, key]], b"2"), ([["FLUSHALL"]], None)):
+        client = session(site, resp=stage.random.choice((2, 3)))
+        fill(client, site.keys, 1)
+        wait_for_local_reads(site, client, site.keys)
+        with lagging(site.cluster):
+            expect(client.pipeline(*writes, ["GET", key])[-1], value)
+            expect([client.cmd("GET", key), client.cmd("MGET", *site.keys)[1]], [value, value])
+
+
+@only_azimuth
+@harness.needs(redis=(6, 2))
+def i4_a_session_does_not_see_again_what_it_has_popped(stage):
+    site = beside_replicas(stage)
+    client, queues = session(site), site.cluster.keys("q")
+    fill(client, site.keys, 1)
+    client.pipeline(*(["RPUSH", queue, 1, 2] for queue in queues))
+    wait_for_local_reads(site, client, site.keys)
+    with lagging(site.cluster):
+        for asked in ([queues[1]], ["none", queues[2]]):
+            expect([client.cmd("BLPOP", *asked, 0)[1], client.cmd("LLEN", asked[-1])], [b"1", 1])
+
+
+@only_azimuth
+def i4_a_read_does_not_see_the_write_behind_it(stage):
+    site = beside_replicas(stage)
+    client = session(site)
+    fill(client, site.keys, 0)
+    for count in range(30):
+        key = site.keys[count % 3]
+        wait_for_local_reads(site, client, [key])
+        expect(client.pipeline(["GET", key], ["INCR", key], ["GET", "{%s}x" % key], ["SET", "{%s}x" % key, 1]),
+               [b"%d" % (count // 3), count // 3 + 1, None, "OK"])
+        client.cmd("DEL", "{%s}x" % key)
+
+
+@only_azimuth
+@harness.needs(redis=(6, 2))
+def i4_tokens_and_scopes_carry_writes_of_all_shards(stage):
+    site = beside_replicas(stage)
+    writer, pooled = site.connect(), site.connect()
+    readers = [session(site), session(beside_replicas(stage, site.cluster))]
+    fill(writer, site.keys, "old")
+    for client in (pooled, *readers):
+        wait_for_local_reads(site, client, site.keys)
+    with lagging(site.cluster):
+        fill(writer, site.keys, "new")
+        expect([pooled.cmd("GET", key) for key in site.keys], [b"new"] * 3)
+        token = writer.cmd("AZIMUTH", "TOKEN")
+        for reader in readers:
+            expect(reader.pipeline(["AZIMUTH", "TOKEN", token], *(["GET", key] for key in site.keys)),
+                   ["OK"] + [b"new"] * 3)
+    for reader in readers:
+        expect_error(reader.cmd("AZIMUTH", "TOKEN", "nonsense"), "ERR")
+        wait_for_local_reads(site, reader, site.keys)
+
+
+@only_azimuth
+@harness.needs(redis=(6, 2))
+def levels_decide_whether_a_replica_that_lags_is_read(stage):
+    site = beside_replicas(stage)
+    key = site.keys[2]
+    eventual, bounded, causal = session(site, "eventual"), session(site, "bounded-staleness", 200), session(site)
+    fill(causal, [key], "old")
+    for client in (eventual, causal):
+        wait_for_local_reads(site, client, [key])
+    with lagging(site.cluster):
+        site.cluster.primaries[2].do("SET", key, "new")
+        wait_until(lambda: eventual.cmd("GET", key) == b"old", what="the replica answers")
+        for client in (bounded, causal):
+            wait_until(lambda: client.cmd("GET", key) == b"new", what="the replica is passed over")
+        harness.held(all(causal.cmd("GET", key) == b"new" for _ in range(20)), "a session went back in time")
+
+
+@only_azimuth
+def quorum_and_strong_wait_for_the_replicas_of_their_shard(stage):
+    site = beside_replicas(stage)
+    writer, reader, (a, b, _) = session(site), session(site, "strong"), site.keys
+    expect(writer.cmd("AZIMUTH", "DURABILITY", "quorum"), "OK")
+    replica = site.cluster.shards[1].replicas[0]
+    replica.freeze()
+    expect([writer.cmd("INCR", a), reader.cmd("GET", a)], [1, b"1"])
+    writer.send("INCR", b)
+    wait_until(lambda: site.cluster.primaries[1].do("GET", b), what="the write has run")
+    reader.send("GET", b)
+    assert writer.silent(0.2) and reader.silent(0.01)
+    replica.thaw()
+    expect([writer.read(), reader.read()], [1, b"1"])
+
+
+@only_azimuth
+@harness.needs(redis=(6, 2))
+def i4_a_key_that_has_moved_is_neither_missing_nor_old(stage):
+    """A replica of Redis answers for a key that has left its primary as if there were none."""
+    for read, reply in ((["GET", "a"], b"v"), (["TTL", "a"], -1), (["TYPE", "a"], "string"), (["EXISTS", "a"], 1),
+                        (["MGET", "a", "b"], [b"v", b"v"]), (["GETRANGE", "a", 0, 9], b"v")):
+        site = beside_replicas(stage)
+        client = session(site)
+        fill(client, ["a", "b"], "v")
+        wait_for_local_reads(site, client, ["a"])
+        move = site.move("a").carry("a")
+        with lagging(site.cluster):
+            expect(client.cmd(*read), reply)
+            expect([client.cmd("SET", "a", "w"), client.cmd("GET", "a")], ["OK", b"w"])
+        move.finish()
+        expect(client.cmd("GET", "a"), b"w")
+    wait_for_local_reads(site, client, ["a"])
+
+
+@only_azimuth
+def reads_go_on_when_the_replica_is_frozen_dead_or_promoted(stage):
+    site = beside_replicas(stage)
+    client, cluster = session(site), site.cluster
+    fill(client, site.keys, "v")
+    wait_for_local_reads(site, client, site.keys)
+    token = client.cmd("AZIMUTH", "TOKEN")
+    cluster.fail_over(0)
+    cluster.shards[1].replicas[0].freeze()
+    cluster.shards[2].replicas[0].kill()
+    expect(client.cmd("MGET", *site.keys), [b"v"] * 3)
+    expect(session(site).pipeline(["AZIMUTH", "TOKEN", token], ["MGET", *site.keys]), ["OK", [b"v"] * 3])
+    cluster.revive()
+    wait_for_local_reads(site, client, site.keys[1:])
+
+
+@only_azimuth
+def i4_a_session_is_told_what_a_failover_lost(stage):
+    site = beside_replicas(stage)
+    client, key, shard = session(site), site.keys[1], site.cluster.shards[1]
+    fill(client, [key], "kept")
+    shard.wait_in_sync()
+    replica = shard.replicas[0]
+    replica.freeze()
+    shard.primary.do("CLIENT", "KILL", "TYPE", "replica")
+    expect(client.pipeline(["SET", key, "lost"], ["AZIMUTH", "TOKEN"])[0], "OK")
+    shard.primary.kill()
+    replica.thaw()
+    site.cluster.fail_over(1, "takeover")
+    expect_error(client.cmd("GET", key), "TRYAGAIN azimuth", "lost")
+    expect(client.cmd("GET", key), b"kept")
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)

@@ -1,0 +1,256 @@
+"""Random pipelines against a model, while the slots of a Redis Cluster move and its shards fail over (I4, I6, I7).
+
+Each client has keys of its own, in slots that all share. The model knows the values that a key may have: one, unless
+the fate of a write is unknown. `--commands 200000` plays at least so many in each test.
+"""
+import collections
+import contextlib
+import itertools
+import os
+import random
+import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+
+import harness  # noqa: E402
+from harness import Broken, Late, needs, test, wait_until  # noqa: E402
+from redis_cluster import RedisCluster, slot_of  # noqa: E402
+from resp import Closed, RespError, encode  # noqa: E402
+from sharded import Sharded  # noqa: E402
+
+TAGS = "abcdef"
+CLIENTS = 6
+GET_AT_PRIMARY = "return redis.call('get', KEYS[1])"
+UNCERTAIN = RespError("UNCERTAIN azimuth")
+NOT_RUN = ("CLUSTERDOWN azimuth", "EXECABORT")
+
+# From a key's value and the argument: its next value, and the reply.
+EFFECTS = {
+    "GET": lambda old, _: (old, old),
+    "STRLEN": lambda old, _: (old, len(old or b"")),
+    "EXISTS": lambda old, _: (old, int(old is not None)),
+    "DEL": lambda old, _: (None, int(old is not None)),
+    "SET": lambda _, new: (new, "OK"),
+    "GETSET": lambda old, new: (new, old),
+    "SETNX": lambda old, new: (old or new, int(old is None)),
+    "APPEND": lambda old, new: ((old or b"") + new, len(old or b"") + len(new)),
+}
+
+# `commands` are sent, and the last reply counts. `steps` are (effect, key, argument). `join` says how their replies
+# make that one: each is the "same", it is their "list", or their "sum".
+Operation = collections.namedtuple("Operation", "commands steps join")
+
+
+class Model:
+    def __init__(self, keys):
+        self.values = {key: {None} for key in keys}
+
+    def _outcomes(self, effect, key, argument):
+        return {EFFECTS[effect](old, argument) for old in self.values[key]}
+
+    def may_have_run(self, operation):
+        for step in operation.steps:
+            self.values[step[1]] |= {value for value, _ in self._outcomes(*step)}
+
+    def has_run(self, operation, reply):
+        """Whether the reply is possible."""
+        _, steps, join = operation
+        if join == "list" and not (isinstance(reply, list) and len(reply) == len(steps)):
+            return False
+        sums = {0}
+        for index, step in enumerate(steps):
+            outcomes = self._outcomes(*step)
+            if join == "sum":
+                sums = {total + part for total in sums for _, part in outcomes}
+            else:
+                outcomes = {each for each in outcomes if each[1] == (reply[index] if join == "list" else reply)}
+            if not outcomes:
+                return False
+            self.values[step[1]] = {value for value, _ in outcomes}
+        return join != "sum" or reply in list(sums)
+
+
+class Player:
+    """Players differ in protocol, in asking for errors, and in having several keys in a slot."""
+
+    def __init__(self, site, number, seed, kills):
+        self.random, self.kills = random.Random(seed + number), kills
+        self.keys = [f"{{{tag}}}{number}:{n}" for tag in TAGS for n in range(3 if number % 3 == 0 else 1)]
+        self.model = Model(self.keys)
+        self.connect = lambda: site.connect(resp=2 + number % 2, errors=number < CLIENTS // 2)
+        self.client = self.connect()
+        self.sha = self.client.cmd("SCRIPT", "LOAD", "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))")
+        self.played = self.doubts = 0
+        self.history = collections.deque(maxlen=300)
+
+    def value(self):
+        return b"%d," % self.random.randrange(10 ** 6) * (3000 if self.random.random() < 0.003 else 1)
+
+    def single(self, key):
+        effect = self.random.choice([*EFFECTS, "GET", "APPEND", "APPEND"])
+        value = self.value() if "SET" in effect or effect == "APPEND" else None
+        return Operation([[effect, key, value] if value else [effect, key]], [(effect, key, value)], "same")
+
+    def operation(self, favourite):
+        key = favourite if self.random.random() < 0.3 else self.random.choice(self.keys)
+        keys = self.random.choices(self.keys, k=self.random.randint(2, 5))
+        kind, = self.random.choices(["single", "script", "MULTI", "MGET", "MSET", "DEL", "EXISTS"],
+                                    [30, 3, 2, 4, 2, 1, 1])
+        if kind == "single":
+            return self.single(key)
+        if kind == "script":
+            [[effect, _, *value]], steps, join = self.single(key)
+            return Operation([["EVALSHA", self.sha, 1, key, effect, *value]], steps, join)
+        if kind == "MULTI":
+            parts = [self.single(each) for each in (key, *keys, key) if slot_of(each) == slot_of(key)]
+            return Operation([["MULTI"], *(part.commands[0] for part in parts), ["EXEC"]],
+                             [part.steps[0] for part in parts], "list")
+        if kind == "MSET":
+            steps = [("SET", each, self.value()) for each in keys]
+            return Operation([["MSET", *(word for step in steps for word in step[1:])]], steps, "same")
+        effect, join = ("GET", "list") if kind == "MGET" else (kind, "sum")
+        return Operation([[kind, *keys]], [(effect, each, None) for each in keys], join)
+
+    def exchange(self, operations):
+        replies = []
+        try:
+            self.client.send_raw(b"".join(encode(command) for each in operations for command in each.commands))
+            for operation in operations:
+                replies.append(self.client.read_n(len(operation.commands))[-1])
+        except (Closed, ConnectionError):
+            harness.held(self.kills, "a client was disconnected, though no server was lost")
+            self.client = self.connect()
+        return replies + [UNCERTAIN] * (len(operations) - len(replies))
+
+    def play(self, operations):
+        """Whether all were answered."""
+        doubts, replies = self.doubts, self.exchange(operations)
+        self.history.extend(zip(operations, replies))
+        for operation, reply in zip(operations, replies):
+            if self.kills and isinstance(reply, RespError) and reply.startswith((UNCERTAIN, *NOT_RUN)):
+                self.doubts += 1
+                if reply.startswith(UNCERTAIN):
+                    self.model.may_have_run(operation)
+            elif not self.model.has_run(operation, reply):
+                raise Broken(self.describe(operation, operations))
+        self.played += len(operations)
+        return doubts == self.doubts
+
+    def describe(self, wrong, pipeline):
+        keys, last = {key for _, key, _ in wrong.steps}, set(map(id, pipeline))
+        lines = [f"{'!' if each is wrong else '|' if id(each) in last else ' '} {each.commands!r:.200} -> {got!r:.200}"
+                 for each, got in self.history if any(key in keys for _, key, _ in each.steps)]
+        at = next(index for index, line in enumerate(lines) if line[0] == "!")
+        return "an impossible reply (!) in this pipeline (|):\n" + "\n".join(lines[max(0, at - 12):at + 6])
+
+    def read_back(self):
+        reads = [Operation([["EVAL", GET_AT_PRIMARY, 1, key]], [("GET", key, None)], "same") for key in self.keys]
+        wait_until(lambda: self.play(reads), 90, "all keys are read")
+
+    def run(self, stop, pause):
+        while not stop.wait(self.random.uniform(0, 2 * pause)):
+            favourite = self.random.choice(self.keys)
+            if not self.play([self.operation(favourite) for _ in range(self.random.choice([1, 1, 1, 3, 16, 64]))]):
+                self.read_back()
+        self.read_back()
+
+
+def under_load(stage, change, rounds, kills=False):
+    """Calls `change(cluster, go_on)` at least `rounds` times. `go_on()` lets the clients play a little, if they can."""
+    cluster = RedisCluster.shared(replicas=1)
+    site = Sharded(stage, cluster, near=[cluster.shards[0].replicas[0], cluster.shards[2].replicas[0]])
+    players, stop = [Player(site, number, stage.seed, kills) for number in range(CLIENTS)], threading.Event()
+
+    def played():
+        return sum(player.played for player in players)
+
+    def go_on():
+        goal = played() + 100
+        with contextlib.suppress(Late):
+            wait_until(lambda: played() > goal, 0.1)
+
+    with ThreadPoolExecutor(CLIENTS) as pool:
+        runs, changes = [pool.submit(player.run, stop, stage.options.pause) for player in players], 0
+        try:
+            while (changes < rounds or played() < stage.options.commands) and not any(run.done() for run in runs):
+                go_on()
+                change(cluster, go_on)
+                changes += 1
+        finally:
+            stop.set()
+    for run in runs:
+        run.result()
+    print(f"       {played()} commands, {changes} changes, {sum(each.doubts for each in players)} without an answer")
+
+
+def slot_and_target(stage, cluster):
+    slot = slot_of(stage.random.choice(TAGS))
+    return slot, (cluster.owners[slot] + stage.random.choice((1, 2))) % 3
+
+
+@test
+def slots_move_key_by_key(stage):
+    def move_one(cluster, go_on):
+        move = cluster.move(*slot_and_target(stage, cluster))
+        for key in move.keys_left():
+            move.carry(key)
+            go_on()
+        move.finish()
+    under_load(stage, move_one, rounds=6)
+
+
+@test
+@needs(None, valkey=(9,))
+def slots_move_at_once(stage):
+    under_load(stage, lambda cluster, _: cluster.move_at_once(*slot_and_target(stage, cluster)), rounds=6)
+
+
+@test
+def shards_fail_over_as_planned(stage):
+    shards = itertools.cycle(range(3))
+    under_load(stage, lambda cluster, _: cluster.fail_over(next(shards)), rounds=3)
+
+
+@test
+@needs(redis=(6, 2))
+def primaries_are_killed(stage):
+    plan = zip(itertools.cycle(range(3)), itertools.cycle(("takeover", "election")))
+
+    def kill_one(cluster, go_on):
+        index, how = next(plan)
+        # The replica gets all that was acknowledged, so whatever is lost is azimuth's fault.
+        cluster.primaries[index].do("CLIENT", "PAUSE", 120_000, "WRITE")
+        cluster.shards[index].wait_in_sync()
+        cluster.primaries[index].kill()
+        cluster.fail_over(index, how)
+        go_on()
+        cluster.revive()
+    under_load(stage, kill_one, rounds=2, kills=True)
+
+
+@test
+def connections_to_shards_are_cut(stage):
+    def cut(cluster, _):
+        stage.random.choice(cluster.nodes).do("CLIENT", "KILL", "TYPE", "normal")
+    under_load(stage, cut, rounds=30, kills=True)
+
+
+@test
+def the_model_finds_writes_that_are_lost_or_repeated(_):
+    append, read = Operation([], [("APPEND", "k", b"x")], "same"), Operation([], [("GET", "k", None)], "list")
+    for value, possible in ((None, False), (b"x", True), (b"xx", True), (b"xxx", False)):
+        model = Model(["k"])
+        assert model.has_run(append, 1)
+        model.may_have_run(append)
+        assert model.has_run(read, [value]) == possible
+
+
+def add_options(parser):
+    parser.add_argument("--commands", type=int, default=3000, help="at least so many in each test")
+    parser.add_argument("--pause", type=float, default=0.02, help="between a client's pipelines, in seconds")
+
+
+if __name__ == "__main__":
+    harness.run(__doc__, add_options)
