@@ -18,6 +18,7 @@
 #include "router/shard_map.h"
 #include "session/floor.h"
 #include "session/lineage.h"
+#include "session/merged_tail.h"
 
 namespace azimuth {
 
@@ -54,7 +55,7 @@ struct Topology {
   // Of the history that goes on, as far as it is known: the last one is `epoch`'s. Empty: not
   // known.
   std::vector<EpochStart> starts;
-  MergedTail merged = {};  // of this node's own Redis
+  std::shared_ptr<const MergedTails> merged = {};  // null: none
   // Taken out of the group by an operator: their Redises get nothing from this node's.
   std::vector<std::string> removed = {};
   std::string why;       // there is no primary, for people; empty: not known

@@ -16,16 +16,6 @@ namespace azimuth {
 // Where the history of an epoch begins: what an older epoch wrote beyond `offset` is not in it.
 using EpochStart = Position;
 
-// What a former primary wrote beyond `fork`, all of which a later one has merged by `at`.
-struct MergedTail {
-  Position fork, at;
-
-  bool holds(Position floor) const noexcept {
-    return fork.epoch != 0 && floor.epoch == fork.epoch && floor.offset > fork.offset;
-  }
-  friend bool operator==(const MergedTail&, const MergedTail&) = default;
-};
-
 enum class FloorFate : std::uint8_t {
   kKept,
   kLost,     // the history that goes on is not known to hold it

@@ -7,7 +7,9 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
+#include "conf/position.h"
 #include "health/merge/command.h"
 #include "health/numbers.h"
 
@@ -21,6 +23,11 @@ class RecordWriter {
  private:
   void put(const std::string& text) { record_.push_back(text); }
   void put(const std::optional<std::string>& text) { record_.push_back(text ? "+" + *text : ""); }
+  void put(const Position& position) { (*this)(position.epoch, position.offset); }
+  void put(const std::vector<Position>& positions) {
+    put(positions.size());
+    for (const Position& position : positions) put(position);
+  }
   void put(const auto& number) { put(std::to_string(static_cast<std::int64_t>(number))); }
 
   Command& record_;
@@ -42,6 +49,11 @@ class RecordReader {
   void get(std::string& text) { text = next(); }
   void get(std::optional<std::string>& text) {
     if (const std::string_view word = next(); !word.empty()) text = word.substr(1);
+  }
+  void get(Position& position) { (*this)(position.epoch, position.offset); }
+  void get(std::vector<Position>& positions) {
+    std::size_t count = 0;
+    for (get(count); ok_ && count != 0; --count) get(positions.emplace_back());
   }
   template <class Number>
   void get(Number& number) {

@@ -42,9 +42,11 @@ class Planner {
 
   Plan plan() && {
     plan_.verdict = decide();
-    plan_.gives_nothing_up = !winner_.merged && plan_.verdict < Verdict::kSuperseded &&
-                             std::all_of(plan_.losses.begin(), plan_.losses.end(),
-                                         [](const Loss& loss) { return loss.of_winner; });
+    plan_.gives_nothing_up =
+        !winner_.merged && plan_.verdict < Verdict::kSuperseded &&
+        std::all_of(plan_.losses.begin(), plan_.losses.end(), [](const Loss& loss) {
+          return loss.of_winner || loss.reason == reason::kRenumbered;
+        });
     return std::move(plan_);
   }
 

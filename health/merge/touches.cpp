@@ -141,6 +141,7 @@ void Touches::add(const Words& words, std::uint64_t offset, Stamp stamp) {
   if (take_framing(name, words)) return;
   const Rule* const rule = rule_for(name);
   const bool merged = !open_marker_.empty();
+  has_merged_writes_ = has_merged_writes_ || (merged && open_marker_ != kClockKey);
   // What another member has merged into a loser, that member will merge again. Only lists cannot
   // be read without it, since their elements are found by position.
   if (merged && !is_winner() && !is_one_of(name, {"lpush", "rpush", "ltrim", "lrem"})) return;

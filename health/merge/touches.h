@@ -106,6 +106,8 @@ class Touches {
 
   const std::map<int, Keys>& databases() const { return databases_; }
   const std::vector<Skipped>& skipped() const { return skipped_; }
+  // False if a loser's command was skipped, or is another merge's.
+  bool is_complete() const { return skipped_.empty() && !has_merged_writes_; }
   bool swapped(int db) const { return swapped_.contains(db); }
   // An estimate of the memory in use, which never falls.
   std::size_t bytes() const { return bytes_; }
@@ -138,6 +140,7 @@ class Touches {
   std::vector<Skipped> skipped_;
   std::set<int> flushed_, swapped_;
   std::size_t bytes_ = 0;
+  bool has_merged_writes_ = false;
   Touch untracked_;  // takes the writes to keys that are not followed
 
   // The command being read.

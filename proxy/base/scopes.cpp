@@ -1,6 +1,7 @@
 #include "proxy/base/scopes.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "conf/limits.h"
 #include "proxy/base/log.h"
@@ -57,7 +58,21 @@ bool Scope::loses(Position floor) {
 
 bool Scope::carry(const std::vector<EpochStart>& starts) {
   const std::lock_guard<std::mutex> lock(mutex_);
-  return floor_.carry(starts);
+  const Position before = floor_.floor();
+  if (!floor_.carry(starts)) return false;
+  lost_ = owes_word() ? Position{} : before;
+  return true;
+}
+
+void Scope::recover(const MergedTails& tails, const std::vector<EpochStart>& starts) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  // A worker with an older topology leaves it to those that know the floor's epoch.
+  if (starts.empty() || starts.back().epoch != floor_.floor().epoch) return;
+  const MergedTail* const tail = azimuth::recover(lost_, tails, starts);
+  if (tail == nullptr) return;
+  floor_.raise(std::exchange(lost_, {}));
+  if (owes_word() && !tail->superseded.bits.empty()) maybe_superseded_ = true;
+  take_word();
 }
 
 std::shared_ptr<Scope> Scopes::of(SessionScope kind, std::string_view user,
@@ -110,6 +125,12 @@ void Scopes::carry(const std::vector<EpochStart>& starts, const std::function<vo
   for (const auto& [name, scope] : scopes_) {
     if (scope->carry(starts)) lost(*scope);
   }
+}
+
+void Scopes::recover(const MergedTails& tails, const std::vector<EpochStart>& starts) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  for (const auto& shared : {node_, overflow_}) shared->recover(tails, starts);
+  for (const auto& [name, scope] : scopes_) scope->recover(tails, starts);
 }
 
 std::size_t Scopes::size() const {

@@ -26,6 +26,7 @@
 #include "conf/limits.h"
 #include "conf/position.h"
 #include "proxy/base/told.h"
+#include "session/merged_tail.h"
 #include "session/scope.h"
 
 namespace azimuth {
@@ -68,6 +69,10 @@ class Scope {
   void owe_word() { loss_unreported_ = true; }
   bool owes_word() const { return loss_unreported_.load(std::memory_order_relaxed); }
   bool take_word() { return loss_unreported_.exchange(false); }
+  // Withdraws a pending report if what was lost has been merged. Some of it may have been
+  // superseded, though; that, too, is reported to one connection.
+  void recover(const MergedTails& tails, const std::vector<EpochStart>& starts);
+  std::atomic<bool>& maybe_superseded() { return maybe_superseded_; }
 
  private:
   const std::string name_;
@@ -76,6 +81,8 @@ class Scope {
   std::uint64_t last_replica_ = 0;
   std::uint64_t last_replica_offset_ = 0;
   std::atomic<bool> loss_unreported_{false};
+  std::atomic<bool> maybe_superseded_{false};
+  Position lost_;  // the last floor that was lost, unless an earlier loss is still unreported
 };
 
 // A batch of requests keeps one ScopePart for each scope that its clients belong to.
@@ -96,6 +103,7 @@ class Scopes {
   std::shared_ptr<Scope> of(SessionScope kind, std::string_view user, std::string_view client_name);
   // Moves every scope into the current epoch, and calls `lost` for each one with a new loss.
   void carry(const std::vector<EpochStart>& starts, const std::function<void(Scope&)>& lost);
+  void recover(const MergedTails& tails, const std::vector<EpochStart>& starts);
   std::size_t size() const;
 
   // Invalidations by user. They bind all of a user's connections, whatever their session scope.

@@ -64,14 +64,36 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   return &worker.backend().pool().shared(*client.identity, role);
 }
 
-// Tells the client if a failover has lost what its session has seen. Returns nothing if the command
-// may run.
-std::optional<Step> tell_of_loss(Worker& worker, Client& client) {
-  // Not inside MULTI: the transaction would continue without this command.
-  if (!worker.backend().clustered() || client.session.in_multi ||
-      worker.backend().floors().carry(client) || !reply_wanted(client.session)) [[likely]] {
+// Tells a session, once, when it comes to a key where a merge has let a later write stand. A read
+// always gets the error; a write is treated as after any loss, since job queues do not retry it.
+std::optional<Step> tell_of_later_write(Worker& worker, Client& client, const Request& request,
+                                        const CommandRow* row) {
+  Backend& backend = worker.backend();
+  if (!reply_wanted(client.session) || !backend.floors().names_superseded(all_args(request))) {
     return std::nullopt;
   }
+  if (!drained_or_wait(client)) return Step::kWait;
+  Floors::stop_watching(client);
+  const bool reads = row != nullptr && has_flag(*row, kReadonly);
+  if (reads || !backend.losses().ends_for_lost_write(client, client.last_command)) {
+    answer(worker, client, kSupersededReply);
+  }
+  return Step::kDone;
+}
+
+// Tells the client if a failover has lost what its session has seen. Returns nothing if the command
+// may run.
+std::optional<Step> tell_of_loss(Worker& worker, Client& client, const Request& request,
+                                 const CommandRow* row) {
+  // Not inside MULTI: the transaction would continue without this command.
+  if (!worker.backend().clustered() || client.session.in_multi) return std::nullopt;
+  Floors& floors = worker.backend().floors();
+  if (floors.carry(client)) [[likely]] {
+    if (!floors.watches_keys(client)) [[likely]]
+      return std::nullopt;
+    return tell_of_later_write(worker, client, request, row);
+  }
+  if (!reply_wanted(client.session)) return std::nullopt;
   if (!drained_or_wait(client)) return Step::kWait;
   return tell_lost_write(worker, client) ? std::optional(Step::kDone) : std::nullopt;
 }
@@ -100,7 +122,7 @@ bool tell_lost_write(Worker& worker, Client& client) {
 
 Step forward_single_use(Worker& worker, Client& client, const Request& request,
                         const CommandRow& row) {
-  if (const std::optional<Step> told = tell_of_loss(worker, client)) return *told;
+  if (const std::optional<Step> told = tell_of_loss(worker, client, request, &row)) return *told;
   if (!own_connection(worker, client)) return Step::kWait;
   client.dedicated->distrust();
   return forward_dedicated(worker, client, request, row);
@@ -108,7 +130,7 @@ Step forward_single_use(Worker& worker, Client& client, const Request& request,
 
 Step forward_plain(Worker& worker, Client& client, const Request& request, const CommandRow* row,
                    EntryKind kind, Topic topic) {
-  if (const std::optional<Step> told = tell_of_loss(worker, client)) [[unlikely]]
+  if (const std::optional<Step> told = tell_of_loss(worker, client, request, row)) [[unlikely]]
     return *told;
   Upstream* upstream = client.dedicated;
   // Replies may still be outstanding on a shared connection.

@@ -19,6 +19,10 @@ inline constexpr std::string_view kLostFloorReply =
     "-TRYAGAIN azimuth: something that this session has written or read was lost in a failover; "
     "this command did not run\r\n";
 
+inline constexpr std::string_view kSupersededReply =
+    "-TRYAGAIN azimuth: what this session has written or read during a split may have given way to "
+    "a later write; this command did not run\r\n";
+
 // The whole RESP reply. `connector` belongs to the connection that the request was queued on.
 // Only a client that is `logged_in` is told the names of nodes (I9).
 std::string canned_text(Canned canned, const Topology& topology, const Connector& connector,

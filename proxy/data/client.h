@@ -159,6 +159,7 @@ struct Client {
   bool tagged : 1 = true;       // covers all that the client has done at the primary
   bool unplaced : 1 = false;    // an outstanding reply will get no position
   bool lost_floor : 1 = false;  // a failover lost it, and the client has not been told
+  bool superseded : 1 = false;  // a merge brought it back, but perhaps not all of its writes
   bool waited : 1 = false;      // the present read has waited for it once already
   bool stateless : 1 = false;   // it comes and goes with each request (Floors::begin_request)
 

@@ -156,9 +156,9 @@ bool Floors::carry(Client& client) {
                      (client.scope == nullptr || client.stateless || !client.scope->owes_word());
   if (floor.epoch == topology.epoch || floor == Position{}) [[likely]]
     return clear;
-  if (topology.merged.holds(floor)) floor = topology.merged.at;
   const Position before = floor;
   if (azimuth::carry(floor, topology.starts) != FloorFate::kLost) return clear;
+  if (recover(client, before)) return clear;
   // A scope is told once. But unrelated applications may share a follower's default scope, so there
   // each connection is told, as the failover itself would have cut each.
   if (client.scope != nullptr && !topology.followed && !client.scope->loses(before)) return clear;
@@ -188,6 +188,44 @@ void Floors::carry_scopes() {
     log_warning("floor_lost", {{"scope", scope.name()}, {"now", topology.epoch}});
     if (worker_.settings().reads.on_lost_write != OnLostWrite::kContinue) scope.owe_word();
   });
+  any_superseded_ = false;
+  if (!topology.merged) return;
+  worker_.process().scopes.recover(*topology.merged, topology.starts);
+  for (const MergedTail& tail : *topology.merged) any_superseded_ |= !tail.superseded.bits.empty();
+}
+
+// --- merges ------------------------------------------------------------------------------------
+
+bool Floors::recover(Client& client, Position lost) {
+  const Topology& topology = backend_.topology();
+  Position floor = lost;
+  const MergedTail* const tail =
+      topology.merged ? azimuth::recover(floor, *topology.merged, topology.starts) : nullptr;
+  if (tail == nullptr) return false;
+  client.session.floor = floor;
+  const bool is_told = !client.stateless && !tail->superseded.bits.empty() &&
+                       worker_.settings().reads.on_lost_write != OnLostWrite::kContinue;
+  if (is_told && (client.scope == nullptr || client.scope->loses(lost))) client.superseded = true;
+  return true;
+}
+
+bool Floors::was_merged(const Client& client) {
+  return client.superseded ||
+         (client.scope != nullptr && !client.stateless && client.scope->maybe_superseded());
+}
+
+bool Floors::names_superseded(std::span<const std::string_view> args) const {
+  for (const MergedTail& tail : *backend_.topology().merged) {
+    for (size_t i = 1; i < args.size(); ++i) {
+      if (tail.superseded.may_have(args[i])) return true;
+    }
+  }
+  return false;
+}
+
+void Floors::stop_watching(Client& client) {
+  client.superseded = client.waited = false;
+  if (client.scope != nullptr) client.scope->maybe_superseded() = false;
 }
 
 // --- sessions of several connections -----------------------------------------------------------

@@ -7,6 +7,8 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
+#include <string_view>
 
 #include "proxy/data/client.h"
 #include "proxy/redis/position_tags.h"
@@ -47,6 +49,12 @@ class Floors {
   bool take_loss_notice(Client& client);
   void carry_scopes();
 
+  // --- merges (session/merged_tail.h)
+  // After carry(): the session is owed a notice if it names a key that a merge has superseded.
+  bool watches_keys(const Client& client) const { return any_superseded_ && was_merged(client); }
+  bool names_superseded(std::span<const std::string_view> args) const;
+  static void stop_watching(Client& client);
+
   // --- sessions of several connections (base/scopes.h)
   // Call this whenever the client's user, name or wanted scope has changed.
   void enter_scope(Client& client);
@@ -61,6 +69,8 @@ class Floors {
   Position end_request(const Client& client, bool more_to_run) const;
 
  private:
+  static bool was_merged(const Client& client);
+  bool recover(Client& client, Position lost);
   void join_batch(BatchTag& tag, Client& client);
   void reach_invalidations(SessionView& view, uint64_t told_ms) const;
 
@@ -69,6 +79,7 @@ class Floors {
   uint32_t batches_ = 0;
   uint32_t scoped_clients_ = 0;
   bool any_stateless_ = false;
+  bool any_superseded_ = false;
 };
 
 }  // namespace azimuth

@@ -111,6 +111,8 @@ void Group::run_round(Instant now) {
   take_gossip(now);
   participation_.watch_id(now, gossip_.self().id, gossip_.id_taken());
   take_leadership(now);
+  messenger_.send_merge_news(merges_.news().on_tick(now));
+  topology_stale_ |= merges_.news().tails() != topology_->merged;
   publish(now);
   apply_back_pressure(now);
 }
@@ -214,7 +216,6 @@ void Group::order(Instant now, const RedisOrder& wanted) {
   }
   now_wanted = merges_.on_round(now_wanted, {now, redis_.control(), leadership_.view(),
                                              leadership_.state().forks, *topology_, gossip_});
-  topology_stale_ |= merges_.merged_tail() != topology_->merged;
   if (redis_.order(std::move(now_wanted))) topology_stale_ = true;
   route_tunnel();
 }
@@ -267,7 +268,7 @@ void Group::publish(Instant now) {
   Topology topology = topology_of(sight());
   // Other replicas may replicate from this Redis only while it follows the current primary.
   topology.fed_epoch = has_say() && redis_.follows(published_.epoch) ? published_.epoch : 0;
-  topology.merged = merges_.merged_tail();
+  topology.merged = merges_.news().tails();
   if (topology != *topology_) {
     topology_ = std::make_shared<const Topology>(std::move(topology));
     hooks_.on_topology(topology_);

@@ -50,6 +50,9 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
     case DatagramKind::kLeadership:
       if (!on_message(now, from, envelope)) return;
       break;
+    case DatagramKind::kMerge:
+      merges_.news().on_message(now, envelope.body);
+      break;
     case DatagramKind::kJournal:
       return;
   }

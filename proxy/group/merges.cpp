@@ -66,6 +66,16 @@ bool is_apart(const Merges::Sight& sight) {
   });
 }
 
+std::vector<EpochStart> last_epochs(const merge::Split& split, const merge::Reign& reign) {
+  if (reign.forks.empty() || reign.forks.back().epoch != split.epoch) return {{split.epoch, 0}};
+  std::vector<EpochStart> starts;
+  for (const Fork& fork : reign.forks) {
+    if (starts.size() == merge::News::kEpochsMax) starts.erase(starts.begin());
+    starts.push_back({fork.epoch, fork.begin});
+  }
+  return starts;
+}
+
 merge::Server server_at(const char* name, const RedisSettings& login, const std::stop_token& stop,
                         const std::function<int(RedisSocket&)>& open) {
   return {[=] { return std::make_unique<BlockingSocket>(name, stop, open); }, login.username,
@@ -219,7 +229,11 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
   job_end_ = split.end;
   merge::FormerPrimary loser{
       server_at("the local Redis", sight.redis.settings(), stop_.get_token(), sight.redis.opener()),
-      sight.redis.pilot().facts().run_id, split, quorum_only_};
+      sight.redis.pilot().facts().run_id,
+      split,
+      quorum_only_,
+      last_epochs(split, custody_.reign()),
+      {sight.forks.back().epoch, sight.forks.back().begin}};
   start(Job::kSave, sight,
         [this, loser = std::move(loser)] { merge::save_tail(loser, data_dir_, progress_); });
 }
@@ -273,7 +287,7 @@ void Merges::start(Job job, const Sight& sight, std::function<void()> work) {
 void Merges::collect(Instant now) {
   if (!thread_.valid()) return;
   const bool ended = thread_.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
-  merged_tail_ = progress_.get().whole;
+  news_.on_merged(now, progress_.get().merged);
   if (!ended) return;
   const Outcome outcome = thread_.get();
   pending_ = !merge::pending_tails(data_dir_).empty();

@@ -22,6 +22,7 @@
 #include "health/gossip.h"
 #include "health/leadership.h"
 #include "health/merge/custody.h"
+#include "health/merge/news.h"
 #include "proxy/group/membership.h"
 #include "proxy/group/redis_control.h"
 #include "proxy/group/time_marks.h"
@@ -58,7 +59,7 @@ class Merges {
   void on_written(std::uint64_t offset) { marks_.on_written(offset); }
   Instant next_wakeup(Instant now) const;
   merge::MergeReport report() const { return progress_.get(); }
-  const MergedTail& merged_tail() const { return merged_tail_; }
+  merge::News& news() { return news_; }
   void close();
 
  private:
@@ -91,7 +92,7 @@ class Merges {
   TimeMarks marks_;
   Instant apart_since_ = kNever;
   merge::Progress progress_;
-  MergedTail merged_tail_;
+  merge::News news_;
   merge::Reign stored_;  // as it is on disk
   merge::Custody custody_;
   Rejoin rejoin_;

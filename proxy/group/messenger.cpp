@@ -49,6 +49,14 @@ void Messenger::send(const std::string& node, const GroupMessage& message) {
   socket_->send(address, sealed_.seal(leadership_envelope(gossip_.self().id, encode(message))));
 }
 
+void Messenger::send_merge_news(std::string_view message) {
+  if (message.empty()) return;
+  const std::string text = merge_envelope(gossip_.self().id, message);
+  for (const NodeRecord* node : gossip_.nodes()) {
+    if (node->founding == gossip_.self().founding) socket_->send(node->address, sealed_.seal(text));
+  }
+}
+
 void Messenger::receive_journals(Receiver receiver) { journal_receiver_ = std::move(receiver); }
 
 void Messenger::send_journal(std::string_view address, std::string_view message) {

@@ -42,6 +42,8 @@ class Messenger {
   // Sending is allowed between open() and close(). A message to an unknown node is dropped.
   void send(const GossipOutbox::Packet& packet);
   void send(const std::string& node, const GroupMessage& message);
+  // To every node of this group, unless `message` is empty.
+  void send_merge_news(std::string_view message);
   // Counts a message that the caller dropped instead of sending it.
   void count_unsent() { ++messages_unsent_; }
   // Decodes a leadership message and notes its sender's address. Returns nothing if it is invalid.

@@ -47,8 +47,7 @@ class Applier {
         next_(reader_.next()),
         touches_(Touches::of_winner(split_.id())),
         losers_(data_dir_, split_.id()),
-        status_{Stage::kMerging, split_.id(), split_.end - split_.begin},
-        whole_(reader_.header().complete) {
+        status_{Stage::kMerging, split_.id(), split_.end - split_.begin} {
     TailReader keys(file);
     while (const std::optional<Change> change = keys.next()) {
       touches_.track(change->db, change->key);
@@ -104,11 +103,11 @@ class Applier {
       notes.finished = winner.offset();
       notes.counts = status_.counts;
       spool.set_notes(notes);
+      if (*fork == split_.begin) tell_sessions({primary_.forks.back().epoch, notes.finished});
     } else {
       status_.counts = spool.notes().counts;
       status_.keys_left = 0;
       next_.reset();
-      whole_ = false;
     }
     confirm(winner);
   }
@@ -139,6 +138,12 @@ class Applier {
     }
   }
 
+  void tell_sessions(Position at) {
+    const std::vector<Position>& history = reader_.header().history;
+    if (history.empty() || count(Verdict::kSetAside) != 0) return;
+    progress_.update([&](MergeReport& report) { report.merged = {history, at, superseded_}; });
+  }
+
   std::int64_t clock_shift(ClockSight::Ahead primary) const {
     if (std::abs(primary.by.ms) - primary.give_or_take.ms <= kClocksAgreeMs) return 0;
     log_warning("merge_clocks_differ",
@@ -153,7 +158,7 @@ class Applier {
   bool next_batch() {
     for (const Item& item : batch_) {
       ++count(item.plan.verdict);
-      whole_ = whole_ && item.plan.gives_nothing_up;
+      if (!item.plan.gives_nothing_up) superseded_.add(item.change.key);
     }
     status_.keys_left -= batch_.size();
     batch_.clear();
@@ -169,10 +174,6 @@ class Applier {
   // Merged writes are replicated like any others. Without a quorum for minutes they are left as
   // safe as all `async` writes are.
   void confirm(Winner& winner) {
-    const Position merged{primary_.forks.back().epoch, winner.offset()};
-    progress_.update([&](MergeReport& report) {
-      if (whole_) report.whole = {{split_.epoch, split_.begin}, merged};
-    });
     status_.stage = Stage::kConfirming;
     publish();
     if (count(Verdict::kTaken) + count(Verdict::kMerged) == 0) return;
@@ -216,7 +217,7 @@ class Applier {
   LosersFile losers_;
   std::uint64_t losers_published_ = 0;
   MergeStatus status_;
-  bool whole_;  // nothing of the tail was given up so far
+  KeyFilter superseded_;
 };
 
 }  // namespace

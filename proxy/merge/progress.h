@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "session/floor.h"
+#include "session/merged_tail.h"
 
 namespace azimuth::merge {
 
@@ -45,7 +45,7 @@ struct MergeReport {
   // Since the node started.
   std::uint64_t done = 0, failed = 0, losers = 0;
   KeyCounts counts{};
-  MergedTail whole;  // the last one of which nothing was given up
+  MergedTail merged;  // the last one of which nothing was left out
 };
 
 // Thread-safe.

@@ -129,11 +129,19 @@ class Saver {
   void save(const Touches& touches) {
     std::uint64_t total = 0;
     for (const auto& [db, keys] : touches.databases()) total += keys.size();
-    if (total == 0 && touches.skipped().empty()) return;
+    TailHeader header{.split = split_, .timed = timed_};
+    if (has_tail_ && split_.fork == split_.begin && touches.is_complete()) {
+      header.history = loser_.history;
+    }
+    if (total == 0 && touches.skipped().empty()) {
+      if (header.history.empty() || split_.shared_replid.empty()) return;
+      // Sessions that have only read on this side have lost nothing.
+      return progress_.update([&](MergeReport& report) {
+        report.merged = {header.history, loser_.successor};
+      });
+    }
     announce(total);
-    TailWriter file(
-        data_dir_,
-        {split_, has_tail_ && split_.fork == split_.begin && touches.skipped().empty(), timed_});
+    TailWriter file(data_dir_, header);
     for (const auto& [db, keys] : touches.databases()) {
       redis_.ask({"SELECT", std::to_string(db)});
       for (auto next = keys.begin(); next != keys.end();) {

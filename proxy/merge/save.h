@@ -4,6 +4,7 @@
 
 #include <filesystem>
 #include <string>
+#include <vector>
 
 #include "health/merge/split.h"
 #include "proxy/merge/progress.h"
@@ -17,6 +18,8 @@ struct FormerPrimary {
   Split split;
   // All its clients wait for a quorum, so none of them was told that a write of the tail succeeded.
   bool quorum_only = false;
+  std::vector<EpochStart> history;  // its last epochs
+  EpochStart successor;             // the epoch that it is about to follow
 };
 
 // Writes a tail file, unless there is one already or the tail holds no writes. If that can never

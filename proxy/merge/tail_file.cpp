@@ -16,7 +16,7 @@ constexpr std::size_t kChunkBytes = 128 * kKiB;
 void header_fields(auto& visit, auto& header) {
   auto& split = header.split;
   visit(split.epoch, split.replid, split.begin, split.end, split.shared_replid, split.fork,
-        split.evidence, split.shared_end, header.complete, header.timed);
+        split.evidence, split.shared_end, header.history, header.timed);
 }
 
 const std::filesystem::path& removed(const std::filesystem::path& path) {

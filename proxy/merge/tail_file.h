@@ -26,7 +26,8 @@ namespace azimuth::merge {
 
 struct TailHeader {
   Split split;
-  bool complete = true;  // the changes stand for every command of the tail
+  // The loser's last epochs, if the changes stand for all that its history has behind the fork.
+  std::vector<Position> history = {};
   bool timed = false;    // its side was writable at the same time as another
 };
 

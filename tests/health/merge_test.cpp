@@ -6,6 +6,8 @@
 #include <string_view>
 #include <vector>
 
+#include "conf/limits.h"
+#include "health/merge/news.h"
 #include "health/merge/rules.h"
 #include "health/merge/split.h"
 
@@ -136,6 +138,44 @@ TEST_CASE("merge: marks give each write its time") {
   CHECK(timeline.at(201, 3) == stamp_at(5000));
   CHECK(timeline.at(3000, 3) == stamp_at(5000));
   CHECK(timeline.end() == 950);
+}
+
+TEST_CASE("merge: only floors of the merged history come back, and only into one that has it") {
+  const MergedTails tails = {{{{1, 0}, {5, 120}}, {6, 400}}};
+  const auto recovered = [&](Position floor, const std::vector<EpochStart>& starts) {
+    return recover(floor, tails, starts) != nullptr ? floor : Position{};
+  };
+  const std::vector<EpochStart> starts = {{1, 0}, {6, 100}};
+  CHECK(recovered({1, 120}, starts) == Position{6, 400});
+  CHECK(recovered({5, kUnplaced}, starts) == Position{6, 400});
+  CHECK(recovered({1, 121}, starts) == Position{});
+  CHECK(recovered({4, 110}, starts) == Position{});
+  CHECK(recovered({5, 130}, {{6, 100}, {7, 400}}) == Position{7, 400});
+  CHECK(recovered({5, 130}, {{6, 100}, {7, 399}}) == Position{});
+}
+
+TEST_CASE("merge: the news fits a datagram, and names the superseded keys for a while") {
+  const Position far{999'999'999'999, 999'999'999'999'999'999};
+  MergedTail tail{std::vector<EpochStart>(News::kEpochsMax, far), far};
+  int mistaken = 0;
+  for (int i = 0; i < 500; ++i) tail.superseded.add("key:" + std::to_string(i));
+  for (int i = 500; i < 10'500; ++i)
+    mistaken += tail.superseded.may_have("key:" + std::to_string(i)) ? 1 : 0;
+  CHECK(mistaken < 100);
+
+  News here, there;
+  here.on_merged({}, tail);
+  const std::string message = here.on_tick({});
+  CHECK(message.size() + kDatagramSealBytes + kNameBytesMax + 2 <= kDatagramBytesMax);
+  CHECK(here.on_tick({}).empty());
+  there.on_message({}, message.substr(0, message.size() - 1));
+  CHECK(there.tails() == nullptr);
+  there.on_message({}, message);
+  there.on_message({}, message);
+  REQUIRE(*there.tails() == MergedTails{tail});
+  CHECK(there.tails()->front().superseded.may_have("key:7"));
+  there.on_tick(Instant{} + News::kWatchFor);
+  CHECK_FALSE(there.tails()->front().superseded.may_have("key:7"));
 }
 
 TEST_CASE("merge: a mark does not call for another") {
