@@ -34,7 +34,9 @@ void AofTracker::observe(Instant now, const LocalRedis& redis, AofState state) {
     next_.reset();
   }
   // A restarted Redis has drawn a replication id of its own, which must not replace the mark.
-  if (redis.done != OrderKind::kFollow && redis.done != OrderKind::kLead) return;
+  // A fenced primary keeps its own, and its last writes can be merged only if the mark has them.
+  const bool in_group = redis.done == OrderKind::kFollow || redis.done == OrderKind::kLead;
+  if (!in_group && !(redis.master && mark_ && mark_->replid == redis.replid)) return;
   if (!mark_) mark_.emplace();
   if (current && !next_) next_ = Sample{{redis.replid, redis.offset}, redis.run_id, now};
 }

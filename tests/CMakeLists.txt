@@ -96,6 +96,8 @@ list(APPEND not_threads e2e.shards e2e.shards_bad_input e2e.shards_moves e2e.sha
 list(APPEND not_sanitized e2e.shards_apps)
 # Long programs whose threads do what they do in faults.kill and e2e.loss.
 list(APPEND not_threads e2e.answers e2e.job_queues faults.power_cut)
+# faults.merge and faults.split walk the same code; a shifted clock needs LD_PRELOAD.
+list(APPEND not_sanitized faults.merge_restart faults.merge_time)
 # A browser and the SDK: e2e.live and e2e.rest walk the same code in the binary.
 list(APPEND not_sanitized e2e.page e2e.upstash)
 function(azimuth_program name program)

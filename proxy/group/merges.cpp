@@ -194,13 +194,14 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
 
   const std::optional<merge::Split> split = merge::find_split(sight.forks, redis, reign);
   if (!split) {
-    if (!redis.empty &&
+    const std::uint64_t led = reign.forks.empty() ? 0 : reign.forks.back().epoch;
+    if ((!redis.empty || is_split_epoch(led)) &&
         !position_of(sight.forks, redis.replid, redis.offset, redis.replid2, redis.second_offset)) {
       log_warning("merge_impossible",
-                  {{"epoch", reign.forks.empty() ? 0 : reign.forks.back().epoch},
+                  {{"epoch", led},
                    {"reason",
-                    "the data of this former primary has no place in the "
-                    "group's history, and will be overwritten"}});
+                    "the data of this former primary is gone, or has no place in the "
+                    "group's history and will be overwritten"}});
     }
     return true;
   }

@@ -37,7 +37,7 @@ class State(NamedTuple):
 
 
 class Case(NamedTuple):
-    """All that is known of one key. `ours` and `theirs` are the loser's and the winner's (how, part), in order."""
+    """All that is known of one key. `ours` and `theirs` are the loser's and the winner's (how, part, turn)."""
     key: str
     fork: State
     loser: State
@@ -46,6 +46,7 @@ class Case(NamedTuple):
     ours: list
     theirs: list
     filed: set  # (field, value) in the file of losers
+    displaced: set  # the same, of the winner's values
 
 
 class Histories:
@@ -54,6 +55,7 @@ class Histories:
     def __init__(self, rng, count):
         self.rng = rng
         self.homes = {f"{number}:": rng.choice(DATABASES) for number in range(count)}
+        self.turn = 0  # each play() is later than the one before
         self.serial = itertools.count(1)
 
     def unique(self):
@@ -102,7 +104,8 @@ class Histories:
         }[name]
 
     def play(self, client, length):
-        """Continues each history by up to `length` writes. Returns key -> [(how, part)]."""
+        """Continues each history by up to `length` writes. Returns key -> [(how, part, turn)]."""
+        self.turn += 1
         sent = []
         for prefix, database in self.homes.items():
             names = self.rng.choices(TYPES, k=self.rng.randint(0, length))
@@ -117,7 +120,7 @@ class Histories:
                 failed = isinstance(reply, str) and reply != "OK"
                 assert not failed or "WRONGTYPE" in reply or reply.startswith("ERR no such key"), (step, reply)
                 for key, how, part in step.effects if not failed and (step.sure or reply) else ():
-                    done[key].append((how, part))
+                    done[key].append((how, part, self.turn))
         return done
 
     def snapshot(self, client):
@@ -174,15 +177,30 @@ WHOLE = {"delete", "replace"}
 
 
 def hows(done):
-    return {how for how, _ in done} - {"ttl"}
+    return {how for how, _, _ in done} - {"ttl"}
+
+
+def last(done, kinds=None):
+    """The turn of the last write of these kinds, by default of any that changes the value; 0 if there is none."""
+    return max((turn for how, _, turn in done if how in (kinds or hows(done))), default=0)
 
 
 def changed_ttl(done):
-    return any(how in WHOLE or how == "ttl" for how, _ in done)
+    return last(done, WHOLE | {"ttl"})
 
 
 def since_replaced(done):
-    return done[max((at + 1 for at, (how, _) in enumerate(done) if how in WHOLE), default=0):]
+    return done[max((at + 1 for at, (how, _, _) in enumerate(done) if how in WHOLE), default=0):]
+
+
+def types_of(done, state):
+    if state.type == "none" and last(done, WHOLE):
+        return set()
+    return {how.rstrip("+-") for how in hows(since_replaced(done))} | {state.type} - {"none"}
+
+
+def may_be_expiry(case):
+    return last(case.ours, {"delete"}) and changed_ttl(case.theirs) and not last(case.theirs, WHOLE)
 
 
 def rule_for(case):
@@ -190,18 +208,23 @@ def rule_for(case):
     ours, theirs = hows(case.ours), hows(case.theirs)
     if not ours:
         return "winner"
-    if theirs & WHOLE or ("delete" in ours and changed_ttl(case.theirs)):
+    ours_is_later = last(case.ours) > last(case.theirs)
+    made_anew = ours_is_later and case.loser.type != "none" and last(case.ours) > changed_ttl(case.theirs)
+    if last(case.theirs, WHOLE) > last(case.ours) or (may_be_expiry(case) and not made_anew):
         return "later"
     if not theirs:
         return "loser"
-    if ours == theirs and ours in ({"add"}, {"unite"}, {"queue"}, {"stream"}):
+    if ours == theirs and ours in ({"add"}, {"unite"}, {"queue"}):
         return min(ours)
-    if ours == {"queue"} and "list" in theirs:
+    if ours == {"queue"} and case.winner.type in ("list", "none"):
         return "pushes"
-    types = {how.rstrip("+-") for how in theirs | hows(since_replaced(case.ours))} | {case.loser.type} - {"none"}
-    if case.loser.type == "none" and ours & WHOLE:
-        types = {how.rstrip("+-") for how in theirs}
-    return "parts" if len(types) == 1 and min(types) in COLLECTIONS else "later"
+    if ours == {"stream"} and case.winner.type in ("stream", "none"):
+        return "stream"
+    types = types_of(case.ours, case.loser) | types_of(case.theirs, case.winner)
+    if len(types) == 1 and min(types) in COLLECTIONS:
+        return "parts"
+    is_whole = case.loser.type == "string" or ours & {*WHOLE, "list", "zset-"}
+    return "replaces" if ours_is_later and is_whole else "later"
 
 
 def judge(case):
@@ -221,11 +244,13 @@ def judge(case):
     elif rule == "unite":
         right = result == loser | winner
     else:
-        right = case.result[:2] == (case.loser if rule == "loser" else case.winner)[:2]
+        right = case.result[:2] == (case.loser if rule in ("loser", "replaces") else case.winner)[:2]
     if not right:
         return f"the value breaks the rule '{rule}'"
     if rule == "later" and not is_filed(case):
         return "the loser's value is not in the file"
+    if rule == "replaces" and case.winner.value not in (None, loser) and not case.displaced:
+        return "the winner's value is not in the file"
     return judge_ttl(case, rule)
 
 
@@ -243,30 +268,37 @@ def is_filed(case):
 
 def judge_parts(case):
     fork, loser, winner, result = (state.value or {} for state in (case.fork, case.loser, case.winner, case.result))
-    replaced = bool(hows(case.ours) & WHOLE)
     popped = "zset-" in hows(case.ours) | hows(case.theirs)
     for name in {*loser, *winner, *result}:
-        ours, theirs = ({how for how, part in done if part == name} for done in (case.ours, case.theirs))
-        later = loser if not theirs and (ours or replaced or name not in loser) else winner
-        if ours and theirs and not replaced and all(how.endswith("+") for how in ours | theirs):
+        ours, theirs = ([each for each in done if each[1] == name or each[0] in WHOLE]
+                        for done in (case.ours, case.theirs))
+        if may_be_expiry(case) and name not in loser:
+            ours = since_replaced(ours)
+        popped_here = not theirs and name not in loser and not may_be_expiry(case)
+        later = loser if last(ours) > last(theirs) or popped_here else winner
+        if ours and theirs and all(how.endswith("+") for how in hows(ours + theirs)):
             if not popped and int(result.get(name, 0)) != int(loser[name]) + int(winner[name]) - int(fork.get(name, 0)):
                 return f"the increments of {name} do not add up"
         elif result.get(name) != later.get(name):
             return f"{name} is not the later write"
-        elif theirs and (ours or replaced) and name in loser and (name, loser[name]) not in case.filed:
+        elif later is winner and ours and name in loser and (name, loser[name]) not in case.filed:
             return f"the loser's {name} is not in the file"
+        elif theirs and winner.get(name) not in (None, result.get(name)) and (name, winner[name]) not in case.displaced:
+            return f"the winner's {name} is not in the file"
     return None
 
 
 def judge_ttl(case, rule):
     if case.result.type == "none":
         return None
-    if rule == "later" or case.loser.type == "none" or (rule == "winner" and case.loser.type != case.winner.type):
-        expected = case.winner
+    ours_is_later = changed_ttl(case.ours) > changed_ttl(case.theirs)
+    if case.loser.type == "none" or (rule in ("winner", "later") and case.loser.type != case.winner.type):
+        ours_is_later = False
+    elif rule == "later":
+        ours_is_later = ours_is_later and changed_ttl(case.ours) > last(case.theirs)
     elif not case.theirs or case.winner.type == "none":
-        expected = case.loser
-    else:
-        expected = case.loser if changed_ttl(case.ours) and not changed_ttl(case.theirs) else case.winner
+        ours_is_later = True
+    expected = case.loser if ours_is_later else case.winner
     return None if case.result.expires == expected.expires else "the TTL is not the later change"
 
 
@@ -291,8 +323,22 @@ MISTAKES = {
     "queues are concatenated": ("queue", _value(lambda case: (case.winner.value or []) + (case.loser.value or []))),
     "entries are dropped": ("stream", _value(lambda case: case.winner.value)),
 }
+MISTAKES_OF_TIME = {
+    "the winner always stands": ("replaces", lambda case: case._replace(result=case.winner)),
+    "the winner's value is not filed": ("replaces", lambda case: case._replace(displaced=set())),
+    "the winner's fields are not filed": ("parts", lambda case: case._replace(displaced=set())),
+}
 
 
-def mistakes_missed(cases):
-    return [name for name, (rule, spoil) in MISTAKES.items()
-            if not any(judge(spoil(case)) for case in cases if rule_for(case) == rule)]
+def check_merge(snapshots, ours, theirs, losers, by_time=False):
+    """`snapshots`: of the fork, the loser, the winner and the result. `losers`: the lines of the file."""
+    lines = collections.defaultdict(set)
+    for line in losers:
+        lines[line["key"], line["side"]].add((line["field"], line["value"]))
+    cases = [Case(key, *[each[key] for each in snapshots], ours[key], theirs[key], lines[key, "loser"],
+                  lines[key, "winner"]) for key in snapshots[0]]
+    wrong = [f"{judge(case)}: {case}" for case in cases if judge(case)]
+    assert not wrong, f"{len(wrong)} keys:\n" + "\n".join(wrong[:6])
+    print(f"       {dict(collections.Counter(map(rule_for, cases)))}", flush=True)
+    for name, (rule, spoil) in {**MISTAKES, **(MISTAKES_OF_TIME if by_time else {})}.items():
+        assert any(judge(spoil(case)) for case in cases if rule_for(case) == rule), f"the judge misses: {name}"

@@ -1,5 +1,6 @@
 """A primary is cut off with its clients, in network namespaces: no acknowledged write disappears (I10)."""
 import itertools
+import pathlib
 import signal
 import threading
 import time
@@ -143,6 +144,37 @@ def a_session_reads_its_merged_write_or_is_told(stage):
                 if superseded:
                     assert client.cmd("GET", "k").startswith("TRYAGAIN azimuth: ")
                 assert client.cmd("GET", "k") == (b"later" if superseded else b"mine")
+
+
+@only_azimuth
+def a_tail_is_merged_from_an_append_only_file(stage):
+    with PlacedCluster(stage, redis=("--appendonly", "yes")) as cluster:
+        primary = wait_settled(cluster)
+        mark = pathlib.Path(primary.data_dir, "aof.mark")
+
+        def wait_on_disk():
+            written = int(primary.redis_info("master_repl_offset"))
+            wait_until(lambda: mark.exists() and int(mark.read_text().split()[0]) >= written, 60, "on disk")
+
+        ask(primary, "MSET own shared both shared", "GET own")
+        wait_on_disk()
+        cluster.unplug(primary)
+        replaced(cluster, primary)
+        wait_until(lambda: writes_behind_fence(primary, "MSET", "own", "mine", "both", "mine"), 60, "a tail")
+        cluster.write(next(node for node in cluster.nodes if node is not primary), "both", "later")
+        wait_on_disk()
+        primary.kill(redis=True)
+        primary.redis.restart()
+        cluster.plug_in(primary.start())
+        assert ask(wait_settled(cluster), "MGET own both") == [[b"mine", b"later"]]
+        assert {line["value"] for line in losers_of(primary)} == {b"shared", b"mine"}
+
+
+def writes_behind_fence(node, *command):
+    """As a client would have in the last moment of the lease."""
+    with node.redis.connect() as client:
+        fence = ["CONFIG", "SET", "min-replicas-to-write"]
+        return client.pipeline([*fence, 0], command, [*fence, 999999])[1] == "OK"
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """A former primary's tail is merged: by the rules, once, and with a record of the rest (I10)."""
 import collections
 import glob
+import itertools
 import json
 import os
 import random
@@ -8,8 +9,8 @@ import signal
 import subprocess
 import threading
 
-from histories import Case, Histories, judge, mistakes_missed, rule_for
-from splits import Split, ask, azimuth_losers, losers_of, merge_of, run_all, wait_merge
+from histories import Histories, check_merge
+from splits import Split, ask, at_redis, azimuth_losers, filed, losers_of, merge_of, run_all, wait_settled
 
 import harness
 from cluster import Cluster
@@ -21,7 +22,7 @@ MERGE_RIGHTS = "~* +@read +@write +@transaction +select +eval +wait +time"
 
 def options(parser):
     parser.add_argument("--histories", type=int, help="so many histories by --seed, instead of 200 fixed ones")
-    parser.add_argument("--rounds", type=int, default=1, help="how often each process is killed in a merge")
+    parser.add_argument("--rounds", type=int, help="kill each process at each step so often, instead of three by --seed")
 
 
 def cluster_with_login(stage, rights):
@@ -31,15 +32,6 @@ def cluster_with_login(stage, rights):
         node.redis_text = 'username = "azimuth"\npassword = "secret"'
         node.start()
     return cluster
-
-
-def at_redis(node, *commands):
-    with node.redis.connect() as client:
-        return run_all(client, *commands)
-
-
-def filed(node):
-    return {(line["key"], line["value"], line["reason"]) for line in losers_of(node)}
 
 
 def restore(node, *filters):
@@ -67,15 +59,7 @@ def random_histories_are_merged_by_the_rules(stage):
             status = split.heal()
             result = histories.snapshot(client)
             assert not client.cmd("KEYS", "azimuth*")
-        lines = collections.defaultdict(set)
-        for line in losers_of(split.loser):
-            lines[line["key"]].add((line["field"], line["value"]))
-        cases = [Case(key, fork[key], loser[key], winner[key], result[key], ours[key], theirs[key], lines[key])
-                 for key in fork]
-        wrong = [f"{judge(case)}: {case}" for case in cases if judge(case)]
-        assert not wrong, f"{len(wrong)} keys:\n" + "\n".join(wrong[:6])
-        print(f"       {dict(collections.Counter(map(rule_for, cases)))}\n       {status}", flush=True)
-        assert not mistakes_missed(cases), mistakes_missed(cases)
+        check_merge((fork, loser, winner, result), ours, theirs, losers_of(split.loser))
         assert status["set_aside"] == 0
         cluster.wait_same_data()
 
@@ -186,51 +170,44 @@ def keys_that_are_written_without_pause_are_merged(stage):
         print(f"       guarded by a script: {winner.redis_info('cmdstat_eval')}", flush=True)
 
 
-def restart(node, azimuth, redis):
-    if azimuth:
-        node.kill()
-    if redis:
-        node.redis.kill()
-        node.redis.restart()
-    if azimuth:
-        node.start()
+KILLED_KEYS = 1000
+STEPS = ("saving", "saved", "reading", "merging", "confirming")
 
 
 @only_azimuth
 def a_merge_counts_once_whichever_process_is_killed(stage):
-    keys = 3000
+    kills = list(itertools.product(STEPS, ("loser", "winner"), ("azimuth", "redis")))
+    kills.remove(("saving", "loser", "redis"))  # it has the only copy, and keeps nothing on disk
+    kills = kills * stage.options.rounds if stage.options.rounds else stage.random.sample(kills, 3)
     with Cluster(stage) as cluster:
-        for turn in range(stage.options.rounds):
-            names = [f"{turn}:{index}" for index in range(keys)]
-            split = Split(cluster).write(
+        for turn, (step, side, process) in enumerate(kills):
+            names = [f"{turn}:{index}" for index in range(KILLED_KEYS)]
+            split = Split(cluster, wait_settled(cluster)).write(
                 loser=[f"HINCRBY {name} n 1" for name in names] + [f"HSET {name} f old" for name in names],
-                winner=[f"HINCRBY {name} n 10" for name in names] + [f"HSET {name} f new" for name in names])
-            loser = split.loser.start()
-            wait_merge(loser, "saving", "waiting", "merging", "confirming", "done")
-            restart(loser, azimuth=True, redis=False)
-            # (Which side, whether azimuth or Redis.) Only one Redis in a turn, since these keep nothing on disk.
-            victims = [(True, True), (False, True), (turn % 2 == 1, False)]
-            stage.random.shuffle(victims)
-            for left, (of_loser, azimuth) in zip(sorted(stage.random.sample(range(keys), 3), reverse=True), victims):
-                wait_until(lambda: is_over(loser) or has_come_to(loser, left), 120, "progress")
-                restart(loser if of_loser else cluster.wait_primary(), azimuth, not azimuth)
+                winner=[f"HINCRBY {name} n 10" for name in names] + [f"HSET {name} f new" for name in names]
+                + ["GET replicated"])
+            victim, loser = getattr(split, side), split.loser.start()
+            wait_until(lambda: steps_begun(loser) > STEPS.index(step), 120, step)
+            if process == "azimuth":
+                victim.kill()
+                victim.start()
+            else:
+                victim.redis.kill()
+                victim.redis.restart()
             wait_until(lambda: is_over(loser), 120, "the merge is over")
-            replies = ask(cluster.wait_whole(), *[f"HMGET {name} n f" for name in names])
+            replies = ask(wait_settled(cluster), *[f"HMGET {name} n f" for name in names])
             values = collections.Counter(map(tuple, replies))
-            held(all(int(count or 0) <= 11 for count, _ in values), f"merged twice: {values}")
+            held(values == {(b"11", b"new"): KILLED_KEYS},
+                 f"the {side}'s {process}, while {step}: {values} {loser.events('merge_failed')}")
             listed = azimuth_losers(loser, "--json", "--key", f"{turn}:*", check=False)  # a kill may have torn a line
-            lines = [json.loads(line) for line in listed.stdout.splitlines()]
-            unmerged = {line["key"] for line in lines if line["reason"] == "unmerged"}
-            # A member that is elected after a full copy has no backlog from the fork on. Then the rest is filed.
-            assert all("backlog no longer reaches" in event for event in loser.events("merge_failed"))
-            for name, reply in zip(names, replies):
-                assert reply == [b"11", b"new"] or (reply == [b"10", b"new"] and name in unmerged), (name, reply)
-            assert {line["key"] for line in lines} == set(names) and (unmerged or len(lines) == keys)
+            assert sorted(json.loads(line)["key"] for line in listed.stdout.splitlines()) == sorted(names)
 
 
-def has_come_to(node, keys_left):
+def steps_begun(node):
     status = merge_of(node)
-    return status.get("state") in ("merging", "confirming") and status["keys_left"] <= keys_left
+    if status.get("state") == "merging":
+        return 3 if status["keys_left"] == KILLED_KEYS else 4
+    return {"saving": 1, "waiting": 2, "confirming": 5, "done": 5, "failed": 5}.get(status.get("state"), 0)
 
 
 def is_over(node):
@@ -244,22 +221,23 @@ def a_member_that_is_needed_rejoins_first_and_merges_even_as_the_primary(stage):
     """The winner is out of memory. A damaged copy of the tail's file is left alone."""
     with Cluster(stage, members=2, witnesses=1) as cluster:
         wait_until(lambda: len(cluster.wait_whole().status()["cluster"]["voters"]) == 3, what="the witness votes")
-        split = Split(cluster).write(loser=["INCRBY n 5"])
+        split = Split(cluster).write(loser=["INCRBY n 5", "SET k loser"], winner=["INCR n", "SET k winner"])
         loser, winner = split.loser, split.winner
         at_redis(winner, "CONFIG SET maxmemory 1")
         loser.start()
         wait_until(lambda: "OOM" in merge_of(loser)["reason"], 60, "it says why it waits")
         cluster.wait_whole()
         (saved,) = glob.glob(f"{loser.data_dir}/*.tail")
+        # Its own backlog begins with its full copy, so only the spool still tells what the winner wrote.
+        missed = int(loser.redis_info("repl_backlog_first_byte_offset")) - 1 - int(merge_of(loser)["id"].split("-")[1])
+        wait_until(lambda: os.path.getsize(saved.replace(".tail", ".spool")) - 512 >= missed, 60, "spooled")
         with open(saved, "rb") as file, open(f"{loser.data_dir}/copy", "wb") as copy:
             copy.write(file.read()[:-1])
         os.rename(copy.name, f"{loser.data_dir}/merge-copy.tail")
         cluster.lead_by(loser.id)
         wait_until(lambda: not glob.glob(f"{loser.data_dir}/*.tail"), 60, "the merge is over")
         assert os.path.exists(f"{loser.data_dir}/merge-copy.tail.damaged")
-        # Its own backlog begins with its full copy, and reaches the fork only if the winner had not even pinged.
-        restore(loser)
-        assert ask(loser, "GET n") == [b"5"]
+        assert ask(loser, "MGET n k") == [[b"6", b"winner"]] and filed(loser) == {("k", b"loser", "superseded")}
 
 
 # --- what cannot be merged -----------------------------------------------------------------------

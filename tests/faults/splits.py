@@ -58,6 +58,15 @@ def losers_of(node, *filters):
     return [{**line, "value": None if line["value"] is None else base64.b64decode(line["value"])} for line in lines]
 
 
+def at_redis(node, *commands):
+    with node.redis.connect() as client:
+        return run_all(client, *commands)
+
+
+def filed(node):
+    return {(line["key"], line["value"], line["reason"]) for line in losers_of(node)}
+
+
 class Split:
     """The primary's azimuth dies, so that nobody gets what its Redis is told afterwards, and the others elect."""
 

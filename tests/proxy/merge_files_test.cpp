@@ -1,5 +1,6 @@
 // The files of a merge after crashes and damage, and at their bounds (I10).
 #include <catch2/catch.hpp>
+#include <cstdint>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
@@ -7,6 +8,7 @@
 #include <vector>
 
 #include "proxy/merge/losers.h"
+#include "proxy/merge/spool.h"
 #include "proxy/merge/tail_file.h"
 
 namespace azimuth::merge {
@@ -53,6 +55,34 @@ TEST_CASE("merge: a full file of losers replaces the one before") {
   losers.sync();
   CHECK(folder.keys_in(kOlderLosersName) == Names{"b"});
   CHECK(folder.keys_in(kLosersName) == Names{"c"});
+}
+
+TEST_CASE("merge: a spool keeps only whole commands of the present history") {
+  const MergeFolder folder;
+  const std::filesystem::path path = folder.path / "spool";
+  const std::string command = encode({"SET", "k", std::string(700'000, 'x')});
+  const auto behind = [&](std::uint64_t commands) { return 100 + commands * command.size(); };
+  std::vector<Fork> forks = {{2, "b", 100}};
+  {
+    Spool spool(path, forks, 100);
+    for (int i = 0; i < 3; ++i) spool.append(command);
+    spool.flush();
+    spool.set_notes({5, behind(1), behind(3)});
+  }
+  CHECK(Spool(path, forks, 100).end() == behind(3));
+  CHECK(Spool(path, forks, 100).notes().finished == behind(3));
+  std::filesystem::resize_file(path, std::filesystem::file_size(path) - 1);
+  CHECK(Spool(path, forks, 100).end() == behind(2));
+
+  forks.push_back({3, "c", behind(1)});
+  const Spool after_failover(path, forks, 100);
+  CHECK(after_failover.end() == behind(1));
+  CHECK(after_failover.notes().first_db == 5);
+  CHECK(after_failover.notes().finished == 0);
+
+  SECTION("another history") { forks = {{9, "x", 100}}; }
+  SECTION("a damaged header") { std::fstream(path) << "damage"; }
+  CHECK(Spool(path, forks, 100).end() == 100);
 }
 
 TEST_CASE("merge: a tail file is read back whole or is refused") {

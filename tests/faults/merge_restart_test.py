@@ -1,0 +1,84 @@
+"""A former primary's Redis returns from a file: only what is surely past the fork is merged (I5, I10)."""
+import os
+import pathlib
+import signal
+import subprocess
+
+from splits import Split, ask, at_redis, filed, wait_settled
+
+import harness
+from cluster import Cluster
+from harness import RedisServer, needs, only_azimuth, wait_until
+
+
+def snapshot_of(redis):
+    return pathlib.Path(redis.dir, "dump.rdb")
+
+
+def restarted(split, how=signal.SIGKILL):
+    split.loser.redis.kill(how)
+    split.loser.redis.restart()
+    return split
+
+
+@only_azimuth
+@needs((7, 0))
+def another_groups_data_is_only_filed(stage):
+    with Cluster(stage) as cluster, RedisServer() as foreign, foreign.connect() as client:
+        client.pipeline(["MSET", "k", "foreign", "more", "foreign"], ["SAVE"])
+        ask(cluster.wait_whole(), "SET k ours")
+        split = Split(cluster).write()
+        snapshot_of(split.loser.redis).write_bytes(snapshot_of(foreign).read_bytes())
+        assert restarted(split).heal()["set_aside"] == 2
+        assert ask(split.loser, "MGET k more") == [[b"ours", None]]
+        assert filed(split.loser) == {("k", b"foreign", "unverified"), ("more", b"foreign", "unverified")}
+
+
+@only_azimuth
+@needs((7, 0))
+def an_older_snapshot_undoes_nothing_and_a_damaged_one_is_left_alone(stage):
+    with Cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        ask(primary, "MSET k old deleted old")
+        at_redis(primary, "SAVE")
+        ask(primary, "SET k new", "DEL deleted")
+        loser = Split(cluster, primary).write(loser=["SET unsaved 1"]).loser
+        loser.redis.kill()
+        file = snapshot_of(loser.redis)
+        older = file.read_bytes()
+        file.write_bytes(older[:-12])
+        assert subprocess.run(loser.redis.argv(), capture_output=True, timeout=60).returncode != 0
+        cluster.write(loser.start(), "meanwhile", "1")
+        wait_until(lambda: loser.events("redis_down"), 60, "it says that its Redis is not there")
+        assert file.read_bytes() == older[:-12]
+        file.write_bytes(older)
+        loser.redis.restart()
+        assert ask(wait_settled(cluster), "MGET k deleted meanwhile") == [[b"new", None, b"1"]]
+        assert not loser.events("split_found")
+
+
+@only_azimuth
+def an_append_only_file_that_may_be_older_is_only_filed(stage):
+    with Cluster(stage, redis=("--appendonly", "yes")) as cluster:
+        ask(cluster.wait_whole(), "MSET k shared same 1")
+        split = restarted(Split(cluster).write(loser=["SET k loser"]), signal.SIGTERM)
+        split.heal()
+        assert ask(split.loser, "GET k") == [b"shared"] and filed(split.loser) == {("k", b"loser", "unverified")}
+
+
+@only_azimuth
+@needs((7, 0), None)
+def what_only_a_newer_server_can_load_is_filed(stage):
+    if harness.server_has((7, 4)):
+        return
+    with Cluster(stage) as cluster:
+        ask(cluster.wait_whole(), "XADD log 1-1 n 1")
+        split = Split(cluster).write(loser=["HSET h f loser", "XADD log 2-1 n 2", "SAVE"])
+        split.loser.redis.program = os.path.join(harness.server_folder("redis-8.0"), "redis-server")
+        restarted(split).heal()
+        assert ask(split.loser, "HGET h f", "XLEN log") == [b"loser", 1]
+        assert ("log", "refused") in {(key, reason) for key, _, reason in filed(split.loser)}
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
