@@ -156,7 +156,7 @@ def a_tail_is_merged_from_an_append_only_file(stage):
             written = int(primary.redis_info("master_repl_offset"))
             wait_until(lambda: mark.exists() and int(mark.read_text().split()[0]) >= written, 60, "on disk")
 
-        ask(primary, "MSET own shared both shared", "GET own")
+        ask(primary, "MSET own shared both shared")
         wait_on_disk()
         cluster.unplug(primary)
         replaced(cluster, primary)

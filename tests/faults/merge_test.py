@@ -184,8 +184,7 @@ def a_merge_counts_once_whichever_process_is_killed(stage):
             names = [f"{turn}:{index}" for index in range(KILLED_KEYS)]
             split = Split(cluster, wait_settled(cluster)).write(
                 loser=[f"HINCRBY {name} n 1" for name in names] + [f"HSET {name} f old" for name in names],
-                winner=[f"HINCRBY {name} n 10" for name in names] + [f"HSET {name} f new" for name in names]
-                + ["GET replicated"])
+                winner=[f"HINCRBY {name} n 10" for name in names] + [f"HSET {name} f new" for name in names])
             victim, loser = getattr(split, side), split.loser.start()
             wait_until(lambda: steps_begun(loser) > STEPS.index(step), 120, step)
             if process == "azimuth":
@@ -221,8 +220,10 @@ def a_member_that_is_needed_rejoins_first_and_merges_even_as_the_primary(stage):
     """The winner is out of memory. A damaged copy of the tail's file is left alone."""
     with Cluster(stage, members=2, witnesses=1) as cluster:
         wait_until(lambda: len(cluster.wait_whole().status()["cluster"]["voters"]) == 3, what="the witness votes")
-        split = Split(cluster).write(loser=["INCRBY n 5", "SET k loser"], winner=["INCR n", "SET k winner"])
+        split = Split(cluster).write(loser=["INCRBY n 5", "SET k loser"])
         loser, winner = split.loser, split.winner
+        with winner.client(timeout=60) as client:
+            run_all(client, "INCR n", "SET k winner")
         at_redis(winner, "CONFIG SET maxmemory 1")
         loser.start()
         wait_until(lambda: "OOM" in merge_of(loser)["reason"], 60, "it says why it waits")
