@@ -38,6 +38,11 @@ enum class Defect : std::uint8_t {
   kTooFewDirect,           // too few replicate straight from the primary for `quorum` writes
   kOwnSource,              // a replica chooses its source itself, among its neighbours
   kBehindFeeds,            // a replica that is ahead of its new source takes a copy of less from it
+  kSplitOutranks,          // what a split wrote counts as progress in an election
+  kMostWritesWin,          // the side with most writes wins, though it may lack `quorum` writes
+  kSidesShareEpoch,        // two sides take the same epoch
+  kSplitOverwrites,        // any Redis follows a split's leader, whatever it holds
+  kQuorumInSplit,          // a side without a majority acknowledges `quorum` writes
 };
 
 #ifdef AZIMUTH_DEFECTS

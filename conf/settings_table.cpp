@@ -595,10 +595,9 @@ constexpr SettingRow kRows[] = {
     {.section = "cluster",
      .key = "partition",
      .field = field<&Settings::cluster, &ClusterSettings::partition>,
-     .doc =
-         "What a split does to writes. pause: the side with a majority takes them, the other "
-         "holds and then refuses. merge: each side goes on, and they are merged on healing; until "
-         "that is there it is as pause.",
+     .doc = "What a split does to writes. pause: the side with a majority takes them, the other "
+            "holds and then refuses. merge: each side goes on, and they are merged on healing. Set "
+            "the same on all members and witnesses.",
      .needs_restart = true},
     {.section = "cluster",
      .key = "voter",

@@ -58,7 +58,8 @@ auto rank(const Question& q, const std::string& voter) {
   Position at = promise.position;
   if (defective(Defect::kLineagesCompared)) at.epoch = 0;
   if (defective(Defect::kHandOverWithoutTarget) && voter == q.preferred) at.epoch = UINT64_MAX;
-  return std::tuple(at, voter == q.preferred, !promise.reluctant, copied_by(q, voter), promise.led);
+  return std::tuple(at, voter == q.preferred, promise.apart, !promise.reluctant,
+                    copied_by(q, voter), promise.led);
 }
 
 // "n1 (Redis refuses ...) and n2 (...)"
@@ -338,6 +339,24 @@ Choice choose_beside_unplaced(const Question& q, const Names& known) {
                        listed(known) + ": AZIMUTH ELECT FORCE " + best + " goes on from there");
 }
 
+// No side had a majority, and `best` left the common history last. A side that has written more
+// wins instead if it cannot lack a `quorum` write: fewer members are ahead of it than hold each
+// (I3).
+std::string with_most_writes(const Question& q, std::string best) {
+  const Names whole = voters_where(q, is_whole);
+  if (whole.size() < members_of(q)) return best;
+  for (const std::string& voter : whole) {
+    const Promise& promise = promise_of(q, voter);
+    const Names ahead = voters_where(q, [&](const Promise* other) {
+      return is_whole(other) && other->position > promise.position;
+    });
+    const bool safe =
+        ahead.size() < copies_for(q.electorate, whole.size()) || defective(Defect::kMostWritesWin);
+    if (safe && obeys(&promise) && promise.apart > promise_of(q, best).apart) best = voter;
+  }
+  return best;
+}
+
 Choice choose_forced(const Question& q) {
   const Names missing = silent(q);
   const std::size_t promised = q.electorate.voters.size() - missing.size();
@@ -429,6 +448,7 @@ Choice choose(const Question& q) {
                          " is the most current of them; " + held + ", AZIMUTH ELECT FORCE " +
                          winner + " without what it lacks");
   }
+  if (promise_of(q, winner).apart != 0) winner = with_most_writes(q, winner);
   return {winner, {}, whole};
 }
 

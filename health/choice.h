@@ -8,6 +8,7 @@
 //   - In that last case nobody wins who holds less than the disk of the last leader kept, or than a
 //     member without a vote may hold (I5).
 //   - Offsets of two lineages are never compared: all positions come from one fork table.
+//   - Of a split's history only the base counts as its position (split_history.h).
 //   - There are two exceptions, and both say so: the first election and an operator's command.
 //
 // Pure.

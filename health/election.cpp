@@ -94,6 +94,7 @@ void Leadership::Machine::start_ballot(Instant now, Ballot asked) {
   // With the disks of a majority epochs may have been forgotten: an operator's word goes beyond
   // them.
   highest += ballot->forced.empty() ? 1 : kForcedStep;
+  if (is_split_epoch(highest)) ++highest;
   ballot->epoch = highest;
   ballot->since = ballot->next_send = now;
   if (!ballot->bootstrap) {

@@ -92,6 +92,28 @@ bool read_epoch(const std::vector<std::string_view>& words, std::uint64_t& epoch
   return true;
 }
 
+bool read_split(const std::vector<std::string_view>& words, SplitState& split) {
+  if (words[0] == "split" && words.size() == 3) {
+    split.led = words[2] == "led";
+    return read_number(words[1], split.accepted);
+  }
+  if (words[0] == "kept" && words.size() == 4) return read_fork(words, split.kept);
+  if (words[0] != "wrote" || words.size() != 1) return false;
+  split.wrote = true;
+  return true;
+}
+
+void append_fork(std::string& out, std::string_view name, const Fork& fork) {
+  append_line(out, name, {std::to_string(fork.epoch), fork.replid, std::to_string(fork.begin)});
+}
+
+void append_split(std::string& out, const SplitState& split) {
+  if (split.accepted != 0)
+    append_line(out, "split", {std::to_string(split.accepted), split.led ? "led" : "followed"});
+  for (const Fork& fork : split.kept) append_fork(out, "kept", fork);
+  if (split.wrote) append_line(out, "wrote", {});
+}
+
 // False: no line that this release writes.
 bool read_line(std::string_view line, GroupState& state) {
   const std::vector<std::string_view> words = split(line);
@@ -126,7 +148,7 @@ bool read_line(std::string_view line, GroupState& state) {
   } else if (what == "adopted" && count == 1) {
     state.adopted = true;
   } else {
-    return false;
+    return read_split(words, state.split);
   }
   return true;
 }
@@ -180,8 +202,8 @@ std::string encode(const GroupState& state) {
     for (const std::string& node : state.electorate.removed) out += " " + node;
     out += '\n';
   }
-  for (const Fork& fork : state.forks)
-    append_line(out, "fork", {std::to_string(fork.epoch), fork.replid, std::to_string(fork.begin)});
+  for (const Fork& fork : state.forks) append_fork(out, "fork", fork);
+  append_split(out, state.split);
   append_line(out, "intact", {state.intact_run_id});
   if (state.rested != 0) append_line(out, "rested", {std::to_string(state.rested)});
   if (state.founding != 0) append_line(out, "founding", {std::to_string(state.founding)});
@@ -251,6 +273,12 @@ std::uint64_t digest(const std::vector<Fork>& forks) {
   std::string text;
   for (const Fork& fork : forks)
     append_line(text, fork.replid, {std::to_string(fork.epoch), std::to_string(fork.begin)});
+  return checksum(text);
+}
+
+std::uint64_t digest(const std::vector<std::string>& names) {
+  std::string text;
+  for (const std::string& each : names) append_line(text, each, {});
   return checksum(text);
 }
 

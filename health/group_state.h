@@ -49,6 +49,19 @@ struct Electorate {
   friend bool operator==(const Electorate&, const Electorate&) = default;
 };
 
+// What a node remembers of a split (health/splits.md). Empty again once it has rejoined a majority.
+struct SplitState {
+  // While it accepts a split's epoch: the last one that it accepted of a majority, and whether it
+  // led that one and has followed nobody since.
+  std::uint64_t accepted = 0;
+  bool led = false;
+  // The table of its Redis's data, from learning another table until that Redis is in sync.
+  std::vector<Fork> kept;
+  bool wrote = false;  // its Redis has been a primary, and may hold writes to merge
+
+  friend bool operator==(const SplitState&, const SplitState&) = default;
+};
+
 struct GroupState {
   std::string cluster, node;
   std::uint64_t promised = 0;  // no older epoch gets anything from this node
@@ -72,6 +85,7 @@ struct GroupState {
   // Drawn when the group's first leader took over, and the same at all its nodes: two groups of one
   // name are told apart by it. 0: not known (yet).
   std::uint32_t founding = 0;
+  SplitState split = {};
 
   friend bool operator==(const GroupState&, const GroupState&) = default;
 };
@@ -95,5 +109,6 @@ std::vector<Fork> forked(std::vector<Fork> forks, const std::optional<Position>&
 
 // Equal tables have equal digests.
 std::uint64_t digest(const std::vector<Fork>& forks);
+std::uint64_t digest(const std::vector<std::string>& names);
 
 }  // namespace azimuth

@@ -98,6 +98,7 @@ bool Leadership::Machine::next_successor(Instant now) {
 
 Outcome Leadership::Machine::begin_hand_over(Instant now, std::string_view to) {
   if (to.size() > kNameBytesMax) return refused("no node has such a name");
+  if (in_split()) return refused(std::string(kNotInSplit));
   if (!lead) {
     if (view.leader.empty()) return refused("there is no primary: " + view.why);
     if (view.leader == to) return Done{};
@@ -203,7 +204,7 @@ void Leadership::Machine::abandon_hand_over(Instant now, std::string_view reason
 }
 
 Outcome Leadership::Machine::begin_force(Instant now, std::string_view node) {
-  if (!view.leader.empty()) {
+  if (!view.leader.empty() && !in_split()) {
     return refused(view.leader + " is the primary of epoch " + std::to_string(view.epoch) +
                    "; AZIMUTH SWITCHOVER moves it");
   }

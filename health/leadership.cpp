@@ -19,7 +19,9 @@ LeaseTimes::LeaseTimes(Duration length)
       fence_wait{length.ms * 3 / 10},
       rank_step{std::max<std::int64_t>(length.ms / 25, 1)},
       readmission{length.ms * 13 / 10},
-      patience{length.ms * 5} {}
+      patience{length.ms * 5},
+      split{length.ms * 2},
+      claims{length.ms * 6 / 10} {}
 
 Leadership::Machine::Machine(LeadershipSettings given, std::optional<GroupState> saved,
                              std::uint64_t this_boot, Instant now)
@@ -60,6 +62,12 @@ Leadership::Machine::Peer* Leadership::Machine::peer(std::string_view node) {
 bool Leadership::Machine::alive(std::string_view node) const {
   const auto found = peers.find(node);
   return is_self(node) || (found != peers.end() && found->second.facts.alive);
+}
+
+bool Leadership::Machine::hears_majority() const {
+  const auto lives = [&](const std::string& voter) { return alive(voter); };
+  return std::cmp_greater_equal(std::ranges::count_if(state.electorate.voters, lives),
+                                state.electorate.majority());
 }
 
 // Epochs say nothing between two groups: whichever went over to the other would lose its data (I5).
@@ -113,8 +121,10 @@ Duration Leadership::Machine::jitter(Duration most) {
 void Leadership::Machine::settle(Instant now) {
   last_now = now;
   watch_intactness();
+  note_rejoined();
   tell_sync();
   answer_pending(now);
+  split_progress(now);
   lead_progress(now);
   hand_over_progress(now);
   membership_progress(now);
@@ -155,7 +165,8 @@ RedisOrder Leadership::Machine::wanted_order(Instant now) {
   if (state.promised > state.accepted || state.leader.empty())
     return {OrderKind::kFence, state.promised, {}, {}};
   const Fork* fork = fork_of(state.accepted);
-  if (is_self(state.leader) || fork == nullptr || news.epoch != state.accepted || !may_adopt())
+  if (is_self(state.leader) || fork == nullptr || news.epoch != state.accepted || !may_adopt() ||
+      (in_split() && !may_follow_split()))
     return {OrderKind::kFence, state.accepted, {}, {}};
   return {OrderKind::kFollow, state.accepted, state.leader, fork->replid};
 }
@@ -226,8 +237,7 @@ GroupView Leadership::Machine::present_view(Instant now) const {
     if (seen.leading) seen.leader = settings.node;
     seen.leader_ready = seen.leading && lead->ready;
     seen.handing_over = hand_over.has_value();
-  } else if (state.promised == state.accepted && news.epoch == state.accepted &&
-             now < news.valid_until) {
+  } else if (follows(now)) {
     seen.leader = state.leader;
     seen.leader_ready = news.ready && fork_of(state.accepted) != nullptr;
   }
@@ -237,13 +247,15 @@ GroupView Leadership::Machine::present_view(Instant now) const {
 
   seen.quorum_copies = quorum_copies();
   if (lead) seen.counted = counted();
+  // A split needs a second copy and counts nobody's, so it acknowledges no `quorum` write (I3).
+  if (in_split() && !defective(Defect::kQuorumInSplit)) {
+    seen.quorum_copies = std::max<std::size_t>(seen.quorum_copies, 2);
+    seen.counted.clear();
+  }
   // The leader knows better what is being changed.
   if (!lead && news.epoch == state.accepted)
     seen.quorum_copies = std::max(seen.quorum_copies, news.quorum_copies);
-  const auto& voters = state.electorate.voters;
-  const auto reachable = static_cast<std::size_t>(
-      std::count_if(voters.begin(), voters.end(), [&](const auto& node) { return alive(node); }));
-  seen.isolated = votes() && reachable < state.electorate.majority();
+  seen.isolated = votes() && !hears_majority();
   seen.removed = removed();
   if (seen.leader.empty())
     seen.why = reason(now);
@@ -315,6 +327,7 @@ Instant Leadership::Machine::wakeup() const {
     if (hand_over) at(last_now + milliseconds(5));
   }
   at(news.valid_until);
+  if (side.claims_since != kNever && !lead) at(side.next_claim);
   if (pending && !pending->answer) at(pending->since + times.fence_wait);
   if (ballot) {
     at(ballot->next_send);
@@ -351,7 +364,13 @@ void Leadership::on_message(Instant now, std::string_view from, const GroupMessa
     Machine& m;
     Instant now;
     std::string_view from;
-    void operator()(const Renew& got) { m.on_renew(now, from, got); }
+    void operator()(const Renew& got) {
+      if (!is_split_epoch(got.epoch)) m.on_renew(now, from, got);
+    }
+    void operator()(const SplitRenew& got) {
+      if (is_split_epoch(got.renew.epoch)) m.on_split_renew(now, from, got.renew);
+    }
+    void operator()(const Claim& got) { m.on_claim(now, from, got); }
     void operator()(const Grant& got) { m.on_grant(now, from, got); }
     void operator()(const Refuse& got) { m.on_refuse(now, from, got); }
     void operator()(const Probe& got) { m.on_probe(now, from, got); }
@@ -417,6 +436,8 @@ void Leadership::on_drained(Instant now) {
 
 void Leadership::on_followed(Instant now, std::uint64_t epoch) {
   if (epoch <= machine_->followed) return;
+  // Two sides that one sidecar hears would outbid each other for ever.
+  if (machine_->in_split() && is_split_epoch(epoch)) return machine_->see(epoch);
   machine_->followed = epoch;
   machine_->see(epoch);
   machine_->settle(now);

@@ -37,6 +37,7 @@ struct LeadershipSettings {
   // An operator's word, given in advance: voters that are away for so long, and may hold what no
   // other has, are given up. 0: it is not given.
   Duration force_after{0};
+  bool splits = false;  // a side without a majority goes on (health/splits.md)
 };
 
 // What gossip knows of another node of the cluster.

@@ -8,6 +8,7 @@
 //   members.cpp     members that an operator takes out, and lets in again
 //   hand_over.cpp   planned hand-overs, and an operator's word
 //   sources.cpp     from whom each replica takes the stream (tunnel_tree.h)
+//   splits.cpp      a side without a majority that goes on
 //
 // Invariants: `state` is changed only together with `dirty`, so that it is saved before what was
 // decided by it leaves; at most one of `lead`, `ballot` and a lease granted to another lives at a
@@ -28,13 +29,18 @@
 
 #include "conf/defects.h"
 #include "conf/instant.h"
+#include "conf/split_epoch.h"
 #include "health/choice.h"
 #include "health/leadership.h"
+#include "health/split_history.h"
 #include "health/tunnel_tree.h"
 
 namespace azimuth {
 
 inline constexpr Instant kLongAgo{std::numeric_limits<std::int64_t>::min() / 2};
+
+inline constexpr std::string_view kNotInSplit =
+    "this side of a split has no majority of the voters: try again when it has healed";
 
 // All from the length of the lease.
 struct LeaseTimes {
@@ -51,6 +57,8 @@ struct LeaseTimes {
   Duration rank_step;    // between the coordinators' turns
   Duration readmission;  // before a forgetful voter is admitted: its old promises are void by then
   Duration patience;     // of an operator's wish, and of others with one who could not lead
+  Duration split;        // a side waits this long for a majority before it goes on
+  Duration claims;       // ... and at least this long for a better Claim than its own
 };
 
 struct Leadership::Machine {
@@ -154,6 +162,7 @@ struct Leadership::Machine {
     std::string run_id;  // of the Redis that won
     bool claimed = false;
     std::optional<Position> from;  // where its history ended when it won
+    std::vector<Fork> history;     // the table that `from` refers to
     Instant promote_by = kNever;
     Instant round{}, next_round{}, next_again{};
     Instant refused_since = kNever;
@@ -241,6 +250,15 @@ struct Leadership::Machine {
   };
   std::optional<HandOver> hand_over;
 
+  // --- a node on a side without a majority ---
+
+  struct Side {
+    Instant cut_off_since = kNever, claims_since = kNever;
+    Instant next_claim = kLongAgo;
+    Instant outbid_until = kLongAgo;  // a better Claim was heard
+    std::uint64_t joined = 0;         // the split's epoch that its Redis may follow
+  } side;
+
   // --- what comes out ---
 
   std::string why;  // of the last failure, or of waiting
@@ -267,6 +285,12 @@ struct Leadership::Machine {
   const Fork* fork_of(std::uint64_t epoch) const;
   Peer* peer(std::string_view node);
   bool alive(std::string_view node) const;
+  bool hears_majority() const;
+  // Whether another node leads, and has been heard within a lease.
+  bool follows(Instant now) const {
+    return state.promised == state.accepted && news.epoch == state.accepted &&
+           now < news.valid_until;
+  }
   // Whether who says that is of another group of this name (GroupState::founding).
   bool is_foreign(std::string_view from, std::uint32_t founding);
   std::string other_group(const std::vector<std::string>& nodes) const;
@@ -322,6 +346,26 @@ struct Leadership::Machine {
   void take_source(Instant now, const Renew& renew);
   TreeOrder carried_source() const;
   std::string neighbour() const;  // for a defect
+
+  // --- splits.cpp ---
+
+  bool in_split() const { return is_split_epoch(state.accepted); }
+  // The last epoch that this node has accepted of a majority.
+  std::uint64_t majority_epoch() const {
+    return in_split() ? state.split.accepted : state.accepted;
+  }
+  const std::vector<Fork>& history() const { return history_of(state, redis); }
+  bool is_cut_off(Instant now) const;
+  void split_progress(Instant now);
+  std::optional<Claim> own_claim(Instant now) const;
+  void on_claim(Instant now, std::string_view from, const Claim& claim);
+  void lead_split(Instant now);
+  void on_split_renew(Instant now, std::string_view from, const Renew& renew);
+  bool may_follow_split();
+  void accept(std::uint64_t epoch, std::string_view leader);
+  void take_forks(const std::vector<Fork>& forks);
+  void add_fork(std::vector<Fork> forks, const std::optional<Position>& from);
+  void note_rejoined();
 
   // --- promise.cpp ---
 

@@ -17,7 +17,7 @@ struct Encoder {
   WireWriter& out;
 
   // What a newer release appended may be missing.
-  bool more() const { return true; }
+  bool more(bool needed = true) const { return needed; }
   void check(bool right) { AZIMUTH_CHECK(right); }
   void judge(const Electorate&) {}
   void operator()(std::uint64_t value) { out.number(value); }
@@ -38,7 +38,7 @@ struct Encoder {
 struct Decoder {
   WireReader& in;
 
-  bool more() const { return in.ok() && !in.at_end(); }
+  bool more(bool = true) const { return in.ok() && !in.at_end(); }
   void check(bool right) {
     if (!right) in.fail();
   }
@@ -142,6 +142,7 @@ void fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.copy_format);
     if (codec.more()) codec(m.restarted);
     if (codec.more()) codec(m.marked), codec(m.appended.epoch), codec(m.appended.offset);
+    if (codec.more(m.apart != 0)) codec(m.apart);
   } else if constexpr (kIs<M, Reject>) {
     codec(m.epoch), codec(m.promised), codec.name(m.promised_to, kNameBytesMax);
     codec.choice(m.reason, RejectReason::kNotReady);
@@ -158,6 +159,11 @@ void fields(Codec& codec, M& m) {
     codec(m.epoch);
   } else if constexpr (kIs<M, HasApplied>) {
     codec(m.position.epoch), codec(m.position.offset);
+  } else if constexpr (kIs<M, Claim>) {
+    codec(m.promised), codec(m.base.epoch), codec(m.base.offset), codec(m.offset);
+    codec(m.primary), codec(m.founding);
+  } else if constexpr (kIs<M, SplitRenew>) {
+    fields(codec, m.renew);
   } else {
     static_assert(kIs<M, WishResult>);
     codec(m.id), codec(m.accepted), codec.name(m.text, kReasonBytesMax);

@@ -130,6 +130,8 @@ struct Promise {
   // Its Redis has restarted from an append-only file, which reaches at least to `appended`.
   bool marked = false;
   Position appended;
+  // 1 + the bytes that a split wrote behind `position`; 0: its history does not end in a split.
+  std::uint64_t apart = 0;
 
   friend bool operator==(const Promise&, const Promise&) = default;
 };
@@ -216,9 +218,29 @@ struct HasApplied {
   friend bool operator==(const HasApplied&, const HasApplied&) = default;
 };
 
+// A voter on a side without a majority offers to lead it.
+struct Claim {
+  std::uint64_t promised = 0;
+  Position base;             // of its Redis's history (split_history.h)
+  std::uint64_t offset = 0;  // where that history ends
+  bool primary = false;      // its Redis needs no promotion
+  std::uint32_t founding = 0;
+
+  friend bool operator==(const Claim&, const Claim&) = default;
+};
+
+// The Renew of a split's epoch. It is a kind of its own, so that an older release cannot take it
+// for a majority's.
+struct SplitRenew {
+  Renew renew;
+
+  friend bool operator==(const SplitRenew&, const SplitRenew&) = default;
+};
+
 // A release refuses kinds that it does not know, and nothing else.
-using GroupMessage = std::variant<Renew, Grant, Refuse, Probe, ProbeReply, Prepare, Promise, Reject,
-                                  Elected, Wish, WishResult, BallotOver, TellApplied, HasApplied>;
+using GroupMessage =
+    std::variant<Renew, Grant, Refuse, Probe, ProbeReply, Prepare, Promise, Reject, Elected, Wish,
+                 WishResult, BallotOver, TellApplied, HasApplied, Claim, SplitRenew>;
 
 std::string encode(const GroupMessage& message);
 // Whether it can be encoded: all that a Renew may say at once does not always fit.

@@ -10,14 +10,10 @@ namespace azimuth {
 
 void Leadership::Machine::start_leading(Instant now, std::uint64_t epoch, std::string run_id,
                                         bool resumed) {
-  if (state.accepted != epoch || state.leader != settings.node) {
-    state.accepted = epoch;
-    state.leader = settings.node;
-    dirty = true;
-  }
+  if (state.accepted != epoch || state.leader != settings.node) accept(epoch, settings.node);
   // Its own, so that a change which died with an older leader is overruled wherever it is known: by
   // a majority from its first lease on, since nobody grants one without the electorate.
-  if (state.electorate.epoch != epoch) {
+  if (state.electorate.epoch != epoch && !in_split()) {
     state.electorate.epoch = epoch;
     ++state.electorate.version;
     dirty = true;
@@ -70,6 +66,7 @@ void Leadership::Machine::lead_progress(Instant now) {
     if (!lead->claimed && ready_redis()) {
       lead->claimed = true;
       lead->from = own_position();
+      lead->history = history();
     }
     const bool done = redis.done == OrderKind::kLead && redis.done_epoch == lead->epoch;
     if (!lead->ready && lead->claimed && done && !hand_over) become_ready(now);
@@ -112,7 +109,7 @@ void Leadership::Machine::renew_lease(Instant now) {
   std::vector<Instant> asked;
   for (const std::string& voter : state.electorate.voters) {
     const auto found = peers.find(voter);
-    if (is_self(voter))
+    if (is_self(voter) || in_split())  // a split excludes nobody, so it needs no grants
       asked.push_back(now);
     else if (found != peers.end())
       asked.push_back(found->second.granted);
@@ -142,7 +139,7 @@ void Leadership::Machine::hold_or_lose(Instant now) {
     }
     event(leased ? "lease_held" : "lease_lost", "epoch " + std::to_string(lead->epoch));
   }
-  if (leased && state.founding == 0 && state.electorate.version == 1) {
+  if (leased && !in_split() && state.founding == 0 && state.electorate.version == 1) {
     state.founding = std::max(1U, static_cast<std::uint32_t>(boot ^ (boot >> 32U)));
     dirty = true;
     lead->next_round = now;  // which says it
@@ -166,9 +163,7 @@ void Leadership::Machine::become_ready(Instant now) {
     if (fork->replid != redis.replid)
       return re_elect(now, "its Redis has another replication id than before");
   } else {
-    state.forks = forked(state.forks, lead->from,
-                         {lead->epoch, redis.replid, lead->from ? lead->from->offset : 0});
-    dirty = true;
+    add_fork(lead->history, lead->from);
   }
   if (state.intact_run_id != redis.run_id || !state.adopted) {
     state.intact_run_id = redis.run_id;
@@ -225,16 +220,17 @@ void Leadership::Machine::send_renew(Instant now, const std::string& node) {
   renew.source = source.source;
   const Peer* known = peer(node);
   const Grant* last = known && known->grant ? &*known->grant : nullptr;
-  if (known) renew.readmitted = known->readmitted;
-  if (!last || last->electorate_epoch != state.electorate.epoch ||
-      last->electorate_version != state.electorate.version)
-    renew.electorate = state.electorate;
+  if (known && !in_split()) renew.readmitted = known->readmitted;
+  const bool has_electorate = last && last->electorate_epoch == state.electorate.epoch &&
+                              last->electorate_version == state.electorate.version;
+  if (!has_electorate && !in_split()) renew.electorate = state.electorate;
   // A table that does not end in this epoch is this node's alone.
   if (fork_of(lead->epoch) && (!last || last->forks_digest != digest(state.forks))) {
     renew.forks = state.forks;
     // With all names as long as they may be there is no room for both: the next one brings them.
     if (!fits(renew)) renew.forks.clear();
   }
+  if (in_split()) return send(node, SplitRenew{std::move(renew)});
   send(node, std::move(renew));
 }
 
@@ -322,9 +318,7 @@ bool Leadership::Machine::learn(Instant now, std::string_view from, const Renew&
       state.promised = renew.epoch;
       state.promised_to = from;
     }
-    state.accepted = renew.epoch;
-    state.leader = from;
-    dirty = true;
+    accept(renew.epoch, from);
     news = {};
     news.epoch = renew.epoch;
     ballots_failed = 0;
@@ -333,16 +327,13 @@ bool Leadership::Machine::learn(Instant now, std::string_view from, const Renew&
     event("follows", std::string(from) + " in epoch " + std::to_string(renew.epoch));
   }
   adopt(renew.electorate);
-  if (!renew.forks.empty() && renew.forks != state.forks) {
-    state.forks = renew.forks;
-    dirty = true;
-  }
+  if (!renew.forks.empty() && renew.forks != state.forks) take_forks(renew.forks);
   if (state.forgetful && renew.readmitted == boot) {
     state.forgetful = false;
     dirty = true;
     event("readmitted", "votes again from epoch " + std::to_string(renew.epoch));
   }
-  if (!state.forgetful) held = {renew.epoch, now + times.grant};
+  if (!state.forgetful && !in_split()) held = {renew.epoch, now + times.grant};
   if (state.founding == 0 && renew.founding != 0) {
     state.founding = renew.founding;
     dirty = true;
@@ -353,7 +344,7 @@ bool Leadership::Machine::learn(Instant now, std::string_view from, const Renew&
   news.offset = renew.offset;
   news.quorum_copies = renew.quorum_copies;
   take_source(now, renew);
-  if (renew.ready) leader_at = {renew.epoch, renew.offset};
+  if (renew.ready && !in_split()) leader_at = {renew.epoch, renew.offset};
   return true;
 }
 
@@ -374,7 +365,7 @@ void Leadership::Machine::on_grant(Instant now, std::string_view from, const Gra
     known->forgetful_since = now;
   }
   // To be whole again it must hear from after its sync, twice: not at the next rounds only.
-  if (grant.in_sync && !grant.intact && now >= known->hastened + times.again) {
+  if (grant.in_sync && !grant.intact && !in_split() && now >= known->hastened + times.again) {
     known->hastened = now;
     send_renew(now, std::string(from));
   }
@@ -401,7 +392,7 @@ void Leadership::Machine::re_elect(Instant now, std::string_view reason) {
   event("re_election", std::string(reason));
   why = std::string(reason);
   // Without a lease it may be the only one that does not know better: ask before disturbing.
-  if (!leading(now)) return end_lead(now, reason);
+  if (!leading(now) || in_split()) return end_lead(now, reason);
   Ballot asked;
   if (now >= reluctant_until) asked.preferred = settings.node;
   start_ballot(now, std::move(asked));

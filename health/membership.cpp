@@ -134,7 +134,7 @@ std::optional<Leadership::Machine::Change> Leadership::Machine::wanted_change(In
 // was read (proxy/base/quorum_count.h): so it is enough that Redis was asked for its offset after
 // that.
 void Leadership::Machine::membership_progress(Instant now) {
-  if (!lead || !leading(now) || !lead->ready || hand_over) {
+  if (!lead || !leading(now) || !lead->ready || hand_over || in_split()) {
     change.reset();
     wished.reset();  // who wishes it asks again
     return;

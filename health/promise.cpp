@@ -8,7 +8,7 @@
 namespace azimuth {
 
 std::optional<Position> Leadership::Machine::own_position() const {
-  return position_of(state.forks, redis.replid, redis.offset, redis.replid2, redis.second_offset);
+  return position_of(history(), redis.replid, redis.offset, redis.replid2, redis.second_offset);
 }
 
 // Data that were the group's and have no place in its history, or none yet: Redis is silent, is
@@ -30,7 +30,7 @@ bool Leadership::Machine::intact() const {
 // anybody since, though it may have been told to follow.
 bool Leadership::Machine::restarted() const {
   return ready_redis() && redis.run_id != state.intact_run_id &&
-         epoch_of(state.forks, redis.replid) == 0;
+         epoch_of(history(), redis.replid) == 0;
 }
 
 void Leadership::Machine::watch_intactness() {
@@ -52,7 +52,8 @@ void Leadership::Machine::watch_intactness() {
   // The second Renew after the sync was certainly written after it: at its offset the Redis holds
   // what its former process had acknowledged.
   if (!in_sync() || news.since_sync < 2 || redis.offset < news.whole_at) return;
-  if (state.intact_run_id == redis.run_id) return;
+  // A split's leader may itself lack that.
+  if (state.intact_run_id == redis.run_id || in_split()) return;
   state.intact_run_id = redis.run_id;
   dirty = true;
 }
@@ -82,7 +83,7 @@ Duration Leadership::Machine::busy(Instant now, std::string_view asker,
   if (!given_up) {
     if (!defective(Defect::kVoteDuringLease)) until = later_of(until, held.until);
     until = later_of(until, resting_until);
-    if (lead && !is_self(asker)) until = later_of(until, lead->lease_until);
+    if (lead && !is_self(asker) && !in_split()) until = later_of(until, lead->lease_until);
   }
   return until - now;
 }
@@ -100,7 +101,8 @@ void Leadership::Machine::on_probe(Instant now, std::string_view from, const Pro
   if (reply.forgetful) wait = times.lease;
   reply.founding = state.founding;
   reply.busy_ms = static_cast<std::uint64_t>(std::max<std::int64_t>(wait.ms, 0));
-  if (ready_redis() && !redis.empty) reply.position = own_position().value_or(Position{});
+  if (ready_redis() && !redis.empty)
+    reply.position = base_of(history(), own_position().value_or(Position{}));
   reply.unplaced = holds_unplaced();
   reply.restarted = settings.has_redis && restarted();
   if (!state.electorate.has(from)) {
@@ -149,6 +151,7 @@ std::optional<Reject> Leadership::Machine::objection(Instant now, std::string_vi
 void Leadership::Machine::on_prepare(Instant now, std::string_view from, const Prepare& prepare) {
   if (is_foreign(from, prepare.founding)) return;
   see(prepare.epoch);
+  if (is_split_epoch(prepare.epoch)) return;  // an older release has counted up to it
   if (const std::optional<Reject> reject = objection(now, from, prepare)) {
     send(from, *reject);
     // It will come again with a later epoch, and is to find nobody in its way.
@@ -231,16 +234,17 @@ Promise Leadership::Machine::stated(bool shown) const {
   promise.empty = redis.empty;
   const std::optional<Position> at = own_position();
   promise.known = at.has_value();
-  if (at) promise.position = *at;
+  if (at) promise.position = base_of(history(), *at);
+  if (at && *at != promise.position) promise.apart = 1 + at->offset - promise.position.offset;
   promise.intact = shown && intact();
   promise.restarted = shown && restarted();
   if (const auto& mark = redis.aof_mark; mark && !at && restarted()) {
     promise.marked = true;
-    promise.appended =
-        position_of(state.forks, mark->replid, mark->offset, {}, -1).value_or(Position{});
+    promise.appended = base_of(
+        history(), position_of(history(), mark->replid, mark->offset, {}, -1).value_or(Position{}));
   }
-  promise.led = is_self(state.leader) ? state.accepted : 0;
-  promise.accepted = state.accepted;
+  promise.accepted = majority_epoch();
+  if (in_split() ? state.split.led : is_self(state.leader)) promise.led = promise.accepted;
   promise.rested = promise.led != 0 && state.rested == promise.led;
   promise.copy_format = copy_format(redis.release);
   promise.trouble = redis.trouble.substr(0, kReasonBytesMax);

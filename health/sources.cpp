@@ -14,7 +14,7 @@ constexpr std::size_t kBootsLeftMost = 8;
 }  // namespace
 
 void Leadership::Machine::tree_progress(Instant now) {
-  if (!leading(now) || !lead->ready) return;
+  if (!leading(now) || !lead->ready || in_split()) return;
   for (const TreeChange& moved : lead->tree.update(now, tree_sight(now))) {
     const auto name = [&](const std::string& node) { return node.empty() ? settings.node : node; };
     event("tunnel_source",

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <charconv>
 
+#include "conf/split_epoch.h"
+
 namespace azimuth {
 
 namespace {
@@ -243,6 +245,8 @@ void append_group_facts(Text& text, const NodeReport& node) {
   text.gauge("azimuth_leading", "Whether this node's Redis takes the writes.",
              node.role == "primary" ? 1 : 0);
   text.gauge("azimuth_isolated", "Whether the node hears from no majority.", node.isolated ? 1 : 0);
+  text.gauge("azimuth_split", "Whether the node is on a side that went on without a majority.",
+             is_split_epoch(node.epoch) ? 1 : 0);
   if (node.cluster->clock_ahead_ms) {
     text.gauge("azimuth_clock_ahead_seconds",
                "How far this machine's clock is ahead of the primary's.",

@@ -9,6 +9,7 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
+#include "conf/split_epoch.h"
 #include "proxy/control/status_fields.h"
 
 namespace azimuth {
@@ -356,6 +357,7 @@ std::string status_json(const NodeReport& node, WorkerMetricsView workers) {
       {"isolated", node.isolated}, {"ready", node.ready}};
   if (!node.ready) document["not_ready_reason"] = node.not_ready_reason;
   if (!node.why.empty()) document["why"] = node.why;
+  if (is_split_epoch(node.epoch)) document["split"] = true;
   document["draining"] = node.draining;
   document["version"] = node.version;
   document["uptime_s"] = node.uptime_s;

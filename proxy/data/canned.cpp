@@ -1,5 +1,7 @@
 #include "proxy/data/canned.h"
 
+#include "conf/split_epoch.h"
+
 namespace azimuth {
 namespace {
 
@@ -12,6 +14,9 @@ std::string why_unreachable(Canned canned, const Topology& topology, const Conne
   const std::string primary =
       logged_in ? topology.members[static_cast<size_t>(topology.primary)].id + ", the primary,"
                 : "the primary";
+  if (canned == Canned::kNotCounted && is_split_epoch(topology.epoch)) {
+    return "this side of a split has no majority, which `quorum` and `strong` need";
+  }
   if (canned == Canned::kNotCounted) {
     return primary + " has not said how many copies a quorum takes: its azimuth may be too old";
   }

@@ -2,6 +2,7 @@
 // from the control thread (voters.h), at a far one from its node, over the link.
 #include <algorithm>
 
+#include "conf/split_epoch.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
 #include "session/role_reply.h"
@@ -34,26 +35,29 @@ void Upstream::on_stream_quorum(uint16_t replicas) {
 }
 
 // From Redis 7.2 on, WAIT covers only what its own connection has written, so it is the last
-// resort. False: neither question could be asked for hold_timeout_ms, and the requests have been
-// refused.
+// resort. False: neither question could be asked for hold_timeout_ms, or this side of a split has
+// no majority, and the requests have been refused.
 bool Upstream::ask_quorum() {
   using Line = QuorumHold::Line;
   const bool streams = unfinished().request;
   const Line line = traits_.shared ? Line::kShared : streams ? Line::kStreaming : Line::kOwn;
-  if (safe_position() && !identity_->denies_role(worker_.now_ms())) {
+  const bool split = is_split_epoch(backend_.target().epoch) && quorum_.can_refuse();
+  if (!split && safe_position() && !identity_->denies_role(worker_.now_ms())) {
     prompt_voters();
     quorum_.ask_offset(line, worker_.now_us());
     return true;
   }
-  if (const std::optional<unsigned> replicas = quorum_count()) {
+  if (const std::optional<unsigned> replicas = quorum_count(); replicas && !split) {
     quorum_.ask_wait(line, *replicas, worker_.now_us());
     return true;
   }
   const uint64_t stalled_ms = quorum_.stall(worker_.now_ms());
-  if (hand_over_.held() || stalled_ms < worker_.settings().hold.timeout_ms) return true;
-  backend_.voters().warn_uncounted();
+  if (hand_over_.held() || (!split && stalled_ms < worker_.settings().hold.timeout_ms)) return true;
+  if (!split) backend_.voters().warn_uncounted();
   if (streams && queue_.back().quorum) {
-    lost("the primary has not said how many copies a quorum takes", false);
+    lost(split ? "this side of a split has no majority"
+               : "the primary has not said how many copies a quorum takes",
+         false);
   } else {
     quorum_.refuse_uncovered();
     mark_dirty();

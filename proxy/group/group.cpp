@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "conf/split_epoch.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 
@@ -16,6 +17,7 @@ constexpr std::string_view kStaysOutEvent = "stays_out";
 constexpr std::string_view kOtherGroupEvent = "other_group";
 constexpr std::string_view kHandOverFailedEvent = "hand_over_failed";
 constexpr std::string_view kTooOldEvent = "too_old";
+constexpr std::string_view kSplitBeganEvent = "split_began";
 
 NodeRecord first_record(const Settings& settings, const Membership& membership) {
   NodeRecord self;
@@ -53,6 +55,7 @@ LeadershipSettings leadership_settings(const Settings& settings) {
   wanted.lease = milliseconds(settings.cluster->lease_ms);
   wanted.hold = milliseconds(settings.hold.timeout_ms);
   wanted.force_after = milliseconds(settings.cluster->force_after_ms);
+  wanted.splits = settings.cluster->partition == Partition::kMerge;
   return wanted;
 }
 
@@ -179,7 +182,7 @@ void Group::take_leadership(Instant now) {
   set_lease();
   for (const LeadershipOutbox::Event& event : outbox.events) {
     const bool is_warning = event.name == kStaysOutEvent || event.name == kOtherGroupEvent ||
-                            event.name == kTooOldEvent;
+                            event.name == kTooOldEvent || event.name == kSplitBeganEvent;
     log_event(is_warning ? LogLevel::kWarn : LogLevel::kInfo, event.name,
               {{"epoch", leadership_.view().epoch}, {"text", event.text}});
     source_changes_ += event.name == kTunnelSourceEvent;
@@ -378,6 +381,7 @@ void Group::prepare_to_leave() {
 }
 
 bool Group::has_successor() const {
+  if (is_split_epoch(published_.epoch)) return false;
   const std::vector<const NodeRecord*> others = gossip_.nodes();
   const Electorate& electorate = leadership_.state().electorate;
   return std::any_of(others.begin(), others.end(), [&](const NodeRecord* each) {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "conf/limits.h"
+#include "conf/split_epoch.h"
 #include "router/read_sample.h"
 
 namespace azimuth {
@@ -153,6 +154,10 @@ GroupView view_by_gossip(const std::vector<const NodeRecord*>& others, std::uint
   view.epoch = known;
   const NodeRecord *behind = nullptr, *foreign = nullptr;
   bool hears_a_voter = false;
+  const bool majority_leads = std::ranges::any_of(others, [&](const NodeRecord* each) {
+    return each->status == NodeStatus::kAlive && each->leader == each->id &&
+           !is_split_epoch(each->epoch) && !is_foreign(founding, *each);
+  });
   for (const NodeRecord* each : others) {
     if (!lives(*each) || !(each->member || each->wants_vote)) continue;
     if (is_foreign(founding, *each)) {
@@ -160,7 +165,7 @@ GroupView view_by_gossip(const std::vector<const NodeRecord*>& others, std::uint
       continue;
     }
     hears_a_voter = hears_a_voter || each->wants_vote;
-    if (each->leader.empty()) continue;
+    if (each->leader.empty() || (majority_leads && is_split_epoch(each->epoch))) continue;
     if (each->epoch < view.epoch) {
       behind = each;
       continue;
@@ -264,6 +269,11 @@ void describe(const GroupSight& sight, NodeReport& report) {
   if (view.leader_ready && !view.leader.empty()) report.primary = view.leader;
   report.isolated = view.isolated;
   report.why = view.why;
+  if (is_split_epoch(view.epoch) && report.why.empty()) {
+    report.why =
+        "this side of a split has no majority: its writes are merged on healing, and "
+        "`quorum` and `strong` are refused";
+  }
   ClusterReport& cluster = report.cluster.emplace();
   cluster.voters = view.electorate.voters;
   cluster.removed = view.electorate.removed;

@@ -51,6 +51,8 @@ class QuorumHold {
   bool stalled() const { return stalled_since_ms_ != 0; }
   // Answers the requests that need a question with Canned::kNotCounted; an EXEC becomes DISCARD.
   void refuse_uncovered();
+  // Whether none of those requests has begun to leave. Only while due().
+  bool can_refuse() { return find_limit() >= queue_.taken(); }
 
   // --- the answer, once `question` has been popped from the queue
   static bool asks_offset(const Entry& question) { return question.command == kAsksOffset; }

@@ -156,8 +156,10 @@ class PlacedRedis(RedisServer):
 class PlacedNode(ClusterNode):
     def __init__(self, cluster, name, place, **options):
         self.place = place
-        redis = PlacedRedis(place, "--min-replicas-to-write", "999999", "--enable-debug-command", "local",
-                            *cluster.redis_options)
+        redis = None
+        if options.get("member", True):
+            redis = PlacedRedis(place, "--min-replicas-to-write", "999999", "--enable-debug-command", "local",
+                                *cluster.redis_options)
         super().__init__(cluster, name, redis=redis, **options)
 
     def write(self):
@@ -198,6 +200,11 @@ class PlacedCluster(Cluster):
             self.nodes.append(PlacedNode(self, f"{name}1", place))
         for node in self.nodes:
             node.start()
+
+    def add(self, name, **options):
+        self.places.append(Place(self.hub, len(self.places)))
+        self.nodes.append(PlacedNode(self, name, self.places[-1], **options))
+        return self.nodes[-1]
 
     def seeds(self):
         return [f"{node.place.address}:{node.peer_port}" for node in self.nodes]

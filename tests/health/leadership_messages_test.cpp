@@ -20,8 +20,8 @@ Electorate largest_electorate() {
 // By kind, how many bytes shorter what an older release writes may be: before each field that was
 // appended.
 const std::map<std::size_t, std::set<std::size_t>> kAppended{
-    {0, {4, 3, 1}}, {1, {8, 7, 3, 1}}, {4, {7, 5, 4, 3, 2, 1}}, {5, {2, 1}}, {6, {3, 6, 5, 4}},
-    {8, {2, 1}},    {10, {1}}};
+    {0, {4, 3, 1}}, {1, {8, 7, 3, 1}}, {4, {7, 5, 4, 3, 2, 1}}, {5, {2, 1}}, {6, {1, 4, 7, 6, 5}},
+    {8, {2, 1}},    {10, {1}},         {15, {4, 3, 1}}};
 
 std::vector<GroupMessage> one_of_each() {
   Renew renew{UINT64_MAX, UINT64_MAX, UINT64_MAX, UINT64_MAX, true, UINT64_MAX,
@@ -35,6 +35,7 @@ std::vector<GroupMessage> one_of_each() {
   promise.position = {3, 77};
   promise.marked = true;
   promise.appended = {2, 55};
+  promise.apart = 12;
   promise.electorate = largest_electorate();
   return {renew,
           Grant{3, 4, 5,  true,  false, 6,    true, true, false, 7,
@@ -50,7 +51,9 @@ std::vector<GroupMessage> one_of_each() {
           WishResult{77, false, std::string(kReasonBytesMax, 'w')},
           BallotOver{8, "nobody"},
           TellApplied{8},
-          HasApplied{{8, UINT64_MAX}}};
+          HasApplied{{8, UINT64_MAX}},
+          Claim{9, {8, 100}, UINT64_MAX, true, 7},
+          SplitRenew{renew}};
 }
 
 }  // namespace

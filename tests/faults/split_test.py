@@ -1,0 +1,187 @@
+"""With partition = "merge" every side of a split takes writes, and none is lost or merged twice (I3, I10)."""
+import contextlib
+import itertools
+import threading
+import time
+
+from splits import ask, losers_of, wait_settled
+
+import netns
+from harness import held, only_azimuth, wait_until
+from netns import PlacedCluster
+from resp import Closed
+
+MERGE = 'partition = "merge"\n'
+
+
+def options(parser):
+    parser.add_argument("--seconds", type=float, default=0.5, help="how long the sides write")
+
+
+class Writer(threading.Thread):
+    """Writes each token as a key, a field and an element, counts it, and contends for one key."""
+
+    def __init__(self, node):
+        super().__init__(daemon=True)
+        self.node = node
+        self.acknowledged = []
+        self.over = threading.Event()
+        self.start()
+
+    def run(self):
+        tokens = (f"token:{self.node.id}:{serial}".encode() for serial in itertools.count())
+        while not self.over.wait(0.05):
+            with contextlib.suppress(OSError, Closed), self.node.client() as client:
+                while not self.over.wait(0.02):
+                    token = next(tokens)
+                    replies = client.pipeline(["MULTI"], ["SET", token, 1], ["HSET", "hash", token, 1],
+                                              ["RPUSH", "list", token], ["INCR", "count"], ["SET", "last", token],
+                                              ["EXEC"])
+                    if isinstance(replies[-1], list):
+                        self.acknowledged.append(token)
+
+
+class Books:
+    """A writer at each node. At the end, all that was acknowledged must be there exactly once."""
+
+    def __init__(self, cluster):
+        self.cluster = cluster
+        self.writers = {node: Writer(node) for node in cluster.nodes}
+
+    def __enter__(self):
+        self.wait_writes()
+        return self
+
+    def wait_writes(self, nodes=None):
+        goals = {node: len(self.writers[node].acknowledged) + 5 for node in nodes or self.writers}
+        wait_until(lambda: all(len(self.writers[node].acknowledged) >= goal for node, goal in goals.items()), 60,
+                   "writes at each node")
+
+    def __exit__(self, failure, *_):
+        for writer in self.writers.values():
+            writer.over.set()
+        for writer in self.writers.values():
+            writer.join()
+        if not failure:
+            self.audit({token for writer in self.writers.values() for token in writer.acknowledged})
+
+    def audit(self, acknowledged):
+        keys, fields, elements, count = ask(wait_healed(self.cluster), "KEYS token:*", "HKEYS hash", "LRANGE list 0 -1",
+                                            "GET count")
+        missing = acknowledged - set(keys)
+        held(not missing, f"{len(missing)} acknowledged writes are missing: {sorted(missing)[:10]}")
+        held(sorted(keys) == sorted(fields) == sorted(elements) and len(keys) == int(count),
+             f"{len(keys)} keys, {len(fields)} fields, {len(elements)} elements, counted {count}")
+        filed = [line for node in self.cluster.members() for line in losers_of(node) if line["reason"] != "inherited"]
+        assert {line["key"] for line in filed} <= {"last"}, filed[:5]
+        print(f"       {len(acknowledged)} transactions acknowledged, {int(count)} counted", flush=True)
+
+
+def wait_healed(cluster):
+    wait_until(lambda: not any(node.status().get("split") for node in cluster.nodes), 60, "the split is over")
+    return wait_settled(cluster)
+
+
+def primary_of(cluster, side, split=True):
+    def found():
+        pair = cluster.agreed(side)
+        primary = pair and cluster.by_id(pair[1])
+        return primary in side and all(node.status().get("split", False) == split for node in side) and primary
+    return wait_until(found, 60, f"{[node.id for node in side]} have a primary")
+
+
+@contextlib.contextmanager
+def parted(cluster, *sides):
+    links = [link for one, other in itertools.permutations(sides, 2) for link in itertools.product(one, other)]
+    for link in links:
+        cluster.cut(*link)
+    yield
+    for link in links:
+        cluster.mend(*link)
+    wait_healed(cluster)
+
+
+def cast(cluster):
+    """The members, the primary first."""
+    primary = wait_healed(cluster)
+    return sorted(cluster.members(), key=lambda node: node is not primary)
+
+
+def answer(node, *commands):
+    """The last reply, once the session has been told of any loss."""
+    def replied():
+        with node.client(timeout=60) as client:
+            reply = client.pipeline(["AZIMUTH", "SESSION", "connection"], *[each.split() for each in commands])[-1]
+        return "TRYAGAIN" not in str(reply) and [reply]
+    return wait_until(replied, 60, "an answer")[0]
+
+
+def check_refusals(node):
+    for commands in (["AZIMUTH DURABILITY quorum", "SET refused 1"], ["AZIMUTH CONSISTENCY strong", "GET count"],
+                     ["AZIMUTH DURABILITY quorum", "MULTI", "SET refused 1", "EXEC"]):
+        reply = answer(node, *commands)
+        assert reply.startswith("CLUSTERDOWN azimuth: this side of a split has no majority"), (commands, reply)
+    assert answer(node, "GET refused") is None
+    assert "\nazimuth_split 1\n" in node.get("/metrics")[1]
+
+
+@only_azimuth
+def one_against_two(stage):
+    with PlacedCluster(stage, text=MERGE) as cluster:
+        sidecar = cluster.add("s1", member=False).start()
+        cluster.wait_whole()
+        with Books(cluster) as books:
+            for place in (0, 1):  # the primary, then a replica
+                majority = cast(cluster)
+                alone = majority.pop(place)
+                with parted(cluster, [alone, sidecar], majority):
+                    primary_of(cluster, [alone, sidecar])
+                    ask(primary_of(cluster, majority, split=False), "INCR safe")
+                    books.wait_writes()
+                    check_refusals(alone)
+                    check_refusals(sidecar)
+                    time.sleep(stage.options.seconds)  # the fault itself
+                assert alone.events("split_began") and alone.events("split_ended") and alone.events("merge_done")
+        assert ask(sidecar, "GET safe") == [b"2"]
+
+
+@only_azimuth
+def two_against_two(stage):
+    with PlacedCluster(stage, members=4, text=MERGE) as cluster:
+        members = cast(cluster)
+        sides = members[:2], members[2:]
+        with Books(cluster) as books, parted(cluster, *sides):
+            for side in sides:
+                primary_of(cluster, side)
+            books.wait_writes()
+            for node in members:
+                check_refusals(node)
+            for here, there in itertools.permutations(sides):
+                token = answer(here[0], "SET last mine", "AZIMUTH TOKEN")
+                with there[0].client(timeout=60) as client:
+                    replies = client.pipeline(["AZIMUTH", "SESSION", "connection"], ["AZIMUTH", "TOKEN", token],
+                                              ["GET", "last"])
+                assert "TRYAGAIN" in str(replies), replies
+            time.sleep(stage.options.seconds)  # the fault itself
+
+
+@only_azimuth
+def three_sides_a_witness_and_a_restart(stage):
+    with PlacedCluster(stage, text=MERGE) as cluster:
+        cluster.wait_whole()
+        witness = cluster.add("w1", member=False, voter=True).start()
+        wait_until(lambda: all("w1" in node.status()["cluster"]["voters"] for node in cluster.nodes), 60, "w1 votes")
+        first, second, third = cast(cluster)
+        sides = [first], [second, witness], [third]
+        with Books(cluster) as books, parted(cluster, *sides):
+            for side in sides:
+                primary_of(cluster, side)
+            books.wait_writes()
+            third.kill()
+            third.start()
+            books.wait_writes()
+            time.sleep(stage.options.seconds)  # the fault itself
+
+
+if __name__ == "__main__":
+    netns.run(__doc__, options)
