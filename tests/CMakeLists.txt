@@ -188,6 +188,9 @@ endif()
 file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cpp)
 file(GLOB sim_machines CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/session/*.cpp
      ${PROJECT_SOURCE_DIR}/router/*.cpp ${PROJECT_SOURCE_DIR}/health/*.cpp)
+foreach(part command custody split)
+  list(APPEND sim_machines ${PROJECT_SOURCE_DIR}/health/merge/${part}.cpp)
+endforeach()
 foreach(part group/topology_of group/copies redis/request_queue redis/position_tags redis/salvage
         redis/hand_over_hold base/directory base/scopes base/log)
   list(APPEND sim_machines ${PROJECT_SOURCE_DIR}/proxy/${part}.cpp)

@@ -1,5 +1,6 @@
 #include "tests/sim/checker.h"
 
+#include "conf/split_epoch.h"
 #include "tests/sim/world.h"
 
 namespace azimuth::sim {
@@ -107,14 +108,21 @@ void Checker::on_turn(std::size_t index) {
     world_.fail(index, "I1",
                 "leads epoch " + std::to_string(view.epoch) + ", which " + found->second + " led");
   }
+  if (view.leader_ready && !view.replid.empty()) lineages_.insert(view.replid);
+  if (is_split_epoch(view.epoch)) {
+    if (view.leader_ready && server.redis() != nullptr && ready_splits_.insert(view.epoch).second) {
+      history_.on_leader(view.epoch, server.redis()->data());
+    }
+    return;
+  }
   for (std::size_t other = 0; other < world_.size(); ++other) {
     if (other == index || !world_.node(other).running()) continue;
+    if (is_split_epoch(world_.node(other).view().epoch)) continue;
     if (world_.node(other).lease_holds(world_.node(other).view().epoch)) {
       world_.fail(index, "I2", "its lease lives beside that of " + world_.node(other).setup().id);
     }
   }
   if (view.leader_ready && !ready_.contains(view.epoch)) on_ready(index, view.epoch);
-  if (view.leader_ready && !view.replid.empty()) lineages_.insert(view.replid);
 }
 
 void Checker::check_ring(std::size_t index) {
@@ -206,6 +214,7 @@ void Checker::on_flush(std::size_t node, std::uint64_t epoch) {
 
 void Checker::on_executed(std::size_t node, WriteId id, std::uint64_t epoch, const Values& before) {
   writes_[id].epoch = epoch;
+  if (world_.plan.splits) world_.merges.on_executed(node, id);
   history_.on_executed(node, id, epoch, before);
 }
 
@@ -214,7 +223,9 @@ void Checker::on_acked(std::size_t node, WriteId id, bool quorum) {
   last_ack_ = world_.scheduler.now();
   ++acked_;
   write.acked = true;
+  if (world_.plan.splits) world_.merges.on_acked(id);
   if (!quorum) return;
+  if (is_split_epoch(write.epoch)) world_.fail(node, "I3", "a split acknowledges a quorum write");
   ++quorum_acked_;
   write.quorum_acked = true;
   // (Its leader may be gone by the time that another node acknowledges it.)

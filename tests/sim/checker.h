@@ -3,8 +3,8 @@
 //
 //   I1  one leader an epoch; epochs grow; what was promised is on the disk before it is said
 //   I2  no write reaches a Redis without the lease, and none is opened for writes without it;
-//       no two leases live at one true instant
-//   I3  what was acknowledged with `quorum` is in every later primary
+//       no two leases of majorities live at one true instant
+//   I3  what was acknowledged with `quorum` is in every later primary of a majority
 //   I4  no read shows a session less than it must see (history.h)
 //   I4  ... and tunnels of one epoch make no ring, in which all would be connected and stale
 //   I5  no full sync from a lineage that is no leader's; none wipes a quorum write
@@ -87,7 +87,7 @@ class Checker {
   std::map<std::pair<std::size_t, std::uint64_t>, std::string> promised_;  // by node and epoch
   std::map<std::size_t, std::uint64_t> last_epoch_;
   std::map<std::size_t, Time> last_lease_;  // when it was last seen to live
-  std::set<std::uint64_t> ready_;
+  std::set<std::uint64_t> ready_, ready_splits_;
   DataSet newest_;  // what the newest epoch began with
   std::set<std::string> lineages_;
   bool expecting_ = false, majority_forgot_ = false;

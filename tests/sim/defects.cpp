@@ -22,7 +22,7 @@ struct Row {
   std::uint64_t first;  // the seed that last caught it, so that there is nothing to look for
 };
 
-constexpr std::array<Row, 27> kRows = {{
+constexpr std::array<Row, 32> kRows = {{
     {Defect::kPromiseNotSaved, "promise_not_saved", "leader_dies", 1},
     {Defect::kLineagesCompared, "lineages_compared", "longer_history_of_an_old_epoch", 1},
     {Defect::kLeaseFromReply, "lease_from_reply", "grants_wait_in_the_socket", 1},
@@ -50,6 +50,11 @@ constexpr std::array<Row, 27> kRows = {{
     {Defect::kOwnSource, "own_source", "neighbours", 1},
     {Defect::kBehindFeeds, "behind_feeds", "source_lags", 1},
     {Defect::kFloorLostAtReconnect, "floor_lost_at_reconnect", "sessions_move_to_one_that_lags", 1},
+    {Defect::kSplitOutranks, "split_outranks", "three_sides", 1},
+    {Defect::kMostWritesWin, "most_writes_win", "two_against_two", 1},
+    {Defect::kSidesShareEpoch, "sides_share_epoch", "three_sides", 1},
+    {Defect::kSplitOverwrites, "split_overwrites", "one_changes_sides", 1},
+    {Defect::kQuorumInSplit, "quorum_in_split", "two_against_two", 1},
 }};
 
 // A group that only hangs has not shown what the defect does.

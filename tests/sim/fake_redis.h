@@ -130,6 +130,7 @@ class FakeRedis {
   bool loading() const { return scheduler_.now() < loaded_at_; }
   bool linked() const { return link_ == Link::kConnected; }
   const DataSet& data() const { return data_; }
+  const std::deque<StreamItem>& backlog() const { return backlog_; }
   const std::string& run_id() const { return run_id_; }
   const std::string& replid() const { return replid_; }
   std::uint64_t offset() const { return offset_; }

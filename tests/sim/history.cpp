@@ -29,13 +29,13 @@ void History::on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
   made.epoch = epoch;
   made.depth = version(made.before).depth + 1;
   // (Of a leader whose epoch is over, nobody will read it.)
-  if (begins_.empty() || begins_.rbegin()->first <= epoch) {
+  if (begins_.empty() || begins_.rbegin()->first <= epoch || world_.plan.splits) {
     truth_[key].emplace_back(world_.scheduler.now(), id);
   }
   const auto sent = sent_.find(id);
   if (sent == sent_.end()) return;
   for (std::size_t each = 0; each < kKeys && !given_up_; ++each) {
-    const WriteId wanted = missing(before[each], sent->second, each);
+    const WriteId wanted = missing(machine, before[each], sent->second, each);
     if (wanted == 0) continue;
     world_.fail(machine, "I4",
                 "write " + std::to_string(id) + " follows " + std::to_string(wanted) +
@@ -47,7 +47,7 @@ void History::on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
 
 void History::on_leader(std::uint64_t epoch, const DataSet& data) {
   begins_[epoch] = data;
-  if (begins_.rbegin()->first != epoch) return;
+  if (begins_.rbegin()->first != epoch || world_.plan.splits) return;
   for (auto& versions : truth_) {
     while (!versions.empty() && !data.holds(versions.back().second)) versions.pop_back();
   }
@@ -73,7 +73,7 @@ void History::on_read(std::size_t machine, std::size_t index, std::size_t key, W
   Session& session = sessions_[index];
   settle(session);
   if (session.told_epoch != 0 || given_up_) return;
-  if (const WriteId wanted = missing(value, session.known, key)) {
+  if (const WriteId wanted = missing(machine, value, session.known, key)) {
     world_.fail(machine, "I4",
                 "session " + std::to_string(index) + " reads " + std::to_string(value) +
                     " at key " + std::to_string(key) + ", and has seen " + std::to_string(wanted));
@@ -81,10 +81,13 @@ void History::on_read(std::size_t machine, std::size_t index, std::size_t key, W
   session.known.read[key] = value;
 }
 
-WriteId History::missing(WriteId value, Known& known, std::size_t key) {
+WriteId History::missing(std::size_t machine, WriteId value, Known& known, std::size_t key) {
   if (!at_least(value, known.written[key])) return known.written[key];
   if (at_least(value, known.read[key])) return 0;
-  if (begins_.empty() || !cut_back(known.read, begins_.rbegin()->first)) return known.read[key];
+  // In a split, the newest epoch may be another side's.
+  auto newest =
+      world_.plan.splits ? begins_.upper_bound(world_.node(machine).view().epoch) : begins_.end();
+  if (newest == begins_.begin() || !cut_back(known.read, (--newest)->first)) return known.read[key];
   ++lost_reads_;
   return at_least(value, known.read[key]) ? 0 : known.read[key];
 }
@@ -95,7 +98,11 @@ void History::on_bounded_read(std::size_t machine, std::size_t key, WriteId valu
   if (given_up_) return;
   const auto& versions = truth_[key];
   auto due = versions.rbegin();
-  while (due != versions.rend() && due->first > invoked - bound) ++due;
+  const auto of_other_side = [&](WriteId id) {
+    return world_.plan.splits && version(id).epoch != world_.node(machine).view().epoch;
+  };
+  while (due != versions.rend() && (due->first > invoked - bound || of_other_side(due->second)))
+    ++due;
   if (due == versions.rend() || at_least(value, due->second)) return;
   world_.fail(machine, "I4",
               "a read with a bound of " + std::to_string(bound / 1000) + " ms shows " +

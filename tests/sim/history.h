@@ -84,7 +84,7 @@ class History {
   // What is left of `known` in the first epoch from `epoch` on whose beginning is known.
   bool cut_back(Values& known, std::uint64_t epoch);
   // The version that `value` is not at least as new as; 0: none.
-  WriteId missing(WriteId value, Known& known, std::size_t key);
+  WriteId missing(std::size_t machine, WriteId value, Known& known, std::size_t key);
   void settle(Session& session);
 
   World& world_;

@@ -74,6 +74,8 @@ void Node::start() {
   settings.has_redis = setup_.member;
   settings.wants_vote = setup_.votes;
   settings.bootstrap_expect = setup_.bootstrap_expect;
+  settings.splits = world_.plan.splits;
+  if (settings.splits) world_.merges.on_start(index_);
   process_ = std::make_unique<Process>(world_, *this, index_, record, settings, saved, now());
   process_->told_record = record;
   process_->gossip.set_seeds(world_.seeds(index_));
@@ -169,6 +171,9 @@ bool Node::feed_leadership() {
     if (facts == told) continue;
     told = facts;
     process_->leadership.on_peer(now(), id, facts);
+    if (world_.plan.splits && !facts.member && !facts.wants_vote) {
+      process_->leadership.on_followed(now(), facts.epoch);
+    }
     moved = true;
   }
   for (const NodeRecord* record : process_->gossip.nodes()) {
@@ -287,7 +292,8 @@ bool Node::carry_out_leadership() {
     if (changed && !process_->unsaved) world_.members.on_done(index_);
   }
   // A node that cannot save has no say: nothing leaves it, and its Redis takes no writes.
-  const RedisOrder order = process_->unsaved ? RedisOrder{} : out.order;
+  RedisOrder order = process_->unsaved ? RedisOrder{} : out.order;
+  if (world_.plan.splits) order = world_.merges.on_round(index_, order, process_->gossip);
   if (process_->pilot && order != process_->told_order) {
     process_->told_order = order;
     world_.trace(index_, "order " + std::string(to_string(order.kind)) + " epoch " +

@@ -43,6 +43,7 @@ struct Plan {
   Time trouble_for = seconds_of(30);
   bool changes_members = false;  // operators take nodes out and let them in again
   double disk_loss = 0;          // of the crashes of a machine
+  bool splits = false;           // partition = "merge"
   const Scenario* scenario = nullptr;
 };
 

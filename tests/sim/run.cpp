@@ -200,6 +200,8 @@ class Run {
     while (going() && now() < end) {
       if (plan_.changes_members && world_.random.chance(0.3))
         world_.members.any();
+      else if (plan_.splits && world_.random.chance(0.25))
+        faults_.split(world_.random.between(seconds_of(3), seconds_of(12)));
       else
         faults_.any();
       if (!joined_ && world_.random.chance(0.2)) join_late();
@@ -231,7 +233,8 @@ class Run {
       return world_.fail(0, "liveness", "whole, and no write is acknowledged");
     }
     if (!expect_whole("in peace")) return;
-    wait_same();
+    if (!wait_same() || !plan_.splits || forced_ || world_.checker.quorum_forgiven() > 0) return;
+    if (const auto leader = world_.leader()) world_.merges.audit(*leader);
   }
 
   bool same_data() const {

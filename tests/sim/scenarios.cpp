@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "tests/sim/member_scenarios.h"
+#include "tests/sim/split_scenarios.h"
 #include "tests/sim/tree_scenarios.h"
 
 namespace azimuth::sim {
@@ -363,6 +364,11 @@ const std::vector<Scenario>& scenarios() {
       {"chained_one_takes_over", 4, two_and_two, chained_one_takes_over},
       {"head_restarts", 4, two_and_two, head_restarts},
       {"copies_break_off", 4, slow_copies, copies_break_off},
+      {"two_against_two", 4, with_splits, two_against_two},
+      {"three_sides", 3, with_splits, three_sides},
+      {"one_changes_sides", 5, with_splits, one_changes_sides},
+      {"side_fails_over", 5, with_splits, side_fails_over},
+      {"chaos_with_splits", 0, chaos_with_splits, nullptr},
   };
   return all;
 }

@@ -58,7 +58,7 @@ struct Scenario {
   const char* name;
   unsigned members;
   void (*prepare)(Plan& plan, Random& random);
-  void (*play)(Stage& stage);
+  void (*play)(Stage& stage);  // null if `prepare` plans another kind of trouble
 };
 
 const std::vector<Scenario>& scenarios();

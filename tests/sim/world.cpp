@@ -4,6 +4,7 @@
 #include <charconv>
 #include <cstdio>
 
+#include "conf/split_epoch.h"
 #include "tests/sim/data_path.h"
 
 namespace azimuth::sim {
@@ -39,7 +40,8 @@ void World::start(std::size_t index) {
 std::optional<std::size_t> World::leader() const {
   std::optional<std::size_t> found;
   for (std::size_t i = 0; i < size(); ++i) {
-    if (nodes_[i]->lease_holds(nodes_[i]->view().epoch)) found = i;
+    const std::uint64_t epoch = nodes_[i]->view().epoch;
+    if (nodes_[i]->lease_holds(epoch) && !is_split_epoch(epoch)) found = i;
   }
   return found;
 }

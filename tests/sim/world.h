@@ -13,6 +13,7 @@
 
 #include "tests/sim/checker.h"
 #include "tests/sim/members.h"
+#include "tests/sim/merges.h"
 #include "tests/sim/network.h"
 #include "tests/sim/node.h"
 #include "tests/sim/plan.h"
@@ -40,6 +41,7 @@ class World {
   Sessions sessions;
   const Plan& plan;
   Members members{*this};
+  Merges merges{*this};
 
   std::size_t size() const { return nodes_.size(); }
   Node& node(std::size_t index) { return *nodes_[index]; }
@@ -50,7 +52,7 @@ class World {
 
   // A whole machine: its Redis, if it has one, and its azimuth.
   void start(std::size_t index);
-  // The node that leads with a live lease; the machine, or none.
+  // The node that leads a majority with a live lease; the machine, or none.
   std::optional<std::size_t> leader() const;
   // One ready leader, known to all, followed by all members.
   bool whole() const;

@@ -1,0 +1,114 @@
+#include "tests/sim/split_scenarios.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <vector>
+
+#include "conf/split_epoch.h"
+
+namespace azimuth::sim {
+namespace {
+
+using Side = std::vector<std::size_t>;
+
+void part_into(Stage& stage, const std::vector<Side>& sides) {
+  for (std::size_t machine = 0; machine < stage.world.size(); ++machine) stage.isolate(machine);
+  for (const Side& side : sides) {
+    for (const std::size_t a : side) {
+      for (const std::size_t b : side) stage.part(a, b, false);
+    }
+  }
+}
+
+// Waits until one of `side` leads all of it in a split's epoch, and returns that one.
+std::size_t expect_split(Stage& stage, const Side& side) {
+  std::size_t leader = side.front();
+  const auto goes_on = [&] {
+    const GroupView& view = stage.world.node(side.front()).view();
+    if (!view.leader_ready || !is_split_epoch(view.epoch)) return false;
+    leader = stage.world.index_of(view.leader);
+    return std::ranges::count(side, leader) != 0 &&
+           std::ranges::all_of(side, [&](std::size_t each) {
+             return stage.world.node(each).view().epoch == view.epoch;
+           });
+  };
+  if (!stage.wait_for(seconds_of(12), goes_on) && stage.going())
+    stage.world.fail(side.front(), "liveness", "its side does not go on");
+  stage.pass(ms(500));
+  return leader;
+}
+
+}  // namespace
+
+void with_splits(Plan& plan, Random& random) {
+  plan.splits = true;
+  plan.weather.delay = random.between(us(50), ms(1));
+  plan.write_every = random.between(ms(15), ms(40));
+}
+
+void chaos_with_splits(Plan& plan, Random& /*random*/) {
+  plan = draw_plan(plan.seed, 0);
+  plan.splits = true;
+  plan.trouble = Trouble::kChaos;
+  plan.trouble_for = seconds_of(30);
+  plan.write_bytes_most = 200;
+}
+
+// The leader's side acknowledges `quorum` writes until its lease ends. The other side writes more.
+void two_against_two(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  const Side first{cast->leader, cast->others[0]}, second{cast->others[1], cast->others[2]};
+  part_into(stage, {first, second});
+  expect_split(stage, first);
+  stage.origin = expect_split(stage, second);
+  stage.write_bytes_most = 2000;
+  stage.pass(seconds_of(2));
+}
+
+// The first to be cut off lacks `quorum` writes, and forms a majority with one that has them.
+void three_sides(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  const std::size_t early = cast->others[1], late = cast->others[0];
+  stage.isolate(early);
+  stage.pass(ms(500));
+  stage.isolate(late);
+  for (const std::size_t each : {early, late, cast->leader}) expect_split(stage, {each});
+  stage.faults.crash_node(early, ms(100));
+  expect_split(stage, {early});
+  stage.part(early, late, false);
+  stage.other_leads(cast->leader, seconds_of(10));
+}
+
+// A replica with the majority's newest writes joins a side that lacks them.
+void one_changes_sides(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  const Side& others = cast->others;
+  stage.isolate(others[0]);
+  expect_split(stage, {others[0]});
+  part_into(stage, {{others[0], others[1]}, {cast->leader, others[2], others[3]}});
+  expect_split(stage, {others[0], others[1]});
+  stage.pass(seconds_of(1));
+}
+
+// A side's leader loses its Redis, or its azimuth for a while, or the side splits once more.
+void side_fails_over(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  const Side& others = cast->others;
+  Side side{others[0], others[1]}, majority{cast->leader, others[2], others[3]};
+  if (stage.world.random.chance(0.5)) std::swap(side[0], majority[0]);
+  part_into(stage, {side, majority});
+  const std::size_t leader = expect_split(stage, side);
+  const std::uint64_t fault = stage.world.random.below(3);
+  if (fault == 0) stage.faults.kill_redis(leader, seconds_of(1));
+  if (fault == 1) stage.faults.crash_node(leader, seconds_of(3));
+  if (fault == 2) stage.isolate(leader);
+  std::erase(side, leader);
+  expect_split(stage, side);
+  stage.pass(seconds_of(2));
+}
+
+}  // namespace azimuth::sim
