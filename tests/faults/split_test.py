@@ -4,12 +4,12 @@ import itertools
 import threading
 import time
 
-from splits import ask, losers_of, wait_settled
+from splits import losers_of, run_all, wait_settled
 
 import netns
 from harness import held, only_azimuth, wait_until
 from netns import PlacedCluster
-from resp import Closed
+from resp import Closed, RespError
 
 MERGE = 'partition = "merge"\n'
 
@@ -52,8 +52,8 @@ class Books:
         self.wait_writes()
         return self
 
-    def wait_writes(self, nodes=None):
-        goals = {node: len(self.writers[node].acknowledged) + 5 for node in nodes or self.writers}
+    def wait_writes(self):
+        goals = {node: len(self.writers[node].acknowledged) + 5 for node in self.writers}
         wait_until(lambda: all(len(self.writers[node].acknowledged) >= goal for node, goal in goals.items()), 60,
                    "writes at each node")
 
@@ -66,8 +66,9 @@ class Books:
             self.audit({token for writer in self.writers.values() for token in writer.acknowledged})
 
     def audit(self, acknowledged):
-        keys, fields, elements, count = ask(wait_healed(self.cluster), "KEYS token:*", "HKEYS hash", "LRANGE list 0 -1",
-                                            "GET count")
+        with wait_healed(self.cluster).redis.connect(timeout=60) as client:
+            keys, fields, elements, count = run_all(client, "MULTI", "KEYS token:*", "HKEYS hash", "LRANGE list 0 -1",
+                                                    "GET count", "EXEC")[-1]
         missing = acknowledged - set(keys)
         held(not missing, f"{len(missing)} acknowledged writes are missing: {sorted(missing)[:10]}")
         held(sorted(keys) == sorted(fields) == sorted(elements) and len(keys) == int(count),
@@ -116,11 +117,15 @@ def answer(node, *commands):
     return wait_until(replied, 60, "an answer")[0]
 
 
+def is_refused(reply):
+    assert isinstance(reply, RespError), reply
+    return reply.startswith("CLUSTERDOWN azimuth: this side of a split has no majority")
+
+
 def check_refusals(node):
     for commands in (["AZIMUTH DURABILITY quorum", "SET refused 1"], ["AZIMUTH CONSISTENCY strong", "GET count"],
                      ["AZIMUTH DURABILITY quorum", "MULTI", "SET refused 1", "EXEC"]):
-        reply = answer(node, *commands)
-        assert reply.startswith("CLUSTERDOWN azimuth: this side of a split has no majority"), (commands, reply)
+        wait_until(lambda: is_refused(answer(node, *commands)), 60, f"{commands} is refused because of the split")
     assert answer(node, "GET refused") is None
     assert "\nazimuth_split 1\n" in node.get("/metrics")[1]
 
@@ -136,13 +141,16 @@ def one_against_two(stage):
                 alone = majority.pop(place)
                 with parted(cluster, [alone, sidecar], majority):
                     primary_of(cluster, [alone, sidecar])
-                    ask(primary_of(cluster, majority, split=False), "INCR safe")
+                    primary = primary_of(cluster, majority, split=False)
+                    wait_until(lambda: answer(primary, "AZIMUTH DURABILITY quorum", f"SADD safe {place}") in (0, 1), 60,
+                               "a quorum write")
                     books.wait_writes()
+                    assert "no majority" in answer(alone, "AZIMUTH SWITCHOVER")
                     check_refusals(alone)
                     check_refusals(sidecar)
                     time.sleep(stage.options.seconds)  # the fault itself
-                assert alone.events("split_began") and alone.events("split_ended") and alone.events("merge_done")
-        assert ask(sidecar, "GET safe") == [b"2"]
+                wait_until(lambda: all(map(alone.events, ("split_began", "split_ended", "merge_done"))), 60, "logged")
+        wait_until(lambda: answer(sidecar, "AZIMUTH CONSISTENCY strong", "SCARD safe") == 2, 60, "a strong read")
 
 
 @only_azimuth
@@ -181,6 +189,21 @@ def three_sides_a_witness_and_a_restart(stage):
             third.start()
             books.wait_writes()
             time.sleep(stage.options.seconds)  # the fault itself
+
+
+@only_azimuth
+def a_side_replaces_its_primary(stage):
+    with PlacedCluster(stage, members=4, text=MERGE) as cluster:
+        members = cast(cluster)
+        side = members[2:]
+        with Books(cluster) as books, parted(cluster, members[:2], side):
+            first = primary_of(cluster, side)
+            books.wait_writes()
+            first.end()
+            primary_of(cluster, [node for node in side if node is not first])
+            first.start()
+            primary_of(cluster, side)
+            books.wait_writes()
 
 
 if __name__ == "__main__":

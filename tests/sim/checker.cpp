@@ -102,7 +102,7 @@ void Checker::on_turn(std::size_t index) {
   check_ring(index);
   if (!node.lease_holds(view.epoch)) return;
   last_lease_[index] = world_.scheduler.now();
-  world_.members.on_lease(index);
+  if (!is_split_epoch(view.epoch)) world_.members.on_lease(index);
   const auto [found, fresh] = leader_of_.try_emplace(view.epoch, node.setup().id);
   if (!fresh && found->second != node.setup().id) {
     world_.fail(index, "I1",
