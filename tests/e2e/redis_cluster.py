@@ -238,7 +238,8 @@ class RedisCluster:
 
         # For two seconds Redis counts the votes of a node's last election again, and then takes the promotion back.
         time.sleep(max(0, heir.promoted_at + 2.5 - time.monotonic()))
-        heir.do("CONFIG", "SET", "cluster-replica-no-failover", "no")
+        if how == "election":
+            heir.do("CONFIG", "SET", "cluster-replica-no-failover", "no")
         if how != "takeover":  # the pause between two votes is a multiple of this timeout, too
             self.everywhere("CONFIG", "SET", "cluster-node-timeout", 1000)
         wait_until(promoted, 90, "the replica is promoted")

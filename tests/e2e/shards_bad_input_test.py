@@ -11,7 +11,7 @@ from sharded import Sharded, SimulatedCluster, expect, expect_error, seeds
 
 def expect_failure(site, *command):
     """An error that is no redirect, or the end of the connection."""
-    with contextlib.suppress(Closed):
+    with contextlib.suppress(Closed, ConnectionError):
         reply = site.connect(errors=True).cmd(*command)
         expect_error(reply, ("ERR", "CLUSTERDOWN", "TRYAGAIN", "UNCERTAIN"))
 
@@ -19,7 +19,7 @@ def expect_failure(site, *command):
 def wait_served(site, keys):
     """The hold is short in these tests, and may run out on a busy machine."""
     def served():
-        with contextlib.suppress(Closed):
+        with contextlib.suppress(Closed, ConnectionError):
             return site.connect(errors=True).cmd("MGET", *keys) == [None] * len(keys)
     wait_until(served, 60, f"{keys} are served")
 
@@ -33,7 +33,7 @@ def nodes_of_two_clusters_and_a_single_redis_are_named(stage):
                               settings=["cluster.hold_timeout_ms=100", "redis.connect_timeout_ms=20000"])
         wait_until(lambda: why in get_page(front.admin_port, "/readyz")[1], what=why)
         assert all(node.endpoint in get_page(front.admin_port, "/readyz")[1] for node in nodes)
-        with contextlib.suppress(Closed):
+        with contextlib.suppress(Closed, ConnectionError):
             expect_error(front.connect().cmd("SET", "b", 1), "CLUSTERDOWN")
         assert all(node.connect().cmd("DBSIZE") == 0 for node in nodes)
 

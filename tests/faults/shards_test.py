@@ -22,6 +22,7 @@ from sharded import Sharded  # noqa: E402
 
 TAGS = "abcdef"
 CLIENTS = 6
+KEY_NUMBERS = itertools.count()
 GET_AT_PRIMARY = "return redis.call('get', KEYS[1])"
 UNCERTAIN = RespError("UNCERTAIN azimuth")
 NOT_RUN = ("CLUSTERDOWN azimuth", "EXECABORT")
@@ -77,13 +78,21 @@ class Player:
 
     def __init__(self, site, number, seed, kills):
         self.random, self.kills = random.Random(seed + number), kills
-        self.keys = [f"{{{tag}}}{number}:{n}" for tag in TAGS for n in range(3 if number % 3 == 0 else 1)]
-        self.model = Model(self.keys)
-        self.connect = lambda: site.connect(resp=2 + number % 2, errors=number < CLIENTS // 2)
+        self.site, self.number = site, number
+        self.take_new_keys()
         self.client = self.connect()
         self.sha = self.client.cmd("SCRIPT", "LOAD", "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))")
         self.played = self.doubts = 0
         self.history = collections.deque(maxlen=300)
+
+    def take_new_keys(self):
+        count = 3 if self.number % 3 == 0 else 1
+        self.keys = [f"{{{tag}}}{next(KEY_NUMBERS)}" for tag in TAGS for _ in range(count)]
+        self.model = Model(self.keys)
+
+    def connect(self):
+        with contextlib.suppress(Closed, ConnectionError):
+            return self.site.connect(resp=2 + self.number % 2, errors=self.number < CLIENTS // 2)
 
     def value(self):
         return b"%d," % self.random.randrange(10 ** 6) * (3000 if self.random.random() < 0.003 else 1)
@@ -120,8 +129,8 @@ class Player:
             for operation in operations:
                 replies.append(self.client.read_n(len(operation.commands))[-1])
         except (Closed, ConnectionError):
-            harness.held(self.kills, "a client was disconnected, though no server was lost")
-            self.client = self.connect()
+            assert self.kills, "a client was disconnected, though no server was lost"
+            self.client = wait_until(self.connect, 90, "a new connection")
         return replies + [UNCERTAIN] * (len(operations) - len(replies))
 
     def play(self, operations):
@@ -129,7 +138,8 @@ class Player:
         doubts, replies = self.doubts, self.exchange(operations)
         self.history.extend(zip(operations, replies))
         for operation, reply in zip(operations, replies):
-            if self.kills and isinstance(reply, RespError) and reply.startswith((UNCERTAIN, *NOT_RUN)):
+            if isinstance(reply, RespError):
+                assert self.kills and reply.startswith((UNCERTAIN, *NOT_RUN)), self.describe(operation, operations)
                 self.doubts += 1
                 if reply.startswith(UNCERTAIN):
                     self.model.may_have_run(operation)
@@ -151,9 +161,11 @@ class Player:
 
     def run(self, stop, pause):
         while not stop.wait(self.random.uniform(0, 2 * pause)):
-            favourite = self.random.choice(self.keys)
+            client, favourite = self.client, self.random.choice(self.keys)
             if not self.play([self.operation(favourite) for _ in range(self.random.choice([1, 1, 1, 3, 16, 64]))]):
                 self.read_back()
+            if self.client is not client:  # a shard may still be reading what the old connection sent
+                self.take_new_keys()
         self.read_back()
 
 
