@@ -154,6 +154,10 @@ class Checker {
           "a Sentinel only names where the data is: write another [[listen]] with a TCP address "
           "and protocol = \"resp\"");
     }
+    if (listener.cluster_mode && !serves_data(listener) && !unread_) {
+      say(origins_.of("listen", index, "cluster_mode"),
+          "cluster clients speak RESP over TCP: write cluster_mode under such a [[listen]]");
+    }
     if (!listener.cors_origins.empty() && listener.protocol != Protocol::kRest && !unread_ &&
         origins_.sound("listen", index, "protocol")) {
       say(origins_.of("listen", index, "cors_origins"),

@@ -47,7 +47,7 @@ void apply_server_line(RedisState& state, std::string_view key, std::string_view
     state.server_name = value;
   } else if (key == "valkey_version") {
     state.valkey_version = value;
-  } else if (key == "redis_mode") {
+  } else if (key == "redis_mode" || key == "server_mode") {
     state.mode = value;
   } else if (key == "run_id") {
     state.run_id = value;

@@ -93,7 +93,6 @@ void ShardSurvey::on_trouble(const Endpoint& asked, const std::string& reached,
   server.trouble = why.empty() ? "it answers with an empty error" : with_advice(why);
   server.well = false;
   server.due = now + kRevisitTroubled;
-  server.first_view.reset();
 }
 
 void ShardSurvey::suspect(std::string_view id) {
@@ -137,6 +136,7 @@ void ShardSurvey::adopt(ShardView view, const Endpoint& teller, Instant now) {
 }
 
 // Waits for every seed's answer or failure, because a write to the wrong cluster cannot be undone.
+// A seed that goes down keeps its say, or an outage would settle a conflict.
 void ShardSurvey::choose_cluster(Instant now) {
   const ShardView* best = nullptr;
   Endpoint teller;
@@ -297,7 +297,7 @@ std::string ShardSurvey::why_vacant() const {
     if (server.trouble.empty()) continue;
     if (shown == nullptr || (shown->reached.empty() && !server.reached.empty())) shown = &server;
   }
-  if (shown == nullptr) return what + " yet";
+  if (shown == nullptr) return "the Redis Cluster has not been read yet";
   return what + ": " + to_string(shown->endpoint) + ": " + shown->trouble;
 }
 

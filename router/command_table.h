@@ -61,7 +61,7 @@ enum class Handling : std::uint8_t {
   kEcho,
   kWait,
   kAzimuth,
-  kInfo,
+  kInfo,  // INFO, ROLE, CLUSTER and kin describe the server: azimuth may change their replies
   kSelect,
   kMulti,
   kExec,

@@ -3,7 +3,9 @@
 // Invariant: a map is built by the control thread and never changed afterwards. Pure.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -28,6 +30,10 @@ struct SlotRange {
   friend bool operator==(const SlotRange&, const SlotRange&) = default;
 };
 
+std::size_t count_slots(const std::vector<SlotRange>& ranges);
+// For people: "0-99, 205", or "none". A long list is cut short.
+std::string slots_text(const std::vector<SlotRange>& ranges);
+
 struct Shard {
   ShardServer primary;
   std::vector<ShardServer> replicas;
@@ -38,6 +44,10 @@ struct Shard {
 
 struct ShardMap {
   std::vector<Shard> shards;  // by their first slots; those without any come last
+
+  // An index of `shards`; nothing if the slot is unassigned. Too slow for the data path.
+  std::optional<std::size_t> shard_of(std::uint16_t slot) const;
+  std::vector<SlotRange> unassigned() const;
 
   friend bool operator==(const ShardMap&, const ShardMap&) = default;
 };

@@ -195,6 +195,19 @@ void find_keys(const CommandRow& row, std::span<const std::string_view> args,
   if (has_flag(row, kMovableKeys)) add_movable_keys(row, args, keys);
 }
 
+SlotRoute route_by_slot(const ShardMap& map, const CommandRow* row,
+                        std::span<const std::string_view> args) {
+  std::vector<std::string_view> keys;
+  if (row != nullptr) find_keys(*row, args, keys);
+  if (keys.empty()) return {};
+  const std::uint16_t slot = slot_of(keys.front());
+  const std::optional<std::size_t> shard = map.shard_of(slot);
+  if (!shard) return {slot, -1, "", "unassigned"};
+  const auto is_there = [slot](std::string_view key) { return slot_of(key) == slot; };
+  return {slot, static_cast<int>(*shard), to_string(map.shards[*shard].primary.endpoint),
+          std::all_of(keys.begin(), keys.end(), is_there) ? "slot" : "several-slots"};
+}
+
 std::string cross_slot_reply(std::string_view first, std::string_view second) {
   return "-CROSSSLOT azimuth: the keys " + quoted_in_error(first) + " and " +
          quoted_in_error(second) +

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "router/command_table.h"
+#include "router/shard_map.h"
 
 namespace azimuth {
 
@@ -22,6 +23,17 @@ std::uint16_t slot_of(std::string_view key) noexcept;
 // the name first. A malformed request yields fewer or none; Redis words its error.
 void find_keys(const CommandRow& row, std::span<const std::string_view> args,
                std::vector<std::string_view>& keys);
+
+// What AZIMUTH ROUTE says of a request's first key.
+struct SlotRoute {
+  int slot = -1;   // -1: it has no key
+  int shard = -1;  // an index of the map; -1: none has the slot
+  std::string primary;
+  std::string_view reason = "no-key";  // or "slot", "several-slots", "unassigned"
+};
+// `row` is null for an unknown command.
+SlotRoute route_by_slot(const ShardMap& map, const CommandRow* row,
+                        std::span<const std::string_view> args);
 
 // The whole error reply for a command or transaction that needs both keys at one moment.
 std::string cross_slot_reply(std::string_view first, std::string_view second);

@@ -27,6 +27,10 @@ class ShardCounts {
     counts.redirects += more.redirects;
     counts.losses += more.losses;
   }
+  void forget(const std::string& server) {
+    const std::lock_guard lock(mutex_);
+    counts_.erase(server);
+  }
   ByServer all() const {
     const std::lock_guard lock(mutex_);
     return counts_;

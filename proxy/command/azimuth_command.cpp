@@ -1,11 +1,13 @@
 // The AZIMUTH command: the node's state, a session's settings, and requests to the group.
 #include <charconv>
+#include <optional>
 #include <utility>
 
 #include "conf/consistency.h"
 #include "proxy/command/ask_all.h"
 #include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
+#include "router/slots.h"
 #include "session/reply_writer.h"
 #include "session/strict_integer.h"
 #include "session/words.h"
@@ -142,36 +144,65 @@ void append_route(std::string& out, Worker& worker, Client& client,
                 .replica()
                 .pick(client, row, view, shared, blocks, encode_request(command).size())
                 .route;
-  const bool somebody = route.member >= 0;
-  append_map(out, client.session.protocol, 4);
+  const Topology& topology = worker.backend().topology();
+  std::string node = route.member < 0 ? "" : topology.members[static_cast<size_t>(route.member)].id;
+  std::string_view reason = to_string(route.reason);
+  std::optional<SlotRoute> by_slot;
+  if (topology.shards) {
+    by_slot = route_by_slot(*topology.shards, row, command);
+    reason = by_slot->reason;
+    if (by_slot->slot >= 0) node = by_slot->primary;
+  }
+  append_map(out, client.session.protocol, by_slot ? 6 : 4);
   append_bulk(out, "node");
-  append_bulk(out, somebody
-                       ? worker.backend().topology().members[static_cast<size_t>(route.member)].id
-                       : std::string());
+  append_bulk(out, node);
   append_bulk(out, "connection");
   append_bulk(out, connection_of(view, row, blocks));
   append_bulk(out, "reason");
-  append_bulk(out, to_string(route.reason));
+  append_bulk(out, reason);
   append_bulk(out, "command");
   append_bulk(out, row != nullptr ? row->name : std::string_view("unknown"));
+  if (!by_slot) return;
+  append_bulk(out, "slot");
+  append_integer(out, by_slot->slot);
+  append_bulk(out, "shard");
+  append_integer(out, by_slot->shard);
+}
+
+void append_member(std::string& out, const Member& member, bool primary, int protocol) {
+  const bool ready = member.alive && (primary || member.readiness == Readiness::kReady);
+  append_map(out, protocol, 6);
+  for (const auto& [key, value] : {std::pair<std::string_view, std::string_view>{"id", member.id},
+                                   {"zone", member.zone},
+                                   {"region", member.region},
+                                   {"role", primary ? "primary" : "replica"},
+                                   {"alive", member.alive ? "yes" : "no"},
+                                   {"ready", ready ? "yes" : "no"}}) {
+    append_bulk(out, key);
+    append_bulk(out, value);
+  }
+}
+
+void append_shard_members(std::string& out, const ShardMap& map, int protocol) {
+  const auto append = [&](const ShardServer& server, bool primary) {
+    const Member member{to_string(server.endpoint), server.zone, {}, {}, {}, server.online,
+                        Readiness::kReady};
+    append_member(out, member, primary, protocol);
+  };
+  size_t count = 0;
+  for (const Shard& shard : map.shards) count += 1 + shard.replicas.size();
+  append_array(out, count);
+  for (const Shard& shard : map.shards) {
+    append(shard.primary, true);
+    for (const ShardServer& replica : shard.replicas) append(replica, false);
+  }
 }
 
 void append_members(std::string& out, const Topology& topology, int protocol) {
+  if (topology.shards) return append_shard_members(out, *topology.shards, protocol);
   append_array(out, topology.members.size());
-  for (size_t i = 0; i < topology.members.size(); ++i) {
-    const Member& member = topology.members[i];
-    const bool primary = topology.primary == static_cast<int>(i);
-    const bool ready = member.alive && (primary || member.readiness == Readiness::kReady);
-    append_map(out, protocol, 6);
-    for (const auto& [key, value] : {std::pair<std::string_view, std::string_view>{"id", member.id},
-                                     {"zone", member.zone},
-                                     {"region", member.region},
-                                     {"role", primary ? "primary" : "replica"},
-                                     {"alive", member.alive ? "yes" : "no"},
-                                     {"ready", ready ? "yes" : "no"}}) {
-      append_bulk(out, key);
-      append_bulk(out, value);
-    }
+  for (const Member& member : topology.members) {
+    append_member(out, member, &member == topology.primary_member(), protocol);
   }
 }
 
@@ -232,8 +263,7 @@ Step ask_right(Worker& worker, Client& client, const Request& request) {
   std::string why_not;
   if (is_group_wish(request.args()[1]) && !worker.process().ask_group) {
     why_not = "azimuth: this node is in no cluster";
-  } else if (worker.backend().topology().vacant() &&
-             (!worker.settings().redis || worker.settings().follow)) {
+  } else if (worker.backend().topology().vacant() && !has_own_redis(worker.settings())) {
     why_not =
         "azimuth: there is no primary and no Redis here that could allow it: ask a member, or the "
         "admin listener";

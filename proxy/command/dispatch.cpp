@@ -2,10 +2,12 @@
 
 #include <algorithm>
 
+#include "proxy/command/cluster_command.h"
 #include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
 #include "proxy/command/sentinel_command.h"
 #include "proxy/data/front.h"
+#include "router/pose.h"
 #include "session/reply_writer.h"
 #include "session/words.h"
 
@@ -215,6 +217,7 @@ Step select_database(Worker& worker, Client& client, const Request& request,
 // that are not real replicas, so their replies are rewritten (session/replica_list.h).
 Step info(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   const bool role = is(row, CommandId::kRole);
+  if (!role && !is(row, CommandId::kInfo)) return handle_cluster(worker, client, request, row);
   bool ours = request.frame.argc == 1 && !role, replicas = role;
   for (size_t i = 1; i < request.frame.stored; ++i) {
     for (const char* section : {"default", "all", "everything", "azimuth"}) {
@@ -222,7 +225,8 @@ Step info(Worker& worker, Client& client, const Request& request, const CommandR
     }
     replicas = replicas || same_word(request.frame.args[i], "replication");
   }
-  const bool collects = ours || (replicas && worker.backend().clustered());
+  const bool collects = ours || (replicas && worker.backend().clustered()) ||
+                        pose_of(worker.settings(), client.listener) != Pose::kNone;
   if (!collects || client.session.in_multi) return forward_plain(worker, client, request, &row);
   return forward_plain(worker, client, request, &row, EntryKind::kCollect,
                        ours ? Topic::kInfo : Topic::kReplicas);

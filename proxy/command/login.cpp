@@ -1,5 +1,6 @@
 // AUTH, HELLO and RESET: the commands that change a client's user or protocol.
 #include "proxy/command/handlers.h"
+#include "router/pose.h"
 #include "session/hello.h"
 #include "session/reply_writer.h"
 
@@ -75,7 +76,8 @@ void finish_server_info(Worker& worker, Client& client, const std::string& reply
       failed ? lose_name(client) : log_in(worker, client, login->user, login->password);
     }
   }
-  answer(worker, client, with_client_id(reply, "id", client.id));
+  const Pose pose = pose_of(worker.settings(), client.listener);
+  answer(worker, client, posed_hello(with_client_id(reply, "id", client.id), pose));
 }
 
 Step hello_on_own(Client& client, const Request& request) {

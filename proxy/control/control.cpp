@@ -199,6 +199,9 @@ void Control::on_redis_event(const RedisEvent& event) {
                {"version", state.version},
                {"run_id", state.run_id},
                {"role", to_string(state.role)}});
+    if (const std::string hint = trouble_with_mode(); !hint.empty()) {
+      log_warning("redis_is_cluster_node", {{"advice", hint}});
+    }
   } else {
     log_event(level, to_string(event.kind), {{"addr", address}, {"reason", event.reason}});
   }

@@ -113,6 +113,7 @@ class Control {
   void append_links(ClusterReport& report) const;
   std::string why_not_ready() const;
   std::string trouble_with_login() const;
+  std::string trouble_with_mode() const;
   std::string why_not_forwarding() const;
   void take_pulses();
 

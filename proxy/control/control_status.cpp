@@ -76,6 +76,7 @@ NodeReport Control::node_status() {
   if (const auto redis = watched_redis()) node.redis = redis_facts(*redis, watch_.get());
   if (following_) {
     following_->describe(node);
+    add_reason(node.why, trouble_with_mode());
     add_reason(node.why, trouble_with_login());
     return node;
   }
@@ -102,6 +103,7 @@ NodeReport Control::node_status() {
   self.position.offset = std::max<int64_t>(node.redis->offset, 0);
   node.members.push_back(std::move(self));
   node.why = trouble_with_login();
+  add_reason(node.why, trouble_with_mode());
   return node;
 }
 
@@ -115,6 +117,15 @@ std::string Control::trouble_with_login() const {
                          : "azimuth's own login at this node's Redis (redis.username, "
                            "redis.password) is refused: " +
                                refused;
+}
+
+std::string Control::trouble_with_mode() const {
+  const std::optional<RedisSettings> redis = watched_redis();
+  if (settings_->shards || !redis || !watch_ || watch_->probe().state().mode != "cluster")
+    return "";
+  return "this Redis is a node of a Redis Cluster, so clients will see MOVED: write --redis "
+         "cluster://" +
+         to_string(redis->address) + ", or list it under [shards]";
 }
 
 std::string Control::why_not_ready() const {

@@ -241,6 +241,34 @@ void append_sentinels(Text& text, const FollowReport& follow) {
   }
 }
 
+void append_shard_facts(Text& text, const ShardsReport& report) {
+  text.gauge("azimuth_shards_slots_served", "Slots whose primary is up, of 16384.",
+             report.slots_served);
+  text.family("azimuth_shard_slots", "gauge", "Slots that a shard has.");
+  for (size_t i = 0; i < report.slots.size(); ++i) {
+    text.sample(count_slots(report.slots[i]), {{"shard", std::to_string(i)}});
+  }
+  text.family("azimuth_shard_server_up", "gauge", "Whether a server of a shard is up.");
+  for (const ShardsReport::Server& each : report.servers) {
+    text.sample(each.trouble.empty() ? 1 : 0, {{"shard", std::to_string(each.shard)},
+                                               {"server", each.endpoint},
+                                               {"role", each.role()},
+                                               {"zone", each.zone}});
+  }
+  using Counts = ShardCounts::Counts;
+  const auto count = [&](std::string_view name, std::string_view help, uint64_t Counts::*field) {
+    text.family(name, "counter", help);
+    for (const ShardsReport::Server& each : report.servers) {
+      text.sample(each.counts.*field,
+                  {{"shard", std::to_string(each.shard)}, {"server", each.endpoint}});
+    }
+  };
+  count("azimuth_shard_requests_total", "Requests sent to a server.", &Counts::requests);
+  count("azimuth_shard_redirects_total", "MOVED and ASK from a server.", &Counts::redirects);
+  count("azimuth_shard_connection_losses_total",
+        "Connections to a server that failed or were lost.", &Counts::losses);
+}
+
 void append_group_facts(Text& text, const NodeReport& node) {
   text.gauge("azimuth_leading", "Whether this node's Redis takes the writes.",
              node.role == "primary" ? 1 : 0);
@@ -411,6 +439,7 @@ std::string prometheus_text(const NodeReport& node, WorkerMetricsView workers) {
   append_node_facts(text, node);
   if (node.cluster || node.follow) append_member_facts(text, node);
   if (node.follow) append_sentinels(text, *node.follow);
+  if (node.shards) append_shard_facts(text, *node.shards);
   if (node.cluster) append_group_facts(text, node);
   append_certificates(text, node);
   append_command_counts(text, workers);

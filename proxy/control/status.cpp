@@ -201,6 +201,35 @@ Json follow_json(const FollowReport& follow) {
           {"sentinels", list(follow.sentinels)}};
 }
 
+Json shards_json(const ShardsReport& report, const std::string& home) {
+  Json list = Json::array();
+  for (const ShardsReport::Server& each : report.servers) {
+    const Json server = {{"id", each.id},
+                         {"endpoint", each.endpoint},
+                         {"address", each.address},
+                         {"zone", each.zone},
+                         {"online", each.trouble.empty()},
+                         {"requests", each.counts.requests},
+                         {"redirects", each.counts.redirects},
+                         {"losses", each.counts.losses}};
+    if (!each.primary) {
+      list.back()["replicas"].push_back(server);
+      continue;
+    }
+    Json slots = Json::array();
+    for (const SlotRange range : report.slots[each.shard])
+      slots.push_back({range.first, range.last});
+    list.push_back({{"slots", slots},
+                    {"slot_count", count_slots(report.slots[each.shard])},
+                    {"primary", server},
+                    {"replicas", Json::array()}});
+  }
+  return {{"home", home},
+          {"slots_served", report.slots_served},
+          {"troubles", report.troubles},
+          {"list", list}};
+}
+
 Json redis_json(const RedisFacts& redis) {
   Json object = {{"address", redis.address}, {"status", redis.status}};
   if (!redis.reason.empty()) object["reason"] = redis.reason;
@@ -371,6 +400,7 @@ std::string status_json(const NodeReport& node, WorkerMetricsView workers) {
   document["cluster"] = node.cluster ? cluster_json(*node.cluster) : Json(nullptr);
   if (node.cluster) document["cluster"]["back_pressure"] = back_pressure_json(node);
   if (node.follow) document["follow"] = follow_json(*node.follow);
+  if (node.shards) document["shards"] = shards_json(*node.shards, node.primary.value_or(""));
   document["counters"] = counters_json(add_up(workers));
   document["process"] = {{"resident_bytes", node.process.resident_bytes},
                          {"cpu_seconds", node.process.cpu_seconds},

@@ -154,6 +154,19 @@ void append_cluster(std::string& out, const ClusterReport& cluster) {
   close_table(out);
 }
 
+void append_shards(std::string& out, const ShardsReport& report) {
+  open_table(out, "Shards");
+  for (const ShardsReport::Server& each : report.servers) {
+    std::string text = each.endpoint;
+    if (!each.zone.empty()) text += " in zone " + each.zone;
+    if (each.primary) text += ", slots " + slots_text(report.slots[each.shard]);
+    if (!each.trouble.empty()) text += ": " + each.trouble;
+    row(out, "shard " + std::to_string(each.shard) + ", " + each.role(), text,
+        each.trouble.empty() ? "good" : "bad");
+  }
+  close_table(out);
+}
+
 void append_traffic(std::string& out, const CounterTotals& totals) {
   open_table(out, "Traffic since the start");
   for (size_t i = 0; i < totals.commands.size(); ++i) {
@@ -186,7 +199,7 @@ std::string status_page(const NodeReport& node, WorkerMetricsView workers) {
   out.append("<h1>azimuth ").append(escaped(node.id)).append("</h1>\n");
   append_node(out, node);
   if (node.redis) append_redis(out, *node.redis);
-  append_members(out, node);
+  node.shards ? append_shards(out, *node.shards) : append_members(out, node);
   if (node.cluster) append_cluster(out, *node.cluster);
   append_traffic(out, add_up(workers));
   out.append("<footer><a href=\"./\">overview</a>, ");

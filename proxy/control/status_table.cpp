@@ -110,6 +110,22 @@ std::string member_table(const Json& members) {
   return "\n" + columns(rows, "");
 }
 
+std::string shard_table(const Json& shards) {
+  if (!shards.is_array() || shards.empty()) return "";
+  std::vector<std::vector<std::string>> rows = {
+      {"shard", "slots", "server", "zone", "role", "online", "requests", "redirects"}};
+  for (size_t i = 0; i < shards.size(); ++i) {
+    const auto add = [&](const Json& server, const char* role, const std::string& slots) {
+      rows.push_back({std::to_string(i), slots, text_of(server, "endpoint"),
+                      text_of(server, "zone"), role, is_true(server, "online") ? "yes" : "no",
+                      text_of(server, "requests"), text_of(server, "redirects")});
+    };
+    add(member(shards[i], "primary"), "primary", text_of(shards[i], "slot_count"));
+    for (const Json& replica : member(shards[i], "replicas")) add(replica, "replica", "");
+  }
+  return "\n" + columns(rows, "");
+}
+
 // "12.3 MB"
 std::string size_text(const Json& bytes) {
   static constexpr const char* kUnits[] = {"B", "kB", "MB", "GB", "TB"};
@@ -205,7 +221,13 @@ Result<std::string> status_table(std::string_view document) {
   rows.push_back({"role", text_of(status, "role") +
                               (is_true(status, "isolated") ? ", isolated" : "") +
                               (is_true(status, "draining") ? ", draining" : "")});
-  rows.push_back({"primary", text_of(status, "primary") + ", epoch " + text_of(status, "epoch")});
+  const Json& shards = member(status, "shards");
+  if (shards.is_object()) {
+    rows.push_back({"shards", text_of(shards, "slots_served") + " slots served, home server " +
+                                  text_of(shards, "home")});
+  } else {
+    rows.push_back({"primary", text_of(status, "primary") + ", epoch " + text_of(status, "epoch")});
+  }
   if (status.contains("why"))
     rows.push_back(
         {"", (text_of(status, "primary") == "-" ? "no primary: " : "") + text_of(status, "why")});
@@ -223,6 +245,10 @@ Result<std::string> status_table(std::string_view document) {
   }
   for (const Json& each : member(member(status, "follow"), "servers")) {
     if (text_of(each, "trouble") != "-") rows.push_back({"server", polled_line(each)});
+  }
+  for (const auto& each : member(shards, "troubles").items()) {
+    rows.push_back({"server", printable(each.key()) + ": " +
+                                  text_of(member(shards, "troubles"), each.key().c_str())});
   }
   const Json& cluster = member(status, "cluster");
   if (cluster.is_object()) {
@@ -246,7 +272,7 @@ Result<std::string> status_table(std::string_view document) {
     }
   }
   return columns(rows, "") + member_table(member(status, "members")) +
-         peer_table(member(cluster, "peers"));
+         shard_table(member(shards, "list")) + peer_table(member(cluster, "peers"));
 }
 
 }  // namespace azimuth

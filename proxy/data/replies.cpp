@@ -4,6 +4,7 @@
 
 #include "proxy/data/canned.h"
 #include "proxy/data/worker.h"
+#include "router/pose.h"
 #include "session/replica_list.h"
 #include "session/reply_writer.h"
 
@@ -90,10 +91,11 @@ void adopt_state(Worker& worker, Client& client, Topic topic, std::string_view t
 }
 
 // INFO without the taps among its replicas, and with `section` at its end.
-std::string rewrite_info(const std::string& reply, const std::string& section, int protocol) {
+std::string rewrite_info(const std::string& reply, const std::string& section, int protocol,
+                         Pose pose) {
   ReplyElement element;
   if (!ReplyReader(reply).next(element) || element.is_error()) return reply;
-  std::string text = info_without_taps(element.text);
+  std::string text = posed_info(info_without_taps(element.text), pose);
   if (!text.empty() && !section.empty()) text += "\r\n";
   std::string out;
   append_verbatim(out, protocol, "txt", text + section);
@@ -118,12 +120,13 @@ void read_reply(Worker& worker, Client& client, const Entry& entry, const std::s
     if (!entry.silent) worker.clients().reply(client, own);
   };
   const int protocol = client.session.protocol;
+  const Pose pose = pose_of(worker.settings(), client.listener);
   switch (entry.topic) {
     case Topic::kInfo:
-      return reply(rewrite_info(text, worker.process().info_section(), protocol));
+      return reply(rewrite_info(text, worker.process().info_section(), protocol, pose));
     case Topic::kReplicas:
       return reply(entry.is(CommandId::kRole) ? role_without_taps(text)
-                                              : rewrite_info(text, {}, protocol));
+                                              : rewrite_info(text, {}, protocol, pose));
     case Topic::kPoison:
       return reply("-ERR azimuth: this command is not allowed inside a transaction\r\n");
     case Topic::kExecLost:

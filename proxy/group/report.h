@@ -11,6 +11,7 @@
 
 #include "conf/position.h"
 #include "proxy/group/peer_report.h"
+#include "proxy/group/shard_report.h"
 #include "proxy/group/sync_report.h"
 #include "proxy/merge/progress.h"
 
@@ -140,6 +141,7 @@ struct NodeReport {
   std::vector<MemberStatus> members;
   std::optional<ClusterReport> cluster;
   std::optional<FollowReport> follow;
+  std::optional<ShardsReport> shards;
   ProcessFacts process;
 };
 

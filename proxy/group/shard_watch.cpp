@@ -6,6 +6,7 @@
 
 #include "conf/limits.h"
 #include "proxy/base/log.h"
+#include "proxy/group/shard_report.h"
 
 namespace azimuth {
 namespace {
@@ -17,7 +18,11 @@ constexpr Duration kShardRoundGapLeast = milliseconds(50);
 constexpr std::size_t kShardReplyBytesMax = 16 * kMiB;
 
 void log_shard_change(const Topology& before, const Topology& now) {
-  if (now.why != before.why && !now.why.empty()) log_info("shards_unread", {{"reason", now.why}});
+  const ShardMap unread;
+  if (now.shards != before.shards)
+    log_map_change(before.shards ? *before.shards : unread, *now.shards);
+  if (now.why != before.why && !now.why.empty())
+    log_warning("shards_unread", {{"reason", now.why}});
   if (!now.vacant() && (before.vacant() || before.members[0].peer != now.members[0].peer)) {
     log_info("shards_home", {{"server", now.members[0].id}, {"addr", now.members[0].peer}});
   }
@@ -59,7 +64,10 @@ void ShardWatch::close() {
 
 void ShardWatch::describe(NodeReport& node) const {
   node.role = "follower";
-  node.why = topology_->why;
+  const ShardMap unread;
+  node.shards =
+      report_shards(topology_->shards ? *topology_->shards : unread, troubles_, counts_.all());
+  node.why = topology_->vacant() ? topology_->why : node.shards->why;
   if (const Member* const home = topology_->primary_member()) node.primary = home->id;
 }
 
@@ -70,8 +78,7 @@ void ShardWatch::on_timer() {
   const Duration gap = std::max(kShardRoundGapLeast,
                                 milliseconds(static_cast<std::int64_t>(survey_.server_count())));
   const Duration waited = now() - round_at_;
-  const bool round = waited >= kShardRoundEvery ||
-                     (waited >= gap && (doubted_.exchange(false) || topology_->vacant()));
+  const bool round = waited >= kShardRoundEvery || (waited >= gap && doubted_.exchange(false));
   for (PolledServer& each : polls_) {
     if (round || !each.idle()) each.poll();
   }
@@ -86,6 +93,7 @@ void ShardWatch::read_counts() {
   ShardCounts::ByServer before = std::exchange(counted_, counts_.all());
   for (const auto& [id, counts] : counted_) {
     if (counts.losses != before[id].losses) survey_.suspect(id);
+    if (!survey_.knows(id)) counts_.forget(id);
   }
 }
 

@@ -40,6 +40,8 @@ json card_json(const Card& card) {
   object["server"] = card.server;
   object["may_lead"] = card.may_lead;
   if (!card.target.empty()) object["target"] = card.target;
+  if (card.shard) object["shard"] = *card.shard;
+  if (!card.slots.empty()) object["slots"] = card.slots;
   if (card.load) {
     object["load"] = load_json(*card.load);
     object["cpu_percent"] = rounded(card.cpu_percent);

@@ -71,14 +71,20 @@ class Painter {
       add_cluster(*node_.cluster);
     } else if (node_.follow) {
       add_followed(*node_.follow);
+    } else if (node_.shards) {
+      add_shards(*node_.shards);
     } else if (node_.redis) {
       add_single(*node_.redis);
     }
     for (const Card& card : picture_.cards) {
       if (card.load) picture_.total.include(*card.load);
     }
-    sort_cards();
-    judge();
+    if (node_.shards) {
+      judge_shards(*node_.shards);
+    } else {
+      sort_cards();
+      judge();
+    }
     return std::move(picture_);
   }
 
@@ -136,6 +142,27 @@ class Painter {
         picture_.notes.push_back("Sentinel " + each.address + ": " + each.trouble);
     }
     if (follow.holding) picture_.notes.emplace_back("writes are held for a failover");
+  }
+
+  void add_shards(const ShardsReport& report) {
+    add_self("proxy");
+    std::string primary;
+    for (const ShardsReport::Server& server : report.servers) {
+      Card& card = picture_.cards.emplace_back();
+      card.id = server.endpoint;
+      card.zone = server.zone;
+      card.role = server.role();
+      card.state = "online";
+      card.shard = server.shard;
+      card.note = server.trouble;
+      if (!server.trouble.empty()) mark(card, Tone::kBad, "unavailable");
+      if (server.primary) {
+        primary = card.id;
+        card.slots = slots_text(report.slots[server.shard]);
+      } else if (server.trouble.empty()) {
+        card.source = primary;
+      }
+    }
   }
 
   // The primary's measurement is better than the difference of two gossiped offsets.
@@ -256,6 +283,21 @@ class Painter {
     picture_.tone = tone;
     picture_.headline = std::move(headline);
     if (!why.empty()) picture_.notes.insert(picture_.notes.begin(), why);
+  }
+
+  void judge_shards(const ShardsReport& report) {
+    const std::string& why = node_.ready ? node_.why : node_.not_ready_reason;
+    if (!node_.primary) return conclude(Tone::kBad, "The cluster cannot be used", node_.why);
+    if (!report.why.empty()) return conclude(Tone::kBad, "Not all slots are served", node_.why);
+    for (const auto& [server, trouble] : report.troubles) {
+      if (picture_.notes.size() == kTroublesNamedMax) break;
+      picture_.notes.emplace_back(server).append(": ").append(trouble);
+    }
+    const size_t count = report.slots.size();
+    conclude(
+        picture_.notes.empty() && why.empty() ? Tone::kGood : Tone::kWarning,
+        std::to_string(count) + (count == 1 ? " shard serves" : " shards serve") + " all slots",
+        why);
   }
 
   void judge() {

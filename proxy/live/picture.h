@@ -25,6 +25,8 @@ struct Card {
   std::optional<ReplicaLag> lag;
   float stream_rate = 0, stream_wire_rate = 0;  // bytes per second
   bool may_lead = false;
+  std::optional<size_t> shard;  // of a Redis Cluster's server
+  std::string slots;            // of a shard's primary
 };
 
 struct Picture {
@@ -32,7 +34,7 @@ struct Picture {
   Tone tone = Tone::kGood;
   std::string headline;
   std::vector<std::string> notes;
-  std::vector<Card> cards;  // by region and zone; within a zone, sources first
+  std::vector<Card> cards;  // by region and zone; within a zone, sources first. Or by shard
   Load total;
 };
 

@@ -67,10 +67,12 @@ struct Column {
   bool numeric;
   int need;  // on a narrow screen the lowest go first
 };
-constexpr std::array<Column, 14> kColumns = {{{"NODE", false, 13},
+constexpr std::array<Column, 16> kColumns = {{{"NODE", false, 15},
+                                              {"SHARD", true, 14},
                                               {"ZONE", false, 9},
-                                              {"ROLE", false, 12},
-                                              {"STATE", false, 11},
+                                              {"ROLE", false, 13},
+                                              {"STATE", false, 12},
+                                              {"SLOTS", false, 11},
                                               {"FROM", false, 4},
                                               {"LAG", true, 10},
                                               {"STREAM", true, 2},
@@ -88,9 +90,11 @@ Line node_row(const json& card) {
   };
   const std::string role = text_at(card, "role");
   Line row = {{text_at(card, "id"), kBold},
+              figure("shard", as_count, ""),
               {text_at(card, "zone")},
               {role, role == "primary" ? kAccent : ""},
               {text_at(card, "state"), style_of(card)},
+              {text_at(card, "slots")},
               {text_at(card, "source")},
               figure("lag_bytes", as_bytes, ""),
               card.contains("load") ? figure("stream_bytes_per_s", as_bytes, "/s") : Span{},

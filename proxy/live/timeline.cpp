@@ -57,6 +57,10 @@ constexpr Wording kWordings[] = {
     {"replica_back", Tone::kGood, "{node} is back", "{text}"},
     {"follow_primary", Tone::kGood, "{primary} is the primary", "epoch {epoch}"},
     {"follow_holding", Tone::kPlain, "Writes are held for a failover", ""},
+    {"shards_map", Tone::kPlain, "{} read the map of the cluster", "shards: {shards}"},
+    {"shards_failover", Tone::kGood, "{primary} took over from {former}", "slots {slots}"},
+    {"shards_not_whole", Tone::kBad, "The cluster is not whole", "{reason}"},
+    {"shards_trouble", Tone::kWarning, "Trouble with {server}", "{reason}"},
     {"follow_trouble", Tone::kWarning, "Trouble with {server}{sentinel}", "{reason}"},
 };
 

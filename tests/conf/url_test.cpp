@@ -33,6 +33,22 @@ char* test_environment(const char* name) {
   return found == variables.end() ? nullptr : found->second.data();
 }
 
+TEST_CASE("the settings of a Redis Cluster") {
+  const std::string shards = kOnlyListener + "[shards]\nnodes = ['a:6379', '[::1]:2']\n";
+  CHECK(with_redis_at("rediss+cluster://u:p@a,[::1]:2") ==
+        parsed(shards + "[redis]\ntls = true\nusername = 'u'\npassword = 'p'"));
+  CHECK(parsed(shards).hold.timeout_ms == 30'000);
+  CHECK(parsed(shards + "[cluster]\nhold_timeout_ms = 5000").hold.timeout_ms == 5000);
+  check_only_error(errors_of(kOnlyListener + "[shards]"), "names no server");
+  check_only_error(errors_of(shards, {"follow.nodes=a:1"}), "write one of them");
+  check_only_error(errors_of(shards, {"redis.address=a:1"}), "write no address");
+  check_only_error(errors_of(shards, {"shards.nodes=unix:/a"}), "reached by TCP");
+  check_only_error(errors_of(shards, {"shards.nodes=127.0.0.1:6380"}), "azimuth itself");
+  check_only_error(errors_of(shards, {"shards.nodes=cluster://hunter2@a"}), "as redis.address");
+  check_only_error(errors_of(shards, {"listen.0.cluster_mode=true", "listen.0.protocol=rest"}),
+                   "RESP over TCP");
+}
+
 TEST_CASE("a URL means the same as the keys that it stands for") {
   const std::map<std::string, std::string> keys_by_url = {
       {"redis://h", "address = 'h:6379'"},

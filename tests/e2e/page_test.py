@@ -12,6 +12,7 @@ from followed import Follower, ask, group
 from harness import needs, only_azimuth
 from live import PASSWORD, Traffic, cluster_in, document
 from node import Node
+from sharded import Sharded
 
 HOSTILE = '</script><img src=x onerror="document.title=1"> \'&amp; שלום \u202e'
 
@@ -193,6 +194,20 @@ def a_followed_group_is_shown_through_its_failover(stage):
         assert ask(second, "REPLICAOF", "NO", "ONE") == "OK"
         for place in ("h1", "#events"):
             page.wait_text(place, f"{second.endpoint} is the primary")
+
+
+@only_azimuth
+def a_redis_cluster_is_shown_by_shard(stage):
+    site = Sharded(stage)
+    last = site.cluster.primaries[2]
+    with page_at(site.front.admin_port) as page:
+        page.wait_text("h1.good", "3 shards serve all slots")
+        page.wait_text(".zone:last-child", "Shard 2")
+        page.wait_text(f'[data-node="{last.endpoint}"]', "-16383")
+        photograph(stage, page, "shards")
+        last.kill()
+        page.wait_text(f'[data-node="{last.endpoint}"].bad', "unavailable")
+        page.wait_text("h1.bad", "Not all slots are served")
 
 
 @only_azimuth

@@ -21,7 +21,7 @@ const state = {
 };
 
 function allIsWell({ cards, total }) {
-  const replicas = cards.filter((card) => card.source).length;
+  const replicas = cards.filter((card) => card.source && !('shard' in card)).length;
   if (replicas > 0) return `${plural(replicas, 'replica')} in sync. Nothing needs attention.`;
   return total.clients > 0 ? 'Nothing needs attention.' : 'Ready for clients.';
 }

@@ -1,4 +1,4 @@
-// The picture: zones as areas, a card for each node, and the streams between them.
+// The picture: zones (or a Redis Cluster's shards) as areas, a card for each node, and the streams between them.
 import { READ_PLACES, byId, bytes, count, dot, dotted, duration, h, isolated, sum, update } from './common.js';
 
 // In pixels. They fit the gaps in style.css.
@@ -48,6 +48,8 @@ function node(card, self) {
         h('span', { class: 'state' }, dot(), card.state)),
       h('p', { class: 'facts' }, dotted(
         card.id === self && 'This node',
+        card.slots && `Slots ${card.slots}`,
+        'shard' in card && card.zone && isolated(card.zone),
         card.server && isolated(card.server),
         card.load && `proxy CPU ${Math.round(card.cpu_percent)}%`)),
       card.load && traffic(card.load),
@@ -58,8 +60,9 @@ function zone(members, self) {
   const [first] = members;
   const regions = new Set(cards.map((card) => card.region).filter(Boolean));
   const unnamed = first.role === 'proxy' ? 'Proxy' : 'Redis';
+  const title = 'shard' in first ? `Shard ${first.shard}` : first.zone || unnamed;
   return h('div', { class: 'zone' },
-    h('h3', { class: 'row' }, isolated(first.zone || unnamed), regions.size > 1 && isolated(first.region)),
+    h('h3', { class: 'row' }, isolated(title), regions.size > 1 && isolated(first.region)),
     h('ul', {}, members.map((card) => node(card, self))));
 }
 
@@ -117,7 +120,7 @@ export function showMap(now) {
   cards = now.cards;
   const zones = new Map();
   for (const card of cards) {
-    const key = card.zone ? `${card.region}/${card.zone}` : card.role === 'proxy';
+    const key = card.shard ?? (card.zone ? `${card.region}/${card.zone}` : card.role === 'proxy');
     zones.set(key, [...(zones.get(key) ?? []), card]);
   }
   update(byId('zones'), [...zones.values()].map((members) => zone(members, now.node)));

@@ -1,0 +1,63 @@
+#include "proxy/command/cluster_command.h"
+
+#include <string>
+#include <vector>
+
+#include "proxy/base/script_name.h"
+#include "proxy/net/socket.h"
+#include "router/pose.h"
+#include "session/reply_writer.h"
+
+namespace azimuth {
+namespace {
+
+// The id follows from the address, so all azimuths behind one advertised address are one node.
+PosedNode posed_node(const Worker& worker, const Client& client) {
+  const ListenSettings& listener = worker.settings().listen[client.listener];
+  const Endpoint address = listener.advertise.value_or(
+      parse_endpoint(local_text(client.wire.fd())).value_or(listener.address));
+  return {script_name(to_string(address)), address, !listener.tls_cert_file.empty()};
+}
+
+// A single Valkey accepts READONLY and READWRITE since the release that brought CLIENT CAPA.
+std::string_view single_server_reply(const Worker& worker, const CommandRow& row) {
+  const ExtraCommands* const server = worker.extra_commands();
+  const bool accepts = (is(row, CommandId::kReadonly) || is(row, CommandId::kReadwrite)) &&
+                       server != nullptr && server->lists(CommandId::kClientCapa);
+  return accepts ? kOkReply : kClusterDisabledReply;
+}
+
+void finish_cluster(Worker& worker, Client& client, const std::string& reply) {
+  const std::vector<std::string> args = take_deferred(client);
+  if (reply.starts_with('-') && reply != kClusterDisabledReply)
+    return answer(worker, client, reply);
+  const CommandRow& row = *resolve(views(args), nullptr);
+  if (pose_of(worker.settings(), client.listener) != Pose::kCluster) {
+    return answer(worker, client, single_server_reply(worker, row));
+  }
+  answer(
+      worker, client,
+      posed_cluster_reply(row, views(args), posed_node(worker, client), client.session.protocol));
+}
+
+}  // namespace
+
+// Redis gets the command all the same, to judge the user's right. None of them changes anything for
+// other clients of a connection to a primary.
+Step handle_cluster(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
+  const Pose pose = pose_of(worker.settings(), client.listener);
+  const bool renamed = resolve(request.args(), nullptr) != &row;
+  if (pose == Pose::kNone || client.session.in_multi || renamed) {
+    return forward_plain(worker, client, request, &row);
+  }
+  if (!drained_or_wait(client)) return Step::kWait;
+  // These might be answered by a redirect, or by more than azimuth reads of a reply.
+  if (is(row, CommandId::kClusterscan) || is(row, CommandId::kClusterGetkeysinslot)) {
+    answer(worker, client, kClusterDisabledReply);
+    return Step::kDone;
+  }
+  defer(client, request);
+  return ask_redis(worker, client, &row, request.bytes, finish_cluster);
+}
+
+}  // namespace azimuth

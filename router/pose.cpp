@@ -1,0 +1,119 @@
+#include "router/pose.h"
+
+#include "router/slots.h"
+#include "session/reply_writer.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::string_view kPosedClusterInfo =
+    "cluster_state:ok\r\ncluster_slots_assigned:16384\r\ncluster_slots_ok:16384\r\n"
+    "cluster_slots_pfail:0\r\ncluster_slots_fail:0\r\ncluster_known_nodes:1\r\ncluster_size:1\r\n"
+    "cluster_current_epoch:1\r\ncluster_my_epoch:1\r\n";
+
+// Words that a single server and a cluster's node say in the same place.
+void swap_mode(std::string& text, Pose pose, std::string_view single, std::string_view cluster) {
+  if (pose == Pose::kNone) return;
+  const std::string_view from = pose == Pose::kSingle ? cluster : single;
+  const std::size_t at = text.find(from);
+  if (at == std::string::npos) return;
+  text.replace(at, from.size(), pose == Pose::kSingle ? single : cluster);
+}
+
+void append_posed_slots(std::string& out, const PosedNode& node, int protocol) {
+  append_array(out, 1);
+  append_array(out, 3);
+  append_integer(out, 0);
+  append_integer(out, kSlotCount - 1);
+  append_array(out, 4);
+  append_bulk(out, node.address.host);
+  append_integer(out, node.address.port);
+  append_bulk(out, node.id);
+  append_map(out, protocol, 0);
+}
+
+void append_posed_shards(std::string& out, const PosedNode& node, int protocol) {
+  const auto text = [&out](std::string_view key, std::string_view value) {
+    append_bulk(out, key);
+    append_bulk(out, value);
+  };
+  const auto number = [&out](std::string_view key, std::int64_t value) {
+    append_bulk(out, key);
+    append_integer(out, value);
+  };
+  append_array(out, 1);
+  append_map(out, protocol, 2);
+  append_bulk(out, "slots");
+  append_array(out, 2);
+  append_integer(out, 0);
+  append_integer(out, kSlotCount - 1);
+  append_bulk(out, "nodes");
+  append_array(out, 1);
+  append_map(out, protocol, 7);
+  text("id", node.id);
+  number(node.tls ? "tls-port" : "port", node.address.port);
+  text("ip", node.address.host);
+  text("endpoint", node.address.host);
+  text("role", "master");
+  number("replication-offset", 0);
+  text("health", "online");
+}
+
+}  // namespace
+
+Pose pose_of(const Settings& settings, std::size_t listener) {
+  if (settings.listen[listener].cluster_mode) return Pose::kCluster;
+  return settings.shards ? Pose::kSingle : Pose::kNone;
+}
+
+std::string posed_info(std::string text, Pose pose) {
+  swap_mode(text, pose, "\nredis_mode:standalone", "\nredis_mode:cluster");
+  swap_mode(text, pose, "\nserver_mode:standalone", "\nserver_mode:cluster");
+  swap_mode(text, pose, "\ncluster_enabled:0", "\ncluster_enabled:1");
+  return text;
+}
+
+std::string posed_hello(std::string reply, Pose pose) {
+  swap_mode(reply, pose, "\nmode\r\n$10\r\nstandalone", "\nmode\r\n$7\r\ncluster");
+  return reply;
+}
+
+std::string posed_cluster_reply(const CommandRow& row, std::span<const std::string_view> args,
+                                const PosedNode& node, int protocol) {
+  std::string out;
+  switch (static_cast<CommandId>(row.id)) {
+    case CommandId::kAsking:
+    case CommandId::kReadonly:
+    case CommandId::kReadwrite:
+      out = kOkReply;
+      break;
+    case CommandId::kClusterSlots:
+      append_posed_slots(out, node, protocol);
+      break;
+    case CommandId::kClusterShards:
+      append_posed_shards(out, node, protocol);
+      break;
+    case CommandId::kClusterNodes:
+      append_verbatim(out, protocol, "txt",
+                      node.id + " " + node.address.host + ":" + std::to_string(node.address.port) +
+                          "@0 myself,master - 0 0 1 connected 0-16383\n");
+      break;
+    case CommandId::kClusterInfo:
+      append_verbatim(out, protocol, "txt", kPosedClusterInfo);
+      break;
+    case CommandId::kClusterMyid:
+    case CommandId::kClusterMyshardid:
+      append_bulk(out, node.id);
+      break;
+    case CommandId::kClusterKeyslot:
+      append_integer(out, slot_of(args[2]));
+      break;
+    default:
+      append_error(out,
+                   "ERR azimuth: this listener answers only CLUSTER SLOTS, SHARDS, NODES, INFO, "
+                   "MYID, MYSHARDID and KEYSLOT");
+  }
+  return out;
+}
+
+}  // namespace azimuth

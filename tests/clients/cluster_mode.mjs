@@ -1,0 +1,17 @@
+// The cluster clients of ioredis and node-redis at one port. Each adds 1 to the keys a, b and c.
+import { Cluster } from 'ioredis';
+import { createCluster } from 'redis';
+
+const port = Number(process.argv[2]);
+const count = (client) => Promise.all(['a', 'b', 'c'].map((key) => client.incr(key)));
+
+const ioredis = new Cluster([{ host: '127.0.0.1', port }], { scaleReads: 'all', slotsRefreshTimeout: 60000 });
+await count(ioredis);
+ioredis.disconnect();
+
+for (const RESP of [2, 3]) {
+  const client = createCluster({ RESP, rootNodes: [{ url: `redis://127.0.0.1:${port}` }], useReplicas: true });
+  await client.connect();
+  await count(client);
+  await client.close();
+}

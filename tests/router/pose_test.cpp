@@ -1,0 +1,40 @@
+// What a listener claims to be. Real cluster clients try it in tests/e2e/shard_map_test.py.
+#include "router/pose.h"
+
+#include <catch2/catch.hpp>
+#include <string>
+#include <vector>
+
+#include "session/reply_framer.h"
+
+namespace azimuth {
+namespace {
+
+TEST_CASE("pose: INFO changes in its mode and nowhere else") {
+  const std::string single =
+      "#\r\nx:cluster_enabled:1\r\nserver_mode:standalone\r\ncluster_enabled:0\r\n";
+  const std::string cluster =
+      "#\r\nx:cluster_enabled:1\r\nserver_mode:cluster\r\ncluster_enabled:1\r\n";
+  for (const std::string& text : {single, cluster}) {
+    CHECK(posed_info(text, Pose::kSingle) == single);
+    CHECK(posed_info(text, Pose::kCluster) == cluster);
+    CHECK(posed_info(text, Pose::kNone) == text);
+  }
+}
+
+TEST_CASE("pose: each subcommand of CLUSTER gets exactly one reply") {
+  const std::vector<std::string_view> args = {"CLUSTER", "any", "key"};
+  for (const CommandRow& row : all_commands()) {
+    if (!row.name.starts_with("cluster|")) continue;
+    for (const int protocol : {2, 3}) {
+      const std::string reply =
+          posed_cluster_reply(row, args, {"id", tcp_endpoint("::1", 7)}, protocol);
+      CAPTURE(reply);
+      ReplyReader reader(reply);
+      CHECK((reader.skip() && reader.at_end()));
+    }
+  }
+}
+
+}  // namespace
+}  // namespace azimuth
