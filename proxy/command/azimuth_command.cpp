@@ -384,7 +384,8 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
     append_array(out, std::size(kHelp));
     for (std::string_view line : kHelp) append_simple(out, line);
   } else if (same_word(sub, "route") && args.size() > 2) {
-    append_route(out, worker, client, args.subspan(2));
+    const std::vector<std::string_view> all = all_args(request);
+    append_route(out, worker, client, std::span(all).subspan(2));
   } else if (same_word(sub, "consistency") && args.size() <= 5) {
     if (args.size() == 2) {
       append_bulk(out, consistency_of(client.session));

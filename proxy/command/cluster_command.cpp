@@ -6,7 +6,6 @@
 #include "proxy/base/script_name.h"
 #include "proxy/net/socket.h"
 #include "router/pose.h"
-#include "session/reply_writer.h"
 
 namespace azimuth {
 namespace {
@@ -19,12 +18,14 @@ PosedNode posed_node(const Worker& worker, const Client& client) {
   return {script_name(to_string(address)), address, !listener.tls_cert_file.empty()};
 }
 
-// A single Valkey accepts READONLY and READWRITE since the release that brought CLIENT CAPA.
-std::string_view single_server_reply(const Worker& worker, const CommandRow& row) {
+// Valkey answers some of these without a cluster: READONLY and READWRITE since 8.0, KEYSLOT since
+// 9.1. Other commands of those releases show which one it is.
+bool single_server_answers(const Worker& worker, const CommandRow& row) {
   const ExtraCommands* const server = worker.extra_commands();
-  const bool accepts = (is(row, CommandId::kReadonly) || is(row, CommandId::kReadwrite)) &&
-                       server != nullptr && server->lists(CommandId::kClientCapa);
-  return accepts ? kOkReply : kClusterDisabledReply;
+  if (server == nullptr) return false;
+  if (is(row, CommandId::kClusterKeyslot)) return server->lists(CommandId::kClusterscan);
+  return (is(row, CommandId::kReadonly) || is(row, CommandId::kReadwrite)) &&
+         server->lists(CommandId::kClientCapa);
 }
 
 void finish_cluster(Worker& worker, Client& client, const std::string& reply) {
@@ -33,7 +34,8 @@ void finish_cluster(Worker& worker, Client& client, const std::string& reply) {
     return answer(worker, client, reply);
   const CommandRow& row = *resolve(views(args), nullptr);
   if (pose_of(worker.settings(), client.listener) != Pose::kCluster) {
-    return answer(worker, client, single_server_reply(worker, row));
+    return answer(worker, client,
+                  single_server_answers(worker, row) ? reply : kClusterDisabledReply);
   }
   answer(
       worker, client,

@@ -104,6 +104,10 @@ const char* to_string(Tone tone) {
 std::optional<Event> word_event(const LoggedEvent& logged, const std::string& node) {
   // Every replica starts a partial sync after every election; its end is news enough.
   if (logged.name == "sync_started" && logged.field("how") != "full") return std::nullopt;
+  // Workers start before a primary is known. A primary that goes away has its own event.
+  if (logged.name == "upstream_lost" && logged.field("reason") == "there is no primary") {
+    return std::nullopt;
+  }
   // In a cluster the pilot logs these, too, but without an address.
   const bool logged_twice =
       logged.name == "redis_up" || logged.name == "redis_down" || logged.name == "redis_stuck";

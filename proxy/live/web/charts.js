@@ -65,7 +65,7 @@ function markers() {
   return [
     h('path', { class: 'base', d: `M0,${HEIGHT}H${steps()}` }),
     state.events
-      .filter((event) => event.name === 'leads' || event.name === 'follow_primary')
+      .filter((event) => ['leads', 'follow_primary', 'shards_failover'].includes(event.name))
       .map((event) => upright('election', (event.at - timeAt(0)) / state.history.step)),
     cursor !== null && upright('cursor', cursor),
   ];
@@ -97,10 +97,10 @@ function chart({ title, format, floor, series, caption, combine = sum, brief = f
 
 function draw() {
   if (cursor !== null) cursor = Math.max(0, Math.min(cursor, steps()));
-  const isSingle = state.now.cards.some((card) => card.target);
+  const lagUnknown = state.now.cards.some((card) => card.target || 'shard' in card);
   update(byId('spans'), [...SPANS].map(([span, label]) =>
     h('button', { class: 'quiet', type: 'button', value: span, 'aria-pressed': span === minutes() }, label)));
-  update(byId('charts'), CHARTS.filter((each) => !(isSingle && each.needsReplicas)).map(chart));
+  update(byId('charts'), CHARTS.filter((each) => !(lagUnknown && each.needsReplicas)).map(chart));
 }
 
 export function showCharts(latest) {
