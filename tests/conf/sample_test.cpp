@@ -62,21 +62,28 @@ std::string without(std::string text, const std::string& first, const std::strin
   return text.erase(start, text.find(end, start + 1) - start);
 }
 
-TEST_CASE("every line of the sample can be in force, in a cluster or when following") {
+TEST_CASE("every line of the sample can be in force, in a cluster, when following or with shards") {
   const std::string all = uncommented(annotated_defaults());
   const std::vector<std::string> switches = {"redis.tls=true", "listen.0.protocol=rest"};
 
   const std::string member = without(without(all, "\n[follow]", "\n["), "\npassword_file", "\n");
-  const SettingsResult cluster = parse_settings(member, "sample", switches);
+  const SettingsResult cluster =
+      parse_settings(without(member, "\n[shards]", "\n["), "sample", switches);
   CHECK(errors_of(cluster).empty());
   CHECK(cluster.settings.cluster);
   CHECK(cluster.settings.peer);
 
   std::string follower = without(without(all, "\n[cluster]", "\n["), "\n[peer]", "\n[");
   follower = without(without(follower, "\naddress", "\n"), "\npassword =", "\n");
-  const SettingsResult following = parse_settings(follower, "sample", switches);
+  const SettingsResult following =
+      parse_settings(without(follower, "\n[shards]", "\n["), "sample", switches);
   CHECK(errors_of(following).empty());
   CHECK(following.settings.follow);
+
+  const SettingsResult sharded =
+      parse_settings(without(follower, "\n[follow]", "\n["), "sample", switches);
+  CHECK(errors_of(sharded).empty());
+  CHECK(sharded.settings.shards);
 }
 
 TEST_CASE("every key stands in the sample once a section, under a comment of its own") {

@@ -135,7 +135,7 @@ TEST_CASE("each mistake is told with its position and what to write instead") {
       {"[limit]\nclients_max = 5", "5:2: unknown table [limit]: write [limits]"},
       {"[[nodes]]\nid = \"a\"\n[[nodes]]", "5:1: unknown table [nodes]: write [node]"},
       {"[tls]",
-       "5:2: unknown table [tls]: the tables are node, redis, follow, listen, peer, admin, "
+       "5:2: unknown table [tls]: the tables are node, redis, follow, shards, listen, peer, admin, "
        "sentinel, dns, "
        "cluster, reads, back_pressure, limits, log, slowlog"},
       {"[log.file]\nname = \"x\"", "5:6: unknown key \"file\" in [log]: the keys are level"},
