@@ -23,7 +23,7 @@ std::string with_advice(std::string_view why) {
   if (why.find("cluster support disabled") != std::string_view::npos) {
     return "it is a single Redis, not a node of a cluster: give it as redis.address";
   }
-  const std::string text(why);
+  std::string text(why);
   if (why.starts_with("NOAUTH")) return "it needs a login: set redis.password (" + text + ")";
   if (why.starts_with("WRONGPASS")) {
     return "it refuses redis.username and redis.password (" + text + ")";
