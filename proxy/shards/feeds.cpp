@@ -50,6 +50,13 @@ size_t Feeds::bytes_held() const {
 
 // --- changes -----------------------------------------------------------------------------------
 
+size_t Feeds::requests_for(std::span<const Interest> interests) const {
+  const size_t primaries = std::max<size_t>(1, guest_.shards.audience().primaries().size());
+  size_t requests = 0;
+  for (const Interest& each : interests) requests += needs_all_primaries(each) ? primaries : 1;
+  return requests;
+}
+
 void Feeds::add(std::span<const Interest> interests, std::string_view verb) {
   Worker& worker = guest_.shards.worker();
   Account& account = guest_.pipeline.account();

@@ -36,6 +36,8 @@ class Feeds final : private LaneListener {
   void add(std::span<const Interest> interests, std::string_view verb);
   void remove(std::span<const Interest> interests);
 
+  // How many add() would send at most.
+  size_t requests_for(std::span<const Interest> interests) const;
   bool wants(const Interest& interest) const { return wanted_.contains(interest); }
   size_t bytes_held() const;
   // Slots have other owners, or the home server is another.

@@ -102,7 +102,7 @@ void Pipeline::append(Call& call) {
 void Pipeline::send(Call& call) {
   if (tracker_ != nullptr && call.via != Via::kBell) [[unlikely]] {
     call.via = Via::kOwn;
-    call.untracked = tracker_->skips() && !has_flag(*call.row, kWrite);
+    call.untracked = tracker_->skips(*call.row);
   }
   append(call);
   launch(call);

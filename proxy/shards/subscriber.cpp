@@ -11,7 +11,7 @@ namespace azimuth::shards {
 namespace {
 
 // Each takes about a kilobyte until it is confirmed.
-constexpr size_t kNamesMax = 100'000;
+constexpr size_t kSubscribedAtOnceMax = 100'000;
 
 Interest::Kind kind_of_command(const CommandRow& row) {
   switch (static_cast<CommandId>(row.id)) {
@@ -42,14 +42,7 @@ Step Subscriber::take(const Command& command) {
   if (!alone_or_wait(guest_)) return Step::kWait;
   const Interest::Kind kind = kind_of_command(command.row);
   const bool subscribes = command.row.handling != Handling::kUnsubscribe;
-  if (subscribes && command.args.size() - 1 > kNamesMax) {
-    return refuse_command(guest_, "-ERR azimuth: one command may subscribe to " +
-                                      std::to_string(kNamesMax) + " names at most\r\n");
-  }
-  command.worker.record_command(&command.row, CommandRoute::kDedicated);
-  guest_.client.wait = Wait::kAnswer;
-  pending_ = {kind, subscribes, {}, {}};
-  std::vector<Interest>& interests = pending_.interests;
+  std::vector<Interest> interests;
   for (const std::string_view name : command.args.subspan(1)) {
     interests.push_back({kind, std::string(name)});
   }
@@ -58,7 +51,15 @@ Step Subscriber::take(const Command& command) {
     const auto first = confirmed_.lower_bound({kind, {}});
     interests.assign(first, std::next(first, count(kind)));
   }
-  subscribes ? feeds_.add(interests, command.args[0]) : feeds_.remove(interests);
+  if (subscribes && feeds_.requests_for(interests) > kSubscribedAtOnceMax) {
+    return refuse_command(
+        guest_, "-ERR azimuth: one command may make " + std::to_string(kSubscribedAtOnceMax) +
+                    " subscriptions at most; keyspace events take one for each shard\r\n");
+  }
+  command.worker.record_command(&command.row, CommandRoute::kDedicated);
+  guest_.client.wait = Wait::kAnswer;
+  pending_ = {kind, subscribes, std::move(interests), {}};
+  subscribes ? feeds_.add(pending_.interests, command.args[0]) : feeds_.remove(pending_.interests);
   return Step::kDone;
 }
 

@@ -24,8 +24,9 @@ Guest* guest_at(Worker& worker, ClientRef ref) {
 
 // As in Redis, a RESP2 client hears of it only while it has some subscription.
 void pass_redirected(Guest& to, std::string_view frame) {
+  if (to.client.translated) return;
   if (to.client.session.protocol == 3) return to.shards.audience().enter(to).add(frame);
-  if (!to.subscriber || !to.subscriber->subscribed() || to.client.translated) return;
+  if (!to.subscriber || !to.subscriber->subscribed()) return;
   to.inbox->add("*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n");
   to.inbox->add(frame == kInvalidateAll ? "$-1\r\n" : frame.substr(kInvalidateHead.size()));
 }
@@ -120,6 +121,12 @@ Step Tracker::set_caching(const Command& command) {
   }
   caching_ = true;
   return answer_command(command, kOkReply);
+}
+
+// Writes are never tracked. In front of CLIENT, the choice would carry over to the next command.
+bool Tracker::skips(const CommandRow& row) const {
+  if (has_flag(row, kWrite) || row.handling == Handling::kClient) return false;
+  return caching_ ? state_.optout : state_.optin;
 }
 
 void Tracker::end_request(const CommandRow* row) {

@@ -35,7 +35,7 @@ class Tracker final : private LaneListener {
   // Turns tracking on for a lane that it has just borrowed. False: the server is away.
   bool attach(Lane& lane);
   // By OPTIN or OPTOUT, the client will not cache what its present command reads.
-  bool skips() const { return caching_ ? state_.optout : state_.optin; }
+  bool skips(const CommandRow& row) const;
 
   void on_slots_moved();
   // False: replies from before a move are outstanding, and no command may follow them yet.

@@ -170,6 +170,28 @@ def i8_a_subscriber_that_does_not_read_is_cut(stage):
 
 
 @only_azimuth
+def i8_one_command_makes_a_bounded_number_of_subscriptions(stage):
+    client = Sharded(stage).connect()
+    expect_error(client.cmd("PSUBSCRIBE", *(f"*{number}" for number in range(40_000))), "ERR azimuth", "100000")
+    expect(client.cmd("PING"), "PONG")
+
+
+@only_azimuth
+@needs(redis=(7, 0))
+def a_subscription_is_held_for_a_dead_shard_and_then_refused(stage):
+    site = Sharded(stage, hold_ms=1000)
+    client, plain = site.connect(errors=True), site.connect()
+    for each in (client, plain):
+        each.cmd("SUBSCRIBE", "alive")
+    site.cluster.primaries[2].kill()
+    plain.send("SSUBSCRIBE", site.keys[2])
+    expect_error(client.cmd("SSUBSCRIBE", *site.keys), "CLUSTERDOWN", "hold_timeout_ms")
+    expect(plain.read_to_end(), b"")
+    expect(client.cmd("SSUBSCRIBE", site.keys[1])[2], 1)
+    expect(client.cmd("SUBSCRIBE", "__keyevent@0__:set")[2], 2)
+
+
+@only_azimuth
 def a_subscriber_is_not_idle(stage):
     site = Sharded(stage, settings=["limits.client_idle_timeout_s=2"], workers=1)
     subscriber = site.connect()
@@ -220,6 +242,7 @@ def only_chosen_keys_are_invalidated(stage):
     site = Sharded(stage)
     writer = site.connect()
     for options, text in (("OPTIN", "GET @quiet; CLIENT CACHING yes; MULTI; PTTL @; GET @loud; EXEC; GET @quiet"),
+                          ("OPTIN", "CLIENT TRACKING on OPTIN; CLIENT CACHING yes; GET @loud"),
                           ("OPTOUT", "CLIENT CACHING no; MGET other @quiet; GET @loud"),
                           ("NOLOOP", "GET @quiet; SET @quiet 1; WATCH @; MULTI; GET @loud; EXEC"),
                           ("BCAST NOLOOP PREFIX @l", "SET @later 1")):

@@ -5,6 +5,7 @@
 #include <string_view>
 #include <vector>
 
+#include "proxy/shards/interest.h"
 #include "proxy/shards/joins.h"
 #include "proxy/shards/scan_cursor.h"
 #include "proxy/shards/search.h"
@@ -67,6 +68,21 @@ TEST_CASE("a split write claims to have failed only if no part may have run") {
   CHECK(joined(join_writes, {"-OOM\r\n", "-OOM\r\n"}) == "-OOM\r\n");
   CHECK(joined(join_writes, {"+OK\r\n", "-OOM\r\n"}).starts_with("-UNCERTAIN "));
   CHECK(joined(join_writes, {"-OOM\r\n", "-UNCERTAIN x\r\n"}) == "-UNCERTAIN x\r\n");
+}
+
+TEST_CASE("subscribers of shard channels are summed by name") {
+  const std::string_view one = "*2\r\n$1\r\na\r\n:1\r\n";
+  CHECK(joined(join_named_sums, {one, one}) == "*2\r\n$1\r\na\r\n:2\r\n");
+  CHECK(joined(join_named_sums, {one, "*0\r\n"}) == kOddPartReply);
+  CHECK(joined(join_named_sums, {one, "-NOPERM\r\n"}) == "-NOPERM\r\n");
+}
+
+TEST_CASE("a pattern needs all shards if it may match a keyspace event") {
+  for (const char* each :
+       {"*", "*:expired", "__key*__:*", "[_]_k*", "\\__k*", "__keyspace@0__:a"}) {
+    CHECK(may_match_events(each));
+  }
+  for (const char* each : {"news.*", "__redis__:*", "__keys:*"}) CHECK(!may_match_events(each));
 }
 
 TEST_CASE("a search is restated for one key, without blocking") {
