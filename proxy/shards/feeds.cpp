@@ -86,7 +86,7 @@ void Feeds::remove(std::span<const Interest> interests) {
   check_change();
 }
 
-// May disconnect the client, so nothing follows a call of it.
+// May disconnect the client.
 void Feeds::check_change() {
   if (!change_ || change_->awaited != 0) return;
   Worker& worker = guest_.shards.worker();
@@ -186,6 +186,7 @@ void Feeds::arrange() {
     }
   }
   for (const Interest& each : wanted_) place(each);
+  if (change_ && change_->awaited == 0) arrange_later();  // its feeds are gone
 }
 
 void Feeds::arrange_later() {
@@ -202,8 +203,8 @@ void Feeds::on_alarm() {
   if (alarm_ms_ == 0 || guest_.shards.worker().now_ms() < alarm_ms_) return;
   alarm_ms_ = 0;
   ++tries_;
-  arrange();
-  check_change();
+  check_change();  // before the next try gives it something to wait for again
+  if (guest_.shards.find(guest_.client) == &guest_) arrange();
 }
 
 void Feeds::on_moved(bool new_home) {
@@ -216,7 +217,6 @@ void Feeds::on_moved(bool new_home) {
   }
   tries_ = 0;
   arrange();
-  if (change_) arrange_later();  // it may have waited for a feed that is gone now
 }
 
 // --- what servers send -------------------------------------------------------------------------

@@ -177,21 +177,6 @@ def i8_one_command_makes_a_bounded_number_of_subscriptions(stage):
 
 
 @only_azimuth
-@needs(redis=(7, 0))
-def a_subscription_is_held_for_a_dead_shard_and_then_refused(stage):
-    site = Sharded(stage, hold_ms=1000)
-    client, plain = site.connect(errors=True), site.connect()
-    for each in (client, plain):
-        each.cmd("SUBSCRIBE", "alive")
-    site.cluster.primaries[2].kill()
-    plain.send("SSUBSCRIBE", site.keys[2])
-    expect_error(client.cmd("SSUBSCRIBE", *site.keys), "CLUSTERDOWN", "hold_timeout_ms")
-    expect(plain.read_to_end(), b"")
-    expect(client.cmd("SSUBSCRIBE", site.keys[1])[2], 1)
-    expect(client.cmd("SUBSCRIBE", "__keyevent@0__:set")[2], 2)
-
-
-@only_azimuth
 def a_subscriber_is_not_idle(stage):
     site = Sharded(stage, settings=["limits.client_idle_timeout_s=2"], workers=1)
     subscriber = site.connect()
@@ -337,6 +322,22 @@ def unblocking_takes_the_right_of_the_asker_alone(stage):
         worker.send("BLPOP", *queues, 0)
         wait_until(lambda: admin.cmd("CLIENT", "UNBLOCK", number, "ERROR") == 1, 60, "unblocked")
         expect_error(worker.read(), "UNBLOCKED")
+
+
+@only_azimuth
+@needs(redis=(7, 0))
+def a_subscription_is_held_for_a_dead_shard_and_then_refused(stage):
+    """It stands last, because the shared cluster takes long to heal."""
+    site = Sharded(stage, hold_ms=1000)
+    client, plain = site.connect(errors=True), site.connect()
+    for each in (client, plain):
+        each.cmd("SUBSCRIBE", "alive")
+    site.cluster.primaries[2].kill()
+    plain.send("SSUBSCRIBE", site.keys[2])
+    expect_error(client.cmd("SSUBSCRIBE", *site.keys), "CLUSTERDOWN", "hold_timeout_ms")
+    expect(plain.read_to_end(), b"")
+    expect(client.cmd("SSUBSCRIBE", site.keys[1])[2], 1)
+    expect(client.cmd("SUBSCRIBE", "__keyevent@0__:set")[2], 2)
 
 
 if __name__ == "__main__":
