@@ -140,8 +140,8 @@ class Touches {
   std::vector<Skipped> skipped_;
   std::set<int> flushed_, swapped_;
   std::size_t bytes_ = 0;
-  bool has_merged_writes_ = false;
   Touch untracked_;  // takes the writes to keys that are not followed
+  bool has_merged_writes_ = false;
 
   // The command being read.
   int db_;

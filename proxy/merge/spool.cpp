@@ -75,7 +75,12 @@ void Spool::append(std::string_view command) {
   if (unwritten_.size() >= kSpoolChunkBytes) flush();
 }
 
+// It takes half of the free space at most, since the node's state and the losers need the rest.
 void Spool::flush() {
+  if (unwritten_.empty()) return;
+  if (std::filesystem::space(path_).available < end_ - begin_) {
+    throw Failure("too little disk space for " + path_.string());
+  }
   write_at(kSpoolHeaderBytes + end_ - begin_ - unwritten_.size(), unwritten_);
   unwritten_.clear();
 }

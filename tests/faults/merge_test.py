@@ -6,7 +6,6 @@ import json
 import os
 import random
 import signal
-import subprocess
 import threading
 
 from histories import Histories, check_merge
@@ -15,6 +14,7 @@ from splits import Split, ask, at_redis, azimuth_losers, filed, losers_of, merge
 import harness
 from cluster import Cluster
 from harness import held, needs, only_azimuth, wait_until
+from resp import RespError
 
 BASIC_RIGHTS = "-@all +info +role +config +replicaof +psync +replconf +ping +command"
 MERGE_RIGHTS = "~* +@read +@write +@transaction +select +eval +wait +time"
@@ -22,7 +22,7 @@ MERGE_RIGHTS = "~* +@read +@write +@transaction +select +eval +wait +time"
 
 def options(parser):
     parser.add_argument("--histories", type=int, help="so many histories by --seed, instead of 200 fixed ones")
-    parser.add_argument("--rounds", type=int, help="kill each process at each step so often, instead of three by --seed")
+    parser.add_argument("--rounds", type=int, help="kill each process at each step so often, not three by --seed")
 
 
 def cluster_with_login(stage, rights):
@@ -36,8 +36,9 @@ def cluster_with_login(stage, rights):
 
 def restore(node, *filters):
     commands = azimuth_losers(node, "--restore", *filters).stdout
-    subprocess.run(["redis-cli", "-p", str(node.listen_port), "--pipe"], input=commands, capture_output=True,
-                   check=True, timeout=60)
+    with node.client(timeout=60) as client:
+        client.send_raw(commands + b"ECHO end\r\n")
+        assert not [reply for reply in iter(client.read, b"end") if isinstance(reply, RespError)]
 
 
 # --- the rules -----------------------------------------------------------------------------------

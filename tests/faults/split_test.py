@@ -4,14 +4,13 @@ import itertools
 import threading
 import time
 
-from splits import losers_of, run_all, wait_settled
+from sides import MERGE, cast, parted, primary_of, wait_healed
+from splits import losers_of, run_all
 
 import netns
 from harness import held, only_azimuth, wait_until
 from netns import PlacedCluster
 from resp import Closed, RespError
-
-MERGE = 'partition = "merge"\n'
 
 
 def options(parser):
@@ -76,36 +75,6 @@ class Books:
         filed = [line for node in self.cluster.members() for line in losers_of(node) if line["reason"] != "inherited"]
         assert {line["key"] for line in filed} <= {"last"}, filed[:5]
         print(f"       {len(acknowledged)} transactions acknowledged, {int(count)} counted", flush=True)
-
-
-def wait_healed(cluster):
-    wait_until(lambda: not any(node.status().get("split") for node in cluster.nodes), 60, "the split is over")
-    return wait_settled(cluster)
-
-
-def primary_of(cluster, side, split=True):
-    def found():
-        pair = cluster.agreed(side)
-        primary = pair and cluster.by_id(pair[1])
-        return primary in side and all(node.status().get("split", False) == split for node in side) and primary
-    return wait_until(found, 60, f"{[node.id for node in side]} have a primary")
-
-
-@contextlib.contextmanager
-def parted(cluster, *sides):
-    links = [link for one, other in itertools.permutations(sides, 2) for link in itertools.product(one, other)]
-    for link in links:
-        cluster.cut(*link)
-    yield
-    for link in links:
-        cluster.mend(*link)
-    wait_healed(cluster)
-
-
-def cast(cluster):
-    """The members, the primary first."""
-    primary = wait_healed(cluster)
-    return sorted(cluster.members(), key=lambda node: node is not primary)
 
 
 def answer(node, *commands):

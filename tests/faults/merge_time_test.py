@@ -1,0 +1,154 @@
+"""Both sides of a split take writes: the later one wins, and sessions get theirs back (I4, I10)."""
+import collections
+import contextlib
+import pathlib
+import random
+import time
+
+from histories import Histories, check_merge
+from sides import MERGE, cast, parted, primary_of
+from splits import ask, losers_of, merge_of, run_all, wait_merge, wait_settled
+
+import netns
+from harness import needs, only_azimuth, wait_until
+from netns import PlacedCluster
+from shifted_clock import AHEAD_MS, clock_ahead
+
+
+def options(parser):
+    parser.add_argument("--histories", type=int, help="so many histories by --seed, instead of 200 fixed ones")
+
+
+def write(node, *commands):
+    with node.client(timeout=60) as client:
+        run_all(client, *commands)
+
+
+def wait_marked(primary):
+    """Until all its writes have a time mark, so that whatever comes next is later."""
+    written = int(primary.redis_info("master_repl_offset"))
+    with primary.redis.connect(timeout=60) as monitor:
+        monitor.cmd("MONITOR")
+        write(primary, ["SET", "poke", "x" * 1000])
+        marked = 0
+        while marked < written:
+            _, is_mark, spans = monitor.read().partition('"SET" "azimuth:merge:clock" ')
+            marked = sum(map(int, spans.strip('"').split()[::2])) if is_mark else 0
+    time.sleep(0.002)  # times are whole milliseconds
+
+
+@contextlib.contextmanager
+def split_off(cluster, *minority):
+    """Yields the primaries of the minority and of the rest."""
+    majority = [node for node in cluster.nodes if node not in minority]
+    cluster.wait_same_data()
+    with parted(cluster, minority, majority):
+        sides = primary_of(cluster, minority), primary_of(cluster, majority, split=False)
+        for side in sides:
+            wait_marked(side)
+        yield sides
+
+
+@only_azimuth
+def random_histories_are_merged_by_time(stage):
+    """A replica goes on, so the winner is a primary that never stopped."""
+    count = stage.options.histories
+    histories = Histories(stage.random if count else random.Random(2), count or 200)
+    with PlacedCluster(stage, text=MERGE) as cluster:
+        primary, replica, _ = cast(cluster)
+        with primary.client() as client:
+            histories.play(client, 50)
+            states = [histories.snapshot(client)]
+        done = collections.defaultdict(list), collections.defaultdict(list)
+        with split_off(cluster, replica) as sides:
+            for turn in range(5):
+                with sides[turn % 2].client() as client:
+                    for key, writes in histories.play(client, 15).items():
+                        done[turn % 2][key] += writes
+                wait_marked(sides[turn % 2])
+            for side in sides:
+                with side.client() as client:
+                    states.append(histories.snapshot(client))
+        with wait_settled(cluster).client() as client:
+            states.append(histories.snapshot(client))
+            assert not client.cmd("KEYS", "azimuth*")
+        check_merge(states, *done, losers_of(replica), by_time=True)
+        assert merge_of(replica)["set_aside"] == 0 and not replica.events("merge_clocks_differ")
+
+
+@only_azimuth
+@needs((7, 0))
+def a_wrong_clock_a_small_backlog_and_restarts_change_nothing(stage):
+    with PlacedCluster(stage, text=MERGE + "backlog_bytes_min = 1048576\nbacklog_outage_ms = 1000\n") as cluster:
+        hasty = cast(cluster)[1]
+        hasty.kill()
+        with clock_ahead():
+            hasty.start()
+        wait_settled(cluster)
+        with split_off(cluster, hasty) as (loser, winner):
+            for side, commands in ((winner, ["SET theirs-first winner"]),
+                                   (loser, ["SET theirs-first loser", "SET ours-first loser"])):
+                write(side, *commands)
+                wait_marked(side)
+                time.sleep(0.5)  # far more than the error in comparing the clocks, and less than their difference
+            ask(winner, "SET ours-first winner")
+            wait_until(lambda: all(node.redis_info("repl_backlog_size") == str(256 << 20) for node in cluster.nodes),
+                       60, "larger backlogs")
+            for side in (loser, winner):
+                write(side, "INCR n", *[["SET", "filler", "x" * 20_000]] * 150)
+            ask(winner, "GET n")  # a strong read waits for the replica
+            winner.kill()
+            winner.start()
+        assert ask(hasty, "MGET theirs-first ours-first n") == [[b"loser", b"winner", b"2"]]
+        warning = hasty.events("merge_clocks_differ")[0]
+        assert "believed=primary" in warning and abs(int(warning.split("ahead_ms=")[1].split()[0]) - AHEAD_MS) < 500
+        assert {(line["side"], line["value"]) for line in losers_of(hasty, "--key", "*-first")} == {
+            ("winner", b"winner"), ("loser", b"loser")}
+
+
+@only_azimuth
+def a_restart_between_healing_and_saving_loses_nothing(stage):
+    """By then the node's state has the winner's history, which does not know the loser's."""
+    with PlacedCluster(stage, text=MERGE) as cluster:
+        loser = cast(cluster)[1]
+        cluster.unplug(loser)
+        write(primary_of(cluster, [loser]), "INCR n")
+        obstacle = pathlib.Path(loser.data_dir, "merge.draft", "in-the-way")
+        obstacle.mkdir(parents=True)
+        cluster.plug_in(loser)
+        wait_until(lambda: loser.events("merge_delayed"), 60, "it cannot save its tail")
+        loser.kill()
+        obstacle.rmdir()
+        wait_merge(loser.start(), "done")
+        assert ask(wait_settled(cluster), "GET n") == [b"1"]
+
+
+@only_azimuth
+def sessions_read_their_writes_or_hear_of_a_later_one(stage):
+    with PlacedCluster(stage, text=MERGE, errors=False) as cluster, contextlib.ExitStack() as stack:
+        sidecar = cluster.add("s1", member=False).start()
+        primary, other, _ = cast(cluster)
+        clients = {}
+        with split_off(cluster, primary, sidecar) as (_, winner):
+            for node, scope in ((primary, "connection"), (primary, "user"), (sidecar, "connection"), (sidecar, "node")):
+                name = node.id + scope
+                clients[name] = client = stack.enter_context(node.client(timeout=60))
+                token = run_all(client, f"AZIMUTH SESSION {scope}", f"MSET own:{name} mine both:{name} mine",
+                                "AZIMUTH TOKEN")[-1]
+            wait_marked(primary)
+            ask(winner, *[f"SET both:{name} later" for name in clients])
+        wait_merge(primary, "done")
+
+        def reads_by_token(node):
+            with node.client() as client:
+                return client.pipeline(["AZIMUTH", "ERRORS", "on"], ["AZIMUTH", "SESSION", "connection"],
+                                       ["AZIMUTH", "TOKEN", token], ["GET", f"own:{name}"])[-1] == b"mine"
+
+        wait_until(lambda: all(map(reads_by_token, (primary, sidecar, other))), 60, "all nodes know of the merge")
+        for name, client in clients.items():
+            own, told, later = client.pipeline(["GET", f"own:{name}"], *[["GET", f"both:{name}"]] * 2)
+            assert (own, later) == (b"mine", b"later") and told.startswith("TRYAGAIN azimuth: "), (name, own, told)
+
+
+if __name__ == "__main__":
+    netns.run(__doc__, options)
