@@ -100,7 +100,7 @@ void Feeds::check_change() {
         "-CLUSTERDOWN azimuth: the server to listen at has been out of reach for longer than "
         "hold_timeout_ms; the command did not run\r\n";
   }
-  const std::unique_ptr<Change> done = std::move(change_);
+  const std::unique_ptr<Change> done = std::exchange(change_, nullptr);
   if (!done->error.empty()) {
     for (const Interest& each : done->interests) withdraw(each);
   }
