@@ -139,7 +139,8 @@ def i9_listening_takes_the_users_own_rights(stage):
     admin, client = site.connect(), site.connect(resp=3)
     client.raw("SUBSCRIBE", "open")
     expect(client.cmd("AUTH", *login), "OK")
-    for command in ("SUBSCRIBE open2 closed", "SSUBSCRIBE open2 a b c", "PSUBSCRIBE *", "MONITOR", "CLIENT TRACKING on"):
+    for command in ("SUBSCRIBE open2 closed", "SSUBSCRIBE open2 a b c", "PSUBSCRIBE *", "MONITOR",
+                    "CLIENT TRACKING on"):
         expect_error(client.cmd(*command.split()), "NOPERM")
     client.send("SUBSCRIBE", "open3")
     expect(client.push(), [b"subscribe", b"open3", 2])
@@ -301,7 +302,8 @@ def a_monitor_sees_the_clients_of_all_shards(stage):
 def client_list_shows_the_state_at_the_shards(stage):
     site = Sharded(stage)
     admin = site.connect()
-    for text, wanted in (("SUBSCRIBE a; PSUBSCRIBE b c; SSUBSCRIBE a b c", dict(flags="P", sub="1", psub="2", ssub="3")),
+    for text, wanted in (("SUBSCRIBE a; PSUBSCRIBE b c; SSUBSCRIBE a b c",
+                          dict(flags="P", sub="1", psub="2", ssub="3")),
                          ("MULTI; GET a; GET a", dict(flags="x", multi="2")), ("BLPOP a b 0", dict(flags="b")),
                          ("CLIENT TRACKING on BCAST", dict(flags="tB", redir="0")), ("MONITOR", dict(flags="O"))):
         client = site.connect()
