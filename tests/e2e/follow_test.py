@@ -211,9 +211,10 @@ def i4_only_the_own_zone_is_read_and_never_behind_the_session(stage):
         reads_at(each, b)
     elsewhere = Follower(stage, [a, b], near=[b]).session()
     reads_at(elsewhere, b)
+    closed_at_start = node.status()["counters"]["gates_closed"]
     for n in range(200):
         if n == 150:
-            assert node.status()["counters"]["gates_closed"] == 0
+            assert node.status()["counters"]["gates_closed"] == closed_at_start
             cut_off(stage, b)
         token = write(clients[n % 2], "k", n)
         assert clients[1 - n % 2].cmd("GET", "k") == b"%d" % n

@@ -43,15 +43,18 @@ class Fence:
 
     def __init__(self, redis):
         self.over = False
+        self.raised = threading.Event()
         self.thread = threading.Thread(target=self.hold, args=(redis,))
 
     def hold(self, redis):
         with redis.connect() as admin:
             while not self.over:
                 assert admin.cmd(*FENCE) == "OK"
+                self.raised.set()
 
     def __enter__(self):
         self.thread.start()
+        wait_until(self.raised.is_set, what="the fence")
 
     def __exit__(self, *_):
         self.over = True
@@ -65,11 +68,11 @@ def what_is_refused_for_too_long_says_so(stage):
         primary = cluster.wait_whole()
         with primary.client(timeout=30) as client:
             def refused():  # (It may come through between two hands at the fence.)
-                assert client.cmd("SET", "k", "old") == "OK"
+                # The fence of the round before may stand for longer than this hold timeout.
+                wait_until(lambda: client.cmd("SET", "k", "old") == "OK", what="a primary that takes writes")
                 with Fence(primary.redis):
-                    wait_until(lambda: primary.redis_info("min_slaves_good_slaves") is not None, what="the fence")
                     return ask(client, [["GET", "k"], ["SET", "k", "new"], ["GET", "k"]])
-            replies = wait_until(lambda: (found := refused())[1] != "OK" and found, what="a refusal")
+            replies = wait_until(lambda: (found := refused())[1] != "OK" and found, 60, "a refusal")
             assert replies == [b"old", "NOREPLICAS Not enough good replicas to write.", b"old"], replies
             wait_until(lambda: client.cmd("SET", "k", "newer") == "OK", what="a group that takes the fence down")
 
@@ -103,7 +106,6 @@ def replies_behind_a_refusal_take_no_more_memory_than_others(stage):
         with primary.client(timeout=60) as client:
             assert client.cmd("SET", "large", "v" * 1_000_000) == "OK"
             with Fence(primary.redis):
-                wait_until(lambda: primary.redis_info("min_slaves_good_slaves") is not None, what="the fence")
                 replies = ask(client, [["SET", "k", "v"]] + [["GET", "large"]] * 20)
             assert str(replies[0]).startswith("NOREPLICAS") or replies[0] == "OK", replies[0]
             assert all(len(each) == 1_000_000 for each in replies[1:])

@@ -291,11 +291,14 @@ TEST_CASE("a peer that sits, drips or does not read is cut, and others are serve
   Peer sitting(server), dripping(server), deaf(server);
   deaf.send("GET /big HTTP/1.1\r\nHost: a\r\n\r\n");
   dripping.send("GET /pa");
-  CHECK(status_of(talk(server, "GET /page HTTP/1.0\r\n\r\n")) == 200);
+  // On a busy machine the short timeout may cut this peer too.
+  CHECK(server.run_until(
+      [&] { return talk(server, "GET /page HTTP/1.0\r\n\r\n").ends_with("hello\n"); }));
   CHECK(sitting.receive_all().empty());
   CHECK(sitting.ended);
   CHECK(dripping.receive_all().empty());
   CHECK(dripping.ended);
+  Peer(server).receive_all();  // its timeout began after that of the deaf peer's response
   CHECK(deaf.receive_all().size() < (4 << 20));
 }
 

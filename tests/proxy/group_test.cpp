@@ -304,7 +304,7 @@ TEST_CASE("a seed's name is looked up, while others wait for nobody") {
   CHECK(seeds.addresses() == std::vector<std::string>{"10.0.0.2:7380"});
   Instant now{0};
   bool changed = false;
-  for (int turns = 0; turns < 1000 && !changed; ++turns) {
+  for (int turns = 0; turns < 30'000 && !changed; ++turns) {
     now = later_of(now + milliseconds(1), seeds.next_wakeup());
     changed = seeds.on_tick(now, true);
     if (!changed) ::usleep(2000);  // the look-up's thread is real

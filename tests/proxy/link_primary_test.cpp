@@ -185,6 +185,10 @@ TEST_CASE("a pressure that trembles is a frame now and then on each of many link
     for (const auto& node : nodes) sum += node->metrics.frames_in.get();
     return sum;
   };
+  // A link carries at most a ping and a pong in each interval, however long the test takes.
+  const auto heartbeats = [&, began_ms = uv_now(&loop.loop)] {
+    return 2 * (2 + (uv_now(&loop.loop) - began_ms) / kLinkPingMs);
+  };
   const std::uint64_t before = frames();
   // Up and down, each of 400 steps by some 3 %: less than a tenth in all.
   far.links.news().set_pace(20'000);
@@ -193,13 +197,13 @@ TEST_CASE("a pressure that trembles is a frame now and then on each of many link
     if (step % 10 == 0) loop.turn();
   }
   REQUIRE(all([&](int i) { return nodes[i]->links.news().pace_us(far.address) != 0; }));
-  CHECK(frames() - before <= kLinks * 3);  // one; and heartbeats
+  CHECK(frames() - before <= kLinks * (1 + heartbeats()));
   // It doubles at each step, all within a moment: the last one is heard, those between need not be.
   const std::uint64_t then = frames();
   for (std::uint32_t delay_us = 1000; delay_us <= 512'000; delay_us *= 2)
     far.links.news().set_pace(delay_us);
   REQUIRE(all([&](int i) { return nodes[i]->links.news().pace_us(far.address) == 512'000; }));
-  CHECK(frames() - then <= kLinks * 4);
+  CHECK(frames() - then <= kLinks * (2 + heartbeats()));
   // That writes need not wait any more is heard at once.
   far.links.news().set_pace(0);
   REQUIRE(all([&](int i) { return nodes[i]->links.news().pace_us(far.address) == 0; }));

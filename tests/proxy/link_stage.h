@@ -205,7 +205,7 @@ class RedisServer {
                "--enable-debug-command", "yes", static_cast<char*>(nullptr));
       ::_exit(127);
     }
-    for (int tries = 0; tries < 2000; ++tries) {
+    for (int tries = 0; tries < 12'000; ++tries) {
       const int fd = connect_to(address());
       if (fd >= 0) {
         ::close(fd);

@@ -210,7 +210,7 @@ TEST_CASE("a peer that falls silent is noticed while streams are open") {
   Host host;
   Node far(frozen, settings_of("far"), &host, true), near(loop, settings_of("near"));
   User user;
-  const auto start = std::chrono::steady_clock::now();
+  const std::uint64_t start_ms = uv_now(&loop.loop);  // the link's own clock, which may lag
   near.open(user, far.address);
   REQUIRE(loop.until([&] {
     uv_run(&frozen.loop, UV_RUN_NOWAIT);
@@ -218,8 +218,7 @@ TEST_CASE("a peer that falls silent is noticed while streams are open") {
   }));
   REQUIRE(loop.until([&] { return user.ends == 1; }));
   CHECK(user.end == StreamEnd::kLost);
-  const auto waited = std::chrono::steady_clock::now() - start;
-  CHECK(waited >= std::chrono::milliseconds(kLinkSilentMsMax));
+  CHECK(uv_now(&loop.loop) - start_ms >= kLinkSilentMsMax);
 }
 
 TEST_CASE("a link that has rested is not taken for a silent one when it is used again") {

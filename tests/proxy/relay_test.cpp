@@ -354,12 +354,12 @@ TEST_CASE("I6: no command behind the cut has run on Redis, and none that was ans
   User user;
   group.open(user);
   const std::string command = bulk_command({"INCR", "c"});
-  // The lease goes at some turn in the middle of the pipeline.
-  int turns = 0;
-  for (int i = 0; i < 200'000; ++i) user.to_send += command;
-  user.push();
+  std::string batch;
+  for (int i = 0; i < 10'000; ++i) batch += command;
+  // The pipeline has no end. The lease goes when Redis has begun to answer.
   REQUIRE(group.loop.until([&] {
-    if (++turns == 25) group.lease.drop();
+    if (user.ends == 0 && user.taken == user.to_send.size()) user.say(batch);
+    if (!user.heard.empty()) group.lease.drop();
     return user.ends == 1;
   }));
   CHECK(user.end == StreamEnd::kRefused);
@@ -383,7 +383,9 @@ TEST_CASE("an owner that loses its role ends the streams of its epochs") {
   group.open(commands);
   group.open(tunnel, kEpoch, StreamKind::kTunnel);
   commands.say("BLPOP nothing 0\r\n");
-  REQUIRE(group.loop.until([&] { return commands.opens == 1 && tunnel.opens == 1; }));
+  REQUIRE(group.loop.until([&] {
+    return tunnel.opens == 1 && count(redis.ask("INFO clients"), "\nblocked_clients:1") == 1;
+  }));
   group.relays.refuse(StreamKind::kCommands, kEpoch - 1);
   group.loop.turn();
   CHECK(group.relays.open_commands() == 1);
@@ -603,12 +605,12 @@ TEST_CASE(
       [&] { return redis.ask("INFO replication").find("state=online") != std::string::npos; }));
   CHECK(copies() == "+OK\r\n:0\r\n");
   group.lease.quorum.set(kEpoch, 1, {"far", "near"});
-  CHECK(copies() == "+OK\r\n:1\r\n");
+  CHECK(group.loop.until([&] { return copies() == "+OK\r\n:1\r\n"; }));
 }
 
 TEST_CASE("a tunnel that waits for its turn is no idle client to its Redis") {
   RedisServer redis;
-  redis.ask("CONFIG SET timeout 1");
+  redis.ask("CONFIG SET timeout 3");
   std::uint64_t waiting = 0;
   Group group(redis.address());
   group.relays.set_on_copy([&](const CopyNews& news) { waiting = news.relay; });
@@ -625,13 +627,13 @@ TEST_CASE("a tunnel that waits for its turn is no idle client to its Redis") {
       told = clock_now();
       group.relays.tell(waiting, note);
     }
-    return replica.ends == 1 || clock_now() - begun > seconds(4);
+    return replica.ends == 1 || clock_now() - begun > seconds(5);
   }));
   REQUIRE(replica.ends == 0);
   CHECK(replica.heard.find_first_not_of('\n') == std::string::npos);
   replica.heard.clear();
   group.relays.let_copy(waiting);
-  REQUIRE(group.loop.until([&] { return replica.heard.starts_with("+FULLRESYNC "); }));
+  REQUIRE(group.loop.until([&] { return count(replica.heard, "+FULLRESYNC ") == 1; }));
 }
 
 TEST_CASE("a question that Redis refuses keeps nobody waiting") {
@@ -643,7 +645,8 @@ TEST_CASE("a question that Redis refuses keeps nobody waiting") {
   User replica;
   group.open(replica, kEpoch, StreamKind::kTunnel);
   replica.say("PSYNC ? -1\r\n");
-  REQUIRE(group.loop.until([&] { return !news.empty() && !replica.heard.empty(); }));
+  // Redis may send newlines first, as signs of life.
+  REQUIRE(
+      group.loop.until([&] { return !news.empty() && count(replica.heard, "+FULLRESYNC ") == 1; }));
   CHECK(news[0] == CopyNews::Kind::kFull);
-  CHECK(replica.heard.starts_with("+FULLRESYNC "));
 }

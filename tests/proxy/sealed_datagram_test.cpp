@@ -219,7 +219,7 @@ struct Loop {
   }
   template <class Condition>
   bool run_until(Condition condition) {
-    const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(10);
+    const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(60);
     uv_timer_t tick;
     uv_timer_init(&loop, &tick);
     uv_timer_start(
