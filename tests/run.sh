@@ -105,8 +105,8 @@ foreground_tests() {
     -j "${AZIMUTH_TEST_JOBS:-$(($(nproc) + 1))}" -LE background </dev/null 2>&1 | tee "$log"
   verdict=${PIPESTATUS[0]}
   # Passed at the second try: ctest shows nothing of tests that pass.
-  again=$(grep -ahoE '^AGAIN +[a-z0-9_]+' "build/$preset/Testing/Temporary/LastTest.log" | tr -s ' \n' ' ')
-  report+=("$preset: $(summary "$log") ($((SECONDS - started)) s, after $waited s for the build)${again:+; passed at the second try: ${again//AGAIN /}}")
+  again=$(awk '/^ok .* at the second try$/ { printf " %s", $2 }' "build/$preset/Testing/Temporary/LastTest.log")
+  report+=("$preset: $(summary "$log") ($((SECONDS - started)) s, after $waited s for the build)${again:+; passed at the second try:$again}")
   return "$verdict"
 }
 

@@ -8,6 +8,7 @@ import tempfile
 import time
 
 import harness
+import sanitizer
 from harness import RedisServer, free_port, in_time, server_has, spawn, terminate, wait_until
 from node import get_page
 from resp import Client, Closed
@@ -291,7 +292,8 @@ class Cluster:
                 node.kill()
             if node.redis:
                 node.redis.kill()
-            assert not harness.SANITIZER.search(node.log().encode()), node.log()[-6000:]
+        for node in self.nodes:
+            sanitizer.check(node.log())
 
     def __enter__(self):
         return self

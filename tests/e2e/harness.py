@@ -27,15 +27,13 @@ import time
 import traceback
 
 import pki
+import sanitizer
 from resp import TLS_PORTS, Client, Closed
+from sanitizer import is_sanitized
 
 SKIP = 77
 LIBC = ctypes.CDLL(None, use_errno=True)
 PR_SET_PDEATHSIG = 1
-SANITIZER = re.compile(
-    rb"ERROR: AddressSanitizer|ERROR: LeakSanitizer|WARNING: ThreadSanitizer|"
-    rb"runtime error:|SUMMARY: UndefinedBehaviorSanitizer"
-)
 
 _live = []  # processes to kill at exit, newest last
 _directory = None
@@ -137,13 +135,15 @@ def in_time(done, what):
 
 
 def wait_until(condition, seconds=20.0, what="condition"):
-    """Waits for condition() to be true and returns its value; raises Late after the deadline."""
+    """Waits for condition() to be true and returns its value; raises Late after the deadline, and sanitizer.Report as
+    soon as an azimuth has died of one."""
     deadline = time.monotonic() + seconds
     pause = 0.001
     while True:
         value = condition()
         if value:
             return value
+        sanitizer.check_ended()
         if time.monotonic() > deadline:
             raise Late(f"not within {seconds} s: {what}")
         time.sleep(pause)
@@ -193,6 +193,8 @@ def spawn(argv, log, **options):
     # (setpgid(2)), as one does that was started in the background by a shell that ends.
     process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stderr=log, preexec_fn=child, process_group=0, **options)
     _live.append(process)
+    if os.path.basename(argv[0]) == "azimuth" and isinstance(getattr(log, "name", None), str):
+        sanitizer.watch(process, log.name)
     return process
 
 
@@ -458,10 +460,9 @@ class Azimuth:
             self.process.wait(20)
 
     def check(self, code=0):
-        log = self.log()
-        tail = log.decode("latin-1")[-6000:]
-        assert not SANITIZER.search(log), f"sanitizer report:\n{tail}"
-        assert code == 0, f"azimuth exited with {code}:\n{tail}"
+        log = self.log().decode("latin-1")
+        sanitizer.check(log)
+        assert code == 0, f"azimuth exited with {code}:\n{log[-6000:]}"
 
     def __enter__(self):
         return self
@@ -477,16 +478,6 @@ class Azimuth:
         log = self.log().decode("latin-1")
         if log and not self.direct:
             print("--- the end of azimuth's log:\n" + log[-1500:], flush=True)
-
-
-@functools.lru_cache(maxsize=None)
-def is_sanitized(binary):
-    """Whether the binary is a sanitizer build: slower, and its memory says nothing."""
-    if binary == "direct":
-        return False
-    with open(binary, "rb") as file:
-        data = file.read()
-    return b"__asan_init" in data or b"__tsan_init" in data
 
 
 class Stage:
@@ -585,6 +576,8 @@ def attempt(function, options):
     stage, trouble, again = Stage(options), None, True
     try:
         function(stage)
+    except sanitizer.Report:
+        trouble, again = traceback.format_exc(chain=False), False
     except Exception as error:  # a test that fails must not stop the others
         trouble = traceback.format_exc()
         of_a_guarantee = isinstance(error, Broken) or re.match(r"i\d", function.__name__)
@@ -593,6 +586,11 @@ def attempt(function, options):
         stage.close(trouble is not None)
     except AssertionError:
         trouble, again = trouble or traceback.format_exc(), False
+    try:
+        sanitizer.check_ended()
+    except sanitizer.Report as report:  # the cause of whatever else the test has seen
+        trouble, again = f"azimuth died of a sanitizer's report:\n{report}\n", False
+    sanitizer.forget_all()
     return trouble, again
 
 
@@ -629,7 +627,8 @@ def run(description, add=None):
         start = time.monotonic()
         trouble, once_more = attempt(function, options)
         again = f"again: {program} --azimuth {options.azimuth}{with_server} --seed {options.seed} --only {name}"
-        if trouble and once_more:
+        retried = trouble and once_more
+        if retried:
             print(f"AGAIN  {name} ({time.monotonic() - start:.2f} s)\n{trouble}{again}", flush=True)
             trouble, _ = attempt(function, options)
         took = time.monotonic() - start
@@ -638,7 +637,7 @@ def run(description, add=None):
             print(f"FAIL   {name} ({took:.2f} s)\n{trouble}{again}", flush=True)
         else:
             passed += 1
-            print(f"ok     {name} ({took:.2f} s)", flush=True)
+            print(f"ok     {name} ({took:.2f} s){' at the second try' if retried else ''}", flush=True)
     if failed:
         print("failed: " + " ".join(failed))
     print(f"{passed} passed, {len(failed)} failed", flush=True)

@@ -8,6 +8,7 @@ import subprocess
 import tempfile
 
 import harness
+import sanitizer
 from harness import Late, spawn, terminate, wait_until
 from resp import Client
 
@@ -107,7 +108,7 @@ class Node:
         return self.checked(self.process.wait(seconds))
 
     def checked(self, code):
-        assert not harness.SANITIZER.search(self.log().encode()), self.log()[-6000:]
+        sanitizer.check(self.log())
         return code
 
     def stop(self):
