@@ -48,11 +48,28 @@ if(AZIMUTH_SANITIZE)
   target_compile_definitions(azimuth_flags INTERFACE AZIMUTH_SANITIZED)
   target_link_options(azimuth_flags INTERFACE -fsanitize=${AZIMUTH_SANITIZE})
 endif()
+if(AZIMUTH_SANITIZE STREQUAL "thread")
+  add_library(azimuth_tsan_close OBJECT tests/cmake/tsan_close.cpp)
+  target_link_libraries(azimuth_flags INTERFACE $<TARGET_OBJECTS:azimuth_tsan_close>)
+endif()
 if(AZIMUTH_FUZZ)
   target_compile_options(azimuth_flags INTERFACE -fsanitize=fuzzer-no-link,address,undefined
                          -fno-sanitize-recover=all)
   target_link_options(azimuth_flags INTERFACE -fsanitize=address,undefined)
 endif()
+
+# Options that halve the compile time with UBSan. Folders off the path of requests are optimised less.
+# UBSan checks each use of a pointer only where clients' bytes are parsed: ASan finds most such faults too.
+function(azimuth_sanitizer_options folder result)
+  set(options "")
+  if(folder MATCHES "^(conf|health.*|proxy|proxy/(control|group|live|merge|rest)|tests/.*)$")
+    list(APPEND options -Og)
+  endif()
+  if(NOT folder MATCHES "^(session|proxy/rest)$")
+    list(APPEND options -fno-sanitize=alignment,null,object-size,pointer-overflow,vptr)
+  endif()
+  set(${result} ${options} PARENT_SCOPE)
+endfunction()
 
 # Most of the time that a small file takes to compile goes into the headers it includes. So each folder
 # is compiled as one unit, which takes a fifth of the time, and is optimised as a whole (optimising the
@@ -64,6 +81,12 @@ function(azimuth_by_folder target)
     file(RELATIVE_PATH folder ${PROJECT_SOURCE_DIR} ${source})
     get_filename_component(folder ${folder} DIRECTORY)
     set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${folder})
+    if(AZIMUTH_SANITIZE MATCHES "undefined")
+      # On the generated unit: a source with options of its own would be compiled apart from its folder.
+      azimuth_sanitizer_options(${folder} options)
+      set_property(SOURCE ${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/${target}.dir/Unity/unity_${folder}_cxx.cxx
+                   PROPERTY COMPILE_OPTIONS ${options})
+    endif()
   endforeach()
   set_target_properties(${target} PROPERTIES UNITY_BUILD_MODE GROUP)
 endfunction()

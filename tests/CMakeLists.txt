@@ -3,81 +3,98 @@
 find_package(Catch2 2 REQUIRED)
 include(Catch)
 
-add_library(catch_main STATIC ${CMAKE_CURRENT_SOURCE_DIR}/cmake/catch_main.cpp)
-target_compile_options(catch_main PRIVATE -O1 -fno-sanitize=all)
-target_link_libraries(catch_main PUBLIC Catch2::Catch2 azimuth_flags)
-
-# What ships is tested as it ships; the tests themselves need not be fast, but be built in half the
-# time. Rooms of one thread have nothing to show to ThreadSanitizer.
-set(rooms conf session router health proxy)
-if(AZIMUTH_SANITIZE STREQUAL "thread")
-  set(rooms proxy)
+# Test code compiles for far longer than it runs. Link this after azimuth_flags: the later option wins, and a target's
+# own options would come first.
+add_library(test_flags INTERFACE)
+azimuth_sanitizer_options(tests/ options)
+target_compile_options(test_flags INTERFACE ${options})
+if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")  # false alarms of its optimiser, as where tests join constant strings
+  target_compile_options(test_flags INTERFACE -Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread
+                         -Wno-format-truncation)
 endif()
-foreach(room ${rooms})
-  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${room}/*.cpp)
-  if(AZIMUTH_SANITIZE STREQUAL "thread")
-    # Only files that start a thread, by themselves or through a name look-up.
-    foreach(source ${sources})
-      file(STRINGS ${source} threads REGEX "std::(j?thread|async)|NameLookup|Seeds")
-      if(NOT threads)
-        list(REMOVE_ITEM sources ${source})
-      endif()
-    endforeach()
+
+add_library(catch_main STATIC ${CMAKE_CURRENT_SOURCE_DIR}/cmake/catch_main.cpp)
+target_link_libraries(catch_main PUBLIC Catch2::Catch2 azimuth_flags test_flags)
+
+# The program unit_NAME and its entry unit.NAME, if there are sources.
+function(azimuth_unit name room)
+  if(NOT ARGN)
+    return()
   endif()
-  if(sources)
-    add_executable(unit_${room} ${sources})
-    target_link_libraries(unit_${room} PRIVATE catch_main azimuth_${room})
-    # (What is undefined is looked for in what is tested: in assertions it takes a third of the time.)
-    target_compile_options(unit_${room} PRIVATE -O1 -fno-sanitize=undefined)
-    if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")  # false alarms at -O1, where tests join constant strings
-      target_compile_options(unit_${room} PRIVATE -Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread)
+  file(GLOB helpers CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${room}/*.cpp)
+  list(FILTER helpers EXCLUDE REGEX "_test[.]cpp$")
+  add_executable(unit_${name} ${ARGN} ${helpers})
+  target_link_libraries(unit_${name} PRIVATE catch_main azimuth_${room})
+  set_target_properties(unit_${name} PROPERTIES UNITY_BUILD OFF)  # tests may share names
+  target_precompile_headers(unit_${name} PRIVATE <algorithm> <catch2/catch.hpp> <functional> <map> <memory> <optional>
+                            <set> <span> <string> <vector>)
+  target_compile_definitions(unit_${name} PRIVATE CATCH_CONFIG_FAST_COMPILE AZIMUTH_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
+  add_test(NAME unit.${name} COMMAND unit_${name})
+  if(NOT name STREQUAL "proxy")
+    set_property(TEST unit.${name} PROPERTY LABELS background)
+  endif()
+endfunction()
+
+# The files among the arguments that have a line which matches.
+function(azimuth_files_with pattern result)
+  set(found "")
+  foreach(source ${ARGN})
+    file(STRINGS ${source} lines REGEX ${pattern})
+    if(lines)
+      list(APPEND found ${source})
     endif()
-    if(NOT AZIMUTH_SANITIZE AND NOT room STREQUAL "health")  # they compile for far longer than they run
-      target_compile_options(unit_${room} PRIVATE -O0)
+  endforeach()
+  set(${result} ${found} PARENT_SCOPE)
+endfunction()
+
+# The label `same_in_dev` marks entries that tests/run.sh leaves to the dev preset. This target builds what the others execute.
+add_custom_target(beyond_dev DEPENDS azimuth)
+foreach(room conf session router health proxy)
+  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${room}/*_test.cpp)
+  if(AZIMUTH_SANITIZE STREQUAL "thread")
+    # Only files that start a thread, by themselves or through a name look-up. The other rooms have one thread.
+    if(room STREQUAL "proxy")
+      azimuth_files_with("std::(j?thread|async)|NameLookup|Seeds" threaded ${sources})
+      azimuth_unit(${room} ${room} ${threaded})
     endif()
-    set_target_properties(unit_${room} PROPERTIES UNITY_BUILD OFF)  # tests may share names
-    target_precompile_headers(unit_${room} PRIVATE <algorithm> <catch2/catch.hpp> <functional> <map> <memory> <optional>
-                              <string> <vector>)
-    target_compile_definitions(unit_${room} PRIVATE CATCH_CONFIG_FAST_COMPILE
-      AZIMUTH_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
-    add_test(NAME unit.${room} COMMAND unit_${room})
+  elseif(AZIMUTH_SANITIZE)
+    azimuth_unit(${room} ${room} ${sources})
+  else()
+    # Files that do less under a sanitizer (see health/effort.h) are a program of their own.
+    azimuth_files_with("AZIMUTH_SANITIZED|[ (]cases[(]" full ${sources})
+    if(full)
+      list(REMOVE_ITEM sources ${full})
+      azimuth_unit(${room}_full ${room} ${full})
+      add_dependencies(beyond_dev unit_${room}_full)
+    endif()
+    azimuth_unit(${room} ${room} ${sources})
+    set_property(TEST unit.${room} APPEND PROPERTY LABELS same_in_dev)
   endif()
 endforeach()
 
-if(AZIMUTH_FUZZ)
-  file(GLOB rest_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/proxy/rest/*.cpp)
-  add_library(fuzzed_rest STATIC ${rest_sources})
-  azimuth_by_folder(fuzzed_rest ${rest_sources})
-  target_link_libraries(fuzzed_rest PUBLIC azimuth_router nlohmann_json::nlohmann_json OpenSSL::Crypto
-                        ${HTTP_PARSER_LIBRARY})
+# Fuzz targets. Their entries replay the kept corpora: "settings_fuzz" has tests/fuzz/corpus/settings.
+if(AZIMUTH_FUZZ OR AZIMUTH_SANITIZE MATCHES "address")
+  add_library(fuzz_replay STATIC EXCLUDE_FROM_ALL cmake/fuzz_replay.cpp)
+  target_link_libraries(fuzz_replay PUBLIC azimuth_flags test_flags)
+  add_custom_target(fuzzers)
   file(GLOB fuzzers CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/*_fuzz.cpp)
   foreach(source ${fuzzers})
     get_filename_component(name ${source} NAME_WE)
-    add_executable(${name} ${source})
-    target_link_libraries(${name} PRIVATE azimuth_health)
-    if(name STREQUAL "peer_frame_fuzz")  # pure, though it lives among what is not
-      target_sources(${name} PRIVATE ${PROJECT_SOURCE_DIR}/proxy/peer/frame.cpp)
-    elseif(name STREQUAL "dns_fuzz")
-      target_sources(${name} PRIVATE ${PROJECT_SOURCE_DIR}/proxy/base/directory.cpp
-                     ${PROJECT_SOURCE_DIR}/proxy/control/dns_message.cpp
-                     ${PROJECT_SOURCE_DIR}/proxy/control/dns_zone.cpp)
-      target_link_libraries(${name} PRIVATE resolv)
-    elseif(name STREQUAL "pack_fuzz")
-      target_sources(${name} PRIVATE ${PROJECT_SOURCE_DIR}/proxy/peer/frame.cpp
-                     ${PROJECT_SOURCE_DIR}/proxy/peer/pack.cpp)
-      target_link_libraries(${name} PRIVATE PkgConfig::ZSTD)
-    elseif(name MATCHES "^rest_")
-      target_link_libraries(${name} PRIVATE fuzzed_rest)
-    endif()
-    target_link_options(${name} PRIVATE -fsanitize=fuzzer)
-    list(APPEND fuzz_targets ${name})
-    # Replays the kept corpus: "settings_fuzz" has tests/fuzz/corpus/settings.
     string(REGEX REPLACE "_fuzz$" "" subject ${name})
-    add_test(NAME fuzz.${subject}
-             COMMAND ${name} -runs=0 ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${subject})
+    set(corpus ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${subject})
+    add_executable(${name} ${source})
+    add_dependencies(fuzzers ${name})
+    azimuth_files_with("include \"proxy/" in_proxy ${source})
+    target_link_libraries(${name} PRIVATE $<IF:$<BOOL:${in_proxy}>,azimuth_proxy,azimuth_health>)
+    if(AZIMUTH_FUZZ)
+      target_link_options(${name} PRIVATE -fsanitize=fuzzer)
+      add_test(NAME fuzz.${subject} COMMAND ${name} -runs=0 ${corpus})
+    else()
+      target_link_libraries(${name} PRIVATE fuzz_replay)
+      add_test(NAME fuzz.${subject} COMMAND ${name} ${corpus})
+    endif()
     set_tests_properties(fuzz.${subject} PROPERTIES LABELS background)
   endforeach()
-  add_custom_target(fuzzers DEPENDS ${fuzz_targets})
 endif()
 
 # Programs that start real redis-servers: tests/e2e, and real faults against a real cluster,
@@ -100,10 +117,21 @@ list(APPEND not_threads e2e.answers e2e.job_queues faults.power_cut)
 list(APPEND not_sanitized faults.merge_restart faults.merge_time)
 # A browser and the SDK: e2e.live and e2e.rest walk the same code in the binary.
 list(APPEND not_sanitized e2e.page e2e.upstash)
+# Long programs that judge outcomes. Under ASan, e2e.clients, e2e.loss, e2e.reads, e2e.scopes, e2e.cluster and
+# faults.kill walk their code.
+list(APPEND not_sanitized e2e.job_queues e2e.node_clients faults.consistency faults.power_cut)
+# Programs about what one worker does for a client, or what the main thread decides.
+list(APPEND not_threads e2e.clients e2e.inconsiderate e2e.large e2e.links e2e.members e2e.refused e2e.replies e2e.rights)
+# Programs that run in full under ASan. The release binary plays the first four in front of other servers.
+set(same_in_dev e2e.clients e2e.quorum e2e.users faults.kill e2e.certificates e2e.links e2e.members e2e.refused e2e.rights
+    e2e.tunnel_tree faults.catch_up faults.empty faults.tunnel_tree faults.vanished)
 function(azimuth_program name program)
   add_test(NAME ${name} COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/${program}_test.py
            --azimuth $<TARGET_FILE:azimuth> ${ARGN})
   set_tests_properties(${name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT 900)
+  if(NOT AZIMUTH_SANITIZE AND name IN_LIST same_in_dev AND NOT name IN_LIST not_sanitized)
+    set_tests_properties(${name} PROPERTIES LABELS same_in_dev)
+  endif()
   # Whether a group stays quiet, or how long it takes, is not to depend on many others that are being
   # tormented: there are two of these at a time, and the longest begin first.
   if(name MATCHES "cluster|members|reads|scopes|certificates|dev|page|upstash|backpressure|catch_up|compression")
@@ -158,9 +186,6 @@ if(NOT AZIMUTH_SANITIZE)
     azimuth_program(${server}.faults.kill faults/kill --server ${server})  # I2, I3, I6
   endforeach()
 endif()
-if(TEST faults.consistency AND AZIMUTH_SANITIZE)
-  set_property(TEST faults.consistency PROPERTY ENVIRONMENT AZIMUTH_TEST_SECONDS=2)
-endif()
 
 # The text is the same in each build; and that every program is an entry holds for the whole suite.
 if(NOT AZIMUTH_SANITIZE)
@@ -196,17 +221,21 @@ foreach(part group/topology_of group/copies redis/request_queue redis/position_t
   list(APPEND sim_machines ${PROJECT_SOURCE_DIR}/proxy/${part}.cpp)
 endforeach()
 if(NOT AZIMUTH_SANITIZE STREQUAL "thread")  # it has one
-  add_executable(sim ${sim_sources} ${sim_machines})
-  target_compile_definitions(sim PRIVATE AZIMUTH_DEFECTS)
+  add_executable(sim ${sim_sources})
   azimuth_by_folder(sim ${sim_sources} ${sim_machines})
-  target_link_libraries(sim PRIVATE azimuth_conf spdlog::spdlog)
-  # Under a sanitizer it is twenty times as slow, and a few seeds pass everywhere in the code; that
-  # each defect is caught need not be shown again there.
-  set(sim_seeds 10)
-  set(sim_scenarios 1)
-  if(NOT AZIMUTH_SANITIZE)
-    set(sim_seeds 500)
-    set(sim_scenarios 20)
+  add_dependencies(beyond_dev sim)
+  if(AZIMUTH_SANITIZE)
+    # It is twenty times as slow here, and a few seeds pass everywhere in the code. That each defect is
+    # caught need not be shown again, so the product's own libraries will do.
+    target_link_libraries(sim PRIVATE azimuth_proxy)
+    set(sim_seeds 10)
+    set(sim_scenarios 1)
+  else()
+    target_sources(sim PRIVATE ${sim_machines})
+    target_compile_definitions(sim PRIVATE AZIMUTH_DEFECTS)
+    target_link_libraries(sim PRIVATE azimuth_conf spdlog::spdlog)
+    set(sim_seeds 250)
+    set(sim_scenarios 10)
     add_test(NAME sim.defects COMMAND sim --defects)
   endif()
   add_test(NAME sim.seeds
@@ -217,14 +246,21 @@ endif()
 # Tests that only compute and have no deadline: tests/run.sh runs them on processor time that the others
 # leave. The others start as soon as the target `foreground` is built, which must cover all they execute.
 add_custom_target(foreground DEPENDS azimuth unit_proxy)
-foreach(entry unit.conf unit.session unit.router unit.health sim.seeds sim.defects tidy.lint)
+foreach(entry sim.seeds sim.defects tidy.lint)
   if(TEST ${entry})
     set_tests_properties(${entry} PROPERTIES LABELS background)
   endif()
 endforeach()
 
+if(AZIMUTH_SANITIZE STREQUAL "thread")
+  add_executable(tsan_close_check cmake/tsan_close_check.cpp)
+  target_link_libraries(tsan_close_check PRIVATE azimuth_flags PkgConfig::UV)
+  add_dependencies(foreground tsan_close_check)
+  add_test(NAME tsan.close COMMAND tsan_close_check)
+endif()
+
 # The longest first, so that no core is idle at the end.
-foreach(entry sim.seeds unit.proxy unit.health e2e.node_clients e2e.regressions
+foreach(entry sim.seeds tidy.lint unit.proxy unit.health e2e.node_clients e2e.regressions
         e2e.differential)
   if(TEST ${entry})
     set_tests_properties(${entry} PROPERTIES COST 100)

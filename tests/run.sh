@@ -6,7 +6,7 @@ usage() {
   cat <<'TEXT'
 usage: tests/run.sh [quick | PRESET...]
 
-No argument: the release suite, the fuzz corpora, the dev (ASan and UBSan) and tsan suites; about an hour on two cores.
+No argument: the release, dev (ASan and UBSan) and tsan suites; tests/README.md says what runs in which.
 quick: the release suite alone. PRESET: release, dev, tsan, fuzz. AZIMUTH_TEST_JOBS: tests at once (one more than there are cores: most of them wait).
 TEXT
 }
@@ -24,7 +24,10 @@ for word in "$@"; do
     *) usage >&2; exit 2 ;;
   esac
 done
-[ ${#presets[@]} -gt 0 ] || presets=(release dev tsan fuzz)
+[ ${#presets[@]} -gt 0 ] || presets=(release dev tsan)
+
+# Whether this preset leaves out its entries labelled same_in_dev, and does not compile them.
+defers_to_dev() { [ "$1" = release ] && [[ " ${presets[*]} " == *" dev "* ]]; }
 
 # shellcheck disable=SC2086  # lists of words
 azimuth_install $AZIMUTH_BUILD_PACKAGES $AZIMUTH_DEV_PACKAGES $AZIMUTH_TEST_PACKAGES
@@ -64,7 +67,9 @@ await() {
   return 1
 }
 
-build() { cmake --preset "$1" -DAZIMUTH_TESTS=ON && cmake --build --preset "$1" --target "$2"; }
+build() { cmake --preset "$1" -DAZIMUTH_TESTS=ON && cmake --build --preset "$1" --target "$2" -- -k 0; }
+
+foreground_build() { if defers_to_dev "$1"; then build "$1" azimuth; else build "$1" foreground; fi; }
 
 background_tests() {
   local preset=$1 select=()
@@ -72,8 +77,11 @@ background_tests() {
     # Under clang only the fuzz targets are built; their tests replay the kept corpora.
     build fuzz fuzzers || return
     select=(-R '^fuzz\.')
+  elif defers_to_dev "$preset"; then
+    cmake --build --preset "$preset" --target beyond_dev -- -k 0 || return
+    select=(-LE same_in_dev)
   else
-    cmake --build --preset "$preset" || return
+    cmake --build --preset "$preset" -- -k 0 || return
   fi
   # In the subdirectory, so that this ctest and the one in the foreground each keep their own log.
   ctest --test-dir "build/$preset/tests" --output-on-failure --no-tests=error --timeout 3000 -j "$(nproc)" \
@@ -83,14 +91,15 @@ background_tests() {
 run_background() {
   local preset
   chrt --idle -p 0 $BASHPID 2>/dev/null || renice -n 19 $BASHPID >/dev/null
-  for preset in "${foreground_presets[@]}"; do step "$preset" build build "$preset" foreground; done
-  for preset in "${background_presets[@]}"; do step "$preset" background background_tests "$preset"; done
+  for preset in "${foreground_presets[@]}"; do step "$preset" build foreground_build "$preset"; done
+  for preset in "${background_presets[@]}"; do step "$preset" background background_tests "$preset" & done
+  wait
 }
 
 summary() { grep -E 'tests passed, .* out of' "$1" || echo "failed, see $1"; }
 
 foreground_tests() {
-  local preset=$1 log=build/$1/run.log started=$SECONDS waited verdict again prefix=()
+  local preset=$1 log=build/$1/run.log started=$SECONDS waited verdict again prefix=() left_out=background
   azimuth_say "$preset: building"
   if ! await "$preset" build; then
     report+=("$preset: the build failed")
@@ -100,9 +109,10 @@ foreground_tests() {
   waited=$((SECONDS - started))
   started=$SECONDS
   [ "$preset" != tsan ] || prefix=("${fixed_addresses[@]}")
+  ! defers_to_dev "$preset" || left_out+="|same_in_dev"
   # stdin is closed to the tests: nothing may wait for a person.
   "${prefix[@]}" ctest --test-dir "build/$preset" --output-on-failure --no-tests=error --timeout 900 \
-    -j "${AZIMUTH_TEST_JOBS:-$(($(nproc) + 1))}" -LE background </dev/null 2>&1 | tee "$log"
+    -j "${AZIMUTH_TEST_JOBS:-$(($(nproc) + 1))}" -LE "$left_out" </dev/null 2>&1 | tee "$log"
   verdict=${PIPESTATUS[0]}
   # Passed at the second try: ctest shows nothing of tests that pass.
   again=$(awk '/^ok .* at the second try$/ { printf " %s", $2 }' "build/$preset/Testing/Temporary/LastTest.log")

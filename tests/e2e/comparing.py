@@ -105,7 +105,7 @@ class Side:
                 if not ready:
                     return ends
                 try:
-                    data = sock.recv(1 << 18)
+                    data = sock.recv(1 << 16)
                 except BlockingIOError:  # a TLS record that is incomplete, or has no payload
                     continue
                 except ConnectionError:
