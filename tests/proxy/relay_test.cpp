@@ -383,9 +383,8 @@ TEST_CASE("an owner that loses its role ends the streams of its epochs") {
   group.open(commands);
   group.open(tunnel, kEpoch, StreamKind::kTunnel);
   commands.say("BLPOP nothing 0\r\n");
-  REQUIRE(group.loop.until([&] {
-    return tunnel.opens == 1 && count(redis.ask("INFO clients"), "\nblocked_clients:1") == 1;
-  }));
+  const auto blocked = [&] { return count(redis.ask("INFO clients"), "\nblocked_clients:1") == 1; };
+  REQUIRE(group.loop.until([&] { return tunnel.opens == 1 && blocked(); }));
   group.relays.refuse(StreamKind::kCommands, kEpoch - 1);
   group.loop.turn();
   CHECK(group.relays.open_commands() == 1);
