@@ -205,7 +205,8 @@ SlotRoute route_by_slot(const ShardMap& map, const CommandRow* row,
   if (!shard) return {slot, -1, "", "unassigned"};
   const auto is_there = [slot](std::string_view key) { return slot_of(key) == slot; };
   return {slot, static_cast<int>(*shard), to_string(map.shards[*shard].primary.endpoint),
-          std::all_of(keys.begin(), keys.end(), is_there) ? "slot" : "several-slots"};
+          std::all_of(keys.begin(), keys.end(), is_there) ? "slot" : "several-slots",
+          keys.size() == 1};
 }
 
 std::string cross_slot_reply(std::string_view first, std::string_view second) {

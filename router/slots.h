@@ -30,6 +30,7 @@ struct SlotRoute {
   int shard = -1;  // an index of the map; -1: none has the slot
   std::string primary;
   std::string_view reason = "no-key";  // or "slot", "several-slots", "unassigned"
+  bool one_key = false;
 };
 // `row` is null for an unknown command.
 SlotRoute route_by_slot(const ShardMap& map, const CommandRow* row,

@@ -152,6 +152,14 @@ void append_route(std::string& out, Worker& worker, Client& client,
     by_slot = route_by_slot(*topology.shards, row, command);
     reason = by_slot->reason;
     if (by_slot->slot >= 0) node = by_slot->primary;
+    const std::string replica =
+        by_slot->one_key && !blocks
+            ? worker.shards()->nearby_replica(client, *row, static_cast<uint16_t>(by_slot->slot))
+            : "";
+    if (!replica.empty()) {
+      node = replica;
+      reason = to_string(Reason::kReadRegion);
+    }
   }
   append_map(out, client.session.protocol, by_slot ? 6 : 4);
   append_bulk(out, "node");
@@ -430,7 +438,8 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
     }
     // The primary's own offset is at or beyond all that this session has done and seen.
     const CommandRow* const role = &command_row(CommandId::kRole);
-    const std::string_view question = worker.settings().follow ? kAskReplication : kAskRole;
+    const std::string_view question =
+        worker.backend().topology().followed ? kAskReplication : kAskRole;
     return ask_redis(worker, client, role, question, finish_token, Topic::kToken);
   } else if (same_word(sub, "token") && args.size() == 3) {
     const Result<Position> position = worker.process().tokens.read(args[2]);

@@ -158,11 +158,13 @@ int run_proxy(const RunOptions& options) {
   }
   const bool has_redis = has_own_redis(*settings);
   const SocketAddress redis = has_redis ? redis_address(*settings->redis) : SocketAddress{};
+  const bool reads_in_zone = settings->shards && !settings->node.zone.empty();
+  const auto shown = reads_in_zone ? std::make_shared<shards::Shown>() : nullptr;
   for (unsigned i = 0; i < settings->node.workers; ++i) {
     process.workers.push_back(
         std::make_unique<Worker>(process, i, settings, control.topology(), redis));
     Worker& worker = *process.workers.back();
-    if (settings->shards) worker.set_shards(std::make_unique<shards::Shards>(worker));
+    if (settings->shards) worker.set_shards(std::make_unique<shards::Shards>(worker, shown));
     for (size_t j = 0; j < endpoints.size(); ++j) {
       worker.add_listener(listening[j].sockets[i], j, make_front(worker, settings->listen[j]));
     }

@@ -322,14 +322,17 @@ void Replica::on_timer() {
   if (there()) ask_for_proof();
 }
 
-// Reads of a user who may not TOUCH are not counted for eviction. Logged once.
-void Replica::on_touch_denied(Identity& reader) {
-  if (std::exchange(reader.touch_denied_until_ms, worker_.now_ms() + kTouchDeniedMs) != 0) return;
-  log_warning("touch_denied", {{"user", reader.user},
+void note_touch_denied(const std::string& user, uint64_t& denied_until_ms, uint64_t now_ms) {
+  if (std::exchange(denied_until_ms, now_ms + kTouchDeniedMs) != 0) return;
+  log_warning("touch_denied", {{"user", user},
                                {"effect",
                                 "keys that it reads at replicas look unused to the primary, "
                                 "which evicts them"},
-                               {"advice", "ACL SETUSER " + reader.user + " +touch"}});
+                               {"advice", "ACL SETUSER " + user + " +touch"}});
+}
+
+void Replica::on_touch_denied(Identity& reader) {
+  note_touch_denied(reader.user, reader.touch_denied_until_ms, worker_.now_ms());
 }
 
 void Replica::count_reads() {

@@ -51,6 +51,11 @@ namespace azimuth {
 class Backend;
 class ReplicaUpstream;
 
+// Reads of a user who may not TOUCH are not counted for eviction. Sets the time of the next try,
+// which is 0 at first, and logs that once.
+void note_touch_denied(const std::string& user, std::uint64_t& denied_until_ms,
+                       std::uint64_t now_ms);
+
 class Replica {
  public:
   explicit Replica(Backend& backend);

@@ -83,6 +83,10 @@ void Audience::follow_map() {
 void Audience::on_tick() {
   follow_map();
   for (Guest* each : members_) {
+    if (each->client.inflight == 0) {  // it may have logged in again
+      each->pipeline.follow_login();
+      if (each->subscriber) each->subscriber->feeds().follow_login();
+    }
     if (each->subscriber) each->subscriber->feeds().on_tick();
     if (each->tracker) each->tracker->on_tick();
   }

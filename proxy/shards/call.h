@@ -24,46 +24,56 @@ struct Server;
 // The kind of connection that a call takes. kOwn stays last: the others are shared.
 enum class Via : uint8_t {
   kShared,
-  kBell,  // RESP3, and reports changes of the keys that were read on it (bells.h)
-  kOwn,   // the client's own
+  kBell,       // RESP3, and reports changes of the keys that were read on it (bells.h)
+  kQuestions,  // azimuth's own to a primary, which must not wait behind a paused write (copies.h)
+  kReplica,    // to a replica, with READONLY (nearby.h)
+  kOwn,        // the client's own
 };
 
 // Takes a command's reply in the client's place. `last` is the command's last call.
 using Then = std::function<void(const Call& last, std::string_view reply)>;
 
-// The part of a call that owns no memory.
-struct CallFacts {
-  enum class State : uint8_t { kSent, kBounced, kAnswered };
+// What the command says of its call.
+struct CallTerms {
   static constexpr uint16_t kNoSlot = kSlotCount;  // any primary will do
 
-  Pipeline* pipeline = nullptr;  // null: nobody waits for the reply
-  Call* next = nullptr;          // in the pipeline
   const CommandRow* row = nullptr;
-  Server* server = nullptr;  // where it went last; with `asking` or `pinned`, where it must go
-  Join join = nullptr;       // of a split command's last call
+  Join join = nullptr;  // of a split command's last call
   uint32_t start_us = 0;
   uint32_t queued = 0;  // of a transaction: the replies in front of EXEC's
   uint16_t slot = kNoSlot;
-  State state = State::kSent;
   Via via = Via::kShared;
-
-  // Set by the command.
   bool last = true;     // the command has no further call
   bool writes = false;  // it must not be sent again if it may have run (I6)
   bool blocks = false;
-  bool silent = false;  // CLIENT REPLY OFF
+  bool silent = false;     // CLIENT REPLY OFF
   bool untracked = false;  // CLIENT CACHING NO goes in front of it (tracker.h)
-  bool pinned = false;  // it goes to `server`, once, and is not redirected
-
-  // Set on the way.
-  bool asking = false;     // ASKING goes in front of it
-  bool migrating = false;  // it has met a slot that moves key by key
-  bool probing = false;    // it was told to wait, so it is tried alone of its slot
-  bool refused = false;    // it is pinned and did not run
-  bool lost = false;       // `reply` is azimuth's error about a loss (data/loss.h)
+  bool pinned = false;     // it goes to `server`, once, and is not redirected
+  bool keyless = false;    // it may concern any slot of its shard
+  bool nearby = false;     // a read that a replica may answer
+  bool held = false;       // its reply waits until the shard's replicas have what it saw
 };
 
-struct Call : CallFacts {
+// What has become of the call so far.
+struct CallProgress {
+  enum class State : uint8_t { kSent, kBounced, kAnswered };
+
+  Pipeline* pipeline = nullptr;  // null: nobody waits for the reply
+  Call* next = nullptr;          // in the pipeline
+  Server* server = nullptr;      // where it went last; with `asking` or `pinned`, where it must go
+  uint64_t answered_ns = 0;      // of a held call, by uv_hrtime(); 0: no server has answered it
+  State state = State::kSent;
+  bool asking = false;         // ASKING goes in front of it
+  bool migrating = false;      // it has met a slot that moves key by key
+  bool probing = false;        // it was told to wait, so it is tried alone of its slot
+  bool refused = false;        // it is pinned and did not run
+  bool lost = false;           // `reply` is azimuth's error about a loss (data/loss.h)
+  bool shut_out = false;       // `reply` is a server's refusal of the client's login
+  bool second_choice = false;  // it came from a replica, so later calls may be in front of it
+  bool unwanted = false;       // the replica's reply is dropped, and the primary asked
+};
+
+struct Call : CallTerms, CallProgress {
   std::string request;
   std::string reply;
   std::vector<ScriptCache::Body> scripts;  // that it runs by name, so the server must have them
@@ -88,7 +98,8 @@ class CallPool {
     if (free_.size() >= kCallsMax || call.request.capacity() + call.reply.capacity() > kBytesMax) {
       return;
     }
-    static_cast<CallFacts&>(call) = {};
+    static_cast<CallTerms&>(call) = {};
+    static_cast<CallProgress&>(call) = {};
     call.request.clear();
     call.reply.clear();
     call.scripts.clear();

@@ -7,6 +7,7 @@
 #include "proxy/command/permission.h"
 #include "proxy/shards/shards.h"
 #include "session/reply_writer.h"
+#include "session/words.h"
 
 namespace azimuth::shards {
 namespace {
@@ -21,10 +22,16 @@ void count_shared(const Command& command) {
 
 Step run_at_slot(const Command& command, uint16_t slot) {
   Pipeline& pipeline = command.guest.pipeline;
-  if (!pipeline.room_or_wait() || !pipeline.unfenced_or_wait(slot, !repeatable(command.row))) {
+  Nearby& nearby = command.guest.shards.nearby();
+  // While their slot moves, a replica may have only some of several keys.
+  const bool near = command.keys.size() == 1 && nearby.may_serve(command.guest, command.row);
+  if (!pipeline.room_or_wait() ||
+      !pipeline.unfenced_or_wait(slot, !repeatable(command.row), near) ||
+      (near && !nearby.proved_or_wait(command.guest, command.keys))) {
     return Step::kWait;
   }
   Call& call = pipeline.make(command.row, slot, command.request.bytes);
+  if (near) nearby.route(command.guest, call, command.keys[0]);
   if (command.row.handling != Handling::kForward) note_script(command, call.scripts);
   if (command.keys.size() > 1) pipeline.fence(call);
   count_shared(command);
@@ -47,6 +54,10 @@ Step run_on_own_lane(const Command& command, uint16_t slot, bool blocks) {
   };
   pipeline.send(call);
   return Step::kDone;
+}
+
+bool reads_from_now(std::span<const std::string_view> ids) {
+  return std::find(ids.begin(), ids.end(), "$") != ids.end();
 }
 
 // Null for a command that cannot be split.
@@ -77,9 +88,12 @@ Step split_by_key(const Command& command, Join join) {
   if (command.keys.size() > kSplitKeysMax) {
     return refuse_command(command.guest, too_many_keys(kSplitKeysMax));
   }
+  Nearby& nearby = command.guest.shards.nearby();
+  const bool near = nearby.may_serve(command.guest, command.row);
   if (!pipeline.room_or_wait()) return Step::kWait;
+  if (near && !nearby.proved_or_wait(command.guest, command.keys)) return Step::kWait;
   for (size_t i = 0; i < command.keys.size() && !pipeline.empty(); ++i) {
-    if (!pipeline.unfenced_or_wait(slot_of(command.keys[i]), !repeatable(command.row))) {
+    if (!pipeline.unfenced_or_wait(slot_of(command.keys[i]), !repeatable(command.row), near)) {
       return Step::kWait;
     }
   }
@@ -91,6 +105,7 @@ Step split_by_key(const Command& command, Join join) {
     for (const std::string_view arg : command.args.subspan(i, step)) append_bulk(call.request, arg);
     call.last = i + step == command.args.size();
     call.join = join;
+    if (near) nearby.route(command.guest, call, command.args[i]);
     pipeline.send(call);
   }
   count_shared(command);
@@ -115,6 +130,10 @@ Step run_with_keys(const Command& command) {
     if (is_search(row)) return Waiter::begin(command);
     return refuse_command(command.guest, cross_slot_reply(keys[0], keys[i]));
   }
+  // Sent again after a redirect, "$" would skip the entries that came in between.
+  if (blocks && is(row, CommandId::kXread) && reads_from_now(command.args.last(keys.size()))) {
+    return Waiter::begin(command);
+  }
   const bool own = blocks || (has_flag(row, kNoScript) && may_forge(row, command.args));
   return own ? run_on_own_lane(command, slot, blocks) : run_at_slot(command, slot);
 }
@@ -137,6 +156,12 @@ std::optional<Step> run_command(const Command& command) {
   }
   if (guest.transaction) {
     if (const std::optional<Step> step = guest.transaction->take(command)) return step;
+  }
+  if (handling == Handling::kWait) return guest.copy_count.begin(command);
+  // Whatever a token stands for has happened by now.
+  if (handling == Handling::kAzimuth && command.args.size() == 3 &&
+      same_word(command.args[1], "token")) {
+    guest.shards.nearby().note_all_shown();
   }
   if (handling != Handling::kForward) {
     if (const std::optional<Step> step = guest.shards.audience().take(command)) return step;

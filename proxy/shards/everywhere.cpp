@@ -48,12 +48,12 @@ constexpr auto kBroadcasts = std::to_array<Broadcast>({
     {CommandId::kClientPause, join_first},
     {CommandId::kClientUnpause, join_first},
     {CommandId::kConfigSet, join_writes, Reach::kAllServers},
-    {CommandId::kConfigResetstat, join_first, Reach::kAllServers},
-    {CommandId::kConfigRewrite, join_first, Reach::kAllServers},
+    {CommandId::kConfigResetstat, join_changes, Reach::kAllServers},
+    {CommandId::kConfigRewrite, join_changes, Reach::kAllServers},
     {CommandId::kAclSetuser, join_writes, Reach::kAllServers},
-    {CommandId::kAclDeluser, join_first, Reach::kAllServers},
+    {CommandId::kAclDeluser, join_changes, Reach::kAllServers},
     {CommandId::kAclLoad, join_writes, Reach::kAllServers},
-    {CommandId::kAclSave, join_first, Reach::kAllServers},
+    {CommandId::kAclSave, join_changes, Reach::kAllServers},
 });
 
 std::vector<Call*> calls_for(const Command& command, Reach reach) {
@@ -64,8 +64,7 @@ std::vector<Call*> calls_for(const Command& command, Reach reach) {
     calls.push_back(&pipeline.make(command.row, slot, command.request.bytes));
   }
   for (auto& [id, server] : servers.all()) {
-    if (reach != Reach::kAllServers || !server.online) continue;
-    if (server.primary && !server.shard->slots.empty()) continue;
+    if (reach != Reach::kAllServers || !server.online || server.has_slots) continue;
     Call& call = pipeline.make(command.row, Call::kNoSlot, command.request.bytes);
     call.pinned = true;
     call.server = &server;
@@ -109,6 +108,7 @@ Step broadcast(const Command& command, const Broadcast& rule) {
     call->via = forges || urgent ? Via::kOwn : Via::kShared;
     call->last = call == calls.back();
     call->join = rule.join;
+    call->keyless = true;
     guest.pipeline.send(*call);
   }
   return Step::kDone;
@@ -142,6 +142,7 @@ Step scan(const Command& command) {
   command.worker.record_command(&command.row, CommandRoute::kReads);
   Call& call =
       pipeline.make(command.row, servers.first_slots()[cursor.shard], encode_request(args));
+  call.keyless = true;
   call.then = [&pipeline, cursor, shards, digest](const Call&, std::string_view reply) {
     if (reply.starts_with('-')) return pipeline.finish(reply);
     ReplyReader reader(reply);
@@ -172,7 +173,8 @@ bool concerns_all_shards(const CommandRow& row) {
 std::optional<Step> run_everywhere(const Command& command) {
   if (is(command.row, CommandId::kScan)) return scan(command);
   if (const Broadcast* const rule = broadcast_of(command.row)) return broadcast(command, *rule);
-  if (command.row.handling != Handling::kPinned && command.row.handling != Handling::kSync) {
+  if (command.row.handling != Handling::kPinned && command.row.handling != Handling::kSync &&
+      !is(command.row, CommandId::kWaitaof)) {
     return std::nullopt;
   }
   return refuse_command(command.guest,

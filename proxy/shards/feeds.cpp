@@ -57,8 +57,7 @@ size_t Feeds::requests_for(std::span<const Interest> interests) const {
   return requests;
 }
 
-void Feeds::add(std::span<const Interest> interests, std::string_view verb) {
-  Worker& worker = guest_.shards.worker();
+void Feeds::follow_login() {
   Account& account = guest_.pipeline.account();
   const bool other_user = account_ && account_->user != account.user;
   account_ = account.shared_from_this();
@@ -66,6 +65,11 @@ void Feeds::add(std::span<const Interest> interests, std::string_view verb) {
     close();
     arrange();
   }
+}
+
+void Feeds::add(std::span<const Interest> interests, std::string_view verb) {
+  Worker& worker = guest_.shards.worker();
+  follow_login();
   change_ = std::make_unique<Change>();
   change_->adds = true;
   change_->deadline_ms = worker.now_ms() + worker.settings().hold.timeout_ms;

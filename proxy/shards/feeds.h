@@ -35,6 +35,8 @@ class Feeds final : private LaneListener {
   // one interest is refused, none is added. `verb`: the command's name, which may be a secret one.
   void add(std::span<const Interest> interests, std::string_view verb);
   void remove(std::span<const Interest> interests);
+  // Listens as the pipeline's present account from now on.
+  void follow_login();
 
   // How many add() would send at most.
   size_t requests_for(std::span<const Interest> interests) const;

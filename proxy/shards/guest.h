@@ -2,8 +2,10 @@
 // or sends RESET, and stays in memory to the end of that turn. Owned by one worker, through Shards.
 #pragma once
 
+#include <cstdint>
 #include <memory>
 
+#include "proxy/shards/copy_count.h"
 #include "proxy/shards/inbox.h"
 #include "proxy/shards/pipeline.h"
 #include "proxy/shards/subscriber.h"
@@ -16,9 +18,14 @@ namespace azimuth::shards {
 struct Guest {
   Guest(Shards& all, Client& one) : shards(all), client(one), pipeline(all, one) {}
 
+  // There is news of replicas that the client may be waiting for.
+  void on_copies();
+
   Shards& shards;
   Client& client;
   Pipeline pipeline;
+  CopyCount copy_count{*this};
+  uint64_t read_came_ns = 0;                 // of a read that waits for a proof (nearby.h); else 0
   std::unique_ptr<Transaction> transaction;  // from its first WATCH or MULTI on
   std::unique_ptr<Waiter> waiter;            // of its last BLPOP or the like over several slots
   std::unique_ptr<Inbox> inbox;              // from when it joins the audience

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <iterator>
 #include <utility>
 #include <vector>
 
@@ -56,6 +57,13 @@ void join_lists(Parts parts, std::string& out) {
   out = type + std::to_string(type == '%' ? elements / 2 : elements) + "\r\n" + out;
 }
 
+void join_taken(Parts parts, std::string& out) {
+  std::vector<std::string_view> taken;
+  std::copy_if(parts.begin(), parts.end(), std::back_inserter(taken),
+               [](std::string_view part) { return !is_failure(part) && !is_nil(part); });
+  join_lists(taken.empty() ? parts : Parts(taken), out);
+}
+
 void join_sum(Parts parts, std::string& out) {
   uint64_t sum = 0;
   for (const std::string_view part : parts) {
@@ -89,15 +97,19 @@ void join_named_sums(Parts parts, std::string& out) {
 void join_first(Parts parts, std::string& out) { join_preferring(parts, out, is_failure); }
 
 void join_writes(Parts parts, std::string& out) {
+  const bool counts =
+      parts.front().starts_with(':') && std::none_of(parts.begin(), parts.end(), is_failure);
+  counts ? join_sum(parts, out) : join_changes(parts, out);
+}
+
+void join_changes(Parts parts, std::string& out) {
   const auto uncertain = [](std::string_view part) { return part.starts_with("-UNCERTAIN "); };
   const auto failed = std::find_if(parts.begin(), parts.end(), is_failure);
-  if (failed == parts.end()) {
-    return parts.front().starts_with(':') ? join_sum(parts, out) : join_first(parts, out);
-  }
+  if (failed == parts.end()) return join_first(parts, out);
   if (uncertain(*failed) || std::all_of(parts.begin(), parts.end(), is_failure)) {
     return join_preferring(parts, out, uncertain);
   }
-  out = "-UNCERTAIN azimuth: the command was split, and only some parts ran; another got: ";
+  out = "-UNCERTAIN azimuth: the command ran in only some of its parts; another got: ";
   out += failed->substr(1);
 }
 

@@ -17,13 +17,16 @@ using Join = void (*)(Parts parts, std::string& out);
 void join_values(Parts parts, std::string& out);
 // Arrays or maps of any length become one; nil if all are: KEYS, XREAD.
 void join_lists(Parts parts, std::string& out);
+// The same, but an error counts only if no part has entries, which are taken: XREADGROUP.
+void join_taken(Parts parts, std::string& out);
 void join_sum(Parts parts, std::string& out);
 // Arrays of the same names, each followed by a count: PUBSUB SHARDNUMSUB.
 void join_named_sums(Parts parts, std::string& out);
 // The first reply, for commands that every server answers alike.
 void join_first(Parts parts, std::string& out);
-// For writes: -UNCERTAIN if only some parts failed, since the others stay. Otherwise the sum of
-// integers (DEL), or the first reply (MSET).
+// The first reply, or -UNCERTAIN if only some parts failed, since the others stay: ACL DELUSER.
+void join_changes(Parts parts, std::string& out);
+// The same, but integers add up: MSET, DEL.
 void join_writes(Parts parts, std::string& out);
 // Arrays of 0 and 1, with 1 where all have it: SCRIPT EXISTS.
 void join_all_true(Parts parts, std::string& out);

@@ -85,6 +85,10 @@ const char* Lane::consume_handshake(const char* p, const char* end) {
   } else if (greeting == Greeting::kUnavailable) {
     fail(error_text(reply));
   } else {
+    if (!std::exchange(account_->refusal_logged, true)) {
+      log_warning("upstream_refused",
+                  {{"server", to_string(server_.endpoint)}, {"reason", error_text(reply)}});
+    }
     connector_.set_refusal(greeting == Greeting::kNeedsLogin ? std::string(kNoAuthReply) : reply);
     close();
   }
@@ -94,13 +98,17 @@ const char* Lane::consume_handshake(const char* p, const char* end) {
 // --- requests ----------------------------------------------------------------------------------
 
 void Lane::send(Call& call) {
+  if (outstanding() == 0) heard_ms_ = shards_.worker().now_ms();
   unsent_.push(&call);
   shards_.lanes().mark_dirty(*this);
 }
 
-void Lane::say(std::string_view request) {
+void Lane::say(std::string_view request, OnReply then) {
+  if (outstanding() == 0) heard_ms_ = shards_.worker().now_ms();
   out_.append(request);
   sent_.push(nullptr);
+  ++said_.asked;
+  if (then) said_.hearers.emplace_back(said_.asked, std::move(then));
   shards_.lanes().mark_dirty(*this);
 }
 
@@ -114,6 +122,7 @@ void Lane::stage(Call& call) {
   if (call.untracked) say(own_request(std::array<std::string_view, 3>{"CLIENT", "CACHING", "NO"}));
   if (call.asking) say(own_request(std::array<std::string_view, 1>{"ASKING"}));
   out_.append(call.request);
+  has_written_ = has_written_ || call.writes;
   sent_.push(&call);
   ++server_.counts.requests;
 }
@@ -158,6 +167,7 @@ void Lane::on_readable() {
   if (n <= 0) return fail(n == 0 ? "closed by redis" : path_.wire()->describe(n));
   worker.metrics().upstream_bytes_in.add(static_cast<uint64_t>(n));
   heard_ms_ = worker.now_ms();
+  shards_.note_heard();
   const char* const end = space.data + n;
   for (const char* p = space.data; p != end && !closed();) {
     p = ready() ? consume(p, end) : consume_handshake(p, end);
@@ -196,13 +206,25 @@ const char* Lane::consume_aside(const char* p, const char* end) {
     if (!is_feed()) fail("it sent a reply that nothing had asked for");
   } else if (sent_.front() == nullptr) {
     sent_.pop();
+    finish_said(frame);
   } else {
-    ++queued_;
+    // Without MULTI, the commands run one by one.
+    if (++queued_ == 1 && sent_.front()->queued > 1 && frame.starts_with("-NOPERM")) {
+      frame.replace(0, 1, "-UNCERTAIN azimuth: the command ran, but not as a transaction: ");
+    }
     if (frame.starts_with('-') && queue_error_.empty()) queue_error_ = std::move(frame);
     return p + size;
   }
   if (listener != nullptr) listener->on_frame(*this, frame);
   return p + size;
+}
+
+void Lane::finish_said(std::string_view reply) {
+  ++said_.answered;
+  if (said_.hearers.empty() || said_.hearers.front().first != said_.answered) return;
+  const OnReply then = std::move(said_.hearers.front().second);
+  said_.hearers.pop_front();
+  then(reply);
 }
 
 void Lane::finish_front() {
@@ -241,9 +263,19 @@ void Lane::check_pause() {
 
 // --- ending ------------------------------------------------------------------------------------
 
+bool Lane::is_late(uint64_t now_ms) const {
+  const bool may_be_held_up = !cursor_.at_start() || paused_ms_ != 0;
+  const uint64_t most_ms = may_be_held_up ? kLinkSilentMsMax : kReplicaSilenceMsMax;
+  return outstanding() != 0 && now_ms - heard_ms_ > most_ms;
+}
+
 void Lane::on_tick(uint64_t now_ms) {
   if (connector_.timed_out(now_ms)) return fail("connect timed out");
   drop_abandoned();
+  if (via_ == Via::kReplica && is_late(now_ms) && has_calls()) {
+    account_->at(server_).failed_ms = now_ms;
+    return close();
+  }
   if (server_.deposed_ms < made_ms_) return;
   if (now_ms - std::max(server_.deposed_ms, heard_ms_) <= kDeposedSilenceMsMax) return;
   outstanding() != 0 ? fail("it is silent, and the cluster has given it up") : close();
@@ -252,7 +284,7 @@ void Lane::on_tick(uint64_t now_ms) {
 void Lane::fail(std::string_view why) {
   if (closed()) return;
   Worker& worker = shards_.worker();
-  if (outstanding() != 0 && server_.retry_at_ms == 0) {
+  if (has_calls() && server_.retry_at_ms == 0) {
     log_warning("shard_lost", {{"server", to_string(server_.endpoint)}, {"reason", why}});
   }
   if (!ready()) {
@@ -260,6 +292,7 @@ void Lane::fail(std::string_view why) {
     server_.retry_at_ms = worker.now_ms() + kRedialMs;
     shards_.servers().forget_moves();
   }
+  if (has_written_) account_->at(server_).lost_ns = uv_hrtime();
   ++server_.counts.losses;
   shards_.doubt_map();
   close();
@@ -281,11 +314,11 @@ void Lane::close() {
       } else if (connector_.refusal().empty()) {
         call->pipeline->on_lost(*call, calls == &sent_);
       } else {
-        call->pipeline->on_piece(*call, connector_.refusal());
-        call->pipeline->on_reply(*call, {});
+        call->pipeline->on_shut_out(*call, connector_.refusal());
       }
     }
   }
+  while (said_.answered != said_.asked) finish_said({});
 }
 
 }  // namespace azimuth::shards

@@ -10,14 +10,17 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <list>
 #include <memory>
 #include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "proxy/data/path.h"
 #include "proxy/redis/connector.h"
 #include "proxy/shards/call.h"
+#include "proxy/shards/proof.h"
 
 namespace azimuth::shards {
 
@@ -59,14 +62,17 @@ class Lane {
   // A feed speaks RESP3, carries no calls, and stays until its listener closes it.
   bool is_feed() const { return listener != nullptr && borrower == nullptr; }
   size_t outstanding() const { return unsent_.size() + sent_.size(); }
-  // When the server last sent something, or the lane was made.
+  // When the server last sent something, or the lane was made or left its idle state.
   uint64_t heard_ms() const { return heard_ms_; }
+  // The server has owed a reply for longer than a healthy one does.
+  bool is_late(uint64_t now_ms) const;
 
   // Neither writes or fails at once: that happens in flush(), at the end of the turn.
   void send(Call& call);
-  // A request of azimuth's own with one reply, which is dropped. It goes in front of the calls that
-  // are not written yet.
-  void say(std::string_view request);
+  // A request of azimuth's own with one reply. It goes in front of the calls that are not written
+  // yet. `then` gets the reply, or an empty text if the lane ends first.
+  using OnReply = std::function<void(std::string_view reply)>;
+  void say(std::string_view request, OnReply then = nullptr);
   void flush();
 
   // Reads again if the client that it has paused for has room now.
@@ -75,11 +81,20 @@ class Lane {
   // The object stays until the end of the turn.
   void close();
 
+  // What Copies knows of the server of a kReplica lane.
+  struct Replica {
+    const Server* primary = nullptr;  // with which it is compared
+    uint64_t since_ns = 0;            // when that began
+    Proof proof;
+    bool readable = false;  // READONLY is in force
+    bool asking = false;
+  };
+  std::unique_ptr<Replica> replica;
   std::function<void(std::string_view frame)> on_push;  // gets whole RESP3 pushes
   Pipeline* borrower = nullptr;                         // of a kOwn lane that is not idle
   LaneListener* listener = nullptr;
-  bool single_use = false;                              // it is not lent again
-  bool dirty = false;                                   // in the list of lanes to flush
+  bool single_use = false;  // it is not lent again
+  bool dirty = false;       // in the list of lanes to flush
 
  private:
   static void on_poll(uv_poll_t* handle, int status, int events);
@@ -92,6 +107,8 @@ class Lane {
   const char* consume(const char* p, const char* end);
   const char* consume_aside(const char* p, const char* end);
   void finish_front();
+  void finish_said(std::string_view reply);
+  bool has_calls() const { return outstanding() != said_.asked - said_.answered; }
   void fail(std::string_view why);
 
   Shards& shards_;
@@ -100,12 +117,17 @@ class Lane {
   const Via via_;
   const uint64_t made_ms_;
   uint64_t heard_ms_;
-  uint64_t paused_ms_ = 0;  // when it first paused for a slow client
+  bool has_written_ = false;  // it has carried a write
+  uint64_t paused_ms_ = 0;    // when it first paused for a slow client
   Path path_;
   Connector connector_;
 
   Ring<Call*> unsent_;
   Ring<Call*> sent_;  // in `out_` or beyond, so they may have run; null stands for say()
+  struct Said {
+    uint64_t asked = 0, answered = 0;
+    std::list<std::pair<uint64_t, OnReply>> hearers;  // by the count of `asked`
+  } said_;
   OutQueue out_{OutQueue::kLongTailBytes};
   std::set<std::weak_ptr<const std::string>, std::owner_less<>> scripts_;  // loaded by this lane
 

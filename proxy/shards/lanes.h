@@ -2,6 +2,7 @@
 // each primary for each account in use, however many clients it has. Owned by one worker.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -11,6 +12,7 @@
 #include <vector>
 
 #include "proxy/data/identity.h"
+#include "proxy/shards/copies.h"
 #include "proxy/shards/lane.h"
 #include "proxy/shards/servers.h"
 
@@ -24,10 +26,17 @@ struct Account : std::enable_shared_from_this<Account> {
   struct AtServer {
     std::array<Lane*, static_cast<size_t>(Via::kOwn)> shared{};  // by Via
     std::vector<Lane*> idle;                                     // ready to be lent
+    std::unique_ptr<Copies> copies;                              // of a primary
+    uint64_t lost_ns = 0;    // when the primary was last found gone or replaced
+    uint64_t failed_ms = 0;  // when the replica was last lost or silent
   };
   AtServer& at(const Server& server) {
     if (server.index >= lanes.size()) lanes.resize(server.index + 1);
     return lanes[server.index];
+  }
+  // What the primary had at that time of uv_hrtime() may be gone, whatever its replicas say now.
+  bool lost_since(const Server& primary, uint64_t moment_ns) {
+    return std::max(at(primary).lost_ns, primary.deposed_ms * kNsPerMs) >= moment_ns;
   }
 
   const Identity* const origin;  // may have gone: see Pool::known()
@@ -38,6 +47,9 @@ struct Account : std::enable_shared_from_this<Account> {
   std::vector<AtServer> lanes;  // by Server::index
   // When Redis last let the user run MULTI, and LoginRule::changes() at that time.
   uint64_t multi_ms = 0, multi_changes = 0;
+  uint64_t touch_denied_until_ms = 0;
+  bool denial_logged = false;   // of INFO or READONLY
+  bool refusal_logged = false;  // of the login
 };
 
 class Lanes {

@@ -32,6 +32,7 @@ void record_latency(Worker& worker, const Client& client, const Call& call) {
 Pipeline::~Pipeline() {
   while (front_ != nullptr) {
     Call& call = *std::exchange(front_, front_->next);
+    if (call.row != nullptr && shards_.nearby().on()) leave_underway(call);
     call.pipeline = nullptr;
     call.then = nullptr;
     if (call.state != Call::State::kSent) shards_.calls().give(call);  // else its lane does
@@ -64,16 +65,22 @@ bool Pipeline::room_or_wait() {
   }
   if (!drained_or_wait(client_)) return false;  // the home server owes it replies
   version_ = shards_.servers().version();
-  Identity& identity = *client_.identity;
-  if (!identity.account) identity.account = std::make_shared<Account>(identity);
-  if (account_ != identity.account) {
-    close_own_lanes();
-    account_ = identity.account;
-  }
+  follow_login();
   return true;
 }
 
-bool Pipeline::unfenced_or_wait(uint16_t slot, bool writes) {
+void Pipeline::follow_login() {
+  Identity& identity = *client_.identity;
+  if (!identity.account) identity.account = std::make_shared<Account>(identity);
+  if (account_ == identity.account) return;
+  close_own_lanes();
+  account_ = identity.account;
+}
+
+bool Pipeline::unfenced_or_wait(uint16_t slot, bool writes, bool nearby) {
+  if (reads_at_replica(slot) && (!nearby || shards_.nearby().underway(client_, slot).spoiled)) {
+    return drained_or_wait(client_);
+  }
   const uint64_t fences = write_fences_ | (writes ? read_fences_ : 0);
   return (fences & bit(slot)) == 0 || drained_or_wait(client_);
 }
@@ -104,12 +111,15 @@ void Pipeline::send(Call& call) {
     call.via = Via::kOwn;
     call.untracked = tracker_->skips(*call.row);
   }
+  call.held = needs_copies(call);
+  if (shards_.nearby().on()) enter_underway(call);
   append(call);
   launch(call);
 }
 
 void Pipeline::launch(Call& call) {
-  if (!call.asking && !call.pinned) call.server = shards_.servers().owner(call.slot);
+  const bool addressed = call.asking || call.pinned || call.via == Via::kReplica;
+  if (!addressed) call.server = shards_.servers().owner(call.slot);
   call.state = Call::State::kSent;
   ++sent_;
   if (call.server == nullptr) return on_lost(call, false);
@@ -163,18 +173,23 @@ void Pipeline::go_alone() {
 // --- replies in --------------------------------------------------------------------------------
 
 void Pipeline::on_piece(Call& call, std::string_view bytes) {
+  if (call.via == Via::kReplica && drops_piece(call)) return;
   call.reply.append(bytes);
   reply_bytes_ += bytes.size();
   mark_dirty();
 }
 
 void Pipeline::on_reply(Call& call, std::string_view queue_error) {
+  if (call.via == Via::kReplica) return on_replica_reply(call);
   --sent_;
   call.state = Call::State::kAnswered;
-  if (call.reply.starts_with('-') && !(torn_ && &call == front_)) [[unlikely]] {
+  note_shown(call);
+  if (call.reply.starts_with('-') && !is_torn(call)) [[unlikely]] {
     on_error(call, queue_error);
   }
-  if (call.state == Call::State::kAnswered) trouble_ = {};
+  if (call.state != Call::State::kAnswered) return;
+  trouble_ = {};
+  if (!call.refused && !gone_) on_primary_reply(call);
 }
 
 bool Pipeline::has_room_for(const Call& call) const {
@@ -182,15 +197,17 @@ bool Pipeline::has_room_for(const Call& call) const {
   const uint64_t most = worker.settings().limits.client_output_bytes_max / 4;
   // A reply that must be whole, or that a retry waits for, would never make room.
   if (gone_ || reply_bytes_ + client_.unread < most || bounced_ != 0) return true;
+  if (open_ != nullptr && open_ != &call && open_->second_choice) return true;
   if (call.plain() && &call != front_) return false;
   return worker.clients().unread().keeps_more(client_);
 }
 
 void Pipeline::advance() {
   dirty_ = false;
-  if (gone_ || empty()) return;
+  if (gone_) return;
+  if (empty()) return shards_.guest_of(client_).copy_count.check();
   if (bounced_ != 0 && sent_ == 0) retry();
-  while (!gone_ && open_ != nullptr && open_->state == Call::State::kAnswered) {
+  while (!gone_ && open_ != nullptr && open_->state == Call::State::kAnswered && release(*open_)) {
     Call& call = *std::exchange(open_, open_->next);
     if (call.last) pass_command(call);
   }
@@ -209,10 +226,17 @@ void Pipeline::advance() {
 void Pipeline::pass_command(Call& last) {
   Worker& worker = shards_.worker();
   Output& output = shards_.output();
-  bool lost = last.lost;
-  for (const Call* each = front_; each != &last; each = each->next) lost = lost || each->lost;
+  bool lost = false;
+  const Call* shut_out = nullptr;
+  for (const Call* each = front_; each != last.next; each = each->next) {
+    lost = lost || each->lost;
+    if (each->shut_out) shut_out = each;
+  }
   Losses& losses = worker.backend().losses();
-  if (lost && (torn_ || last.blocks || !losses.hears_errors(client_))) {
+  // A client whose login no longer works has to log in again. It must not go on as if its MULTI or
+  // WATCH had been accepted.
+  if (shut_out != nullptr && !last.silent) output.add(client_, shut_out->reply);
+  if (shut_out != nullptr || (lost && (torn_ || last.blocks || !losses.hears_errors(client_)))) {
     output.flush();
     if (!gone_) losses.end(client_);
     return;
@@ -234,7 +258,8 @@ void Pipeline::pass_command(Call& last) {
 // A large reply whose turn has come passes piece by piece.
 void Pipeline::pass_partial() {
   Call& call = *front_;
-  if (!call.plain() || call.reply.size() < kStreamThresholdBytes) return;
+  if (!call.plain() || call.held || call.reply.size() < kStreamThresholdBytes) return;
+  if (!torn_) note_shown(call);
   torn_ = true;
   if (!call.silent) shards_.output().add(client_, call.reply);
   set_reply(call, {});
@@ -243,6 +268,7 @@ void Pipeline::pass_partial() {
 void Pipeline::drop_through(const Call& last) {
   for (const Call* const end = last.next; front_ != end && front_ != nullptr;) {
     Call& call = *std::exchange(front_, front_->next);
+    if (call.row != nullptr && shards_.nearby().on()) leave_underway(call);
     request_bytes_ -= cost_of(call);
     reply_bytes_ -= call.reply.size();
     shards_.calls().give(call);

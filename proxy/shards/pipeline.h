@@ -7,7 +7,9 @@
 // Lanes only record what has happened. All that reaches the client happens in advance(), at the end
 // of the turn. Owned by one worker.
 //
-//   pipeline.cpp  calls out, replies in order        pipeline_retry.cpp  redirects and losses
+//   pipeline.cpp         calls out, replies in order
+//   pipeline_retry.cpp   redirects and losses
+//   pipeline_copies.cpp  reads at replicas, and replies that wait for them
 #pragma once
 
 #include <cstddef>
@@ -18,6 +20,7 @@
 
 #include "proxy/data/client.h"
 #include "proxy/shards/lanes.h"
+#include "router/route.h"
 
 namespace azimuth::shards {
 
@@ -34,15 +37,21 @@ class Pipeline {
   size_t bytes_held() const { return request_bytes_ + reply_bytes_; }
   // No reply is kept here, or has reached the client in part.
   bool between_replies() const { return reply_bytes_ == 0 && !torn_; }
-  // Valid after room_or_wait().
+  // Valid after room_or_wait() or follow_login().
   Account& account() const { return *account_; }
+  // Takes the account of the client's present login. Nothing may be outstanding.
+  void follow_login();
+  bool shares_lanes() const { return !alone_ && tracker_ == nullptr; }
+  // Some of its calls for the slot are at a replica. kNoSlot stands for any.
+  bool reads_at_replica(uint16_t slot) const;
 
   // --- a command: each `_or_wait` returns true if it may go on, and else makes the client wait
   // Must precede a command's first call.
   bool room_or_wait();
   // Must precede a call with keys. While a slot moves, a call with several keys may be told to try
   // again although later ones succeed. So it sets a fence, which only a read behind a read passes.
-  bool unfenced_or_wait(uint16_t slot, bool writes);
+  // Reads at a replica are a fence for all but another `nearby` read.
+  bool unfenced_or_wait(uint16_t slot, bool writes, bool nearby = false);
   void fence(const Call& call) { (call.writes ? write_fences_ : read_fences_) |= bit(call.slot); }
   // The caller fills the call in, and passes it to send().
   Call& make(const CommandRow& row, uint16_t slot, std::string_view request);
@@ -72,18 +81,22 @@ class Pipeline {
   // `queue_error`: why a transaction's command was not queued; else empty.
   void on_reply(Call& call, std::string_view queue_error);
   void on_lost(Call& call, bool may_have_run);
+  // The server has refused the login with this error.
+  void on_shut_out(Call& call, std::string_view refusal);
   void on_own_lane_lost(Lane& lane);
   // Whether more of this call's reply should be read now (I8).
   bool has_room_for(const Call& call) const;
 
   // Passes on the replies whose turn has come, and sends bounced calls again if they are due.
   void advance();
+  // Has advance() called at the end of the turn.
+  void mark_dirty();
   // The client has gone. Its calls are given up when the object is destroyed.
   void abandon();
 
  private:
   static uint64_t bit(uint16_t slot) { return uint64_t{1} << (slot % 64); }
-  void mark_dirty();
+  bool is_torn(const Call& call) const { return torn_ && &call == front_; }
   void append(Call& call);
   void launch(Call& call);
   void pass_command(Call& last);
@@ -100,6 +113,17 @@ class Pipeline {
   void give_up_overtaken();
   void resend();
 
+  // pipeline_copies.cpp
+  void enter_underway(const Call& call);
+  void leave_underway(const Call& call);
+  bool drops_piece(Call& call);
+  void on_replica_reply(Call& call);
+  void ask_primary(Call& call, Reason why);
+  bool needs_copies(const Call& call) const;
+  void note_shown(const Call& call);
+  void on_primary_reply(Call& call);
+  bool release(Call& call);
+
   Shards& shards_;
   Client& client_;
   std::shared_ptr<Account> account_;
@@ -115,7 +139,8 @@ class Pipeline {
   uint64_t write_fences_ = 0;
   uint32_t sent_ = 0;
   uint32_t bounced_ = 0;
-  uint32_t version_ = 0;  // of Servers, when the first outstanding call left
+  uint32_t at_replicas_ = 0;  // of those that are sent
+  uint32_t version_ = 0;      // of Servers, when the first outstanding call left
   uint32_t own_lanes_lost_ = 0;
 
   struct Trouble {
@@ -123,7 +148,7 @@ class Pipeline {
     uint64_t due_ms = 0;    // of the next try
     uint32_t tries = 0;
   } trouble_;
-  bool redirected_ = false;  // a call has bounced since the pipeline was last empty
+  bool redirected_ = false;  // a call has bounced or was lost since the pipeline was last empty
   bool torn_ = false;        // the client has got part of the front call's reply
   bool alone_ = false;
   bool keeps_lanes_ = false;

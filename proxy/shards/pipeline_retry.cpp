@@ -34,12 +34,16 @@ void Pipeline::on_error(Call& call, std::string_view queue_error) {
   using Kind = Redirect::Kind;
   Servers& servers = shards_.servers();
   const std::string error(queue_error.empty() ? call.reply : queue_error);
+  // Redis 7.0 says this of a stream that has moved, too. If it was deleted, the next try tells.
+  if (call.blocks && error.starts_with("-UNBLOCKED the stream key")) return bounce(call);
   const Redirect redirect = redirect_of(error);
   const bool names_server = redirect.kind == Kind::kMoved || redirect.kind == Kind::kAsk;
   if (redirect.kind == Kind::kNone || (names_server && redirect.slot != call.slot)) {
     shards_.worker().metrics().count_error(ErrorKind::kRedis);
-    // The client has heard +QUEUED from azimuth, so it learns the cause here.
-    const bool aborted = !queue_error.empty() && call.reply.starts_with("-EXECABORT");
+    // The client has heard +QUEUED from azimuth, so it learns the cause here. An error of MULTI
+    // itself has discarded nothing.
+    const bool aborted = !queue_error.empty() && call.reply.starts_with("-EXECABORT") &&
+                         call.queued > 1 && !error.starts_with("-UNCERTAIN");
     return set_reply(
         call, aborted ? "-EXECABORT Transaction discarded because of: " + error.substr(1) : error);
   }
@@ -53,7 +57,7 @@ void Pipeline::on_error(Call& call, std::string_view queue_error) {
   }
   Server* const to = names_server ? servers.named_by(redirect, *call.server) : nullptr;
   if (names_server) ++call.server->counts.redirects;
-  if (names_server && call.blocks && shards_.worker().now_ms() > trouble_.due_ms + kStuckMsMax) {
+  if (call.blocks && shards_.worker().now_ms() > trouble_.due_ms + kStuckMsMax) {
     trouble_ = {};  // it has been blocked since the last try, not held
   }
   call.asking = redirect.kind == Kind::kAsk && to != nullptr;
@@ -64,14 +68,30 @@ void Pipeline::on_error(Call& call, std::string_view queue_error) {
   if (redirect.kind == Kind::kMoved && to != nullptr) servers.move(call.slot, *to);
   if (!call.asking && redirect.kind != Kind::kTryAgain) shards_.doubt_map();
   bounce(call);
+  if (call.blocks && error.starts_with("-UNBLOCKED")) close_own_lanes();  // as Redis is about to
+}
+
+void Pipeline::on_shut_out(Call& call, std::string_view refusal) {
+  if (call.via == Via::kReplica) return on_lost(call, false);
+  --sent_;
+  mark_dirty();
+  call.state = Call::State::kAnswered;
+  call.shut_out = !call.pinned;
+  redirected_ = true;
+  set_reply(call, refusal);
+  shards_.worker().metrics().count_error(ErrorKind::kRedis);
 }
 
 void Pipeline::on_lost(Call& call, bool may_have_run) {
-  --sent_;
   mark_dirty();
+  if (call.via == Via::kReplica) {
+    if (!gone_ && !is_torn(call)) return ask_primary(call, Reason::kNotReady);
+    leave_underway(call);
+  }
+  --sent_;
   if (gone_) {
     call.state = Call::State::kAnswered;
-  } else if (may_have_run && (call.writes || call.blocks || (torn_ && &call == front_))) {
+  } else if (may_have_run && (call.writes || call.blocks || is_torn(call))) {
     give_up(call, kUncertainReply, ErrorKind::kUncertain);
   } else {
     call.asking = false;
@@ -96,6 +116,7 @@ void Pipeline::give_up(Call& call, std::string_view reply, ErrorKind kind) {
   if (call.state == Call::State::kBounced) --bounced_;
   call.state = Call::State::kAnswered;
   call.lost = true;
+  redirected_ = true;
   set_reply(call, reply);
   shards_.worker().metrics().count_error(kind);
 }
@@ -150,8 +171,14 @@ void Pipeline::give_up_overtaken() {
 // A slot's first bounced call leaves, and with it those behind it that take the same lane.
 void Pipeline::resend() {
   std::unordered_map<uint16_t, const Server*> destinations;  // null: no further call may follow
+  bool behind_loss = false;
   for (Call* call = open_; call != nullptr; call = call->next) {
+    behind_loss = behind_loss || call->lost || call->shut_out;
     if (call->state != Call::State::kBounced) continue;
+    if (behind_loss && call->writes) {
+      give_up(*call, did_not_run("a command in front of it was lost"), ErrorKind::kClusterDown);
+      continue;
+    }
     const Server* const to = call->asking ? call->server : shards_.servers().owner(call->slot);
     const auto [entry, first] = destinations.try_emplace(call->slot, to);
     const bool leaves = first || (to != nullptr && entry->second == to);

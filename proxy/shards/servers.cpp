@@ -7,15 +7,20 @@ namespace azimuth::shards {
 
 void Servers::set_map(std::shared_ptr<const ShardMap> map, uint64_t now_ms) {
   if (map == nullptr || map == map_) return;
-  for (auto& [id, server] : servers_) server.shard = nullptr;
+  for (auto& [id, server] : servers_) {
+    server.shard = nullptr;
+    server.replicas.clear();
+    server.nearby = nullptr;
+  }
   map_ = std::move(map);
   for (const Shard& shard : map_->shards) {
     enter(shard.primary, shard, now_ms);
     for (const ShardServer& replica : shard.replicas) enter(replica, shard, now_ms);
+    link_replicas(shard);
   }
   for (auto& [id, server] : servers_) {
     if (server.shard != nullptr) continue;
-    server.primary = server.online = false;
+    server.primary = server.has_slots = server.online = false;
     server.deposed_ms = now_ms;
   }
   assign_slots();
@@ -25,15 +30,29 @@ void Servers::enter(const ShardServer& listed, const Shard& shard, uint64_t now_
   const auto [place, fresh] = servers_.try_emplace(listed.id);
   Server& server = place->second;
   const bool primary = &listed == &shard.primary;
+  // A primary that was replaced while it is frozen stays listed as one, without slots.
+  const bool has_slots = primary && !shard.slots.empty();
   if (fresh) {
     server.index = servers_.size() - 1;
-  } else if ((server.primary && !primary) || (server.online && !listed.online) ||
+  } else if ((server.has_slots && !has_slots) || (server.online && !listed.online) ||
              server.address != listed.address) {
     server.deposed_ms = now_ms;
   }
   static_cast<ShardServer&>(server) = listed;
   server.shard = &shard;
   server.primary = primary;
+  server.has_slots = has_slots;
+}
+
+void Servers::link_replicas(const Shard& shard) {
+  Server& primary = servers_.at(shard.primary.id);
+  std::vector<Server*> in_zone;
+  for (const ShardServer& listed : shard.replicas) {
+    if (!listed.online) continue;
+    primary.replicas.push_back(&servers_.at(listed.id));
+    if (!zone_.empty() && listed.zone == zone_) in_zone.push_back(primary.replicas.back());
+  }
+  if (!in_zone.empty()) primary.nearby = in_zone[salt_ % in_zone.size()];
 }
 
 void Servers::assign_slots() {

@@ -9,6 +9,7 @@
 #include <map>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "proxy/base/shard_counts.h"
@@ -22,13 +23,26 @@ struct Server : ShardServer {
   size_t index = 0;              // dense, from 0
   const Shard* shard = nullptr;  // in the present map; null: it has left the cluster
   bool primary = false;
-  uint64_t deposed_ms = 0;     // when it last failed, moved or stopped being a primary
-  uint64_t retry_at_ms = 0;    // no connection is tried before
-  ShardCounts::Counts counts;  // since the last tick
+  bool has_slots = false;
+  std::vector<Server*> replicas;  // of a primary: those that are online
+  Server* nearby = nullptr;       // the one of them that this node reads at
+  uint64_t deposed_ms = 0;        // when it last failed, moved, or lost all its slots
+  uint64_t retry_at_ms = 0;       // no connection is tried before
+  ShardCounts::Counts counts;     // since the last tick
+
+  // Of a primary: the reads at its replica in this tick, and how many of them it is told of.
+  struct Sample {
+    uint32_t reads = 0;
+    uint32_t every = 1;
+    uint32_t left = 0;
+  } sample;
 };
 
 class Servers {
  public:
+  // Replicas in `zone` are read. Where a shard has several there, `salt` picks one.
+  explicit Servers(std::string zone = {}, size_t salt = 0) : zone_(std::move(zone)), salt_(salt) {}
+
   void set_map(std::shared_ptr<const ShardMap> map, uint64_t now_ms);
   // Null while no server has any slot. A slot without an owner is given to some primary, whose
   // view may be newer. kSlotCount stands for no slot, and gives the home server.
@@ -61,8 +75,11 @@ class Servers {
 
  private:
   void enter(const ShardServer& listed, const Shard& shard, uint64_t now_ms);
+  void link_replicas(const Shard& shard);
   void assign_slots();
 
+  const std::string zone_;
+  const size_t salt_;
   std::shared_ptr<const ShardMap> map_;
   std::map<std::string, Server> servers_;
   std::vector<Server*> owners_ = std::vector<Server*>(kSlotCount);

@@ -8,8 +8,26 @@
 #include "proxy/shards/commands.h"
 
 namespace azimuth::shards {
+namespace {
 
-Shards::Shards(Worker& worker) : worker_(worker), output_(worker.clients()) {
+// A newer server may take more arguments than the table knows of, so the key's shard is to judge.
+bool has_arguments_for(const CommandRow& row, size_t argc) {
+  const bool plain = row.handling == Handling::kForward && row.first_key > 0;
+  return arity_ok(row, argc) || (plain && row.arity > 0 && argc > static_cast<size_t>(row.arity));
+}
+
+}  // namespace
+
+void Guest::on_copies() {
+  if (client.wait == Wait::kApplied) shards.worker().clients().resume(client);
+  pipeline.mark_dirty();
+}
+
+Shards::Shards(Worker& worker, std::shared_ptr<Shown> shown)
+    : worker_(worker),
+      servers_(worker.settings().node.zone, std::hash<std::string>{}(worker.settings().node.id)),
+      output_(worker.clients()),
+      nearby_(*this, std::move(shown)) {
   uv_timer_init(worker.loop(), &timer_);
   timer_.data = this;
   set_topology(worker.backend().topology());
@@ -18,11 +36,13 @@ Shards::Shards(Worker& worker) : worker_(worker), output_(worker.clients()) {
 void Shards::close() {
   gone_.clear();
   lanes_.close();
+  copies_.close();
   uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr);
 }
 
 void Shards::set_topology(const Topology& topology) {
   servers_.set_map(topology.shards, worker_.now_ms());
+  nearby_.note_all_shown();  // another replica may be read from now on
   if (topology.vacant()) return;
   for (const uint16_t slot : servers_.first_slots()) {
     const Server* const owner = servers_.owner(slot);
@@ -56,7 +76,7 @@ std::optional<Step> Shards::take(Client& client, const Request& request, const C
   if (row == nullptr && !hides_a_name(args, row) && !find_real_name(worker_, client, args, row)) {
     return Step::kWait;
   }
-  const bool valid = row != nullptr && arity_ok(*row, request.frame.argc) &&
+  const bool valid = row != nullptr && has_arguments_for(*row, request.frame.argc) &&
                      !(row->has_subcommands && args.size() > 1) &&
                      (!client.translated || row->handling == Handling::kForward ||
                       client.front->offers(client, row, args));
@@ -72,6 +92,7 @@ std::optional<Step> Shards::take(Client& client, const Request& request, const C
   } else if (guest.transaction && guest.transaction->open()) {
     step = guest.transaction->reject(row, request);
   }
+  if (step != Step::kWait) guest.read_came_ns = 0;
   if (!step && !guest.pipeline.empty() && !drained_or_wait(client)) return Step::kWait;
   if (guest.tracker && step != Step::kWait) guest.tracker->end_request(row);
   return step;
@@ -84,6 +105,14 @@ void Shards::forget(Client& client) {
   if (guest->waiter) guest->waiter->stop();
   if (guest->inbox) audience_.leave(*guest);
   gone_.push_back(std::move(guests_[client.self.index]));
+}
+
+std::string Shards::nearby_replica(Client& client, const CommandRow& row, uint16_t slot) {
+  Guest& guest = guest_of(client);
+  if (!nearby_.may_serve(guest, row)) return {};
+  guest.pipeline.follow_login();
+  const Server* const replica = nearby_.foresee(guest, slot);
+  return replica != nullptr ? to_string(replica->endpoint) : std::string();
 }
 
 size_t Shards::bytes_held(const Client& client) const {
@@ -116,6 +145,8 @@ void Shards::end_turn() {
 void Shards::on_tick() {
   audience_.on_tick();
   lanes_.on_tick(worker_.now_ms());
+  copies_.on_tick();
+  nearby_.on_tick();
   for (auto& [id, server] : servers_.all()) {
     if (server.counts == ShardCounts::Counts()) continue;
     worker_.process().shard_counts.add(id, std::exchange(server.counts, {}));

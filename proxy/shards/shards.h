@@ -18,17 +18,23 @@
 #include "proxy/shards/audience.h"
 #include "proxy/shards/bells.h"
 #include "proxy/shards/guest.h"
+#include "proxy/shards/nearby.h"
 #include "proxy/shards/output.h"
 
 namespace azimuth::shards {
 
+// A client that waits for replicas is woken at each tick, so its alarm need not be set sooner.
+inline constexpr uint64_t kAlarmAheadMs = 100;
+
 class Shards final : public ShardPath {
  public:
-  explicit Shards(Worker& worker);
+  // `shown` is the same for all workers, or null if the node has no zone.
+  Shards(Worker& worker, std::shared_ptr<Shown> shown);
 
   std::optional<Step> take(Client& client, const Request& request, const CommandRow* row) override;
   void forget(Client& client) override;
   size_t bytes_held(const Client& client) const override;
+  std::string nearby_replica(Client& client, const CommandRow& row, uint16_t slot) override;
   void set_topology(const Topology& topology) override;
   void end_turn() override;
   void on_tick() override;
@@ -47,10 +53,15 @@ class Shards final : public ShardPath {
   Output& output() { return output_; }
   Bells& bells() { return bells_; }
   Audience& audience() { return audience_; }
+  CopiesInUse& copies() { return copies_; }
+  Nearby& nearby() { return nearby_; }
   Guest& guest_of(Client& client);
   // Null for a client that has sent no command.
   Guest* find(const Client& client) const;
 
+  // A lane has just read. Whatever its replies show had happened by heard_ns(), of uv_hrtime().
+  void note_heard() { heard_ns_ = uv_hrtime(); }
+  uint64_t heard_ns() const { return heard_ns_; }
   // Has the control thread read the cluster's map again.
   void doubt_map() { doubts_map_ = true; }
   // The pipeline advances at the end of this turn.
@@ -74,12 +85,15 @@ class Shards final : public ShardPath {
   Output output_;
   Bells bells_;
   Audience audience_{*this};
+  CopiesInUse copies_{*this};
+  Nearby nearby_;
   std::vector<std::unique_ptr<Guest>> guests_;  // by ClientRef::index
   std::vector<std::unique_ptr<Guest>> gone_;
   std::vector<Pipeline*> dirty_, advancing_;
   std::vector<std::string_view> args_, keys_;  // of the request that is being taken
   std::multimap<uint64_t, Alarm> alarms_;
   uv_timer_t timer_{};
+  uint64_t heard_ns_ = 0;
   bool doubts_map_ = false;
 };
 

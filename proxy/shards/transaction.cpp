@@ -192,7 +192,10 @@ Step Transaction::execute(const Command& command) {
   const uint16_t slot = first_key_ ? slot_of(*first_key_) : Call::kNoSlot;
   const bool may_go = watching() ? alone_or_wait(guest_) : pipeline.room_or_wait();
   if (!may_go || !pipeline.unfenced_or_wait(slot, queue_.writes)) return Step::kWait;
-  if (watching() && !watch_holds()) return end_with(std::string(nil_array(guest_.client)));
+  // Behind ASKING, a key that has yet to arrive would be created a second time.
+  const bool astray = watch_.asking && queue_.several_keys;
+  if (watching() && (!watch_holds() || astray))
+    return end_with(std::string(nil_array(guest_.client)));
   command.worker.record_command(&command.row, CommandRoute::kWrites);
   Call& call = pipeline.make(command.row, slot, queue_.requests);
   call.request += command.request.bytes;

@@ -91,6 +91,9 @@ void Waiter::look() {
 void Waiter::on_looked(std::string_view replies) {
   if (reads_streams()) {
     const auto request = [this](size_t i) { return search_.request(i); };
+    if (is(row_, CommandId::kXreadgroup)) {
+      return ask_each(row_, Via::kOwn, request, join_taken, &Waiter::on_streams);
+    }
     return ask_each(row_, Via::kShared, request, join_lists, &Waiter::on_streams);
   }
   ReplyReader reader(replies);
@@ -110,6 +113,7 @@ void Waiter::take_from(size_t index) {
   while (index < worth_a_try_.size() && !worth_a_try_[index]) ++index;
   if (index == worth_a_try_.size()) return sleep();
   Call& call = guest_.pipeline.make(row_, slot_of(search_.keys[index]), search_.request(index));
+  call.via = Via::kOwn;  // so that it ends with the client, if the server has not run it yet
   call.then = [this, index](const Call&, std::string_view reply) {
     const std::optional<std::string> result = search_.result(index, reply);
     result ? finish(*result) : take_from(index + 1);

@@ -93,6 +93,12 @@ class Sharded:
             client.close()
 
 
+def add_user(site, name, *rules):
+    """A user who may do all but what the rules take away. Returns its login."""
+    site.cluster.everywhere("ACL", "SETUSER", name, "reset", "on", ">secret", "~*", "+@all", *rules)
+    return name, "secret"
+
+
 def seeds(*nodes):
     """For `Stage.azimuth`: a cluster that is named by these nodes."""
     return types.SimpleNamespace(endpoint="cluster://" + ",".join(node.endpoint for node in nodes))

@@ -8,7 +8,7 @@ from harness import needs, only_azimuth, only_plain, test, wait_until
 from redis_cluster import RedisCluster
 from resp import encode
 from rest import Rest
-from sharded import MIB, Sharded, expect, expect_error
+from sharded import MIB, Sharded, add_user, expect, expect_error
 
 DROP_ALL = [b"invalidate", None]
 
@@ -34,11 +34,6 @@ def compare_with_one_redis(stage, text):
 
 def listeners(node, channel, kind="NUMSUB"):
     return node.do("PUBSUB", kind, channel)[1]
-
-
-def add_user(site, name, *rules):
-    site.cluster.everywhere("ACL", "SETUSER", name, "reset", "on", ">secret", "~*", "+@all", *rules)
-    return name, "secret"
 
 
 @test

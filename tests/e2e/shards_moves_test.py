@@ -119,6 +119,35 @@ def a_key_that_has_gone_ahead_can_be_watched(stage):
     move.finish()
 
 
+@only_azimuth
+def a_watch_that_has_gone_ahead_writes_no_key_that_has_not(stage):
+    site = Sharded(stage)
+    client = site.connect()
+    client.cmd("SET", "{a}balance", 100)
+    move = site.move("a")
+    transaction = ["WATCH", "{a}lock"], ["MULTI"], ["INCR", "{a}balance"], ["EXEC"]
+    expect(client.pipeline(*transaction)[-1], None)
+    move.finish()
+    expect(client.pipeline(*transaction)[-1], [101])
+
+
+@only_azimuth
+def readers_of_a_stream_miss_no_entry_while_it_moves(stage):
+    site = Sharded(stage)
+    producer, reader, worker = (site.connect() for _ in range(3))
+    producer.pipeline(["XADD", "a", "1-1", "f", 1], ["XGROUP", "CREATE", "a", "g", "$"])
+    source = site.cluster.shard_of("a").primary
+    looks = source.calls("xread")
+    reader.send("XREAD", "BLOCK", 0, "STREAMS", "a", "$")
+    wait_until(lambda: source.calls("xread") > looks, what="the reader has begun")
+    worker.send("XREADGROUP", "GROUP", "g", "me", "BLOCK", 0, "STREAMS", "a", ">")
+    site.wait_blocked(1)
+    move = site.move("a").carry("a")
+    producer.cmd("XADD", "a", "2-1", "f", 2)
+    move.finish()
+    expect([reader.read(), worker.read()], [[[b"a", [[b"2-1", [b"f", b"2"]]]]]] * 2)
+
+
 @test
 def blocked_clients_follow_their_queue(stage):
     site = Sharded(stage)
@@ -278,6 +307,34 @@ def i6_a_write_that_may_have_run_is_never_repeated(stage):
         else:
             expect(client.read_to_end(), b"")
         expect(site.connect().cmd("INCR", b), 1)
+
+
+@only_azimuth
+@needs(redis=(6, 2))
+def i6_nothing_runs_behind_a_lost_write(stage):
+    site = Sharded(stage, workers=1)
+    client, other, (a, b, _), (first, second, _) = site.connect(), site.connect(), site.keys, site.cluster.primaries
+    for primary in (first, second):
+        primary.do("CLIENT", "PAUSE", 60000, "WRITE")
+    send(client, ["INCR", a], ["RPUSH", b, 1])
+    site.wait_blocked(2)
+    second.do("CLIENT", "KILL", "TYPE", "normal")
+    second.do("CLIENT", "UNPAUSE")
+    expect(other.cmd("LLEN", b), 0)
+    client.send("RPUSH", b, 2)
+    expect([other.cmd("LLEN", b) for _ in range(2)], [0, 0])
+    first.do("CLIENT", "UNPAUSE")
+    expect(client.read_to_end(), b":1\r\n")
+    expect(other.cmd("LLEN", b), 0)
+
+
+@only_azimuth
+def a_change_of_users_that_misses_a_server_is_uncertain(stage):
+    site = Sharded(stage)
+    client = site.connect()
+    expect(client.cmd("ACL", "SETUSER", "leaver"), "OK")
+    site.cluster.shards[2].replicas[0].kill()
+    expect_error(site.connect(errors=True).cmd("ACL", "DELUSER", "leaver"), "UNCERTAIN azimuth")
 
 
 @only_azimuth

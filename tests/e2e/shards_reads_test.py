@@ -1,10 +1,12 @@
 """Reads at the replicas of a Redis Cluster in azimuth's zone: never older than the session (I4)."""
 import contextlib
+import random
+from concurrent.futures import ThreadPoolExecutor
 
 import harness
 from harness import only_azimuth, wait_until
-from redis_cluster import RedisCluster
-from sharded import Sharded, expect, expect_error
+from redis_cluster import RedisCluster, slot_of
+from sharded import MIB, Sharded, add_user, expect, expect_error
 
 
 def beside_replicas(stage, cluster=None):
@@ -205,20 +207,128 @@ def reads_go_on_when_the_replica_is_frozen_dead_or_promoted(stage):
 
 
 @only_azimuth
-def i4_a_session_is_told_what_a_failover_lost(stage):
+def route_names_the_replica_until_the_session_watches(stage):
     site = beside_replicas(stage)
-    client, key, shard = session(site), site.keys[1], site.cluster.shards[1]
-    fill(client, [key], "kept")
-    shard.wait_in_sync()
+    client, key, shard = session(site, resp=3), site.keys[1], site.cluster.shards[1]
+    fill(client, [key], "v")
+
+    def route():
+        told = client.cmd("AZIMUTH", "ROUTE", "GET", key)
+        return told[b"node"].decode(), told[b"reason"]
+
+    wait_until(lambda: route() == (shard.replicas[0].endpoint, b"read-region"), what="the replica is named")
+    expect(client.cmd("WATCH", key), "OK")
+    expect(route(), (shard.primary.endpoint, b"slot"))
+
+
+@only_azimuth
+def i4_no_connection_reads_less_than_another_was_shown(stage):
+    """Counters are raised here and behind azimuth's back, and read in pipelines, by two workers."""
+    site = beside_replicas(stage)
+    keys, shown = site.keys[:2], {}
+    fill(site.connect(), keys, 1)
+    wait_for_local_reads(site, site.connect(), keys)
+
+    def play(seed):
+        client, dice = site.connect(), random.Random(seed)
+        for _ in range(150 if stage.slow else 600):
+            key = dice.choice(keys)
+            if dice.random() < 0.1:
+                site.cluster.shard_of(key).primary.do("INCR", key)
+            commands = [[dice.choices(("GET", "INCR"), (20, 1))[0], key] for _ in range(dice.choice((1, 1, 5)))]
+            least = shown.get(key, 0)
+            for command, reply in zip(commands, client.pipeline(*commands)):
+                harness.held(int(reply) >= least + (command[0] == "INCR"), f"{command} gave {reply} after {least}")
+                least = int(reply)
+            shown[key] = least
+
+    with ThreadPoolExecutor(4) as pool:
+        list(pool.map(play, range(stage.seed, stage.seed + 4)))
+
+
+@only_azimuth
+def a_large_value_and_missing_keys_come_in_order(stage):
+    site = beside_replicas(stage)
+    client, key, large = session(site), site.keys[0], b"x" * MIB
+    fill(client, [key], large)
+    missing = "{%s}none" % key
+    for _ in range(3):
+        wait_for_local_reads(site, client, [key])
+        expect(client.pipeline(["GET", key], ["GET", missing], ["GET", key], ["MGET", missing, key, "other"]),
+               [large, None, large, [None, large, None]])
+
+
+@only_azimuth
+def a_miss_in_front_of_large_replies_is_answered(stage):
+    site = beside_replicas(stage)
+    client, key, large = session(site), site.keys[0], b"x" * MIB
+    fill(client, [key], large)
+    wait_for_local_reads(site, client, [key])
+    replies = client.pipeline(["GET", site.cluster.key(0, "none")], ["EXPIRE", key, 999], *[["GET", key]] * 24)
+    assert replies == [None, 1] + [large] * 24
+
+
+@only_azimuth
+def keys_that_are_read_at_a_replica_count_at_the_primary(stage):
+    site = beside_replicas(stage)
+    client, key, primary = session(site), site.keys[0], site.cluster.primaries[0]
+    fill(client, [key], "v")
+    before = primary.calls("touch")
+    wait_until(lambda: client.cmd("GET", key) and primary.calls("touch") > before, what="the primary is told")
+
+
+@only_azimuth
+def a_user_without_the_rights_for_proofs_reads_at_primaries(stage):
+    site = beside_replicas(stage)
+    key = site.keys[0]
+    fill(site.connect(), [key], "v")
+    for right in ("info", "readonly"):
+        client = site.connect(*add_user(site, right, f"-{right}"))
+        wait_until(lambda: harness.held(client.cmd("GET", key) == b"v", "a wrong reply")
+                   or f"role_denied user={right}".encode() in site.front.log(), what="the log names the right")
+    client = site.connect("info", "secret")
+    expect(client.pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["WAIT", 1, 0]), ["OK", 0])
+    expect_error(client.cmd("SET", key, "w"), "UNCERTAIN azimuth", "+info")
+
+
+@only_azimuth
+def i3_what_a_lost_primary_alone_had_is_never_confirmed(stage):
+    site = Sharded(stage)
+    writer, waiter, key, shard = session(site), session(site), site.keys[1], site.cluster.shards[1]
+    expect(writer.pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["SET", key, 0], ["PUBLISH", "c", 1]), ["OK", "OK", 0])
     replica = shard.replicas[0]
     replica.freeze()
     shard.primary.do("CLIENT", "KILL", "TYPE", "replica")
-    expect(client.pipeline(["SET", key, "lost"], ["AZIMUTH", "TOKEN"])[0], "OK")
+    expect(waiter.cmd("INCR", key), 1)
+    writer.send("INCR", key)
+    wait_until(lambda: shard.primary.do("GET", key) == b"2", what="the write has run")
     shard.primary.kill()
     replica.thaw()
     site.cluster.fail_over(1, "takeover")
-    expect_error(client.cmd("GET", key), "TRYAGAIN azimuth", "lost")
-    expect(client.cmd("GET", key), b"kept")
+    site.cluster.revive()
+    expect_error(writer.read(), "UNCERTAIN azimuth")
+    expect_error(waiter.cmd("WAIT", 1, 0), "UNCERTAIN azimuth")
+    expect(waiter.pipeline(["INCR", key], ["WAIT", 1, 0]), [1, 1])
+    expect(writer.cmd("INCR", key), 2)
+
+
+@only_azimuth
+def wait_counts_a_primary_that_is_receiving_its_first_slot(stage):
+    cluster = RedisCluster.of(stage, shards=1, replicas=1)
+    site = Sharded(stage, cluster)
+    cluster.move(slot_of("a"), cluster.add_shard())
+    expect(site.connect().pipeline(["SET", "b", 1], ["WAIT", 1, 0], ["WAIT", 0, 0], ["SET", "a", 1], ["WAIT", 1, 300]),
+           ["OK", 1, 1, "OK", 0])
+
+
+@only_azimuth
+def wait_notices_a_restart_behind_a_watched_transaction(stage):
+    site = Sharded(stage)
+    client, key = site.connect(), site.keys[1]
+    expect(client.pipeline(["WATCH", key], ["MULTI"], ["INCR", key], ["EXEC"])[-1], [1])
+    site.cluster.primaries[1].kill()
+    site.cluster.revive()
+    expect_error(client.cmd("WAIT", 1, 0), "UNCERTAIN azimuth")
 
 
 if __name__ == "__main__":

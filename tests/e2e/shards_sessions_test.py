@@ -8,7 +8,7 @@ from harness import memory_kib, needs, only_azimuth, only_plain, test, wait_unti
 from redis_cluster import RedisCluster
 from resp import Closed, RespError, encode
 from rest import PASSWORD, Rest
-from sharded import MIB, Sharded, expect, expect_cross_slot, expect_error, hears
+from sharded import MIB, Sharded, add_user, expect, expect_cross_slot, expect_error, hears
 
 
 def with_users(stage, **options):
@@ -73,6 +73,69 @@ def i9_a_user_whom_one_shard_does_not_know_is_not_its_default_user(stage):
     expect(eve.cmd("INCR", site.keys[1]), 1)
     expect_error(eve.cmd("INCR", site.keys[2]), "WRONGPASS")
     expect(site.cluster.primaries[2].do("DBSIZE"), 0)
+
+
+@only_azimuth
+def i9_a_user_without_transactions_is_refused_multi(stage):
+    site = Sharded(stage)
+    expect_error(site.connect(*add_user(site, "plain", "-@all", "+@read", "+@write")).cmd("MULTI"), "NOPERM")
+    client, (_, b, _) = site.connect(*add_user(site, "mostly")), site.keys
+    site.cluster.primaries[1].do("ACL", "SETUSER", "mostly", "-@transaction")
+    expect_error(client.pipeline(["MULTI"], ["INCR", b], ["EXEC"])[2], "UNCERTAIN azimuth", "not as a transaction")
+
+
+@only_azimuth
+def a_client_whose_password_was_changed_runs_no_part_of_a_transaction(stage):
+    site = Sharded(stage)
+    b = site.keys[1]
+    for name in ("MULTI", "WATCH"):
+        client = site.connect(*add_user(site, name))
+        expect(client.cmd("SET", b, 0), "OK")
+        site.cluster.everywhere("ACL", "SETUSER", name, "resetpass", ">other")
+        commands = [["WATCH", b]] * (name == "WATCH") + [["MULTI"], ["INCR", b], ["EXEC"]]
+        client.send_raw(b"".join(map(encode, commands)))
+        expect_error(client.read(), "WRONGPASS")
+        expect([client.read_to_end(), site.connect().cmd("GET", b)], [b"", b"0"])
+
+
+@only_azimuth
+@needs(redis=(6, 2))
+def i9_subscriptions_follow_a_new_login(stage):
+    site = Sharded(stage)
+    client = site.connect(*add_user(site, "former", "&*"), resp=3)
+    client.raw("SUBSCRIBE", "news")
+    expect(client.cmd("AUTH", *add_user(site, "present", "&*")), "OK")
+    wait_until(lambda: b"user=present" in site.cluster.primaries[0].do("CLIENT", "LIST", "TYPE", "pubsub"),
+               what="the new user listens")
+    site.cluster.everywhere("ACL", "SETUSER", "present", "resetchannels")
+    expect(client.read_to_end(), b"")
+
+
+@only_azimuth
+def entries_that_one_shard_has_delivered_outweigh_anothers_error(stage):
+    site = Sharded(stage)
+    client, (a, b, _) = site.connect(), site.keys
+    client.pipeline(["XGROUP", "CREATE", a, "g", 0, "MKSTREAM"], ["XADD", a, "1-1", "f", 1])
+    read = ["XREADGROUP", "GROUP", "g", "me", "NOACK", "STREAMS", a, b, ">", ">"]
+    expect(client.cmd(*read), [[a.encode(), [[b"1-1", [b"f", b"1"]]]]])
+    expect_error(client.cmd(*read), "NOGROUP")
+
+
+@only_azimuth
+@needs(redis=(6, 2))
+def a_pop_that_a_paused_shard_has_not_run_leaves_with_its_client(stage):
+    site = Sharded(stage)
+    client, producer, (a, b, _), primary = site.connect(), site.connect(), site.keys, site.cluster.primaries[1]
+    producer.cmd("RPUSH", b, "job")
+    primary.do("CLIENT", "PAUSE", 60000, "WRITE")
+    try:
+        client.send("BLPOP", b, a, 0)
+        site.wait_blocked(1)
+        client.close()
+        site.wait_blocked(0)
+    finally:
+        primary.do("CLIENT", "UNPAUSE")
+    expect(producer.cmd("LPOP", b), b"job")
 
 
 @only_azimuth

@@ -288,6 +288,12 @@ def wait_counts_the_shard_with_the_fewest_copies(stage):
     expect(client.pipeline(["MSET", a, 1, b, 1, c, 1], ["WAIT", 1, 0]), ["OK", 1])
     site.cluster.shards[1].replicas[0].freeze()
     expect(client.pipeline(["INCR", b], ["INCR", c], ["WAIT", 1, 100]), [2, 2, 0])
+    expect(site.connect().pipeline(["INCR", c], ["WAIT", 1, 0]), [3, 1])
+    for wrong in (["WAIT", "x", 0], ["WAIT", 1, -1], ["WAITAOF", 0, 1, 0]):
+        expect_error(client.cmd(*wrong), "ERR")
+    client.send("WAIT", 1, 0)
+    site.cluster.revive()
+    expect(client.read(), 1)
 
 
 @only_azimuth

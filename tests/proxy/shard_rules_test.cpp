@@ -1,4 +1,5 @@
-// The parts of proxy/shards that need no socket: joins, searches, SCAN's cursor and the slot table.
+// The parts of proxy/shards that need no socket: joins, searches, SCAN's cursor, the slot table
+// and proofs.
 #include <catch2/catch.hpp>
 #include <memory>
 #include <string>
@@ -7,6 +8,7 @@
 
 #include "proxy/shards/interest.h"
 #include "proxy/shards/joins.h"
+#include "proxy/shards/proof.h"
 #include "proxy/shards/scan_cursor.h"
 #include "proxy/shards/search.h"
 #include "proxy/shards/servers.h"
@@ -137,6 +139,53 @@ TEST_CASE("a move to another shard takes one slot, and a move to a replica takes
   CHECK(servers.owner(99)->id == "3");
   servers.forget_moves();
   CHECK(servers.owner(5)->id == "1");
+}
+
+TEST_CASE("a primary that has lost all its slots is deposed, though it is still listed as one") {
+  Servers servers;
+  servers.set_map(two_shards(), 1);
+  const auto map = two_shards();
+  map->shards = {{server_at(3), {}, {{0, 99}}}, map->shards[1], {server_at(1), {}, {}}};
+  servers.set_map(map, 7);
+  CHECK(servers.all().at("1").deposed_ms == 7);
+  CHECK(servers.all().at("2").deposed_ms == 0);
+}
+
+std::string replica_info(uint64_t offset, const std::string& replid = "a") {
+  return "$0\r\nmaster_link_status:up\r\nmaster_replid:" + replid +
+         "\r\nslave_repl_offset:" + std::to_string(offset) + "\r\n";
+}
+
+TEST_CASE("I4: a replica is proved up to the last mark that it has reached in the same history") {
+  constexpr uint64_t kPatienceNs = 5;
+  const Mark first{10, 11, "a", 100}, second{20, 21, "a", 200}, third{30, 31, "a", 300};
+  Proof proof;
+  CHECK_FALSE(proof.take(replica_info(999, "b"), first, 12, kPatienceNs));
+  CHECK_FALSE(proof.take(replica_info(99), first, 13, kPatienceNs));
+  CHECK(proof.proved_ns() == 0);
+
+  CHECK(proof.take(replica_info(150), second, 22, kPatienceNs));
+  CHECK(proof.proved_ns() == first.asked_ns);
+  CHECK_FALSE(proof.prompt());
+  CHECK(proof.is_due(second, 22));
+
+  CHECK(proof.take(replica_info(300), third, 32, kPatienceNs));
+  CHECK(proof.proved_ns() == third.asked_ns);
+  CHECK(proof.prompt());
+  CHECK_FALSE(proof.is_due(third, 1000));
+}
+
+TEST_CASE("I4: no reply that a missing key could give is believed of a replica") {
+  for (const char* reply : {"$-1\r\n", "_\r\n", ":0\r\n", ":-2\r\n", "+none\r\n", "$0\r\n\r\n",
+                            "%0\r\n", "*2\r\n$-1\r\n:0\r\n", "#f\r\n", "-MOVED 1 h:1\r\n"}) {
+    CAPTURE(reply);
+    CHECK_FALSE(shows_a_key(reply));
+  }
+  for (const char* reply :
+       {"$1\r\n0\r\n", ":1\r\n", "+hash\r\n", ",0\r\n", "*2\r\n_\r\n$1\r\nv\r\n"}) {
+    CAPTURE(reply);
+    CHECK(shows_a_key(reply));
+  }
 }
 
 }  // namespace

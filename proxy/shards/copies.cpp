@@ -1,0 +1,204 @@
+#include "proxy/shards/copies.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "proxy/base/log.h"
+#include "proxy/shards/shards.h"
+
+namespace azimuth::shards {
+namespace {
+
+constexpr uint64_t kCopiesUnusedMsMax = 2000;
+// A server that has failed to answer is not asked again sooner.
+constexpr uint64_t kAskAgainMs = 50;
+
+Lane* replica_lane(Account& account, const Server& replica) {
+  return account.at(replica).shared[static_cast<size_t>(Via::kReplica)];
+}
+
+void note_denied(Account& account) {
+  if (std::exchange(account.denial_logged, true)) return;
+  log_warning("role_denied",
+              {{"user", account.user},
+               {"effect", "its reads go to the primaries; without INFO, quorum and strong fail"},
+               {"advice", "ACL SETUSER " + account.user + " +info +readonly"}});
+}
+
+}  // namespace
+
+// --- what is known -----------------------------------------------------------------------------
+
+size_t Copies::count(uint64_t moment_ns) const {
+  return static_cast<size_t>(
+      std::count_if(primary_.replicas.begin(), primary_.replicas.end(), [&](const Server* each) {
+        const Lane* const lane = replica_lane(account_, *each);
+        return lane != nullptr && lane->replica->primary == &primary_ &&
+               lane->replica->proof.proved_ns() >= moment_ns;
+      }));
+}
+
+// The primary may also feed a tool, such as redis-cli --replica, which is no member of the cluster.
+bool Copies::all_have(uint64_t moment_ns) const {
+  const size_t connected = std::min(latest_.replicas, primary_.replicas.size());
+  return count(moment_ns) >= std::max<size_t>(connected, 1);
+}
+
+bool Copies::denied() const { return shards_.worker().now_ms() < denied_until_ms_; }
+
+// --- asking ------------------------------------------------------------------------------------
+
+Lane* Copies::lane_to(Server& replica) {
+  Lane* lane = replica_lane(account_, replica);
+  if (lane == nullptr &&
+      shards_.worker().now_ms() >= account_.at(replica).failed_ms + kAskAgainMs) {
+    lane = shards_.lanes().shared(account_, replica, Via::kReplica);
+  }
+  if (lane == nullptr) return nullptr;
+  if (!lane->replica) lane->replica = std::make_unique<Lane::Replica>();
+  if (lane->replica->primary != &primary_) {
+    lane->replica->primary = &primary_;
+    lane->replica->since_ns = uv_hrtime();
+    lane->replica->proof = {};
+    want(lane->replica->since_ns);
+  }
+  return lane;
+}
+
+void Copies::reach_all_replicas() {
+  for (Server* each : primary_.replicas) lane_to(*each);
+}
+
+void Copies::want(uint64_t moment_ns) {
+  wanted_ns_ = std::max(wanted_ns_, moment_ns);
+  tend();
+}
+
+void Copies::want_soon(uint64_t moment_ns) {
+  const uint64_t next_ms = latest_.asked_ns / kNsPerMs + kProofEveryMsLeast;
+  if (!asking_ && shards_.worker().now_ms() >= next_ms) want(moment_ns);
+}
+
+void Copies::await(uint64_t moment_ns, ClientRef client) {
+  if (waiting_.empty() || waiting_.back() != client) waiting_.push_back(client);
+  want(moment_ns);
+  shards_.copies().hurry();
+}
+
+void Copies::tend() {
+  const uint64_t now_ns = uv_hrtime();
+  if (!asking_ && wanted_ns_ > latest_.asked_ns && now_ns >= failed_ns_ + kAskAgainMs * kNsPerMs &&
+      !denied()) {
+    Lane* const lane = shards_.lanes().shared(account_, primary_, Via::kQuestions);
+    if (lane == nullptr) return;
+    asking_ = true;
+    lane->say(kAskReplication, [this, now_ns](std::string_view info) { on_primary(info, now_ns); });
+  }
+  for (const Server* each : primary_.replicas) {
+    Lane* const lane = replica_lane(account_, *each);
+    if (lane == nullptr || lane->replica->primary != &primary_ || lane->replica->asking) continue;
+    if (lane->replica->proof.is_due(latest_, now_ns)) ask_replica(*lane);
+  }
+}
+
+// `info` is empty if the lane has ended.
+void Copies::on_primary(std::string_view info, uint64_t asked_ns) {
+  asking_ = false;
+  const uint64_t now_ns = uv_hrtime();
+  std::optional<Mark> mark = Mark::of(info, asked_ns, now_ns);
+  if (mark) {
+    const bool fewer_replicas = mark->replicas < latest_.replicas;
+    latest_ = std::move(*mark);
+    if (fewer_replicas) tell_waiting();
+    return tend();
+  }
+  failed_ns_ = now_ns;
+  if (info.starts_with("-NOPERM")) {
+    denied_until_ms_ = shards_.worker().now_ms() + kRoleDeniedMs;
+    note_denied(account_);
+  } else if (!info.starts_with('-')) {  // it is gone, or a replica by now
+    account_.at(primary_).lost_ns = now_ns;
+  }
+  tell_waiting();
+}
+
+void Copies::ask_replica(Lane& lane) {
+  lane.replica->asking = true;
+  if (!lane.replica->readable) {
+    const auto on_reply = [this, &lane](std::string_view reply) {
+      lane.replica->readable = reply.starts_with('+');
+      if (reply.starts_with("-NOPERM")) note_denied(account_);
+    };
+    lane.say(own_request(std::array<std::string_view, 1>{"READONLY"}), on_reply);
+  }
+  lane.say(kAskReplication, [this, &lane](std::string_view info) {
+    lane.replica->asking = false;
+    Worker& worker = shards_.worker();
+    if (info.empty()) account_.at(lane.server()).failed_ms = worker.now_ms();
+    if (info.empty() || lane.replica->primary != &primary_) return;
+    const uint64_t patience_ns = worker.settings().reads.wait_ms * kNsPerMs;
+    if (!lane.replica->proof.take(info, latest_, uv_hrtime(), patience_ns)) return;
+    tell_waiting();
+    tend();
+  });
+}
+
+void Copies::tell_waiting() {
+  for (const ClientRef ref : std::exchange(waiting_, {})) {
+    const Client* const client = shards_.worker().client(ref);
+    if (Guest* const guest = client != nullptr ? shards_.find(*client) : nullptr) {
+      guest->on_copies();
+    }
+  }
+}
+
+// --- all that are in use -----------------------------------------------------------------------
+
+CopiesInUse::CopiesInUse(Shards& shards) : shards_(shards) {
+  uv_timer_init(shards.worker().loop(), &timer_);
+  timer_.data = this;
+}
+
+void CopiesInUse::close() { uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr); }
+
+Copies& CopiesInUse::of(Account& account, Server& primary) {
+  std::unique_ptr<Copies>& copies = account.at(primary).copies;
+  if (!copies) copies = std::make_unique<Copies>(shards_, account, primary);
+  if (std::exchange(copies->used_ms_, shards_.worker().now_ms()) == 0) {
+    used_.emplace_back(account.shared_from_this(), copies.get());
+  }
+  return *copies;
+}
+
+void CopiesInUse::hurry() {
+  if (uv_is_active(reinterpret_cast<uv_handle_t*>(&timer_)) != 0) return;
+  uv_timer_start(
+      &timer_, [](uv_timer_t* handle) { static_cast<CopiesInUse*>(handle->data)->on_timer(); }, 1,
+      1);
+}
+
+void CopiesInUse::on_timer() {
+  bool any = false;
+  for (const auto& each : used_) {
+    if (each->waiting_.empty()) continue;
+    any = true;
+    each->tend();
+  }
+  if (!any) uv_timer_stop(&timer_);
+}
+
+void CopiesInUse::on_tick() {
+  const uint64_t now_ms = shards_.worker().now_ms();
+  std::erase_if(used_, [now_ms](const std::shared_ptr<Copies>& each) {
+    if (now_ms - each->used_ms_ <= kCopiesUnusedMsMax || !each->waiting_.empty()) return false;
+    each->used_ms_ = 0;
+    return true;
+  });
+  for (const auto& each : used_) {
+    each->want(uv_hrtime() - kProofEveryMs * kNsPerMs);
+    each->tell_waiting();
+  }
+}
+
+}  // namespace azimuth::shards

@@ -1,0 +1,92 @@
+// How far the replicas of one primary are. Reads next door, `quorum` and WAIT all ask the same
+// thing: which replicas have everything that the primary had at some moment?
+//
+// Copies asks the primary and then the replicas for INFO replication (proof.h), as the user of its
+// account and only while somebody wants to know. Times are nanoseconds of uv_hrtime(). Owned by one
+// worker, through an Account.
+#pragma once
+
+#include <uv.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string_view>
+#include <vector>
+
+#include "proxy/redis/entry.h"
+#include "proxy/shards/proof.h"
+
+namespace azimuth::shards {
+
+class Lane;
+class Shards;
+struct Account;
+struct Server;
+
+class Copies {
+ public:
+  Copies(Shards& shards, Account& account, Server& primary)
+      : shards_(shards), account_(account), primary_(primary) {}
+
+  // --- what is known
+  const Mark& latest() const { return latest_; }
+  // The replicas that have all that the primary had at `moment_ns`.
+  size_t count(uint64_t moment_ns) const;
+  // Every replica that is connected to the primary has it, and at least one.
+  bool all_have(uint64_t moment_ns) const;
+  // The user may not ask INFO. It is tried again after a while.
+  bool denied() const;
+
+  // --- asking
+  // The account's lane to one of the primary's replicas, which is asked from now on. Null: it has
+  // just failed.
+  Lane* lane_to(Server& replica);
+  void reach_all_replicas();
+  // Has the replicas compared with the primary as it was at `moment_ns` or later.
+  void want(uint64_t moment_ns);
+  // The same, if the primary has not just been asked. A stream of reads may call it for each.
+  void want_soon(uint64_t moment_ns);
+  // want() for a client that waits. It gets Guest::on_copies() once, at the next news or tick.
+  void await(uint64_t moment_ns, ClientRef client);
+
+ private:
+  friend class CopiesInUse;
+
+  void tend();
+  void on_primary(std::string_view info, uint64_t asked_ns);
+  void ask_replica(Lane& lane);
+  void tell_waiting();
+
+  Shards& shards_;
+  Account& account_;
+  Server& primary_;
+  Mark latest_;
+  uint64_t wanted_ns_ = 0;
+  uint64_t failed_ns_ = 0;  // when the primary last gave no mark
+  uint64_t denied_until_ms_ = 0;
+  uint64_t used_ms_ = 0;  // 0: it is not in CopiesInUse
+  bool asking_ = false;
+  std::vector<ClientRef> waiting_;
+};
+
+// The Copies that a worker's clients have lately used. Their proofs are kept fresh.
+class CopiesInUse {
+ public:
+  explicit CopiesInUse(Shards& shards);
+  void close();
+
+  Copies& of(Account& account, Server& primary);
+  // Replicas that are behind are polled until no client waits for them.
+  void hurry();
+  void on_tick();
+
+ private:
+  void on_timer();
+
+  Shards& shards_;
+  std::vector<std::shared_ptr<Copies>> used_;  // each keeps its account alive
+  uv_timer_t timer_{};
+};
+
+}  // namespace azimuth::shards
