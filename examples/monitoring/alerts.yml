@@ -98,6 +98,22 @@ groups:
           summary: "Clients of {{ $labels.job }} get UNCERTAIN or CLUSTERDOWN"
           description: "Check the replicas that quorum writes wait for, and the connection limits."
 
+      - alert: AzimuthShardDown
+        expr: max by (job) (azimuth_shards_slots_served) < 16384
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Some slots of {{ $labels.job }} have no primary"
+          description: "By Redis's default the whole cluster refuses commands. The status names the slots."
+
+      - alert: AzimuthShardWithoutReplica
+        expr: max by (job, shard) (sum by (job, instance, shard) (azimuth_shard_server_up)) < 2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Shard {{ $labels.shard }} of {{ $labels.job }} has no server to fail over to"
+          description: "Restart its failed server, or add a replica."
+
       - alert: AzimuthClockAhead
         expr: azimuth_clock_ahead_seconds >= 0.1
         for: 10m

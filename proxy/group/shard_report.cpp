@@ -31,6 +31,10 @@ ShardsReport report_shards(const ShardMap& map, std::map<std::string, std::strin
     for (const ShardServer& replica : shard.replicas) add(replica, false);
     report.slots.push_back(shard.slots);
   }
+  if (!report.why.empty()) {
+    report.why +=
+        ". Until that ends, all shards may refuse commands (cluster-require-full-coverage)";
+  }
   return report;
 }
 

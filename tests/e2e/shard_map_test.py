@@ -157,7 +157,7 @@ def the_map_follows_a_new_shard_and_the_death_of_the_only_seed(stage):
     home.kill()
     wait_until(lambda: shards(site)["home"] == second.endpoint and site.status()["ready"], 60, "the next is home")
     expect(site.connect(resp=3).cmd("INCR", site.keys[1]), 1)
-    assert home.endpoint in site.status()["why"]
+    assert all(word in site.status()["why"] for word in (home.endpoint, "cluster-require-full-coverage"))
     cluster.fail_over(0, "takeover")
     wait_map(site)
     wait_until(lambda: b"shards_failover" in site.front.log(), what="the failover is logged")

@@ -13,6 +13,8 @@ import harness
 from cluster import Cluster
 from harness import test, wait_until
 from node import get_page
+from redis_cluster import RedisCluster
+from sharded import Sharded
 
 MONITORING = EXAMPLES / "monitoring"
 PROGRAMS = provided_by("tools.sh") / "usr/bin"
@@ -33,6 +35,8 @@ HISTORIES = [
     ({"azimuth_writes_delayed_total": "0+9x20"}, ["WritesSlowed"]),
     ({"azimuth_epoch": "1+1x20"}, ["PrimaryFlaps"]),
     ({"azimuth_errors_total": "0+9x20"}, ["CommandsFail"]),
+    ({"azimuth_shards_slots_served": "9999x20"}, ["ShardDown"]),
+    ({"azimuth_shard_server_up": "1x20", "azimuth_shards_slots_served": "16384x20"}, ["ShardWithoutReplica"]),
     ({"azimuth_clock_ahead_seconds": "2x20"}, ["ClockAhead"]),
     ({"azimuth_tls_certificate_expiry_timestamp_seconds": "1e6x20"}, ["CertificateExpires"]),
     ({"azimuth_tls_certificate_expiry_timestamp_seconds": "2e6x20"}, []),
@@ -106,7 +110,7 @@ def every_query_finds_real_metrics(stage):
         use_certificates(cluster)
         for node in cluster.nodes:
             node.start()
-        prometheus = Prometheus(cluster.nodes)
+        prometheus = Prometheus([*cluster.nodes, Sharded(stage, RedisCluster.of(stage, shards=1)).front])
         cluster.wait_whole()
 
         def found_under_load(expression):
