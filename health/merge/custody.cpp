@@ -4,7 +4,9 @@
 #include <utility>
 
 #include "conf/limits.h"
+#include "conf/split_epoch.h"
 #include "health/merge/record.h"
+#include "health/merge/split.h"
 
 namespace azimuth::merge {
 
@@ -16,9 +18,9 @@ std::string to_text(const Reign& reign) {
   return encode(record);
 }
 
-Reign reign_from(std::string_view text) {
+std::optional<Reign> reign_from(std::string_view text) {
   Words record;
-  if (parse_command(text, record) != text.size()) return {};
+  if (parse_command(text, record) != text.size()) return std::nullopt;
   Reign reign;
   RecordReader read(record);
   read(reign.since, reign.saved, reign.saved_before);
@@ -26,21 +28,29 @@ Reign reign_from(std::string_view text) {
     Fork& fork = reign.forks.emplace_back();
     read(fork.epoch, fork.replid, fork.begin);
   }
-  return read.ok() ? reign : Reign{};
+  return read.ok() ? std::optional(reign) : std::nullopt;
 }
 
 Custody::Custody(Reign saved) : reign_(std::move(saved)) {}
 
 void Custody::observe(const std::vector<Fork>& forks, const std::string& leader,
                       const ReplidOf& replid_of) {
-  if (!leader.empty() && keepers_.try_emplace(forks.back().epoch, leader).second) {
+  const Fork& last = forks.back();
+  if (!leader.empty() && !keepers_.contains(last.epoch)) {
+    keepers_.emplace(last.epoch, Keeper{leader, last.replid});
     std::erase_if(keepers_, [&](const auto& keeper) {
       return std::none_of(forks.begin(), forks.end(),
                           [&](const Fork& fork) { return fork.epoch == keeper.first; });
     });
   }
-  for (auto& [epoch, node] : keepers_) {
-    if (!node.empty() && epoch_of(forks, replid_of(node)) > epoch) node.clear();
+  for (auto& [epoch, keeper] : keepers_) {
+    if (!keeper.heir.empty()) continue;
+    const std::uint64_t reach = reach_of(forks, keeper.replid).value_or(UINT64_MAX);
+    if (!is_split_epoch(last.epoch)) keeper.saves_from = std::min(keeper.saves_from, reach);
+    // A Redis that leads again keeps its lineage, and has followed nobody.
+    const std::string_view now = replid_of(keeper.node);
+    const bool follows = now != keeper.replid && epoch_of(forks, now) > epoch;
+    if (follows && reach <= keeper.saves_from) keeper.heir = now;
   }
 }
 
@@ -62,7 +72,7 @@ void Custody::on_lead(const std::vector<Fork>& forks) {
 
 bool Custody::has_passed_on(std::uint64_t epoch) const {
   const auto found = keepers_.find(epoch);
-  return found != keepers_.end() && found->second.empty();
+  return found != keepers_.end() && epoch_of(reign_.forks, found->second.heir) > epoch;
 }
 
 }  // namespace azimuth::merge

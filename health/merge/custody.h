@@ -1,13 +1,14 @@
 // Which writes this node has to merge if its side of a split loses.
 //
 // Invariant: each write has one keeper, so none is merged twice (I6). That is the primary that took
-// it. Once that member has followed a successor, it can no longer read its tail, and the successor
-// is the keeper. Pure.
+// it. Once that member has followed a successor, it can no longer read its tail. That successor is
+// then the keeper, and no primary of another branch of the history is. Pure.
 #pragma once
 
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -26,9 +27,9 @@ struct Reign {
   friend bool operator==(const Reign&, const Reign&) = default;
 };
 
-// For a file. Damaged text is an empty reign.
+// For a file. Nothing if the text is damaged.
 std::string to_text(const Reign& reign);
-Reign reign_from(std::string_view text);
+std::optional<Reign> reign_from(std::string_view text);
 
 class Custody {
  public:
@@ -47,10 +48,19 @@ class Custody {
   const Reign& reign() const { return reign_; }
 
  private:
+  // The leader of one epoch.
+  struct Keeper {
+    std::string node, replid;
+    // A majority has left its lineage here, so it may have saved what lies behind.
+    std::uint64_t saves_from = UINT64_MAX;
+    std::string heir = {};  // the lineage that it followed first; empty until then
+  };
+
+  // Whether the writes of `epoch` have passed to a lineage of this reign.
   bool has_passed_on(std::uint64_t epoch) const;
 
   Reign reign_;
-  std::map<std::uint64_t, std::string> keepers_;  // by epoch; empty: its successor's
+  std::map<std::uint64_t, Keeper> keepers_;  // by epoch
 };
 
 }  // namespace azimuth::merge

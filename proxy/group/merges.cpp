@@ -35,6 +35,18 @@ constexpr int kMergeAttemptsMax = 50;
 
 constexpr const char* kReignName = "merge.reign";
 
+merge::Reign load_reign(const StateFile& directory, const std::filesystem::path& data_dir) {
+  if (const auto reign = merge::reign_from(directory.read(kReignName))) return *reign;
+  const std::filesystem::path path = data_dir / kReignName;
+  if (std::error_code ignored; std::filesystem::exists(path, ignored)) {
+    log_warning("merge_state_damaged",
+                {{"file", path.string()},
+                 {"effect", "if this node led a side of a split, its writes may not be merged"}});
+    std::filesystem::rename(path, path.string() + ".damaged", ignored);
+  }
+  return {};
+}
+
 bool is_quorum_only(const Settings& settings) {
   const auto has = [&](Durability durability) {
     return std::any_of(settings.listen.begin(), settings.listen.end(), [&](const auto& listener) {
@@ -92,7 +104,7 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
       sides_go_on_(settings.cluster && settings.cluster->partition == Partition::kMerge),
       pipe_(std::move(pipe)),
       marks_(loop),
-      stored_(merge::reign_from(directory_.read(kReignName))),
+      stored_(load_reign(directory_, data_dir_)),
       custody_(membership.saved ? stored_ : merge::Reign{}),
       pending_(settings.redis && !merge::pending_tails(data_dir_).empty()) {
   const std::optional<GroupState>& saved = membership.saved;

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "conf/limits.h"
+#include "conf/split_epoch.h"
 #include "health/merge/news.h"
 #include "health/merge/rules.h"
 #include "health/merge/split.h"
@@ -74,7 +75,7 @@ TEST_CASE("merge: each write has one keeper") {
     custody.observe(side, "second",
                     [&](const std::string& id) { return id == "first" ? replid : "b"; });
     custody.on_lead(side);
-    const Reign stored = reign_from(to_text(custody.reign()));
+    const Reign stored = reign_from(to_text(custody.reign())).value_or(Reign{});
     return find_split(winner, master("b", 900), stored).value_or(Split{}).begin;
   };
   custody.observe({side[0]}, "first", [](const std::string&) { return "a"; });
@@ -85,7 +86,36 @@ TEST_CASE("merge: each write has one keeper") {
   CHECK(begin_while_first_has("b") == 100);
   custody.on_lead({{10, "b", 500}});
   CHECK(find_split(winner, master("b", 900), custody.reign()).value_or(Split{}).begin == 500);
-  CHECK(reign_from(to_text(custody.reign()).substr(1)) == Reign{});
+  CHECK_FALSE(reign_from(to_text(custody.reign()).substr(1)).has_value());
+}
+
+TEST_CASE("merge: a replica that is cut off again does not keep what its old primary merges") {
+  constexpr std::uint64_t kFirstSide = kFirstSplitEpoch, kSecondSide = 2 * kFirstSplitEpoch;
+  const Fork shared{5, "r", 0};
+  const std::vector<Fork> winner = {shared, {kFirstSide + 1, "w", 100}},
+                          alone = {shared, {kSecondSide, "u", 500}};
+  Custody custody({});
+  const auto see = [&](const std::vector<Fork>& forks, const char* leader, const char* at_primary) {
+    custody.observe(forks, leader, [&](const std::string& id) -> std::string_view {
+      return id == "primary" ? at_primary : "";
+    });
+  };
+  see({shared}, "primary", "r");
+  SECTION("the primary has led their side") {
+    see({shared, {kFirstSide, "r", 130}}, "primary", "r");
+    see(winner, "winner", "r");
+    see(alone, "replica", "r");
+  }
+  SECTION("it has followed the winner") {
+    see(winner, "winner", "w");
+    see(alone, "replica", "w");
+  }
+  SECTION("it follows this replica, but may have saved its tail before") {
+    see(winner, "winner", "r");
+    see(alone, "replica", "u");
+  }
+  custody.on_lead(alone);
+  CHECK(find_split(winner, master("u", 900), custody.reign()).value_or(Split{}).begin == 500);
 }
 
 TEST_CASE("merge: a saved tail is merged only into a history that lacks all of it") {

@@ -368,6 +368,7 @@ const std::vector<Scenario>& scenarios() {
       {"three_sides", 3, with_splits, three_sides},
       {"one_changes_sides", 5, with_splits, one_changes_sides},
       {"side_fails_over", 5, with_splits, side_fails_over},
+      {"cut_again_while_healing", 5, with_splits, cut_again_while_healing},
       {"chaos_with_splits", 0, chaos_with_splits, nullptr},
   };
   return all;

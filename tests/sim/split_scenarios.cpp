@@ -111,4 +111,24 @@ void side_fails_over(Stage& stage) {
   stage.pass(seconds_of(2));
 }
 
+// The old primary's replica hears of the winner, and is cut off again before it has a full copy. It
+// leads with writes that the old primary merges meanwhile.
+void cut_again_while_healing(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  const Side& others = cast->others;
+  const std::size_t replica = others[0];
+  const Side side{cast->leader, replica};
+  part_into(stage, {side, {others[1], others[2], others[3]}});
+  stage.origin = expect_split(stage, side);
+  stage.pass(seconds_of(1));
+  stage.world.network.heal();
+  const auto knows_winner = [&] {
+    return !is_split_epoch(stage.world.node(replica).state()->forks.back().epoch);
+  };
+  stage.wait_for(seconds_of(10), knows_winner, us(100));
+  stage.isolate(replica);
+  stage.pass(seconds_of(6));
+}
+
 }  // namespace azimuth::sim

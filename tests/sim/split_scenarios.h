@@ -13,5 +13,6 @@ void two_against_two(Stage& stage);
 void three_sides(Stage& stage);
 void one_changes_sides(Stage& stage);
 void side_fails_over(Stage& stage);
+void cut_again_while_healing(Stage& stage);
 
 }  // namespace azimuth::sim
