@@ -73,6 +73,17 @@ void add_elements(Change& change, const std::vector<Reply>& replies) {
   }
 }
 
+// Their owner merges these again. They go by value, since pops may have blurred their places, and
+// equal elements can stand in for each other.
+void drop_foreign_elements(Change& change, const Touch& touch) {
+  if (touch.foreign.empty()) return;
+  std::multiset<std::string> foreign(touch.foreign.begin(), touch.foreign.end());
+  for (Write& write : std::exchange(change.writes, {})) {
+    const bool is_own = foreign.extract(write.value.value_or("")).empty();
+    if (is_own) change.writes.push_back(std::move(write));
+  }
+}
+
 void add_history(Write& write, const Touch& touch) {
   write.stamp = touch.written;
   if (touch.style == Style::kCounter && touch.replaced == 0) {
@@ -237,6 +248,7 @@ void add_values(Change& change, const Touch& touch, const std::vector<Reply>& re
     add_removals(change, touch);
   } else if (touch.style == Style::kQueue) {
     add_elements(change, replies);
+    drop_foreign_elements(change, touch);
   } else if (touch.style == Style::kStream) {
     for (const std::string& command : touch.commands) {
       change.writes.push_back({Kind::kStream, std::to_string(change.writes.size()), command});

@@ -143,7 +143,7 @@ void Touches::add(const Words& words, std::uint64_t offset, Stamp stamp) {
   const bool merged = !open_marker_.empty();
   has_merged_writes_ = has_merged_writes_ || (merged && open_marker_ != kClockKey);
   // What another member has merged into a loser, that member will merge again. Only lists cannot
-  // be read without it, since their elements are found by position.
+  // be read without it, since their elements are found by position; they are left out afterwards.
   if (merged && !is_winner() && !is_one_of(name, {"lpush", "rpush", "ltrim", "lrem"})) return;
   offset_ = offset;
   stamp_ = merged ? marker_stamp_ : stamp;
@@ -251,6 +251,7 @@ void Touches::apply(const Rule& rule, const Words& words) {
       return raise_to(write(words[1], Style::kZset, true).trimmed, stamp_);
     case Effect::kLpush:
     case Effect::kRpush:
+      if (!is_winner() && !open_marker_.empty()) note_foreign(words);
       return push(words[1], rule.effect == Effect::kLpush, static_cast<std::int64_t>(size - 2));
     case Effect::kLpop:
     case Effect::kRpop:
@@ -306,6 +307,7 @@ Touch& Touches::replace(int db, std::string_view key, bool keeps_ttl) {
   touch.shrunk = true;
   touch.parts.clear();
   touch.commands.clear();
+  touch.foreign.clear();
   return touch;
 }
 
@@ -344,6 +346,14 @@ void Touches::zadd(const Words& words) {
 void Touches::push(std::string_view key, bool left, std::int64_t count) {
   Touch& touch = write(key, Style::kQueue);
   (left ? touch.left : touch.right).added += count;
+}
+
+void Touches::note_foreign(const Words& push) {
+  Touch& touch = find(db_, push[1]);
+  for (std::size_t i = 2; i < push.size(); ++i) {
+    touch.foreign.emplace_back(push[i]);
+    bytes_ += kNodeBytes + push[i].size();
+  }
 }
 
 void Touches::pop(std::string_view key, bool left, std::int64_t count) {

@@ -72,6 +72,7 @@ struct Touch : Summary {
   long double sum = 0;  // kCounter
   std::map<std::string, Part, std::less<>> parts;
   std::vector<std::string> commands;  // loser, kStream: encoded
+  std::vector<std::string> foreign;   // loser, kQueue: elements that another member's merge pushed
   EntryId first_entry, last_entry;    // kStream: the ids added; 0-0 if none
 };
 
@@ -127,6 +128,7 @@ class Touches {
   void write_parts(const Rule& rule, const Words& words, std::size_t first);
   void zadd(const Words& words);
   void push(std::string_view key, bool left, std::int64_t count);
+  void note_foreign(const Words& push);
   void pop(std::string_view key, bool left, std::int64_t count);
   void write_stream(std::string_view key, const Words& words);
   void flush(int db);

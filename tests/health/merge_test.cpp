@@ -261,6 +261,26 @@ TEST_CASE("merge: an increment is merged once, by its owner") {
   CHECK(plan_merge(change, winner_after(merged), present, "m").commands.empty());
 }
 
+TEST_CASE("merge: an element is merged once, by its owner") {
+  const auto list_of = [](std::initializer_list<const char*> elements) {
+    Reply list;
+    for (const char* element : elements) list.elements.push_back({element});
+    return list;
+  };
+  const Change change = change_after(
+      {{"RPUSH", "k", "own"},
+       {"MULTI"},
+       {"SET", "azimuth:merge:id", "2"},
+       {"LPUSH", "k", "left"},
+       {"RPUSH", "k", "right", "same"},
+       {"EXEC"},
+       {"RPUSH", "k", "same"}},
+      Kind::kList,
+      {{"6"}, list_of({"left", "shared"}), list_of({"shared", "own", "right", "same", "same"})});
+  CHECK(plan_merge(change, {}, present_as(Kind::kList), "m").commands ==
+        Commands{{"RPUSH", "k", "own", "same"}});
+}
+
 TEST_CASE("merge: expiry and eviction take nothing from a key in use") {
   const Touch in_use = winner_after({{"SELECT", "0"}, {"HSET", "k", "f", "v"}});
   Change evicted = change_after({{"DEL", "k"}}, Kind::kNone, {});
