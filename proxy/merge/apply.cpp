@@ -19,7 +19,7 @@ namespace {
 constexpr std::size_t kBatchKeysMax = 200;
 constexpr std::size_t kBatchBytesMax = 512 * kKiB;
 constexpr std::size_t kBytesPerWrite = 256;  // stands for its time in Redis
-constexpr int kConfirmSecondsMax = 300;
+constexpr int kConfirmSeconds = 60;  // then other tails get their turn
 constexpr std::int64_t kClocksAgreeMs = 100;
 
 std::filesystem::path spool_path(std::filesystem::path tail) {
@@ -44,6 +44,7 @@ class Applier {
         progress_(progress),
         reader_(file),
         split_(reader_.header().split),
+        included_(is_included(split_, primary.forks)),
         next_(reader_.next()),
         touches_(Touches::of_winner(split_.id())),
         losers_(data_dir_, split_.id()),
@@ -64,7 +65,22 @@ class Applier {
     } catch (const Failure& failure) {
       if (!last_attempt && dynamic_cast<const LastingFailure*>(&failure) == nullptr) throw;
       set_rest_aside();
-      return status_.stage == Stage::kConfirming ? "" : failure.what();
+      return failure.what();
+    }
+  }
+
+  // Returns whether a quorum holds the tail's writes. Until then the file is needed: should the
+  // primary be replaced, its own tail leaves these writes out.
+  bool confirm(bool last_attempt) {
+    status_.stage = Stage::kConfirming;
+    publish();
+    if (!included_ && count(Verdict::kTaken) + count(Verdict::kMerged) == 0) return true;
+    try {
+      return is_replicated(primary_.server, primary_.forks.back().replid, split_, primary_.replicas,
+                           kConfirmSeconds);
+    } catch (const LastingFailure&) {
+      if (!last_attempt) throw;  // a primary that has just stepped down refuses WAIT, too
+      return true;               // this one always does, so nobody will ever know more
     }
   }
 
@@ -89,27 +105,25 @@ class Applier {
 
  private:
   void merge_all() {
-    if (is_included(split_, primary_.forks)) {
+    if (included_) {
       count(Verdict::kUnchanged) = std::exchange(status_.keys_left, 0);
       return;
     }
     const std::optional<std::uint64_t> fork = fork_in(primary_.forks, split_);
     if (!fork) throw LastingFailure("the group's history no longer leads through the fork");
     Spool spool(spool_path_, primary_.forks, *fork);
-    Winner winner(primary_.server, primary_.forks.back().replid, split_, spool, touches_, losers_);
-    if (spool.notes().finished == 0) {
-      merge_keys(winner, *fork == split_.begin);
-      SpoolNotes notes = spool.notes();
-      notes.finished = winner.offset();
-      notes.counts = status_.counts;
-      spool.set_notes(notes);
-      if (*fork == split_.begin) tell_sessions({primary_.forks.back().epoch, notes.finished});
-    } else {
+    if (spool.notes().finished != 0) {
       status_.counts = spool.notes().counts;
       status_.keys_left = 0;
-      next_.reset();
+      return;
     }
-    confirm(winner);
+    Winner winner(primary_.server, primary_.forks.back().replid, split_, spool, touches_, losers_);
+    merge_keys(winner, *fork == split_.begin);
+    SpoolNotes notes = spool.notes();
+    notes.finished = winner.offset();
+    notes.counts = status_.counts;
+    spool.set_notes(notes);
+    if (*fork == split_.begin) tell_sessions({primary_.forks.back().epoch, notes.finished});
   }
 
   // Pops are carried over by position, which takes a tail that begins `at_fork`.
@@ -171,17 +185,6 @@ class Applier {
     return !batch_.empty();
   }
 
-  // Merged writes are replicated like any others. Without a quorum for minutes they are left as
-  // safe as all `async` writes are.
-  void confirm(Winner& winner) {
-    status_.stage = Stage::kConfirming;
-    publish();
-    if (count(Verdict::kTaken) + count(Verdict::kMerged) == 0) return;
-    for (int second = 0; second < kConfirmSecondsMax; ++second) {
-      if (winner.reaches(primary_.replicas)) return;
-    }
-  }
-
   void set_rest_aside() {
     do {
       for (Item& item : batch_) {
@@ -211,6 +214,7 @@ class Applier {
   Progress& progress_;
   TailReader reader_;
   const Split& split_;
+  const bool included_;
   std::optional<Change> next_;
   std::vector<Item> batch_;
   Touches touches_;
@@ -227,6 +231,7 @@ void apply_tail(const std::filesystem::path& file, const Primary& primary, bool 
   try {
     Applier applier(file, primary, progress);
     const std::string failure = applier.run(last_attempt);
+    if (failure.empty() && !applier.confirm(last_attempt)) return;
     std::filesystem::remove(file);
     std::filesystem::remove(spool_path(file));
     applier.report(failure);

@@ -19,7 +19,8 @@ struct Primary {
 };
 
 // If the tail can never be merged, or `last_attempt` fails, its values go to the file of losers and
-// the log says why. Throws Failure, and keeps the file, if it is worth another attempt.
+// the log says why. Throws Failure, and keeps the file, if it is worth another attempt. The file
+// also stays if no quorum has the result after a minute; the next call waits again.
 void apply_tail(const std::filesystem::path& file, const Primary& primary, bool last_attempt,
                 Progress& progress);
 

@@ -113,9 +113,10 @@ void LosersFile::add(int db, const std::string& key, std::uint64_t offset, const
   if (!file_) open();
   const std::string line = to_line({time_, merge_id_, db, key, offset, loss});
   if (known_.contains(line_hash(line))) return;
-  if (file_->size() >= bytes_max_) rotate();
+  if (file_->size() >= bytes_max_) make_room();
   file_->append(line + "\n");
   known_.insert(line_hash(line));
+  in_newer_ = true;
   ++added_;
 }
 
@@ -129,21 +130,35 @@ void LosersFile::sync() {
 
 void LosersFile::open() {
   time_ = time_text();
-  known_.clear();
   file_ = std::make_unique<OutputFile>(data_dir_ / kLosersName);
+  in_older_ = recall(kOlderLosersName);
+  in_newer_ = recall(kLosersName);
   std::ifstream earlier(data_dir_ / kLosersName);
-  for (std::string line; std::getline(earlier, line);) {
-    if (line.find(merge_id_) != std::string::npos) known_.insert(line_hash(line));
-    if (earlier.eof()) file_->append("\n");  // a crash has cut the last line short
-  }
+  const bool is_torn = earlier.seekg(-1, std::ios::end) && earlier.get() != '\n';
+  if (is_torn) file_->append("\n");  // a crash has cut the last line short
 }
 
-void LosersFile::rotate() {
+// Notes the lines that this merge has in a file. Returns whether there are any.
+bool LosersFile::recall(const char* name) {
+  const std::string mark = "\"merge\":" + Json(merge_id_).dump();
+  bool found = false;
+  std::ifstream earlier(data_dir_ / name);
+  for (std::string line; std::getline(earlier, line);) {
+    if (line.find(mark) == std::string::npos) continue;
+    known_.insert(line_hash(line));
+    found = true;
+  }
+  return found;
+}
+
+void LosersFile::make_room() {
+  if (in_older_) return file_->check_room();
   const std::filesystem::path older = data_dir_ / kOlderLosersName;
   log_warning("losers_rotated",
               {{"to", older.string()}, {"dropped_older", std::filesystem::exists(older)}});
   std::exchange(file_, nullptr)->rename(older);
-  open();
+  in_older_ = std::exchange(in_newer_, false);
+  file_ = std::make_unique<OutputFile>(data_dir_ / kLosersName);
 }
 
 }  // namespace azimuth::merge

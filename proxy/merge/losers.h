@@ -2,7 +2,8 @@
 // gave up. examples/merging.md describes the fields.
 //
 // Invariants: a merge that is repeated adds no line twice. A full file becomes `losers.1.jsonl` and
-// replaces the one before, so both take about twice `bytes_max` at most.
+// replaces the one before, so both take about twice `bytes_max` at most. But a merge never drops
+// lines of its own: it lets the file grow instead.
 #pragma once
 
 #include <cstddef>
@@ -54,14 +55,16 @@ class LosersFile {
 
  private:
   void open();
-  void rotate();
+  bool recall(const char* name);
+  void make_room();
 
   const std::filesystem::path data_dir_;
   const std::string merge_id_;
   const std::uint64_t bytes_max_;
   std::string time_;
   std::unique_ptr<OutputFile> file_;
-  std::unordered_set<std::size_t> known_;  // hashes of this merge's lines in the file
+  std::unordered_set<std::size_t> known_;     // hashes of this merge's lines in both files
+  bool in_newer_ = false, in_older_ = false;  // whether each file has some
   std::uint64_t added_ = 0;
 };
 

@@ -42,6 +42,11 @@ void OutputFile::rename(const std::filesystem::path& path) {
   sync();
 }
 
+void OutputFile::check_room() const {
+  if (std::filesystem::space(path_).available >= size_) return;
+  throw Failure("too little disk space for " + path_.string());
+}
+
 void OutputFile::fail() const {
   const std::string why = std::generic_category().message(errno);
   throw Failure("cannot write " + path_.string() + ": " + why);

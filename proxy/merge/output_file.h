@@ -20,6 +20,8 @@ class OutputFile {
   void sync();
   // Replaces `path` atomically and durably.
   void rename(const std::filesystem::path& path);
+  // Throws once the file has taken half of the free space. The node's state needs the rest.
+  void check_room() const;
   std::uint64_t size() const { return size_; }
 
  private:

@@ -1,6 +1,7 @@
 #include "proxy/merge/tail_file.h"
 
 #include <algorithm>
+#include <map>
 #include <system_error>
 #include <utility>
 
@@ -31,14 +32,23 @@ std::filesystem::path tail_path(const std::filesystem::path& data_dir, const Spl
   return data_dir / ("merge-" + split.id() + ".tail");
 }
 
-std::vector<std::filesystem::path> pending_tails(const std::filesystem::path& data_dir) {
-  std::vector<std::filesystem::path> paths;
+std::vector<std::filesystem::path> merge_files(const std::filesystem::path& data_dir,
+                                               std::string_view ending) {
+  std::multimap<std::filesystem::file_time_type, std::filesystem::path> by_time;
   std::error_code ignored;
   for (const auto& entry : std::filesystem::directory_iterator(data_dir, ignored)) {
     const std::string name = entry.path().filename();
-    if (name.starts_with("merge-") && name.ends_with(".tail")) paths.push_back(entry.path());
+    if (!name.starts_with("merge-") || !name.ends_with(ending)) continue;
+    by_time.emplace(entry.last_write_time(ignored), entry.path());
   }
+  std::vector<std::filesystem::path> paths;
+  paths.reserve(by_time.size());
+  for (const auto& [time, path] : by_time) paths.push_back(path);
   return paths;
+}
+
+std::vector<std::filesystem::path> pending_tails(const std::filesystem::path& data_dir) {
+  return merge_files(data_dir, ".tail");
 }
 
 // --- writing -------------------------------------------------------------------------------------

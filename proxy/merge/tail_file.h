@@ -36,7 +36,10 @@ struct DamagedFile : LastingFailure {
 };
 
 std::filesystem::path tail_path(const std::filesystem::path& data_dir, const Split& split);
-// Empty if the folder cannot be read.
+// The files `merge-*` with this ending, the oldest first. Empty if the folder cannot be read.
+std::vector<std::filesystem::path> merge_files(const std::filesystem::path& data_dir,
+                                               std::string_view ending);
+// In the order in which they are to be merged, since a later tail may build on an earlier one.
 std::vector<std::filesystem::path> pending_tails(const std::filesystem::path& data_dir);
 
 class TailWriter {

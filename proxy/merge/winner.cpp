@@ -47,19 +47,44 @@ Command guarded(const Item& item) {
   return eval;
 }
 
+std::string marker_of(const Split& split) { return std::string(kMarkerPrefix) + split.id(); }
+
+Redis connect_to_primary(const Server& server, const std::string& replid) {
+  Redis redis(server);
+  if (redis.info().text("master_replid") != replid) throw Failure("the primary has changed");
+  return redis;
+}
+
+// Returns the replies, between those to the marker's commands; none if a watched key has changed.
+std::vector<Reply> transact(Redis& redis, const std::string& marker,
+                            const std::vector<Command>& commands) {
+  // If MULTI were refused, commands behind it in a pipeline would run on their own.
+  redis.ask({"MULTI"});
+  redis.send({"SET", marker, ""});
+  for (const Command& command : commands) redis.send(command);
+  redis.send({"DEL", marker});
+  redis.send({"EXEC"});
+  expect(redis.read(), "SET");
+  for (const Command& command : commands) expect(redis.read(), command[0]);
+  expect(redis.read(), "DEL");
+  Reply result = expect(redis.read(), "EXEC");
+  if (!result.elements.empty() && result.elements.size() != commands.size() + 2) {
+    throw Failure("EXEC gave too few or too many replies");
+  }
+  return std::move(result.elements);
+}
+
 }  // namespace
 
 Winner::Winner(const Server& server, const std::string& replid, const Split& split, Spool& spool,
                Touches& touches, LosersFile& losers)
     : server_(server),
       replid_(replid),
-      redis_(server),
-      marker_(std::string(kMarkerPrefix) + split.id()),
+      redis_(connect_to_primary(server, replid)),
+      marker_(marker_of(split)),
       spool_(spool),
       touches_(touches),
-      losers_(losers) {
-  if (redis_.info().text("master_replid") != replid) throw Failure("the primary has changed");
-}
+      losers_(losers) {}
 
 bool Winner::read_history(bool timed) {
   SpoolNotes notes = spool_.notes();
@@ -121,15 +146,6 @@ ClockSight::Ahead Winner::clock() {
     sight.on_answer(asked, clock_now(), there, Duration{unix_ms()});
   }
   return sight.ahead().value_or(ClockSight::Ahead{});
-}
-
-// WAIT goes by the connection's last write, and the merged ones may be an earlier attempt's.
-bool Winner::reaches(std::size_t replicas) {
-  feed_.reset();
-  redis_.ask({"UNWATCH"});
-  transact({});
-  const Reply copies = redis_.ask({"WAIT", std::to_string(replicas), "1000"});
-  return std::cmp_greater_equal(copies.number(), replicas);
 }
 
 // --- attempts ------------------------------------------------------------------------------------
@@ -226,7 +242,7 @@ bool Winner::commit(const Items& items) {
     has_losses = has_losses || !plan.losses.empty();
   }
   if (has_losses) losers_.sync();
-  const std::vector<Reply> replies = transact(commands);
+  const std::vector<Reply> replies = transact(redis_, marker_, commands);
   if (replies.empty()) return false;
 
   auto next = replies.begin() + 1;
@@ -244,22 +260,16 @@ bool Winner::commit(const Items& items) {
   return true;
 }
 
-// Returns the replies, between those to the marker's commands; none if a watched key has changed.
-std::vector<Reply> Winner::transact(const std::vector<Command>& commands) {
-  // If MULTI were refused, commands behind it in a pipeline would run on their own.
-  redis_.ask({"MULTI"});
-  redis_.send({"SET", marker_, ""});
-  for (const Command& command : commands) redis_.send(command);
-  redis_.send({"DEL", marker_});
-  redis_.send({"EXEC"});
-  expect(redis_.read(), "SET");
-  for (const Command& command : commands) expect(redis_.read(), command[0]);
-  expect(redis_.read(), "DEL");
-  Reply result = expect(redis_.read(), "EXEC");
-  if (!result.elements.empty() && result.elements.size() != commands.size() + 2) {
-    throw Failure("EXEC gave too few or too many replies");
+// WAIT goes by the connection's last write, so it first makes one.
+bool is_replicated(const Server& server, const std::string& replid, const Split& split,
+                   std::size_t replicas, int seconds) {
+  Redis redis = connect_to_primary(server, replid);
+  transact(redis, marker_of(split), {});
+  for (int second = 0; second < seconds; ++second) {
+    const Reply copies = redis.ask({"WAIT", std::to_string(replicas), "1000"});
+    if (std::cmp_greater_equal(copies.number(), replicas)) return true;
   }
-  return std::move(result.elements);
+  return false;
 }
 
 }  // namespace azimuth::merge

@@ -56,8 +56,6 @@ class Winner {
   std::uint64_t offset();
   // How far its clock is ahead of this machine's.
   ClockSight::Ahead clock();
-  // Waits for up to a second until so many replicas hold all that was merged.
-  bool reaches(std::size_t replicas);
 
  private:
   using Items = std::vector<Item*>;
@@ -68,7 +66,6 @@ class Winner {
   void note(const Words& words, std::uint64_t end, Stamp stamp);
   bool plan(const Items& items);
   bool commit(const Items& items);
-  std::vector<Reply> transact(const std::vector<Command>& commands);
 
   const Server& server_;
   const std::string& replid_;
@@ -79,5 +76,9 @@ class Winner {
   Touches& touches_;
   LosersFile& losers_;
 };
+
+// Waits for up to `seconds` until so many replicas hold all that the primary has by now.
+bool is_replicated(const Server& server, const std::string& replid, const Split& split,
+                   std::size_t replicas, int seconds);
 
 }  // namespace azimuth::merge

@@ -1,12 +1,19 @@
 // The files of a merge after crashes and damage, and at their bounds (I10).
 #include <catch2/catch.hpp>
+#include <chrono>
 #include <cstdint>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
+#include <functional>
+#include <iterator>
+#include <memory>
 #include <string>
+#include <string_view>
+#include <utility>
 #include <vector>
 
+#include "proxy/merge/apply.h"
 #include "proxy/merge/losers.h"
 #include "proxy/merge/spool.h"
 #include "proxy/merge/tail_file.h"
@@ -50,11 +57,21 @@ TEST_CASE("merge: the file of losers survives a torn line and repeats none") {
 
 TEST_CASE("merge: a full file of losers replaces the one before") {
   const MergeFolder folder;
-  LosersFile losers(folder.path, "id", 1);
-  for (const char* key : {"a", "b", "c"}) losers.add(0, key, 1, some_loss());
-  losers.sync();
+  for (const char* key : {"a", "b", "c"}) {
+    LosersFile(folder.path, key, 1).add(0, key, 1, some_loss());
+  }
   CHECK(folder.keys_in(kOlderLosersName) == Names{"b"});
   CHECK(folder.keys_in(kLosersName) == Names{"c"});
+}
+
+TEST_CASE("merge: a merge drops none of its own losers, also when it is repeated") {
+  const MergeFolder folder;
+  for (const Names& attempt : {Names{"a", "b", "c"}, Names{"a", "b", "c", "d"}}) {
+    LosersFile losers(folder.path, "id", 1);
+    for (const std::string& key : attempt) losers.add(0, key, 1, some_loss());
+  }
+  CHECK(folder.keys_in(kOlderLosersName) == Names{"a"});
+  CHECK(folder.keys_in(kLosersName) == Names{"b", "c", "d"});
 }
 
 TEST_CASE("merge: a spool keeps only whole commands of the present history") {
@@ -108,6 +125,91 @@ TEST_CASE("merge: a tail file is read back whole or is refused") {
     std::filesystem::resize_file(path, size);
     CHECK_THROWS_AS(read_all(), DamagedFile);
   }
+}
+
+TEST_CASE("merge: files are taken in the order in which they were saved") {
+  const MergeFolder folder;
+  std::vector<std::filesystem::path> paths;
+  auto time = std::filesystem::last_write_time(folder.path);
+  for (const std::uint64_t begin : {90U, 100U, 130U, 1000U, 2000U}) {
+    const Split split{1, "a", begin};
+    TailWriter(folder.path, {split}).commit();
+    paths.push_back(tail_path(folder.path, split));
+    std::filesystem::last_write_time(paths.back(), time += std::chrono::seconds(1));
+  }
+  CHECK(pending_tails(folder.path) == paths);
+}
+
+// --- with a Redis that is played -----------------------------------------------------------------
+
+// Answers each command with the bytes that `answer` gives, a few at a time.
+class PlayedRedis final : public Channel {
+ public:
+  using Answer = std::function<std::string(const Words&)>;
+  static Server server(const Answer& answer) {
+    return {[answer] { return std::make_unique<PlayedRedis>(answer); }, "", ""};
+  }
+  explicit PlayedRedis(Answer answer) : answer_(std::move(answer)) {}
+
+  void send(std::string_view bytes) override {
+    for (Words words; !bytes.empty(); unread_ += answer_(words)) {
+      bytes.remove_prefix(parse_command(bytes, words));
+    }
+  }
+  std::string receive() override {
+    if (unread_.empty()) throw Failure("the connection is closed");
+    std::string some = unread_.substr(0, 7);
+    unread_.erase(0, some.size());
+    return some;
+  }
+
+ private:
+  Answer answer_;
+  std::string unread_;
+};
+
+// Of a primary of the lineage "b", whose backlog holds all up to `offset`.
+std::string info_reply(std::uint64_t offset) {
+  const std::string text =
+      "run_id:process\r\nrole:master\r\nmaster_replid:b\r\nrepl_backlog_active:1\r\n"
+      "repl_backlog_first_byte_offset:1\r\nmaster_repl_offset:" +
+      std::to_string(offset) + "\r\n";
+  return "$" + std::to_string(text.size()) + "\r\n" + text + "\r\n";
+}
+
+TEST_CASE("merge: a tail's file stays until a quorum has its writes") {
+  const MergeFolder folder;
+  const Split split{1, "a", 100, 130, "a", 100};
+  const std::filesystem::path file = tail_path(folder.path, split);
+  TailWriter writer(folder.path, {split});
+  writer.add({});
+  writer.commit();
+
+  std::string copies = ":0\r\n";
+  Primary primary{PlayedRedis::server([&](const Words& words) -> std::string {
+                    if (words[0] == "INFO") return info_reply(200);
+                    if (words[0] == "EXEC") return "*2\r\n+OK\r\n:1\r\n";
+                    return words[0] == "WAIT" ? copies : "+OK\r\n";
+                  }),
+                  {},
+                  1};
+  SECTION("the loser was elected after all") { primary.forks = {{1, "a", 0}, {3, "b", 130}}; }
+  SECTION("it was merged") {
+    primary.forks = {{1, "a", 0}, {3, "b", 100}};
+    Spool(std::filesystem::path(file).replace_extension(".spool"), primary.forks, 100)
+        .set_notes({0, 150, 200, {0, 1}});
+  }
+  Progress progress;
+  apply_tail(file, primary, true, progress);
+  REQUIRE(std::filesystem::exists(file));
+  CHECK(progress.get().last.stage == Stage::kConfirming);
+  copies = "-ERR WAIT cannot be used with replica instances\r\n";
+  CHECK_THROWS_AS(apply_tail(file, primary, false, progress), Failure);
+  REQUIRE(std::filesystem::exists(file));
+  copies = ":1\r\n";
+  apply_tail(file, primary, true, progress);
+  CHECK(std::filesystem::is_empty(folder.path));
+  CHECK(progress.get().done == 1);
 }
 
 }  // namespace
