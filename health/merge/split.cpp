@@ -76,6 +76,9 @@ std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis
   if (!split || !place_fork(*split, forks, reign)) return std::nullopt;
   split->begin = std::max(split->begin, reign.saved_before);
   if (split->end > split->begin) return split;
+  // It has written nothing itself, but what it inherited has yet to be filed.
+  const bool is_unsaved = split->end == split->begin && split->end > reign.saved_before;
+  if (is_unsaved && split->inherits() && split->evidence == Evidence::kProcess) return split;
   if (split->evidence < Evidence::kLog || split->begin == UINT64_MAX) return std::nullopt;
   split->end = split->begin;
   split->evidence = Evidence::kNone;

@@ -36,6 +36,8 @@ struct Split {
 
   // The same in each attempt to merge this tail.
   std::string id() const { return replid.substr(0, 16) + "-" + std::to_string(begin); }
+  // Whether the loser holds writes between `fork` and `begin` that an earlier primary is to merge.
+  bool inherits() const { return fork < begin && replid != shared_replid; }
 };
 
 // The offset up to which the history holds the lineage `replid`: unbounded for its present one,

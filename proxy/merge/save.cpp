@@ -76,8 +76,7 @@ class Saver {
     if (!db) db = survey.guess_database(loser_.server);
     if (!db) throw LastingFailure("the tail does not say which database it is of");
     first_db_ = *db;
-    const bool inherits = split_.fork < split_.begin && split_.replid != split_.shared_replid;
-    if (timed_ && inherits && info_.backlog_reaches(split_.fork)) keep_inherited();
+    if (split_.inherits() && info_.backlog_reaches(split_.fork)) keep_inherited();
 
     Touches touches = Touches::of_loser(first_db_);
     const Stamp untimed = std::min(split_.epoch, kBeforeMarks - 1);

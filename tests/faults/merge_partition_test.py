@@ -90,7 +90,8 @@ def frozen(stage, cluster, primary):
 def audit(cluster, prefix, acknowledged):
     keys, fields, elements, count = ask(wait_settled(cluster), f"KEYS {prefix}*-*", f"HKEYS {prefix}hash",
                                         f"LRANGE {prefix}list 0 -1", f"GET {prefix}count")
-    lines = [line for node in cluster.nodes for line in losers_of(node, "--key", prefix + "*")]
+    lines = [line for node in cluster.nodes for line in losers_of(node, "--key", prefix + "*")
+             if line["reason"] != "inherited"]
     for found, filed in ((keys, {line["key"].encode() for line in lines}),
                          (fields, {line["field"].encode() for line in lines}),
                          (elements, {line["value"] for line in lines})):

@@ -118,6 +118,14 @@ TEST_CASE("merge: a replica that is cut off again does not keep what its old pri
   CHECK(find_split(winner, master("u", 900), custody.reign()).value_or(Split{}).begin == 500);
 }
 
+TEST_CASE("merge: a primary that has only inherited writes has a split, until they are filed") {
+  const std::vector<Fork> winner = {{1, "a", 0}, {3, "c", 100}};
+  Reign reign{{{1, "a", 0}, {2, "b", 120}}, 2};
+  CHECK(find_split(winner, master("b", 120), reign).value_or(Split{}).inherits());
+  reign.saved_before = 120;
+  CHECK_FALSE(find_split(winner, master("b", 120), reign));
+}
+
 TEST_CASE("merge: a saved tail is merged only into a history that lacks all of it") {
   const Split split{1, "a", 100, 200, "a", 100};
   CHECK(fork_in({{1, "a", 0}, {2, "b", 100}, {3, "c", 500}}, split) == 100);

@@ -15,6 +15,7 @@
 
 #include "proxy/merge/apply.h"
 #include "proxy/merge/losers.h"
+#include "proxy/merge/save.h"
 #include "proxy/merge/spool.h"
 #include "proxy/merge/tail_file.h"
 
@@ -177,6 +178,10 @@ std::string info_reply(std::uint64_t offset) {
   return "$" + std::to_string(text.size()) + "\r\n" + text + "\r\n";
 }
 
+FormerPrimary played_loser(const Split& split, const PlayedRedis::Answer& answer) {
+  return {PlayedRedis::server(answer), "process", split, false, {}, {}};
+}
+
 TEST_CASE("merge: a tail's file stays until a quorum has its writes") {
   const MergeFolder folder;
   const Split split{1, "a", 100, 130, "a", 100};
@@ -210,6 +215,21 @@ TEST_CASE("merge: a tail's file stays until a quorum has its writes") {
   apply_tail(file, primary, true, progress);
   CHECK(std::filesystem::is_empty(folder.path));
   CHECK(progress.get().done == 1);
+}
+
+TEST_CASE("merge: inherited writes are filed, also without time marks") {
+  const MergeFolder folder;
+  const std::string inherited = encode({"SELECT", "0"}) + encode({"INCR", "k"});
+  const std::string stream = inherited + encode({"PING"});
+  const Split split{2, "b", 100 + inherited.size(), 100 + stream.size(), "a", 100};
+  const FormerPrimary loser = played_loser(split, [&](const Words& words) -> std::string {
+    if (words[0] == "INFO") return info_reply(split.end);
+    if (words[0] != "PSYNC") return "";
+    return "+CONTINUE\r\n" + stream.substr(std::stoul(std::string(words[2])) - 101);
+  });
+  Progress progress;
+  save_tail(loser, folder.path, progress);
+  CHECK(folder.keys_in(kLosersName) == Names{"k"});
 }
 
 }  // namespace
