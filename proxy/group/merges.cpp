@@ -13,15 +13,18 @@
 #include "conf/split_epoch.h"
 #include "proxy/base/log.h"
 #include "proxy/group/blocking_socket.h"
+#include "proxy/merge/snapshot.h"
 #include "proxy/merge/tail_file.h"
 
 namespace azimuth {
 namespace {
 
-// How long a member stays out: to save its tail, and then for the merge, which can go on without
-// it.
+// How long a member stays out: to save its tail; if that fails, for a snapshot; or else for the
+// merge, which can go on without it.
 constexpr Duration kSaveWithin = seconds(60);
 constexpr Duration kSaveWithinIfNeeded = seconds(5);
+constexpr Duration kSnapshotWithin = seconds(600);
+constexpr Duration kSnapshotWithinIfNeeded = seconds(60);
 constexpr Duration kMergeWithin = seconds(10);
 constexpr Duration kMergeWithinIfNeeded = seconds(1);
 
@@ -130,7 +133,7 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
       wanted.kind == OrderKind::kFollow && has_begun && !may_follow(wanted.epoch, sight);
   // With `pause` the node's state tells enough until then, so a failover need not wait for this.
   if (sides_go_on_ || (holding && rejoin_.found != kNever) || !stored_.forks.empty()) store_reign();
-  if (thread_.valid() && (job_epoch_ != wanted.epoch || (job_ == Job::kSave && !holding))) {
+  if (thread_.valid() && (job_epoch_ != wanted.epoch || (job_ != Job::kApply && !holding))) {
     stop_.request_stop();
   }
   const bool may_have_to_save = holding && rejoin_.saved == kNever && redis.alive;
@@ -222,11 +225,31 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
       failures_ == 0 && !quorum_only_ && split->evidence != merge::Evidence::kNone;
   const Duration within = !will_merge && is_needed(sight) ? kSaveWithinIfNeeded : kSaveWithin;
   if (sight.now - rejoin_.found > within) {
-    const std::string why = failures_ == 0 ? "saving the tail took too long" : last_error_;
-    merge::report_failure(progress_, split->id(), why, "nowhere");
+    give_up_saving(sight.now, failures_ == 0 ? "saving the tail took too long" : last_error_);
+  }
+  if (rejoin_.given_up != kNever) return has_no_time_for_snapshot(*split, sight);
+  if (may_start(sight.now)) start_saving(*split, sight);
+  return false;
+}
+
+void Merges::give_up_saving(Instant now, const std::string& why) {
+  if (rejoin_.given_up != kNever) return;
+  rejoin_.given_up = retry_at_ = now;
+  rejoin_.why = why;
+  stop_.request_stop();
+}
+
+// Starts the snapshot if there is time. Writes that nobody acknowledged are not worth any.
+bool Merges::has_no_time_for_snapshot(const merge::Split& split, const Sight& sight) {
+  const Duration if_needed =
+      split.evidence == merge::Evidence::kNone ? kSaveWithinIfNeeded : kSnapshotWithinIfNeeded;
+  const Duration within = is_needed(sight) ? if_needed : kSnapshotWithin;
+  if (quorum_only_ || sight.now - rejoin_.given_up > within) {
+    const std::string why = rejoin_.why + (quorum_only_ ? "" : "; no snapshot: it took too long");
+    merge::report_failure(progress_, split.id(), why, "nowhere");
     return true;
   }
-  if (may_start(sight.now)) start_saving(*split, sight);
+  if (may_start(sight.now)) start_snapshot(split, sight);
   return false;
 }
 
@@ -237,18 +260,29 @@ bool Merges::has_waited_for_merge(const Sight& sight) const {
 
 // --- the thread ----------------------------------------------------------------------------------
 
-void Merges::start_saving(const merge::Split& split, const Sight& sight) {
-  stop_ = {};
-  job_end_ = split.end;
-  merge::FormerPrimary loser{
+merge::FormerPrimary Merges::former_primary(const merge::Split& split, const Sight& sight) const {
+  return {
       server_at("the local Redis", sight.redis.settings(), stop_.get_token(), sight.redis.opener()),
       sight.redis.pilot().facts().run_id,
       split,
       quorum_only_,
       last_epochs(split, custody_.reign()),
       {sight.forks.back().epoch, sight.forks.back().begin}};
-  start(Job::kSave, sight,
-        [this, loser = std::move(loser)] { merge::save_tail(loser, data_dir_, progress_); });
+}
+
+void Merges::start_saving(const merge::Split& split, const Sight& sight) {
+  stop_ = {};
+  job_end_ = split.end;
+  start(Job::kSave, sight, [this, loser = former_primary(split, sight)] {
+    merge::save_tail(loser, data_dir_, progress_);
+  });
+}
+
+void Merges::start_snapshot(const merge::Split& split, const Sight& sight) {
+  stop_ = {};
+  start(Job::kSnapshot, sight, [this, loser = former_primary(split, sight), why = rejoin_.why] {
+    merge::keep_snapshot(loser, data_dir_, why, progress_);
+  });
 }
 
 void Merges::start_applying(const Sight& sight) {
@@ -284,12 +318,14 @@ void Merges::start(Job job, const Sight& sight, std::function<void()> work) {
   job_ = job;
   job_epoch_ = sight.forks.back().epoch;
   try {
-    thread_ = std::async(std::launch::async, [work = std::move(work)]() -> Outcome {
+    thread_ = std::async(std::launch::async, [work = std::move(work)]() -> JobEnd {
       try {
         work();
-        return Done{};
+        return {Done{}};
+      } catch (const merge::LastingFailure& failure) {
+        return {system_fault(failure.what()), true};
       } catch (const std::exception& failure) {
-        return system_fault(failure.what());
+        return {system_fault(failure.what())};
       }
     });
   } catch (const std::system_error& no_thread) {
@@ -302,13 +338,18 @@ void Merges::collect(Instant now) {
   const bool ended = thread_.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
   news_.on_merged(now, progress_.get().merged);
   if (!ended) return;
-  const Outcome outcome = thread_.get();
+  const JobEnd end = thread_.get();
+  const Outcome& outcome = end.outcome;
+  const bool is_for_rejoin = job_ != Job::kApply && job_epoch_ == rejoin_.epoch;
   pending_ = !merge::pending_tails(data_dir_).empty();
   if (outcome.ok()) {
     failures_ = 0;
     if (job_ == Job::kSave) custody_.on_saved(job_end_);
-    if (job_ == Job::kSave && job_epoch_ == rejoin_.epoch) rejoin_.saved = now;
+    if (is_for_rejoin) rejoin_.saved = now;
     return;
+  }
+  if (end.lasting && is_for_rejoin && !rejoin_.allowed) {
+    return give_up_saving(now, outcome.error().message);
   }
   if (!stop_.stop_requested()) on_failure(now, outcome.error().message);
   progress_.update([&](merge::MergeReport& report) {

@@ -2,6 +2,7 @@
 // and runs their merge (proxy/merge) on a thread that exists only meanwhile.
 //
 //   ordered to follow -> fenced -> tail saved -> merged, or the wait is over -> follows
+//                               -> saving given up -> a snapshot is tried    -> follows
 //
 // Invariants: it only ever replaces an order to follow by a fence, and for a bounded time once
 // Redis answers. A saved tail is merged into whoever leads, also after this node has rejoined or
@@ -68,16 +69,26 @@ class Merges {
     std::uint64_t epoch = 0;
     bool allowed = false;
     Instant found = kNever, saved = kNever;  // its tail
+    Instant given_up = kNever;               // saving it
+    std::string why = {};                    // ... was given up
   };
-  enum class Job : std::uint8_t { kSave, kApply };
+  enum class Job : std::uint8_t { kSave, kSnapshot, kApply };
+  struct JobEnd {
+    Outcome outcome;
+    bool lasting = false;  // another attempt would fail in the same way
+  };
 
   void keep_custody(const RedisOrder& wanted, const Sight& sight);
   void store_reign();
   void prepare_for_merge(const Sight& sight);
   bool may_follow(std::uint64_t epoch, const Sight& sight);
   bool has_nothing_to_save(const Sight& sight);
+  void give_up_saving(Instant now, const std::string& why);
+  bool has_no_time_for_snapshot(const merge::Split& split, const Sight& sight);
   bool has_waited_for_merge(const Sight& sight) const;
+  merge::FormerPrimary former_primary(const merge::Split& split, const Sight& sight) const;
   void start_saving(const merge::Split& split, const Sight& sight);
+  void start_snapshot(const merge::Split& split, const Sight& sight);
   void start_applying(const Sight& sight);
   void start(Job job, const Sight& sight, std::function<void()> work);
   void collect(Instant now);
@@ -107,7 +118,7 @@ class Merges {
   std::string last_error_;
   Instant retry_at_{};
   std::stop_source stop_;
-  std::future<Outcome> thread_;
+  std::future<JobEnd> thread_;
 };
 
 }  // namespace azimuth

@@ -52,13 +52,7 @@ class Saver {
   }
 
  private:
-  Info verified_info() {
-    Info info = redis_.info();
-    if (info.text("run_id") != loser_.run_id || info.text("role") != "master") {
-      throw Failure("the local Redis has restarted, or has become a replica");
-    }
-    return info;
-  }
+  Info verified_info() { return loser_.verified_info(redis_); }
 
   // Otherwise a power cut may have taken more from the file than its mark allows for.
   bool syncs_its_log() {
@@ -319,14 +313,18 @@ class Saver {
 
 }  // namespace
 
+Info FormerPrimary::verified_info(Redis& redis) const {
+  Info info = redis.info();
+  if (info.text("run_id") != run_id || info.text("role") != "master") {
+    throw Failure("the local Redis has restarted, or has become a replica");
+  }
+  return info;
+}
+
 void save_tail(const FormerPrimary& loser, const std::filesystem::path& data_dir,
                Progress& progress) {
   if (std::filesystem::exists(tail_path(data_dir, loser.split))) return;
-  try {
-    Saver(loser, data_dir, progress).run();
-  } catch (const LastingFailure& failure) {
-    report_failure(progress, loser.split.id(), failure.what(), "nowhere");
-  }
+  Saver(loser, data_dir, progress).run();
 }
 
 void report_failure(Progress& progress, const std::string& id, const std::string& why,

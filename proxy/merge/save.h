@@ -20,11 +20,14 @@ struct FormerPrimary {
   bool quorum_only = false;
   std::vector<EpochStart> history;  // its last epochs
   EpochStart successor;             // the epoch that it is about to follow
+
+  // Asks `redis`, a connection to it. Throws Failure unless that is still the same primary.
+  Info verified_info(Redis& redis) const;
 };
 
 // Writes a tail file, unless there is one already or the tail holds no writes. If that can never
-// succeed, it puts the tail's commands into the file of losers, if it can, and logs why. Throws
-// Failure if it is worth another attempt.
+// succeed, it puts the tail's commands into the file of losers and logs why. Throws LastingFailure
+// if it cannot do that either, and Failure if it is worth another attempt.
 void save_tail(const FormerPrimary& loser, const std::filesystem::path& data_dir,
                Progress& progress);
 

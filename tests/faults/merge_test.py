@@ -4,6 +4,7 @@ import glob
 import itertools
 import json
 import os
+import pathlib
 import random
 import signal
 import threading
@@ -13,11 +14,12 @@ from splits import Split, ask, at_redis, azimuth_losers, filed, losers_of, merge
 
 import harness
 from cluster import Cluster
-from harness import held, needs, only_azimuth, wait_until
+from harness import RedisServer, held, needs, only_azimuth, wait_until
 from resp import RespError
 
 BASIC_RIGHTS = "-@all +info +role +config +replicaof +psync +replconf +ping +command"
 MERGE_RIGHTS = "~* +@read +@write +@transaction +select +eval +wait +time"
+FILLER = [["SET", "filler", "x" * 20_000]] * 150  # more than a small backlog holds
 
 
 def options(parser):
@@ -32,6 +34,22 @@ def cluster_with_login(stage, rights):
         node.redis_text = 'username = "azimuth"\npassword = "secret"'
         node.start()
     return cluster
+
+
+def cluster_with_small_backlogs(stage):
+    return Cluster(stage, text="backlog_bytes_min = 1048576\nbacklog_bytes_max = 1048576",
+                   redis=("--repl-backlog-size", "1mb"))
+
+
+def read_snapshot(node, *commands):
+    """The replies of a server that has loaded the snapshot which the node's log names."""
+    (line,) = wait_until(lambda: node.events("merge_failed"), 60, "logged")
+    (snapshot,) = pathlib.Path(node.data_dir).glob("merge-*.rdb")
+    assert str(snapshot) in line and snapshot.stat().st_mode & 0o077 == 0, line
+    redis = RedisServer(start=False)
+    pathlib.Path(redis.dir, "dump.rdb").write_bytes(snapshot.read_bytes())
+    with redis.start(), redis.connect() as client:
+        return run_all(client, *commands)
 
 
 def restore(node, *filters):
@@ -256,17 +274,46 @@ def without_rights_to_keys_the_commands_are_filed(stage):
 
 @only_azimuth
 def beyond_the_backlogs_nothing_later_is_overwritten(stage):
-    filler = [["SET", "filler", "x" * 20_000]] * 150
-    with Cluster(stage, text="backlog_bytes_min = 1048576\nbacklog_bytes_max = 1048576",
-                 redis=("--repl-backlog-size", "1mb")) as cluster:
+    with cluster_with_small_backlogs(stage) as cluster:
         # The last SELECT is in no backlog either.
-        ask(cluster.wait_whole(), "SET elsewhere 1", "SELECT 7", *filler)
+        ask(cluster.wait_whole(), "SET elsewhere 1", "SELECT 7", *FILLER)
         split = Split(cluster).write(loser=["SELECT 7", "SET k loser"],
-                                     winner=["SELECT 7", "SET k winner", "DEL k", *filler])
+                                     winner=["SELECT 7", "SET k winner", "DEL k", *FILLER])
         assert "backlog" in split.heal("failed")["reason"]
         (line,) = losers_of(split.loser)
         assert (line["database"], line["value"], line["reason"]) == (7, b"loser", "unmerged")
         assert ask(split.loser, "SELECT 7", "GET k")[1] is None
+
+
+@only_azimuth
+def beyond_its_own_backlog_the_losers_data_is_compared(stage):
+    with cluster_with_small_backlogs(stage) as cluster:
+        split = Split(cluster).write(loser=["MSET own loser both loser", *FILLER], winner=["SET both winner"])
+        split.heal()
+        assert ask(split.loser, "MGET own both") == [[b"loser", b"winner"]]
+        assert filed(split.loser) == {("both", b"loser", "superseded")}
+
+
+@only_azimuth
+def data_that_is_too_much_to_compare_is_kept_as_a_snapshot(stage):
+    with cluster_with_small_backlogs(stage) as cluster:
+        split = Split(cluster).write(loser=["SET k loser", "DEBUG POPULATE 250000", *FILLER], winner=["SET k winner"])
+        assert "too much data" in split.heal("failed")["reason"]
+        assert ask(split.loser, "GET k", "DBSIZE") == [b"winner", 1]
+        assert read_snapshot(split.loser, "GET k", "DBSIZE") == [b"loser", 250_002]
+
+
+@only_azimuth
+def a_tail_that_is_not_saved_in_time_is_kept_as_a_snapshot(stage):
+    """The member is needed, so its time is short. Its record of what it led is damaged, too."""
+    with Cluster(stage, members=2, witnesses=1) as cluster:
+        wait_until(lambda: len(cluster.wait_whole().status()["cluster"]["voters"]) == 3, what="the witness votes")
+        split = Split(cluster).write(loser=["SET k loser"])
+        pathlib.Path(split.loser.data_dir, "merge.draft", "in-the-way").mkdir(parents=True)
+        pathlib.Path(split.loser.data_dir, "merge.reign").write_text("damage")
+        assert "merge.draft" in split.heal("failed")["reason"]
+        assert read_snapshot(split.loser, "GET k") == [b"loser"]
+        assert split.loser.events("merge_state_damaged")
 
 
 @only_azimuth

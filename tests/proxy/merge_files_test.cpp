@@ -15,7 +15,7 @@
 
 #include "proxy/merge/apply.h"
 #include "proxy/merge/losers.h"
-#include "proxy/merge/save.h"
+#include "proxy/merge/snapshot.h"
 #include "proxy/merge/spool.h"
 #include "proxy/merge/tail_file.h"
 
@@ -230,6 +230,34 @@ TEST_CASE("merge: inherited writes are filed, also without time marks") {
   Progress progress;
   save_tail(loser, folder.path, progress);
   CHECK(folder.keys_in(kLosersName) == Names{"k"});
+}
+
+TEST_CASE("merge: only whole snapshots are kept, and only the last ones") {
+  const MergeFolder folder;
+  Progress progress;
+  const auto kept_of = [&](std::uint64_t begin, const std::string& copy) {
+    const Split split{2, "b", begin};
+    const FormerPrimary loser = played_loser(split, [&](const Words& words) -> std::string {
+      if (words[0] == "INFO") return info_reply(900);
+      return words[0] == "PSYNC" ? "\n+FULLRESYNC b 900\r\n\n\n" + copy : "+OK\r\n";
+    });
+    keep_snapshot(loser, folder.path, "why", progress);
+    std::ifstream file(folder.path / ("merge-" + split.id() + ".rdb"));
+    return std::string(std::istreambuf_iterator<char>(file), {});
+  };
+  const auto files = [&] {
+    return std::distance(std::filesystem::directory_iterator(folder.path), {});
+  };
+  const std::string mark(40, 'm'), data = "REDIS\r\n" + mark.substr(1) + "!";
+  const std::string broken = "$EOF:" + mark + "\r\n" + data, whole = broken + mark;
+  CHECK(kept_of(1, broken).empty());
+  CHECK(progress.get().last.reason == "why; no snapshot: the connection is closed");
+  CHECK(files() == 0);
+  CHECK(kept_of(1, "$47\r\n" + data + encode({"PING"})) == data);
+  for (std::uint64_t begin = 2; begin <= kSnapshotsKept + 1; ++begin) {
+    CHECK(kept_of(begin, whole) == data);
+  }
+  CHECK(std::cmp_equal(files(), kSnapshotsKept));
 }
 
 }  // namespace
