@@ -15,6 +15,12 @@ constexpr bool is_letter(char c) noexcept {
 constexpr char lower_case(char c) noexcept {
   return c >= 'A' && c <= 'Z' ? static_cast<char>(c + ('a' - 'A')) : c;
 }
+// 0 to 15, or -1 if `c` is no hexadecimal digit.
+constexpr int hex_value(char c) noexcept {
+  if (is_digit(c)) return c - '0';
+  const char letter = lower_case(c);
+  return letter >= 'a' && letter <= 'f' ? letter - 'a' + 10 : -1;
+}
 
 inline std::string lower_case(std::string_view text) {
   std::string lowered(text);

@@ -1,15 +1,10 @@
 #include "session/inline_words.h"
 
+#include "conf/letters.h"
 #include "session/words.h"
 
 namespace azimuth {
 namespace {
-
-int hex_value(char c) {
-  if (c >= '0' && c <= '9') return c - '0';
-  const char lower = lower_case(c);
-  return lower >= 'a' && lower <= 'f' ? lower - 'a' + 10 : -1;
-}
 
 char unescape(char c) {
   switch (c) {

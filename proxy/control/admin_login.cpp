@@ -1,15 +1,14 @@
 #include "proxy/control/admin_login.h"
 
 #include <openssl/crypto.h>
-#include <openssl/evp.h>
 #include <openssl/sha.h>
 #include <strings.h>
 
 #include <array>
 #include <optional>
-#include <vector>
 
 #include "conf/plain_text.h"
+#include "proxy/base/base64.h"
 
 namespace azimuth {
 namespace {
@@ -20,14 +19,10 @@ const unsigned char* octets_of(std::string_view text) {
 
 std::optional<std::string> offered_password(std::string_view authorization) {
   const std::string scheme(authorization.substr(0, authorization.find(' ')));
-  std::string_view token = trimmed(authorization.substr(scheme.size()));
+  const std::string_view token = trimmed(authorization.substr(scheme.size()));
   if (::strcasecmp(scheme.c_str(), "Bearer") == 0) return std::string(token);
   if (::strcasecmp(scheme.c_str(), "Basic") != 0 || token.empty()) return std::nullopt;
-  std::vector<unsigned char> decoded(token.size());
-  int size = EVP_DecodeBlock(decoded.data(), octets_of(token), static_cast<int>(token.size()));
-  for (; token.ends_with('='); token.remove_suffix(1)) --size;  // OpenSSL counts the padding
-  if (size <= 0) return std::nullopt;
-  const std::string login(decoded.begin(), decoded.begin() + size);
+  const std::string login = from_base64(token).value_or("");
   const size_t colon = login.find(':');
   if (colon == std::string::npos) return std::nullopt;
   return login.substr(colon + 1);
@@ -44,11 +39,7 @@ bool proves_password(std::string_view authorization, std::string_view password) 
 }
 
 std::string basic_authorization(std::string_view password) {
-  const std::string login = "azimuth:" + std::string(password);
-  std::vector<unsigned char> encoded(2 * login.size());
-  const int size =
-      EVP_EncodeBlock(encoded.data(), octets_of(login), static_cast<int>(login.size()));
-  return "Basic " + std::string(encoded.begin(), encoded.begin() + size);
+  return "Basic " + to_base64("azimuth:" + std::string(password));
 }
 
 }  // namespace azimuth

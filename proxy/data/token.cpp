@@ -1,10 +1,11 @@
 #include "proxy/data/token.h"
 
 #include <openssl/crypto.h>
-#include <openssl/evp.h>
 
 #include <algorithm>
 #include <cstdint>
+
+#include "proxy/base/base64.h"
 
 namespace azimuth {
 namespace {
@@ -42,11 +43,7 @@ std::string Tokens::make(Position position) const {
   std::string body;
   append_number(body, position.epoch);
   append_number(body, position.offset);
-  const std::string bytes = sealed(body);
-  std::string text(40 + 1, '\0');
-  EVP_EncodeBlock(reinterpret_cast<unsigned char*>(text.data()),
-                  reinterpret_cast<const unsigned char*>(bytes.data()),
-                  static_cast<int>(bytes.size()));
+  std::string text = to_base64(sealed(body));
   text.resize(kTextBytes);
   std::replace(text.begin(), text.end(), '+', '-');
   std::replace(text.begin(), text.end(), '/', '_');
@@ -65,13 +62,8 @@ Result<Position> Tokens::read(std::string_view token) const {
   if (!known) return no_token("altered");
   std::replace(text.begin(), text.end(), '-', '+');
   std::replace(text.begin(), text.end(), '_', '/');
-  text += "==";
-  std::string bytes(30, '\0');
-  const int size = EVP_DecodeBlock(reinterpret_cast<unsigned char*>(bytes.data()),
-                                   reinterpret_cast<const unsigned char*>(text.data()),
-                                   static_cast<int>(text.size()));
-  if (size != 30) return no_token("altered");
-  bytes.resize(kBodyBytes + kMacBytes);
+  const std::string bytes = from_base64(text + "==").value_or("");
+  if (bytes.size() != kBodyBytes + kMacBytes) return no_token("altered");
   const std::string expected = sealed(bytes.substr(0, kBodyBytes));
   if (CRYPTO_memcmp(expected.data(), bytes.data(), bytes.size()) != 0) {
     return no_token("altered, or of another cluster");

@@ -1,16 +1,16 @@
 #include "proxy/merge/losers.h"
 
-#include <openssl/evp.h>
-
 #include <algorithm>
 #include <array>
 #include <ctime>
 #include <fstream>
 #include <functional>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <stdexcept>
 #include <utility>
 
+#include "proxy/base/base64.h"
 #include "proxy/base/log.h"
 
 namespace azimuth::merge {
@@ -18,23 +18,10 @@ namespace {
 
 using Json = nlohmann::ordered_json;
 
-std::string to_base64(const std::string& bytes) {
-  std::string text((bytes.size() + 2) / 3 * 4, '\0');
-  EVP_EncodeBlock(reinterpret_cast<unsigned char*>(text.data()),
-                  reinterpret_cast<const unsigned char*>(bytes.data()),
-                  static_cast<int>(bytes.size()));
-  return text;
-}
-
-std::string from_base64(const std::string& text) {
-  std::string bytes(text.size(), '\0');
-  const int size = EVP_DecodeBlock(reinterpret_cast<unsigned char*>(bytes.data()),
-                                   reinterpret_cast<const unsigned char*>(text.data()),
-                                   static_cast<int>(text.size()));
-  const int padding = text.ends_with("==") ? 2 : text.ends_with('=') ? 1 : 0;
-  if (size < padding) throw std::invalid_argument("not base64");
-  bytes.resize(static_cast<std::size_t>(size - padding));
-  return bytes;
+std::string decoded(const std::string& text) {
+  std::optional<std::string> bytes = from_base64(text);
+  if (!bytes) throw std::invalid_argument("not base64");
+  return std::move(*bytes);
 }
 
 // JSON holds only UTF-8, so a name beyond ASCII is also given exactly.
@@ -46,7 +33,7 @@ void put_name(Json& object, const std::string& field, const std::string& name) {
 
 std::string get_name(const Json& object, const std::string& field) {
   const auto exact = object.find(field + "_base64");
-  return exact != object.end() ? from_base64(*exact) : object.at(field).get<std::string>();
+  return exact != object.end() ? decoded(*exact) : object.at(field).get<std::string>();
 }
 
 // Of all but the time, which comes first.
@@ -94,7 +81,7 @@ std::optional<Loser> loser_from(std::string_view line) {
     loser.key = get_name(object, "key");
     write.kind = kind_named(object.at("type").get<std::string>());
     write.field = get_name(object, "field");
-    if (!object.at("value").is_null()) write.value = from_base64(object.at("value"));
+    if (!object.at("value").is_null()) write.value = decoded(object.at("value"));
     write.increment = object.value("increment", "");
     write.field_expires_ms = object.value("field_expires_ms", std::int64_t{0});
     object.at("offset").get_to(loser.offset);

@@ -51,12 +51,6 @@ const char* escape_quotes(Bytes& out, const char* p, const char* end) {
 
 }  // namespace
 
-int hex_value(char c) {
-  if (is_digit(c)) return c - '0';
-  const char letter = lower_case(c);
-  return letter >= 'a' && letter <= 'f' ? letter - 'a' + 10 : -1;
-}
-
 bool Utf8Character::add(char byte) {
   const auto value = static_cast<uint8_t>(byte);
   if (missing_ == 0) {

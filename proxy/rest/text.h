@@ -14,9 +14,6 @@ namespace azimuth::rest {
 
 inline constexpr std::string_view kReplacementCharacter = "\xEF\xBF\xBD";
 
-// 0 to 15, or -1 if `c` is no hexadecimal digit.
-int hex_value(char c);
-
 // Returns the first quote, backslash, control character or byte above 127, or `end`.
 inline const char* skip_plain(const char* p, const char* end) {
   constexpr uint64_t kEach = 0x0101010101010101;
