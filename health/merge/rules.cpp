@@ -162,30 +162,32 @@ class Planner {
   void merge_parts(Kind type) {
     std::set<std::string_view> kept;
     for (const Write& write : change_.writes) {
+      if (write.kind != type) continue;  // it was removed from a key of another type
       if (write.value && write.stamp != 0) merge_part(write);
       kept.insert(write.field);
     }
     for (const Write& write : change_.writes) {
-      if (!write.value) merge_part(write);
+      if (!write.value && write.kind == type) merge_part(write);
     }
     if (!change_.is_whole() || outlived_the_loser()) return;
     const Stamp removed = std::max(loser_.replaced, loser_.trimmed);
     for (const Write& theirs : whole_writes(type, read(whole_read(key_, type)))) {
       // A pop cannot have taken a member that the winner wrote, however late it was.
-      const Stamp written = winners_part(theirs.field).written;
+      const Stamp written = winners_part(theirs).written;
       if (kept.contains(theirs.field) || (written != 0 && written >= loser_.replaced)) continue;
       merge_part({.kind = type, .field = theirs.field, .stamp = removed});
     }
   }
 
-  Part winners_part(const std::string& name) const {
-    const auto found = winner_.parts.find(name);
-    if (found != winner_.parts.end()) return found->second;
+  Part winners_part(const Write& write) const {
+    const auto found = winner_.parts.find(write.field);
+    const bool same_type = collection_of(winner_.style) == write.kind;
+    if (same_type && found != winner_.parts.end()) return found->second;
     return {.written = winner_.replaced, .only_incremented = winner_.replaced == 0};
   }
 
   void merge_part(Write write) {
-    const Part theirs = winners_part(write.field);
+    const Part theirs = winners_part(write);
     // A sum of scores is rounded, so a score that only the loser changed is copied instead.
     const bool adds_up = !write.increment.empty() && theirs.only_incremented &&
                          (write.kind == Kind::kHash || theirs.written != 0);

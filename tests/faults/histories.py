@@ -229,6 +229,8 @@ def rule_for(case):
 
 def judge(case):
     """What is wrong with the result, or None."""
+    if any(value.startswith(b"WRONGTYPE") for _, value in case.displaced if value):
+        return "an error is filed as the winner's value"
     rule = rule_for(case)
     fork, loser, winner, result = (state.value for state in (case.fork, case.loser, case.winner, case.result))
     if rule == "parts":
@@ -269,8 +271,9 @@ def is_filed(case):
 def judge_parts(case):
     fork, loser, winner, result = (state.value or {} for state in (case.fork, case.loser, case.winner, case.result))
     popped = "zset-" in hows(case.ours) | hows(case.theirs)
+    (kind,) = types_of(case.ours, case.loser) | types_of(case.theirs, case.winner)
     for name in {*loser, *winner, *result}:
-        ours, theirs = ([each for each in done if each[1] == name or each[0] in WHOLE]
+        ours, theirs = ([each for each in done if (each[0].rstrip("+"), each[1]) == (kind, name) or each[0] in WHOLE]
                         for done in (case.ours, case.theirs))
         if may_be_expiry(case) and name not in loser:
             ours = since_replaced(ours)

@@ -237,6 +237,31 @@ TEST_CASE("merge: a later expiry on the loser leaves a key that the winner has r
   CHECK(plan_merge(change, renewed, present, "m").commands.empty());
 }
 
+TEST_CASE("merge: a field that was removed is not taken for a set's member of that name") {
+  const auto after = [](Touches touches, Stream early, Stream late, std::int64_t ms) {
+    touches.track(0, "k");
+    touches.begin_in(0);
+    for (const Words& words : early) touches.add(words, 1, stamp_at(ms));
+    return touch_of(touches, late, stamp_at(9));
+  };
+  const Stream renamed = {{"RENAME", "other", "k"}}, emptied = {{"HDEL", "k", "a"}};
+  const Reply members{{}, {{"a"}}};
+  const auto plan_of = [&](const Touch& loser, Kind type, const Touch& winner, Kind theirs) {
+    Change change = begin_change(0, "k", loser, type);
+    add_values(change, loser, type == Kind::kNone ? std::vector<Reply>{} : std::vector{members});
+    Present present = present_as(theirs);
+    present.answers[{"SMEMBERS", "k"}] = theirs == Kind::kNone ? Reply{} : members;
+    return plan_merge(change, winner, present, "m").commands;
+  };
+  const Touches loser = Touches::of_loser(0), winner = Touches::of_winner("id");
+  const Touch a_set = after(winner, renamed, {}, 5);
+  CHECK(plan_of(after(loser, renamed, emptied, 2), Kind::kNone, a_set, Kind::kSet).empty());
+  CHECK(plan_of(after(loser, renamed, emptied, 7), Kind::kNone, a_set, Kind::kSet) ==
+        Commands{{"SREM", "k", "a"}});
+  CHECK(plan_of(after(loser, renamed, {}, 5), Kind::kSet, after(winner, renamed, emptied, 2),
+                Kind::kNone) == Commands{{"SADD", "k", "a"}});
+}
+
 TEST_CASE("merge: a SELECT inside a value is not taken for one") {
   const std::string lure = encode({"SET", "k", "x" + encode({"SELECT", "9"})});
   CHECK(last_selected(lure.substr(3) + encode({"select", "4"}) + lure) == 4);
