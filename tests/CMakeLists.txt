@@ -115,6 +115,8 @@ list(APPEND not_sanitized e2e.shards_apps)
 list(APPEND not_threads e2e.answers e2e.job_queues faults.power_cut)
 # faults.merge and faults.split walk the same code; a shifted clock needs LD_PRELOAD.
 list(APPEND not_sanitized faults.merge_restart faults.merge_time)
+# faults.switchover and faults.kill walk the same code.
+list(APPEND not_sanitized faults.releases)
 # A browser and the SDK: e2e.live and e2e.rest walk the same code in the binary.
 list(APPEND not_sanitized e2e.page e2e.upstash)
 # Long programs that judge outcomes. Under ASan, e2e.clients, e2e.loss, e2e.reads, e2e.scopes, e2e.cluster and

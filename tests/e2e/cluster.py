@@ -49,6 +49,7 @@ class ClusterNode:
             debug = ("--enable-debug-command", "local") if server_has((7, 0)) else ()  # allowed before
             self.redis = RedisServer("--min-replicas-to-write", "999999", *debug, *cluster.redis_options,
                                      unix=cluster.unix)
+        self.binary = cluster.stage.binary
         self.process = None
 
     def write(self):
@@ -75,7 +76,7 @@ class ClusterNode:
         tls = harness.tls_options(self.redis, self.listen_port)
         for _ in range(200):  # the kernel may still hold the ports of one that was killed
             with open(self.log_name, "ab") as log:
-                self.process = spawn([self.cluster.stage.binary, "run", "--config", self.file, *tls], log,
+                self.process = spawn([self.binary, "run", "--config", self.file, *tls], log,
                                      stdout=subprocess.PIPE)
             if not wait:
                 return self

@@ -1,0 +1,52 @@
+"""Two neighbouring releases form one cluster: nodes are upgraded one by one, and each release leads the other.
+
+`--previous` is the earlier release's binary. Without it, this is a rolling restart.
+"""
+import itertools
+import os
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+
+import harness  # noqa: E402
+from cluster import Cluster  # noqa: E402
+
+
+@harness.only_azimuth
+def no_quorum_write_is_lost_in_a_rolling_upgrade(stage):
+    keys, numbers = [], itertools.count()
+
+    def write_and_read_everywhere():
+        for node in cluster.nodes:
+            keys.append(f"key{next(numbers)}")
+            cluster.write(node, keys[-1], "kept")
+            with node.client() as client:
+                harness.held(client.cmd("MGET", *keys) == [b"kept"] * len(keys), f"{node.name} lacks a write")
+
+    with Cluster(stage, sidecars=1, start=False, errors=False, listen='durability = "quorum"') as cluster:
+        for node in cluster.nodes:
+            node.binary = stage.options.previous or stage.binary
+            node.start()
+        cluster.wait_whole()
+        for upgraded in cluster.nodes:
+            upgraded.end()
+            upgraded.binary = stage.binary
+            upgraded.start()
+            for member in cluster.members():
+                cluster.lead_by(member.id)
+                write_and_read_everywhere()
+            dead = cluster.wait_whole()
+            dead.kill()
+            cluster.wait_primary(but=dead)
+            dead.start()
+            cluster.wait_whole()
+            write_and_read_everywhere()
+        cluster.wait_same_data()
+
+
+def add_options(parser):
+    parser.add_argument("--previous", type=os.path.abspath, help="an earlier release's binary")
+
+
+if __name__ == "__main__":
+    harness.run(__doc__, add_options)
