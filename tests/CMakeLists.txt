@@ -1,7 +1,6 @@
 # Unit tests: one executable a room, by Catch2. End-to-end tests are Python programs that start real
 # redis-servers; each is one ctest entry.
-find_package(Catch2 2 REQUIRED)
-include(Catch)
+find_package(Catch2 REQUIRED)
 
 # Test code compiles for far longer than it runs. Link this after azimuth_flags: the later option wins, and a target's
 # own options would come first.
@@ -13,8 +12,8 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")  # false alarms of its optimiser, as wh
                          -Wno-format-truncation)
 endif()
 
-add_library(catch_main STATIC ${CMAKE_CURRENT_SOURCE_DIR}/cmake/catch_main.cpp)
-target_link_libraries(catch_main PUBLIC Catch2::Catch2 azimuth_flags test_flags)
+add_library(catch_main INTERFACE)
+target_link_libraries(catch_main INTERFACE Catch2::Catch2WithMain azimuth_flags test_flags)
 
 # The program unit_NAME and its entry unit.NAME, if there are sources.
 function(azimuth_unit name room)
@@ -26,7 +25,7 @@ function(azimuth_unit name room)
   add_executable(unit_${name} ${ARGN} ${helpers})
   target_link_libraries(unit_${name} PRIVATE catch_main azimuth_${room})
   set_target_properties(unit_${name} PROPERTIES UNITY_BUILD OFF)  # tests may share names
-  target_precompile_headers(unit_${name} PRIVATE <algorithm> <catch2/catch.hpp> <functional> <map> <memory> <optional>
+  target_precompile_headers(unit_${name} PRIVATE <algorithm> catch.h <functional> <map> <memory> <optional>
                             <set> <span> <string> <vector>)
   target_compile_definitions(unit_${name} PRIVATE CATCH_CONFIG_FAST_COMPILE AZIMUTH_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
   add_test(NAME unit.${name} COMMAND unit_${name})
@@ -235,7 +234,7 @@ if(NOT AZIMUTH_SANITIZE STREQUAL "thread")  # it has one
   else()
     target_sources(sim PRIVATE ${sim_machines})
     target_compile_definitions(sim PRIVATE AZIMUTH_DEFECTS)
-    target_link_libraries(sim PRIVATE azimuth_conf spdlog::spdlog)
+    target_link_libraries(sim PRIVATE azimuth_conf $<TARGET_NAME_IF_EXISTS:spdlog::spdlog>)
     set(sim_seeds 250)
     set(sim_scenarios 10)
     add_test(NAME sim.defects COMMAND sim --defects)

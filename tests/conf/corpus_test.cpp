@@ -1,11 +1,11 @@
 // The fuzzer's corpus, replayed by every build: what once was found stays fixed.
-#include <catch2/catch.hpp>
 #include <filesystem>
 #include <fstream>
 #include <iterator>
 #include <string>
 
 #include "../fuzz/settings_fuzz.cpp"  // NOLINT: the target itself, without the fuzzer around it
+#include "tests/catch.h"
 
 TEST_CASE("the corpus of settings passes the fuzz target") {
   const std::filesystem::path corpus = AZIMUTH_SOURCE_DIR "/tests/fuzz/corpus/settings";

@@ -1,8 +1,8 @@
-#include <catch2/catch.hpp>
 #include <string>
 #include <vector>
 
 #include "conf/settings.h"
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

@@ -1,10 +1,10 @@
 #include "conf/endpoint.h"
 
-#include <catch2/catch.hpp>
 #include <string>
 #include <vector>
 
 #include "conf/limits.h"
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

@@ -1,6 +1,5 @@
 #include "conf/letters.h"
-
-#include <catch2/catch.hpp>
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

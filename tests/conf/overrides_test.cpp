@@ -1,9 +1,9 @@
 // Overrides, as `--set` gives them, and that no error of either kind shows a secret.
-#include <catch2/catch.hpp>
 #include <string>
 #include <vector>
 
 #include "conf/settings.h"
+#include "tests/catch.h"
 #include "tests/conf/settings_texts.h"
 
 namespace azimuth {

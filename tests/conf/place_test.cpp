@@ -1,10 +1,10 @@
 #include "conf/place.h"
 
-#include <catch2/catch.hpp>
 #include <string>
 
 #include "conf/limits.h"
 #include "conf/settings.h"
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

@@ -1,8 +1,8 @@
 #include "conf/plain_text.h"
 
-#include <catch2/catch.hpp>
 #include <string>
 
+#include "tests/catch.h"
 #include "tests/conf/settings_texts.h"
 
 namespace azimuth {

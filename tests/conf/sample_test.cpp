@@ -1,5 +1,4 @@
 // The annotated sample and the table it is made from.
-#include <catch2/catch.hpp>
 #include <set>
 #include <sstream>
 #include <string>
@@ -8,6 +7,7 @@
 
 #include "conf/settings.h"
 #include "conf/settings_table.h"
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

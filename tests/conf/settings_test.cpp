@@ -1,12 +1,12 @@
 #include "conf/settings.h"
 
 #include <algorithm>
-#include <catch2/catch.hpp>
 #include <string>
 #include <vector>
 
 #include "conf/settings_assign.h"
 #include "conf/settings_table.h"
+#include "tests/catch.h"
 #include "tests/conf/settings_texts.h"
 
 namespace azimuth {

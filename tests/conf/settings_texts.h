@@ -1,11 +1,11 @@
 // Texts of settings to put mistakes into, and what is said of them.
 #pragma once
 
-#include <catch2/catch.hpp>
 #include <string>
 #include <vector>
 
 #include "conf/settings.h"
+#include "tests/catch.h"
 
 namespace azimuth {
 

@@ -1,7 +1,8 @@
 #include "conf/units.h"
 
-#include <catch2/catch.hpp>
 #include <string>
+
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

@@ -1,12 +1,12 @@
 // URLs and passwords from outside the file, as the settings take them.
 #include "conf/url.h"
 
-#include <catch2/catch.hpp>
 #include <map>
 #include <string>
 #include <vector>
 
 #include "conf/secret.h"
+#include "tests/catch.h"
 #include "tests/conf/settings_texts.h"
 
 namespace azimuth {

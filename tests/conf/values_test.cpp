@@ -1,5 +1,4 @@
 // The small value types that all rooms share.
-#include <catch2/catch.hpp>
 #include <limits>
 #include <string>
 #include <vector>
@@ -10,6 +9,7 @@
 #include "conf/position.h"
 #include "conf/quoted.h"
 #include "conf/result.h"
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

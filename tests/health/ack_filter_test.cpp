@@ -1,12 +1,12 @@
 #include "health/ack_filter.h"
 
-#include <catch2/catch.hpp>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "conf/limits.h"
 #include "session/request_framer.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -1,8 +1,7 @@
 #include "health/aof_mark.h"
 
-#include <catch2/catch.hpp>
-
 #include "health/local_redis.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

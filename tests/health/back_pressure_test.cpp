@@ -1,7 +1,6 @@
 #include "health/back_pressure.h"
 
 #include <algorithm>
-#include <catch2/catch.hpp>
 #include <cmath>
 #include <cstdio>
 #include <fstream>
@@ -9,6 +8,8 @@
 #include <iterator>
 #include <string>
 #include <vector>
+
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

@@ -2,8 +2,9 @@
 // from being changed all the time.
 #include "health/backlog_size.h"
 
-#include <catch2/catch.hpp>
 #include <string>
+
+#include "tests/catch.h"
 
 using namespace azimuth;
 

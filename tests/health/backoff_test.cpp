@@ -1,9 +1,10 @@
 // The reconnect delay: its bounds, its growth, its spread.
 #include "health/backoff.h"
 
-#include <catch2/catch.hpp>
 #include <random>
 #include <set>
+
+#include "tests/catch.h"
 
 using azimuth::Backoff;
 using azimuth::milliseconds;

@@ -1,10 +1,10 @@
 // How a replica tells of its catching up, to its end.
 #include "health/catch_up.h"
 
-#include <catch2/catch.hpp>
 #include <string>
 #include <vector>
 
+#include "tests/catch.h"
 #include "tests/health/sync_stage.h"
 
 using namespace azimuth;

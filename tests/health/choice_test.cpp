@@ -1,9 +1,9 @@
 #include "health/choice.h"
 
 #include <bit>
-#include <catch2/catch.hpp>
 
 #include "conf/limits.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -1,9 +1,9 @@
 // The queue of replicas that copy a Redis: who waits for whom, and who is not waited for.
 #include "health/copy_queue.h"
 
-#include <catch2/catch.hpp>
 #include <string>
 
+#include "tests/catch.h"
 #include "tests/health/sync_stage.h"
 
 using namespace azimuth;

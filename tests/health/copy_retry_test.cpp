@@ -1,7 +1,6 @@
 // How often a replica that cannot take a copy asks for one.
 #include "health/copy_retry.h"
-
-#include <catch2/catch.hpp>
+#include "tests/catch.h"
 
 using namespace azimuth;
 

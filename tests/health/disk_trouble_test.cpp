@@ -1,7 +1,7 @@
 // A primary whose Redis takes no writes for want of a disk.
-#include <catch2/catch.hpp>
 #include <string>
 
+#include "tests/catch.h"
 #include "tests/health/leadership_world.h"
 
 using namespace azimuth;

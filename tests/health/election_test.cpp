@@ -1,8 +1,8 @@
 // Elections that something slow, deaf or late would keep from coming to an end.
-#include <catch2/catch.hpp>
 #include <utility>
 
 #include "leadership_world.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 using azimuth::test::three;

@@ -1,13 +1,13 @@
 #include "health/follower.h"
 
 #include <array>
-#include <catch2/catch.hpp>
 #include <map>
 #include <random>
 #include <string>
 #include <vector>
 
 #include "session/request_framer.h"
+#include "tests/catch.h"
 #include "tests/health/effort.h"
 
 using namespace azimuth;

@@ -1,8 +1,8 @@
 // I5: what a Redis holds is overwritten only by the history that it belongs to, or by an operator's
 // word.
-#include <catch2/catch.hpp>
 
 #include "leadership_world.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 using azimuth::test::three;

@@ -1,9 +1,9 @@
 // A node's listing in a cluster with nodes of an older release, which pass records on without it.
-#include <catch2/catch.hpp>
 #include <string>
 
 #include "health/gossip.h"
 #include "health/gossip_packet.h"
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

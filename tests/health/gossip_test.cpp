@@ -2,10 +2,10 @@
 // virtual time.
 #include "health/gossip.h"
 
-#include <catch2/catch.hpp>
 #include <cstdlib>
 
 #include "conf/limits.h"
+#include "tests/catch.h"
 #include "tests/health/gossip_network.h"
 
 using namespace azimuth;

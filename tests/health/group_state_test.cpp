@@ -1,8 +1,7 @@
 #include "health/group_state.h"
 
-#include <catch2/catch.hpp>
-
 #include "conf/limits.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -1,10 +1,10 @@
 // Faults of all kinds, drawn from a seed. AZIMUTH_LEADERSHIP_SEEDS=N plays the first N; without it
 // there are fewer under a sanitizer, which makes each one twenty times as long.
-#include <catch2/catch.hpp>
 #include <cstdlib>
 
 #include "effort.h"
 #include "leadership_world.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 using azimuth::test::Words;

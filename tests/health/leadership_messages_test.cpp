@@ -1,10 +1,10 @@
 #include "health/leadership_messages.h"
 
-#include <catch2/catch.hpp>
 #include <map>
 #include <set>
 
 #include "conf/limits.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

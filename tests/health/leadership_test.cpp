@@ -1,8 +1,7 @@
 #include "health/leadership.h"
 
-#include <catch2/catch.hpp>
-
 #include "leadership_world.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 using azimuth::test::three;

@@ -1,10 +1,11 @@
 #include "leadership_world.h"
 
 #include <algorithm>
-#include <catch2/catch.hpp>
 #include <cstdlib>
 #include <iostream>
 #include <utility>
+
+#include "tests/catch.h"
 
 namespace azimuth::test {
 namespace {

@@ -1,10 +1,10 @@
 // Members that an operator takes out and lets in again: `azimuth member remove|add`.
 #include <algorithm>
-#include <catch2/catch.hpp>
 #include <optional>
 
 #include "conf/limits.h"
 #include "leadership_world.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 using azimuth::test::three;

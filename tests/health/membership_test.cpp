@@ -1,7 +1,7 @@
 // Voters and members that come, go, or have lost their memory.
-#include <catch2/catch.hpp>
 
 #include "leadership_world.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 using azimuth::test::three;

@@ -1,5 +1,4 @@
 // What real servers seldom show: odd lineages, streams without a SELECT, and races (I5, I10).
-#include <catch2/catch.hpp>
 #include <initializer_list>
 #include <optional>
 #include <string>
@@ -11,6 +10,7 @@
 #include "health/merge/news.h"
 #include "health/merge/rules.h"
 #include "health/merge/split.h"
+#include "tests/catch.h"
 
 namespace azimuth::merge {
 namespace {

@@ -1,7 +1,6 @@
 // Whether a silent redis-server is busy or stands still.
 #include "health/process_pulse.h"
-
-#include <catch2/catch.hpp>
+#include "tests/catch.h"
 
 using namespace azimuth;
 

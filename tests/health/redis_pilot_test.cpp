@@ -3,12 +3,12 @@
 #include "health/redis_pilot.h"
 
 #include <algorithm>
-#include <catch2/catch.hpp>
 #include <deque>
 #include <string>
 #include <vector>
 
 #include "health/redis_pilot_settings.h"
+#include "tests/catch.h"
 #include "tests/health/pilot_fake_redis.h"
 
 using namespace azimuth;

@@ -1,10 +1,11 @@
 // The probe as stories: what the owner reports, and what the probe wants and tells.
 #include "health/redis_probe.h"
 
-#include <catch2/catch.hpp>
 #include <random>
 #include <string>
 #include <vector>
+
+#include "tests/catch.h"
 
 using namespace azimuth;
 

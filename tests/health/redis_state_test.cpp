@@ -1,10 +1,11 @@
 // Replies of redis-server 7.0.15, as it gave them, read into RedisState.
 #include "health/redis_state.h"
 
-#include <catch2/catch.hpp>
 #include <random>
 #include <string>
 #include <vector>
+
+#include "tests/catch.h"
 
 using namespace azimuth;
 

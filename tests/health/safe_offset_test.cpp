@@ -1,6 +1,5 @@
 #include "health/safe_offset.h"
-
-#include <catch2/catch.hpp>
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -1,8 +1,9 @@
 // Which server it is, by what real ones say in INFO, and whose copies it loads.
 #include "health/server_release.h"
 
-#include <catch2/catch.hpp>
 #include <string>
+
+#include "tests/catch.h"
 
 using namespace azimuth;
 

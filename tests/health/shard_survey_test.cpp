@@ -2,13 +2,13 @@
 #include "health/shard_survey.h"
 
 #include <algorithm>
-#include <catch2/catch.hpp>
 #include <map>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "session/reply_writer.h"
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

@@ -1,9 +1,9 @@
 // From whom a replica takes the stream: its part, by what it is told and what it tells.
-#include <catch2/catch.hpp>
 #include <optional>
 #include <string>
 
 #include "leadership_world.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 using namespace azimuth::test;

@@ -1,6 +1,5 @@
 #include "health/split_history.h"
 
-#include <catch2/catch.hpp>
 #include <cstdint>
 #include <set>
 #include <string>
@@ -9,6 +8,7 @@
 #include "conf/limits.h"
 #include "conf/split_epoch.h"
 #include "health/choice.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -1,10 +1,11 @@
 // The gate in front of a replica, with what real redis-servers (7.0) said to each other.
 #include "health/sync_gate.h"
 
-#include <catch2/catch.hpp>
 #include <string>
 #include <string_view>
 #include <utility>
+
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -1,12 +1,12 @@
 // Syncs: what the primary will answer and why; what both directions of a replication connection
 // say; how far a copy is.
-#include <catch2/catch.hpp>
 #include <string>
 #include <vector>
 
 #include "health/copy_progress.h"
 #include "health/sync_choice.h"
 #include "health/sync_meter.h"
+#include "tests/catch.h"
 #include "tests/health/sync_stage.h"
 
 using namespace azimuth;

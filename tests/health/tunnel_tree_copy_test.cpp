@@ -1,8 +1,8 @@
 // Whose full copy a replica gets that has lost its data: that of a neighbour, where one has it.
-#include <catch2/catch.hpp>
 #include <string>
 
 #include "conf/limits.h"
+#include "tests/catch.h"
 #include "tunnel_tree_group.h"
 
 namespace azimuth {

@@ -1,8 +1,8 @@
 // Who leaves its source, and who is not moved: what is lost, late, broken or stands still.
-#include <catch2/catch.hpp>
 #include <string>
 
 #include "conf/limits.h"
+#include "tests/catch.h"
 #include "tunnel_tree_group.h"
 
 namespace azimuth {

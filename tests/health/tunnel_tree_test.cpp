@@ -1,7 +1,6 @@
 #include "health/tunnel_tree.h"
 
 #include <algorithm>
-#include <catch2/catch.hpp>
 #include <map>
 #include <random>
 #include <string>
@@ -9,6 +8,7 @@
 
 #include "conf/limits.h"
 #include "effort.h"
+#include "tests/catch.h"
 #include "tunnel_tree_group.h"
 
 namespace azimuth {

@@ -5,7 +5,6 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include <catch2/catch.hpp>
 #include <chrono>
 #include <csignal>
 #include <filesystem>
@@ -16,6 +15,7 @@
 #include <vector>
 
 #include "proxy/control/admin_server.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

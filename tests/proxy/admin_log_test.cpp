@@ -2,12 +2,12 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include <catch2/catch.hpp>
 #include <string>
 #include <thread>
 #include <vector>
 
 #include "proxy/base/log.h"
+#include "tests/catch.h"
 
 using azimuth::EventLog;
 using azimuth::LogLevel;

@@ -1,5 +1,4 @@
 // Counters, the slow log, and the documents made of them.
-#include <catch2/catch.hpp>
 #include <map>
 #include <memory>
 #include <nlohmann/json.hpp>
@@ -12,6 +11,7 @@
 #include "proxy/control/status.h"
 #include "proxy/control/status_page.h"
 #include "proxy/control/status_table.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

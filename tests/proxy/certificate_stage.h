@@ -8,7 +8,6 @@
 #include <openssl/x509v3.h>
 #include <sys/stat.h>
 
-#include <catch2/catch.hpp>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
@@ -16,6 +15,7 @@
 #include <string>
 
 #include "proxy/peer/certificates.h"
+#include "tests/catch.h"
 
 namespace azimuth::stage {
 

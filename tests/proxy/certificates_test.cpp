@@ -4,11 +4,11 @@
 #include <openssl/ssl.h>
 
 #include <algorithm>
-#include <catch2/catch.hpp>
 #include <ctime>
 #include <string>
 
 #include "proxy/peer/tls.h"
+#include "tests/catch.h"
 #include "tests/proxy/certificate_stage.h"
 #include "tests/proxy/link_stage.h"
 

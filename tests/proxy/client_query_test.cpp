@@ -1,7 +1,6 @@
 // Client ids in a cluster, and CLIENT LIST, KILL and UNBLOCK as they travel between nodes.
 #include "proxy/command/client_query.h"
-
-#include <catch2/catch.hpp>
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

@@ -1,10 +1,11 @@
 #include "proxy/group/copies.h"
 
-#include <catch2/catch.hpp>
 #include <map>
 #include <string>
 #include <utility>
 #include <vector>
+
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -2,9 +2,10 @@
 // is passed over, and a length that lies ends it.
 #include "proxy/peer/frame.h"
 
-#include <catch2/catch.hpp>
 #include <string>
 #include <vector>
+
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -3,13 +3,13 @@
 
 #include <unistd.h>
 
-#include <catch2/catch.hpp>
 #include <cstring>
 #include <fstream>
 #include <memory>
 #include <vector>
 
 #include "conf/limits.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

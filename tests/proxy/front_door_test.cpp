@@ -1,12 +1,12 @@
 // Which addresses a node lists, and the DNS answers that are made of them.
 #include "proxy/control/front_door.h"
 
-#include <catch2/catch.hpp>
 #include <set>
 #include <string>
 #include <vector>
 
 #include "proxy/control/dns_zone.h"
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

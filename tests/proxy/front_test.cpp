@@ -3,13 +3,13 @@
 #include "proxy/data/front.h"
 
 #include <array>
-#include <catch2/catch.hpp>
 #include <iterator>
 #include <map>
 #include <sstream>
 #include <thread>
 
 #include "proxy/command/dispatch.h"
+#include "tests/catch.h"
 #include "tests/proxy/link_stage.h"
 
 namespace azimuth {

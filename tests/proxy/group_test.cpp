@@ -4,7 +4,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <catch2/catch.hpp>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
@@ -17,6 +16,7 @@
 #include "proxy/group/topology_of.h"
 #include "proxy/group/wishes.h"
 #include "router/read_sample.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

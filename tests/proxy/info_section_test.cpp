@@ -1,10 +1,11 @@
 // The `# Azimuth` section of INFO.
 #include "proxy/control/info_section.h"
 
-#include <catch2/catch.hpp>
 #include <map>
 #include <sstream>
 #include <string>
+
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -3,11 +3,11 @@
 #include <zstd.h>
 
 #include <algorithm>
-#include <catch2/catch.hpp>
 #include <numeric>
 #include <string>
 
 #include "proxy/peer/link.h"
+#include "tests/catch.h"
 #include "tests/proxy/link_rogue.h"
 #include "tests/proxy/log_capture.h"
 #include "tests/proxy/packing_stage.h"

@@ -1,11 +1,11 @@
 // What the primary's node says on the links that bring it commands: the pace of writes, and how
 // many replicas a quorum takes, in order with the replies.
-#include <catch2/catch.hpp>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "proxy/base/quorum_count.h"
+#include "tests/catch.h"
 #include "tests/proxy/link_stage.h"
 
 using namespace azimuth;

@@ -5,7 +5,6 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <catch2/catch.hpp>
 #include <cerrno>
 #include <memory>
 #include <string>
@@ -13,6 +12,7 @@
 
 #include "proxy/peer/frame.h"
 #include "proxy/peer/tls.h"
+#include "tests/catch.h"
 #include "tests/proxy/link_stage.h"
 
 namespace azimuth::stage {

@@ -10,7 +10,6 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include <catch2/catch.hpp>
 #include <chrono>
 #include <cstdlib>
 #include <filesystem>
@@ -23,6 +22,7 @@
 #include "proxy/net/socket.h"
 #include "proxy/peer/links.h"
 #include "proxy/peer/relay.h"
+#include "tests/catch.h"
 
 namespace azimuth::stage {
 

@@ -1,8 +1,8 @@
 // Whoever connects and does not belong, or belongs and does not keep to the protocol.
-#include <catch2/catch.hpp>
 #include <string>
 
 #include "proxy/peer/link.h"
+#include "tests/catch.h"
 #include "tests/proxy/link_rogue.h"
 #include "tests/proxy/link_stage.h"
 

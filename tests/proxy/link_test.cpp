@@ -1,9 +1,9 @@
 // Links between two nodes on one loop: streams, windows, fairness, and links that break.
 #include "proxy/peer/link.h"
 
-#include <catch2/catch.hpp>
 #include <string>
 
+#include "tests/catch.h"
 #include "tests/proxy/link_stage.h"
 
 using namespace azimuth;

@@ -1,5 +1,4 @@
 #include <algorithm>
-#include <catch2/catch.hpp>
 #include <deque>
 #include <random>
 #include <string>
@@ -9,6 +8,7 @@
 #include "proxy/live/collector.h"
 #include "proxy/live/documents.h"
 #include "proxy/live/screen.h"
+#include "tests/catch.h"
 
 namespace azimuth::live {
 namespace {

@@ -1,12 +1,12 @@
 // Operators that wait for a change of members, and what is shown of a node that was taken out.
 #include "proxy/group/member_wishes.h"
 
-#include <catch2/catch.hpp>
 #include <string>
 #include <vector>
 
 #include "conf/limits.h"
 #include "proxy/group/topology_of.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

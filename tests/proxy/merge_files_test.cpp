@@ -1,5 +1,4 @@
 // The files of a merge after crashes and damage, and at their bounds (I10).
-#include <catch2/catch.hpp>
 #include <chrono>
 #include <cstdint>
 #include <cstdlib>
@@ -18,6 +17,7 @@
 #include "proxy/merge/snapshot.h"
 #include "proxy/merge/spool.h"
 #include "proxy/merge/tail_file.h"
+#include "tests/catch.h"
 
 namespace azimuth::merge {
 namespace {

@@ -1,12 +1,12 @@
 // What links between zones may spend on packing: who gets memory, who goes without, and that both
 // can be read.
 #include <algorithm>
-#include <catch2/catch.hpp>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "proxy/peer/link.h"
+#include "tests/catch.h"
 #include "tests/proxy/link_rogue.h"
 #include "tests/proxy/log_capture.h"
 #include "tests/proxy/packing_stage.h"

@@ -1,10 +1,10 @@
 // The level of compression by what it costs, and how long replication waits for more of its kind.
 #include "proxy/peer/pack_pace.h"
 
-#include <catch2/catch.hpp>
 #include <cmath>
 
 #include "conf/limits.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -4,10 +4,11 @@
 
 #include <zstd.h>
 
-#include <catch2/catch.hpp>
 #include <random>
 #include <string>
 #include <vector>
+
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -3,12 +3,12 @@
 #pragma once
 
 #include <array>
-#include <catch2/catch.hpp>
 #include <cstdint>
 #include <numeric>
 #include <string>
 #include <string_view>
 
+#include "tests/catch.h"
 #include "tests/proxy/link_rogue.h"
 #include "tests/proxy/link_stage.h"
 

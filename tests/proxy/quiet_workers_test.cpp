@@ -1,8 +1,7 @@
 // The count of workers that have nothing in flight, over hand-overs that are given up and begun
 // anew.
 #include "proxy/control/quiet_workers.h"
-
-#include <catch2/catch.hpp>
+#include "tests/catch.h"
 
 using namespace azimuth;
 

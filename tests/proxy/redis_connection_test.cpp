@@ -1,11 +1,11 @@
 // How a connection to Redis opens (Handshake, Connector) and how its replies are read (plan_reply,
 // ReplyIntake, take_run).
-#include <catch2/catch.hpp>
 #include <string>
 #include <vector>
 
 #include "proxy/redis/connector.h"
 #include "proxy/redis/reply_intake.h"
+#include "tests/catch.h"
 #include "tests/proxy/queue_stage.h"
 
 namespace azimuth::queue_stage {

@@ -8,7 +8,6 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include <catch2/catch.hpp>
 #include <cstdlib>
 #include <filesystem>
 #include <memory>
@@ -16,6 +15,7 @@
 #include <vector>
 
 #include "proxy/base/clock.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -1,10 +1,10 @@
 // Which process answers, from what it says, however its bytes are cut.
 #include "proxy/redis/redis_proof.h"
 
-#include <catch2/catch.hpp>
 #include <string>
 
 #include "proxy/base/lease.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -1,6 +1,5 @@
 // The parts that put questions or a fence among a connection's requests: QuorumHold, HandOverHold,
 // PositionTags, ReadGates and ClientWait.
-#include <catch2/catch.hpp>
 #include <string>
 #include <vector>
 
@@ -8,6 +7,7 @@
 #include "proxy/redis/hand_over_hold.h"
 #include "proxy/redis/position_tags.h"
 #include "proxy/redis/read_gates.h"
+#include "tests/catch.h"
 #include "tests/proxy/queue_stage.h"
 
 namespace azimuth::queue_stage {

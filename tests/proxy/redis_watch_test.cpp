@@ -4,11 +4,11 @@
 
 #include <unistd.h>
 
-#include <catch2/catch.hpp>
 #include <memory>
 #include <string>
 
 #include "proxy/net/name_lookup.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -2,10 +2,10 @@
 // node leads, and what did not run is known to the byte.
 #include "proxy/peer/relay.h"
 
-#include <catch2/catch.hpp>
 #include <string>
 
 #include "proxy/redis/redis_proof.h"
+#include "tests/catch.h"
 #include "tests/proxy/link_stage.h"
 
 using namespace azimuth;

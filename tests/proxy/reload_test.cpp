@@ -1,12 +1,12 @@
 // What a reload may change in a running node.
 #include "proxy/control/reload.h"
 
-#include <catch2/catch.hpp>
 #include <cstdio>
 #include <fstream>
 #include <string>
 
 #include "conf/settings_table.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

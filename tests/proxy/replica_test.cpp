@@ -1,9 +1,9 @@
 // A hint on which reads at a replica stand: what the tap has pushed.
-#include <catch2/catch.hpp>
 #include <string>
 #include <vector>
 
 #include "proxy/base/applied.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

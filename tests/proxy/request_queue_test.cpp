@@ -1,10 +1,11 @@
 // The queue of a connection's requests, beside one that keeps every request whole.
 #include "proxy/redis/request_queue.h"
 
-#include <catch2/catch.hpp>
 #include <deque>
 #include <random>
 #include <string>
+
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

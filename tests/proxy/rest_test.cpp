@@ -1,5 +1,4 @@
 // proxy/rest. Every example is translated whole, and byte by byte.
-#include <catch2/catch.hpp>
 #include <string>
 #include <vector>
 
@@ -9,6 +8,7 @@
 #include "proxy/rest/logins.h"
 #include "proxy/rest/results.h"
 #include "session/request_framer.h"
+#include "tests/catch.h"
 
 namespace azimuth::rest {
 namespace {

@@ -1,12 +1,12 @@
 // Which requests are sent a second time: salvage, first_to_resend and TransactionLog.
 #include "proxy/redis/salvage.h"
 
-#include <catch2/catch.hpp>
 #include <random>
 #include <set>
 #include <string>
 #include <vector>
 
+#include "tests/catch.h"
 #include "tests/proxy/queue_stage.h"
 
 namespace azimuth::queue_stage {

@@ -2,10 +2,11 @@
 #include "proxy/base/scopes.h"
 
 #include <atomic>
-#include <catch2/catch.hpp>
 #include <string>
 #include <thread>
 #include <vector>
+
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

@@ -3,12 +3,12 @@
 
 #include <uv.h>
 
-#include <catch2/catch.hpp>
 #include <chrono>
 #include <string>
 #include <vector>
 
 #include "proxy/peer/datagram_socket.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

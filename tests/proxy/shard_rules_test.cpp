@@ -1,6 +1,5 @@
 // The parts of proxy/shards that need no socket: joins, searches, SCAN's cursor, the slot table
 // and proofs.
-#include <catch2/catch.hpp>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -13,6 +12,7 @@
 #include "proxy/shards/search.h"
 #include "proxy/shards/servers.h"
 #include "session/request_framer.h"
+#include "tests/catch.h"
 
 namespace azimuth::shards {
 namespace {

@@ -7,13 +7,13 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include <catch2/catch.hpp>
 #include <csignal>
 #include <string>
 #include <utility>
 
 #include "conf/limits.h"
 #include "proxy/net/socket.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -5,9 +5,10 @@
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
 
-#include <catch2/catch.hpp>
 #include <memory>
 #include <string>
+
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -2,13 +2,13 @@
 #include <openssl/ssl.h>
 #include <sys/socket.h>
 
-#include <catch2/catch.hpp>
 #include <random>
 #include <string>
 #include <vector>
 
 #include "proxy/net/owned_fd.h"
 #include "proxy/net/polled_socket.h"
+#include "tests/catch.h"
 #include "tests/proxy/certificate_stage.h"
 #include "tests/proxy/link_stage.h"
 

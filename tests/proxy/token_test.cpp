@@ -1,6 +1,5 @@
 #include "proxy/data/token.h"
-
-#include <catch2/catch.hpp>
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -4,11 +4,11 @@
 #include <sys/resource.h>
 
 #include <algorithm>
-#include <catch2/catch.hpp>
 #include <string>
 #include <vector>
 
 #include "conf/limits.h"
+#include "tests/catch.h"
 #include "tests/proxy/link_stage.h"
 
 using namespace azimuth;

@@ -1,13 +1,14 @@
 #include "router/command_table.h"
 
 #include <algorithm>
-#include <catch2/catch.hpp>
 #include <cctype>
 #include <initializer_list>
 #include <set>
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

@@ -1,9 +1,10 @@
 #include "router/extra_commands.h"
 
-#include <catch2/catch.hpp>
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

@@ -1,11 +1,11 @@
 // What a listener claims to be. Real cluster clients try it in tests/e2e/shard_map_test.py.
 #include "router/pose.h"
 
-#include <catch2/catch.hpp>
 #include <string>
 #include <vector>
 
 #include "session/reply_framer.h"
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

@@ -1,12 +1,12 @@
 #include "router/read_sample.h"
 
-#include <catch2/catch.hpp>
 #include <map>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "session/request_framer.h"
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

@@ -1,11 +1,11 @@
 #include "router/route.h"
 
-#include <catch2/catch.hpp>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "router/extra_commands.h"
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

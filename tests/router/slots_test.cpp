@@ -1,7 +1,6 @@
 // Slots, keys and redirects of a Redis Cluster. tests/e2e/shard_map_test.py asks real servers too.
 #include "router/slots.h"
 
-#include <catch2/catch.hpp>
 #include <iterator>
 #include <set>
 #include <sstream>
@@ -10,6 +9,7 @@
 #include <vector>
 
 #include "router/extra_commands.h"
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

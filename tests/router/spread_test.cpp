@@ -2,13 +2,13 @@
 
 #include <algorithm>
 #include <array>
-#include <catch2/catch.hpp>
 #include <cstdlib>
 #include <functional>
 #include <string>
 #include <vector>
 
 #include "router/route.h"
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

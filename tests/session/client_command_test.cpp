@@ -1,6 +1,5 @@
 #include "session/client_command.h"
-
-#include <catch2/catch.hpp>
+#include "tests/catch.h"
 
 using namespace azimuth;
 

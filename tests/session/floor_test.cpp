@@ -1,8 +1,7 @@
 #include "session/floor.h"
 
-#include <catch2/catch.hpp>
-
 #include "session/freshness.h"
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

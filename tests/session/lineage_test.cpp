@@ -1,10 +1,10 @@
 #include "session/lineage.h"
 
-#include <catch2/catch.hpp>
 #include <string>
 
 #include "session/replication_info.h"
 #include "session/role_reply.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

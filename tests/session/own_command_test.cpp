@@ -1,8 +1,9 @@
 #include "session/own_command.h"
 
-#include <catch2/catch.hpp>
 #include <string>
 #include <vector>
+
+#include "tests/catch.h"
 
 using azimuth::MonitorFilter;
 

@@ -1,10 +1,10 @@
 #include "session/pubsub.h"
 
-#include <catch2/catch.hpp>
 #include <string>
 #include <vector>
 
 #include "session/reply_writer.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

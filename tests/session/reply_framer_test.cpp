@@ -1,10 +1,10 @@
 #include "session/reply_framer.h"
 
-#include <catch2/catch.hpp>
 #include <random>
 #include <string>
 #include <vector>
 
+#include "tests/catch.h"
 #include "tests/session/resp_reference.h"
 
 using namespace azimuth;

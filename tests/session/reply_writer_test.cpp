@@ -1,11 +1,11 @@
 #include "session/reply_writer.h"
 
-#include <catch2/catch.hpp>
 #include <functional>
 
 #include "session/reply_framer.h"
 #include "session/strict_integer.h"
 #include "session/words.h"
+#include "tests/catch.h"
 
 using namespace azimuth;
 

@@ -1,7 +1,7 @@
 // Replays the fuzzer's corpus through the very code that the fuzzer runs.
 #define LLVMFuzzerTestOneInput fuzz_one_request
-#include <catch2/catch.hpp>
 
+#include "tests/catch.h"
 #include "tests/fuzz/request_fuzz.cpp"
 #include "tests/session/corpus.h"
 

@@ -1,8 +1,8 @@
 #include "session/request_framer.h"
 
-#include <catch2/catch.hpp>
 #include <random>
 
+#include "tests/catch.h"
 #include "tests/session/resp_reference.h"
 
 using namespace azimuth;

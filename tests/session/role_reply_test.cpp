@@ -1,7 +1,8 @@
 #include "session/role_reply.h"
 
-#include <catch2/catch.hpp>
 #include <string>
+
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

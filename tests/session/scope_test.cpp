@@ -1,6 +1,5 @@
 #include "session/scope.h"
-
-#include <catch2/catch.hpp>
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

@@ -1,8 +1,9 @@
 // A client's subscriptions, followed through Redis's confirmations.
 #include "session/subscriptions.h"
 
-#include <catch2/catch.hpp>
 #include <string>
+
+#include "tests/catch.h"
 
 namespace azimuth {
 namespace {

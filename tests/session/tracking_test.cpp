@@ -1,6 +1,5 @@
 #include "session/tracking.h"
-
-#include <catch2/catch.hpp>
+#include "tests/catch.h"
 
 using namespace azimuth;
 
