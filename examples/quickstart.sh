@@ -1,5 +1,5 @@
 #!/bin/bash
-# From a bare Debian 12 (bookworm) to a running azimuth: installs what is missing, builds, starts
+# From a bare Debian 12 or 13 to a running azimuth: installs what is missing, builds, starts
 # `azimuth dev` (an azimuth in front of a redis-server of its own) and shows where to connect.
 set -euo pipefail
 
@@ -8,6 +8,7 @@ usage() {
 usage: examples/quickstart.sh [--check | --stay] [options of `azimuth dev`]
 
 Installs what is missing (as root or with sudo), builds build/release/azimuth and starts `azimuth dev`.
+On a system without apt it lists what to install, and goes on if that is there.
 In a terminal it stays until Ctrl-C. Without one, or with --check, it sends a first SET and GET through
 the endpoint, shows the answers and stops. --stay stays in any case.
 
@@ -16,6 +17,7 @@ TEXT
 }
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
+# shellcheck source=tests/packages.sh
 . "$root/tests/packages.sh"
 
 mode=stay
@@ -37,13 +39,27 @@ done
 # shellcheck disable=SC2086  # lists of words
 azimuth_install $AZIMUTH_BUILD_PACKAGES $AZIMUTH_DEV_PACKAGES
 
+absent=()
+for program in "${CXX:-c++}" cmake ninja pkg-config redis-server redis-cli; do
+  azimuth_has "${program%% *}" || absent+=("$program")
+done
+[ ${#absent[@]} -eq 0 ] || azimuth_die "not on the PATH: ${absent[*]}; install that and run this again"
+
 cd "$root"
-azimuth_say "building (a few minutes the first time)"
+cmake_needed=$(sed -n 's/^cmake_minimum_required(VERSION \([0-9.]*[0-9]\).*/\1/p' CMakeLists.txt)
+cmake_found=$(cmake --version | awk 'NR == 1 { print $3 }')
+printf '%s\n' "$cmake_needed" "$cmake_found" | sort -VC ||
+  azimuth_die "azimuth needs CMake $cmake_needed or later, and this is $cmake_found; put a newer one on the PATH"
+
+log=build/release/configure.log
 mkdir -p build/release
-cmake --preset release >build/release/configure.log 2>&1 || {
-  cat build/release/configure.log
-  azimuth_die "cmake failed"
-}
+if ! cmake --preset release >$log 2>&1; then
+  # CMakeLists.txt refuses with one paragraph, which CMake wraps.
+  refusal=$(awk '/^  azimuth needs/ { found = 1 } found && !/^  / { exit } found' $log | cut -c 3- | paste -sd ' ')
+  [ -n "$refusal" ] || cat $log
+  azimuth_die "${refusal:-cmake failed}"
+fi
+azimuth_say "building (a few minutes the first time)"
 cmake --build --preset release --target azimuth
 azimuth=$root/build/release/azimuth
 

@@ -1,25 +1,28 @@
-# Every Debian (bookworm) package that azimuth needs, in one place, and the function that installs
-# what is missing. Read with `.` by examples/quickstart.sh, tests/run.sh and examples/docker/Dockerfile,
-# so it is plain POSIX sh and does nothing by itself.
+# shellcheck shell=sh disable=SC2034  # the scripts that read this file use the variables
+# Every Debian package that azimuth needs, and the function that installs what is missing. Scripts and
+# examples/docker/Dockerfile read it with `.`, so it is plain POSIX sh and does nothing by itself.
+#
+# No name belongs to one release: `a|b` is the first of the two that the system offers. Debian 12, 13 and testing
+# have them all. Ubuntu 24.04 and later should too, but were not tried.
 
-# To compile the binary and the unit tests.
-AZIMUTH_BUILD_PACKAGES="g++ cmake ninja-build pkg-config libuv1-dev libhiredis-dev libtomlplusplus-dev \
-libzstd-dev libssl-dev libspdlog-dev libcli11-dev nlohmann-json3-dev libhttp-parser-dev catch2"
+# The libraries that the binary links, and those that are headers only.
+AZIMUTH_LINKED_PACKAGES="libuv1-dev libhiredis-dev libzstd-dev libssl-dev libllhttp-dev|libhttp-parser-dev libspdlog-dev"
+AZIMUTH_HEADER_PACKAGES="libtomlplusplus-dev libcli11-dev nlohmann-json3-dev"
+
+# To compile the binary.
+AZIMUTH_BUILD_PACKAGES="g++ cmake ninja-build pkgconf|pkg-config $AZIMUTH_LINKED_PACKAGES $AZIMUTH_HEADER_PACKAGES"
 
 # For cpack to find the libraries that the .deb depends on.
 AZIMUTH_CPACK_PACKAGES="dpkg-dev file"
 
-# What a compiled binary loads on a machine that did not compile it (the container's second stage).
-AZIMUTH_RUNTIME_PACKAGES="libuv1 libhiredis0.14 libspdlog1.10 libfmt9 libhttp-parser2.9 libssl3 libzstd1 \
-libstdc++6 ca-certificates"
-
 # `azimuth dev` starts a redis-server of its own; redis-cli types the first command.
 AZIMUTH_DEV_PACKAGES="redis-server redis-tools"
 
-# What the test programs use besides: Python, its Redis clients and job queues, Sidekiq, the Node.js
+# What the tests use besides: Catch2, Python, its Redis clients and job queues, Sidekiq, the Node.js
 # clients, openssl for certificates, clang for libFuzzer, the linters.
-AZIMUTH_TEST_PACKAGES="python3 python3-redis python3-hiredis python3-celery python3-rq python3-yaml nodejs npm \
-php-cli php-redis ruby-sidekiq ca-certificates git procps iproute2 openssl clang libclang-rt-14-dev clang-tidy python3-flake8"
+AZIMUTH_TEST_PACKAGES="libcatch2-dev|catch2 python3 python3-redis python3-hiredis python3-celery python3-rq python3-yaml \
+nodejs npm php-cli php-redis ruby-sidekiq ca-certificates git procps iproute2 openssl clang libclang-rt-dev clang-tidy \
+python3-flake8 shellcheck"
 # Laravel's queue, in front of a Redis Cluster.
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES php-illuminate-queue php-illuminate-redis php-illuminate-events"
 # In front of a cluster: dig, a resolver and a load balancer.
@@ -36,53 +39,74 @@ azimuth_die() {
   exit 1
 }
 
-# The packages among the arguments that are not there. Node.js often comes from elsewhere than Debian,
-# and its package then conflicts with Debian's npm: the commands count, not the packages.
+azimuth_has() { command -v "$1" >/dev/null 2>&1; }
+
+# `a|b c` as `a or b, c`.
+azimuth_in_words() { echo "$*" | sed 's/ /, /g; s/|/ or /g'; }
+
+# The packages among the arguments that are not there. Node.js and Redis often come from elsewhere than Debian,
+# and Node.js then conflicts with Debian's npm: their commands count, not their packages.
 azimuth_missing() {
   for package in "$@"; do
     case $package in
-      nodejs) command -v node >/dev/null 2>&1 && continue ;;
-      npm) command -v npm >/dev/null 2>&1 && continue ;;
+      nodejs) azimuth_has node && continue ;;
+      redis-tools) azimuth_has redis-cli && continue ;;
+      npm | redis-server) azimuth_has "$package" && continue ;;
     esac
-    case $(dpkg-query -W -f '${Status}' "$package" 2>/dev/null) in
-      "install ok installed") ;;
-      *) printf '%s ' "$package" ;;
-    esac
+    # shellcheck disable=SC2016  # dpkg-query's own variable
+    echo "$package" | tr '|' '\n' | xargs dpkg-query -W -f '${Status}\n' 2>/dev/null | grep ' ok installed$' >/dev/null ||
+      printf '%s ' "$package"
   done
 }
 
-# Installs what is missing of the packages named. Redis's package would start a server on port 6379 and
-# at every boot: while it installs, a policy-rc.d refuses that, and the service stays disabled. A
-# redis-server that was installed before is left exactly as it is.
+# One name for each argument: the first alternative that apt offers, or else the last, for apt to complain about.
+azimuth_choose() {
+  for package in "$@"; do
+    while [ "$package" != "${package#*|}" ]; do
+      LC_ALL=C apt-cache policy "${package%%|*}" | grep 'Candidate: [0-9]' >/dev/null && break
+      package=${package#*|}
+    done
+    echo "${package%%|*}"
+  done
+}
+
+# What a compiled binary loads on a machine that did not compile it. These names carry versions, so apt is asked.
+azimuth_runtime_packages() {
+  # shellcheck disable=SC2046,SC2086  # lists of words
+  LC_ALL=C apt-cache depends $(azimuth_choose $AZIMUTH_LINKED_PACKAGES) |
+    awk '$1 == "Depends:" && $2 ~ /^lib/ && $2 !~ /-dev$/ { print $2 }'
+  echo libstdc++6 ca-certificates
+}
+
+# Installs what is missing of the packages named; without apt, it lists them and leaves the check to the build.
+# Redis's package would start a server on port 6379 and at every boot: while it installs, a policy-rc.d refuses
+# that, and the service stays disabled. A redis-server that was installed before is left exactly as it is.
 azimuth_install() {
-  command -v dpkg-query >/dev/null 2>&1 && command -v apt-get >/dev/null 2>&1 ||
-    azimuth_die "this script installs packages with apt-get and knows Debian 12 (bookworm) only"
-  # shellcheck disable=SC2046  # a list of words is meant
+  if ! azimuth_has apt-get || ! azimuth_has dpkg-query; then
+    azimuth_say "there is no apt-get here, so install these yourself (the names are Debian's): $(azimuth_in_words "$@")"
+    return 0
+  fi
+  # shellcheck disable=SC2046  # a list of words
   set -- $(azimuth_missing "$@")
   [ $# -gt 0 ] || return 0
-  ( # a subshell, so that its trap is its own
-    . /etc/os-release
-    case "${ID:-}:${VERSION_CODENAME:-}" in
-      debian:bookworm) ;;
-      *) azimuth_say "this is ${PRETTY_NAME:-an unknown system}, not Debian 12 (bookworm): package names may differ" ;;
-    esac
-  )
   sudo=
   if [ "$(id -u)" -ne 0 ]; then
-    command -v sudo >/dev/null 2>&1 ||
-      azimuth_die "these packages are missing and installing them takes root or sudo: $*"
+    sudo true 2>/dev/null ||
+      azimuth_die "packages are missing, and you are not root and cannot use sudo; have root run:" \
+        "apt-get update && apt-get satisfy --no-install-recommends '$(echo "$*" | sed 's/ /, /g')'"
     sudo=sudo
   fi
+  # A source that fails to update need not be one that is needed: the install decides.
+  $sudo env DEBIAN_FRONTEND=noninteractive apt-get update -qq ||
+    azimuth_say "some package lists could not be updated; going on with what there is"
+  # shellcheck disable=SC2046  # a list of words
+  set -- $(azimuth_choose "$@")
   azimuth_say "installing $# packages: $*"
-  (
+  ( # a subshell, so that its trap is its own
     policy=/usr/sbin/policy-rc.d
     own_policy=
     log=$(mktemp) || exit 1
-    cleanup() {
-      rm -f "$log"
-      [ -z "$own_policy" ] || $sudo rm -f "$policy"
-    }
-    trap cleanup EXIT
+    trap 'rm -f "$log"; [ -z "$own_policy" ] || $sudo rm -f "$policy"' EXIT
     trap 'exit 130' INT
     trap 'exit 143' TERM HUP
     case " $* " in
@@ -94,9 +118,6 @@ azimuth_install() {
         fi
         ;;
     esac
-    # A source that fails to update need not be one that is needed: the install decides.
-    $sudo env DEBIAN_FRONTEND=noninteractive apt-get update -qq ||
-      azimuth_say "some package lists could not be updated; going on with what there is"
     $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
       -o Dpkg::Use-Pty=0 "$@" >"$log" 2>&1 || {
       tail -n 20 "$log" >&2
@@ -106,8 +127,7 @@ azimuth_install() {
       *" redis-server "*)
         # Both of Debian's registers of services, with systemd running or not.
         $sudo update-rc.d redis-server disable >/dev/null 2>&1 || true
-        ! command -v systemctl >/dev/null 2>&1 ||
-          $sudo systemctl disable --quiet redis-server.service 2>/dev/null || true
+        ! azimuth_has systemctl || $sudo systemctl disable --quiet redis-server.service 2>/dev/null || true
         ;;
     esac
   ) || azimuth_die "apt-get could not install: $* (is the network there, and are /etc/apt's sources right?)"

@@ -8,8 +8,7 @@ FROM ${BASE} AS build
 # The list of packages first: this layer is made again only when the list changes.
 COPY tests/packages.sh /src/tests/packages.sh
 RUN . /src/tests/packages.sh \
- && apt-get update -qq \
- && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $AZIMUTH_BUILD_PACKAGES \
+ && azimuth_install $AZIMUTH_BUILD_PACKAGES \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
@@ -28,7 +27,7 @@ FROM ${BASE}
 COPY tests/packages.sh /tmp/packages.sh
 RUN . /tmp/packages.sh \
  && apt-get update -qq \
- && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $AZIMUTH_RUNTIME_PACKAGES \
+ && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $(azimuth_runtime_packages) \
  && rm -rf /var/lib/apt/lists/* /tmp/packages.sh \
  && groupadd --gid 65532 azimuth \
  && useradd --uid 65532 --gid 65532 --no-create-home --shell /usr/sbin/nologin azimuth \

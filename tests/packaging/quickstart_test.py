@@ -1,0 +1,100 @@
+#!/usr/bin/python3
+"""What examples/quickstart.sh installs and says on machines that lack something. Stand-ins play apt and CMake."""
+import pathlib
+import shutil
+import subprocess
+import tempfile
+
+from common import REPOSITORY
+import harness
+from harness import test
+
+BASICS = "awk cat cut dirname env grep head mkdir mktemp paste rm sed sh sleep seq sort tail timeout tr xargs".split()
+REFUSAL = "azimuth needs libuv 1.44 or later, and this system has 1.43.0: install a newer one, or use the static binary"
+CMAKE = '[ "$1" = --version ] && echo cmake version 3.25.1 && exit; '
+TOOLS = {"c++": "", "ninja": "", "pkg-config": "", "redis-server": "", "redis-cli": "", "cmake": CMAKE + "exit 1"}
+BARE_DEBIAN = {"dpkg-query": "exit 1", "apt-get": 'echo "$@" >>apt.log', "apt-cache": "", "id": "echo 0"}
+
+
+class Machine:
+    """A folder with the scripts, and a PATH that has the basics and the given shell snippets as programs."""
+
+    def __init__(self, programs: dict[str, str]) -> None:
+        self.folder = pathlib.Path(tempfile.mkdtemp(dir=harness.directory()))
+        for name in ("bin", "examples", "tests"):
+            (self.folder / name).mkdir()
+        for name in ("CMakeLists.txt", "examples/quickstart.sh", "tests/packages.sh"):
+            shutil.copy(REPOSITORY / name, self.folder / name)
+        for name in BASICS:
+            (self.folder / "bin" / name).symlink_to(shutil.which(name))
+        for name, body in programs.items():
+            (self.folder / "bin" / name).write_text(f"#!/bin/sh\n{body}\n")
+            (self.folder / "bin" / name).chmod(0o755)
+
+    def quickstart(self, status: int = 1) -> list[str]:
+        """The lines that it prints."""
+        done = subprocess.run(["examples/quickstart.sh", "--check", "--base-port", str(harness.free_port())],
+                              cwd=self.folder, env={"PATH": str(self.folder / "bin")}, text=True, timeout=60,
+                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        assert done.returncode == status, done.stdout
+        return done.stdout.splitlines()
+
+    def installed(self) -> list[str]:
+        return (self.folder / "apt.log").read_text().split()
+
+
+@test
+def it_installs_the_alternative_that_the_system_offers(stage: harness.Stage) -> None:
+    for policy, chosen, other in (("echo '  Candidate: 9.2.1'", "libllhttp-dev", "libhttp-parser-dev"),
+                                  ("echo '  Candidate: (none)'", "libhttp-parser-dev", "libllhttp-dev"),
+                                  ("", "libhttp-parser-dev", "libllhttp-dev")):
+        machine = Machine({**TOOLS, **BARE_DEBIAN, "apt-cache": policy})
+        machine.quickstart()
+        assert chosen in machine.installed() and other not in machine.installed(), machine.installed()
+        assert not any("catch2" in name for name in machine.installed())
+
+
+@test
+def without_root_or_sudo_one_line_says_what_root_should_run(stage: harness.Stage) -> None:
+    for sudo in ({}, {"sudo": "echo 'not in the sudoers file' >&2; exit 1"}):
+        (line,) = Machine({**BARE_DEBIAN, "id": "echo 1000", **sudo}).quickstart()
+        assert "cannot use sudo" in line and "apt-get satisfy" in line and "libuv1-dev, " in line, line
+
+
+@test
+def it_needs_no_root_where_nothing_is_missing(stage: harness.Stage) -> None:
+    machine = Machine({**TOOLS, **BARE_DEBIAN, "id": "echo 1000", "dpkg-query": "echo install ok installed"})
+    assert machine.quickstart() == ["error: cmake failed"]
+
+
+@test
+def without_apt_it_lists_what_to_install_and_names_what_is_absent(stage: harness.Stage) -> None:
+    needs, error = Machine({"c++": "", "cmake": "", "pkg-config": "", "redis-cli": ""}).quickstart()
+    assert "libllhttp-dev or libhttp-parser-dev, " in needs and "redis-server" in needs, needs
+    assert error.startswith("error: not on the PATH: ninja redis-server;"), error
+
+
+@test
+def without_apt_it_goes_on_when_everything_is_there(stage: harness.Stage) -> None:
+    redis = {name: f'exec {shutil.which(name)} "$@"' for name in ("redis-server", "redis-cli")}
+    machine = Machine({**TOOLS, **redis, "cmake": CMAKE + 'echo "$@" >>cmake.log'})
+    (machine.folder / "build/release").mkdir(parents=True)
+    (machine.folder / "build/release/azimuth").symlink_to(pathlib.Path(stage.binary).resolve())
+    assert "hello" in machine.quickstart(status=0)
+    assert (machine.folder / "cmake.log").read_text().endswith("--target azimuth\n")
+
+
+@test
+def what_is_too_old_takes_one_line(stage: harness.Stage) -> None:
+    _, error = Machine({**TOOLS, "cmake": "echo cmake version 3.9.6"}).quickstart()
+    assert error.startswith("error: azimuth needs CMake 3.25 or later, and this is 3.9.6"), error
+
+    # The real CMake, for the way it wraps a message.
+    machine = Machine({**TOOLS, "cmake": CMAKE + f"exec {shutil.which('cmake')} -P refuse.cmake"})
+    (machine.folder / "refuse.cmake").write_text(
+        f'function(refuse)\nmessage(FATAL_ERROR "{REFUSAL}")\nendfunction()\nmessage(STATUS "looking")\nrefuse()\n')
+    assert machine.quickstart()[1:] == [f"error: {REFUSAL}"]
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
