@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # Downloads packages from another Debian suite, for tests/servers.sh and tests/packaging/tools.sh. Read with `.` by bash.
 # Nothing is installed and no root is needed: apt gets folders of its own, and checks signatures as usual.
 

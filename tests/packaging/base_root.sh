@@ -1,7 +1,7 @@
 #!/bin/sh
-# Makes (once) a tar of a bare Debian bookworm root file system and prints its path; later calls print
-# the path at once. It is kept outside the repository: AZIMUTH_CACHE, or ~/.cache/azimuth. Needs
-# root and debootstrap; exits 77 where it cannot.
+# base_root.sh [SUITE]: makes (once) a tar of a bare Debian root file system and prints its path. SUITE is
+# bookworm, trixie or forky; this machine's by default. The tar is kept outside the repository: in
+# AZIMUTH_CACHE, or ~/.cache/azimuth. Needs root and debootstrap; exits 77 where it cannot.
 set -eu
 
 skip() {
@@ -9,8 +9,12 @@ skip() {
   exit 77
 }
 
+own_suite=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
+[ $# -gt 0 ] || grep -qx ID=debian /etc/os-release || skip "this machine does not run Debian"
+suite=${1:-$own_suite}
+
 cache=${AZIMUTH_CACHE:-${XDG_CACHE_HOME:-${HOME:-/var/cache}/.cache}/azimuth}
-tar=$cache/bookworm-$(dpkg --print-architecture 2>/dev/null || uname -m).tar
+tar=$cache/$suite-$(dpkg --print-architecture 2>/dev/null || uname -m).tar
 mkdir -p "$cache" || skip "$cache cannot be made"
 exec 9>"$tar.lock" # tests that begin at once
 flock 9
@@ -28,13 +32,12 @@ trap 'exit 130' INT
 trap 'exit 143' TERM
 
 # The host's own mirror, so that a machine that reaches only that one can do it too.
-mirror=$(sed -n 's#^URIs: *\([^ ]*/debian\)/\{0,1\} *$#\1#p; s#^deb \(\[[^]]*\] \)\{0,1\}\([^ ]*/debian\)/\{0,1\} bookworm main.*#\2#p' \
-  /etc/apt/sources.list /etc/apt/sources.list.d/* 2>/dev/null | head -n 1)
-printf 'making a bookworm root file system (once)\n' >&2
-# shellcheck disable=SC2086  # no mirror found: debootstrap's own default
-debootstrap --variant=minbase bookworm "$work/root" $mirror >"$work/log" 2>&1 || {
+mirror=$(apt-get update --print-uris | sed -n "s|^'\(http.*/debian\)/dists/$own_suite/InRelease'.*|\1|p" | head -n 1)
+printf 'making a %s root file system (once)\n' "$suite" >&2
+# Every suite is made by the script of sid, and debootstrap may be older than the suite's name.
+debootstrap --variant=minbase "$suite" "$work/root" "$mirror" sid >"$work/log" 2>&1 || {
   tail -n 5 "$work/log" >&2
-  skip "debootstrap could not make a bookworm root (no network?)"
+  skip "debootstrap could not make a $suite root (no network?)"
 }
 rm -rf "$work/root/var/cache/apt/archives"/*.deb "$work/root/var/lib/apt/lists"/*
 tar -C "$work/root" -cf "$work/tar" .

@@ -1,14 +1,15 @@
 #!/bin/bash
-# Shows that the README's commands work on a machine that was never used: for each command a new bookworm
+# Shows that the README's commands work on a machine that was never used: for each command a new Debian
 # root file system (nothing installed but Debian's base), a clone of this repository in it, and
 # the command as the first ever run there. Run by hand, as root; it takes as long as they do.
 set -euo pipefail
 
 usage() {
   cat <<'TEXT'
-usage: tests/packaging/fresh_machine.sh [--worktree] [--user] [COMMAND]
+usage: tests/packaging/fresh_machine.sh [--suite SUITE] [--worktree] [--user] [COMMAND]
 
 COMMAND runs in the clone; none: `examples/quickstart.sh`, then `tests/run.sh`, each on a machine of its own.
+--suite     bookworm (Debian 12), trixie (13) or forky (testing); this machine's by default
 --worktree  the files as they lie here instead of a clone of HEAD
 --user      run as an ordinary user with sudo instead of root
 TEXT
@@ -44,6 +45,7 @@ if [ "${1:-}" = --inside ]; then
   home=/root
   [ "$user" = root ] || home=/home/$user
   status=0
+  # shellcheck disable=SC2016  # the inner shell expands them
   chroot "$root" "${as[@]}" env -i PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
     HOME="$home" TERM=dumb LANG=C.UTF-8 "${lent[@]}" \
     bash -c 'cd "$0/azimuth" && eval "$1"' "$home" "$command" </dev/null || status=$?
@@ -68,11 +70,13 @@ if [ "${1:-}" = --inside ]; then
   exit "$status"
 fi
 
+suite=()
 worktree=
 user=root
 command=
 while [ $# -gt 0 ]; do
   case $1 in
+    --suite) suite=("${2:?--suite needs a name}"); shift ;;
     --worktree) worktree=yes ;;
     --user) user=newcomer ;;
     -h | --help) usage; exit 0 ;;
@@ -81,11 +85,10 @@ while [ $# -gt 0 ]; do
   shift
 done
 
-base=$("$here/base_root.sh") || exit $?
+base=$("$here/base_root.sh" "${suite[@]}") || exit $?
 
 work=
-cleanup() { [ -z "$work" ] || rm -rf --one-file-system "$work"; }
-trap cleanup EXIT
+trap '[ -z "$work" ] || rm -rf --one-file-system "$work"' EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 

@@ -7,13 +7,17 @@ root=${1:?usage: lend_network.sh ROOT}
 
 cp -L /etc/resolv.conf /etc/hosts "$root/etc/"
 
-# Debian's own sources only: others come with keys and packages that a fresh machine has not.
-debian_only() { grep -l 'bookworm' "$@" 2>/dev/null | xargs -r grep -lE '/debian(-security)?/?( |$)' || true; }
+suite_of() { sed -n 's/^VERSION_CODENAME=//p' "$1/usr/lib/os-release"; }
+own_suite=$(suite_of /)
+suite=$(suite_of "$root")
+
+# Debian's own sources only, for the root's suite: others come with keys and packages that a fresh machine has not.
+debian_only() { grep -lE "^(deb|Suites:).* $own_suite( |\$)" "$@" 2>/dev/null | xargs -r grep -lE '/debian(-security)?/?( |$)' || true; }
 found=$(debian_only /etc/apt/sources.list /etc/apt/sources.list.d/*)
 if [ -n "$found" ]; then
   rm -f "$root/etc/apt/sources.list"
   for file in $found; do
-    cp "$file" "$root${file}"
+    sed "s/ $own_suite/ $suite/g" "$file" >"$root$file"
   done
 fi
 # Options of fetching (a proxy, a mirror's lack of dates), not those of the host's habits.
