@@ -1,11 +1,15 @@
 // The small charts. They share a time span, and a cursor that the pointer or the arrow keys move.
 import { READ_PLACES, byId, bytes, clock, count, dot, duration, h, sum, update } from './common.js';
 
+/** @type {Format} */
 const rate = (value) => `${count(value)}/s`;
+/** @type {(values: number[]) => number} */
 const worst = (values) => Math.max(0, ...values);
+/** @type {(figure: Figure) => Series[]} */
 const only = (figure) => [{ figure, color: 'accent' }];
 
 // `floor` is the least height of the scale, so that noise stays flat.
+/** @type {Chart[]} */
 const CHARTS = [
   { title: 'Writes', format: rate, floor: 5, series: only('writes'), caption: 'commands through azimuth' },
   { title: 'Reads', format: rate, floor: 5, series: READ_PLACES, brief: count },
@@ -29,8 +33,11 @@ const CHARTS = [
 const SPANS = new Map([[1, '1 min'], [10, '10 min'], [60, '1 hour']]);
 const HEIGHT = 100;
 
+/** @type {Required<State>} */
 let state;
+/** @type {number | null} */
 let chosenMinutes = null; // null: the shortest span that holds the whole history
+/** @type {number | null} */
 let cursor = null; // a step of the span, from 0 on the left; null: the present
 
 function minutes() {
@@ -38,14 +45,17 @@ function minutes() {
   return chosenMinutes ?? [...SPANS.keys()].find((span) => span >= known) ?? 60;
 }
 const steps = () => (minutes() * 60_000) / state.history.step;
+/** @type {(step: number) => number} */
 const timeAt = (step) => state.history.end - (steps() - 1 - step) * state.history.step;
 
 // One value or null for each step of the span, both ends included. The last is the present.
+/** @type {(series: Series) => (number | null)[]} */
 function valuesOf({ figure }) {
   const known = [...state.history[figure].slice(-steps()), state.now.total[figure]];
   return [...Array(steps() + 1 - known.length).fill(null), ...known];
 }
 
+/** @type {(values: (number | null)[], top: number, color: string) => Child} */
 function curve(values, top, color) {
   if (!values.some(Boolean)) return null;
   let line = '';
@@ -61,6 +71,7 @@ function curve(values, top, color) {
 }
 
 function markers() {
+  /** @type {(kind: string, x: number) => Child} */
   const upright = (kind, x) => x >= 0 && x <= steps() && h('path', { class: kind, d: `M${x},0V${HEIGHT}` });
   return [
     h('path', { class: 'base', d: `M0,${HEIGHT}H${steps()}` }),
@@ -71,17 +82,20 @@ function markers() {
   ];
 }
 
+/** @type {(chart: Chart) => Element} */
 function chart({ title, format, floor, series, caption, combine = sum, brief = format }) {
   const columns = series.map(valuesOf);
-  const at = (step) => columns.map((values) => values[step]);
-  const shown = at(cursor ?? steps());
-  const value = shown[0] === null ? '–' : format(combine(shown));
+  /** @type {(step: number) => number[]} */
+  const at = (step) => columns.map((values) => values[step] ?? 0);
+  const chosen = cursor ?? steps();
+  const shown = columns.map((values) => values[chosen]);
+  const value = shown[0] === null ? '–' : format(combine(at(chosen)));
   const peak = worst(columns[0].map((_, step) => combine(at(step))));
-  const top = Math.max(worst(columns.flat()) * 1.15, floor);
-  const when = (cursor ?? steps()) === steps() ? 'now' : clock(timeAt(cursor) + state.clockShift);
+  const top = Math.max(worst(columns.flat().map(Number)) * 1.15, floor);
+  const when = chosen === steps() ? 'now' : clock(timeAt(chosen) + state.clockShift);
   const slider = {
     class: 'plot', tabindex: 0, role: 'slider', 'aria-label': `${title} over time`,
-    'aria-valuemin': 0, 'aria-valuemax': steps(), 'aria-valuenow': cursor ?? steps(),
+    'aria-valuemin': 0, 'aria-valuemax': steps(), 'aria-valuenow': chosen,
     'aria-valuetext': cursor === null ? when : `${value} at ${when}`,
   };
   return h('div', { class: 'chart panel' },
@@ -103,11 +117,13 @@ function draw() {
   update(byId('charts'), CHARTS.filter((each) => !(lagUnknown && each.needsReplicas)).map(chart));
 }
 
+/** @type {(latest: Required<State>) => void} */
 export function showCharts(latest) {
   state = latest;
   draw();
 }
 
+/** @type {(step: number | null) => void} */
 function moveCursor(step) {
   if (step === cursor) return;
   cursor = step;
@@ -115,15 +131,16 @@ function moveCursor(step) {
 }
 
 byId('spans').addEventListener('click', ({ target }) => {
-  chosenMinutes = Number(target.value) || chosenMinutes;
+  if (target instanceof HTMLButtonElement) chosenMinutes = Number(target.value);
   draw();
 });
 byId('charts').addEventListener('pointermove', ({ target, clientX }) => {
-  const box = target.closest('.plot')?.getBoundingClientRect();
+  const box = /** @type {Element} */ (target).closest('.plot')?.getBoundingClientRect();
   moveCursor(box ? Math.round(((clientX - box.left) / box.width) * steps()) : null);
 });
 byId('charts').addEventListener('keydown', (event) => {
   const from = cursor ?? steps();
+  /** @type {Record<string, number | null>} */
   const moves = { ArrowLeft: from - 1, ArrowRight: from + 1, PageDown: from - 12, PageUp: from + 12, Home: 0, End: null, Escape: null };
   if (!(event.key in moves) || event.altKey || event.metaKey) return;
   event.preventDefault();

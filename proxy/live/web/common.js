@@ -1,50 +1,57 @@
 // What all parts of the page share: elements, requests, and figures as text.
 
-export const byId = (id) => document.getElementById(id);
+/** @type {(id: string) => HTMLElement} */
+export const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
 
 const SVG_TAGS = new Set(['svg', 'path', 'circle']);
-const present = (children) => children.flat(Infinity).filter(Boolean);
+/** @type {(children: unknown[]) => (Node | string)[]} */
+const present = (children) => /** @type {(Node | string)[]} */ (children.flat(Infinity).filter(Boolean));
 
 // Makes an element. Strings become text nodes: nothing on this page is parsed as HTML.
+/** @type {(tag: string, attributes?: Attributes, ...children: Child[]) => Element} */
 export function h(tag, attributes = {}, ...children) {
   const element = SVG_TAGS.has(tag)
     ? document.createElementNS('http://www.w3.org/2000/svg', tag)
     : document.createElement(tag);
-  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, String(value));
   element.append(...present(children));
   return element;
 }
 
 // Text from the node. Right-to-left script stays inside it, and direction overrides are made visible.
+/** @type {(text: string, attributes?: Attributes) => Element} */
 export const isolated = (text, attributes = {}) =>
   h('bdi', attributes, text.replace(/[\u202a-\u202e\u2066-\u2069]/g, '\ufffd'));
 
 export const dot = (tone = '') => h('span', { class: `dot ${tone}` });
+/** @type {(...parts: Child[]) => Child[]} */
 export const dotted = (...parts) => parts.filter(Boolean).map((part, i) => [i > 0 && ' · ', part]);
 
 // Gives `parent` these children by changing only what differs. That keeps the focus, selected text
 // and a screen reader's place.
+/** @type {(parent: Element, ...children: Child[]) => void} */
 export function update(parent, ...children) {
   const wanted = present(children).map((child) => (child instanceof Node ? child : new Text(child)));
   wanted.forEach((fresh, i) => {
     const old = parent.childNodes[i];
     if (!old) parent.append(fresh);
     else if (old.isEqualNode(fresh)) return;
-    else if (old.nodeName !== fresh.nodeName || old instanceof Text) old.replaceWith(fresh);
-    else {
+    else if (old instanceof Element && fresh instanceof Element && old.nodeName === fresh.nodeName) {
       for (const name of old.getAttributeNames()) if (!fresh.hasAttribute(name)) old.removeAttribute(name);
       for (const { name, value } of fresh.attributes) old.setAttribute(name, value);
       update(old, [...fresh.childNodes]);
-    }
+    } else old.replaceWith(fresh);
   });
-  while (parent.childNodes.length > wanted.length) parent.lastChild.remove();
+  while (parent.childNodes.length > wanted.length) parent.lastChild?.remove();
 }
 
+/** @type {(ms: number) => Promise<void>} */
 export const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 const TIMEOUT_MS = 5000;
 
 // Throws unless the node answers with success; the error then has the HTTP `status`, if any.
+/** @type {(path: string, options?: RequestInit) => Promise<Response>} */
 export async function request(path, options = {}) {
   // fetch() refuses a base address that has a password in it.
   const url = new URL(path, location.origin + location.pathname);
@@ -53,8 +60,10 @@ export async function request(path, options = {}) {
   throw Object.assign(new Error(await response.text()), { status: response.status });
 }
 
+/** @type {(path: string) => Promise<any>} */
 export const getJson = async (path) => (await request(path)).json();
 
+/** @type {(base: number, units: string[]) => Format} */
 const scaled = (base, units) => (value) => {
   let unit = 0;
   for (; value >= 999.5 && unit < units.length - 1; unit++) value /= base;
@@ -62,19 +71,24 @@ const scaled = (base, units) => (value) => {
 };
 export const count = scaled(1000, ['', 'k', 'M', 'G']);
 export const bytes = scaled(1024, [' B', ' KiB', ' MiB', ' GiB', ' TiB']);
+/** @type {Format} */
 export const duration = (us) => (us > 0 ? scaled(1000, [' µs', ' ms', ' s'])(us) : '–');
+/** @type {(n: number, noun: string) => string} */
 export const plural = (n, noun) => `${count(n)} ${noun}${n === 1 ? '' : 's'}`;
+/** @type {(values: number[]) => number} */
 export const sum = (values) => values.reduce((a, b) => a + b, 0);
 
 const TIME = new Intl.DateTimeFormat([], { timeStyle: 'medium', hourCycle: 'h23' });
 const DAY = new Intl.DateTimeFormat([], { month: 'short', day: 'numeric' });
 
 // The time of day, with the date unless that is today.
+/** @type {Format} */
 export function clock(ms) {
   const day = DAY.format(ms);
   return (day === DAY.format(Date.now()) ? '' : `${day} `) + TIME.format(ms);
 }
 
+/** @type {(Series & { where: string })[]} */
 export const READ_PLACES = [
   { figure: 'reads_local', label: 'local', where: 'here', color: 'teal' },
   { figure: 'reads_remote', label: 'remote', where: 'at a replica', color: 'violet' },

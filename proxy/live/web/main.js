@@ -9,9 +9,9 @@ const POLL_MS = 400;
 const STALE_AFTER_MS = 3000;
 const EVENTS_AT_FIRST = 8;
 
+/** @type {State} */
 const state = {
-  now: null,
-  history: null,
+  now: JSON.parse(byId('first').textContent),
   events: [],
   revisions: {},
   heardAt: 0,
@@ -20,12 +20,14 @@ const state = {
   lockedOut: false,
 };
 
+/** @type {(now: Now) => string} */
 function allIsWell({ cards, total }) {
   const replicas = cards.filter((card) => card.source && !('shard' in card)).length;
   if (replicas > 0) return `${plural(replicas, 'replica')} in sync. Nothing needs attention.`;
   return total.clients > 0 ? 'Nothing needs attention.' : 'Ready for clients.';
 }
 
+/** @type {(now: Now) => void} */
 function showPresent(now) {
   state.now = now;
   state.heardAt = Date.now();
@@ -52,7 +54,7 @@ function showEvents() {
       h('p', {}, isolated(event.title, { class: 'title' }), ' ', isolated(event.detail, { class: 'detail' })))));
   const button = byId('all-events');
   button.hidden = events.length <= EVENTS_AT_FIRST;
-  button.setAttribute('aria-expanded', allEvents);
+  button.setAttribute('aria-expanded', String(allEvents));
   update(button, allEvents ? 'Show fewer' : `Show all ${events.length}`);
 }
 
@@ -68,13 +70,13 @@ function showFreshness() {
 async function refresh() {
   showPresent(await getJson('live/now'));
   showFreshness();
-  for (const part of ['history', 'events']) {
+  for (const part of /** @type {const} */ (['history', 'events'])) {
     const revision = state.now.revisions[part];
     if (revision === state.revisions[part]) continue;
     state[part] = await getJson(`live/${part}`);
     state.revisions[part] = revision;
   }
-  showCharts(state);
+  showCharts(/** @type {Required<State>} */ (state));
   showEvents();
 }
 
@@ -86,7 +88,8 @@ async function keepRefreshing() {
     try {
       await refresh();
     } catch (error) {
-      state.lockedOut = error.status === 401; // asking again would reopen the browser's login prompt
+      const { status } = /** @type {{ status?: number }} */ (error);
+      state.lockedOut = status === 401; // asking again would reopen the browser's login prompt
       console.warn(error);
     }
     await sleep(POLL_MS);
@@ -97,6 +100,6 @@ byId('all-events').addEventListener('click', () => {
   state.allEvents = !state.allEvents;
   showEvents();
 });
-showPresent(JSON.parse(byId('first').textContent));
+showPresent(state.now);
 setInterval(() => document.hidden || showFreshness(), POLL_MS);
 keepRefreshing();

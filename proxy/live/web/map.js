@@ -7,13 +7,16 @@ const LANE = 16; // above a row of zones
 const GUTTER = 9; // left of a zone's cards, and of the whole map
 const BEND = 9;
 
+/** @type {Card[]} */
 let cards = [];
 
+/** @type {(load: Load) => Child} */
 function traffic(load) {
   const reads = sum(READ_PLACES.map((place) => load[place.figure]));
   const shares = READ_PLACES
     .map((place) => ({ ...place, percent: Math.round((100 * load[place.figure]) / reads) }))
     .filter((share) => share.percent > 0);
+  /** @type {(label: string, value: string) => Element} */
   const figure = (label, value) => h('div', {}, h('dt', {}, label), h('dd', {}, value));
   const places = shares.map((share) => `${share.percent}% ${share.where}`).join(', ');
   const otherwise = load.clients + load.writes > 0 ? 'No reads' : 'No clients connect to this node';
@@ -29,6 +32,7 @@ function traffic(load) {
 }
 
 // The caption of the stream that ends at this card.
+/** @type {(card: Card) => Element} */
 function inlet(card) {
   const parts = dotted(
     card.source && ['from ', isolated(card.source)],
@@ -38,6 +42,7 @@ function inlet(card) {
   return h('p', { class: 'inlet' }, parts.length > 0 && h('span', {}, parts));
 }
 
+/** @type {(card: Card, self: string) => Element} */
 function node(card, self) {
   return h('li', { class: `${card.tone} ${card.role}`, 'data-node': card.id },
     inlet(card),
@@ -51,11 +56,12 @@ function node(card, self) {
         card.slots && `Slots ${card.slots}`,
         'shard' in card && card.zone && isolated(card.zone),
         card.server && isolated(card.server),
-        card.load && `proxy CPU ${Math.round(card.cpu_percent)}%`)),
+        card.load && `proxy CPU ${Math.round(card.cpu_percent ?? 0)}%`)),
       card.load && traffic(card.load),
       card.note && h('p', { class: 'note' }, isolated(card.note))));
 }
 
+/** @type {(members: Card[], self: string) => Element} */
 function zone(members, self) {
   const [first] = members;
   const regions = new Set(cards.map((card) => card.region).filter(Boolean));
@@ -67,12 +73,14 @@ function zone(members, self) {
 }
 
 // The corners on the way from the top of a card to the lane above its zone.
+/** @type {(place: Place) => Point[]} */
 function wayOut({ x, top, lane, isFirst }) {
   if (isFirst) return [[x, top], [x, lane]];
   const gutter = x - PORT - GUTTER;
   return [[x, top], [x, top - PORT], [gutter, top - PORT], [gutter, lane]];
 }
 
+/** @type {(from: Place, to: Place) => Point[]} */
 function route(from, to) {
   if (from.item.nextSibling === to.item) return [[from.x, from.bottom], [to.x, to.top]];
   const wayIn = wayOut(to).reverse();
@@ -80,33 +88,39 @@ function route(from, to) {
     const [edge, y] = [from.x - PORT, from.top + PORT];
     return [[edge, y], [edge - GUTTER, y], ...wayIn.slice(1)];
   }
+  /** @type {Point[]} */
   const betweenRows = from.lane === to.lane ? [] : [[-GUTTER, from.lane], [-GUTTER, to.lane]];
   return [...wayOut(from), ...betweenRows, ...wayIn];
 }
 
+/** @type {(corners: Point[]) => string} */
 function arrow(corners) {
+  /** @type {(point: Point, other: Point) => Point} */
   const toward = ([x, y], [otherX, otherY]) => [x + BEND * Math.sign(otherX - x), y + BEND * Math.sign(otherY - y)];
   const bends = corners.slice(1, -1).map((corner, i) =>
     `L${toward(corner, corners[i])}Q${corner} ${toward(corner, corners[i + 2])}`);
-  const [x, y] = corners.at(-1);
+  const [x, y] = corners[corners.length - 1];
   return `M${corners[0]}${bends.join('')}L${x},${y - 3}m-4,-5l4,5l4,-5`;
 }
 
+/** @type {(element: Element | null) => DOMRect} */
+const boxOf = (element) => /** @type {Element} */ (element).getBoundingClientRect();
+
 function drawStreams() {
-  const origin = byId('zones').getBoundingClientRect();
+  const origin = boxOf(byId('zones'));
   const places = new Map([...byId('zones').querySelectorAll('li')].map((item) => {
-    const box = item.querySelector('.card').getBoundingClientRect();
+    const box = boxOf(item.querySelector('.card'));
     return [item.dataset.node, {
       item,
       isFirst: !item.previousSibling,
       x: Math.round(box.left - origin.left) + PORT,
       top: Math.round(box.top - origin.top),
       bottom: Math.round(box.bottom - origin.top),
-      lane: Math.round(item.closest('.zone').getBoundingClientRect().top - origin.top) - LANE,
+      lane: Math.round(boxOf(item.closest('.zone')).top - origin.top) - LANE,
     }];
   }));
   // Healthy streams go on top, so a shared stretch does not take the color of one slow replica.
-  const ordered = [...cards].sort((a, b) => (a.tone === 'good') - (b.tone === 'good'));
+  const ordered = [...cards].sort((a, b) => Number(a.tone === 'good') - Number(b.tone === 'good'));
   update(byId('streams'), ordered.map((card) => {
     const [from, to] = [card.source ?? card.id, card.target ?? card.id].map((id) => places.get(id));
     if (!from || !to || from === to) return null;
@@ -116,8 +130,10 @@ function drawStreams() {
   }));
 }
 
+/** @type {(now: Now) => void} */
 export function showMap(now) {
   cards = now.cards;
+  /** @type {Map<string | number | boolean, Card[]>} */
   const zones = new Map();
   for (const card of cards) {
     const key = card.shard ?? (card.zone ? `${card.region}/${card.zone}` : card.role === 'proxy');

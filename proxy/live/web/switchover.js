@@ -3,22 +3,30 @@ import { byId, getJson, h, isolated, request, sleep, update } from './common.js'
 
 const PATIENCE_MS = 20_000;
 
+const dialog = /** @type {HTMLDialogElement} */ (byId('switchover'));
+const successor = /** @type {HTMLSelectElement} */ (byId('successor'));
+const confirmButton = /** @type {HTMLButtonElement} */ (byId('confirm'));
+
+/** @type {Card[]} */
 let candidates = [];
 
+/** @type {(now: Now) => void} */
 export function offerSwitchover(now) {
   candidates = now.cards.filter((card) => card.may_lead);
   byId('switch').hidden = !now.can_switch;
 }
 
+/** @type {(tone: string, text: string) => void} */
 function tell(tone, text) {
   byId('outcome').className = tone;
   update(byId('outcome'), isolated(text));
 }
 
 // Returns the new primary. The POST only numbers the request; /status says how it ends.
+/** @type {(to: string) => Promise<string>} */
 async function switchOver(to) {
   const asked = await request(`switchover?to=${encodeURIComponent(to)}`, { method: 'POST', headers: { 'X-Azimuth-Page': '1' } });
-  const [number] = (await asked.text()).match(/\d+/);
+  const [number] = /** @type {RegExpMatchArray} */ ((await asked.text()).match(/\d+/));
   for (const deadline = Date.now() + PATIENCE_MS; Date.now() < deadline; await sleep(100)) {
     const status = await getJson('status');
     const outcome = status.cluster.wishes[number] ?? 'The node has restarted.';
@@ -30,22 +38,22 @@ async function switchOver(to) {
 
 // The choices stay as they are while the dialog is open, so that none changes under the pointer.
 byId('switch').addEventListener('click', () => {
-  byId('successor').replaceChildren(
+  successor.replaceChildren(
     h('option', { value: '' }, 'The most up-to-date replica'),
     ...candidates.map((card) => h('option', { value: card.id }, `${card.id} in ${card.zone}`)));
   tell('', candidates.length > 0 ? '' : 'No replica is in sync right now.');
-  byId('confirm').disabled = false;
-  byId('switchover').showModal();
+  confirmButton.disabled = false;
+  dialog.showModal();
 });
 
-byId('confirm').addEventListener('click', async () => {
-  byId('confirm').disabled = true;
-  byId('successor').focus();
+confirmButton.addEventListener('click', async () => {
+  confirmButton.disabled = true;
+  successor.focus();
   tell('', 'Switching over…');
   try {
-    tell('good', `${await switchOver(byId('successor').value)} is the primary now.`);
+    tell('good', `${await switchOver(successor.value)} is the primary now.`);
   } catch (error) {
-    tell('bad', error.message);
-    byId('confirm').disabled = false;
+    tell('bad', /** @type {Error} */ (error).message);
+    confirmButton.disabled = false;
   }
 });

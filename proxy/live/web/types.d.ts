@@ -1,0 +1,106 @@
+// The types that the scripts' annotations name. Only the type checker reads this file.
+
+// The documents, as documents.cpp writes them.
+
+type Figure =
+  | 'writes' | 'reads_local' | 'reads_remote' | 'reads_primary' | 'errors' | 'redis_errors'
+  | 'clients' | 'read_p99_us' | 'write_p99_us' | 'lag_bytes';
+type Load = Record<Figure, number>;
+type Revisions = Record<'history' | 'events', number>;
+
+interface Card {
+  id: string;
+  zone: string;
+  region: string;
+  role: string;
+  tone: string;
+  state: string;
+  note: string;
+  server: string;
+  may_lead: boolean;
+  target?: string;
+  shard?: number;
+  slots?: string;
+  load?: Load;
+  cpu_percent?: number;
+  lag_bytes?: number;
+  lag_ms?: number;
+  source?: string;
+  stream_bytes_per_s?: number;
+  compression?: number;
+}
+
+interface Now {
+  now: number;
+  node: string;
+  version: string;
+  epoch?: number;
+  name: string;
+  tone: string;
+  headline: string;
+  notes: string[];
+  total: Load;
+  can_switch: boolean;
+  revisions: Revisions;
+  cards: Card[];
+}
+
+interface LoadHistory extends Record<Figure, (number | null)[]> {
+  end: number;
+  step: number;
+}
+
+interface TimelineEvent {
+  at: number;
+  tone: string;
+  name: string;
+  title: string;
+  detail: string;
+}
+
+// The page's own.
+
+/** Lists are flattened, and what is falsy is left out. */
+type Child = Node | string | false | 0 | null | undefined | Child[];
+type Attributes = Record<string, string | number | boolean>;
+type Format = (value: number) => string;
+
+interface State {
+  now: Now;
+  history?: LoadHistory;
+  events: TimelineEvent[];
+  revisions: Partial<Revisions>;
+  heardAt: number;
+  clockShift: number;
+  allEvents: boolean;
+  lockedOut: boolean;
+}
+
+interface Series {
+  figure: Figure;
+  color: string;
+  label?: string;
+}
+
+interface Chart {
+  title: string;
+  format: Format;
+  floor: number;
+  series: Series[];
+  caption?: string;
+  combine?: (values: number[]) => number;
+  brief?: Format;
+  needsReplicas?: boolean;
+}
+
+type Point = [x: number, y: number];
+
+/** Where a card is on the map. */
+interface Place {
+  item: Element;
+  isFirst: boolean;
+  x: number;
+  top: number;
+  bottom: number;
+  lane: number;
+}
