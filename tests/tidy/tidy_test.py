@@ -304,6 +304,8 @@ def check_tests_are_registered(build):
                              capture_output=True, text=True)
     commands = [word for test in json.loads(listing.stdout)["tests"] for word in test.get("command", [])]
     compiled = {entry["file"] for entry in json.loads((pathlib.Path(build) / "compile_commands.json").read_text())}
+    for unit in [pathlib.Path(name) for name in compiled if "/Unity/" in name]:
+        compiled.update(re.findall(r'^#include "(.+)"', text_of(unit), re.M))
     cmake = text_of(REPOSITORY / "tests/CMakeLists.txt")
     for path in project_files():
         parts = path.relative_to(REPOSITORY).parts
