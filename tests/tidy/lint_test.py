@@ -1,25 +1,35 @@
 #!/usr/bin/python3
-"""Runs flake8 and clang-tidy on the files that lint_exempt.txt does not list. Needs neither a build nor git's history.
+"""Runs the linters on the files that lint_exempt.txt does not list. Needs neither a build nor git's history.
 
-usage: lint_test.py [FILE-OR-FOLDER...]
+usage: lint_test.py [--only LINTER | --except LINTER] [FILE-OR-FOLDER...]
 """
 import argparse
 import json
-import pathlib
+import os
 import re
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable
+from pathlib import Path
 
-from tidy_test import OWN_DIRECTORY, REPOSITORY, project_files
+from tidy_test import OWN_DIRECTORY, REPOSITORY, project_files, text_of
+
+sys.path.append(str(REPOSITORY / "tests/e2e"))
+import node_modules  # noqa: E402
+
+MODULES = REPOSITORY / "build/linters"
 
 FLAGS = ["-std=c++20", "-w", "-ferror-limit=0", f"-I{REPOSITORY}", '-DAZIMUTH_VERSION="0"', '-DAZIMUTH_SOURCE_DIR="."',
          "-DAZIMUTH_DEFECTS", "-DSPDLOG_COMPILED_LIB", "-DSPDLOG_FMT_EXTERNAL"]
+if Path("/usr/include/llhttp.h").exists():
+    FLAGS.append("-DAZIMUTH_LLHTTP")
 # The static analyzer's default of 225,000 nodes costs seconds for each function that handles strings.
 ANALYZER_BUDGET = ["-Xclang", "-analyzer-config", "-Xclang", "max-nodes=4000"]
+ENTRY_POINT = re.compile(r"\bint (main|LLVMFuzzerTestOneInput)\([^;{]*\{")
 
 
-def new_files():
+def new_files() -> list[Path]:
     """An exempt file that has moved to another folder under the same name stays exempt."""
     lines = (OWN_DIRECTORY / "lint_exempt.txt").read_text().splitlines()
     exempt = {REPOSITORY / line for line in lines if not line.startswith("#")}
@@ -27,63 +37,126 @@ def new_files():
     return [path for path in project_files() if path not in exempt and path.name not in moved]
 
 
-def run_on_unit(tool, files, flags):
-    """Runs a clang tool on one translation unit that includes all the files."""
+def is_shell(path: Path) -> bool:
+    return path.suffix == ".sh" or bool(re.match(r"#!.*\b(?:ba|da)?sh\b", text_of(path) or ""))
+
+
+def is_annotated_python(path: Path) -> bool:
+    return path.suffix == ".py" and bool(re.search(r"\) -> .+:$", text_of(path), re.M))
+
+
+def passes(*command: str | Path) -> bool:
+    return subprocess.run(command, cwd=REPOSITORY).returncode == 0
+
+
+def from_npm(program: str) -> Path:
+    """Installs what package-lock.json pins, unless that is there."""
+    node_modules.SOURCE = str(OWN_DIRECTORY)
+    if why := node_modules.install(MODULES):
+        raise FileNotFoundError(why)
+    return MODULES / "node_modules/.bin" / program
+
+
+def flake8(files: list[Path]) -> bool:
+    return passes(sys.executable, "-m", "flake8", *files)
+
+
+def mypy(files: list[Path]) -> bool:
+    return passes(sys.executable, "-m", "mypy", "--config-file", OWN_DIRECTORY / "mypy.ini", *files)
+
+
+def shellcheck(files: list[Path]) -> bool:
+    return passes("shellcheck", "--external-sources", "--source-path=SCRIPTDIR", "--format=gcc", *files)
+
+
+def eslint(files: list[Path]) -> bool:
+    return passes(from_npm("eslint"), "--config", MODULES / "eslint.config.mjs", "--max-warnings=0", *files)
+
+
+def tsc(files: list[Path]) -> bool:
+    return passes(from_npm("tsc"), "--checkJs", "--noEmit", "--strict", "--skipDefaultLibCheck", "--target", "es2022",
+                  *{REPOSITORY / "proxy/live/web/types.d.ts", *files})
+
+
+def unit_of(files: list[Path]) -> str:
+    """A translation unit that includes all the files. An entry point that it has already gets another name."""
+    text, entries = "", set()
+    for number, path in enumerate(files):
+        include = f'#include "{path}"\n'
+        for entry in ENTRY_POINT.findall(text_of(path)):
+            if entry in entries:
+                include = f"#define {entry} entry_{number}\n{include}#undef {entry}\n"
+            entries.add(entry)
+        text += include
+    return text
+
+
+def clang_tidy_together(files: list[Path]) -> bool:
+    """The system's headers cost 15 s in each unit, so files are read apart only if they do not compile together."""
     # The analyzer examines included .cpp files only if the main file's name contains "UnifiedSource".
     with tempfile.NamedTemporaryFile("w", prefix="UnifiedSource", suffix=".cpp") as unit:
-        unit.writelines(f'#include "{path}"\n' for path in files)
-        unit.flush()
-        return subprocess.run([*tool, unit.name, *flags], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-
-
-def units(files):
-    """Splits the files into few groups that compile together: their private names may clash.
-
-    clang-tidy spends several seconds on the standard headers of each translation unit, however small the rest is.
-    """
-    if len(files) == 1:
-        return [files]
-    parsed = run_on_unit(["clang++", "-fsyntax-only"], files, FLAGS)
-    if parsed.returncode == 0:
-        return [files]
-    blamed = re.findall(r"^(.+?):\d+:\d+: (?:fatal )?error", parsed.stdout, re.M)
+        print(unit_of(files), file=unit, flush=True)
+        result = subprocess.run(
+            ["clang-tidy", "--quiet", f"--config-file={REPOSITORY / '.clang-tidy'}", "--warnings-as-errors=*",
+             "--header-filter=.*", "--line-filter=" + json.dumps([{"name": str(path)} for path in files]),
+             unit.name, "--", *FLAGS, *ANALYZER_BUDGET], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    if result.returncode == 0:
+        return True
+    print(result.stdout, flush=True)
+    blamed = re.findall(r"^(.+?):\d+:\d+: error: .*\[clang-diagnostic-error\]$", result.stdout, re.M)
+    if not blamed or len(files) == 1:
+        return False
     apart = [path for path in files if str(path) in blamed]
     if len(apart) in (0, len(files)):
         apart = files[len(files) // 2:]
-    return units([path for path in files if path not in apart]) + units(apart)
+    print(f"clang-tidy: again, with {len(apart)} files apart; renaming what clashes saves this time", flush=True)
+    return all([clang_tidy_together([path for path in files if path not in apart]), clang_tidy_together(apart)])
 
 
-def clang_tidy(files):
-    """Prints the findings in these C++ files, and returns whether there were none."""
-    tool = ["clang-tidy", "--quiet", f"--config-file={REPOSITORY / '.clang-tidy'}", "--warnings-as-errors=*",
-            "--header-filter=.*", "--line-filter=" + json.dumps([{"name": str(path)} for path in files])]
+def clang_tidy(files: list[Path]) -> bool:
     tests = [path for path in files if path.is_relative_to(REPOSITORY / "tests")]
     product = [path for path in files if path not in tests]
-    clean = True
-    for group in filter(None, (product, tests)):
-        for unit in units(group):
-            print(f"clang-tidy: {len(unit)} files in one unit", flush=True)
-            result = run_on_unit(tool, unit, ["--", *FLAGS, *ANALYZER_BUDGET])
-            if result.returncode != 0:
-                print(result.stdout, flush=True)
-                clean = False
+    return all([clang_tidy_together(group) for group in (product, tests) if group])
+
+
+# Each linter prints its findings and returns whether there were none. Beside it: which files are its own.
+LINTERS: dict[str, tuple[Callable[[list[Path]], bool], Callable[[Path], bool]]] = {
+    "flake8": (flake8, lambda path: path.suffix == ".py"),
+    "mypy": (mypy, is_annotated_python),
+    "shellcheck": (shellcheck, is_shell),
+    "eslint": (eslint, lambda path: path.suffix in (".js", ".mjs")),
+    "tsc": (tsc, lambda path: path.suffix in (".js", ".ts")),
+    "clang-tidy": (clang_tidy, lambda path: path.suffix in (".h", ".cpp")),
+}
+
+
+def lint(name: str, files: list[Path]) -> bool:
+    linter, reads = LINTERS[name]
+    own = list(filter(reads, files))
+    if not own:
+        return True
+    before = os.times().children_user
+    try:
+        clean = linter(own)
+    except FileNotFoundError as error:
+        print(f"{name} cannot run: {error}")
+        clean = False
+    seconds = os.times().children_user - before
+    print(f"{name}: {'ok' if clean else 'FAILED'}, {len(own)} files, {seconds:.0f} s of CPU", flush=True)
     return clean
 
 
-def flake8(files):
-    """Prints the findings in these Python files, and returns whether there were none."""
-    print(f"flake8: {len(files)} files", flush=True)
-    return not files or subprocess.run([sys.executable, "-m", "flake8", *files], cwd=REPOSITORY).returncode == 0
-
-
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description="lints the files that are not exempt")
-    parser.add_argument("places", nargs="*", type=pathlib.Path, default=[REPOSITORY], help="files or folders")
-    places = [place.resolve(strict=True) for place in parser.parse_args().places]
+    choice = parser.add_mutually_exclusive_group()
+    choice.add_argument("--only", choices=LINTERS, help="run this linter alone")
+    choice.add_argument("--except", choices=LINTERS, dest="left_out", help="run all but this one")
+    parser.add_argument("places", nargs="*", type=Path, default=[REPOSITORY], help="files or folders")
+    options = parser.parse_args()
+    places = [place.resolve(strict=True) for place in options.places]
     files = [path for path in new_files() if any(path.is_relative_to(place) for place in places)]
-    clean = [flake8([path for path in files if path.suffix == ".py"]),
-             clang_tidy([path for path in files if path.suffix in (".h", ".cpp")])]
-    sys.exit(0 if all(clean) else 1)
+    names = [options.only] if options.only else [name for name in LINTERS if name != options.left_out]
+    sys.exit(0 if all([lint(name, files) for name in names]) else 1)
 
 
 if __name__ == "__main__":
