@@ -26,7 +26,7 @@ class Machine:
         for name in ("CMakeLists.txt", "examples/quickstart.sh", "tests/packages.sh"):
             shutil.copy(REPOSITORY / name, self.folder / name)
         for name in BASICS:
-            (self.folder / "bin" / name).symlink_to(shutil.which(name))
+            (self.folder / "bin" / name).symlink_to(str(shutil.which(name)))
         for name, body in programs.items():
             (self.folder / "bin" / name).write_text(f"#!/bin/sh\n{body}\n")
             (self.folder / "bin" / name).chmod(0o755)
@@ -56,8 +56,9 @@ def it_installs_the_alternative_that_the_system_offers(stage: harness.Stage) -> 
 
 @test
 def without_root_or_sudo_one_line_says_what_root_should_run(stage: harness.Stage) -> None:
-    for sudo in ({}, {"sudo": "echo 'not in the sudoers file' >&2; exit 1"}):
-        (line,) = Machine({**BARE_DEBIAN, "id": "echo 1000", **sudo}).quickstart()
+    user = {**BARE_DEBIAN, "id": "echo 1000"}
+    for programs in (user, {**user, "sudo": "echo 'not in the sudoers file' >&2; exit 1"}):
+        (line,) = Machine(programs).quickstart()
         assert "cannot use sudo" in line and "apt-get satisfy" in line and "libuv1-dev, " in line, line
 
 
