@@ -15,84 +15,34 @@ namespace azimuth {
 namespace {
 
 // COMMAND of Redis 7.0 has 240 entries; ROLE has three elements a replica.
-constexpr int kArrayElementsMax = 65536;
+constexpr size_t kArrayElementsMax = 65536;
 constexpr size_t kRoleElementsMax = 3 * 1024;
 constexpr uint64_t kLookupPollMs = 20;
 constexpr uint64_t kTextOfErrorMax = 200;
 // Stands for the run_id of a Redis that does not say who it is: INFO may be forbidden.
 constexpr std::string_view kNameless = "nameless";
 
-redisReplyObjectFunctions default_functions() {
-  redisReader* reader = redisReaderCreate();
-  AZIMUTH_CHECK(reader != nullptr);
-  const redisReplyObjectFunctions functions = *reader->fn;
-  redisReaderFree(reader);
-  return functions;
-}
-
-// hiredis' own functions, but for arrays: it would allocate whatever a header announces.
-redisReplyObjectFunctions* bounded_functions() {
-  static const redisReplyObjectFunctions usual = default_functions();
-  static redisReplyObjectFunctions bounded = [] {
-    redisReplyObjectFunctions functions = usual;
-    functions.createArray = [](const redisReadTask* task, int elements) -> void* {
-      return elements > kArrayElementsMax ? nullptr : usual.createArray(task, elements);
-    };
-    return functions;
-  }();
-  return &bounded;
-}
-
-std::string_view words_of(const redisReply& reply) {
-  return reply.str == nullptr ? std::string_view() : std::string_view(reply.str, reply.len);
-}
-
-bool is_text(const redisReply& reply) {
-  return reply.type == REDIS_REPLY_STRING || reply.type == REDIS_REPLY_STATUS;
-}
-
-std::span<redisReply* const> elements_of(const redisReply& reply) {
-  if (reply.type != REDIS_REPLY_ARRAY || reply.element == nullptr) return {};
-  return {reply.element, reply.elements};
-}
-
-// ROLE's reply laid flat, its integers as text, as apply_role wants it.
-void lay_flat(const redisReply& reply, std::vector<std::string>& out) {
-  for (const redisReply* each : elements_of(reply)) {
-    if (out.size() >= kRoleElementsMax) return;
-    if (each->type == REDIS_REPLY_ARRAY) {
-      lay_flat(*each, out);
-    } else if (each->type == REDIS_REPLY_INTEGER) {
-      out.push_back(std::to_string(each->integer));
-    } else {
-      out.emplace_back(words_of(*each));
-    }
-  }
-}
-
-int small_int(const redisReply& reply) {
-  constexpr long long kMost = 1 << 20;
+int small_int(const ParsedReply& reply) {
+  constexpr int64_t kMost = 1 << 20;
   return static_cast<int>(std::clamp(reply.integer, -kMost, kMost));
 }
 
 constexpr size_t kSubcommandsAt = 9;  // since Redis 7.0
 
-void append_commands(const redisReply& list, std::vector<BackendCommand>& out) {
-  for (const redisReply* entry : elements_of(list)) {
-    const auto fields = elements_of(*entry);
+void append_commands(const ParsedReply& list, std::vector<BackendCommand>& out) {
+  for (const ParsedReply& entry : list.elements) {
+    const std::vector<ParsedReply>& fields = entry.elements;
     if (out.size() >= ExtraCommands::kCommandsMax + kCommandCount) return;
-    if (fields.size() < 6 || !is_text(*fields[0])) continue;
+    if (fields.size() < 6 || fields[0].kind != ParsedReply::Kind::kText) continue;
     BackendCommand command;
-    command.name = words_of(*fields[0]);
-    command.arity = small_int(*fields[1]);
-    for (const redisReply* flag : elements_of(*fields[2])) {
-      command.flags.emplace_back(words_of(*flag));
-    }
-    command.first_key = small_int(*fields[3]);
-    command.last_key = small_int(*fields[4]);
-    command.key_step = small_int(*fields[5]);
+    command.name = fields[0].text;
+    command.arity = small_int(fields[1]);
+    for (const ParsedReply& flag : fields[2].elements) command.flags.push_back(flag.text);
+    command.first_key = small_int(fields[3]);
+    command.last_key = small_int(fields[4]);
+    command.key_step = small_int(fields[5]);
     out.push_back(std::move(command));
-    if (fields.size() > kSubcommandsAt) append_commands(*fields[kSubcommandsAt], out);
+    if (fields.size() > kSubcommandsAt) append_commands(fields[kSubcommandsAt], out);
   }
 }
 
@@ -104,7 +54,7 @@ ProbeTimes probe_times(const RedisSettings& settings) {
 
 }  // namespace
 
-std::vector<BackendCommand> backend_commands(const redisReply& reply) {
+std::vector<BackendCommand> backend_commands(const ParsedReply& reply) {
   std::vector<BackendCommand> commands;
   append_commands(reply, commands);
   return commands;
@@ -226,8 +176,7 @@ void RedisWatch::on_connected() {
   machine_.on_connected(socket_.fd(), address_);
   candidates_.on_connected();
   if (commands_of_ == kNameless) commands_of_.clear();
-  reader_ = redisReaderCreateWithFunctions(bounded_functions());
-  AZIMUTH_CHECK(reader_ != nullptr);
+  parser_.emplace(kArrayElementsMax);
   if (address_ != found_) {
     found_ = address_;
     hooks_.on_address(found_);
@@ -283,7 +232,7 @@ void RedisWatch::drop_connection() {
       std::find(questions_.begin(), questions_.end(), Question::kCommands) != questions_.end();
   if (unanswered) commands_of_.clear();
   socket_.close();
-  if (reader_ != nullptr) redisReaderFree(std::exchange(reader_, nullptr));
+  parser_.reset();
   reply_bytes_ = 0;
   out_.clear();
   questions_.clear();
@@ -301,15 +250,11 @@ void RedisWatch::on_bytes(std::string_view bytes) {
   ever_heard_ = true;
   reply_bytes_ += bytes.size();
   if (reply_bytes_ > kReplyBytesMax) return unreadable("a reply of more than 16 MiB");
-  redisReaderFeed(reader_, bytes.data(), bytes.size());
-  while (socket_.connected()) {
-    void* whole = nullptr;
-    if (redisReaderGetReply(reader_, &whole) != REDIS_OK) {
-      return unreadable(std::string("no RESP: ") + reader_->errstr);
-    }
-    if (whole == nullptr) break;
-    std::unique_ptr<redisReply, void (*)(void*)> reply(static_cast<redisReply*>(whole),
-                                                       &freeReplyObject);
+  if (parser_) parser_->feed(bytes);
+  while (parser_) {
+    std::optional<ParsedReply> reply = parser_->next();
+    if (!parser_->error().empty()) return unreadable("no RESP: " + std::string(parser_->error()));
+    if (!reply) break;
     reply_bytes_ = 0;
     const bool commands = !questions_.empty() && questions_.front() == Question::kCommands;
     on_reply(*reply);
@@ -319,7 +264,7 @@ void RedisWatch::on_bytes(std::string_view bytes) {
   if (!closing_) carry_out();
 }
 
-void RedisWatch::on_reply(const redisReply& reply) {
+void RedisWatch::on_reply(const ParsedReply& reply) {
   if (questions_.empty()) return lost("a reply to no question");
   const Question question = questions_.front();
   questions_.pop_front();
@@ -329,15 +274,15 @@ void RedisWatch::on_reply(const redisReply& reply) {
   RedisReply answer;
   std::vector<std::string> words;
   std::vector<std::string_view> elements;
-  if (reply.type == REDIS_REPLY_ERROR) {
+  if (reply.kind == ParsedReply::Kind::kError) {
     answer.kind = RedisReply::Kind::kError;
-    answer.text = words_of(reply);
-  } else if (is_text(reply)) {
+    answer.text = reply.text;
+  } else if (reply.kind == ParsedReply::Kind::kText) {
     answer.kind = RedisReply::Kind::kText;
-    answer.text = words_of(reply);
-  } else if (reply.type == REDIS_REPLY_ARRAY) {
+    answer.text = reply.text;
+  } else if (reply.kind == ParsedReply::Kind::kArray) {
     answer.kind = RedisReply::Kind::kList;
-    lay_flat(reply, words);
+    words = flattened(reply, kRoleElementsMax);
     elements.assign(words.begin(), words.end());
     answer.elements = elements;
   }
@@ -351,9 +296,9 @@ void RedisWatch::on_reply(const redisReply& reply) {
   ask_commands();
 }
 
-void RedisWatch::on_login_reply(const redisReply& reply) {
-  const bool refused = reply.type == REDIS_REPLY_ERROR;
-  const std::string error(refused ? words_of(reply).substr(0, kTextOfErrorMax) : "");
+void RedisWatch::on_login_reply(const ParsedReply& reply) {
+  const bool refused = reply.kind == ParsedReply::Kind::kError;
+  const std::string error(refused ? reply.text.substr(0, kTextOfErrorMax) : "");
   if (refused && error != login_error_) {
     log_warning(
         "redis_login_refused",
@@ -380,9 +325,9 @@ void RedisWatch::ask_commands() {
   send(command, Question::kCommands);
 }
 
-void RedisWatch::on_commands_reply(const redisReply& reply) {
-  if (reply.type == REDIS_REPLY_ERROR) {
-    log_info("commands_unknown", {{"reason", words_of(reply)}});
+void RedisWatch::on_commands_reply(const ParsedReply& reply) {
+  if (reply.kind == ParsedReply::Kind::kError) {
+    log_info("commands_unknown", {{"reason", reply.text}});
     return;
   }
   const std::vector<BackendCommand> commands = backend_commands(reply);

@@ -7,13 +7,13 @@
 // Owned by the control thread; freed after the loop has run until closed().
 #pragma once
 
-#include <hiredis/hiredis.h>
 #include <uv.h>
 
 #include <cstdint>
 #include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <random>
 #include <span>
 #include <string>
@@ -22,6 +22,7 @@
 
 #include "conf/settings.h"
 #include "health/redis_probe.h"
+#include "proxy/base/reply_parser.h"
 #include "proxy/control/redis_machine.h"
 #include "proxy/group/redis_socket.h"
 #include "proxy/net/address_candidates.h"
@@ -31,7 +32,7 @@
 namespace azimuth {
 
 // COMMAND's reply as the list of commands that it is; entries that are none are passed over.
-std::vector<BackendCommand> backend_commands(const redisReply& reply);
+std::vector<BackendCommand> backend_commands(const ParsedReply& reply);
 
 class RedisWatch {
  public:
@@ -86,9 +87,9 @@ class RedisWatch {
   void on_connected();
   void on_socket_lost(std::string_view reason);
   void on_bytes(std::string_view bytes);
-  void on_reply(const redisReply& reply);
-  void on_login_reply(const redisReply& reply);
-  void on_commands_reply(const redisReply& reply);
+  void on_reply(const ParsedReply& reply);
+  void on_login_reply(const ParsedReply& reply);
+  void on_commands_reply(const ParsedReply& reply);
   void judge_release();
   void ask_commands();
   void send(std::span<const std::string_view> command, Question question);
@@ -116,7 +117,7 @@ class RedisWatch {
   RedisSocket socket_;
   bool ever_heard_ = false;
   std::string out_;  // the questions of a round, which leave in one piece
-  redisReader* reader_ = nullptr;
+  std::optional<ReplyParser> parser_;
   size_t reply_bytes_ = 0;  // received since the last whole reply
   std::deque<Question> questions_;
   std::string commands_of_;  // the run_id whose commands are known, or were asked for

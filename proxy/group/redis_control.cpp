@@ -15,7 +15,7 @@ namespace azimuth {
 namespace {
 
 // CONFIG GET has two elements, ROLE three a replica.
-constexpr int kElementsMax = 3 * 1024;
+constexpr std::size_t kElementsMax = 3 * 1024;
 constexpr std::uint64_t kLookupPollMs = 20;
 // A Redis at rest is asked every half a second, and answers at once.
 constexpr Duration kLookAfter = milliseconds(550);
@@ -23,58 +23,26 @@ constexpr Duration kLookEvery = milliseconds(80);
 // A disk may take a moment, too.
 constexpr Duration kStandstillMost = milliseconds(700);
 
-// hiredis' own functions, but for arrays: it would allocate whatever a header announces.
-redisReader* make_reader() {
-  static redisReplyObjectFunctions usual;
-  static redisReplyObjectFunctions bounded;
-  redisReader* reader = redisReaderCreate();
-  AZIMUTH_CHECK(reader != nullptr);
-  usual = bounded = *reader->fn;
-  bounded.createArray = [](const redisReadTask* task, int elements) -> void* {
-    return elements > kElementsMax ? nullptr : usual.createArray(task, elements);
-  };
-  reader->fn = &bounded;
-  return reader;
-}
-
-std::string text_of(const redisReply& reply) {
-  return reply.str == nullptr ? std::string() : std::string(reply.str, reply.len);
-}
-
-void lay_flat(const redisReply& reply, std::vector<std::string>& out) {
-  for (std::size_t i = 0; i < reply.elements && out.size() < std::size_t{kElementsMax}; ++i) {
-    const redisReply& each = *reply.element[i];
-    if (each.type == REDIS_REPLY_ARRAY) {
-      lay_flat(each, out);
-    } else if (each.type == REDIS_REPLY_INTEGER) {
-      out.push_back(std::to_string(each.integer));
-    } else {
-      out.push_back(text_of(each));
-    }
-  }
-}
-
-PilotReply pilot_reply(const redisReply& reply) {
+PilotReply pilot_reply(const ParsedReply& reply) {
   PilotReply answer;
-  switch (reply.type) {
-    case REDIS_REPLY_STRING:
-    case REDIS_REPLY_STATUS:
+  switch (reply.kind) {
+    case ParsedReply::Kind::kText:
       answer.kind = PilotReply::Kind::kText;
-      answer.text = text_of(reply);
+      answer.text = reply.text;
       break;
-    case REDIS_REPLY_ERROR:
+    case ParsedReply::Kind::kError:
       answer.kind = PilotReply::Kind::kError;
-      answer.text = text_of(reply);
+      answer.text = reply.text;
       break;
-    case REDIS_REPLY_INTEGER:
+    case ParsedReply::Kind::kInteger:
       answer.kind = PilotReply::Kind::kInteger;
       answer.integer = reply.integer;
       break;
-    case REDIS_REPLY_ARRAY:
+    case ParsedReply::Kind::kArray:
       answer.kind = PilotReply::Kind::kList;
-      lay_flat(reply, answer.elements);
+      answer.elements = flattened(reply, kElementsMax);
       break;
-    default:
+    case ParsedReply::Kind::kNil:
       break;
   }
   return answer;
@@ -289,7 +257,7 @@ void RedisControl::connect_next_address() {
 
 void RedisControl::on_open() {
   candidates_.on_connected();
-  reader_ = make_reader();
+  parser_.emplace(kElementsMax);
   tap_.set_target(address_, settings_.username, settings_.password);
   login_pending_ = !settings_.password.empty();
   if (login_pending_ && settings_.username.empty()) {
@@ -309,7 +277,7 @@ void RedisControl::lost(std::string_view reason) {
 
 void RedisControl::drop_connection() {
   socket_.close();
-  if (reader_ != nullptr) redisReaderFree(std::exchange(reader_, nullptr));
+  parser_.reset();
   reply_bytes_ = 0;
   process_.forget();
   look_at_ = kNever;
@@ -319,35 +287,29 @@ void RedisControl::drop_connection() {
 
 void RedisControl::on_bytes(std::string_view bytes) {
   if (hooks_.on_woken) hooks_.on_woken();
-  if (reader_ == nullptr) return;  // that has ended the connection
+  if (!parser_) return;  // that has ended the connection
   process_.on_answer();
   if (std::exchange(stands_still_, false)) pilot_.set_silence(silence_);
   look_at_ = process_.is_known() ? clock_now() + kLookAfter : kNever;
   reply_bytes_ += bytes.size();
   if (reply_bytes_ > kControlReplyBytesMax) return lost("a reply of more than 4 MiB");
-  redisReaderFeed(reader_, bytes.data(), bytes.size());
-  for (;;) {
-    void* whole = nullptr;
-    if (redisReaderGetReply(reader_, &whole) != REDIS_OK) {
-      return lost(std::string("no RESP: ") + reader_->errstr);
-    }
-    if (whole == nullptr) break;
-    const std::unique_ptr<redisReply, void (*)(void*)> reply(static_cast<redisReply*>(whole),
-                                                             &freeReplyObject);
+  parser_->feed(bytes);
+  while (const std::optional<ParsedReply> reply = parser_->next()) {
     reply_bytes_ = 0;
     on_reply(*reply);
-    if (reader_ == nullptr) return;  // that was the last it had to say
+    if (!parser_) return;  // that was the last it had to say
   }
+  if (!parser_->error().empty()) lost("no RESP: " + std::string(parser_->error()));
 }
 
-void RedisControl::on_reply(const redisReply& reply) {
+void RedisControl::on_reply(const ParsedReply& reply) {
   if (!std::exchange(login_pending_, false)) {
     const PilotReply answer = pilot_reply(reply);
     if (answer.text.starts_with("# Server")) process_.on_info(answer.text);
     pilot_.on_reply(clock_now(), answer);
     return carry_out();
   }
-  const std::string error = reply.type == REDIS_REPLY_ERROR ? text_of(reply) : std::string();
+  const std::string error = reply.kind == ParsedReply::Kind::kError ? reply.text : std::string();
   if (!error.empty() && error != login_error_ && hooks_.on_event) {
     hooks_.on_event({"redis_login_refused", error, true});
   }

@@ -7,12 +7,12 @@
 // freed after the loop has run until closed().
 #pragma once
 
-#include <hiredis/hiredis.h>
 #include <uv.h>
 
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <random>
 #include <string>
 #include <string_view>
@@ -20,6 +20,7 @@
 
 #include "conf/settings.h"
 #include "health/redis_pilot.h"
+#include "proxy/base/reply_parser.h"
 #include "proxy/group/redis_process.h"
 #include "proxy/group/redis_socket.h"
 #include "proxy/group/tap.h"
@@ -103,7 +104,7 @@ class RedisControl {
   void send(const std::vector<std::vector<std::string>>& commands);
   void on_open();
   void on_bytes(std::string_view bytes);
-  void on_reply(const redisReply& reply);
+  void on_reply(const ParsedReply& reply);
   void lost(std::string_view reason);
   void drop_connection();
 
@@ -125,7 +126,7 @@ class RedisControl {
   TlsTarget tls_;
   Tap tap_;
   std::string tap_replid_;
-  redisReader* reader_ = nullptr;
+  std::optional<ReplyParser> parser_;
   std::size_t reply_bytes_ = 0;  // received since the last whole reply
   bool login_pending_ = false;   // the next reply is AUTH's
   std::string login_error_;      // the last one told

@@ -1,7 +1,5 @@
 #include "proxy/merge/redis.h"
 
-#include <hiredis/hiredis.h>
-
 #include <utility>
 
 #include "health/info_fields.h"
@@ -12,15 +10,16 @@ namespace azimuth::merge {
 namespace {
 
 constexpr std::size_t kMessageBytesMax = 2 * kValueBytesMax;  // a reply, or a replicated command
+constexpr std::size_t kMessageElementsMax = kMessageBytesMax / std::string_view(":0\r\n").size();
 
-Reply reply_of(const redisReply& from) {
+Reply reply_of(ParsedReply from) {
+  using enum ParsedReply::Kind;
   Reply reply;
-  reply.error = from.type == REDIS_REPLY_ERROR;
-  if (from.type == REDIS_REPLY_INTEGER) reply.text = std::to_string(from.integer);
-  if (from.str != nullptr) reply.text.emplace(from.str, from.len);
-  for (std::size_t i = 0; i < from.elements; ++i) {
-    reply.elements.push_back(reply_of(*from.element[i]));
-  }
+  reply.error = from.kind == kError;
+  if (from.kind == kInteger) reply.text = std::to_string(from.integer);
+  if (from.kind == kText || from.kind == kError) reply.text = std::move(from.text);
+  reply.elements.reserve(from.elements.size());
+  for (ParsedReply& each : from.elements) reply.elements.push_back(reply_of(std::move(each)));
   return reply;
 }
 
@@ -77,22 +76,19 @@ std::map<int, std::uint64_t> Info::keyspace() const {
 
 // --- commands ------------------------------------------------------------------------------------
 
-Redis::Redis(const Server& server)
-    : channel_(server.connect()), reader_(redisReaderCreate(), redisReaderFree) {
+Redis::Redis(const Server& server) : channel_(server.connect()), parser_(kMessageElementsMax) {
   if (const Command auth = login(server.username, server.password); !auth.empty()) ask(auth);
 }
 
 Reply Redis::read() {
   if (!unsent_.empty()) channel_->send(std::exchange(unsent_, {}));
   for (const std::size_t before = received_;;) {
-    void* raw = nullptr;
-    if (redisReaderGetReply(reader_.get(), &raw) != REDIS_OK) throw Failure(reader_->errstr);
-    const std::unique_ptr<void, void (*)(void*)> owned(raw, freeReplyObject);
-    if (owned) return reply_of(*static_cast<const redisReply*>(raw));
+    if (std::optional<ParsedReply> reply = parser_.next()) return reply_of(std::move(*reply));
+    if (!parser_.error().empty()) throw Failure(std::string(parser_.error()));
     const std::string bytes = channel_->receive();
     received_ += bytes.size();
     check_size(received_ - before);
-    redisReaderFeed(reader_.get(), bytes.data(), bytes.size());
+    parser_.feed(bytes);
   }
 }
 

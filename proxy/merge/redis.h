@@ -14,8 +14,7 @@
 
 #include "conf/limits.h"
 #include "health/merge/command.h"
-
-struct redisReader;
+#include "proxy/base/reply_parser.h"
 
 namespace azimuth::merge {
 
@@ -98,7 +97,7 @@ class Redis {
 
  private:
   std::unique_ptr<Channel> channel_;
-  std::unique_ptr<redisReader, void (*)(redisReader*)> reader_;
+  ReplyParser parser_;
   std::string unsent_;
   std::size_t received_ = 0;
   std::map<std::string, bool> commands_;

@@ -14,16 +14,10 @@ using namespace azimuth;
 
 namespace {
 
-using Reply = std::unique_ptr<redisReply, void (*)(void*)>;
-
-Reply read_reply(const std::string& bytes) {
-  redisReader* reader = redisReaderCreate();
-  redisReaderFeed(reader, bytes.data(), bytes.size());
-  void* reply = nullptr;
-  REQUIRE(redisReaderGetReply(reader, &reply) == REDIS_OK);
-  REQUIRE(reply != nullptr);
-  redisReaderFree(reader);
-  return {static_cast<redisReply*>(reply), &freeReplyObject};
+ParsedReply read_reply(const std::string& bytes) {
+  ReplyParser reader(100);
+  reader.feed(bytes);
+  return reader.next().value();
 }
 
 std::string bulk(const std::string& text) {
@@ -62,11 +56,20 @@ struct Watched {
     watch = std::make_unique<RedisWatch>(&loop, settings, address, std::move(hooks));
   }
   ~Watched() {
-    watch->close();
-    uv_run(&loop, UV_RUN_DEFAULT);
+    close();
     CHECK(watch->closed());
     watch.reset();
     CHECK(uv_loop_close(&loop) == 0);
+  }
+  void close() {
+    watch->close();
+    uv_run(&loop, UV_RUN_DEFAULT);
+  }
+  int open_handles() {
+    int count = 0;
+    uv_walk(
+        &loop, [](uv_handle_t*, void* sum) { ++*static_cast<int*>(sum); }, &count);
+    return count;
   }
   // Turns the loop, whose timers end each wait, until `done` or about a minute.
   template <class Done>
@@ -98,8 +101,8 @@ struct SilentPort {
 }  // namespace
 
 TEST_CASE("COMMAND's reply becomes a list of commands") {
-  const Reply reply = read_reply(array({entry("get"), entry("acl", {entry("acl|new")})}));
-  const std::vector<BackendCommand> commands = backend_commands(*reply);
+  const ParsedReply reply = read_reply(array({entry("get"), entry("acl", {entry("acl|new")})}));
+  const std::vector<BackendCommand> commands = backend_commands(reply);
   REQUIRE(commands.size() == 3);
   CHECK(commands[0].name == "get");
   CHECK(commands[0].arity == -2);
@@ -112,21 +115,21 @@ TEST_CASE("COMMAND's reply becomes a list of commands") {
 }
 
 TEST_CASE("Redis 6 and older list six fields a command") {
-  const Reply reply = read_reply(array(
+  const ParsedReply reply = read_reply(array(
       {array({bulk("get"), ":2\r\n", array({"+readonly\r\n"}), ":1\r\n", ":1\r\n", ":1\r\n"})}));
-  REQUIRE(backend_commands(*reply).size() == 1);
+  REQUIRE(backend_commands(reply).size() == 1);
 }
 
 TEST_CASE("entries that are no commands are passed over") {
-  CHECK(backend_commands(*read_reply("+OK\r\n")).empty());
-  CHECK(backend_commands(*read_reply("*-1\r\n")).empty());
-  CHECK(backend_commands(*read_reply(array({":1\r\n", array({}), "$-1\r\n"}))).empty());
-  const Reply odd = read_reply(
+  CHECK(backend_commands(read_reply("+OK\r\n")).empty());
+  CHECK(backend_commands(read_reply("*-1\r\n")).empty());
+  CHECK(backend_commands(read_reply(array({":1\r\n", array({}), "$-1\r\n"}))).empty());
+  const ParsedReply odd = read_reply(
       array({array({":1\r\n", ":1\r\n", ":1\r\n", ":1\r\n", ":1\r\n", ":1\r\n"}), entry("good")}));
-  CHECK(backend_commands(*odd).size() == 1);
-  const Reply big = read_reply(array({array(
+  CHECK(backend_commands(odd).size() == 1);
+  const ParsedReply big = read_reply(array({array(
       {bulk("big"), ":99999999999\r\n", array({}), ":-99999999999\r\n", ":1\r\n", ":1\r\n"})}));
-  REQUIRE(backend_commands(*big).size() == 1);
+  REQUIRE(backend_commands(big).size() == 1);
 }
 
 TEST_CASE("a refused connection is told as what it is, once") {
@@ -141,15 +144,25 @@ TEST_CASE("a refused connection is told as what it is, once") {
   CHECK(watched.events.size() == 1);
 }
 
-TEST_CASE("a watch ends while its connection is being made") {
-  const SilentPort port;
-  Watched watched(port.endpoint(), {});
-  watched.watch->start();
-}
-
-TEST_CASE("a watch that was never started ends too") {
+TEST_CASE("a watch ends while its connection is being made, and tells nothing more") {
   const SilentPort port;
   Watched watched(port.endpoint(), port.address);
+  REQUIRE(::listen(port.fd, 1) == 0);
+  watched.watch->start();
+  REQUIRE(watched.open_handles() == 2);  // its timer and its socket
+  CHECK_FALSE(watched.watch->closed());
+  watched.close();
+  CHECK(watched.watch->closed());
+  CHECK(watched.open_handles() == 0);
+  CHECK(watched.events.empty());
+}
+
+TEST_CASE("a watch that was never started has nothing to close") {
+  const SilentPort port;
+  Watched watched(port.endpoint(), port.address);
+  CHECK(watched.open_handles() == 0);
+  watched.watch->close();
+  CHECK(watched.watch->closed());  // without a turn of the loop
 }
 
 TEST_CASE("an address that was not known at the start is told when Redis answers there") {

@@ -1,0 +1,49 @@
+// Reads whole RESP2 replies on azimuth's own connections to Redis, with hiredis 0.14 or 1.x.
+// Clients' replies are never parsed: session/reply_framer.h only finds their ends.
+//
+// Invariant: a header cannot make the reader allocate for more than `elements_max` elements, or
+// nest deeper than the stack goes. The owner bounds the bytes that it feeds. Pure.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace azimuth {
+
+struct ParsedReply {
+  enum class Kind : std::uint8_t { kNil, kText, kError, kInteger, kArray };
+
+  Kind kind = Kind::kNil;
+  std::string text;  // of a status, a bulk string or an error
+  std::int64_t integer = 0;
+  std::vector<ParsedReply> elements;
+};
+
+// The first `count_max` leaves of an array and of the arrays in it. Integers become text.
+std::vector<std::string> flattened(const ParsedReply& array, std::size_t count_max);
+
+class ReplyParser {
+ public:
+  // `elements_max`: of one array.
+  explicit ReplyParser(std::size_t elements_max);
+  ReplyParser(ReplyParser&&) noexcept;
+  ~ReplyParser();
+
+  void feed(std::string_view bytes);
+  // Empty if the next reply is not whole yet, or if there is an error().
+  std::optional<ParsedReply> next();
+  // Why the bytes cannot be read; empty while they can. An error is final.
+  std::string_view error() const;
+
+ private:
+  class Hiredis;
+
+  std::unique_ptr<Hiredis> hiredis_;
+};
+
+}  // namespace azimuth
