@@ -27,27 +27,6 @@ Utf16 utf16_of(std::string_view bytes) noexcept {
   return Utf16::kNone;
 }
 
-void append_utf8(std::string& out, std::uint32_t letter) {
-  const auto tail = [&](unsigned shift) {
-    out += static_cast<char>(0x80U | (letter >> shift & 0x3FU));
-  };
-  if (letter < 0x80) {
-    out += static_cast<char>(letter);
-  } else if (letter < 0x800) {
-    out += static_cast<char>(0xC0U | letter >> 6U);
-    tail(0);
-  } else if (letter < 0x10000) {
-    out += static_cast<char>(0xE0U | letter >> 12U);
-    tail(6);
-    tail(0);
-  } else {
-    out += static_cast<char>(0xF0U | letter >> 18U);
-    tail(12);
-    tail(6);
-    tail(0);
-  }
-}
-
 std::string from_utf16(std::string_view bytes, Utf16 order) {
   constexpr std::uint32_t kReplacement = 0xFFFD;
   const auto unit = [&](std::size_t at) -> std::uint32_t {
@@ -72,6 +51,27 @@ std::string from_utf16(std::string_view bytes, Utf16 order) {
 }
 
 }  // namespace
+
+void append_utf8(std::string& out, std::uint32_t letter) {
+  const auto tail = [&](unsigned shift) {
+    out += static_cast<char>(0x80U | (letter >> shift & 0x3FU));
+  };
+  if (letter < 0x80) {
+    out += static_cast<char>(letter);
+  } else if (letter < 0x800) {
+    out += static_cast<char>(0xC0U | letter >> 6U);
+    tail(0);
+  } else if (letter < 0x10000) {
+    out += static_cast<char>(0xE0U | letter >> 12U);
+    tail(6);
+    tail(0);
+  } else {
+    out += static_cast<char>(0xF0U | letter >> 18U);
+    tail(12);
+    tail(6);
+    tail(0);
+  }
+}
 
 std::string utf8_text(std::string_view bytes) {
   if (const Utf16 order = utf16_of(bytes); order != Utf16::kNone) return from_utf16(bytes, order);

@@ -2,10 +2,13 @@
 // Pure.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 
 namespace azimuth {
+
+void append_utf8(std::string& out, std::uint32_t letter);
 
 // The text as UTF-8 without a byte-order mark; UTF-16 is told by its mark, or by its first letter.
 // What is neither comes back as it is. Never allocates twice: a secret leaves no copy behind.
