@@ -1,13 +1,12 @@
 #include "proxy/base/log.h"
 
 #include <poll.h>
-#include <spdlog/logger.h>
-#include <spdlog/pattern_formatter.h>
-#include <spdlog/sinks/base_sink.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdio>
+#include <ctime>
 #include <map>
 #include <mutex>
 #include <utility>
@@ -41,37 +40,17 @@ bool write_at_once(int fd, std::string_view line) {
   return n == static_cast<ssize_t>(line.size());
 }
 
-// An spdlog sink that adds the timestamp, writes whole lines and counts the dropped ones. spdlog's
-// levels are unused: EventLog filters by its own.
-class LineSink final : public spdlog::sinks::base_sink<std::mutex> {
- public:
-  explicit LineSink(EventLog::Write write) : write_(std::move(write)) {}
-
- protected:
-  void sink_it_(const spdlog::details::log_msg& message) override {
-    if (dropped_ > 0) {
-      const std::string text = "level=warn event=log_dropped count=" + std::to_string(dropped_);
-      const spdlog::details::log_msg notice(message.time, {}, {}, spdlog::level::info, text);
-      if (!write_formatted(notice)) {
-        ++dropped_;
-        return;
-      }
-      dropped_ = 0;
-    }
-    if (!write_formatted(message)) ++dropped_;
-  }
-  void flush_() override {}
-
- private:
-  bool write_formatted(const spdlog::details::log_msg& message) {
-    spdlog::memory_buf_t line;
-    formatter_->format(message, line);
-    return write_(std::string_view(line.data(), line.size()));
-  }
-
-  EventLog::Write write_;
-  uint64_t dropped_ = 0;
-};
+// The field that begins a line: "ts=2025-01-31T23:59:59.999Z ".
+std::string timestamp_field() {
+  timespec now{};
+  ::clock_gettime(CLOCK_REALTIME, &now);
+  tm utc{};
+  ::gmtime_r(&now.tv_sec, &utc);
+  char text[64];
+  const size_t size = std::strftime(text, sizeof text, "ts=%Y-%m-%dT%H:%M:%S", &utc);
+  std::snprintf(text + size, sizeof text - size, ".%03ldZ ", now.tv_nsec / 1'000'000);
+  return text;
+}
 
 }  // namespace
 
@@ -136,12 +115,7 @@ std::string_view LoggedEvent::field(std::string_view key) const {
 // Rate-limits, formats and writes events, under one mutex.
 class EventLog::Sink {
  public:
-  Sink(Write write, Now now)
-      : now_(std::move(now)), logger_("azimuth", std::make_shared<LineSink>(std::move(write))) {
-    logger_.set_formatter(std::make_unique<spdlog::pattern_formatter>(
-        "ts=%Y-%m-%dT%H:%M:%S.%eZ %v", spdlog::pattern_time_type::utc));
-    logger_.set_level(spdlog::level::trace);  // EventLog's own level decides
-  }
+  Sink(Write write, Now now) : write_(std::move(write)), now_(std::move(now)) {}
 
   void write(LogLevel level, std::string_view event, LogFields fields) {
     const std::lock_guard lock(mutex_);
@@ -164,7 +138,7 @@ class EventLog::Sink {
         break;
       }
     }
-    logger_.log(spdlog::level::info, spdlog::string_view_t(line.data(), line.size()));
+    emit(line);
   }
 
   void keep(LogLevel level, std::string_view event, LogFields fields) {
@@ -230,14 +204,25 @@ class EventLog::Sink {
     append_log_value(line, name);
     line += " count=" + std::to_string(bucket.suppressed);
     bucket.suppressed = 0;
-    logger_.log(spdlog::level::info, spdlog::string_view_t(line.data(), line.size()));
+    emit(line);
+  }
+
+  // Writes a line with the time, or counts it as dropped. Earlier drops are reported first.
+  void emit(const std::string& line) {
+    const std::string time = timestamp_field();
+    if (dropped_ > 0 &&
+        write_(time + "level=warn event=log_dropped count=" + std::to_string(dropped_) + '\n')) {
+      dropped_ = 0;
+    }
+    if (dropped_ > 0 || !write_(time + line + '\n')) ++dropped_;
   }
 
   std::mutex mutex_;
+  Write write_;
   Now now_;
   std::map<std::string, Bucket, std::less<>> buckets_;
   std::vector<LoggedEvent> recent_;
-  spdlog::logger logger_;
+  uint64_t dropped_ = 0;
 };
 
 EventLog::EventLog(int fd)
