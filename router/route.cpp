@@ -30,7 +30,6 @@ bool needs_own_connection(const SessionView& session, const CommandRow& row, boo
     case Handling::kUnsubscribe:  // one frame a channel, and in RESP3 pushes instead of a reply
     case Handling::kMonitor:
     case Handling::kSync:
-    case Handling::kUrgent:
     case Handling::kPinned:
       return true;
     case Handling::kForward:
@@ -53,6 +52,7 @@ bool needs_own_connection(const SessionView& session, const CommandRow& row, boo
     case Handling::kEval:
     case Handling::kEvalsha:
     case Handling::kAclChange:
+    case Handling::kUrgent:
     case Handling::kRefused:
       return false;
   }
@@ -98,7 +98,6 @@ bool is_script(const CommandRow& row) noexcept {
 
 Route decide(const Topology& topology, const SessionView& session, const CommandRow* row,
              const ReplicaSight& replica, bool blocks) noexcept {
-  const Channel channel = channel_of(session, row, blocks);
   const bool in_transaction = session.in_multi || session.watching;
   // A blocking read on a replica is broken off whenever the replica's primary changes.
   const bool replica_may =
@@ -109,12 +108,10 @@ Route decide(const Topology& topology, const SessionView& session, const Command
     const bool any_state_will_do = replica_may && !in_transaction && replica.member >= 0 &&
                                    replica.reachable &&
                                    session.consistency == Consistency::kEventual;
-    if (any_state_will_do) return {replica.member, channel, near};
-    return {-1, channel, Reason::kVacant};
+    if (any_state_will_do) return {replica.member, near};
+    return {-1, Reason::kVacant};
   }
-  const auto primary_because = [&](Reason reason) {
-    return Route{topology.primary, channel, reason};
-  };
+  const auto primary_because = [&](Reason reason) { return Route{topology.primary, reason}; };
   if (topology.members.size() == 1) return primary_because(Reason::kOnlyNode);
   if (in_transaction) return primary_because(Reason::kInTransaction);
   if (!replica_may) {
@@ -126,7 +123,7 @@ Route decide(const Topology& topology, const SessionView& session, const Command
   if (const std::optional<Reason> failed = gate(topology, session, replica)) {
     return primary_because(*failed);
   }
-  return {replica.member, channel, near};
+  return {replica.member, near};
 }
 
 std::vector<int> replicas_for(const Topology& topology, std::string_view zone,

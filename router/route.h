@@ -86,7 +86,6 @@ struct ReplicaSight {
 
 struct Route {
   int member;  // index into Topology::members; -1: nobody, hold it
-  Channel channel;
   Reason reason;
 
   friend bool operator==(const Route&, const Route&) = default;

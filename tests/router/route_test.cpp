@@ -39,7 +39,8 @@ TEST_CASE("one Redis gets everything, on the right connection") {
   const SessionView s;
   const auto expect = [&](CommandId id, Channel channel, bool blocks = false) {
     INFO(command_row(id).name);
-    CHECK(decide(t, s, row(id), {}, blocks) == Route{0, channel, Reason::kOnlyNode});
+    CHECK(decide(t, s, row(id), {}, blocks) == Route{0, Reason::kOnlyNode});
+    CHECK(channel_of(s, row(id), blocks) == channel);
   };
   expect(CommandId::kGet, Channel::kReads);
   expect(CommandId::kScan, Channel::kReads);
@@ -48,6 +49,7 @@ TEST_CASE("one Redis gets everything, on the right connection") {
   expect(CommandId::kInfo, Channel::kReads);
   expect(CommandId::kXread, Channel::kReads);
   expect(CommandId::kConfigSet, Channel::kReads);
+  expect(CommandId::kScriptKill, Channel::kReads);
   expect(CommandId::kSet, Channel::kWrites);
   expect(CommandId::kGetex, Channel::kWrites);
   expect(CommandId::kEval, Channel::kWrites);
@@ -62,11 +64,18 @@ TEST_CASE("one Redis gets everything, on the right connection") {
   expect(CommandId::kWait, Channel::kDedicated);
   expect(CommandId::kMonitor, Channel::kDedicated);
   expect(CommandId::kPsync, Channel::kDedicated);
-  expect(CommandId::kScriptKill, Channel::kDedicated);
   expect(CommandId::kScriptDebug, Channel::kDedicated);
   expect(CommandId::kXread, Channel::kDedicated, true);
   expect(CommandId::kXreadgroup, Channel::kDedicated, true);
-  CHECK(decide(t, s, nullptr) == Route{0, Channel::kWrites, Reason::kOnlyNode});
+  CHECK(decide(t, s, nullptr) == Route{0, Reason::kOnlyNode});
+  CHECK(channel_of(s, nullptr) == Channel::kWrites);
+}
+
+TEST_CASE("what stops a script never waits behind writes") {
+  for (const CommandRow& r : all_commands()) {
+    INFO(r.name);
+    if (r.handling == Handling::kUrgent) CHECK(channel_of({}, &r) == Channel::kReads);
+  }
 }
 
 TEST_CASE("what CLIENT PAUSE WRITE would postpone never shares a connection with reads") {
@@ -83,17 +92,20 @@ TEST_CASE("a module's command goes to the primary, a readonly one beside the rea
                                               {"m.odd", 2, {}, 1, 1, 1}};
   const ExtraCommands extra(listed);
   const Topology t = three();
-  CHECK(decide(t, {}, extra.find("m.get")) == Route{0, Channel::kReads, Reason::kNotReplicaSafe});
-  CHECK(decide(t, {}, extra.find("m.odd")) == Route{0, Channel::kWrites, Reason::kPrimaryOnly});
-  CHECK(decide(t, {}, nullptr) == Route{0, Channel::kWrites, Reason::kPrimaryOnly});
+  CHECK(decide(t, {}, extra.find("m.get")) == Route{0, Reason::kNotReplicaSafe});
+  CHECK(decide(t, {}, extra.find("m.odd")) == Route{0, Reason::kPrimaryOnly});
+  CHECK(decide(t, {}, nullptr) == Route{0, Reason::kPrimaryOnly});
+  CHECK(channel_of({}, extra.find("m.get")) == Channel::kReads);
+  CHECK(channel_of({}, extra.find("m.odd")) == Channel::kWrites);
 }
 
 TEST_CASE("within MULTI or WATCH everything stays on the client's own connection") {
   for (const SessionView s : {SessionView{.in_multi = true}, SessionView{.watching = true}}) {
     for (const CommandRow* r :
          {row(CommandId::kGet), row(CommandId::kSet), static_cast<const CommandRow*>(nullptr)}) {
-      CHECK(decide(one(), s, r) == Route{0, Channel::kDedicated, Reason::kOnlyNode});
-      CHECK(decide(three(), s, r) == Route{0, Channel::kDedicated, Reason::kInTransaction});
+      CHECK(decide(one(), s, r) == Route{0, Reason::kOnlyNode});
+      CHECK(decide(three(), s, r) == Route{0, Reason::kInTransaction});
+      CHECK(channel_of(s, r) == Channel::kDedicated);
     }
   }
 }
@@ -106,7 +118,6 @@ TEST_CASE("a vacant group: nobody takes a command, but for eventual reads next d
     const Route route = decide(t, {}, &r);
     CHECK(route.member == -1);
     CHECK(route.reason == Reason::kVacant);
-    CHECK(route.channel == channel_of({}, &r));
   }
   CHECK(decide(t, {}, nullptr).member == -1);
 
@@ -114,8 +125,7 @@ TEST_CASE("a vacant group: nobody takes a command, but for eventual reads next d
   const auto reason = [&](const SessionView& s, CommandId id, bool blocks = false) {
     return decide(t, s, row(id), at_100(), blocks).reason;
   };
-  CHECK(decide(t, eventual, row(CommandId::kGet), at_100()) ==
-        Route{1, Channel::kReads, Reason::kReadLocal});
+  CHECK(decide(t, eventual, row(CommandId::kGet), at_100()) == Route{1, Reason::kReadLocal});
   CHECK(decide(t, eventual, row(CommandId::kGet)).reason == Reason::kVacant);
   CHECK(reason(eventual, CommandId::kSet) == Reason::kVacant);
   CHECK(reason(eventual, CommandId::kScan) == Reason::kVacant);
@@ -130,8 +140,8 @@ TEST_CASE("a vacant group: nobody takes a command, but for eventual reads next d
 TEST_CASE("a vacant group of one holds as well") {
   Topology t = one();
   t.primary = -1;
-  CHECK(decide(t, {}, row(CommandId::kSet)) == Route{-1, Channel::kWrites, Reason::kVacant});
-  CHECK(decide(t, {}, row(CommandId::kGet)) == Route{-1, Channel::kReads, Reason::kVacant});
+  CHECK(decide(t, {}, row(CommandId::kSet)) == Route{-1, Reason::kVacant});
+  CHECK(decide(t, {}, row(CommandId::kGet)) == Route{-1, Reason::kVacant});
 }
 
 TEST_CASE("no write is ever routed to a replica, whatever the session") {
@@ -150,9 +160,7 @@ TEST_CASE("I4: the gate") {
   SessionView s;
   ReplicaSight replica = at_100();
   const auto get = [&] { return decide(t, s, row(CommandId::kGet), replica); };
-  const auto expect = [&](int member, Reason reason) {
-    CHECK(get() == Route{member, Channel::kReads, reason});
-  };
+  const auto expect = [&](int member, Reason reason) { CHECK(get() == Route{member, reason}); };
   expect(1, Reason::kReadLocal);
 
   SECTION("check 1: the replica is there, follows, and is nearly current") {
@@ -225,7 +233,7 @@ TEST_CASE("I4: the gate") {
   }
   SECTION("scripts, which may ask for anything") {
     for (const CommandId id : {CommandId::kEvalRo, CommandId::kEvalshaRo, CommandId::kFcallRo}) {
-      CHECK(decide(t, s, row(id), replica) == Route{0, Channel::kReads, Reason::kNotReplicaSafe});
+      CHECK(decide(t, s, row(id), replica) == Route{0, Reason::kNotReplicaSafe});
     }
     CHECK(decide(t, s, row(CommandId::kEval), replica).reason == Reason::kPrimaryOnly);
   }
@@ -241,10 +249,8 @@ TEST_CASE("I4: the gate") {
     CHECK(reason(CommandId::kObjectFreq) == Reason::kNotReplicaSafe);
     CHECK(reason(CommandId::kSet) == Reason::kPrimaryOnly);
     CHECK(reason(CommandId::kPublish) == Reason::kPrimaryOnly);
-    CHECK(decide(t, s, row(CommandId::kXread), replica, true) ==
-          Route{0, Channel::kDedicated, Reason::kNotReplicaSafe});
-    CHECK(decide(t, s, row(CommandId::kXread), replica) ==
-          Route{1, Channel::kReads, Reason::kReadLocal});
+    CHECK(decide(t, s, row(CommandId::kXread), replica, true) == Route{0, Reason::kNotReplicaSafe});
+    CHECK(decide(t, s, row(CommandId::kXread), replica) == Route{1, Reason::kReadLocal});
   }
 }
 
