@@ -36,12 +36,21 @@ TEST_CASE("keys are renewed on a link that lives long") {
   }
   REQUIRE(opener->state() == SecureChannel::State::kOpen);
   REQUIRE(acceptor->state() == SecureChannel::State::kOpen);
-  for (int i = 0; i < 100; ++i) {
-    opener->renew_key();
+  const auto wire_bytes_of_a_letter = [&] {
     opener->write("a");
+    const std::size_t size = opener->wire().size();
     carry(*opener, *acceptor);
+    return size;
+  };
+  // RFC 8446, 4.6.3 and 5.2: a KeyUpdate of 5 bytes, in a record with a header, a type and a tag.
+  constexpr std::size_t kKeyUpdateBytes = 5 + 5 + 1 + 16;
+  const std::size_t usual = wire_bytes_of_a_letter();
+  for (int i = 0; i < 50; ++i) {
+    opener->renew_key();
+    CHECK(wire_bytes_of_a_letter() == kKeyUpdateBytes + usual);
+    CHECK(wire_bytes_of_a_letter() == usual);
   }
-  CHECK(heard == std::string(100, 'a'));
+  CHECK(heard == std::string(101, 'a'));
 }
 
 TEST_CASE("bytes between nodes are not readable on the wire, unless the settings say so") {
