@@ -36,7 +36,7 @@ HttpResponse ask_for_password() {
 HttpResponse perform(const AdminServer::Action& action, const HttpRequest& request,
                      bool has_password) {
   HttpResponse response;
-  if (request.method == "POST" && action && request.path.starts_with('/')) {
+  if (request.method == rest::Method::kPost && action && request.path.starts_with('/')) {
     // A browser sends a remembered password with other sites' forms, too.
     const bool is_button = has_password && request.from_own_page && request.path == "/switchover";
     if (request.from_page && !is_button) {
@@ -55,7 +55,7 @@ HttpResponse perform(const AdminServer::Action& action, const HttpRequest& reque
 HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Action& action,
                     const HttpRequest& request, std::string_view password) {
   if (!may_enter(request, password)) return ask_for_password();
-  if (request.method != "GET" && request.method != "HEAD") {
+  if (request.method != rest::Method::kGet && request.method != rest::Method::kHead) {
     return perform(action, request, !password.empty());
   }
   if (!request.path.starts_with('/')) {

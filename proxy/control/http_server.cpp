@@ -1,7 +1,5 @@
 #include "proxy/control/http_server.h"
 
-#include <http_parser.h>
-#include <strings.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -11,6 +9,7 @@
 
 #include "proxy/base/log.h"
 #include "proxy/net/socket.h"
+#include "proxy/rest/response.h"
 
 namespace azimuth {
 
@@ -18,42 +17,28 @@ namespace {
 
 constexpr int kBacklog = 256;
 constexpr size_t kRequestPieceBytes = 4096;
-constexpr size_t kHeaderNameBytes = 32;  // of a piece: more than of any name that is looked for
 
-std::string_view reason_phrase(int status) {
-  switch (status) {
-    case 200:
-      return "OK";
-    case 202:
-      return "Accepted";
-    case 400:
-      return "Bad Request";
-    case 401:
-      return "Unauthorized";
-    case 403:
-      return "Forbidden";
-    case 404:
-      return "Not Found";
-    case 405:
-      return "Method Not Allowed";
-    case 409:
-      return "Conflict";
-    case 413:
-      return "Payload Too Large";
-    case 431:
-      return "Request Header Fields Too Large";
-    case 500:
-      return "Internal Server Error";
-    case 503:
-      return "Service Unavailable";
-    default:
-      return "Status";
+// The request that begins with `head`. Its target may be absolute, as clients send it to a proxy.
+HttpRequest request_of(const rest::HttpHead& head) {
+  std::string_view target = head.target;
+  target = target.substr(0, target.find('#'));
+  const size_t mark = std::min(target.find('?'), target.size());
+  std::string_view path = target.substr(0, mark);
+  if (const size_t scheme = path.find("://"); scheme != path.npos && !path.starts_with('/')) {
+    path.remove_prefix(std::min(path.find('/', scheme + 3), path.size()));
   }
+  return {.method = head.method,
+          .path = std::string(path),
+          .query = std::string(target.substr(std::min(mark + 1, target.size()))),
+          .from_page = head.has(rest::Header::kOrigin),
+          .from_own_page = head.has(rest::Header::kAzimuthPage),
+          .authorization = std::string(head[rest::Header::kAuthorization]),
+          .body = {}};
 }
 
 std::string serialise(const HttpResponse& response, bool keep_alive, bool with_body) {
   std::string text = "HTTP/1.1 " + std::to_string(response.status) + " ";
-  text.append(reason_phrase(response.status));
+  text.append(rest::reason_phrase(static_cast<unsigned>(response.status)));
   text.append("\r\nContent-Type: ").append(response.content_type);
   text.append("\r\nContent-Length: ").append(std::to_string(response.body.size()));
   text.append("\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\nConnection: ");
@@ -75,25 +60,8 @@ Error system_error(const std::string& what, int code) {
 // One client:  reading -> (a whole request) -> writing -> reading ... -> closing
 class HttpServer::Connection {
  public:
-  explicit Connection(HttpServer& server) : server_(server) {
-    http_parser_init(&parser_, HTTP_REQUEST);
-    parser_.data = this;
-    http_parser_settings_init(&callbacks_);
-    callbacks_.on_message_begin = [](http_parser* p) { return self(p).on_begin(); };
-    callbacks_.on_url = [](http_parser* p, const char* at, size_t n) {
-      return self(p).on_url(at, n);
-    };
-    callbacks_.on_header_field = [](http_parser* p, const char* at, size_t n) {
-      return self(p).on_header_name(at, n);
-    };
-    callbacks_.on_header_value = [](http_parser* p, const char* at, size_t n) {
-      return self(p).on_header_value(at, n);
-    };
-    callbacks_.on_body = [](http_parser* p, const char* at, size_t n) {
-      return self(p).on_body(at, n);
-    };
-    callbacks_.on_message_complete = [](http_parser* p) { return self(p).on_complete(); };
-  }
+  explicit Connection(HttpServer& server)
+      : server_(server), reader_(server.limits_.header_bytes_max) {}
 
   // Takes over the next connection of the listener. False: there was none; close() all the same.
   bool accept(uv_stream_t* listener, bool is_tcp) {
@@ -131,8 +99,6 @@ class HttpServer::Connection {
   uint64_t waiting_since() const { return waiting_since_; }
 
  private:
-  static Connection& self(http_parser* parser) { return *static_cast<Connection*>(parser->data); }
-
   void restart_timer() {
     waiting_since_ = uv_now(server_.loop_);
     const uv_timer_cb expired = [](uv_timer_t* timer) {
@@ -156,102 +122,44 @@ class HttpServer::Connection {
     if (n == 0) return;
     if (n < 0) return close();
     uv_read_stop(&stream_.stream);
-    input_begin_ = 0;
-    input_end_ = static_cast<size_t>(n);
+    unread_ = {input_.data(), static_cast<size_t>(n)};
     parse();
   }
 
   // Parses until a request is whole, the input is used up or it is no HTTP.
   void parse() {
-    const size_t n = http_parser_execute(&parser_, &callbacks_, input_.data() + input_begin_,
-                                         input_end_ - input_begin_);
-    input_begin_ += n;
-    const http_errno error = HTTP_PARSER_ERRNO(&parser_);
-    if (complete_) return respond();
-    if (error == HPE_OK && parser_.upgrade == 0) {
-      if (!start_reading()) close();
-      return;
+    using Event = rest::HttpReader::Event;
+    for (;;) {
+      switch (reader_.next(unread_)) {
+        case Event::kNeedMore:
+          if (!start_reading()) close();
+          return;
+        case Event::kHead:
+          request_ = request_of(reader_.head());
+          break;
+        case Event::kBody:
+          if (request_.body.size() + reader_.body().size() > server_.limits_.body_bytes_max) {
+            return refuse(413, "The body is too large.\n");
+          }
+          request_.body += reader_.body();
+          break;
+        case Event::kEnd:
+          return respond();
+        case Event::kFailed:
+          if (reader_.failure().status == 400) return refuse(400, "This is no HTTP request.\n");
+          return refuse(431, "The request's header is too large.\n");
+      }
     }
+  }
+
+  void refuse(int status, const char* why) {
     keep_alive_ = false;
-    if (body_too_large_) {
-      send({413, "text/plain; charset=utf-8", "The body is too large.\n", {}}, true);
-    } else if (header_too_large_ || error == HPE_HEADER_OVERFLOW) {
-      send({431, "text/plain; charset=utf-8", "The request's header is too large.\n", {}}, true);
-    } else {
-      send({400, "text/plain; charset=utf-8", "This is no HTTP request.\n", {}}, true);
-    }
-  }
-
-  int on_begin() {
-    request_ = {};
-    target_.clear();
-    header_name_.clear();
-    header_bytes_ = 0;
-    return 0;
-  }
-  // The parser would take 80 KiB; its own bound is global to the process, so this one is ours. A
-  // callback's error stops the parser.
-  int on_header(size_t n) {
-    header_bytes_ += n;
-    header_too_large_ = header_bytes_ > server_.limits_.header_bytes_max;
-    return header_too_large_ ? 1 : 0;
-  }
-  // Names and values may come in pieces.
-  int on_header_name(const char* at, size_t n) {
-    if (std::exchange(in_header_value_, false)) header_name_.clear();
-    header_name_.append(at, std::min(n, kHeaderNameBytes));
-    return on_header(n);
-  }
-  int on_header_value(const char* at, size_t n) {
-    const auto is = [this](const char* name) {
-      return ::strcasecmp(header_name_.c_str(), name) == 0;
-    };
-    if (is("origin")) request_.from_page = true;
-    if (is("x-azimuth-page")) request_.from_own_page = true;
-    if (is("authorization")) request_.authorization.append(at, n);
-    in_header_value_ = true;
-    return on_header(n);
-  }
-  int on_url(const char* at, size_t n) {
-    if (on_header(n) != 0) return 1;
-    target_.append(at, n);
-    return 0;
-  }
-  int on_body(const char* at, size_t n) {
-    body_too_large_ = request_.body.size() + n > server_.limits_.body_bytes_max;
-    if (body_too_large_) return 1;
-    request_.body.append(at, n);
-    return 0;
-  }
-  int on_complete() {
-    complete_ = true;
-    keep_alive_ = http_should_keep_alive(&parser_) != 0 && parser_.upgrade == 0;
-    http_parser_pause(&parser_, 1);  // what follows waits until this is answered
-    return 0;
-  }
-
-  bool split_target() {
-    http_parser_url url;
-    http_parser_url_init(&url);
-    const bool is_connect = parser_.method == HTTP_CONNECT;
-    if (http_parser_parse_url(target_.data(), target_.size(), is_connect, &url) != 0) return false;
-    const auto part = [&](int field) {
-      if ((url.field_set & (1 << field)) == 0) return std::string();
-      return target_.substr(url.field_data[field].off, url.field_data[field].len);
-    };
-    request_.path = part(UF_PATH);
-    request_.query = part(UF_QUERY);
-    return true;
+    send({status, "text/plain; charset=utf-8", why, {}}, true);
   }
 
   void respond() {
-    complete_ = false;
-    request_.method = http_method_str(static_cast<http_method>(parser_.method));
-    const bool with_body = parser_.method != HTTP_HEAD;
-    if (!split_target()) {
-      keep_alive_ = false;
-      return send({400, "text/plain; charset=utf-8", "This is no target.\n", {}}, with_body);
-    }
+    keep_alive_ = reader_.head().keep_alive && !reader_.head().offers_upgrade;
+    const bool with_body = request_.method != rest::Method::kHead;
     // Handlers make documents with libraries that may throw; none of it may end the process.
     try {
       send(server_.handler_(request_), with_body);
@@ -277,9 +185,7 @@ class HttpServer::Connection {
     if (closing_) return;
     if (status != 0 || !keep_alive_) return finish();
     restart_timer();
-    http_parser_pause(&parser_, 0);
-    if (input_begin_ < input_end_) return parse();
-    if (!start_reading()) close();
+    parse();
   }
 
   // A close with unread input would reset the connection, and the peer might lose the response: so
@@ -320,20 +226,12 @@ class HttpServer::Connection {
   uv_shutdown_t shutdown_{};
   int open_handles_ = 0;
   bool closing_ = false;
-  bool complete_ = false;
   bool keep_alive_ = false;
-  bool in_header_value_ = false;
-  bool header_too_large_ = false;
-  bool body_too_large_ = false;
   uint64_t waiting_since_ = 0;
-  size_t header_bytes_ = 0;
-  http_parser parser_{};
-  http_parser_settings callbacks_{};
+  rest::HttpReader reader_;
   HttpRequest request_;
-  std::string target_;
-  std::string header_name_;
   std::string output_;
-  size_t input_begin_ = 0, input_end_ = 0;
+  std::string_view unread_;  // the end of input_
   std::array<char, kRequestPieceBytes> input_{};
 };
 

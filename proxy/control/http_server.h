@@ -25,14 +25,15 @@
 #include "conf/endpoint.h"
 #include "conf/limits.h"
 #include "conf/result.h"
+#include "proxy/rest/http_reader.h"
 
 namespace azimuth {
 
 struct HttpRequest {
-  std::string_view method;  // "GET"
-  std::string path;         // as sent, without the query; begins with '/' or is "*"
-  std::string query;        // what follows the '?'
-  bool from_page = false;   // a web page's script or form sent it (the Origin header)
+  rest::Method method = rest::Method::kGet;
+  std::string path;        // as sent, without the query; begins with '/' or is "*"
+  std::string query;       // what follows the '?'
+  bool from_page = false;  // a web page's script or form sent it (the Origin header)
   // It has the header X-Azimuth-Page. A browser lets only this server's own pages add that.
   bool from_own_page = false;
   std::string authorization;  // that header's value

@@ -120,7 +120,8 @@ bool RestConnection::read(std::string_view& input) {
 
 void RestConnection::on_head() {
   const rest::HttpHead& head = http_.head();
-  if (head.method == HTTP_OPTIONS && !rest::allowed_origin(head, listener().cors_origins).empty()) {
+  if (head.method == rest::Method::kOptions &&
+      !rest::allowed_origin(head, listener().cors_origins).empty()) {
     return respond({.status = 204});
   }
   if (const std::optional<rest::Failure> failure = call_.begin(head)) return fail(*failure);

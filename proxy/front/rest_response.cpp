@@ -64,7 +64,7 @@ void RestConnection::on_events(std::string_view bytes) {
   events_.feed(bytes);
   if (!head_sent_ && body_.size() != 0) {
     send_head({.type = "text/event-stream", .sync_token = sync_token()});
-    if (http_.head().method == HTTP_HEAD) return end_response();
+    if (http_.head().method == rest::Method::kHead) return end_response();
   }
   send_body();
   body_.reset();  // or one large message would leave its size behind in every subscriber
@@ -119,7 +119,7 @@ void RestConnection::send_head(rest::ResponseHead head) {
   last_ = last_ || unclear || !request.keep_alive || worker_.draining() ||
           (!head.length && !request.http_1_1);
   head.close = last_;
-  const bool has_body = request.method != HTTP_HEAD;
+  const bool has_body = request.method != rest::Method::kHead;
   head_sent_ = true;
   chunked_ = has_body && !head.length && request.http_1_1;
   worker_.metrics().count_response(head.status);
@@ -136,7 +136,7 @@ void RestConnection::send_body() {
     shared_.out.clear();
     rest::write_chunk(shared_.out, body_.view());
     send(shared_.out.view());
-  } else if (http_.head().method != HTTP_HEAD) {
+  } else if (http_.head().method != rest::Method::kHead) {
     send(body_.view());
   }
   body_.clear();

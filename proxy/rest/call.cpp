@@ -62,8 +62,8 @@ bool absent_or(std::string_view header, std::string_view value) {
 
 std::optional<Failure> Call::begin(const HttpHead& head) {
   commands_.reset();
-  const bool gets = head.method == HTTP_GET || head.method == HTTP_HEAD;
-  if (!gets && head.method != HTTP_POST && head.method != HTTP_PUT) {
+  const bool gets = head.method == Method::kGet || head.method == Method::kHead;
+  if (!gets && head.method != Method::kPost && head.method != Method::kPut) {
     return Failure{405, "ERR method not allowed: use GET, HEAD, POST or PUT"};
   }
   if (!has_valid_escapes(head.target)) {

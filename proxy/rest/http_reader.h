@@ -1,13 +1,18 @@
-// Reads the HTTP/1 requests of one connection with http-parser, one event at a time. It keeps the
-// few headers that matter and no part of a body. Pure.
+// Reads the HTTP/1 requests of one connection, one event at a time, for REST and the admin pages.
+// It keeps the few headers that matter and no part of a body.
+//
+// Invariant: an event is only ever due while input is left, so a caller that has none waits for
+// more. Pure.
 #pragma once
 
-#include <http_parser.h>
-
 #include <array>
+#include <bitset>
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <string_view>
+
+#include "conf/limits.h"
 
 namespace azimuth::rest {
 
@@ -16,6 +21,8 @@ struct Failure {
   unsigned status = 0;
   std::string text;
 };
+
+enum class Method : uint8_t { kGet, kHead, kPost, kPut, kOptions, kOther };
 
 enum class Header : uint8_t {
   kAuthorization,
@@ -27,16 +34,20 @@ enum class Header : uint8_t {
   kExpect,
   kOrigin,
   kRequestHeaders,  // of a CORS preflight
+  kAzimuthPage,
   kCount,
 };
 
 struct HttpHead {
-  http_method method = HTTP_GET;
+  Method method = Method::kGet;
   bool http_1_1 = true;
   bool keep_alive = false;
+  bool offers_upgrade = false;  // to another protocol, which is never accepted
   std::string target;
   std::array<std::string, static_cast<size_t>(Header::kCount)> headers;
+  std::bitset<static_cast<size_t>(Header::kCount)> present;
 
+  bool has(Header name) const { return present[static_cast<size_t>(name)]; }
   // Empty if it is absent. The values of a repeated header are joined by commas.
   std::string_view operator[](Header name) const { return headers[static_cast<size_t>(name)]; }
 };
@@ -45,11 +56,14 @@ class HttpReader {
  public:
   enum class Event : uint8_t { kNeedMore, kHead, kBody, kEnd, kFailed };
 
-  HttpReader();
+  // `head_bytes_max`: of the request line and the headers together.
+  explicit HttpReader(size_t head_bytes_max = kRestHeadBytesMax);
+  ~HttpReader();
   HttpReader(const HttpReader&) = delete;
   HttpReader& operator=(const HttpReader&) = delete;
 
-  // Consumes `input` up to the next event. After kFailed the connection is of no further use.
+  // Consumes `input` up to the next event. After kFailed, or the kEnd of a request without
+  // keep_alive, the connection is of no further use.
   Event next(std::string_view& input);
   // Valid from kHead until the next request begins.
   const HttpHead& head() const { return head_; }
@@ -67,21 +81,23 @@ class HttpReader {
  private:
   enum class Part : uint8_t { kNone, kTarget, kName, kValue, kBody };
 
-  static const http_parser_settings& callbacks();
-  int on_begin();
-  int on_name(std::string_view piece);
-  int on_value(std::string_view piece);
-  int on_head();
-  int report(Event event);
+  class Parser;
 
-  http_parser parser_{};
+  void on_begin();
+  bool on_name(std::string_view piece);
+  void on_value(std::string_view piece);
+  void on_head();
+  bool too_long() const { return silent_bytes_ >= head_bytes_max_; }
+
+  std::unique_ptr<Parser> parser_;
+  const size_t head_bytes_max_;
   HttpHead head_;
   Part part_ = Part::kNone;
   Event event_ = Event::kNeedMore;
   std::array<char, 32> name_{};  // longer than any name of interest
   size_t name_size_ = 0;
   std::string* value_ = nullptr;  // null while a header is skipped
-  size_t head_bytes_ = 0;
+  size_t silent_bytes_ = 0;       // read since the last event
   std::string_view body_;
 };
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <utility>
 
 #include "conf/letters.h"
 
@@ -9,6 +10,26 @@ namespace azimuth::rest {
 namespace {
 
 constexpr std::string_view kMethods = "GET, HEAD, POST, PUT";
+
+constexpr std::pair<unsigned, std::string_view> kReasonPhrases[] = {
+    {200, "OK"},
+    {202, "Accepted"},
+    {204, "No Content"},
+    {400, "Bad Request"},
+    {401, "Unauthorized"},
+    {403, "Forbidden"},
+    {404, "Not Found"},
+    {405, "Method Not Allowed"},
+    {408, "Request Timeout"},
+    {409, "Conflict"},
+    {413, "Payload Too Large"},
+    {414, "URI Too Long"},
+    {429, "Too Many Requests"},
+    {431, "Request Header Fields Too Large"},
+    {500, "Internal Server Error"},
+    {502, "Bad Gateway"},
+    {503, "Service Unavailable"},
+};
 
 bool is_printable(std::string_view text) {
   return std::all_of(text.begin(), text.end(), [](char c) { return c >= ' ' && c <= '~'; });
@@ -18,7 +39,7 @@ void write_cors(Bytes& out, const HttpHead& request, std::string_view origin) {
   out << "\r\nVary: Origin\r\nAccess-Control-Allow-Origin: "
       << (origin == "*" ? origin : request[Header::kOrigin])
       << "\r\nAccess-Control-Expose-Headers: upstash-sync-token";
-  if (request.method != HTTP_OPTIONS) return;
+  if (request.method != Method::kOptions) return;
   out << "\r\nAccess-Control-Max-Age: 600\r\nAccess-Control-Allow-Methods: " << kMethods;
   const std::string_view wanted = request[Header::kRequestHeaders];
   if (!wanted.empty() && is_printable(wanted))
@@ -26,6 +47,13 @@ void write_cors(Bytes& out, const HttpHead& request, std::string_view origin) {
 }
 
 }  // namespace
+
+std::string_view reason_phrase(unsigned status) {
+  for (const auto& [known, phrase] : kReasonPhrases) {
+    if (known == status) return phrase;
+  }
+  return "Status";
+}
 
 std::string_view allowed_origin(const HttpHead& request, std::span<const std::string> origins) {
   const std::string_view origin = request[Header::kOrigin];
@@ -39,8 +67,7 @@ std::string_view allowed_origin(const HttpHead& request, std::span<const std::st
 void write_head(Bytes& out, const ResponseHead& response, const HttpHead& request,
                 std::span<const std::string> origins) {
   // A GET may write, and its URL may hold a token, so no response may be cached.
-  out << "HTTP/1.1 " << uint64_t{response.status} << " "
-      << http_status_str(static_cast<http_status>(response.status))
+  out << "HTTP/1.1 " << uint64_t{response.status} << " " << reason_phrase(response.status)
       << "\r\nCache-Control: no-store";
   if (response.status != 204) {
     out << "\r\nContent-Type: " << response.type;

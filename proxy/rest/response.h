@@ -24,6 +24,9 @@ struct ResponseHead {
   bool close = false;
 };
 
+// "Not Found" for 404.
+std::string_view reason_phrase(unsigned status);
+
 // The entry of `origins` (listen.cors_origins) that admits the request's page; empty if none does.
 std::string_view allowed_origin(const HttpHead& request, std::span<const std::string> origins);
 
