@@ -34,8 +34,13 @@ PURE_HEADERS = set("""
     string string_view tuple type_traits unordered_map unordered_set utility variant vector version
 """.split())
 
-# Libraries of a single file: what parses TOML is not what the rest of the settings depends on.
-CONFINED_LIBRARIES = {"toml++": "conf/settings_document.cpp"}
+# Libraries whose versions differ between systems: a single file knows each.
+CONFINED_LIBRARIES = {
+    "toml++": "conf/settings_document.cpp",
+    "hiredis": "proxy/base/reply_parser.cpp",
+    "llhttp.h": "proxy/rest/http_reader.cpp",
+    "http_parser.h": "proxy/rest/http_reader.cpp",
+}
 
 WORLDLY = re.compile(
     r"\b(?:(?:system|steady|high_resolution|utc|file)_clock|thread_local|random_device|mt19937(?:_64)?"
