@@ -2,14 +2,17 @@
 import os
 import time
 
-from redis.connection import BaseParser
+try:
+    from redis._parsers import BaseParser
+except ImportError:  # before redis-py 5
+    from redis.connection import BaseParser
 
-_parse_error = BaseParser.parse_error
+_parse_error = vars(BaseParser)["parse_error"]  # a method, or since redis-py 5 a class method
 
 
 def _log_and_parse_error(parser, reply):
     os.write(2, f"error reply: {reply}\n".encode())
-    return _parse_error(parser, reply)
+    return _parse_error.__get__(parser)(reply)
 
 
 BaseParser.parse_error = _log_and_parse_error

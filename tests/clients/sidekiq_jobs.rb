@@ -1,17 +1,19 @@
 # The Sidekiq application of tests/e2e/queues.py. Run with a number, it adds so many jobs.
 require "sidekiq"
 
-Redis.silence_deprecations = true
+# Sidekiq 6 talks through the gem redis, Sidekiq 7 through redis-client.
+CLIENT = Sidekiq::VERSION.to_i < 7 ? Redis : RedisClient
+CLIENT.silence_deprecations = true if CLIENT.respond_to?(:silence_deprecations=)
 Sidekiq.logger.level = Logger::WARN
-Sidekiq.on(:startup) { warn "worker ready" }
+Sidekiq.configure_server { |config| config.on(:startup) { warn "worker ready" } }
 
 module LogErrorReply
-  def initialize(reply)
+  def initialize(reply, *)
     warn "error reply: #{reply}"
     super
   end
 end
-Redis::CommandError.prepend(LogErrorReply)
+CLIENT::CommandError.prepend(LogErrorReply)
 
 class Note
   include Sidekiq::Worker

@@ -8,9 +8,14 @@ import tempfile
 import threading
 
 import harness
+import hiredis
 import redis
 from harness import wait_until
-from redis.connection import HiredisParser, PythonParser
+
+try:
+    from redis._parsers import _HiredisParser as HiredisParser, _RESP2Parser as PythonParser
+except ImportError:  # before redis-py 5
+    from redis.connection import HiredisParser, PythonParser
 
 SOURCE = os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "clients")
 
@@ -274,6 +279,8 @@ def redis_py_with_its_own_parser(stage):
 
 @harness.test
 def redis_py_with_hiredis(stage):
+    if not redis.utils.HIREDIS_AVAILABLE:  # Debian 13 has hiredis-py 2, and a redis-py that asks for 3
+        return print(f"       left out: redis-py {redis.__version__} refuses hiredis-py {hiredis.__version__}")
     compare(stage, HiredisParser)
 
 

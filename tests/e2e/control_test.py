@@ -25,7 +25,7 @@ def readiness_follows_redis(stage):
     redis.restart()
     here.wait_ready()
     first = here.status()
-    assert first["redis"]["version"].startswith("7."), first
+    assert first["redis"]["version"] == "%d.%d.%d" % harness.server_version()[1], first
     assert first["role"] == "primary" and first["primary"] == "n1"
     assert first["members"][0]["alive"] and first["members"][0]["ready"]
     redis.kill()

@@ -168,7 +168,8 @@ def own_command(stage):
             ):
                 assert isinstance(client.cmd(*wrong), RespError), wrong
             text = client.cmd("INFO").decode()
-            assert "# Server\r\n" in text and "# Azimuth\r\n" in text and "redis_version:7" in text
+            assert "# Server\r\n" in text and "# Azimuth\r\n" in text
+            assert "redis_version:%d.%d.%d\r\n" % harness.server_version()[1] in text
             assert "# Azimuth" in client.cmd("INFO", "azimuth").decode()
             assert "# Azimuth" not in client.cmd("INFO", "memory").decode()
             assert "# Azimuth" in client.cmd("INFO", "everything").decode()

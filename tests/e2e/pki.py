@@ -47,6 +47,7 @@ class Authority:
         self.dir = tempfile.mkdtemp(prefix=f"ca-{name}-", dir=directory)
         self.file, self.key = os.path.join(self.dir, "ca.crt"), os.path.join(self.dir, "ca.key")
         openssl("req", "-x509", "-newkey", *EC, "-nodes", "-subj", f"/CN={name}", "-days", "90", "-keyout", self.key,
+                "-addext", "keyUsage=critical,keyCertSign,cRLSign",  # Python 3.13 trusts no CA without it
                 "-out", self.file, *(("-CA", parent.file, "-CAkey", parent.key) if parent else ()))
 
     def issue(self, name="node", days=90, hosts="DNS:localhost,IP:127.0.0.1,IP:::1", usage="serverAuth,clientAuth",

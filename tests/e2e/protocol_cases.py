@@ -9,6 +9,9 @@ STAYS, CLOSES, WAITS = "stays", "closes", "waits for more"
 # Redis closes at once and may or may not have written the replies to what came before.
 DROPS = "closes at once"
 
+# Cases with a failed login behind another request: see harness.loses_failed_logins.
+FAILED_LOGINS = {"auth without a password set", "auth, wrong password"}
+
 CASES = [
     # --- well formed, oddly dressed
     ("inline ping", STAYS, b"PING\r\n"),

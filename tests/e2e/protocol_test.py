@@ -6,8 +6,8 @@ import time
 
 import harness
 from harness import test
-from protocol_cases import CASES, CLOSES, DROPS, HALVES, STAYS, UNAUTHENTICATED, WAITS
-from resp import Client, Closed, encode
+from protocol_cases import CASES, CLOSES, DROPS, FAILED_LOGINS, HALVES, STAYS, UNAUTHENTICATED, WAITS
+from resp import Client, Closed, encode, split_frames
 
 MARK = b"*2\r\n$4\r\nPING\r\n$12\r\n~the-marker~\r\n"
 MARKED = b"$12\r\n~the-marker~\r\n"
@@ -48,6 +48,16 @@ def converse(address, fate, data, how, rng, mark=MARK):
         client.close()
 
 
+def converse_in_turns(address, data, mark):
+    """As converse, but each request waits for the reply to the one before."""
+    with Client(address) as client:
+        replies = b""
+        for request in split_frames(data + mark):
+            client.send_raw(request)
+            replies += client.read_raw()
+        return replies
+
+
 def done(buf, mark):
     """Whether the reply to the mark is there."""
     return buf.endswith(MARKED if mark is MARK else b"'the-marker' \r\n")
@@ -58,7 +68,8 @@ MARK_UNAUTHENTICATED = encode(["~unknown~", "the-marker"])
 
 
 def normal(data):
-    """The id in HELLO's reply is the connection's own."""
+    """The id in HELLO's reply is the connection's own. Redis 7.2 has added a word to HELLO's refusal."""
+    data = data.replace(b"the HELLO <proto> AUTH <user>", b"the HELLO AUTH <user>")
     return re.sub(rb"(\$2\r\nid\r\n):\d+\r\n", rb"\1:ID\r\n", data)
 
 
@@ -78,6 +89,8 @@ def compare(stage, cases, reference, front, mark=MARK):
                     )
                 except TimeoutError as error:
                     replies.append(f"timeout: {error}".encode())
+            if name in FAILED_LOGINS and harness.loses_failed_logins():
+                replies[0] = converse_in_turns(reference, data, mark)
             if replies[0].startswith(b"timeout") or replies[0].endswith(b"<closed>"):
                 wrong.append(f"{name} ({how}): redis-server does not do '{fate}': {replies[0][:200]!r}")
             elif replies[0] != replies[1] and not (

@@ -27,7 +27,8 @@ def results(*values):
 
 
 def fails(response, status, words):
-    assert response and response[0] == status and words in response[1]["error"], (response, status, words)
+    assert response and response[0] == status, (response, status, words)
+    assert words.lower() in response[1]["error"].lower(), (response, words)  # the two HTTP parsers differ in case
 
 
 @only_azimuth
