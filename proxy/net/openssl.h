@@ -21,10 +21,20 @@ using SslContext = std::unique_ptr<SSL_CTX, Free<SSL_CTX_free>>;
 using BioMethod = std::unique_ptr<BIO_METHOD, Free<BIO_meth_free>>;
 using X509Certificate = std::unique_ptr<X509, Free<X509_free>>;
 
-// Returns this thread's last error, and clears its error queue.
-inline std::string openssl_reason() {
-  const char* reason = ERR_reason_error_string(ERR_peek_last_error());
-  ERR_clear_error();
+// Returns this thread's last error that names a cause, and clears its error queue.
+inline unsigned long take_openssl_error() {
+  unsigned long cause = 0;
+  while (const unsigned long error = ERR_get_error()) {
+#ifdef SSL_R_RECORD_LAYER_FAILURE  // OpenSSL 3.2 and later add this to every fault of a record
+    if (cause != 0 && ERR_GET_REASON(error) == SSL_R_RECORD_LAYER_FAILURE) continue;
+#endif
+    cause = error;
+  }
+  return cause;
+}
+
+inline std::string openssl_reason(unsigned long error = take_openssl_error()) {
+  const char* reason = ERR_reason_error_string(error);
   return reason != nullptr ? reason : "OpenSSL does not say why";
 }
 

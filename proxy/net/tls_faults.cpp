@@ -29,12 +29,12 @@ std::string describe_certificate(long error, const std::string& host) {
 }  // namespace
 
 std::string describe_tls_fault(const SSL* ssl, const std::string& host) {
-  const int code = ERR_GET_REASON(ERR_peek_last_error());
-  std::string reason = openssl_reason();
+  const unsigned long fault = take_openssl_error();
+  std::string reason = openssl_reason(fault);
   if (const long error = SSL_get_verify_result(ssl); error != X509_V_OK) {
     return "its certificate " + describe_certificate(error, host);
   }
-  switch (code) {
+  switch (ERR_GET_REASON(fault)) {
     case SSL_R_WRONG_VERSION_NUMBER:
       return "it does not speak TLS";
     case SSL_R_UNSUPPORTED_PROTOCOL:

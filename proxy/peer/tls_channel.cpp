@@ -240,9 +240,7 @@ void TlsChannel::take_proof() {
 
 void TlsChannel::fail_by(int error) {
   if (error == SSL_ERROR_ZERO_RETURN) return fail("closed by the peer");
-  const std::string text = reason_text(ERR_peek_last_error());
-  ERR_clear_error();
-  fail(text);
+  fail(reason_text(take_openssl_error()));
 }
 
 std::string TlsChannel::reason_text(unsigned long code) const {
