@@ -3,6 +3,7 @@ import os
 import ssl
 import subprocess
 import tempfile
+import time
 from typing import NamedTuple
 
 EC = ("ec", "-pkeyopt", "ec_paramgen_curve:P-256")
@@ -13,6 +14,15 @@ def openssl(*words, given=b""):
     done = subprocess.run(["openssl", *words], input=given, capture_output=True, timeout=60)
     assert done.returncode == 0, done.stderr
     return done.stdout
+
+
+def validity(days):
+    """The options of `openssl x509` for a certificate that ends so many days from now."""
+    if days > 0 or ssl.OPENSSL_VERSION_INFO < (3, 4):
+        return ["-days", str(days)]
+    # From 3.4 on, the end must come after the start.
+    start, end = (time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + 86400 * day)) for day in (days - 1, days))
+    return ["-not_before", start, "-not_after", end]
 
 
 class Identity(NamedTuple):
@@ -56,6 +66,6 @@ class Authority:
         cert, key = (os.path.join(self.dir, name + ending) for ending in (".crt", ".key"))
         request = openssl("req", "-new", "-newkey", *kind, "-nodes", "-subj", f"/CN={name}", "-keyout", key,
                           "-addext", f"subjectAltName={hosts}", "-addext", f"extendedKeyUsage={usage}")
-        openssl("x509", "-req", "-copy_extensions", "copy", "-days", str(days), "-CA", self.file, "-CAkey", self.key,
+        openssl("x509", "-req", "-copy_extensions", "copy", *validity(days), "-CA", self.file, "-CAkey", self.key,
                 "-out", cert, given=request)
         return Identity(cert, key, self.file)

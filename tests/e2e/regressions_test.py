@@ -138,7 +138,9 @@ def a_protocol_holds_on_every_connection(stage):
 
 @test
 def a_login_holds_though_its_hello_failed(stage):
-    """On a client's own connection too, what stands in front of a HELLO's error has been done."""
+    """On a client's own connection too, what stands in front of a HELLO's error has been done. From Redis 7.2
+    on, nothing has."""
+    holds = not harness.server_has(redis=(7, 2))
     redis = stage.redis()
     front = front_of(stage, redis)
     with redis.connect() as admin:
@@ -149,8 +151,8 @@ def a_login_holds_though_its_hello_failed(stage):
             reply = client.cmd("HELLO", 2, "AUTH", "bob", "pw", *wrong)
             assert isinstance(reply, RespError), reply
             assert client.cmd("UNWATCH") == "OK"
-            assert client.cmd("ACL", "WHOAMI") == b"bob", wrong
-            assert str(client.cmd("ECHO", "x")).startswith("NOPERM"), wrong
+            assert client.cmd("ACL", "WHOAMI") == (b"bob" if holds else b"default"), wrong
+            assert str(client.cmd("ECHO", "x")).startswith("NOPERM") == holds, wrong
 
 
 @test

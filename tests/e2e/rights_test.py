@@ -97,11 +97,12 @@ def a_transaction_that_logs_in(stage):
         client.pipeline(["MULTI"], ["AUTH", "mute", "mute"], ["EXEC"])
         assert client.read_to_end() == b""
         # It may be neither the one of before nor the last one named: then its connection knows.
-        client = as_user(front, "guest")
-        both = ["AUTH", "leaver", "leaver"], ["AUTH", "mute", "wrong"]
-        assert refused(client.pipeline(["MULTI"], *both, ["EXEC"])[3][1], "WRONGPASS")
-        assert client.cmd("ACL", "WHOAMI") == b"leaver"
-        assert boss.cmd("CLIENT", "KILL", "USER", "leaver") == 1
+        if not harness.loses_failed_logins():  # such a server leaves an element of EXEC's reply out
+            client = as_user(front, "guest")
+            both = ["AUTH", "leaver", "leaver"], ["AUTH", "mute", "wrong"]
+            assert refused(client.pipeline(["MULTI"], *both, ["EXEC"])[3][1], "WRONGPASS")
+            assert client.cmd("ACL", "WHOAMI") == b"leaver"
+            assert boss.cmd("CLIENT", "KILL", "USER", "leaver") == 1
         # A refused MULTI begins nothing: this AUTH counts at once.
         client = as_user(front, "mute")
         assert refused(client.cmd("MULTI"), "NOPERM") and client.cmd("AUTH", "leaver", "leaver") == "OK"
