@@ -2,11 +2,18 @@
 // sentinel.mjs for phpredis. Like a web application, it asks and connects anew for each round.
 [, $library, $sentinelPassword] = $argv;
 
+function sentinel(int $port, string $password): RedisSentinel {
+    if (version_compare(phpversion('redis'), '6', '<')) {
+        return new RedisSentinel('127.0.0.1', $port, 30, null, 0, 30, ...array_filter([$password]));
+    }
+    return new RedisSentinel(array_filter(
+        ['host' => '127.0.0.1', 'port' => $port, 'connectTimeout' => 30, 'readTimeout' => 30, 'auth' => $password]));
+}
+
 function master(array $ports, string $password): array {
     foreach ($ports as $port) {
         try {
-            $sentinel = new RedisSentinel('127.0.0.1', (int) $port, 30, null, 0, 30, ...array_filter([$password]));
-            if ($address = $sentinel->getMasterAddrByName('orders')) return $address;
+            if ($address = sentinel((int) $port, $password)->getMasterAddrByName('orders')) return $address;
         } catch (RedisException) {
             continue;
         }

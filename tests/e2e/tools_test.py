@@ -200,7 +200,7 @@ def redis_cli_watches(stage):
         lines = until(stat, b"keys") + [stat.stdout.readline() for _ in range(4)]
         assert re.match(rb"\d+ +[\d.]+\w ", lines[-1]), lines
         follower = start(front.address, "--replica")
-        until(follower, b"SYNC done")
+        until(follower, b"Logging commands from master")
         client.cmd("SET", "followed", "yes")
         until(follower, b"followed")
         for tool in (monitor, stat, follower):
