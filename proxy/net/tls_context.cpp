@@ -5,6 +5,7 @@
 #include "conf/limits.h"
 #include "conf/result.h"
 #include "proxy/net/pem_files.h"
+#include "proxy/net/static_binary.h"
 #include "proxy/net/tls_tickets.h"
 
 namespace azimuth {
@@ -99,7 +100,7 @@ std::shared_ptr<TlsContext> read_redis(const SettingsResult& settings, const Red
     contents.ends_unix_s = checked_expiry(files);
   }
   if (redis.tls_ca_file.empty()) {
-    SSL_CTX_set_default_verify_paths(context);
+    trust_system_cas(context);
   } else {
     files.trust(redis.tls_ca_file);
   }
