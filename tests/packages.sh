@@ -6,7 +6,7 @@
 # have them all. Ubuntu 24.04 and later should too, but were not tried.
 
 # The libraries that the binary links, and those that are headers only.
-AZIMUTH_LINKED_PACKAGES="libuv1-dev libhiredis-dev libzstd-dev libssl-dev libllhttp-dev|libhttp-parser-dev libspdlog-dev"
+AZIMUTH_LINKED_PACKAGES="libuv1-dev libhiredis-dev libzstd-dev libssl-dev libllhttp-dev|libhttp-parser-dev"
 AZIMUTH_HEADER_PACKAGES="libtomlplusplus-dev libcli11-dev nlohmann-json3-dev"
 
 # To compile the binary.
@@ -14,6 +14,9 @@ AZIMUTH_BUILD_PACKAGES="g++ cmake ninja-build pkgconf|pkg-config $AZIMUTH_LINKED
 
 # For cpack to find the libraries that the .deb depends on.
 AZIMUTH_CPACK_PACKAGES="dpkg-dev file"
+
+# For examples/packaging/release.sh, which downloads the libraries by itself.
+AZIMUTH_RELEASE_PACKAGES="g++ g++-aarch64-linux-gnu cmake ninja-build pkgconf qemu-user"
 
 # `azimuth dev` starts a redis-server of its own; redis-cli types the first command.
 AZIMUTH_DEV_PACKAGES="redis-server redis-tools"

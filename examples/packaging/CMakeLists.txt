@@ -6,6 +6,9 @@ install(FILES completion.bash RENAME azimuth DESTINATION ${CMAKE_INSTALL_DATADIR
         COMPONENT azimuth)
 install(FILES ${PROJECT_SOURCE_DIR}/LICENSE RENAME copyright TYPE DOC COMPONENT azimuth)
 install(FILES azimuth.toml ../cluster.toml DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples COMPONENT azimuth)
+if(AZIMUTH_LICENSES)  # of what the static binary holds; see release.sh
+  install(DIRECTORY ${AZIMUTH_LICENSES} TYPE DOC COMPONENT azimuth)
+endif()
 # Only the package writes to /etc: dpkg keeps a file that was edited, `cmake --install` would overwrite it.
 install(FILES azimuth.toml DESTINATION /etc/azimuth PERMISSIONS OWNER_READ OWNER_WRITE GROUP_READ
         COMPONENT settings EXCLUDE_FROM_ALL)
@@ -26,8 +29,11 @@ set(CPACK_COMPONENTS_GROUPING ALL_COMPONENTS_IN_ONE)
 set(CPACK_DEB_COMPONENT_INSTALL ON)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION database)
-set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+if(NOT AZIMUTH_STATIC)
+  set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+endif()
 set(CPACK_DEBIAN_PACKAGE_DEPENDS "passwd, procps")  # useradd; /bin/kill for `systemctl reload`
+set(CPACK_DEBIAN_PACKAGE_RECOMMENDS ca-certificates)
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS "redis-server | valkey-server, bash-completion")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA conffiles postinst prerm postrm)
 list(TRANSFORM CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/debian/)

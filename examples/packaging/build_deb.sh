@@ -1,5 +1,5 @@
 #!/bin/sh
-# From a bare Debian 12 to build/release/azimuth_VERSION_ARCH.deb: installs what is missing, compiles and packs.
+# From a bare Debian to build/release/azimuth_VERSION_ARCH.deb: installs what is missing, compiles and packs.
 set -eu
 cd "$(dirname "$0")/../.."
 . tests/packages.sh

@@ -1,8 +1,12 @@
 #!/bin/sh
-# manual.sh BINARY: prints the manual page azimuth(1). Commands and options come from the binary's --help.
+# manual.sh BINARY [EMULATOR...]: prints the manual page azimuth(1).
+# Commands and options come from the binary's --help.
 set -eu
-binary=${1:?usage: manual.sh BINARY}
-version=$("$binary" --version)
+binary=${1:?usage: manual.sh BINARY [EMULATOR...]}
+shift
+emulator=$*
+azimuth() { $emulator "$binary" "$@"; }
+version=$(azimuth --version)
 
 # One --help text as a subsection. CLI11 starts descriptions in column 31, on the next line after a long option.
 to_roff() {
@@ -24,7 +28,7 @@ to_roff() {
 
 # describe [WORD...]: that command, and each command below it.
 describe() (
-  help=$("$binary" "$@" --help)
+  help=$(azimuth "$@" --help)
   commands=$(printf '%s\n' "$help" | sed -n '/^Subcommands:/,/^$/s/^  \([a-z][a-z-]*\).*/\1/p')
   if [ $# -gt 0 ]; then printf '%s\n' "$help" | sed '/^Subcommands:/,/^$/d' | to_roff; fi
   for command in $commands; do describe "$@" "$command"; done

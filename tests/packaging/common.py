@@ -22,9 +22,9 @@ def run(*words, timeout=600, **options):
     return done.stdout
 
 
-def provided_by(script):
+def provided_by(script, *arguments):
     """The path that a script of this folder prints. Where it fails or skips, so does this program."""
-    done = subprocess.run([HERE / script], stdout=subprocess.PIPE, text=True)
+    done = subprocess.run([HERE / script, *arguments], stdout=subprocess.PIPE, text=True)
     if done.returncode != 0:
         sys.exit(done.returncode)
     return pathlib.Path(done.stdout.strip())

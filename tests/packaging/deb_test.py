@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The package's life in a bare Debian 12 root: install, run, upgrade under a running node, remove, purge.
+"""The package's life in a bare Debian root: install, run, upgrade under a running node, remove, purge.
 
 No systemd runs in that root: the test runs the unit's command itself, as the unit's user.
 """
@@ -26,11 +26,11 @@ UNIT = "usr/lib/systemd/system/azimuth.service"
 
 
 class Machine:
-    """A bare root file system with this machine's package sources."""
+    """A bare root file system with this machine's package sources; of this machine's suite, unless one is named."""
 
-    def __init__(self):
+    def __init__(self, suite):
         self.root = pathlib.Path(tempfile.mkdtemp(dir=harness.directory()))
-        run("tar", "-C", self.root, "-xf", provided_by("base_root.sh"))
+        run("tar", "-C", self.root, "-xf", provided_by("base_root.sh", *([suite] if suite else [])))
         run(HERE / "lend_network.sh", self.root)
 
     def sh(self, command):
@@ -62,10 +62,12 @@ class Machine:
 
 
 def make_packages(options, folder):
-    """new.deb by cpack; old.deb is the same with a lower version, and with the binary of --previous."""
+    """new.deb is --package or by cpack; old.deb is the same with a lower version and the binary of --previous."""
     work = pathlib.Path(tempfile.mkdtemp(dir=harness.directory()))
-    run("cpack", "--config", pathlib.Path(options.build, "CPackConfig.cmake").resolve(), "-B", work, umask=0o077)
-    (package,) = work.glob("azimuth_*.deb")
+    package = options.package
+    if not package:
+        run("cpack", "--config", pathlib.Path(options.build, "CPackConfig.cmake").resolve(), "-B", work, umask=0o077)
+        (package,) = work.glob("azimuth_*.deb")
     shutil.copyfile(package, folder / "new.deb")
     run("dpkg-deb", "--raw-extract", package, work / "old")
     run("sed", "-i", "/^Version:/s/$/~old/", work / "old/DEBIAN/control")
@@ -93,7 +95,7 @@ def verify_unit(machine):
 
 @test
 def it_installs_serves_upgrades_and_leaves_no_trace(stage):
-    machine = Machine()
+    machine = Machine(stage.options.suite)
     make_packages(stage.options, machine.root / "tmp")
     machine.fetch(f"{APT} update --error-on=any; {APT} install /tmp/old.deb")
     assert machine.sh(f"stat -c '%a %U:%G' /{SETTINGS}") == "640 root:azimuth"
@@ -140,7 +142,10 @@ def it_installs_serves_upgrades_and_leaves_no_trace(stage):
 
 
 def add_options(parser):
-    parser.add_argument("--build", required=True, help="the build directory")
+    source = parser.add_mutually_exclusive_group(required=True)
+    source.add_argument("--build", help="the build directory")
+    source.add_argument("--package", help="a package that is made already")
+    parser.add_argument("--suite", help="of the root; this machine's by default, which a dynamic binary needs")
     parser.add_argument("--previous", help="an earlier release's binary, to upgrade from")
 
 

@@ -87,11 +87,10 @@ def prerequisites():
     for tool in ("buildah", "redis-server", "redis-cli"):
         if not shutil.which(tool):
             skip(f"{tool} is not installed")
-    return provided_by("base_root.sh")
 
 
 def make_base_image(buildah, tar):
-    """debian:bookworm-slim's stand-in, which also knows how this machine reaches package servers."""
+    """A stand-in for Debian's image, of this machine's suite and with its way to the package servers."""
     created = buildah.run("from", "scratch", check=False)
     if created.returncode != 0:
         skip(f"buildah cannot make a container here: {created.stderr}")
@@ -131,12 +130,18 @@ def build_image(buildah, context, stage):
     check(built.returncode == 0, f"the image builds ({time.monotonic() - started:.0f} s)")
 
 
-def check_config(buildah):
-    config = json.loads(buildah.run("inspect", "--type", "image", IMAGE).stdout)["Docker"]["config"]
+def load_image(buildah, archive):
+    """Returns its configuration by skopeo: buildah drops the health check of an OCI image."""
+    buildah.run("tag", buildah.run("pull", "--quiet", f"oci-archive:{archive}").stdout.strip(), IMAGE)
+    return json.loads(run("skopeo", "inspect", "--config", "--raw", f"oci-archive:{archive}"))["config"]
+
+
+def check_config(config):
     check(config["User"] == "65532:65532", "the image's user is not root, and a number")
     check(config["Entrypoint"] == ["azimuth"], "the entry point is azimuth")
+    check(config["Cmd"] == ["run", "--config", "/etc/azimuth/azimuth.toml"], "it runs with the image's settings")
+    check(sorted(config["ExposedPorts"]) == ["6380/tcp", "9380/tcp"], "it names its ports")
     check(config["Healthcheck"]["Test"][:3] == ["CMD", "azimuth", "status"], "it has a health check")
-    return config
 
 
 def start_redis(directory):
@@ -187,10 +192,11 @@ def run_image(buildah, config):
     redis_port, port, admin_port = start_redis(buildah.directory), free_port(), free_port()
     container = buildah.run("from", "--pull-never", IMAGE).stdout.strip()
     check(buildah.in_container(container, "id", "-u").stdout.strip() == "65532", "it runs as user 65532")
-    libraries = buildah.in_container(container, "ldd", "/usr/local/bin/azimuth").stdout
-    check("not found" not in libraries, "every library is in the image")
+    tools = "install -m 0600 /etc/ssl/certs/ca-certificates.crt /var/lib/azimuth/copy && sleep 0"
+    check(buildah.in_container(container, "sh", "-c", tools, check=False).returncode == 0,
+          "it has CAs, a folder for its state, and the commands that the Kubernetes samples run")
     check(buildah.in_container(container, "azimuth", "check", "--config", "/etc/azimuth/azimuth.toml",
-                               check=False).returncode == 0, "the image's own settings are right")
+                               check=False).returncode == 0, "the binary loads, and the image's settings are right")
 
     # chroot isolation shares the host's network, so the ports are free ones instead of the image's.
     running = subprocess.Popen(
@@ -234,18 +240,25 @@ def check_drain(buildah, container, port, admin_port):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--azimuth", required=True, help="the binary to put into the image")
+    source = parser.add_mutually_exclusive_group(required=True)
+    source.add_argument("--azimuth", help="the binary to put into the image")
+    source.add_argument("--archive", help="run this image of release.sh instead of building one")
     parser.add_argument("--compile", action="store_true", help="let the image compile its own instead (minutes)")
     options = parser.parse_args()
     # SIGTERM (ctest's timeout) runs the exit handlers too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    tar = prerequisites()
+    prerequisites()
     buildah = Buildah(pathlib.Path(tempfile.mkdtemp(prefix="azimuth-image-")))
     atexit.register(buildah.remove)
-    make_base_image(buildah, tar)
-    context = make_context(buildah.directory / "context", options.azimuth)
-    build_image(buildah, context, "build" if options.compile else "prebuilt")
-    run_image(buildah, check_config(buildah))
+    if options.archive:
+        config = load_image(buildah, options.archive)
+    else:
+        make_base_image(buildah, provided_by("base_root.sh"))
+        context = make_context(buildah.directory / "context", options.azimuth)
+        build_image(buildah, context, "build" if options.compile else "prebuilt")
+        config = json.loads(buildah.run("inspect", "--type", "image", IMAGE).stdout)["Docker"]["config"]
+    check_config(config)
+    run_image(buildah, config)
     print(f"{passed} passed, 0 failed")
 
 
