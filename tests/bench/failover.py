@@ -215,9 +215,9 @@ def main():
         ("node killed, writer elsewhere", node_killed, True),
     ]
     for name, event, elsewhere in rows:
-        if options.only in name:
+        if any(word in name for word in options.only):
             report(name, azimuth_rounds(stage, options.rounds, event, elsewhere))
-    if options.only in "sentinel":
+    if any(word in "sentinel" for word in options.only):
         report(f"sentinel, down-after {DOWN_AFTER_MS} ms",
                sentinel_rounds(options.sentinel_rounds or options.rounds))
 

@@ -1,4 +1,10 @@
 """A group of real azimuths and redis-servers: bootstrap, failover, switchover, witnesses, and what is set up wrongly."""
+# load: 60 s, 25 % of a core
+# run: dev
+# run: tsan --only three_members a_killed_redis a_killed_node a_switchover_moves told_to_stop a_sidecar_follows
+# run: release --server redis-8.0 --only empty
+# run: release --server valkey-9 --only empty
+# run: release --server redis-6.0 --only may_not_switch_over
 import json
 import os
 import re
@@ -9,7 +15,7 @@ import time
 
 import harness
 from cluster import Cluster, ClusterNode
-from harness import RedisServer, only_azimuth, server_has, wait_until
+from harness import RedisServer, in_time, only_azimuth, server_has, wait_until
 from resp import Client
 
 
@@ -99,7 +105,7 @@ def a_killed_redis_is_replaced_and_comes_back_empty_as_a_replica(stage):
         began = time.monotonic()
         successor = cluster.wait_primary(but=primary)
         took = time.monotonic() - began
-        assert took < (10 if stage.slow else 3), took
+        in_time(took < (10 if stage.slow else 3), took)
         assert successor.redis_role() == "master"
         cluster.write(primary, "k2", "v2")  # through the node whose own Redis is gone
         primary.redis.restart()  # empty: it has nothing on disk
@@ -136,7 +142,7 @@ def a_killed_node_is_replaced_and_rejoins(stage):
         began = time.monotonic()
         successor = cluster.wait_primary(but=primary, among=rest)
         took = time.monotonic() - began
-        assert took < (20 if stage.slow else 6), took
+        in_time(took < (20 if stage.slow else 6), took)
         for node in rest:
             wait_until(lambda: not next(each for each in node.status()["members"]
                                         if each["id"] == primary.id)["alive"], what="known to be dead")
@@ -552,7 +558,7 @@ def all_are_stopped_within_a_moment_and_come_back_with_what_their_aof_kept(stage
             node.process.send_signal(signal.SIGTERM)
         for node in cluster.nodes:
             assert node.process.wait(20) == 0
-        assert time.monotonic() - began < (15 if stage.slow else 5), "one waits for those that have left"
+        in_time(time.monotonic() - began < (15 if stage.slow else 5), "one waits for those that have left")
         for node in cluster.nodes:
             node.redis.stop(signal.SIGTERM)
             node.redis.restart()

@@ -1,4 +1,5 @@
 """The command line: what scripts rely on, and what a mistake is answered with."""
+# run: release
 import os
 import re
 import subprocess

@@ -1,6 +1,11 @@
 #!/usr/bin/python3
 """Redis dies, stalls, is not there, refuses; azimuth is told to stop. Names invariants I6 (what may
 have run is never sent twice) and I7 (each client its own replies, in order)."""
+# load: 30 s, 25 % of a core
+# run: dev
+# run: tsan --only kill_9 connections_are_cut sigterm
+# run: release --server valkey-9
+# full: release --server redis-8.0
 import os
 import re
 import signal
@@ -8,7 +13,7 @@ import threading
 import time
 
 import harness
-from harness import only_azimuth, test, wait_until
+from harness import in_time, only_azimuth, test, wait_until
 from load import Load
 from resp import Closed, RespError, encode, frame_end, parse, split_frames
 from scenario import both
@@ -115,7 +120,7 @@ def redis_stays_away(stage):
                 command,
                 reply,
             )
-            assert time.monotonic() - start < 10
+            in_time(time.monotonic() - start < 10, "an answer")
         with front.connect() as blocks:
             blocks.send("BLPOP", "q", "0")
             assert blocks.read_to_end(timeout=20) == b""

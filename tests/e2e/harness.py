@@ -328,7 +328,7 @@ class RedisServer:
                 self.process = spawn(self.argv(), log, stdout=log)
             if self._wait_ready():
                 return self
-            assert time.monotonic() < deadline, "redis-server does not come back"
+            in_time(time.monotonic() < deadline, "redis-server does not come back")
 
     def kill(self, sig=signal.SIGKILL):
         if self.process and self.process.poll() is None:
@@ -555,7 +555,7 @@ def parse_options(description, add=None):
     parser.add_argument("--tls", action="store_true", help="TLS towards clients and towards Redis")
     parser.add_argument("--seed", type=int, default=None)
     parser.add_argument("--workers", type=int, default=0)
-    parser.add_argument("--only", default="", help="run tests whose name holds this")
+    parser.add_argument("--only", nargs="+", default=[""], help="run tests whose name holds one of these")
     if add:
         add(parser)
     options = parser.parse_args()
@@ -572,35 +572,49 @@ LATE = (Late, TimeoutError, subprocess.TimeoutExpired)
 
 
 def attempt(function, options):
-    """Runs one test. Returns its trouble as text, or None, and whether it may be tried again: see run."""
-    stage, trouble, again = Stage(options), None, True
+    """Runs one test. Returns its trouble as text, or None, and whether all that went wrong is a missed deadline."""
+    stage, trouble, late = Stage(options), None, False
     try:
         function(stage)
     except sanitizer.Report:
-        trouble, again = traceback.format_exc(chain=False), False
+        trouble = traceback.format_exc(chain=False)
     except Exception as error:  # a test that fails must not stop the others
-        trouble = traceback.format_exc()
-        of_a_guarantee = isinstance(error, Broken) or re.match(r"i\d", function.__name__)
-        again = isinstance(error, LATE) or not of_a_guarantee
+        trouble, late = traceback.format_exc(), is_late(error)
     try:
         stage.close(trouble is not None)
     except AssertionError:
-        trouble, again = trouble or traceback.format_exc(), False
+        trouble, late = trouble or traceback.format_exc(), False
     try:
         sanitizer.check_ended()
     except sanitizer.Report as report:  # the cause of whatever else the test has seen
-        trouble, again = f"azimuth died of a sanitizer's report:\n{report}\n", False
+        trouble, late = f"azimuth died of a sanitizer's report:\n{report}\n", False
     sanitizer.forget_all()
-    return trouble, again
+    return trouble, late
+
+
+def is_late(error):
+    """Whether this is a missed deadline, and not one that was missed in cleaning up after a wrong answer."""
+    if not isinstance(error, LATE):
+        return False
+    while error := error.__context__:
+        if isinstance(error, AssertionError) and not isinstance(error, Late):
+            return False
+    return True
+
+
+def chosen_tests(words):
+    """A word that selects nothing is an error: else a test that is renamed would silently run no more."""
+    for word in words:
+        if not any(word in function.__name__ for function in _tests):
+            sys.exit(f"--only {word}: no test has that in its name")
+    return [function for function in _tests if any(word in function.__name__ for word in words)]
 
 
 def run(description, add=None):
     """Runs all tests of the calling program and exits with ctest's code.
 
-    A test that fails is run once more, and its name stands in the last lines of tests/run.sh: hundreds of tests of
-    real processes meet a moment now and then that their authors did not think of. What must never happen fails at
-    once: a broken guarantee (Broken, and whatever is wrong in a test that is named after an invariant, but for its
-    deadlines), a bad exit, a sanitizer's report.
+    A test that misses a deadline is run once more, since the machine may have had other things to do, and its name
+    stands in the last lines of tests/run.sh. Everything else fails at once.
     """
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     options = parse_options(description, add)
@@ -611,10 +625,9 @@ def run(description, add=None):
     with_server = f" --server {options.server}" if options.server else ""
     with_server += " --tls" if options.tls else ""
     passed, failed = 0, []
-    for function in _tests:
+    began = time.monotonic()
+    for function in chosen_tests(options.only):
         name = function.__name__
-        if options.only not in name:
-            continue
         if options.azimuth == "direct" and getattr(function, "only_azimuth", False):
             print(f"leave  {name} (nothing to see on redis-server itself)", flush=True)
             continue
@@ -625,9 +638,8 @@ def run(description, add=None):
             print(f"leave  {name} (this server has no such thing)", flush=True)
             continue
         start = time.monotonic()
-        trouble, once_more = attempt(function, options)
+        trouble, retried = attempt(function, options)
         again = f"again: {program} --azimuth {options.azimuth}{with_server} --seed {options.seed} --only {name}"
-        retried = trouble and once_more
         if retried:
             print(f"AGAIN  {name} ({time.monotonic() - start:.2f} s)\n{trouble}{again}", flush=True)
             trouble, _ = attempt(function, options)
@@ -638,6 +650,8 @@ def run(description, add=None):
         else:
             passed += 1
             print(f"ok     {name} ({took:.2f} s){' at the second try' if retried else ''}", flush=True)
+    took = time.monotonic() - began
+    print(f"load: {took:.0f} s, {100 * sum(os.times()[:4]) / max(took, 1):.0f} % of a core")
     if failed:
         print("failed: " + " ".join(failed))
     print(f"{passed} passed, {len(failed)} failed", flush=True)

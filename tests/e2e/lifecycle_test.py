@@ -1,4 +1,6 @@
 """A node's start, its faults at the start, and its end."""
+# run: dev
+# run: tsan
 import os
 import signal
 import socket

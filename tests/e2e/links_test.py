@@ -1,4 +1,5 @@
 """Links between nodes that are cut, or cannot be made, while the group goes on by its datagrams."""
+# load: 35 s, 15 % of a core
 import time
 
 import harness

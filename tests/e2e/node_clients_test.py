@@ -2,6 +2,9 @@
 """ioredis and node-redis (tests/clients) against redis-server and against azimuth: the same scripts
 must print the same transcript. The modules are installed beside the binary, never into the source.
 Exits 77 when npm can reach no registry and no modules are there from an earlier time."""
+# load: 35 s, 50 % of a core
+# run: release
+# run: release --tls --modules BUILD/tls-clients
 import difflib
 import subprocess
 

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Bad and odd input: the same bytes to redis-server and to azimuth must bring the same bytes back
 and the same close. Each case goes in one piece, byte by byte, and cut at random."""
+# load: 20 s, 25 % of a core
 import re
 import time
 

@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Bugs that were found by reading and by attack, each as the shortest conversation that showed it."""
+# load: 50 s, 25 % of a core
 import os
 import re
 import signal

@@ -1,5 +1,8 @@
 #!/usr/bin/python3
 """Who can do or learn at azimuth what Redis would refuse? Nobody, also while nobody knows."""
+# load: 30 s, 15 % of a core
+# run: dev
+# run: release --server redis-8.0 --only changed_password
 import contextlib
 import json
 import socket
@@ -8,7 +11,7 @@ import time
 import harness
 from client_list import listing
 from cluster import Cluster
-from harness import needs, only_azimuth, wait_until
+from harness import in_time, needs, only_azimuth, wait_until
 from reading import reads_next_door, replicas_of
 from resp import Client, Closed, RespError, encode
 
@@ -470,7 +473,7 @@ def a_node_without_a_primary(stage):
             assert client.cmd("AUTH", "sesame") == "OK"
             reply = str(client.cmd("AZIMUTH", "ELECT", "FORCE", "a1"))
             assert "azimuth: " in reply and not reply.startswith("NOPERM"), reply
-            assert time.monotonic() - began < 20
+            in_time(time.monotonic() - began < 20, "an answer")
 
 
 @only_azimuth

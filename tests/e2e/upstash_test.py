@@ -1,4 +1,6 @@
 """@upstash/redis from npm, unchanged, and libraries on top; sync tokens in a cluster (I4), and a failover (I6)."""
+# load: 35 s, 50 % of a core
+# run: release
 import contextlib
 import json
 import subprocess

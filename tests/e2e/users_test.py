@@ -1,5 +1,8 @@
 #!/usr/bin/python3
 """HELLO, AUTH and ACL users: every command runs as its user, whoever shares its connection."""
+# run: dev
+# run: release --server redis-8.0
+# run: release --server valkey-9
 import re
 
 import harness

@@ -2,6 +2,8 @@
 
 At each level the judges of consistency.py find nothing; where nothing is promised the same judges do.
 """
+# load: 80 s, 50 % of a core
+# run: release
 import itertools
 import signal
 import os

@@ -1,4 +1,7 @@
 """The empty-primary trap: a primary without persistence whose supervisor restarts it at once (I5)."""
+# load: 45 s, 25 % of a core
+# run: dev
+# run: release --server redis-6.0 --only who_may_not
 import select
 import socket
 import threading
@@ -8,7 +11,7 @@ from writers import Writers
 
 import harness
 from cluster import Cluster
-from harness import RedisServer, held, only_azimuth, server_has, wait_until
+from harness import RedisServer, held, in_time, only_azimuth, server_has, wait_until
 from resp import Closed
 
 KEYS = 2000
@@ -160,7 +163,7 @@ def replicas_keep_their_data_all_the_while(stage):
             while cluster.agreed() is None or len(found) < 3 or min(found.values()) < KEYS:
                 for name, size in sizes(others).items():
                     assert size == KEYS, f"{name} has {size} keys"
-                assert time.monotonic() < deadline, f"not whole again: {found}"
+                in_time(time.monotonic() < deadline, f"not whole again: {found}")
                 found = sizes(cluster.nodes)
             primary = cluster.wait_whole()
             cluster.wait_same_data()

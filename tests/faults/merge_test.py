@@ -1,4 +1,11 @@
 """A former primary's tail is merged: by the rules, once, and with a record of the rest (I10)."""
+# load: 80 s, 25 % of a core
+# run: dev
+# run: tsan --only random_histories without_pause rejoins_first
+# run: release --server redis-6.0 --only random_histories
+# run: release --server redis-8.0 --only by_the_rules
+# run: release --server valkey-9 --only by_the_rules
+# full: release --histories 5000
 import collections
 import glob
 import itertools

@@ -1,4 +1,7 @@
 """Both sides of a split take writes: the later one wins, and sessions get theirs back (I4, I10)."""
+# load: 35 s, 25 % of a core
+# run: release
+# full: release --histories 5000
 import collections
 import contextlib
 import pathlib

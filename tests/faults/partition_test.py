@@ -1,10 +1,12 @@
 """Partitions in network namespaces: cables unplugged, single directions cut, healed (I1, I2, I3)."""
+# load: 70 s, 25 % of a core
+# run: release
 import time
 
 from writers import Writers, check_takers
 
 import netns
-from harness import only_azimuth, wait_until
+from harness import in_time, only_azimuth, wait_until
 from netns import PlacedCluster
 
 HOLD = "hold_timeout_ms = 500\n"
@@ -22,7 +24,7 @@ def check_refused(node):
         began = time.monotonic()
         reply = client.cmd("SET", "refused", "1")
         assert str(reply).startswith("CLUSTERDOWN"), reply
-        assert time.monotonic() - began < 10
+        in_time(time.monotonic() - began < 10, "an answer")
     with node.redis.connect() as client:
         assert client.cmd("EXISTS", "refused") == 0
 

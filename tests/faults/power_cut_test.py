@@ -3,6 +3,8 @@
 The group serves again without a person once the last voter is back, at its members and at a sidecar that lived on, and
 lacks nothing that the disk of the last primary held.
 """
+# load: 90 s, 25 % of a core
+# run: release
 import os
 import pathlib
 import shutil

@@ -2,6 +2,7 @@
 
 `--previous` is the earlier release's binary. Without it, this is a rolling restart.
 """
+# run: release
 import itertools
 import os
 import sys

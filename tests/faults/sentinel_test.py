@@ -3,6 +3,8 @@
 `--rounds N` plays N kills, N planned failovers and N/2 partitions. `--compare` adds redis-py's Sentinel client, waits
 for Sentinel to demote the old primary, and prints the figures of tests/bench/results.md.
 """
+# load: 35 s, 25 % of a core
+# run: release
 import contextlib
 import datetime
 import os

@@ -1,5 +1,6 @@
 """A zone with two members takes the primary's stream over its boundary once: by the kernel's own counters, in namespaces. And
 the link to the one in the middle is cut, in one direction and in both."""
+# load: 30 s, 25 % of a core
 import time
 
 import netns
