@@ -49,7 +49,6 @@ find_package(PkgConfig QUIET)
 azimuth_needs(PKG_CONFIG_FOUND "pkg-config to find its libraries: install it")
 find_package(Threads REQUIRED)
 find_package(OpenSSL 3 QUIET)
-find_package(spdlog QUIET)
 find_package(CLI11 2 QUIET)
 find_package(nlohmann_json 3.9 QUIET)
 find_package(tomlplusplus 3.3 QUIET)
@@ -150,7 +149,7 @@ target_include_directories(azimuth_conf SYSTEM PRIVATE ${TOMLPP_INCLUDE_DIR})
 azimuth_room(session azimuth_conf)
 azimuth_room(router azimuth_session)
 azimuth_room(health azimuth_router)
-azimuth_room(proxy azimuth_health PkgConfig::UV PkgConfig::HIREDIS PkgConfig::ZSTD $<TARGET_NAME_IF_EXISTS:spdlog::spdlog> CLI11::CLI11
+azimuth_room(proxy azimuth_health PkgConfig::UV PkgConfig::HIREDIS PkgConfig::ZSTD CLI11::CLI11
              nlohmann_json::nlohmann_json OpenSSL::SSL ${HTTP_PARSER_LIBRARY} resolv
              Threads::Threads)
 target_include_directories(azimuth_proxy SYSTEM PRIVATE ${HTTP_PARSER_INCLUDE_DIR})

@@ -12,6 +12,7 @@ set(rank_fuzz 600)
 azimuth_build_entry(azimuth ${rank_${build}})
 
 add_library(test_flags INTERFACE)
+target_compile_options(test_flags INTERFACE -Wno-shadow)  # one file's fixtures stand above the next file's headers
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")  # false alarms of its optimiser, as where tests join constant strings
   target_compile_options(test_flags INTERFACE -Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread
                          -Wno-format-truncation)
@@ -40,6 +41,7 @@ function(azimuth_unit name room labels)
   target_compile_definitions(unit_${name} PRIVATE CATCH_CONFIG_FAST_COMPILE AZIMUTH_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
   azimuth_folder_options(tests/${room} options)
   target_compile_options(unit_${name} PRIVATE ${options})
+  # Many files are one unit, so each has a namespace of its own.
   set_target_properties(unit_${name} PROPERTIES UNITY_BUILD_BATCH_SIZE 24)
   if(room STREQUAL "proxy")  # real sockets and timers
     azimuth_build_entry(unit_${name} 600)

@@ -4,7 +4,7 @@
 #include "conf/settings.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::diff_test {
 namespace {
 
 Settings settings_with(const std::vector<std::string>& overrides) {
@@ -73,4 +73,4 @@ TEST_CASE("tables that come and go need a restart") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::diff_test

@@ -6,7 +6,7 @@
 #include "conf/limits.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::endpoint_test {
 namespace {
 
 struct Sound {
@@ -163,4 +163,4 @@ TEST_CASE("whether a connection would come back to one's own listener") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::endpoint_test

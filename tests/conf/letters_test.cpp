@@ -1,7 +1,7 @@
 #include "conf/letters.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::letters_test {
 namespace {
 
 TEST_CASE("names are compared like strcasecmp in the C locale") {
@@ -17,4 +17,4 @@ TEST_CASE("only ASCII letters have another case") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::letters_test

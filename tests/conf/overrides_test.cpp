@@ -6,7 +6,7 @@
 #include "tests/catch.h"
 #include "tests/conf/settings_texts.h"
 
-namespace azimuth {
+namespace azimuth::overrides_test {
 namespace {
 
 TEST_CASE("overrides set keys, with TOML or bare values") {
@@ -121,4 +121,4 @@ TEST_CASE("no error shows a password") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::overrides_test

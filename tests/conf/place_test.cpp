@@ -6,7 +6,7 @@
 #include "conf/settings.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::place_test {
 namespace {
 
 std::string found(std::string_view text) {
@@ -72,4 +72,4 @@ TEST_CASE("the settings keep the source, and its place in the text") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::place_test

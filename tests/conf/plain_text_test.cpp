@@ -5,7 +5,7 @@
 #include "tests/catch.h"
 #include "tests/conf/settings_texts.h"
 
-namespace azimuth {
+namespace azimuth::plain_text_test {
 namespace {
 
 // "é€😀" and some ASCII, as Windows' editors save it.
@@ -60,4 +60,4 @@ TEST_CASE("blanks and quotes around a text come off") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::plain_text_test

@@ -9,7 +9,7 @@
 #include "conf/settings_table.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::sample_test {
 namespace {
 
 std::vector<std::string> lines_of(const std::string& text) {
@@ -157,4 +157,4 @@ TEST_CASE("each row has a field of its own") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::sample_test

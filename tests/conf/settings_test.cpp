@@ -9,7 +9,7 @@
 #include "tests/catch.h"
 #include "tests/conf/settings_texts.h"
 
-namespace azimuth {
+namespace azimuth::settings_test {
 namespace {
 
 TEST_CASE("the file that DESIGN shows is read") {
@@ -488,4 +488,4 @@ TEST_CASE("A path that would mean another file than it seems to is told apart") 
         "\"/var/lib/azimuth\"");
 }
 
-}  // namespace azimuth
+}  // namespace azimuth::settings_test

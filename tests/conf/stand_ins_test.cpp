@@ -4,7 +4,7 @@
 #include "conf/settings_document.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::stand_ins_test {
 namespace {
 
 SettingsDocument document_of(const std::string& text) {
@@ -60,4 +60,4 @@ TEST_CASE("what is not UTF-8 gets no stand-in") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::stand_ins_test

@@ -4,7 +4,7 @@
 
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::units_test {
 namespace {
 
 TEST_CASE("a number with a unit is counted in the unit of its key") {
@@ -31,4 +31,4 @@ TEST_CASE("what cannot be told is not guessed") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::units_test

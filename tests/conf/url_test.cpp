@@ -9,7 +9,7 @@
 #include "tests/catch.h"
 #include "tests/conf/settings_texts.h"
 
-namespace azimuth {
+namespace azimuth::url_test {
 namespace {
 
 const std::string kOnlyListener = "[[listen]]\naddress = \"127.0.0.1:6380\"\n";
@@ -204,4 +204,4 @@ TEST_CASE("passwords in arguments are masked in place") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::url_test

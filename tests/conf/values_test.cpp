@@ -11,7 +11,7 @@
 #include "conf/result.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::values_test {
 namespace {
 
 TEST_CASE("positions order by epoch, then by offset") {
@@ -101,4 +101,4 @@ TEST_CASE("a misspelt word finds the one that was meant") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::values_test

@@ -82,17 +82,15 @@ def compare(stage, cases, reference, front, mark=MARK):
             if how == "bytes" and len(data) > 2000:
                 continue
             cut = stage.random.randrange(1 << 30)
-            replies = []
-            for address in (reference, front):
-                try:
-                    replies.append(
-                        normal(converse(address, fate, data, how, harness.random.Random(cut), mark))
-                    )
-                except TimeoutError as error:
-                    replies.append(f"timeout: {error}".encode())
+            try:
+                replies = [normal(converse(address, fate, data, how, harness.random.Random(cut), mark))
+                           for address in (reference, front)]
+            except TimeoutError as error:
+                assert not wrong, "\n  ".join(wrong)
+                raise harness.Late(f"{name} ({how})") from error
             if name in FAILED_LOGINS and harness.loses_failed_logins():
                 replies[0] = converse_in_turns(reference, data, mark)
-            if replies[0].startswith(b"timeout") or replies[0].endswith(b"<closed>"):
+            if replies[0].endswith(b"<closed>"):
                 wrong.append(f"{name} ({how}): redis-server does not do '{fate}': {replies[0][:200]!r}")
             elif replies[0] != replies[1] and not (
                 fate == DROPS

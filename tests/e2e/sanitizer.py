@@ -13,7 +13,7 @@ _watched = []  # (process, the path of its log)
 
 
 class Report(AssertionError):
-    """A sanitizer has found something. The test gets no second try."""
+    """A sanitizer has found something."""
 
 
 @functools.lru_cache(maxsize=None)

@@ -353,9 +353,12 @@ def i8_a_transaction_that_never_ends_is_bounded(stage):
     with in_little_memory(stage, f"limits.buffered_bytes_max={32 * MIB}") as site:
         client = site.connect()
         client.cmd("MULTI")
-        with contextlib.suppress(Closed, ConnectionError):
-            for _ in range(150):
-                client.cmd("SET", "a", bytes(MIB))
+        try:
+            replies = [client.cmd("SET", "a", bytes(MIB)) for _ in range(150)]
+        except (Closed, ConnectionError):
+            replies = []
+        assert replies.count("QUEUED") < 150, "150 MiB were queued under a limit of 32"
+        expect(site.connect().cmd("EXISTS", "a"), 0)
 
 
 @only_azimuth

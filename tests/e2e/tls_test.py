@@ -228,7 +228,7 @@ def a_crowd_gets_its_own_connections_whether_redis_resumes_sessions_or_not(stage
     own = authority().issue()
     for protocol, caching in itertools.product(("TLSv1.2", "TLSv1.3"), ("yes", "no")):
         redis = stage.redis("--tls-protocols", protocol, "--tls-session-caching", caching, identity=own)
-        front = stage.azimuth(redis, settings=["redis.connect_timeout_ms=60000"])
+        front = stage.azimuth(redis, settings=["redis.connect_timeout_ms=60000", "cluster.hold_timeout_ms=60000"])
         crowd = [front.connect() for _ in range(40)]
         for client in crowd:
             client.send("SUBSCRIBE", "news")

@@ -120,7 +120,7 @@ def the_second_of_a_zone_feeds_from_the_first(stage):
         full = cluster.full_syncs()
         wait_sources(a1, FORMED)
         wait_until(lambda: replicas_of(a1) == {"b1", "c1"}, what="two replicate from the primary")
-        assert replicas_of(cluster.by_id("c1")) == {"d1"}
+        wait_until(lambda: replicas_of(cluster.by_id("c1")) == {"d1"}, what="one replicates from its neighbour")
         assert cluster.by_id("d1").sources() == {"d1": "c1"}
         full["d1"] = cluster.full_syncs()["d1"]
         assert cluster.full_syncs() == full, "to go over is a partial sync"
@@ -207,7 +207,8 @@ def a_head_without_its_link_makes_nobody_stale(stage):
         judge(history)
         check_written(writer, a1)
         in_time(writer.longest < 2, f"a quorum write took {writer.longest:.2f} s")
-        wait_sources(a1, FORMED, 40)
+        # Whichever of the two is in sync first becomes the head.
+        wait_until(lambda: a1.sources() in (FORMED, {**FORMED, "c1": "d1", "d1": "a1"}), 40, "one feeds the other again")
         cluster.wait_same_data()
 
 

@@ -8,7 +8,7 @@
 #include "session/request_framer.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::ack_filter_test {
 
 namespace {
 
@@ -59,3 +59,5 @@ TEST_CASE("I8: no replica sends such a thing, and no more of it is kept") {
   REQUIRE(large.feed(head, true, out));
   CHECK_FALSE(large.feed(std::string(kSyncHeldBytesMax, 'x'), true, out));
 }
+
+}  // namespace azimuth::ack_filter_test

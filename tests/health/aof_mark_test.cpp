@@ -3,7 +3,7 @@
 #include "health/local_redis.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::aof_mark_test {
 
 namespace {
 
@@ -75,3 +75,5 @@ TEST_CASE("an AOF mark is read whole or not at all") {
   CHECK_FALSE(decode_aof_mark("-1 r1\n"));
   CHECK_FALSE(decode_aof_mark("1 " + std::string(1000, 'a') + "\n"));
 }
+
+}  // namespace azimuth::aof_mark_test

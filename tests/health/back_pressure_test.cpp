@@ -11,7 +11,7 @@
 
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::back_pressure_test {
 namespace {
 
 constexpr double kMs = 1000.0;  // microseconds
@@ -400,4 +400,4 @@ TEST_CASE("the way there and back is no lag") {
   CHECK(pressure.delay_us() == 0);
 }
 
-}  // namespace azimuth
+}  // namespace azimuth::back_pressure_test

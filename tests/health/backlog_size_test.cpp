@@ -6,7 +6,7 @@
 
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::backlog_size_test {
 
 namespace {
 
@@ -210,3 +210,5 @@ TEST_CASE("another process has its own configuration") {
   story.pass(1, 3 * kMegabyte);
   CHECK(story.size == 256 * kMiB);
 }
+
+}  // namespace azimuth::backlog_size_test

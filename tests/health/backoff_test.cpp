@@ -6,6 +6,8 @@
 
 #include "tests/catch.h"
 
+namespace azimuth::backoff_test {
+
 using azimuth::Backoff;
 using azimuth::milliseconds;
 
@@ -62,3 +64,5 @@ TEST_CASE("connections that fell together do not come back together") {
   }
   CHECK(delays.size() > 60);
 }
+
+}  // namespace azimuth::backoff_test

@@ -7,7 +7,7 @@
 #include "tests/catch.h"
 #include "tests/health/sync_stage.h"
 
-using namespace azimuth;
+namespace azimuth::catch_up_test {
 
 namespace {
 
@@ -262,3 +262,5 @@ TEST_CASE("a copy that breaks off, one that the gate refuses, and a source that 
   CHECK(replica.catch_up.state() == CatchUpState::kDone);
   CHECK(replica.catch_up.counts().broken == 1);
 }
+
+}  // namespace azimuth::catch_up_test

@@ -5,7 +5,7 @@
 #include "conf/limits.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::choice_test {
 
 namespace {
 
@@ -447,3 +447,5 @@ TEST_CASE("I3: no electorate of up to five elects without a quorum write that so
   CHECK(elected > 0);
   CHECK(wrong == 0);
 }
+
+}  // namespace azimuth::choice_test

@@ -1,7 +1,7 @@
 #include "health/clock_sight.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::clock_sight_test {
 
 TEST_CASE("a clock is known by the quickest answer of late") {
   ClockSight sight;
@@ -32,3 +32,5 @@ TEST_CASE("a clock is hasty beyond doubt, and until it agrees again") {
   CHECK(ahead(1000, 0));
   CHECK_FALSE(own.judge(std::nullopt));
 }
+
+}  // namespace azimuth::clock_sight_test

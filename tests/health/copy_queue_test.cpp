@@ -6,7 +6,7 @@
 #include "tests/catch.h"
 #include "tests/health/sync_stage.h"
 
-using namespace azimuth;
+namespace azimuth::copy_queue_test {
 
 TEST_CASE("one full copy at a time: the others wait in turn and hear of it") {
   CopyQueue queue;
@@ -213,3 +213,5 @@ TEST_CASE("where Redis does not say how far a copy is, it is estimated by the da
   queue.on_share(0, 8000);
   CHECK(*progress().percent() == 50);
 }
+
+}  // namespace azimuth::copy_queue_test

@@ -2,7 +2,7 @@
 #include "health/copy_retry.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::copy_retry_test {
 
 namespace {
 
@@ -51,3 +51,5 @@ TEST_CASE("what ends for another reason is no failure") {
   CHECK(retry.failures() == 0);
   CHECK(retry.next_at() <= now);
 }
+
+}  // namespace azimuth::copy_retry_test

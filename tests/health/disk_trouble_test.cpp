@@ -4,7 +4,8 @@
 #include "tests/catch.h"
 #include "tests/health/leadership_world.h"
 
-using namespace azimuth;
+namespace azimuth::disk_trouble_test {
+
 using namespace azimuth::test;
 
 namespace {
@@ -47,3 +48,5 @@ TEST_CASE("where all disks fail the primary stays who it is, until one works aga
   world.node(next).redis.disk_trouble.clear();
   CHECK(world.run_until([&] { return world.leader() == next; }, 70'000));
 }
+
+}  // namespace azimuth::disk_trouble_test

@@ -4,7 +4,8 @@
 #include "leadership_world.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::election_test {
+
 using azimuth::test::three;
 using azimuth::test::three_and_a_reader;
 using azimuth::test::Words;
@@ -213,3 +214,5 @@ TEST_CASE(
   }
   REQUIRE(world.run_until([&] { return world.leader() == "b2"; }, 3000));
 }
+
+}  // namespace azimuth::election_test

@@ -10,7 +10,7 @@
 #include "tests/catch.h"
 #include "tests/health/effort.h"
 
-using namespace azimuth;
+namespace azimuth::follower_test {
 
 namespace {
 
@@ -379,3 +379,5 @@ TEST_CASE("follower: damaged replies of a Sentinel yield an error or a TCP addre
         (word.ok() ? word->primary.address.port != 0 : word.error().code == ErrorCode::kInvalid));
   }
 }
+
+}  // namespace azimuth::follower_test

@@ -4,7 +4,8 @@
 #include "leadership_world.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::foreign_data_test {
+
 using azimuth::test::three;
 using azimuth::test::Words;
 using azimuth::test::World;
@@ -90,3 +91,5 @@ TEST_CASE("I2 I5: the last leader of a group that was founded anew has no say in
   world.start("c3");
   CHECK(world.run_until([&] { return world.node("c3").redis.words == Words{"new"}; }));
 }
+
+}  // namespace azimuth::foreign_data_test

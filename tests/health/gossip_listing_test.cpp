@@ -5,7 +5,7 @@
 #include "health/gossip_packet.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::gossip_listing_test {
 namespace {
 
 TEST_CASE("a listing survives records that an older release has passed on") {
@@ -42,4 +42,4 @@ TEST_CASE("a listing survives records that an older release has passed on") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::gossip_listing_test

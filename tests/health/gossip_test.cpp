@@ -8,7 +8,8 @@
 #include "tests/catch.h"
 #include "tests/health/gossip_network.h"
 
-using namespace azimuth;
+namespace azimuth::gossip_test {
+
 using namespace azimuth::gossip_test;
 
 namespace {
@@ -484,3 +485,5 @@ TEST_CASE("I8: however many nodes are told of, memory is bounded") {
   }
   CHECK(gossip.nodes().size() == kGossipNodesMax);
 }
+
+}  // namespace azimuth::gossip_test

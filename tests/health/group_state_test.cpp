@@ -3,7 +3,7 @@
 #include "conf/limits.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::group_state_test {
 
 namespace {
 
@@ -109,3 +109,5 @@ TEST_CASE("of two electorates the later leader's counts") {
   CHECK(Electorate{3, 3, {}}.newer_than({2, 7, {}}));
   CHECK_FALSE(Electorate{2, 2, {}}.newer_than({2, 2, {}}));
 }
+
+}  // namespace azimuth::group_state_test

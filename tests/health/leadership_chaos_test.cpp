@@ -6,7 +6,8 @@
 #include "leadership_world.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::leadership_chaos_test {
+
 using azimuth::test::Words;
 using azimuth::test::World;
 
@@ -101,3 +102,5 @@ TEST_CASE(
     chaos(seed, {"a1", "b2", "c3", "d4", "e5"});
   }
 }
+
+}  // namespace azimuth::leadership_chaos_test

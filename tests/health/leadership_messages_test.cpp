@@ -6,7 +6,7 @@
 #include "conf/limits.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::leadership_messages_test {
 
 namespace {
 
@@ -156,3 +156,5 @@ TEST_CASE("what an operator types, however long, makes no message too large") {
   const std::string bytes = encode(Wish{Wish::Kind::kSwitchOver, 1, std::string(100'000, 'n')});
   CHECK(bytes.size() <= kGroupMessageBytesMax);
 }
+
+}  // namespace azimuth::leadership_messages_test

@@ -3,7 +3,8 @@
 #include "leadership_world.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::leadership_test {
+
 using azimuth::test::three;
 using azimuth::test::Words;
 using azimuth::test::World;
@@ -659,3 +660,5 @@ TEST_CASE("bootstrap_expect counts members, and says so where there is a witness
   world.run(1000);
   CHECK_THAT(world.machine("a1").view().why, Catch::Contains("w1 is a witness"));
 }
+
+}  // namespace azimuth::leadership_test

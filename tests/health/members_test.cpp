@@ -6,7 +6,8 @@
 #include "leadership_world.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::members_test {
+
 using azimuth::test::three;
 using azimuth::test::Words;
 using azimuth::test::World;
@@ -450,3 +451,5 @@ TEST_CASE("chaos: members come and go while nodes die and lose each other") {
     REQUIRE(world.run_until_settled());
   }
 }
+
+}  // namespace azimuth::members_test

@@ -3,7 +3,8 @@
 #include "leadership_world.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::membership_test {
+
 using azimuth::test::three;
 using azimuth::test::three_and_a_reader;
 using azimuth::test::Words;
@@ -389,3 +390,5 @@ TEST_CASE("an operator may name a member that does not vote yet, and it becomes 
   CHECK(world.node("a1").redis.words == Words{"x"});
   REQUIRE(world.run_until([&] { return world.machine("a1").state().electorate.has("d4"); }));
 }
+
+}  // namespace azimuth::membership_test

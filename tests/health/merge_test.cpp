@@ -12,7 +12,7 @@
 #include "health/merge/split.h"
 #include "tests/catch.h"
 
-namespace azimuth::merge {
+namespace azimuth::merge::merge_test {
 namespace {
 
 using Stream = std::initializer_list<Words>;
@@ -339,4 +339,4 @@ TEST_CASE("merge: what is overwritten in a busy key is guarded") {
 }
 
 }  // namespace
-}  // namespace azimuth::merge
+}  // namespace azimuth::merge::merge_test

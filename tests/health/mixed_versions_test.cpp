@@ -6,7 +6,8 @@
 #include "tests/health/leadership_world.h"
 #include "tests/health/sync_stage.h"
 
-using namespace azimuth;
+namespace azimuth::mixed_versions_test {
+
 using namespace azimuth::test;
 
 namespace {
@@ -103,3 +104,5 @@ TEST_CASE("a Redis that is too old for a copy waits until it is upgraded, and ho
   REQUIRE(out.sends.size() == 1);
   CHECK((out.sends[0].go && out.sends[0].to == b));
 }
+
+}  // namespace azimuth::mixed_versions_test

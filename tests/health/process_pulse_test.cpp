@@ -2,7 +2,7 @@
 #include "health/process_pulse.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::process_pulse_test {
 
 namespace {
 
@@ -60,3 +60,5 @@ TEST_CASE("only the process that answers is looked at") {
   CHECK_FALSE(read_process_claim("process_id:4711\r\nexecutable:/usr/bin/redis-server\r\n"));
   CHECK_FALSE(read_process_claim(""));
 }
+
+}  // namespace azimuth::process_pulse_test

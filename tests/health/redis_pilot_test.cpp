@@ -11,7 +11,7 @@
 #include "tests/catch.h"
 #include "tests/health/pilot_fake_redis.h"
 
-using namespace azimuth;
+namespace azimuth::redis_pilot_test {
 
 namespace {
 
@@ -840,3 +840,5 @@ TEST_CASE("what an azimuth that was here before has made of the backlog shrinks 
   }
   CHECK(s.redis.config["repl-backlog-size"] == "33554432");
 }
+
+}  // namespace azimuth::redis_pilot_test

@@ -7,7 +7,7 @@
 
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::redis_probe_test {
 
 namespace {
 
@@ -308,3 +308,5 @@ TEST_CASE("whatever happens, at most one round is asked at a time and each statu
     }
   }
 }
+
+}  // namespace azimuth::redis_probe_test

@@ -7,7 +7,7 @@
 
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::redis_state_test {
 
 namespace {
 
@@ -185,3 +185,5 @@ TEST_CASE("a Valkey says which Redis it is like, and who it is") {
   CHECK(state.release().text == "Valkey 8.1.1");
   CHECK(state.version_text() == "version 7.2.4 (Valkey 8.1.1)");
 }
+
+}  // namespace azimuth::redis_state_test

@@ -1,7 +1,7 @@
 #include "health/safe_offset.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::safe_offset_test {
 
 namespace {
 
@@ -59,3 +59,5 @@ TEST_CASE("A primary that needs no other copy goes by its own") {
   safe.on_written(30);
   CHECK(safe.get().offset == 40);
 }
+
+}  // namespace azimuth::safe_offset_test

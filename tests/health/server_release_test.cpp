@@ -5,7 +5,7 @@
 
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::server_release_test {
 
 namespace {
 
@@ -54,3 +54,5 @@ TEST_CASE("an older server cannot load what a newer one copies, but for Valkey 9
   CHECK_FALSE(copies(server_release("8.8.0", "", ""), server_release("8.6.2", "", "")));
   CHECK(copies(server_release("12.0.0", "", ""), kRedis60));  // which nobody knows
 }
+
+}  // namespace azimuth::server_release_test

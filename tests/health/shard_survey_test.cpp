@@ -10,7 +10,7 @@
 #include "session/reply_writer.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::shard_survey_test {
 namespace {
 
 // Server N has the id "nN" and the port N.
@@ -211,4 +211,4 @@ TEST_CASE("shards: a view that cannot be true is refused") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::shard_survey_test

@@ -5,7 +5,8 @@
 #include "leadership_world.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::sources_test {
+
 using namespace azimuth::test;
 
 namespace {
@@ -49,7 +50,7 @@ void restart(World& world, const std::string& id) {
 TEST_CASE("a copy that broke off is none on its way; who waits says so, and what broke is told") {
   World world;
   three(world);
-  FakeRedis& redis = world.node("b2").redis;
+  test::FakeRedis& redis = world.node("b2").redis;
   Grant grant = next_grant(world, "b2");
   CHECK_FALSE(grant.copying);
   CHECK_FALSE(grant.waits);
@@ -113,3 +114,5 @@ TEST_CASE("what a former life of the leader had ordered is void, however late it
   // The tree goes on as it is.
   CHECK(world.machine("b2").view().source == "c3");
 }
+
+}  // namespace azimuth::sources_test

@@ -10,7 +10,7 @@
 #include "health/choice.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::split_history_test {
 
 namespace {
 
@@ -105,3 +105,5 @@ TEST_CASE("on healing the majority's side wins, else most writes, unless that ri
   CHECK(winner_on_healing({from_side(120, 5), from_side(120, 5), busy, busy}) == "a");
   CHECK(winner_on_healing({from_side(120, 5), busy}, 1) == "a");
 }
+
+}  // namespace azimuth::split_history_test

@@ -7,7 +7,7 @@
 
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::sync_gate_test {
 
 namespace {
 
@@ -191,3 +191,5 @@ TEST_CASE("I5: a stranger's Redis that dials the port gets nothing") {
   SyncGate silent(kOurs, "10.0.0.9 7380");
   CHECK(through(silent, "+CONTINUE\r\n", 3).verdict == SyncVerdict::kRefused);
 }
+
+}  // namespace azimuth::sync_gate_test

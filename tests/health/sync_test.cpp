@@ -9,7 +9,7 @@
 #include "tests/catch.h"
 #include "tests/health/sync_stage.h"
 
-using namespace azimuth;
+namespace azimuth::sync_test {
 
 namespace {
 
@@ -174,3 +174,5 @@ TEST_CASE("progress is a share where the size is known, and a time where there i
   CHECK(progress.bytes_per_s() == 0);
   CHECK_FALSE(progress.seconds_left());
 }
+
+}  // namespace azimuth::sync_test

@@ -5,7 +5,7 @@
 #include "tests/catch.h"
 #include "tunnel_tree_group.h"
 
-namespace azimuth {
+namespace azimuth::tunnel_tree_copy_test {
 
 using Group = test::TreeGroup;
 
@@ -249,4 +249,4 @@ TEST_CASE("who was spared the primary and lacks too much for it then is copied t
   CHECK(copied_here(group, "c1"));
 }
 
-}  // namespace azimuth
+}  // namespace azimuth::tunnel_tree_copy_test

@@ -5,7 +5,7 @@
 #include "tests/catch.h"
 #include "tunnel_tree_group.h"
 
-namespace azimuth {
+namespace azimuth::tunnel_tree_loss_test {
 
 using test::kRound;
 using Group = test::TreeGroup;
@@ -238,4 +238,4 @@ TEST_CASE("a slow replica goes to the primary all the same when too few are ther
   CHECK(group.replicas.at("b2").source.empty());
 }
 
-}  // namespace azimuth
+}  // namespace azimuth::tunnel_tree_loss_test

@@ -11,7 +11,7 @@
 #include "tests/catch.h"
 #include "tunnel_tree_group.h"
 
-namespace azimuth {
+namespace azimuth::tunnel_tree_test {
 
 using test::kRound;
 using test::Sources;
@@ -301,4 +301,4 @@ TEST_CASE("no ring ever, and a good tree in the end") {
   }
 }
 
-}  // namespace azimuth
+}  // namespace azimuth::tunnel_tree_test

@@ -17,7 +17,7 @@
 #include "proxy/control/admin_server.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::admin_http_test {
 
 namespace {
 
@@ -354,3 +354,5 @@ TEST_CASE("an address that is taken is an error with its name; a UNIX socket lea
   CHECK_FALSE(std::filesystem::exists(path));
   std::filesystem::remove(directory);
 }
+
+}  // namespace azimuth::admin_http_test

@@ -9,6 +9,8 @@
 #include "proxy/base/log.h"
 #include "tests/catch.h"
 
+namespace azimuth::admin_log_test {
+
 using azimuth::EventLog;
 using azimuth::LogLevel;
 
@@ -140,3 +142,5 @@ TEST_CASE("threads may log at the same time") {
   for (auto& thread : threads) thread.join();
   CHECK(lines.size() == 20);
 }
+
+}  // namespace azimuth::admin_log_test

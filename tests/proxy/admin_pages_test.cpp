@@ -13,7 +13,7 @@
 #include "proxy/control/status_table.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::admin_pages_test {
 
 namespace {
 
@@ -480,3 +480,5 @@ TEST_CASE("the slow log keeps the newest, over all workers and through a change 
   second.reset();
   CHECK(ids_of().empty());
 }
+
+}  // namespace azimuth::admin_pages_test

@@ -12,7 +12,8 @@
 #include "tests/proxy/certificate_stage.h"
 #include "tests/proxy/link_stage.h"
 
-using namespace azimuth;
+namespace azimuth::certificates_test {
+
 using namespace azimuth::stage;
 
 namespace {
@@ -345,3 +346,5 @@ TEST_CASE("links go over certificates, and new ones are for links that are made 
   REQUIRE(loop.until([&] { return third.heard == "by the new one"; }));
   CHECK(first.ends == 0);
 }
+
+}  // namespace azimuth::certificates_test

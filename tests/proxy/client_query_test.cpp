@@ -2,7 +2,7 @@
 #include "proxy/command/client_query.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::client_query_test {
 namespace {
 
 ClientQuery query_of(const std::vector<std::string_view>& words) {
@@ -46,4 +46,4 @@ TEST_CASE("client query: lines are ordered by id, or as they were named") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::client_query_test

@@ -10,7 +10,7 @@
 
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::cluster_key_test {
 
 namespace {
 
@@ -157,3 +157,5 @@ TEST_CASE("a key file that is not there, is no file, or is too long says so and 
   REQUIRE_FALSE(longer.ok());
   CHECK(mentions(longer.error().message, "longer"));
 }
+
+}  // namespace azimuth::cluster_key_test

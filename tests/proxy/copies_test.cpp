@@ -7,7 +7,7 @@
 
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::copies_test {
 
 namespace {
 
@@ -63,3 +63,5 @@ TEST_CASE("The primary's node asks the voters, and says who is of a release that
   CHECK(leader.safe.get() == Position{kEpoch, 90});
   CHECK_FALSE(leader.copies.on_message(kNow, "b", Probe{}));
 }
+
+}  // namespace azimuth::copies_test

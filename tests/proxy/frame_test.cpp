@@ -7,7 +7,7 @@
 
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::frame_test {
 
 namespace {
 
@@ -151,3 +151,5 @@ TEST_CASE("I6: an end for a reason that is not known promises nothing") {
   CHECK_FALSE(decode_end(""));
   CHECK_FALSE(decode_end("\x01"));
 }
+
+}  // namespace azimuth::frame_test

@@ -11,7 +11,7 @@
 #include "conf/limits.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::free_memory_test {
 
 TEST_CASE("a trim has to be worth it") {
   CHECK_FALSE(worth_trimming({10 * kMiB, 2 * kMiB}));     // the program itself
@@ -45,3 +45,5 @@ TEST_CASE("what small pieces at the end of the heap keep there goes back") {
   CHECK(resident_bytes() + 100 * kMiB < peak);
 }
 #endif
+
+}  // namespace azimuth::free_memory_test

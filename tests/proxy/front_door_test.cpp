@@ -8,7 +8,7 @@
 #include "proxy/control/dns_zone.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::front_door_test {
 namespace {
 
 std::string door_ip(int subnet, int host) {
@@ -129,4 +129,4 @@ TEST_CASE("a node keeps serving through a failover, but not through a long outag
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::front_door_test

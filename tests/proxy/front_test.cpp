@@ -12,7 +12,7 @@
 #include "tests/catch.h"
 #include "tests/proxy/link_stage.h"
 
-namespace azimuth {
+namespace azimuth::front_test {
 namespace {
 
 // A request is a line of words. A reply is a line of its values, each in brackets.
@@ -199,4 +199,4 @@ TEST_CASE("a front for another protocol gets every reply to translate, in order"
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::front_test

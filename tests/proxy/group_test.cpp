@@ -18,7 +18,7 @@
 #include "router/read_sample.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::group_test {
 
 namespace {
 
@@ -621,3 +621,5 @@ TEST_CASE("a replica may be read when it follows this epoch and is in sync") {
   CHECK_FALSE(broken([](LocalRedis& it) { it.done = OrderKind::kFence; }));
   CHECK_FALSE(broken([](LocalRedis& it) { it.done_epoch = 3; }));
 }
+
+}  // namespace azimuth::group_test

@@ -3,7 +3,7 @@
 
 #include "tests/catch.h"
 
-namespace azimuth::rest {
+namespace azimuth::rest::http_reader_test {
 namespace {
 
 constexpr size_t kHeadBytes = 200;
@@ -111,4 +111,4 @@ TEST_CASE("HTTP: all but the body is bounded") {
 }
 
 }  // namespace
-}  // namespace azimuth::rest
+}  // namespace azimuth::rest::http_reader_test

@@ -7,7 +7,7 @@
 
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::info_section_test {
 
 namespace {
 
@@ -75,3 +75,5 @@ TEST_CASE("a node that knows of no primary leaves its name empty") {
   node.primary.reset();
   CHECK(fields_of(info_section(node, {})).at("azimuth_primary").empty());
 }
+
+}  // namespace azimuth::info_section_test

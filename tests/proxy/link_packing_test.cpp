@@ -12,7 +12,8 @@
 #include "tests/proxy/log_capture.h"
 #include "tests/proxy/packing_stage.h"
 
-using namespace azimuth;
+namespace azimuth::link_packing_test {
+
 using namespace azimuth::stage;
 
 TEST_CASE("between zones both directions are packed, and arrive as they were sent") {
@@ -332,3 +333,5 @@ TEST_CASE("a peer that stands where it says is no news") {
   there_and_back(pair, lines(1000));
   CHECK(log.of("zone_mismatch").empty());
 }
+
+}  // namespace azimuth::link_packing_test

@@ -8,7 +8,8 @@
 #include "tests/catch.h"
 #include "tests/proxy/link_stage.h"
 
-using namespace azimuth;
+namespace azimuth::link_primary_test {
+
 using namespace azimuth::stage;
 
 namespace {
@@ -209,3 +210,5 @@ TEST_CASE("a pressure that trembles is a frame now and then on each of many link
   REQUIRE(all([&](int i) { return nodes[i]->links.news().pace_us(far.address) == 0; }));
   for (auto& user : users) user->close();
 }
+
+}  // namespace azimuth::link_primary_test

@@ -6,7 +6,8 @@
 #include "tests/proxy/link_rogue.h"
 #include "tests/proxy/link_stage.h"
 
-using namespace azimuth;
+namespace azimuth::link_strangers_test {
+
 using namespace azimuth::stage;
 
 TEST_CASE("I9: a peer with another key gets nothing and says nothing") {
@@ -189,3 +190,5 @@ TEST_CASE("I8: a peer that provokes answers and does not take them is read no fu
     return pair.far.metrics.bytes_in.get() > taken;
   }));
 }
+
+}  // namespace azimuth::link_strangers_test

@@ -6,7 +6,8 @@
 #include "tests/catch.h"
 #include "tests/proxy/link_stage.h"
 
-using namespace azimuth;
+namespace azimuth::link_test {
+
 using namespace azimuth::stage;
 
 TEST_CASE("many streams share one link, each in its own order") {
@@ -314,3 +315,5 @@ TEST_CASE("a process that stood still does not take its peers for silent") {
   CHECK(user.ends == 0);
   CHECK(pair.near.metrics.links_made.get() == 1);
 }
+
+}  // namespace azimuth::link_test

@@ -8,7 +8,7 @@
 
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::listening_test {
 
 namespace {
 
@@ -67,3 +67,5 @@ TEST_CASE("what stands in the way is explained") {
   CHECK(message(tcp_endpoint("no-such-host.invalid", 6380)).find("numeric address") !=
         std::string::npos);
 }
+
+}  // namespace azimuth::listening_test

@@ -10,7 +10,7 @@
 #include "proxy/live/screen.h"
 #include "tests/catch.h"
 
-namespace azimuth::live {
+namespace azimuth::live::live_test {
 namespace {
 
 constexpr Instant kMorning{1'700'000'000'000};
@@ -200,4 +200,4 @@ TEST_CASE("a frame of top fits any screen, and a node's text cannot control it")
 }
 
 }  // namespace
-}  // namespace azimuth::live
+}  // namespace azimuth::live::live_test

@@ -8,7 +8,7 @@
 #include "proxy/group/topology_of.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::member_wishes_test {
 
 namespace {
 
@@ -162,3 +162,5 @@ TEST_CASE("who was taken out is no member for the others, and says so of itself"
   describe(at_d4, report);
   CHECK(report.role == "removed");
 }
+
+}  // namespace azimuth::member_wishes_test

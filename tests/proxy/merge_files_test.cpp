@@ -19,7 +19,7 @@
 #include "proxy/merge/tail_file.h"
 #include "tests/catch.h"
 
-namespace azimuth::merge {
+namespace azimuth::merge::merge_files_test {
 namespace {
 
 struct MergeFolder {
@@ -261,4 +261,4 @@ TEST_CASE("merge: only whole snapshots are kept, and only the last ones") {
 }
 
 }  // namespace
-}  // namespace azimuth::merge
+}  // namespace azimuth::merge::merge_files_test

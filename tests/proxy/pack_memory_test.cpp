@@ -11,7 +11,8 @@
 #include "tests/proxy/log_capture.h"
 #include "tests/proxy/packing_stage.h"
 
-using namespace azimuth;
+namespace azimuth::pack_memory_test {
+
 using namespace azimuth::stage;
 
 TEST_CASE("memory for packing: a quarter is for replication, and shares give back what they had") {
@@ -224,3 +225,5 @@ TEST_CASE("I8: links that could not be read are not offered, while this node's o
   REQUIRE(loop.until([&] { return user.heard == "here"; }));
   CHECK(traffic(primary, "far")->packed.get() == 1);
 }
+
+}  // namespace azimuth::pack_memory_test

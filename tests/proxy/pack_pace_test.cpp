@@ -6,7 +6,7 @@
 #include "conf/limits.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::pack_pace_test {
 
 namespace {
 
@@ -153,3 +153,5 @@ TEST_CASE("replication waits where enough is coming, and no longer than it may")
     CHECK_FALSE(none.delays());
   }
 }
+
+}  // namespace azimuth::pack_pace_test

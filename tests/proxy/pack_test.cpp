@@ -10,7 +10,7 @@
 
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::pack_test {
 
 namespace {
 
@@ -270,3 +270,5 @@ TEST_CASE("packed bytes with a few of them changed do no harm") {
   }
   CHECK(refused > 30);  // TLS is what protects the others: zstd's own sums are left out
 }
+
+}  // namespace azimuth::pack_test

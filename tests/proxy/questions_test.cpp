@@ -5,7 +5,7 @@
 
 #include "tests/proxy/link_stage.h"
 
-namespace azimuth::stage {
+namespace azimuth::stage::questions_test {
 namespace {
 
 // Two nodes in different zones, so that their link is compressed. The test gives the answers.
@@ -112,4 +112,4 @@ TEST_CASE_METHOD(Interview, "questions: a node may stop with questions open") {
 }
 
 }  // namespace
-}  // namespace azimuth::stage
+}  // namespace azimuth::stage::questions_test

@@ -3,7 +3,7 @@
 #include "proxy/control/quiet_workers.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::quiet_workers_test {
 
 TEST_CASE("a worker's word of a hand-over that was given up does not count for the next one") {
   QuietWorkers quiet;
@@ -26,3 +26,5 @@ TEST_CASE("nobody is quiet before a hand-over, and no worker but those there are
   quiet.begin(1);
   CHECK(!quiet.say(1, quiet.hand_over()));
 }
+
+}  // namespace azimuth::quiet_workers_test

@@ -8,7 +8,7 @@
 #include "tests/catch.h"
 #include "tests/proxy/queue_stage.h"
 
-namespace azimuth::queue_stage {
+namespace azimuth::queue_stage::redis_connection_test {
 namespace {
 
 // --- Handshake
@@ -405,4 +405,4 @@ TEST_CASE("take_run stops at anything that needs a closer look") {
 }
 
 }  // namespace
-}  // namespace azimuth::queue_stage
+}  // namespace azimuth::queue_stage::redis_connection_test

@@ -17,7 +17,7 @@
 #include "proxy/base/clock.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::redis_control_test {
 
 namespace {
 
@@ -501,3 +501,5 @@ TEST_CASE("a Redis that is not there is waited for") {
   redis.start();
   CHECK(node.alive());
 }
+
+}  // namespace azimuth::redis_control_test

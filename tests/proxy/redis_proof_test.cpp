@@ -6,7 +6,7 @@
 #include "proxy/base/lease.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::redis_proof_test {
 
 namespace {
 
@@ -91,3 +91,5 @@ TEST_CASE("a process is none of the words that a lease has for others") {
   lease.grant_for_ever();
   CHECK(lease.any_process());
 }
+
+}  // namespace azimuth::redis_proof_test

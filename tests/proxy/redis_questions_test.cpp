@@ -10,7 +10,7 @@
 #include "tests/catch.h"
 #include "tests/proxy/queue_stage.h"
 
-namespace azimuth::queue_stage {
+namespace azimuth::queue_stage::redis_questions_test {
 namespace {
 
 using Line = QuorumHold::Line;
@@ -447,4 +447,4 @@ TEST_CASE_METHOD(Waiting, "ClientWait passes errors on, and refuses an untrusted
 }
 
 }  // namespace
-}  // namespace azimuth::queue_stage
+}  // namespace azimuth::queue_stage::redis_questions_test

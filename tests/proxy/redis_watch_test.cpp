@@ -10,7 +10,7 @@
 #include "proxy/net/name_lookup.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::redis_watch_test {
 
 namespace {
 
@@ -198,3 +198,5 @@ TEST_CASE("a look-up is answered once") {
   CHECK_FALSE(lookup.running());
   CHECK_FALSE(lookup.fetch());
 }
+
+}  // namespace azimuth::redis_watch_test

@@ -8,7 +8,8 @@
 #include "tests/catch.h"
 #include "tests/proxy/link_stage.h"
 
-using namespace azimuth;
+namespace azimuth::relay_test {
+
 using namespace azimuth::stage;
 
 namespace {
@@ -649,3 +650,5 @@ TEST_CASE("a question that Redis refuses keeps nobody waiting") {
       group.loop.until([&] { return !news.empty() && count(replica.heard, "+FULLRESYNC ") == 1; }));
   CHECK(news[0] == CopyNews::Kind::kFull);
 }
+
+}  // namespace azimuth::relay_test

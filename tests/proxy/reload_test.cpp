@@ -8,7 +8,7 @@
 #include "conf/settings_table.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::reload_test {
 
 namespace {
 
@@ -136,3 +136,5 @@ TEST_CASE("a settings file that cannot be read says why") {
         "cannot read /nonexistent/azimuth.toml: No such file or directory");
   CHECK_FALSE(read_settings_file("/").ok());
 }
+
+}  // namespace azimuth::reload_test

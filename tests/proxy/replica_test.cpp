@@ -5,7 +5,7 @@
 #include "proxy/base/applied.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::replica_test {
 
 TEST_CASE("what a replica has applied is known of one epoch, and wakes who waits for it, once") {
   Applied applied;
@@ -31,3 +31,5 @@ TEST_CASE("what a replica has applied is known of one epoch, and wakes who waits
   CHECK(applied.of(3) == 0);
   CHECK(applied.of(4) == 50);
 }
+
+}  // namespace azimuth::replica_test

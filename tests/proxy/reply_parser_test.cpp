@@ -3,7 +3,7 @@
 
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::reply_parser_test {
 namespace {
 
 using Kind = ParsedReply::Kind;
@@ -49,4 +49,4 @@ TEST_CASE("what is not RESP2 is refused") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::reply_parser_test

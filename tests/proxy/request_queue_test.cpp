@@ -7,7 +7,7 @@
 
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::request_queue_test {
 namespace {
 
 using Left = RequestQueue::Left;
@@ -231,4 +231,4 @@ TEST_CASE("what comes of a large request after its early answer has no entry") {
   CHECK(queue.place_of(0) == 16);
 }
 
-}  // namespace azimuth
+}  // namespace azimuth::request_queue_test

@@ -10,7 +10,7 @@
 #include "session/request_framer.h"
 #include "tests/catch.h"
 
-namespace azimuth::rest {
+namespace azimuth::rest::rest_test {
 namespace {
 
 using Words = std::vector<std::string_view>;
@@ -204,4 +204,4 @@ TEST_CASE("REST: 10,000 guesses a second cost 100 logins, and accepted tokens go
 }
 
 }  // namespace
-}  // namespace azimuth::rest
+}  // namespace azimuth::rest::rest_test

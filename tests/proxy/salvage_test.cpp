@@ -9,7 +9,7 @@
 #include "tests/catch.h"
 #include "tests/proxy/queue_stage.h"
 
-namespace azimuth::queue_stage {
+namespace azimuth::queue_stage::salvage_test {
 namespace {
 
 // --- salvage
@@ -248,4 +248,4 @@ TEST_CASE_METHOD(Logged, "TransactionLog is empty until the next MULTI after") {
 }
 
 }  // namespace
-}  // namespace azimuth::queue_stage
+}  // namespace azimuth::queue_stage::salvage_test

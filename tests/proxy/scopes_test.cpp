@@ -8,7 +8,7 @@
 
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::scopes_test {
 namespace {
 
 TEST_CASE("a session scope is a connection's own, its user's, its client name's or the node's") {
@@ -130,4 +130,4 @@ TEST_CASE("how far a replica was is remembered of the one that was read last") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::scopes_test

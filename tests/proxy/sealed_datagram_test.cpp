@@ -10,7 +10,7 @@
 #include "proxy/peer/datagram_socket.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::sealed_datagram_test {
 
 namespace {
 
@@ -304,3 +304,5 @@ TEST_CASE("what cannot be sent or bound is said, counted, and no more") {
   REQUIRE_FALSE(second.ok());
   CHECK(second.error().message.find(socket->local()) != std::string::npos);
 }
+
+}  // namespace azimuth::sealed_datagram_test

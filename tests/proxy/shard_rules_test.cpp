@@ -14,7 +14,7 @@
 #include "session/request_framer.h"
 #include "tests/catch.h"
 
-namespace azimuth::shards {
+namespace azimuth::shards::shard_rules_test {
 namespace {
 
 using Texts = std::vector<std::string_view>;
@@ -189,4 +189,4 @@ TEST_CASE("I4: no reply that a missing key could give is believed of a replica")
 }
 
 }  // namespace
-}  // namespace azimuth::shards
+}  // namespace azimuth::shards::shard_rules_test

@@ -15,7 +15,7 @@
 #include "proxy/net/socket.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::splice_test {
 
 namespace {
 
@@ -142,3 +142,5 @@ TEST_CASE("a socket that has ended is found by whoever receives and sends") {
   CHECK(pipe.move(ready(other.one), third.one, 100).sent == 1);
   CHECK(drain(ready(third.two)) == "x");
 }
+
+}  // namespace azimuth::splice_test

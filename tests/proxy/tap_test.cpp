@@ -9,7 +9,8 @@
 #include "tests/catch.h"
 #include "tests/proxy/link_stage.h"
 
-using namespace azimuth;
+namespace azimuth::tap_test {
+
 using namespace azimuth::stage;
 
 TEST_CASE("I3: a stream that goes on is counted from where it was asked for") {
@@ -57,3 +58,5 @@ TEST_CASE("I3: a stream that goes on is counted from where it was asked for") {
   ::close(redis);
   ::close(listener);
 }
+
+}  // namespace azimuth::tap_test

@@ -10,7 +10,7 @@
 
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::tls_test {
 
 namespace {
 
@@ -136,3 +136,5 @@ TEST_CASE("I9: a TLS server that stands where a node once did is refused") {
   CHECK(opener->state() == SecureChannel::State::kFailed);
   CHECK(opener->why() == "the peer answers with a certificate: it is no azimuth of this cluster");
 }
+
+}  // namespace azimuth::tls_test

@@ -12,7 +12,7 @@
 #include "tests/proxy/certificate_stage.h"
 #include "tests/proxy/link_stage.h"
 
-namespace azimuth::stage {
+namespace azimuth::stage::tls_wire_test {
 namespace {
 
 // Both sides of a self-signed certificate for the name "node".
@@ -189,4 +189,4 @@ TEST_CASE("a TLS relay whose lease ends reports at least what Redis has got (I2,
 }
 
 }  // namespace
-}  // namespace azimuth::stage
+}  // namespace azimuth::stage::tls_wire_test

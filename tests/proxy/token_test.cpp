@@ -1,7 +1,7 @@
 #include "proxy/data/token.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::token_test {
 
 namespace {
 
@@ -42,3 +42,5 @@ TEST_CASE("I9: a token that was altered, cut short or made up is none") {
   CHECK_FALSE(tokens.read(std::string(42, '\0')).ok());
   CHECK_FALSE(tokens.read("az1." + std::string(38, '=')).ok());
 }
+
+}  // namespace azimuth::token_test

@@ -11,7 +11,8 @@
 #include "tests/catch.h"
 #include "tests/proxy/link_stage.h"
 
-using namespace azimuth;
+namespace azimuth::tunnel_test {
+
 using namespace azimuth::stage;
 
 namespace {
@@ -367,3 +368,5 @@ TEST_CASE("a replica that is ahead of a replica waits until that one has come so
   while (sync.on_answer(history(400)) == Answer::kBehind && sync.ask_again()) ++asked;
   CHECK(asked == kSyncAskedAgainMax - 1);
 }
+
+}  // namespace azimuth::tunnel_test

@@ -10,7 +10,7 @@
 
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::command_table_test {
 namespace {
 
 using Args = std::vector<std::string_view>;
@@ -341,4 +341,4 @@ TEST_CASE("only what asks and changes nothing is repeatable") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::command_table_test

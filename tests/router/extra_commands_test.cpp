@@ -6,7 +6,7 @@
 
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::extra_commands_test {
 namespace {
 
 using Args = std::vector<std::string_view>;
@@ -134,4 +134,4 @@ TEST_CASE("flags have COMMAND's names") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::extra_commands_test

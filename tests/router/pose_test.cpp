@@ -7,7 +7,7 @@
 #include "session/reply_framer.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::pose_test {
 namespace {
 
 TEST_CASE("pose: INFO changes in its mode and nowhere else") {
@@ -37,4 +37,4 @@ TEST_CASE("pose: each subcommand of CLUSTER gets exactly one reply") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::pose_test

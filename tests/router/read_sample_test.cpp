@@ -8,7 +8,7 @@
 #include "session/request_framer.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::read_sample_test {
 namespace {
 
 using Words = std::vector<std::string_view>;
@@ -108,4 +108,4 @@ TEST_CASE(
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::read_sample_test

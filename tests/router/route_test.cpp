@@ -7,7 +7,7 @@
 #include "router/extra_commands.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::route_test {
 namespace {
 
 const CommandRow* row(CommandId id) { return &command_row(id); }
@@ -305,4 +305,4 @@ TEST_CASE("reasons and channels have names") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::route_test

@@ -11,7 +11,7 @@
 #include "router/extra_commands.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::slots_test {
 namespace {
 
 // The keys of a request, each followed by a blank. '' is an empty argument.
@@ -143,4 +143,4 @@ TEST_CASE("slots: a map's owners and gaps") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::slots_test

@@ -10,7 +10,7 @@
 #include "router/route.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::spread_test {
 namespace {
 
 constexpr std::size_t kLate = kSpreadMargin + 1;
@@ -121,4 +121,4 @@ TEST_CASE("a node reads at a few of the equal replicas, and nodes at different o
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::spread_test

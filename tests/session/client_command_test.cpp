@@ -1,7 +1,7 @@
 #include "session/client_command.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::client_command_test {
 
 namespace {
 
@@ -223,3 +223,5 @@ TEST_CASE("CLIENT REPLY, UNBLOCK and NO-EVICT") {
   CHECK(!valid_client_name("a b"));
   CHECK(!valid_client_name("\xc3\xa9"));
 }
+
+}  // namespace azimuth::client_command_test

@@ -3,7 +3,7 @@
 #include "session/freshness.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::floor_test {
 namespace {
 
 // Epoch 2 began at 100, epoch 3 at 80 of it (the leader of 2 had not shown the rest to anybody).
@@ -100,4 +100,4 @@ TEST_CASE("a replica's age is shown by the primary's offset and the asker's own 
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::floor_test

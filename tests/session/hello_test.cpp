@@ -1,7 +1,7 @@
 #include "session/hello.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::hello_test {
 
 namespace {
 
@@ -80,3 +80,5 @@ TEST_CASE(
   CHECK(got.steps[0].user == "v");
   CHECK(got.steps[1].name == "b");
 }
+
+}  // namespace azimuth::hello_test

@@ -6,7 +6,7 @@
 #include "session/role_reply.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::lineage_test {
 
 namespace {
 
@@ -84,3 +84,5 @@ TEST_CASE("INFO replication of a primary") {
   CHECK(acknowledged_offsets(info).size() == 2);
   CHECK(copies_at(info, 41) == 1);
 }
+
+}  // namespace azimuth::lineage_test

@@ -5,6 +5,8 @@
 
 #include "tests/catch.h"
 
+namespace azimuth::own_command_test {
+
 using azimuth::MonitorFilter;
 
 namespace {
@@ -61,3 +63,5 @@ TEST_CASE("what is no RESP passes as it is") {
   const std::string nameless = "+1" + std::string(2000, ' ') + "\r\n";
   CHECK(seen(nameless, 100) == nameless);
 }
+
+}  // namespace azimuth::own_command_test

@@ -1,7 +1,7 @@
 #include "session/permission.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::permission_test {
 
 namespace {
 
@@ -82,3 +82,5 @@ TEST_CASE("what Redis keeps for its own machine") {
   CHECK_FALSE(is_same_for_all("*2\r\n$20\r\nenable-debug-command\r\n$5\r\nlocal\r\n"));
   CHECK_FALSE(is_same_for_all("-NOPERM this user has no permissions\r\n"));
 }
+
+}  // namespace azimuth::permission_test

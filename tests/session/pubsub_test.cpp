@@ -6,7 +6,7 @@
 #include "session/reply_writer.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::pubsub_test {
 
 namespace {
 
@@ -83,3 +83,5 @@ TEST_CASE("a confirmation says what it is about") {
   CHECK(got.family == PubsubFamily::kShard);
   CHECK(got.count == 2);
 }
+
+}  // namespace azimuth::pubsub_test

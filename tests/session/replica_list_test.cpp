@@ -1,7 +1,7 @@
 #include "session/replica_list.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::replica_list_test {
 namespace {
 
 TEST_CASE("INFO names and counts replicas, and no taps") {
@@ -37,4 +37,4 @@ TEST_CASE("ROLE names replicas, and no taps") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::replica_list_test

@@ -7,7 +7,8 @@
 #include "tests/catch.h"
 #include "tests/session/resp_reference.h"
 
-using namespace azimuth;
+namespace azimuth::reply_framer_test {
+
 using namespace std::string_literals;
 
 namespace {
@@ -294,3 +295,5 @@ TEST_CASE("a complete reply is walked") {
     CHECK((!broken.next(e) || !broken.next(e)));
   }
 }
+
+}  // namespace azimuth::reply_framer_test

@@ -7,7 +7,7 @@
 #include "session/words.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::reply_writer_test {
 
 TEST_CASE("values are written as Redis writes them in both protocols") {
   struct Case {
@@ -82,3 +82,5 @@ TEST_CASE("options are compared, and errors written, as C strings") {
   CHECK(error_line("a\r\nb\r\n") == "-ERR a  b\r\n");
   CHECK(error_line("-NOPROTO x") == "-NOPROTO x\r\n");
 }
+
+}  // namespace azimuth::reply_writer_test

@@ -5,7 +5,8 @@
 #include "tests/catch.h"
 #include "tests/session/resp_reference.h"
 
-using namespace azimuth;
+namespace azimuth::request_framer_test {
+
 using namespace std::string_literals;
 
 namespace {
@@ -391,3 +392,5 @@ TEST_CASE("framer, cursor and reference read every request alike, however it is 
                                      expected.args.begin() + static_cast<std::ptrdiff_t>(stored)));
   }
 }
+
+}  // namespace azimuth::request_framer_test

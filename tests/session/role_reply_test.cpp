@@ -4,7 +4,7 @@
 
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::role_reply_test {
 namespace {
 
 std::string bulk(const std::string& text) {
@@ -97,4 +97,4 @@ TEST_CASE("where any state will do, any replica is believed, and nobody else") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::role_reply_test

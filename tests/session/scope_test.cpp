@@ -1,7 +1,7 @@
 #include "session/scope.h"
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::scope_test {
 namespace {
 
 // One that has heard the primary.
@@ -169,4 +169,4 @@ TEST_CASE("a loss is news once for all who share a session") {
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::scope_test

@@ -1,7 +1,7 @@
 #include "session/session.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::session_test {
 
 TEST_CASE("RESET leaves what a new connection has, but for NO-EVICT") {
   Session session;
@@ -66,3 +66,5 @@ TEST_CASE("CLIENT REPLY silences what Redis silences") {
   CHECK(!request());
   CHECK(request());
 }
+
+}  // namespace azimuth::session_test

@@ -5,7 +5,7 @@
 
 #include "tests/catch.h"
 
-namespace azimuth {
+namespace azimuth::subscriptions_test {
 namespace {
 
 using enum PubsubFamily;
@@ -71,4 +71,4 @@ TEST_CASE_METHOD(Confirmed, "Subscriptions is incomplete from an overflow until 
 }
 
 }  // namespace
-}  // namespace azimuth
+}  // namespace azimuth::subscriptions_test

@@ -1,7 +1,7 @@
 #include "session/tracking.h"
 #include "tests/catch.h"
 
-using namespace azimuth;
+namespace azimuth::tracking_test {
 
 namespace {
 
@@ -88,3 +88,5 @@ TEST_CASE("prefixes of several CLIENT TRACKING add up") {
   CHECK(state.noloop);
   CHECK(state.prefixes == std::set<std::string, std::less<>>{"", "a", "b"});
 }
+
+}  // namespace azimuth::tracking_test
