@@ -2,6 +2,7 @@
 """Bad and odd input: the same bytes to redis-server and to azimuth must bring the same bytes back
 and the same close. Each case goes in one piece, byte by byte, and cut at random."""
 # load: 20 s, 25 % of a core
+import errno
 import re
 import time
 
@@ -34,8 +35,9 @@ def converse(address, fate, data, how, rng, mark=MARK):
                 client.send_raw(mark)
             if fate == WAITS:
                 client.sock.shutdown(1)  # nothing more will come: the peer closes
-        except (BrokenPipeError, ConnectionResetError):
-            pass
+        except OSError as error:  # the peer may have closed already
+            if error.errno not in (errno.EPIPE, errno.ECONNRESET, errno.ENOTCONN):
+                raise
         if fate != STAYS:
             return client.read_to_end()
         try:
