@@ -482,9 +482,9 @@ def two_redis_servers_with_data_are_not_made_one_by_chance(stage):
                 assert client.cmd("SET", f"from-{index}", "x") == "OK"
         for node in cluster.nodes:
             node.start()
-        said = wait_until(lambda: (cluster.nodes[0].status() or {}).get("why") if "b1" in str(
-            (cluster.nodes[0].status() or {}).get("why")) else None, what="the reason")
-        assert "a1" in said and "ELECT FORCE" in said, said
+        said = wait_until(lambda: re.search(".*unknown origin.*", (cluster.nodes[0].status() or {}).get("why", "")),
+                          what="the reason")[0]
+        assert "a1" in said and "b1" in said and "ELECT FORCE" in said, said
         for index in (0, 1):
             with cluster.nodes[index].redis.connect() as client:
                 assert client.cmd("GET", f"from-{index}") == b"x"

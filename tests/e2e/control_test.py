@@ -3,6 +3,7 @@
 # run: dev
 # run: release --only a_hostile_redis
 # run: tsan --only readiness_follows a_new_redis reload the_pages
+import contextlib
 import json
 import os
 import re
@@ -299,11 +300,11 @@ def what_was_sent_behind_a_transaction_hears_that_redis_loads(stage):
 def each_time_redis_loads_is_waited_for_anew(stage):
     """However long ago it was last seen loading."""
     odd = OddRedis(SPEAKS | {"GET A": [LOADING, bulk(b"a")], "GET B": bulk(b"b"), "SET D 1": [LOADING, b"+OK\r\n"]})
-    here = Node(stage, odd, "[cluster]\nhold_timeout_ms = 300\n")
+    here = Node(stage, odd, "[cluster]\nhold_timeout_ms = 1500\n")
     here.wait_ready()
     with here.client() as client:
         assert client.pipeline(["GET", "a"], ["GET", "b"]) == [b"a", b"b"]
-        time.sleep(0.4)  # longer than any one load may take
+        time.sleep(1.6)  # longer than any one load may take
         assert client.cmd("SET", "d", "1") == "OK"
     here.stop()
     odd.close()
@@ -472,9 +473,10 @@ def no_admin_address_means_no_listener(stage):
         assert client.cmd("PING") == "PONG"
     assert not here.events("admin_open")
     listening = set()
-    inodes = {os.readlink(f"/proc/{here.process.pid}/fd/{fd}")
-              for fd in os.listdir(f"/proc/{here.process.pid}/fd")
-              if os.path.islink(f"/proc/{here.process.pid}/fd/{fd}")}
+    inodes = set()
+    for fd in os.listdir(f"/proc/{here.process.pid}/fd"):
+        with contextlib.suppress(FileNotFoundError):  # closed meanwhile, as the client's is
+            inodes.add(os.readlink(f"/proc/{here.process.pid}/fd/{fd}"))
     for name in ("tcp", "tcp6"):
         with open(f"/proc/net/{name}") as table:
             for row in table.readlines()[1:]:

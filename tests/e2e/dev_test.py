@@ -106,6 +106,7 @@ def it_serves_and_ctrl_c_ends_all_of_it(stage):
         assert dev.rest().get("/get/greeting") == (200, {"result": "hello"})
         assert dev.rest().get("/publish/news/hello") == (200, {"result": 0})
         assert dev.rest().get("/get/greeting", token="guess")[0] == 401
+        wait_until(lambda: (status_of(dev, 0) or {}).get("ready"), what="azimuth's own probe of Redis")
         status = subprocess.run([stage.binary, "status", "--addr", dev.admin], timeout=20,
                                 stdout=subprocess.PIPE, check=True).stdout.decode()
         assert re.search(r"^ready +yes$", status, re.M), status

@@ -406,6 +406,16 @@ def loading_for_too_long_passes_through(stage):
     old = None if stage.direct else front.connect()
     assert old is None or old.cmd("GET", "key1") == b"v" * 100
     restart_loading(redis)
+
+    def reconnected():
+        """A restart may outlast the hold time. Who asks before azimuth's next try is disconnected then."""
+        try:
+            with front.connect() as probe:
+                return probe.cmd("INFO", "persistence")
+        except (ConnectionError, Closed):
+            return False
+
+    wait_until(reconnected, what="azimuth reconnects")
     new = front.connect()
     for client in filter(None, (old, new)):
         reply = client.cmd("GET", "key1")

@@ -191,7 +191,7 @@ def a_draining_node_is_not_ready_and_takes_nobody(stage):
     try:
         with here.client() as late:
             assert late.read_to_end() == b""
-    except ConnectionRefusedError:
+    except (ConnectionRefusedError, ConnectionResetError):  # reset: the listener closed with it in the backlog
         pass
     redis.thaw()
     assert busy.read() == b"v", "the drain did not wait for what was owed"

@@ -172,7 +172,8 @@ def a_listener_with_errors(stage):
     with front.connect() as told, front.connect() as plain:
         told.cmd("GET", "k")
         assert plain.pipeline(["AZIMUTH", "ERRORS"], ["AZIMUTH", "ERRORS", "off"], ["GET", "k"]) == [b"on", "OK", None]
-        kill_while_it_owes(redis, (told, [["INCR", "n"]]), (plain, [["INCR", "n"]]))
+        write = ["INCR", "n" * 1000]  # longer than azimuth's own probes
+        kill_while_it_owes(redis, (told, [write]), (plain, [write]))
         assert told.read().startswith("UNCERTAIN azimuth: ")
         assert plain.read_to_end() == b""
         assert told.cmd("INCR", "n").startswith("CLUSTERDOWN azimuth: ")

@@ -58,6 +58,7 @@ def subscribe_resp2(site):
     sub.say("PUNSUBSCRIBE")
     sub.say("SUBSCRIBE", "again")
     assert sub.say("RESET") == "RESET"
+    wait_until(lambda: subscribers(site, "again") == 0, what="RESET unsubscribes")
     assert pub.say("PUBLISH", "again", "x") == 0
     assert sub.say("GET", "x") == b"1"
     sub.say("SUBSCRIBE", "again")
@@ -99,6 +100,7 @@ def subscribe_resp3(site):
     sub.say("SUBSCRIBE", "c")
     sub.say("RESET")
     assert sub.say("GET", "k") == b"v", "RESET goes back to database 0"
+    wait_until(lambda: subscribers(site, "c") == 0, what="RESET unsubscribes")
     assert pub.say("PUBLISH", "c", "x") == 0
 
 

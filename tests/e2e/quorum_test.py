@@ -4,6 +4,7 @@
 # run: tsan --only a_pipeline_waits_once quorum_goes_on_while
 # run: release --server valkey-9
 # full: release --server redis-8.0
+import contextlib
 import re
 import signal
 import socket
@@ -25,6 +26,14 @@ def ask(client, commands):
     began = time.monotonic()
     client.send_raw(b"".join(encode(each) for each in commands))
     return [client.reply() for _ in commands], time.monotonic() - began
+
+
+def within_hold(client, *command):
+    """Its reply. Late, if azimuth has waited the whole of HOLD_MS for the copies and says that they did not come."""
+    (reply,), seconds = ask(client, [command])
+    if str(reply).startswith(("UNCERTAIN", "CLUSTERDOWN")):
+        in_time(seconds < 0.95 * HOLD_MS / 1000, f"{command}: {reply}")
+    return reply
 
 
 def sets(count, name="k"):
@@ -61,7 +70,7 @@ def a_pipeline_waits_once_for_its_quorum(stage):
             for name, commands in PIPELINES.items():
                 with node.client(timeout=60) as client:
                     assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
-                    assert ask(client, commands[:1])[0] == ["OK"] and commands[0][0] in ("WATCH", "MULTI", "SET")
+                    assert within_hold(client, *commands[0]) == "OK" and commands[0][0] in ("WATCH", "MULTI", "SET")
                     for replica in replicas:
                         replica.redis.freeze()
                     replies, seconds = ask(client, commands[1:])
@@ -228,10 +237,10 @@ def quorum_goes_on_while_a_member_copies(stage):
             for node in cluster.members()[:2]:
                 with node.client(timeout=30) as client:
                     assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
-                    reply = client.cmd("SET", f"during{round_}", "v")
+                    reply = within_hold(client, "SET", f"during{round_}", "v")
                     held(reply == "OK", f"a quorum write at {node.name}: {reply}")
                     assert client.cmd("AZIMUTH", "CONSISTENCY", "strong") == "OK"
-                    reply = client.cmd("GET", f"during{round_}")
+                    reply = within_hold(client, "GET", f"during{round_}")
                     held(reply == b"v", f"a strong read at {node.name}: {reply}")
         in_time(copies(), "the copy was over before anything was shown")
         delay_of_a_key(0)
@@ -348,7 +357,8 @@ def a_primary_that_never_says_how_many_copies(stage):
             in_time(seconds < 2.9 * HOLD_MS / 1000, f"BLPOP: {seconds:.1f} s")
             assert client.cmd("LLEN", "list") == 1
         with session() as client:
-            client.send("SET", "d", "z" * 1_000_000)
+            with contextlib.suppress(ConnectionError):  # it may be refused before all of it has left
+                client.send("SET", "d", "z" * 1_000_000)
             try:
                 held(str(client.reply()).startswith("CLUSTERDOWN"), "a large SET")
                 client.reply()

@@ -37,6 +37,7 @@ def reads_the_past(client, key="k", value=b"old"):
     """It is served by the replica that lags: nothing that it has seen forbids it. (A replica that is silent for a
     moment, on a busy machine, is not read either.)"""
     got = client.cmd("GET", key)
+    assert isinstance(got, bytes), got
     if got != value:
         raise Late(f"{got!r} is not from the replica that lags")
 

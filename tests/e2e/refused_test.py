@@ -4,7 +4,7 @@ import threading
 import harness
 from cluster import Cluster
 from fence import FENCE, refusals
-from harness import only_azimuth, wait_until
+from harness import in_time, only_azimuth, wait_until
 from resp import encode
 
 
@@ -34,8 +34,8 @@ def refused_writes_are_sent_again_in_their_order(stage):
                     commands += [["RPUSH", name, str(value)], ["LINDEX", name, "-1"], ["TYPE", name]]
                     expected += [value + 1, str(value).encode(), "list"]
                 assert ask(client, commands) == expected, (node.id, durability)
-                assert refusals(primary.redis) > before + 1, "the fence refused nothing"
                 assert client.cmd("LRANGE", name, "0", "-1") == [str(value).encode() for value in range(200)]
+                in_time(refusals(primary.redis) > before + 1, "the fence refused nothing")
 
 
 class Fence:

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Bugs that were found by reading and by attack, each as the shortest conversation that showed it."""
 # load: 50 s, 25 % of a core
+import contextlib
 import os
 import re
 import signal
@@ -8,7 +9,7 @@ import socket
 import time
 
 import harness
-from harness import only_azimuth, test, wait_until
+from harness import in_time, only_azimuth, test, wait_until
 from node import get_page
 from resp import RespError, encode
 
@@ -246,6 +247,7 @@ def a_large_request_may_come_to_its_end_while_azimuth_stops(stage):
     value = b"v" * 300_000
     request = encode([b"SET", b"k", value])
     with front.connect() as whole, front.connect() as half, redis.connect() as admin:
+        began = time.monotonic()
         for client in (whole, half):
             client.send_raw(request[:200_000])
         # Both stream: Redis holds their beginnings, on connections of their own.
@@ -266,9 +268,13 @@ def a_large_request_may_come_to_its_end_while_azimuth_stops(stage):
             sent += 1
             return not front_takes_clients(front)
 
-        wait_until(refused, what="it stops")
-        whole.send_raw(request[sent:])
-        assert whole.read() == "OK"
+        with contextlib.suppress(ConnectionError):  # its reply says why
+            wait_until(refused, what="it stops")
+            whole.send_raw(request[sent:])
+        reply = whole.read()
+        if str(reply).startswith("CLUSTERDOWN azimuth: this node stops"):
+            in_time(time.monotonic() - began < 0.5, "the request may have paused for kDrainStallMsMax")
+        assert reply == "OK", reply
         assert whole.read_to_end(timeout=20) == b""
         assert half.read_to_end(timeout=20).startswith(b"-CLUSTERDOWN azimuth: this node stops")
         assert admin.cmd("GET", "k") == value
@@ -559,14 +565,16 @@ def a_redis_that_comes_back_is_sent_nothing_that_is_old(stage):
     """Who has closed while it was away may have gone on elsewhere. One that only finished sending looks the same."""
     redis = stage.redis()
     front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=60000"])
+    seen = bystander(front)
     with front.connect() as waiter, front.connect() as half:
         assert waiter.cmd("SET", "k", "1") == half.cmd("SET", "k", "1") == "OK"
         redis.kill()
         waiter.send("SET", "waited", "v")
-        half.send_raw(b"".join(encode(words) for words in (["SET", "half", "v"], ["GET", "k"], ["SET", "half", "w"])))
-        half.sock.shutdown(socket.SHUT_WR)
         with front.connect() as gone:
             gone.send("SET", "gone", "v")
+        seen()  # so it is cut no later than `half`
+        half.send_raw(b"".join(encode(words) for words in (["SET", "half", "v"], ["GET", "k"], ["SET", "half", "w"])))
+        half.sock.shutdown(socket.SHUT_WR)
         assert half.read_to_end() == b""
         redis.restart()
         assert waiter.read() == "OK"

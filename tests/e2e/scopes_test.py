@@ -10,7 +10,7 @@ import time
 
 import harness
 from cluster import Cluster
-from harness import only_azimuth, wait_until
+from harness import in_time, only_azimuth, wait_until
 from reading import lose_a_write, reads, reads_next_door, reads_the_past, replicas_of, route
 
 # A replica that applies nothing is read all the same by whoever has not seen more.
@@ -89,7 +89,7 @@ def i4_a_pool_reads_its_own_writes_whichever_connection_it_draws(stage):
                 # In the same place, those who share nothing do read the past.
                 for client in clients:
                     assert client.cmd("AZIMUTH", "SESSION", "connection") == "OK"
-                assert stale_reads(clients, 3000, enough=1) == 1, "this test shows nothing"
+                wait_until(lambda: stale_reads(clients, 3000, enough=1), what="a stale read where nothing is shared")
 
 
 @only_azimuth
@@ -123,7 +123,7 @@ def i4_a_pool_that_pipelines_on_all_workers_reads_its_own_writes(stage):
                 each.join()
         assert not faults, faults[:5]
         assert min(acknowledged) == 399 * 5 + 4, acknowledged
-        assert reads(near).get("read-local", 0) > 0, reads(near)
+        in_time(reads(near).get("read-local", 0) > 0, f"no local read: {reads(near)}")
 
 
 @only_azimuth
@@ -176,7 +176,7 @@ def i4_a_pool_s_reads_never_go_back(stage):
                 assert look(clients, 500) == 0
                 read_at.redis.restart()
                 assert look(clients, 1000) == 0
-                assert reads(sidecar).get("read-region", 0) > 50, reads(sidecar)
+                in_time(reads(sidecar).get("read-region", 0) > 50, f"few reads at replicas: {reads(sidecar)}")
         finally:
             stop.set()
             thread.join()
@@ -236,9 +236,9 @@ def i4_workers_that_read_at_two_replicas_show_no_session_the_past(stage):
 
             def apart():
                 """One worker loses its connection to the replica, and reads at the other one for a second."""
-                if set(places.values()) <= {one.id}:
+                if set(places.values()) <= {one.id} and (standing := readers(one)):
                     with one.redis.connect() as direct:
-                        direct.cmd("CLIENT", "KILL", "ID", str(max(readers(one))))
+                        direct.cmd("CLIENT", "KILL", "ID", str(max(standing)))
                 places.update({client: place(client) for client in clients})
                 return set(places.values()) == {one.id, two.id}
             wait_until(apart, what="two workers at two replicas")

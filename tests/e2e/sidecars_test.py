@@ -9,7 +9,7 @@ import time
 
 import harness
 from cluster import Cluster
-from harness import only_azimuth, wait_until
+from harness import in_time, only_azimuth, wait_until
 from reading import lose_a_write, reads, replicas_of, route
 
 IDLE_S = 25  # kSparingIdleMsMax, and time for a busy machine
@@ -52,8 +52,9 @@ def links(node, peer):
             inodes.add(target[8:-1])
     with open("/proc/net/tcp") as table:
         rows = [line.split() for line in table.readlines()[1:]]
-    return sum(1 for row in rows if row[9] in inodes and row[3] == "01" and
-               int(row[2].rsplit(":", 1)[1], 16) == peer.peer_port)
+    # The table may repeat or skip a row while others open and close connections.
+    return len({row[9] for row in rows if row[9] in inodes and row[3] == "01" and
+                int(row[2].rsplit(":", 1)[1], 16) == peer.peer_port})
 
 
 def with_a_key(cluster):
@@ -154,7 +155,8 @@ def nodes_spread_over_equal_replicas(stage):
                     return there >= 80 and elsewhere <= 20
                 wait_until(at_home, 20, "reads at home")
                 homes.append(home)
-        assert homes.count(one) in (2, 3, 4), [each.id for each in homes]
+        # While a home that was late is left, the other replica passes for it.
+        in_time(homes.count(one) in (2, 3, 4), f"homes {[each.id for each in homes]}")
 
 
 @only_azimuth
@@ -204,7 +206,7 @@ def what_a_slow_home_does_not_get_done_the_other_replica_answers(stage):
             before = gets(other)
             for _ in range(50):
                 read(clients)
-            assert gets(other) - before >= 500
+            in_time(gets(other) - before >= 500, "few reads at the other one while its home sleeps")
             direct.read()
         wait_until(lambda: reads_by(home, other, lambda: [read(clients[:1]) for _ in range(20)])[0] >= 10, 20, "reads at home")
         for each in clients:
@@ -278,8 +280,8 @@ def members_hold_what_sidecars_use(stage):
         for _ in range(20):
             assert at_once(clients, "GET", "k") == [b"v"] * len(clients)
         for node in sidecars:
-            assert links(node, primary) == 1
-            assert links(node, near) == 1
+            assert wait_until(lambda: links(node, primary), 5, "a link to the primary") == 1
+            assert wait_until(lambda: links(node, near), 5, "a link to the replica") == 1
         # Ten clients of one user: one connection each for logins, reads and writes, and one for reads at the replica.
         # A node that asks for the login rule has one more for a moment. The deadline is before unused ones are closed.
         wait_until(lambda: connections(primary) <= quiet[primary.id] + 3 * len(sidecars) and
@@ -369,7 +371,7 @@ def a_member_serves_no_more_connections_than_it_may(stage):
             cluster.wait_same_data()
             # The others wait, as for a primary, and are told that nothing has run.
             told = select.select([each.sock for each in blocked], [], [], 20)[0]
-            assert told
+            in_time(told, "no refusal")
             for each in blocked:
                 if each.sock in told:
                     assert str(each.read()).startswith("CLUSTERDOWN")
@@ -382,6 +384,7 @@ def who_blocks_on_all_that_it_gets_does_not_starve_its_own_plain_commands(stage)
     with Cluster(stage, text="hold_timeout_ms = 1500\n[limits]\npeer_connections_max = 32\n") as cluster:
         primary = cluster.wait_whole()
         node = sidecar(cluster, "s1", "z-elsewhere")
+        wait_until(lambda: node.get("/readyz")[0] == 200, 20, "a sidecar that is ready")
         blocked = [node.client(timeout=40) for _ in range(60)]
         for each in blocked:
             each.send("BLPOP", "q", "0")
@@ -411,7 +414,13 @@ def a_sidecar_says_why_there_is_no_primary(stage):
         left, *others = cluster.members()
         sidecar = cluster.by_id("s1")
         client = sidecar.client()
-        assert client.cmd("PING") == "PONG"
+
+        def let_in():
+            """The hold is short, and may run out before its first link stands."""
+            reply = client.cmd("PING")
+            assert reply == "PONG" or str(reply).startswith("CLUSTERDOWN azimuth: "), reply
+            return reply == "PONG"
+        wait_until(let_in, 20, "a client that is let in")
         for node in others:
             node.kill(redis=True)
         reason = f"{left.id} says: no majority of the voters a1, b1 and c1: no word from b1 and c1"

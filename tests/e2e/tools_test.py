@@ -122,7 +122,8 @@ def redis_cli_commands(stage):
 
 @test
 def redis_cli_scans(stage):
-    one, two, front = twins(stage)
+    # From the start: after a change of policy, Redis takes what its LRU clock left in a key for a frequency.
+    one, two, front = twins(stage, "--maxmemory-policy", "allkeys-lfu")
     for redis in (one, two):
         with redis.connect() as client:
             fill(client)
@@ -134,7 +135,6 @@ def redis_cli_scans(stage):
         assert outputs[0] == outputs[1] and outputs[0], (args, outputs)
     for redis in (one, two):
         with redis.connect() as client:
-            client.cmd("CONFIG", "SET", "maxmemory-policy", "allkeys-lfu")
             client.pipeline(*[["GET", "string:7"]] * 300)
     assert b"string:7" in cli(front.address, "--hotkeys")
 

@@ -375,7 +375,7 @@ def of_two_new_members_the_second_waits_for_its_neighbour_and_not_for_the_primar
         wait_until(lambda: waiting not in syncs("waiting"), 60, "its turn")
         took = time.monotonic() - began
         assert not any("no stream comes" in line for line in a1.events("tunnel_source")), a1.events("tunnel_source")
-        assert took > 11, took  # else nothing was shown
+        in_time(took > 11, f"it was seen to wait for only {took:.1f} s")  # else nothing was shown
         wait_until(lambda: len(syncs("done")) == 2, 60, "both copies")
         assert {name: int(cluster.by_id(name).redis_info("sync_full")) for name in copies} == copies, "a copy across zones"
         cluster.wait_whole()

@@ -13,7 +13,7 @@ from writers import Writers
 
 import harness
 from cluster import Cluster
-from harness import only_azimuth
+from harness import in_time, only_azimuth
 
 
 def seconds_option(parser):
@@ -32,19 +32,22 @@ def loss_jitter_and_pauses_elect_nobody(stage):
             cluster.wait_whole()
             epoch = cluster.wait_primary().status()["epoch"]
             with Writers(stage, cluster.nodes, 3) as writers:
-                pauses, end = 0, time.monotonic() + stage.options.seconds
+                pauses, longest, end = 0, 0.0, time.monotonic() + stage.options.seconds
                 while time.monotonic() < end:
                     node = stage.random.choice(cluster.nodes)
                     process = stage.random.choice((node.process, node.redis.process))
+                    began = time.monotonic()
                     process.send_signal(signal.SIGSTOP)
                     time.sleep(0.3)  # the fault itself
                     process.send_signal(signal.SIGCONT)
+                    longest = max(longest, time.monotonic() - began)
                     time.sleep(stage.random.uniform(0.2, 1.0))
                     pauses += 1
                 writers.progress(10)
                 writers.stop()
                 status = cluster.wait_primary().status()
                 print(f"       {pauses} pauses, epoch {epoch} -> {status['epoch']}, {writers.summary()}", flush=True)
+                in_time(status["epoch"] == epoch or longest < 0.6, f"a pause of 0.3 s took {longest:.2f} s")
                 assert status["epoch"] == epoch, "somebody was elected"
                 assert writers.audit(cluster.wait_primary().redis, []) == 0
     finally:

@@ -211,6 +211,7 @@ def a_merge_counts_once_whichever_process_is_killed(stage):
             split = Split(cluster, wait_settled(cluster)).write(
                 loser=[f"HINCRBY {name} n 1" for name in names] + [f"HSET {name} f old" for name in names],
                 winner=[f"HINCRBY {name} n 10" for name in names] + [f"HSET {name} f new" for name in names])
+            ask(split.winner, "GET n")  # a strong read waits for the replica
             victim, loser = getattr(split, side), split.loser.start()
             wait_until(lambda: steps_begun(loser) > STEPS.index(step), 120, step)
             if process == "azimuth":

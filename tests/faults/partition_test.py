@@ -29,6 +29,12 @@ def check_refused(node):
         assert client.cmd("EXISTS", "refused") == 0
 
 
+def is_linked(client):
+    reply = client.cmd("SET", "linked", "1")
+    assert reply == "OK" or str(reply).startswith("CLUSTERDOWN"), reply
+    return reply == "OK"
+
+
 def replace_primary(stage, part, join):
     """part(cluster, primary) cuts it off, join() mends that: the majority goes on, the minority refuses, and
     one primary is left. Writers all the while."""
@@ -170,6 +176,7 @@ def apart_from_each_other_nobody_writes(stage):
         cluster.wait_same_data()
         for node in cluster.nodes:
             with node.client() as client:
+                wait_until(lambda: is_linked(client), what="its link to the primary is made again")
                 assert client.cmd("GET", "k") == b"v"
                 assert client.cmd("SET", f"from-{node.id}", "again") == "OK"
 

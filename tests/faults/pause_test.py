@@ -12,7 +12,7 @@ from writers import Writers, check_takers
 
 import harness
 from cluster import Cluster
-from harness import only_azimuth, wait_until
+from harness import in_time, only_azimuth, wait_until
 
 
 def seconds_option(parser):
@@ -94,15 +94,19 @@ def pauses_that_a_lease_survives_elect_nobody(stage):
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         epoch = primary.status()["epoch"]
+        longest = 0.0
         with Writers(stage, cluster.nodes, 3) as writers:
             for _ in range(12):
                 node = stage.random.choice(cluster.nodes)
+                began = time.monotonic()
                 node.process.send_signal(signal.SIGSTOP)
                 time.sleep(0.3)  # the fault itself
                 node.process.send_signal(signal.SIGCONT)
+                longest = max(longest, time.monotonic() - began)
                 writers.progress(3)
             writers.stop()
             cluster.wait_whole()
+            in_time(primary.status()["epoch"] == epoch or longest < 0.6, f"a pause of 0.3 s took {longest:.2f} s")
             cluster.wait_same_data()
             assert writers.audit(primary.redis) == 0
         assert primary.status()["epoch"] == epoch, primary.log()[-3000:]

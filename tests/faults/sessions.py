@@ -40,6 +40,9 @@ class Session:
         self.name, self.node, self.level, self.durability = name, node, level, durability
         self.client = node.client(timeout=PATIENCE_S)
         replies = self.client.pipeline(["AZIMUTH", "CONSISTENCY", *level.split()], ["AZIMUTH", "DURABILITY", durability])
+        if any(str(reply).startswith("CLUSTERDOWN") for reply in replies):  # no primary for hold_timeout_ms
+            self.client.close()
+            raise Closed(f"not admitted: {replies}")
         assert replies == ["OK", "OK"], f"{level}, {durability}: {replies}"
         self.history = []
         self.refusals = []  # what was said of the operations that failed

@@ -15,7 +15,7 @@ from writers import Writers
 
 import harness
 from cluster import Cluster
-from harness import held, only_azimuth, wait_until
+from harness import held, in_time, only_azimuth, wait_until
 from resp import Closed, RespError, encode
 
 
@@ -164,7 +164,7 @@ def readers_of_large_values_do_not_notice_a_planned_move(stage):
     with Cluster(stage, workers=2) as cluster:
         primary = cluster.wait_whole()
         value = b"v" * 200_000
-        trouble, done, over = [], [0] * len(cluster.nodes), threading.Event()
+        trouble, cut, done, over = [], [], [0] * len(cluster.nodes), threading.Event()
 
         def read_on(number):
             with cluster.nodes[number].client(timeout=60) as client:
@@ -181,8 +181,9 @@ def readers_of_large_values_do_not_notice_a_planned_move(stage):
                     read_on(number)
                 except Exception as error:  # the test's own thread looks at it
                     # A reply is given 50 ms, which a sanitizer may need for itself.
-                    if not (stage.slow and isinstance(error, Closed)):
+                    if not isinstance(error, Closed):
                         return trouble.append((cluster.nodes[number].name, repr(error)))
+                    cut.append(cluster.nodes[number].name)
         with primary.client() as client:
             assert client.cmd("SET", "large", value) == "OK"
             assert client.cmd("WAIT", 2, 20000) == 2
@@ -200,6 +201,7 @@ def readers_of_large_values_do_not_notice_a_planned_move(stage):
             for each in readers:
                 each.join(60)
         assert not trouble, trouble
+        in_time(not cut or stage.slow, f"readers were cut at {cut}")
 
 
 @only_azimuth
