@@ -113,6 +113,12 @@ function(azimuth_folder_options folder result)
   if(AZIMUTH_SANITIZE MATCHES "undefined" AND NOT folder MATCHES "^(session|proxy/rest)$")
     list(APPEND options -fno-sanitize=alignment,null,object-size,pointer-overflow,vptr)
   endif()
+  if(AZIMUTH_SANITIZE MATCHES "address" AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+    list(APPEND options --param=asan-instrumentation-with-call-threshold=0)  # the same checks, as calls
+  endif()
+  if(AZIMUTH_SANITIZE MATCHES "address" AND folder MATCHES "^tests/")
+    list(APPEND options -fno-sanitize-address-use-after-scope)  # each assertion has a dozen temporaries
+  endif()
   set(${result} ${options} PARENT_SCOPE)
 endfunction()
 
