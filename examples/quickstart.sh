@@ -46,20 +46,8 @@ done
 [ ${#absent[@]} -eq 0 ] || azimuth_die "not on the PATH: ${absent[*]}; install that and run this again"
 
 cd "$root"
-cmake_needed=$(sed -n 's/^cmake_minimum_required(VERSION \([0-9.]*[0-9]\).*/\1/p' CMakeLists.txt)
-cmake_found=$(cmake --version | awk 'NR == 1 { print $3 }')
-printf '%s\n' "$cmake_needed" "$cmake_found" | sort -VC ||
-  azimuth_die "azimuth needs CMake $cmake_needed or later, and this is $cmake_found; put a newer one on the PATH"
-
-log=build/release/configure.log
-mkdir -p build/release
-if ! cmake --preset release >$log 2>&1; then
-  # CMakeLists.txt refuses with one paragraph, which CMake wraps.
-  refusal=$(awk '/^  azimuth needs/ { found = 1 } found && !/^  / { exit } found' $log | cut -c 3- | paste -sd ' ')
-  [ -n "$refusal" ] || cat $log
-  azimuth_die "${refusal:-cmake failed}"
-fi
-azimuth_say "building (a few minutes the first time)"
+azimuth_configure release
+azimuth_say "building (about two minutes on two cores, the first time)"
 cmake --build --preset release --target azimuth
 azimuth=$root/build/release/azimuth
 

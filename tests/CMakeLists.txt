@@ -147,6 +147,21 @@ foreach(path ${programs})
   azimuth_program(${path})
 endforeach()
 
+# The README's commands on bare systems, and the product under the next Debian's compilers.
+function(azimuth_on_bare suite name command)
+  azimuth_entry(${suite}.${name} LABELS full
+                COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/packaging/fresh_machine.sh --suite ${suite} ${command})
+  set_tests_properties(${suite}.${name} PROPERTIES RUN_SERIAL ON)  # they take all cores
+endfunction()
+if(build STREQUAL "release")
+  foreach(suite bookworm trixie)
+    azimuth_on_bare(${suite} quickstart "examples/quickstart.sh --check")
+    azimuth_on_bare(${suite} quick "tests/run.sh quick")
+  endforeach()
+  azimuth_on_bare(forky gcc "examples/quickstart.sh --check")
+  azimuth_on_bare(forky clang ". tests/packages.sh && azimuth_install clang && CXX=clang++ examples/quickstart.sh --check")
+endif()
+
 # --- The sources' text, which is the same in each build ---
 
 if(build STREQUAL "release")

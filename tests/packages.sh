@@ -1,5 +1,5 @@
 # shellcheck shell=sh disable=SC2034  # the scripts that read this file use the variables
-# Every Debian package that azimuth needs, and the function that installs what is missing. Scripts and
+# Every Debian package that azimuth needs, and the functions that install and configure. Scripts and
 # examples/docker/Dockerfile read it with `.`, so it is plain POSIX sh and does nothing by itself.
 #
 # No name belongs to one release: `a|b` is the first of the two that the system offers. Debian 12, 13 and testing
@@ -25,7 +25,7 @@ AZIMUTH_DEV_PACKAGES="redis-server redis-tools"
 # clients, openssl for certificates, clang for libFuzzer, the linters.
 AZIMUTH_TEST_PACKAGES="libcatch2-dev|catch2 python3 python3-redis python3-hiredis python3-celery python3-rq python3-yaml \
 nodejs npm php-cli php-redis ruby-sidekiq ca-certificates git procps iproute2 openssl clang libclang-rt-dev clang-tidy \
-python3-flake8 shellcheck"
+python3-flake8 mypy shellcheck"
 # Laravel's queue, in front of a Redis Cluster.
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES php-illuminate-queue php-illuminate-redis php-illuminate-events"
 # In front of a cluster: dig, a resolver and a load balancer.
@@ -56,9 +56,11 @@ azimuth_missing() {
       redis-tools) azimuth_has redis-cli && continue ;;
       npm | redis-server) azimuth_has "$package" && continue ;;
     esac
-    # shellcheck disable=SC2016  # dpkg-query's own variable
-    echo "$package" | tr '|' '\n' | xargs dpkg-query -W -f '${Status}\n' 2>/dev/null | grep ' ok installed$' >/dev/null ||
-      printf '%s ' "$package"
+    # shellcheck disable=SC2016,SC2046  # dpkg-query's own variable; a list of words
+    case $(dpkg-query -W -f '${Status}' $(echo "$package" | tr '|' ' ') 2>/dev/null) in
+      *" ok installed"*) ;;
+      *) printf '%s ' "$package" ;;
+    esac
   done
 }
 
@@ -134,4 +136,21 @@ azimuth_install() {
         ;;
     esac
   ) || azimuth_die "apt-get could not install: $* (is the network there, and are /etc/apt's sources right?)"
+}
+
+# azimuth_configure PRESET [OPTION...], in the repository's root. What is missing or too old ends the script in one line.
+azimuth_configure() {
+  cmake_needed=$(sed -n 's/^cmake_minimum_required(VERSION \([0-9.]*[0-9]\).*/\1/p' CMakeLists.txt)
+  cmake_found=$(cmake --version | awk 'NR == 1 { print $3 }')
+  printf '%s\n' "$cmake_needed" "$cmake_found" | sort -VC ||
+    azimuth_die "azimuth needs CMake $cmake_needed or later, and this is $cmake_found; put a newer one on the PATH"
+
+  log=build/$1/configure.log
+  mkdir -p "build/$1"
+  if ! cmake --preset "$@" >"$log" 2>&1; then
+    # CMakeLists.txt refuses with one paragraph, which CMake wraps.
+    refusal=$(awk '/^  azimuth needs/ { found = 1 } found && !/^  / { exit } found' "$log" | cut -c 3- | paste -sd ' ')
+    [ -n "$refusal" ] || cat "$log"
+    azimuth_die "${refusal:-cmake failed}"
+  fi
 }

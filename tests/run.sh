@@ -25,7 +25,7 @@ case ${1:--} in
   -h | --help) usage; exit 0 ;;
   -*) selection=(-L standard) ;;
   quick) selection=(-L quick) builds=(release); shift ;;
-  full) selection=(-L 'standard|full'); shift ;;
+  full) selection=(-L 'standard|full'); rm -rf build/release/dist; shift ;; # the release's files are made anew
   release | dev | tsan | fuzz) selection=(-LE full -E '(^|[.])build[.]') builds=("$1"); shift ;;
   *) usage >&2; exit 2 ;;
 esac
@@ -37,7 +37,7 @@ queue=build/suite
 mkdir -p $queue
 : >$queue/CTestTestfile.cmake
 for build in "${builds[@]}"; do
-  cmake --preset "$build" -DAZIMUTH_TESTS=ON >/dev/null || exit 1
+  azimuth_configure "$build" -DAZIMUTH_TESTS=ON
   echo "subdirs(../$build)" >>$queue/CTestTestfile.cmake
 done
 

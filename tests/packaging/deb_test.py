@@ -3,6 +3,8 @@
 
 No systemd runs in that root: the test runs the unit's command itself, as the unit's user.
 """
+# load: 120 s, 50 % of a core
+# run: release --build BUILD
 import json
 import os
 import pathlib

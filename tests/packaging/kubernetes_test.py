@@ -1,5 +1,7 @@
 #!/usr/bin/python3
 """Renders the kustomize overlays and the Helm chart, checks them, and sends their probes to a real cluster."""
+# load: 20 s, 25 % of a core
+# run: release
 import pathlib
 import shutil
 import subprocess

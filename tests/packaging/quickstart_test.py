@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """What examples/quickstart.sh installs and says on machines that lack something. Stand-ins play apt and CMake."""
+# run: release
 import pathlib
 import shutil
 import subprocess
@@ -64,7 +65,8 @@ def without_root_or_sudo_one_line_says_what_root_should_run(stage: harness.Stage
 
 @test
 def it_needs_no_root_where_nothing_is_missing(stage: harness.Stage) -> None:
-    machine = Machine({**TOOLS, **BARE_DEBIAN, "id": "echo 1000", "dpkg-query": "echo install ok installed"})
+    # dpkg-query fails for the alternative that this system does not know.
+    machine = Machine({**TOOLS, **BARE_DEBIAN, "id": "echo 1000", "dpkg-query": "echo install ok installed; exit 1"})
     assert machine.quickstart() == ["error: cmake failed"]
 
 

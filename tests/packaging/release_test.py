@@ -1,5 +1,7 @@
 #!/usr/bin/python3
 """The files of examples/packaging/release.sh: checksums, licences, both binaries, the packages and the image."""
+# load: 600 s, 100 % of a core
+# full: release --release BUILD/dist
 import argparse
 import contextlib
 import functools

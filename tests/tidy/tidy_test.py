@@ -311,7 +311,6 @@ def check_tests_are_registered(build):
     compiled = {entry["file"] for entry in json.loads((pathlib.Path(build) / "compile_commands.json").read_text())}
     for unit in [pathlib.Path(name) for name in compiled if "/Unity/" in name]:
         compiled.update(re.findall(r'^#include "(.+)"', text_of(unit), re.M))
-    cmake = text_of(REPOSITORY / "tests/CMakeLists.txt")
     for path in project_files():
         parts = path.relative_to(REPOSITORY).parts
         if parts[0] != "tests":
@@ -319,8 +318,6 @@ def check_tests_are_registered(build):
         if path.name.endswith("_test.cpp") and str(path) not in compiled:
             find(relative(path), "is compiled into no test program")
         if re.search(r"_test\.(?:py|sh|mjs)$", path.name) and str(path) not in commands:
-            if parts[1] == "packaging" and '"Release"' in cmake and "packaging" in cmake:
-                continue  # one build type registers them
             find(relative(path), "is registered with no ctest entry")
         if path.name.endswith("_fuzz.cpp"):
             corpus = REPOSITORY / "tests/fuzz/corpus" / path.name[:-len("_fuzz.cpp")]
