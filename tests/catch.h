@@ -10,6 +10,7 @@
 using Catch::Approx;
 
 namespace Catch {
+using Matchers::EndsWith;
 using Matchers::StartsWith;
 // NOLINTNEXTLINE(readability-identifier-naming): the library's name
 inline auto Contains(const std::string& text) { return Matchers::ContainsSubstring(text); }
