@@ -351,7 +351,11 @@ def a_script_that_does_not_end_does_not_go_from_primary_to_primary(stage):
 
 @only_azimuth
 def the_latency_of_a_write_includes_the_wait_for_redis(stage):
-    takes_3_ms = """local function us() local t = redis.call('TIME') return t[1] * 1e6 + t[2] end
+    # By the server's CPU time: from Redis 7.2 on, TIME stands still during a script.
+    takes_3_ms = """local function us()
+            local sys, user = redis.call('INFO', 'cpu'):match('used_cpu_sys:(%S+)%s+used_cpu_user:(%S+)')
+            return (sys + user) * 1e6
+        end
         local ends = us() + 3000 while us() < ends do end"""  # replicates nothing, so only the reply wakes the node
     with Cluster(stage, members=2) as cluster:
         node = cluster.wait_whole()

@@ -10,8 +10,13 @@ from netns import Place, PlacedCluster, PlacedRedis
 from resp import Closed
 
 HOLD = 1000
-BUSY = ("local function now() local t = redis.call('TIME') return t[1] + t[2] / 1e6 end "
-        "local over = now() + 4.5 while now() < over do end return 1")
+# Takes about 4.5 s, below the 5 s after which Redis answers BUSY. From Redis 7.2 on, TIME stands still during a
+# script. So its clock is the time that Redis has spent in INFO, which is nearly all that the script does.
+BUSY = """local function now()
+        for _ = 1, 20 do redis.call('INFO', 'everything') end
+        return redis.call('INFO', 'commandstats'):match('cmdstat_info:calls=%d+,usec=(%d+)') / 1e6
+    end
+    local over = now() + 4.2 while now() < over do end return 1"""
 # A read that is kept and sent again, writes whose fate nobody knows, a script.
 REQUESTS = (["GET", "k"], ["SET", "k", "v"], ["INCR", "n"], ["EVAL", "return 1", "0"])
 
