@@ -6,8 +6,8 @@ usage() {
   cat <<'TEXT'
 usage: tests/run.sh [quick | full | BUILD] [OPTIONS OF ctest]
 
-(nothing)  the suite: each test once, in the build in which it proves most
-quick      the release build alone: unit tests and tests/e2e
+(nothing)  the suite: every test, most of them in one build only
+quick      the release build alone: unit tests, tests/e2e and the house rules
 full       the suite, and the long runs: many rounds, more servers, other systems, arm64
 BUILD      what can run in release, dev, tsan or fuzz, without the long runs
 

@@ -93,6 +93,7 @@ def server_folder(server):
 def use_server(server):
     """Makes `redis-server` mean another one from here on."""
     os.environ["PATH"] = server_folder(server) + os.pathsep + os.environ["PATH"]
+    server_version.cache_clear()
 
 
 @functools.lru_cache(maxsize=None)

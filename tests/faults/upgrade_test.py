@@ -14,7 +14,6 @@ def newer_option(parser):
                         help="what is upgraded to: as --server, whose full copies that one cannot load")
     if harness.server_has(redis=(8, 0), valkey=None) and not parser.get_default("server"):
         parser.set_defaults(server="redis-6.0")  # the machine's own is not older
-        harness.server_version.cache_clear()
 
 
 def upgrade(stage, node):
