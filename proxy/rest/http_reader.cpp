@@ -38,6 +38,7 @@ class ParserLibrary {
   explicit ParserLibrary(const Callbacks& callbacks) {
     llhttp_init(&state, HTTP_REQUEST, &callbacks);
     llhttp_set_lenient_version(&state, 1);  // RFC 9110, 2.5: HTTP/1.2 is served as HTTP/1.1
+    llhttp_set_lenient_spaces_after_chunk_size(&state, 1);  // some clients pad it
   }
 
   // Parses up to a pause or an error, and returns the number of bytes consumed. `target` is the
@@ -194,6 +195,10 @@ class HttpReader::Parser : public ParserLibrary {
       };
       on.on_headers_complete = [](State* from) {
         reader_of(from).on_head();
+        // llhttp overlooks an empty Transfer-Encoding, which a proxy in front may not.
+        const HttpHead& head = reader_of(from).head_;
+        constexpr Header kEncoding = Header::kTransferEncoding;
+        if (head.has(kEncoding) && head[kEncoding].empty()) return -1;
         return report(from, Event::kHead);
       };
       on.on_body = [](State* from, const char* at, size_t size) {

@@ -52,6 +52,7 @@ TEST_CASE("HTTP: a request ends with its last byte") {
   CHECK(events_of(get("/a", "Content-Length: 3\r\n") + "xyz") == "</a>xyz;");
   CHECK(events_of(get("/a", "Content-Length: 3\r\n") + "xy") == "</a>xy");
   CHECK(events_of(chunked("2;e=1\r\nxy\r\n1\r\nz\r\n0\r\nT: 1\r\n\r\n")) == "</>xyz;");
+  CHECK(events_of(chunked("2  \r\nxy\r\n0\r\n\r\n")) == "</>xy;");
   CHECK(events_of(get("/a", "Content-Length: 1\r\n") + "x\r\n" + get("/b")) == "</a>x;</b>;");
 }
 
@@ -90,6 +91,8 @@ TEST_CASE("HTTP: what is malformed, or could be read in two ways, is refused") {
         get("/a b"), get("/\x7F"), get("a"), get("\u00E9"), get("http://\u00E9/"),
         get("/", "Content-Length : 1\r\n"), get("/", "Content-Length: 1\r\nContent-Length: 1\r\n"),
         get("/", "Content-Length: 1\r\nTransfer-Encoding: chunked\r\n"),
+        get("/", "Transfer-Encoding:\r\nContent-Length: 1\r\n"),
+        get("/", "Transfer-Encoding: \r\n"),
         get("/", "Content-Length: 99999999999999999999\r\n"), get("/", "A: \x01\x01\r\n")}) {
     CAPTURE(bytes);
     CHECK(events_of(bytes) == "400");
