@@ -8,10 +8,10 @@ usage: tests/run.sh [quick | full | BUILD] [OPTIONS OF ctest]
 
 (nothing)  the suite: every test, most of them in one build only
 quick      the release build alone: unit tests, tests/e2e and the house rules
-full       the suite, and the long runs: many rounds, more servers, other systems, arm64
+full       both, and the long runs: many rounds, more servers, other systems, arm64
 BUILD      what can run in release, dev, tsan or fuzz, without the long runs
 
-Example: tests/run.sh release -R faults.kill
+Example: tests/run.sh release -R '^faults.kill$'
 AZIMUTH_TEST_JOBS: ordinary programs at once (twice the cores and one: they mostly wait).
 TEXT
 }
@@ -25,7 +25,7 @@ case ${1:--} in
   -h | --help) usage; exit 0 ;;
   -*) selection=(-L standard) ;;
   quick) selection=(-L quick) builds=(release); shift ;;
-  full) selection=(-L 'standard|full'); rm -rf build/release/dist; shift ;; # the release's files are made anew
+  full) selection=(-L 'standard|quick|full'); rm -rf build/release/dist; shift ;; # the release's files are made anew
   release | dev | tsan | fuzz) selection=(-LE full -E '(^|[.])build[.]') builds=("$1"); shift ;;
   *) usage >&2; exit 2 ;;
 esac

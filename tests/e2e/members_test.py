@@ -1,5 +1,5 @@
 """Members that come and go while clients read and write: `azimuth member remove|add`, and what it refuses."""
-# load: 25 s, 25 % of a core
+# load: 30 s, 50 % of a core
 import os
 import subprocess
 import sys

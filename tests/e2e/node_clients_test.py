@@ -4,7 +4,7 @@ must print the same transcript. The modules are installed beside the binary, nev
 Exits 77 when npm can reach no registry and no modules are there from an earlier time."""
 # load: 35 s, 50 % of a core
 # run: release
-# run: release --tls --modules BUILD/tls-clients
+# run: release --tls
 import difflib
 import subprocess
 

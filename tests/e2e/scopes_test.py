@@ -1,5 +1,5 @@
 """Sessions that span connections (I4): a pool's, a user's, a client name's, a node's; and what ends with them."""
-# load: 45 s, 60 % of a core
+# load: 30 s, 75 % of a core
 # run: dev
 # run: tsan --only on_all_workers i4_workers_that_read i4_a_loss_is_told
 import contextlib

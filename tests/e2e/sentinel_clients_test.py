@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """ioredis, node-redis, redis-py and phpredis in their Sentinel modes, with a cluster's nodes as their Sentinels."""
-# load: 25 s, 50 % of a core
+# load: 10 s, 50 % of a core
 # run: release
 import os
 import sys

@@ -2,7 +2,7 @@
 """What is particular to TLS: certificates, handshakes, renewal, and a cluster whose Redises listen by TLS only.
 
 That everything else works over TLS is shown by the other programs, with --tls."""
-# load: 30 s, 50 % of a core
+# load: 55 s, 40 % of a core
 # run: dev
 # run: tsan --only sessions_resume sighup_renews
 import itertools

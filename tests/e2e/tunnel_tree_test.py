@@ -1,6 +1,6 @@
 """Zone-aware tunnels: a zone's second replica feeds from its first, as far as `quorum` leaves it, and goes straight to the
 primary when that one is lost."""
-# load: 80 s, 40 % of a core
+# load: 100 s, 40 % of a core
 import os
 import re
 import signal

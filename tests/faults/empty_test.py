@@ -1,5 +1,5 @@
 """The empty-primary trap: a primary without persistence whose supervisor restarts it at once (I5)."""
-# load: 45 s, 25 % of a core
+# load: 25 s, 50 % of a core
 # run: dev
 # run: release --server redis-6.0 --only who_may_not
 import select

@@ -2,7 +2,7 @@
 
 Nobody is elected, and no write is lost. A few seconds in CI; --seconds 600 for the whole of it.
 """
-# load: 15 s, 50 % of a core
+# load: 15 s, 75 % of a core
 # run: release
 import os
 import signal

@@ -1,5 +1,5 @@
 """A former primary's tail is merged: by the rules, once, and with a record of the rest (I10)."""
-# load: 80 s, 25 % of a core
+# load: 80 s, 40 % of a core
 # run: dev
 # run: tsan --only random_histories without_pause rejoins_first
 # run: release --server redis-6.0 --only random_histories

@@ -1,5 +1,5 @@
 """Partitions in network namespaces: cables unplugged, single directions cut, healed (I1, I2, I3)."""
-# load: 70 s, 25 % of a core
+# load: 60 s, 50 % of a core
 # run: release
 import time
 

@@ -3,7 +3,7 @@
 The history of acknowledged writes tells who took each of them, and when. Once somebody else has
 acknowledged a write, the one that was frozen takes none that was asked for later, until it leads again.
 """
-# load: 50 s, 25 % of a core
+# load: 40 s, 50 % of a core
 # run: release
 import signal
 import time

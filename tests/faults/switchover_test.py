@@ -3,9 +3,9 @@
 A switchover and a SIGTERM of the primary's azimuth show no client an error and lose nothing.
 Subscriptions, open transactions, watched keys and blocked clients cross it truthfully.
 """
-# load: 90 s, 40 % of a core
+# load: 85 s, 50 % of a core
 # run: dev
-# run: tsan --only switchovers_under_load a_rolling_restart subscriptions_cross transactions_under_load
+# run: tsan --rounds 2 --only switchovers_under_load a_rolling_restart subscriptions_cross transactions_under_load
 # full: release --rounds 20
 import signal
 import threading

@@ -3,7 +3,7 @@
 
 No systemd runs in that root: the test runs the unit's command itself, as the unit's user.
 """
-# load: 120 s, 50 % of a core
+# load: 60 s, 50 % of a core
 # run: release --build BUILD
 import json
 import os

@@ -5,7 +5,7 @@ Exits 77, saying why, where an image cannot be built (no root, no buildah, no wa
 to reach package servers). Everything lives in a temporary directory, except the bare root file system
 that base_root.sh keeps outside the repository.
 """
-# load: 120 s, 50 % of a core
+# load: 60 s, 50 % of a core
 # run: release
 
 import argparse
