@@ -1,6 +1,6 @@
 # azimuth in a container. Build from the repository's root:
 #   DOCKER_BUILDKIT=1 docker build -t azimuth -f examples/docker/Dockerfile .
-ARG BASE=debian:trixie-slim
+ARG BASE=debian:bookworm-slim
 # The stage that provides the binary. BINARY=prebuilt takes build/release/azimuth, compiled on BASE's Debian.
 ARG BINARY=build
 
