@@ -33,6 +33,10 @@ struct Zones {
         far(loop, settings_of("far"), &relays, true),
         near(loop, settings_of("near")) {
     relays.set_tunnel_epoch(kEpoch);
+    // As azimuth sets its Redis. Before Redis 8 there is no such setting, and no second channel.
+    for (const RedisServer* each : {&primary, &replica}) {
+      each->ask("CONFIG SET repl-rdb-channel no");
+    }
     // The first replica that a fresh Redis sees makes it choose its lineage's name anew.
     primary.ask("PSYNC ? -1");
   }
