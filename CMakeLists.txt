@@ -103,7 +103,7 @@ if(AZIMUTH_FUZZ)
 endif()
 
 # The compiler's options for a folder. Folders that carry no requests and no replication are optimised less,
-# which takes a third off the build. UBSan checks each use of a pointer only where clients' bytes are parsed:
+# which shortens the build. UBSan checks each use of a pointer only where clients' bytes are parsed:
 # ASan finds most such faults too, in half the compile time.
 function(azimuth_folder_options folder result)
   set(options "")
