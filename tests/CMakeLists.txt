@@ -34,7 +34,7 @@ endfunction()
 
 # Small programs that are built together, so that no core waits.
 add_custom_target(small_programs)
-azimuth_build_entry(small_programs 100)
+azimuth_build_entry(small_programs 620)
 
 # The program unit_NAME of these test files, and its entry unit.NAME.
 function(azimuth_unit name room labels)
