@@ -84,8 +84,8 @@ azimuth_runtime_packages() {
 }
 
 # Installs what is missing of the packages named; without apt, it lists them and leaves the check to the build.
-# Redis's package would start a server on port 6379 and at every boot: while it installs, a policy-rc.d refuses
-# that, and the service stays disabled. A redis-server that was installed before is left exactly as it is.
+# The packages of Redis and HAProxy would start a server, now and at every boot: while they install, a policy-rc.d
+# refuses that, and the services stay disabled. One that was installed before is left exactly as it is.
 azimuth_install() {
   if ! azimuth_has apt-get || ! azimuth_has dpkg-query; then
     azimuth_say "there is no apt-get here, so install these yourself (the names are Debian's): $(azimuth_in_words "$@")"
@@ -114,27 +114,22 @@ azimuth_install() {
     trap 'rm -f "$log"; [ -z "$own_policy" ] || $sudo rm -f "$policy"' EXIT
     trap 'exit 130' INT
     trap 'exit 143' TERM HUP
-    case " $* " in
-      *" redis-server "*)
-        if [ ! -e "$policy" ]; then
-          own_policy=yes
-          printf '#!/bin/sh\ncase "$*" in *redis*) exit 101 ;; esac\nexit 0\n' |
-            $sudo sh -c "cat >$policy && chmod 755 $policy" || exit 1
-        fi
-        ;;
-    esac
+    services=$(printf '%s\n' "$@" | grep -x -e redis-server -e haproxy || true)
+    if [ -n "$services" ] && [ ! -e "$policy" ]; then
+      own_policy=yes
+      printf '#!/bin/sh\ncase "$*" in *redis* | *haproxy*) exit 101 ;; esac\nexit 0\n' |
+        $sudo sh -c "cat >$policy && chmod 755 $policy" || exit 1
+    fi
     $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
       -o Dpkg::Use-Pty=0 "$@" >"$log" 2>&1 || {
       tail -n 20 "$log" >&2
       exit 1
     }
-    case " $* " in
-      *" redis-server "*)
-        # Both of Debian's registers of services, with systemd running or not.
-        $sudo update-rc.d redis-server disable >/dev/null 2>&1 || true
-        ! azimuth_has systemctl || $sudo systemctl disable --quiet redis-server.service 2>/dev/null || true
-        ;;
-    esac
+    for service in $services; do
+      # Both of Debian's registers of services, with systemd running or not.
+      $sudo update-rc.d "$service" disable >/dev/null 2>&1 || true
+      ! azimuth_has systemctl || $sudo systemctl disable --quiet "$service.service" 2>/dev/null || true
+    done
   ) || azimuth_die "apt-get could not install: $* (is the network there, and are /etc/apt's sources right?)"
 }
 

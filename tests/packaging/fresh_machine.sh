@@ -60,8 +60,8 @@ if [ "${1:-}" = --inside ]; then
     printf 'left behind: process %s (%s)\n' "${process#/proc/}" "$comm"
     status=70
   done
-  for leftover in "$root"/usr/sbin/policy-rc.d "$root"/etc/systemd/system/*/redis*.service \
-    "$root"/etc/rc[2-5].d/S*redis*; do
+  for leftover in "$root"/usr/sbin/policy-rc.d "$root"/etc/systemd/system/*/{redis,haproxy}*.service \
+    "$root"/etc/rc[2-5].d/S*{redis,haproxy}*; do
     if [ -e "$leftover" ] || [ -L "$leftover" ]; then
       printf 'left behind: %s\n' "${leftover#"$root"}"
       status=70
