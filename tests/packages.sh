@@ -85,7 +85,7 @@ azimuth_runtime_packages() {
 
 # Installs what is missing of the packages named; without apt, it lists them and leaves the check to the build.
 # The packages of Redis and HAProxy would start a server, now and at every boot: while they install, a policy-rc.d
-# refuses that, and the services stay disabled. One that was installed before is left exactly as it is.
+# lets no service start, and these two stay disabled. One that was installed before is left exactly as it is.
 azimuth_install() {
   if ! azimuth_has apt-get || ! azimuth_has dpkg-query; then
     azimuth_say "there is no apt-get here, so install these yourself (the names are Debian's): $(azimuth_in_words "$@")"
@@ -117,8 +117,7 @@ azimuth_install() {
     services=$(printf '%s\n' "$@" | grep -x -e redis-server -e haproxy || true)
     if [ -n "$services" ] && [ ! -e "$policy" ]; then
       own_policy=yes
-      printf '#!/bin/sh\ncase "$*" in *redis* | *haproxy*) exit 101 ;; esac\nexit 0\n' |
-        $sudo sh -c "cat >$policy && chmod 755 $policy" || exit 1
+      printf '#!/bin/sh\nexit 101\n' | $sudo sh -c "cat >$policy && chmod 755 $policy" || exit 1
     fi
     $sudo env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends \
       -o Dpkg::Use-Pty=0 "$@" >"$log" 2>&1 || {
