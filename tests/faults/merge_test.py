@@ -1,46 +1,32 @@
 """A former primary's tail is merged: by the rules, once, and with a record of the rest (I10)."""
 # load: 80 s, 40 % of a core
 # run: dev
-# run: tsan --only random_histories without_pause rejoins_first
-# run: release --server redis-6.0 --only random_histories
+# run: tsan --only without_pause rejoins_first
 # run: release --server redis-8.0 --only by_the_rules
 # run: release --server valkey-9 --only by_the_rules
-# full: release --histories 5000
+# full: release
 import collections
 import glob
 import itertools
 import json
 import os
 import pathlib
-import random
 import signal
 import threading
 
-from histories import Histories, check_merge
-from splits import Split, ask, at_redis, azimuth_losers, filed, losers_of, merge_of, run_all, wait_settled
+from splits import (BASIC_RIGHTS, MERGE_RIGHTS, Split, ask, at_redis, azimuth_losers, cluster_with_login, filed,
+                    losers_of, merge_of, run_all, wait_settled)
 
 import harness
 from cluster import Cluster
 from harness import RedisServer, held, needs, only_azimuth, wait_until
 from resp import RespError
 
-BASIC_RIGHTS = "-@all +info +role +config +replicaof +psync +replconf +ping +command"
-MERGE_RIGHTS = "~* +@read +@write +@transaction +select +eval +wait +time"
 FILLER = [["SET", "filler", "x" * 20_000]] * 150  # more than a small backlog holds
 
 
 def options(parser):
-    parser.add_argument("--histories", type=int, help="so many histories by --seed, instead of 200 fixed ones")
     parser.add_argument("--rounds", type=int, help="kill each process at each step so often, not three by --seed")
-
-
-def cluster_with_login(stage, rights):
-    cluster = Cluster(stage, start=False)
-    for node in cluster.nodes:
-        at_redis(node, f"ACL SETUSER azimuth on >secret {rights}")
-        node.redis_text = 'username = "azimuth"\npassword = "secret"'
-        node.start()
-    return cluster
 
 
 def cluster_with_small_backlogs(stage):
@@ -67,28 +53,6 @@ def restore(node, *filters):
 
 
 # --- the rules -----------------------------------------------------------------------------------
-
-@only_azimuth
-def random_histories_are_merged_by_the_rules(stage):
-    """With the login that the manual gives."""
-    count = stage.options.histories
-    histories = Histories(stage.random if count else random.Random(1), count or 200)
-    with cluster_with_login(stage, f"{BASIC_RIGHTS} {MERGE_RIGHTS}") as cluster:
-        with cluster.wait_whole().client() as client:
-            histories.play(client, 50)
-            fork = histories.snapshot(client)
-        split = Split(cluster)
-        with split.losing_side() as client:
-            ours, loser = histories.play(client, 30), histories.snapshot(client)
-        with split.winner.client() as client:
-            theirs, winner = histories.play(client, 30), histories.snapshot(client)
-            status = split.heal()
-            result = histories.snapshot(client)
-            assert not client.cmd("KEYS", "azimuth*")
-        check_merge((fork, loser, winner, result), ours, theirs, losers_of(split.loser))
-        assert status["set_aside"] == 0
-        cluster.wait_same_data()
-
 
 @only_azimuth
 def flushes_groups_and_expiries_follow_their_rules_and_losers_can_be_restored(stage):

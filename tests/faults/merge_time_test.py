@@ -1,82 +1,17 @@
 """Both sides of a split take writes: the later one wins, and sessions get theirs back (I4, I10)."""
 # load: 35 s, 25 % of a core
 # run: release
-# full: release --histories 5000
-import collections
 import contextlib
 import pathlib
-import random
 import time
 
-from histories import Histories, check_merge
-from sides import MERGE, cast, parted, primary_of
-from splits import ask, losers_of, merge_of, run_all, wait_merge, wait_settled
+from sides import MERGE, cast, primary_of, split_off, wait_marked, write
+from splits import ask, losers_of, run_all, wait_merge, wait_settled
 
 import netns
 from harness import needs, only_azimuth, wait_until
 from netns import PlacedCluster
 from shifted_clock import AHEAD_MS, clock_ahead
-
-
-def options(parser):
-    parser.add_argument("--histories", type=int, help="so many histories by --seed, instead of 200 fixed ones")
-
-
-def write(node, *commands):
-    with node.client(timeout=60) as client:
-        run_all(client, *commands)
-
-
-def wait_marked(primary):
-    """Until all its writes have a time mark, so that whatever comes next is later."""
-    written = int(primary.redis_info("master_repl_offset"))
-    with primary.redis.connect(timeout=60) as monitor:
-        monitor.cmd("MONITOR")
-        write(primary, ["SET", "poke", "x" * 1000])
-        marked = 0
-        while marked < written:
-            _, is_mark, spans = monitor.read().partition('"SET" "azimuth:merge:clock" ')
-            marked = sum(map(int, spans.strip('"').split()[::2])) if is_mark else 0
-    time.sleep(0.002)  # times are whole milliseconds
-
-
-@contextlib.contextmanager
-def split_off(cluster, *minority):
-    """Yields the primaries of the minority and of the rest."""
-    majority = [node for node in cluster.nodes if node not in minority]
-    cluster.wait_same_data()
-    with parted(cluster, minority, majority):
-        sides = primary_of(cluster, minority), primary_of(cluster, majority, split=False)
-        for side in sides:
-            wait_marked(side)
-        yield sides
-
-
-@only_azimuth
-def random_histories_are_merged_by_time(stage):
-    """A replica goes on, so the winner is a primary that never stopped."""
-    count = stage.options.histories
-    histories = Histories(stage.random if count else random.Random(2), count or 200)
-    with PlacedCluster(stage, text=MERGE) as cluster:
-        primary, replica, _ = cast(cluster)
-        with primary.client() as client:
-            histories.play(client, 50)
-            states = [histories.snapshot(client)]
-        done = collections.defaultdict(list), collections.defaultdict(list)
-        with split_off(cluster, replica) as sides:
-            for turn in range(5):
-                with sides[turn % 2].client() as client:
-                    for key, writes in histories.play(client, 15).items():
-                        done[turn % 2][key] += writes
-                wait_marked(sides[turn % 2])
-            for side in sides:
-                with side.client() as client:
-                    states.append(histories.snapshot(client))
-        with wait_settled(cluster).client() as client:
-            states.append(histories.snapshot(client))
-            assert not client.cmd("KEYS", "azimuth*")
-        check_merge(states, *done, losers_of(replica), by_time=True)
-        assert merge_of(replica)["set_aside"] == 0 and not replica.events("merge_clocks_differ")
 
 
 @only_azimuth
@@ -154,4 +89,4 @@ def sessions_read_their_writes_or_hear_of_a_later_one(stage):
 
 
 if __name__ == "__main__":
-    netns.run(__doc__, options)
+    netns.run(__doc__)

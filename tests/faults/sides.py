@@ -1,8 +1,9 @@
 """Parts a cluster in network namespaces into sides that all go on, and heals it."""
 import contextlib
 import itertools
+import time
 
-from splits import wait_settled
+from splits import run_all, wait_settled
 
 from harness import wait_until
 
@@ -37,3 +38,33 @@ def cast(cluster):
     """The members, the primary first."""
     primary = wait_healed(cluster)
     return sorted(cluster.members(), key=lambda node: node is not primary)
+
+
+def write(node, *commands):
+    with node.client(timeout=60) as client:
+        run_all(client, *commands)
+
+
+def wait_marked(primary):
+    """Until all its writes have a time mark, so that whatever comes next is later."""
+    written = int(primary.redis_info("master_repl_offset"))
+    with primary.redis.connect(timeout=60) as monitor:
+        monitor.cmd("MONITOR")
+        write(primary, ["SET", "poke", "x" * 1000])
+        marked = 0
+        while marked < written:
+            _, is_mark, spans = monitor.read().partition('"SET" "azimuth:merge:clock" ')
+            marked = sum(map(int, spans.strip('"').split()[::2])) if is_mark else 0
+    time.sleep(0.002)  # times are whole milliseconds
+
+
+@contextlib.contextmanager
+def split_off(cluster, *minority):
+    """Yields the primaries of the minority and of the rest."""
+    majority = [node for node in cluster.nodes if node not in minority]
+    cluster.wait_same_data()
+    with parted(cluster, minority, majority):
+        sides = primary_of(cluster, minority), primary_of(cluster, majority, split=False)
+        for side in sides:
+            wait_marked(side)
+        yield sides

@@ -8,8 +8,12 @@ import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
 
+from cluster import Cluster  # noqa: E402
 from harness import wait_until  # noqa: E402
 from resp import RespError  # noqa: E402
+
+BASIC_RIGHTS = "-@all +info +role +config +replicaof +psync +replconf +ping +command"
+MERGE_RIGHTS = "~* +@read +@write +@transaction +select +eval +wait +time"
 
 
 def run_all(client, *commands):
@@ -61,6 +65,15 @@ def losers_of(node, *filters):
 def at_redis(node, *commands):
     with node.redis.connect() as client:
         return run_all(client, *commands)
+
+
+def cluster_with_login(stage, rights):
+    cluster = Cluster(stage, start=False)
+    for node in cluster.nodes:
+        at_redis(node, f"ACL SETUSER azimuth on >secret {rights}")
+        node.redis_text = 'username = "azimuth"\npassword = "secret"'
+        node.start()
+    return cluster
 
 
 def filed(node):
