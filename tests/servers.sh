@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Other servers for the tests, from Debian's other suites: unpacked beside each other, each with its own libraries.
+# Other servers for the tests, from Debian's other suites or conda-forge: beside each other, each with its own libraries.
 set -euo pipefail
 shopt -s nullglob
 
@@ -7,7 +7,8 @@ usage() {
   cat <<'TEXT'
 usage: tests/servers.sh NAME...
 
-NAME: redis-6.0, redis-8.0, valkey-8.1 or valkey-9. Prints a folder for each, whose `redis-server` it is.
+NAME: redis-6.0, redis-8.0, redis-8.8, valkey-8.1 or valkey-9. Prints a folder for each, whose `redis-server` it is.
+Redis 8.8 is in no suite of Debian's and needs micromamba: without that, the exit code is 77.
 TEXT
 }
 
@@ -15,16 +16,17 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . tests/packages.sh
 . tests/debian_suite.sh
 
-suite_of() {
+source_of() {
   case $1 in
     redis-6.0) echo bullseye ;;
     redis-8.0 | valkey-8.1) echo trixie ;;
     valkey-9) echo forky ;;
+    redis-8.8) echo conda-forge ;;
     *) usage >&2; exit 2 ;;
   esac
 }
 
-unpack() {
+from_debian() {
   local suite=$2 package=${1%-*}-server folder=$PWD/build/servers/$1 loader
   suite_unpack "$suite" "$folder" install -y --no-install-recommends --download-only "$package" ||
     azimuth_die "no $package from Debian's $suite"
@@ -36,18 +38,34 @@ TEXT
   chmod +x "$folder/redis-server"
 }
 
+from_conda_forge() {
+  local folder=$PWD/build/servers/$1 package=${1%-*}-server==${1#*-}.0
+  if ! azimuth_has micromamba; then
+    echo "skipped: $1 comes from conda-forge, and there is no micromamba on the PATH" >&2
+    exit 77
+  fi
+  rm -rf "$folder"
+  micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge "$package" >&2 ||
+    azimuth_die "no $package from conda-forge"
+  ln -s bin/redis-server "$folder/redis-server"
+}
+
+fetch() {
+  if [ "$2" = conda-forge ]; then from_conda_forge "$1"; else from_debian "$1" "$2"; fi
+}
+
 [ $# -gt 0 ] || set -- --help
 mkdir -p build/servers
 for name in "$@"; do
-  suite=$(suite_of "$name")
+  source=$(source_of "$name")
   folder=$PWD/build/servers/$name
   ( # tests that begin at once
     flock 9
-    "$folder/redis-server" --version >/dev/null 2>&1 || unpack "$name" "$suite"
+    "$folder/redis-server" --version >/dev/null 2>&1 || fetch "$name" "$source"
   ) 9>"build/servers/$name.lock"
   version=$("$folder/redis-server" --version)
   case $version in
     *" v=${name#*-}."*) echo "$folder" ;;
-    *) azimuth_die "Debian's $suite has another one than $name by now: $version" ;;
+    *) azimuth_die "$source has another one than $name by now: $version" ;;
   esac
 done

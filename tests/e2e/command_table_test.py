@@ -7,6 +7,7 @@ full; in front of newer servers, what decides where a command may go.
 # run: release
 # run: release --server redis-6.0
 # run: release --server redis-8.0
+# run: release --server redis-8.8
 # run: release --server valkey-9
 import pathlib
 import re

@@ -81,13 +81,17 @@ def tls_options(redis, port=None):
 
 def server_folder(server):
     """Whose `redis-server` is that one: a binary by its path, or one by its name in tests/servers.sh, which fetches it
-    if it has to."""
+    if it has to. The program is skipped where the tool for that is missing."""
     if "/" in server:
         folder = tempfile.mkdtemp(prefix="server-", dir=directory())
         os.symlink(os.path.abspath(server), os.path.join(folder, "redis-server"))
         return folder
     fetch = pathlib.Path(__file__).parents[1] / "servers.sh"
-    return subprocess.run([fetch, server], stdout=subprocess.PIPE, text=True, check=True).stdout.strip()
+    fetched = subprocess.run([fetch, server], stdout=subprocess.PIPE, text=True)
+    if fetched.returncode == SKIP:  # it has said why
+        sys.exit(SKIP)
+    fetched.check_returncode()
+    return fetched.stdout.strip()
 
 
 def use_server(server):
