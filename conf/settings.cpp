@@ -157,6 +157,8 @@ class Parser {
       say(origin, unknown_section(parts->section));
     } else if (row == nullptr) {
       say(origin, unknown_key(*section, parts->key));
+    } else if (std::string doubt = unclear_patterns(*row, parts->value); !doubt.empty()) {
+      say(origin, std::move(doubt));
     } else if (make_room(*section, *row, *parts, origin)) {
       const Field field = row->field(settings_, parts->index);
       set(*row, parts->index, override_value(field, parts->value), std::move(origin));

@@ -196,6 +196,13 @@ struct HoldSettings {
   friend bool operator==(const HoldSettings&, const HoldSettings&) = default;
 };
 
+// The writes that only a former primary has.
+struct MergeSettings {
+  std::vector<std::string> keys = {"*"};  // what may be merged: selects() in conf/key_patterns.h
+
+  friend bool operator==(const MergeSettings&, const MergeSettings&) = default;
+};
+
 // What happens to a session of which a failover has lost something that it had written or read.
 enum class OnLostWrite : std::uint8_t { kDisconnect, kError, kContinue };
 inline constexpr std::array<std::string_view, 3> kOnLostWriteNames = {"disconnect", "error",
@@ -264,6 +271,7 @@ struct Settings {
   std::optional<DnsSettings> dns;
   std::optional<ClusterSettings> cluster;  // none: in front of a single Redis
   HoldSettings hold;
+  MergeSettings merge;
   ReadSettings reads;
   BackPressureSettings back_pressure;
   LimitSettings limits;

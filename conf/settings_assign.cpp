@@ -42,6 +42,16 @@ bool is_web_origin(std::string_view text) {
          (parse_endpoint(host).ok() || parse_endpoint(host + ":443").ok());
 }
 
+std::string check_pattern(const std::string& key, std::string_view text) {
+  if (text.empty()) {
+    return key + R"( holds an empty pattern: write one such as "cache:*", or )" + key +
+           " = [] for no key at all";
+  }
+  if (text != "!") return {};
+  return key + R"( holds a "!" with no pattern behind it: write what to leave out, such as )" +
+         R"("!queue:*", or '\!' for the key of that name)";
+}
+
 std::string check_text(const SettingRow& row, std::string_view text) {
   const std::string key(row.key);
   const std::string instead = ": write " + key + " = " + example_text(row);
@@ -49,6 +59,7 @@ std::string check_text(const SettingRow& row, std::string_view text) {
     return key + " is longer than " + std::to_string(kSettingTextBytesMax) + " bytes" + instead;
   }
   if (row.text == TextRule::kSecret) return {};
+  if (row.text == TextRule::kPattern) return check_pattern(key, text);
   if (std::any_of(text.begin(), text.end(), is_control)) {
     return key + " holds a control character" + instead;
   }
@@ -317,6 +328,25 @@ TomlValue text_value(std::string_view text) {
   value.type_name = "a text";
   value.text = text;
   return value;
+}
+
+std::string unclear_patterns(const SettingRow& row, std::string_view text) {
+  if (row.text != TextRule::kPattern) return {};
+  if (text.starts_with('[') && (text.ends_with(']') || read_value(text))) return {};
+  const auto count = [](std::string_view part, char c) {
+    return std::count(part.begin(), part.end(), c);
+  };
+  bool unclear =
+      text.find_first_of("\"'") != std::string_view::npos || has_typographic_quotes(text);
+  for (std::size_t comma = 0; comma < text.size() && !unclear; ++comma) {
+    if (text[comma] != ',') continue;
+    const std::string_view before = text.substr(0, comma);
+    unclear = before.ends_with('\\') || count(before, '{') > count(before, '}') ||
+              count(before, '[') > count(before, ']');
+  }
+  if (!unclear) return {};
+  return std::string(row.key) + " has quotes, or a comma that may be part of a pattern: write a " +
+         "list, such as --set '" + full_key(row, 0) + R"(=["cache:*", "{a,b}:*"]')";
 }
 
 TomlValue override_value(const Field& field, std::string_view text) {

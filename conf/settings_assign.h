@@ -30,4 +30,8 @@ TomlValue text_value(std::string_view text);
 // addresses with commas between them where it takes a list.
 TomlValue override_value(const Field& field, std::string_view text);
 
+// Why an override's patterns may not be what was meant; empty if they are clear. Every text is a
+// pattern, so no later check would notice a stray quote, or a pattern cut in two at its comma.
+std::string unclear_patterns(const SettingRow& row, std::string_view text);
+
 }  // namespace azimuth

@@ -118,6 +118,9 @@ constexpr SectionRow kSections[] = {
      "The cluster that this node is part of. Without it, or with the hold_ keys alone, the node "
      "stands in front of a single redis-server.",
      add<&Settings::cluster>, count<&Settings::cluster>},
+    {"merge", Kind::kAlways, true,
+     "In a cluster: the writes that only a former primary has, when it returns.",
+     add<&Settings::merge>, count<&Settings::merge>},
     {"reads", Kind::kAlways, true,
      "In a cluster: reads at the replica next door, by the consistency of the session.",
      add<&Settings::reads>, count<&Settings::reads>},
@@ -697,6 +700,15 @@ constexpr SettingRow kRows[] = {
          "more are refused at once. In force without a cluster too.",
      .least = 0,
      .most = kConfiguredBytesMax},
+
+    // [merge]
+    {.section = "merge",
+     .key = "keys",
+     .field = field<&Settings::merge, &MergeSettings::keys>,
+     .doc = "The keys whose writes may be merged, as patterns like those of KEYS; the others go to "
+            "the file of losers. A ! in front leaves keys out: [\"!bull:*\"] merges all others. [] "
+            "merges nothing. Set the same on all members.",
+     .text = TextRule::kPattern},
 
     // [reads]
     {.section = "reads",

@@ -42,6 +42,7 @@ enum class TextRule : std::uint8_t {
   kSecret,     // any bytes; never shown
   kOrigin,     // of a web page, or "*"
   kDomain,     // a DNS name
+  kPattern,    // of keys: any bytes, but neither none nor "!" alone
 };
 
 // What an address may be.

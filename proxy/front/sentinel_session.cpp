@@ -1,10 +1,10 @@
 #include "proxy/front/sentinel_session.h"
 
-#include <fnmatch.h>
 #include <openssl/crypto.h>
 
 #include <vector>
 
+#include "conf/key_patterns.h"
 #include "conf/limits.h"
 #include "session/hello.h"
 #include "session/reply_writer.h"
@@ -54,7 +54,7 @@ std::string SentinelSession::deliver(const char* channel, std::string_view messa
   append_bulk(tail, message);
   std::string out = channels_.contains(channel) ? push("message", 3) + tail : "";
   for (const std::string& pattern : patterns_) {
-    if (::fnmatch(pattern.c_str(), channel, 0) != 0) continue;
+    if (!matches_pattern(pattern, channel)) continue;
     out += push("pmessage", 4);
     append_bulk(out, pattern);
     out += tail;

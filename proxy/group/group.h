@@ -94,6 +94,7 @@ class Group {
   void set_redis_settings(const RedisSettings& settings);
   void set_back_pressure(const BackPressureSettings& settings);
   void set_tunnel_tree(bool wanted);
+  void set_merge_keys(const std::vector<std::string>& keys) { merges_.set_keys(keys); }
 
   // An operator's requests for a new primary. `answer` is called once: with an empty string when
   // the new primary is ready, otherwise with the reason for the failure.

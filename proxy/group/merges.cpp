@@ -106,6 +106,7 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
       quorum_only_(is_quorum_only(settings)),
       sides_go_on_(settings.cluster && settings.cluster->partition == Partition::kMerge),
       pipe_(std::move(pipe)),
+      keys_(settings.merge.keys),
       marks_(loop),
       stored_(load_reign(directory_, data_dir_)),
       custody_(membership.saved ? stored_ : merge::Reign{}),

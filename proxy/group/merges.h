@@ -16,6 +16,7 @@
 #include <optional>
 #include <stop_token>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "conf/result.h"
@@ -58,6 +59,7 @@ class Merges {
   RedisOrder on_round(const RedisOrder& wanted, const Sight& sight);
   // The tap has seen the local Redis reach `offset`.
   void on_written(std::uint64_t offset) { marks_.on_written(offset); }
+  void set_keys(std::vector<std::string> keys) { keys_ = std::move(keys); }
   Instant next_wakeup(Instant now) const;
   merge::MergeReport report() const { return progress_.get(); }
   merge::News& news() { return news_; }
@@ -100,6 +102,7 @@ class Merges {
   const bool quorum_only_;
   const bool sides_go_on_;  // partition = "merge"
   const PipeToPrimary pipe_;
+  std::vector<std::string> keys_;  // merge.keys; a reload changes it, so a job takes a copy
   TimeMarks marks_;
   Instant apart_since_ = kNever;
   merge::Progress progress_;

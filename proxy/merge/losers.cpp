@@ -55,6 +55,7 @@ std::string to_line(const Loser& loser) {
   Json object;
   object["time"] = loser.time;
   object["merge"] = loser.merge;
+  if (loser.unit != 0) object["unit"] = loser.unit;
   object["side"] = loser.loss.of_winner ? "winner" : "loser";
   object["database"] = loser.db == Touches::kUnknownDb ? Json() : Json(loser.db);
   put_name(object, "key", loser.key);
@@ -75,6 +76,7 @@ std::optional<Loser> loser_from(std::string_view line) {
     Write& write = loser.loss.write;
     object.at("time").get_to(loser.time);
     object.at("merge").get_to(loser.merge);
+    loser.unit = object.value("unit", std::uint32_t{0});
     loser.loss.of_winner = object.at("side") == "winner";
     const Json& db = object.at("database");
     loser.db = db.is_null() ? Touches::kUnknownDb : db.get<int>();
@@ -96,9 +98,10 @@ LosersFile::LosersFile(std::filesystem::path data_dir, std::string merge_id,
                        std::uint64_t bytes_max)
     : data_dir_(std::move(data_dir)), merge_id_(std::move(merge_id)), bytes_max_(bytes_max) {}
 
-void LosersFile::add(int db, const std::string& key, std::uint64_t offset, const Loss& loss) {
+void LosersFile::add(int db, const std::string& key, std::uint64_t offset, const Loss& loss,
+                     std::uint32_t unit) {
   if (!file_) open();
-  const std::string line = to_line({time_, merge_id_, db, key, offset, loss});
+  const std::string line = to_line({time_, merge_id_, db, key, offset, loss, unit});
   if (known_.contains(line_hash(line))) return;
   if (file_->size() >= bytes_max_) make_room();
   file_->append(line + "\n");
@@ -107,8 +110,8 @@ void LosersFile::add(int db, const std::string& key, std::uint64_t offset, const
   ++added_;
 }
 
-void LosersFile::add(const Change& change, const std::vector<Loss>& losses) {
-  for (const Loss& loss : losses) add(change.db, change.key, change.did.offset, loss);
+void LosersFile::add(const Change& change, const std::vector<Loss>& losses, std::uint32_t unit) {
+  for (const Loss& loss : losses) add(change.db, change.key, change.did.offset, loss, unit);
 }
 
 void LosersFile::sync() {

@@ -33,6 +33,7 @@ struct Loser {
   std::string key;
   std::uint64_t offset = 0;
   Loss loss;
+  std::uint32_t unit = 0;  // the lines of one merge with the same number belong together; 0: none
 };
 
 // Without a line end.
@@ -46,8 +47,9 @@ class LosersFile {
   LosersFile(std::filesystem::path data_dir, std::string merge_id,
              std::uint64_t bytes_max = kLosersBytesMax);
 
-  void add(int db, const std::string& key, std::uint64_t offset, const Loss& loss);
-  void add(const Change& change, const std::vector<Loss>& losses);
+  void add(int db, const std::string& key, std::uint64_t offset, const Loss& loss,
+           std::uint32_t unit = 0);
+  void add(const Change& change, const std::vector<Loss>& losses, std::uint32_t unit = 0);
   // Returns when all that was added is on the disk.
   void sync();
   // How many lines this object has written.

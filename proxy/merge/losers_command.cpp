@@ -1,7 +1,5 @@
 #include "proxy/merge/losers_command.h"
 
-#include <fnmatch.h>
-
 #include <filesystem>
 #include <fstream>
 #include <iostream>
@@ -9,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "conf/key_patterns.h"
 #include "proxy/base/log.h"
 #include "proxy/merge/losers.h"
 
@@ -16,7 +15,7 @@ namespace azimuth::merge {
 namespace {
 
 bool matches(const Loser& loser, const LosersOptions& wanted) {
-  return (wanted.key.empty() || ::fnmatch(wanted.key.c_str(), loser.key.c_str(), 0) == 0) &&
+  return (wanted.key.empty() || matches_pattern(wanted.key, loser.key)) &&
          (wanted.merge.empty() || wanted.merge == loser.merge) &&
          (wanted.reason.empty() || wanted.reason == loser.loss.reason) &&
          (wanted.db < 0 || wanted.db == loser.db) && loser.time >= wanted.since;
