@@ -301,6 +301,9 @@ void add_losers_options(CommandLine& line) {
       ->type_name("N")
       ->check(CLI::NonNegativeNumber);
   command.add_option("--merge", wanted.merge, "Only this merge")->type_name("ID");
+  command.add_option("--unit", wanted.unit, "Only this unit; each merge numbers its own")
+      ->type_name("N")
+      ->check(CLI::Range(std::uint32_t{1}, UINT32_MAX).description(""));
   command.add_option("--reason", wanted.reason, "Only this reason, such as superseded or unmerged")
       ->type_name("REASON");
   command.add_option("--since", wanted.since, "Only from this time on, in UTC")
@@ -310,6 +313,9 @@ void add_losers_options(CommandLine& line) {
       .add_flag("--restore", wanted.restore,
                 "Print the commands that bring the values back, for redis-cli --pipe")
       ->excludes("--json");
+  command.footer(
+      "A unit, such as a transaction, is listed or restored whole if one of its lines matches.\n"
+      "--restore leaves out the reason inherited, unless --reason asks for it.");
 }
 
 int parse_and_run(int argc, char** argv) {

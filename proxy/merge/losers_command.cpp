@@ -1,9 +1,13 @@
 #include "proxy/merge/losers_command.h"
 
+#include <algorithm>
+#include <deque>
 #include <filesystem>
 #include <fstream>
 #include <iostream>
+#include <map>
 #include <optional>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -14,10 +18,17 @@
 namespace azimuth::merge {
 namespace {
 
+// Earlier releases wrote the same reason under another name.
+std::string_view present_name(std::string_view why) {
+  return why == "unacknowledged" ? "quorum-listeners" : why;
+}
+
 bool matches(const Loser& loser, const LosersOptions& wanted) {
   return (wanted.key.empty() || matches_pattern(wanted.key, loser.key)) &&
          (wanted.merge.empty() || wanted.merge == loser.merge) &&
-         (wanted.reason.empty() || wanted.reason == loser.loss.reason) &&
+         (wanted.reason.empty() ||
+          present_name(wanted.reason) == present_name(loser.loss.reason)) &&
+         (wanted.unit == 0 || wanted.unit == loser.unit) &&
          (wanted.db < 0 || wanted.db == loser.db) && loser.time >= wanted.since;
 }
 
@@ -38,6 +49,7 @@ std::string listing(const Loser& loser) {
     if (!text.empty()) append_log_value(line.append(" ").append(name).append("="), text);
   };
   add("merge", loser.merge);
+  add("unit", loser.unit == 0 ? "" : std::to_string(loser.unit));
   add("reason", loser.loss.reason);
   add("side", loser.loss.of_winner ? "winner" : "");
   add("db", loser.db == Touches::kUnknownDb ? "unknown" : std::to_string(loser.db));
@@ -49,20 +61,34 @@ std::string listing(const Loser& loser) {
   return line;
 }
 
+// Reads the files twice: first to learn where the lines of each unit are, then to print them. It
+// holds one value at a time. The files stay open in between, since a merge may rename them.
 class LosersPrinter {
  public:
   explicit LosersPrinter(const LosersOptions& options) : options_(options) {}
 
-  void print_file(const std::filesystem::path& path) {
+  void index_file(const std::filesystem::path& path) {
     if (!std::filesystem::exists(path)) return;
-    std::ifstream file(path);
-    if (!file) return complain(path.string() + " cannot be read; run this as azimuth's user");
+    File& file = files_.emplace_back(File{path.string(), std::ifstream(path)});
+    if (!file.stream) return complain(file.name + " cannot be read; run this as azimuth's user");
     std::string line;
-    for (std::size_t number = 1; std::getline(file, line); ++number) {
-      if (const char* const problem = print_line(line)) {
-        complain(path.string() + ":" + std::to_string(number) + ": skipped: " + problem);
-      }
+    for (Place place{&file}; std::getline(file.stream, line); ++place.number) {
+      index_line(line, place);
+      place.position += static_cast<std::streamoff>(line.size() + 1);
     }
+  }
+
+  void print() {
+    std::size_t inherited = 0;
+    for (const Group& group : groups_) {
+      if (!group.wanted) continue;
+      inherited += group.inherited;
+      options_.restore ? restore(group) : list(group);
+    }
+    if (inherited == 0) return;
+    std::cerr << "azimuth losers: left out " << inherited << (inherited == 1 ? " line" : " lines")
+              << " with the reason inherited: another node merges such writes. If it never will, "
+                 "restore them with --reason inherited\n";
   }
 
   void complain(const std::string& text) {
@@ -72,27 +98,112 @@ class LosersPrinter {
   bool failed() const { return failed_; }
 
  private:
-  // Returns what is wrong with the line, or null.
-  const char* print_line(const std::string& line) {
+  struct File {
+    std::string name;
+    std::ifstream stream;
+    std::streamoff position = -1;  // of the stream in the second reading
+  };
+  struct Place {
+    File* file = nullptr;
+    std::streamoff position = 0;
+    std::size_t number = 1;  // of the line
+    bool has_db = true;
+  };
+  // A unit, or a line that belongs to none.
+  struct Group {
+    std::vector<Place> places;
+    std::size_t inherited = 0;  // lines that are left out of `places`
+    bool is_unit = false;
+    bool wanted = false;
+    bool has_commands = false;
+  };
+
+  std::optional<Loser> parse(const std::string& line, const Place& place) {
     std::optional<Loser> loser = loser_from(line);
-    if (!loser) return "the line is damaged";
-    if (loser->db == Touches::kUnknownDb) loser->db = options_.db;
-    if (!matches(*loser, options_)) return nullptr;
-    if (!options_.restore) {
-      std::cout << (options_.json ? line : listing(*loser)) << '\n';
-      return nullptr;
-    }
-    for (const Command& command : restore_commands(loser->key, loser->loss)) {
-      if (loser->db < 0) return "its database is not known; name it with --db";
-      if (std::exchange(selected_, loser->db) != loser->db) {
-        std::cout << encode({"SELECT", std::to_string(loser->db)});
+    if (!loser) skip(place, "the line is damaged");
+    if (loser && loser->db == Touches::kUnknownDb) loser->db = options_.db;
+    return loser;
+  }
+
+  void skip(const Place& place, const std::string& why) {
+    complain(place.file->name + ":" + std::to_string(place.number) + ": skipped: " + why);
+  }
+
+  void index_line(const std::string& line, Place place) {
+    const std::optional<Loser> loser = parse(line, place);
+    if (!loser) return;
+    const bool wanted = matches(*loser, options_);
+    if (!wanted && loser->unit == 0) return;
+    Group& group = group_of(*loser);
+    group.wanted = group.wanted || wanted;
+    if (options_.restore) {
+      if (loser->loss.reason == reason::kInherited && options_.reason != reason::kInherited) {
+        ++group.inherited;
+        return;
       }
-      std::cout << encode(command);
+      group.has_commands = group.has_commands || !restore_commands(loser->key, loser->loss).empty();
     }
-    return nullptr;
+    place.has_db = loser->db >= 0;
+    group.places.push_back(place);
+  }
+
+  Group& group_of(const Loser& loser) {
+    if (loser.unit == 0) return groups_.emplace_back();
+    Group*& group = units_[loser.merge][loser.unit];
+    if (group == nullptr) group = &groups_.emplace_back();
+    group->is_unit = true;
+    return *group;
+  }
+
+  std::optional<Loser> read_again(const Place& place, std::string& line) {
+    File& file = *place.file;
+    file.stream.clear();
+    if (file.position != place.position) file.stream.seekg(place.position);
+    if (!std::getline(file.stream, line)) line.clear();
+    file.position = place.position + static_cast<std::streamoff>(line.size() + 1);
+    return parse(line, place);
+  }
+
+  void list(const Group& group) {
+    std::string line;
+    for (const Place& place : group.places) {
+      const std::optional<Loser> loser = read_again(place, line);
+      if (loser) std::cout << (options_.json ? line : listing(*loser)) << '\n';
+    }
+  }
+
+  void restore(const Group& group) {
+    if (!group.has_commands) return;
+    const auto unknown = std::find_if(group.places.begin(), group.places.end(),
+                                      [](const Place& place) { return !place.has_db; });
+    if (unknown != group.places.end()) {
+      return skip(*unknown, std::string("its database is not known") +
+                                (group.is_unit ? ", so its whole unit is skipped" : "") +
+                                "; name it with --db");
+    }
+    bool in_multi = false, selected_in_multi = false, whole = true;
+    std::string line;
+    for (const Place& place : group.places) {
+      const std::optional<Loser> loser = read_again(place, line);
+      whole = loser.has_value();
+      if (!whole) break;
+      for (const Command& command : restore_commands(loser->key, loser->loss)) {
+        if (std::exchange(selected_, loser->db) != loser->db) {
+          std::cout << encode({"SELECT", std::to_string(loser->db)});
+          selected_in_multi = in_multi;
+        }
+        if (group.is_unit && !std::exchange(in_multi, true)) std::cout << encode({"MULTI"});
+        std::cout << encode(command);
+      }
+    }
+    if (in_multi) std::cout << encode({whole ? "EXEC" : "DISCARD"});
+    if (selected_in_multi) selected_ = -1;  // if the transaction is aborted, so is its SELECT
   }
 
   const LosersOptions& options_;
+  std::deque<File> files_;
+  std::deque<Group> groups_;  // in the order of their first lines
+  std::map<std::string, std::map<std::uint32_t, Group*>> units_;  // by merge and number
   int selected_ = -1;
   bool failed_ = false;
 };
@@ -107,8 +218,9 @@ int run_losers(const LosersOptions& options) {
                      "\"; name a node's data_dir with --data-dir, or its settings with --config");
     return 1;
   }
-  printer.print_file(folder / kOlderLosersName);
-  printer.print_file(folder / kLosersName);
+  printer.index_file(folder / kOlderLosersName);
+  printer.index_file(folder / kLosersName);
+  printer.print();
   return std::cout.flush() && !printer.failed() ? 0 : 1;
 }
 

@@ -1,16 +1,18 @@
 // `azimuth losers`: lists the file of losers, or prints the commands that restore them. It needs no
-// running node.
+// running node. The lines of a unit are listed together, and restored in one transaction.
 #pragma once
 
+#include <cstdint>
 #include <string>
 
 namespace azimuth::merge {
 
 struct LosersOptions {
   std::string data_dir = "/var/lib/azimuth";
-  // Filters; empty, or -1, lets everything pass.
-  std::string key;  // a glob pattern
+  // Filters; each default lets everything pass. A unit passes if one of its lines passes them all.
+  std::string key;  // a pattern, as for KEYS
   std::string merge, reason;
+  std::uint32_t unit = 0;
   std::string since;  // a time as the file spells it, or its beginning
   int db = -1;        // also stands for the database of lines that name none
   bool json = false;

@@ -1,0 +1,156 @@
+"""`azimuth losers` on files written by hand: units, filters and restoring; its patterns against KEYS."""
+# run: release
+import base64
+import json
+import os
+import random
+import re
+import subprocess
+import tempfile
+
+import harness
+import resp
+from harness import only_azimuth
+
+
+def line(key, value="v", **fields):
+    return {"time": "2026-01-31T00:00:00Z", "merge": "m1", "side": "loser", "database": 0, "key": key,
+            "type": "string", "field": "", "value": base64.b64encode(value.encode()).decode(),
+            "offset": 1, "reason": "superseded", **fields}
+
+
+def folder_with(newer, older=()):
+    folder = tempfile.mkdtemp(dir=harness.directory())
+    for name, lines in (("losers.jsonl", newer), ("losers.1.jsonl", older)):
+        with open(os.path.join(folder, name), "w", encoding="utf-8") as file:
+            file.writelines((each if isinstance(each, str) else json.dumps(each)) + "\n" for each in lines)
+    return folder
+
+
+def losers(stage, folder, *options, code=0):
+    done = subprocess.run([stage.binary, "losers", "--data-dir", folder, *options], timeout=60,
+                          capture_output=True, check=False)
+    assert done.returncode == code, done
+    return done
+
+
+def listed(stage, folder, *options):
+    return [json.loads(each)["key"] for each in losers(stage, folder, "--json", *options).stdout.splitlines()]
+
+
+def commands(*texts):
+    return b"".join(resp.encode(text.split()) for text in texts)
+
+
+def scattered():
+    """Unit 1 of m1 is in both files and two databases; m2 has a unit of the same number."""
+    return folder_with(
+        older=[line("a", unit=1), line("single")],
+        newer=[line("x", unit=2), line("b", unit=1, database=3, reason="refused", time="2026-02-01T00:00:00Z"),
+               line("other", unit=1, merge="m2"), line("c", unit=1, database=3), line("last", database=3)])
+
+
+@only_azimuth
+def a_unit_is_listed_at_its_first_line(stage):
+    folder = scattered()
+    assert listed(stage, folder) == ["a", "b", "c", "single", "x", "other", "last"]
+    lines = losers(stage, folder).stdout.decode().splitlines()
+    assert lines[0] == "2026-01-31T00:00:00Z merge=m1 unit=1 reason=superseded db=0 key=a type=string value=v"
+    assert lines[3] == "2026-01-31T00:00:00Z merge=m1 reason=superseded db=0 key=single type=string value=v"
+
+
+@only_azimuth
+def one_matching_line_brings_its_unit(stage):
+    folder = scattered()
+    for options in (["--key", "c"], ["--reason", "refused"], ["--since", "2026-02"], ["--unit", "1", "--merge", "m1"]):
+        assert listed(stage, folder, *options) == ["a", "b", "c"], options
+    assert listed(stage, folder, "--db", "3") == ["a", "b", "c", "last"]
+    assert listed(stage, folder, "--unit", "1") == ["a", "b", "c", "other"]
+    assert listed(stage, folder, "--key", "a", "--db", "3") == []
+    for wrong in ("0", "-1", "4294967296", "x"):
+        losers(stage, folder, "--unit", wrong, code=2)
+
+
+@only_azimuth
+def a_unit_is_restored_in_one_transaction(stage):
+    folder = scattered()
+    assert losers(stage, folder, "--restore", "--db", "3").stdout == commands(
+        "SELECT 0", "MULTI", "SET a v KEEPTTL", "SELECT 3", "SET b v KEEPTTL", "SET c v KEEPTTL", "EXEC",
+        "SELECT 3", "SET last v KEEPTTL")
+    redis = stage.redis()
+    with stage.azimuth(redis).connect() as client:
+        client.send_raw(losers(stage, folder, "--restore").stdout + commands("ECHO end"))
+        while (reply := client.read()) != b"end":
+            assert not isinstance(reply, resp.RespError), reply
+    with redis.connect() as client:
+        assert sorted(client.cmd("KEYS", "*")) == [b"a", b"other", b"single", b"x"]
+        client.cmd("SELECT", 3)
+        assert sorted(client.cmd("KEYS", "*")) == [b"b", b"c", b"last"]
+
+
+@only_azimuth
+def an_unknown_database_holds_back_the_whole_unit(stage):
+    folder = folder_with([line("a", unit=1), line("b", unit=1, database=None), line("c"),
+                          line("nothing to restore", unit=2, database=None, reason="not-carried")])
+    done = losers(stage, folder, "--restore", code=1)
+    assert done.stdout == commands("SELECT 0", "SET c v KEEPTTL")
+    assert re.fullmatch(rb".*losers.jsonl:2: skipped: its database is not known.*--db\n", done.stderr), done
+    assert losers(stage, folder, "--restore", "--db", "5").stdout == commands(
+        "SELECT 0", "MULTI", "SET a v KEEPTTL", "SELECT 5", "SET b v KEEPTTL", "EXEC")
+
+
+@only_azimuth
+def a_damaged_line_is_reported_once(stage):
+    done = losers(stage, folder_with([line("a", unit=1), '{"time":', line("b", unit=1)]), code=1)
+    assert re.findall(rb"key=(\w+)", done.stdout) == [b"a", b"b"]
+    assert re.fullmatch(rb".*losers.jsonl:2: skipped: the line is damaged\n", done.stderr), done
+
+
+@only_azimuth
+def inherited_lines_are_restored_only_on_demand(stage):
+    folder = folder_with([line("a", reason="inherited", database=None), line("b"),
+                          line("c", reason="inherited", unit=1)])
+    assert listed(stage, folder) == ["a", "b", "c"]
+    done = losers(stage, folder, "--restore")
+    assert done.stdout == commands("SELECT 0", "SET b v KEEPTTL")
+    assert b"left out 2 lines" in done.stderr, done
+    assert not losers(stage, folder, "--restore", "--key", "b").stderr
+    done = losers(stage, folder, "--restore", "--reason", "inherited", "--db", "0")
+    assert done.stdout == commands("SELECT 0", "SET a v KEEPTTL", "MULTI", "SET c v KEEPTTL", "EXEC")
+    assert not done.stderr
+
+
+@only_azimuth
+def a_renamed_reason_has_both_names(stage):
+    folder = folder_with([line("a", reason="unacknowledged"), line("b"), line("c", reason="quorum-listeners")])
+    for name in ("unacknowledged", "quorum-listeners"):
+        assert listed(stage, folder, "--reason", name) == ["a", "c"]
+
+
+@only_azimuth
+def memory_does_not_grow_with_the_values(stage):
+    folder = folder_with([line("k", "v" * 2**19, unit=1)] * 64)
+    with subprocess.Popen([stage.binary, "losers", "--data-dir", folder, "--restore"],
+                          stdout=subprocess.PIPE) as process:
+        process.stdout.read(30 * 2**20)  # it now waits to print the rest
+        peak_kib = harness.memory_kib(process.pid, "VmHWM")
+        assert process.stdout.read().endswith(commands("EXEC"))
+    assert peak_kib < 24 * 1024, peak_kib
+
+
+@only_azimuth
+def patterns_match_as_in_keys(stage):
+    rng = random.Random(1)
+    keys = sorted({"".join(rng.choices("aaabbc[]^-\\*?!\0", k=rng.randint(1, 4))) for _ in range(400)})
+    folder = folder_with([line(key) for key in keys])
+    pieces = ["a", "b", "c", "*", "*", "*", "?", "[", "[", "[^", "]", "]", "-", "a-c", "\\", "^", "!"]
+    with stage.redis().connect() as client:
+        client.pipeline(*[["SET", key, "v"] for key in keys])
+        for _ in range(300):
+            pattern = "".join(rng.choices(pieces, k=rng.randint(1, 6)))
+            expected = sorted(key.decode() for key in client.cmd("KEYS", pattern))
+            assert listed(stage, folder, "--key=" + pattern) == expected, pattern
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
