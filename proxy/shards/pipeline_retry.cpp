@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "proxy/base/log.h"
 #include "proxy/data/canned.h"
 #include "proxy/shards/pipeline.h"
 #include "proxy/shards/shards.h"
@@ -16,9 +17,19 @@ namespace {
 // The first tries follow at once, as a redirect needs. Later ones wait ever longer.
 constexpr uint32_t kPromptTries = 2;
 constexpr uint64_t kRetryDelayMsMax = 100;
+// A server that hears of a primary's demotion before its heir's claim has no owner for their slots
+// in between. So slots count as unserved only after this fraction of hold_timeout_ms.
+constexpr uint64_t kGapsPerHold = 10;
+constexpr std::string_view kOwnRefusal = "-CLUSTERDOWN azimuth: ";
 
 std::string did_not_run(const std::string& why) {
-  return "-CLUSTERDOWN azimuth: " + why + "; the command did not run\r\n";
+  return std::string(kOwnRefusal) + why + "; the command did not run\r\n";
+}
+
+// Of an answered call. Redis gives its two errors before it looks at the slot.
+bool may_have_been_accepted(const Call& call) {
+  return call.row != nullptr && !call.reply.starts_with(kOwnRefusal) &&
+         !call.reply.starts_with("-NOPERM") && !call.reply.starts_with("-ERR wrong number");
 }
 
 std::string slot_name(const Call& call) { return "slot " + std::to_string(call.slot); }
@@ -47,11 +58,13 @@ void Pipeline::on_error(Call& call, std::string_view queue_error) {
     return set_reply(
         call, aborted ? "-EXECABORT Transaction discarded because of: " + error.substr(1) : error);
   }
-  // No failover will help with these, so nothing is held.
-  if (redirect.kind == Kind::kUnserved) {
+  // No failover will help with a gap that lasts, so nothing is held.
+  const uint64_t gap_ms = shards_.worker().settings().hold.timeout_ms / kGapsPerHold;
+  const bool gap_lasts = servers.has_gap_for(gap_ms, shards_.worker().now_ms());
+  if (gap_lasts && redirect.kind == Kind::kUnserved) {
     return set_reply(call, did_not_run(slot_name(call) + " is not served by any node"));
   }
-  if (!servers.whole() && error.starts_with("-CLUSTERDOWN")) {
+  if (gap_lasts && error.starts_with("-CLUSTERDOWN")) {
     return set_reply(call, did_not_run("the cluster is down, because some slots are not served "
                                        "(see cluster-require-full-coverage)"));
   }
@@ -149,23 +162,28 @@ void Pipeline::retry() {
   shards_.wake_at(trouble_.due_ms, client_, [](Guest& guest) { guest.pipeline.mark_dirty(); });
 }
 
-// A server may refuse one call and accept the next, for example as it finishes loading. The first
-// cannot run in its turn any more. (A slot that moves is another matter: it refuses key by key.)
+// A server may refuse one call and accept the next, as it finishes loading or finds the cluster up
+// again. The first cannot run in its turn any more. (A slot that moves is another matter: it
+// refuses key by key.)
 void Pipeline::give_up_overtaken() {
   std::vector<Call*> calls;
   for (Call* call = open_; call != nullptr; call = call->next) calls.push_back(call);
   std::bitset<kSlotCount + 1> ran, wrote;
+  const Call* overtaken = nullptr;
   for (auto each = calls.rbegin(); each != calls.rend(); ++each) {
     Call& call = **each;
     if (call.state == Call::State::kBounced) {
       if (call.migrating || !(call.writes ? ran : wrote)[call.slot]) continue;
       give_up(call, did_not_run("a later command for " + slot_name(call) + " has overtaken it"),
               ErrorKind::kClusterDown);
-    } else if (!call.reply.starts_with("-NOPERM") && !call.reply.starts_with("-ERR wrong number")) {
-      ran.set(call.slot);  // Redis gives those two errors before it looks at the slot
+      overtaken = &call;
+    } else if (may_have_been_accepted(call)) {
+      ran.set(call.slot);
       if (call.writes) wrote.set(call.slot);
     }
   }
+  if (overtaken == nullptr) return;
+  log_warning("command_overtaken", {{"id", client_.id}, {"slot", overtaken->slot}});
 }
 
 // A slot's first bounced call leaves, and with it those behind it that take the same lane.

@@ -23,7 +23,9 @@ void Servers::set_map(std::shared_ptr<const ShardMap> map, uint64_t now_ms) {
     server.primary = server.has_slots = server.online = false;
     server.deposed_ms = now_ms;
   }
+  const bool was_whole = whole_;
   assign_slots();
+  if (was_whole && !whole_) gap_since_ms_ = now_ms;
 }
 
 void Servers::enter(const ShardServer& listed, const Shard& shard, uint64_t now_ms) {
@@ -34,8 +36,9 @@ void Servers::enter(const ShardServer& listed, const Shard& shard, uint64_t now_
   const bool has_slots = primary && !shard.slots.empty();
   if (fresh) {
     server.index = servers_.size() - 1;
-  } else if ((server.has_slots && !has_slots) || (server.online && !listed.online) ||
-             server.address != listed.address) {
+  } else if (server.address != listed.address) {
+    server.deposed_ms = server.moved_ms = now_ms;
+  } else if ((server.has_slots && !has_slots) || (server.online && !listed.online)) {
     server.deposed_ms = now_ms;
   }
   static_cast<ShardServer&>(server) = listed;

@@ -27,6 +27,7 @@ struct Server : ShardServer {
   std::vector<Server*> replicas;  // of a primary: those that are online
   Server* nearby = nullptr;       // the one of them that this node reads at
   uint64_t deposed_ms = 0;        // when it last failed, moved, or lost all its slots
+  uint64_t moved_ms = 0;          // when it last changed its address
   uint64_t retry_at_ms = 0;       // no connection is tried before
   ShardCounts::Counts counts;     // since the last tick
 
@@ -36,6 +37,10 @@ struct Server : ShardServer {
     uint32_t every = 1;
     uint32_t left = 0;
   } sample;
+
+  // Connections that were made up to this time may lead nowhere. A server that serves slots again
+  // is trusted again, though not at a former address.
+  uint64_t given_up_ms() const { return has_slots && online ? moved_ms : deposed_ms; }
 };
 
 class Servers {
@@ -53,8 +58,10 @@ class Servers {
     home_slot_ = slot;
     ++version_;
   }
-  // Every slot has an owner in the map.
-  bool whole() const { return whole_; }
+  // Some slots have had no owner in the map for so long, or from the start.
+  bool has_gap_for(uint64_t duration_ms, uint64_t now_ms) const {
+    return !whole_ && (gap_since_ms_ == 0 || now_ms - gap_since_ms_ >= duration_ms);
+  }
   // The lowest slot of each primary, ascending; {0} while none is known. A command for all shards
   // is addressed to these, and so follows a failover like any other.
   const std::vector<uint16_t>& first_slots();
@@ -84,6 +91,7 @@ class Servers {
   std::map<std::string, Server> servers_;
   std::vector<Server*> owners_ = std::vector<Server*>(kSlotCount);
   std::vector<uint16_t> first_slots_;  // empty: to be computed
+  uint64_t gap_since_ms_ = 0;          // when the map last ceased to be whole
   uint32_t version_ = 0;
   uint16_t home_slot_ = 0;
   bool whole_ = false;

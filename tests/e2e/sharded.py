@@ -71,6 +71,10 @@ class Sharded:
     def status(self):
         return json.loads(self.get("/status")[1])
 
+    def overtaken(self, client_id):
+        """How often azimuth has logged that a server refused a command of this client and ran a later one."""
+        return self.front.log().count(b" event=command_overtaken id=%d " % client_id)
+
     def ask_primaries(self, *command):
         if not self.single:
             return [node.do(*command) for node in self.cluster.primaries]
@@ -118,6 +122,8 @@ class SimulatedNode(MockServer):
     def __init__(self, stage, cluster, number):
         self.cluster, self.id = cluster, f"{number + 1:040x}"
         self.lies = {}  # by the command's name in capitals; None closes the connection
+        self.refusals = []  # the replies to the next commands that count or run a script
+        self.flags = "master"
         self.connections = set()
         super().__init__(stage)
 
@@ -129,6 +135,8 @@ class SimulatedNode(MockServer):
                     name = request[0].upper()
                     if name in self.lies:
                         reply = self.lies[name]
+                    elif self.refusals and name in (b"INCR", b"EVAL"):
+                        reply = self.refusals.pop(0)
                     else:
                         reply = self.describe(request[1].upper()) if name == b"CLUSTER" else backend.raw(*request)
                     if reply is None:
@@ -142,8 +150,8 @@ class SimulatedNode(MockServer):
         if what == b"SLOTS":
             return as_reply([[first, last, [node.host, node.port, node.id]] for first, last, node in ranges])
         if what == b"NODES":
-            return as_reply("".join(f"{node.id} {node.endpoint}@0 {'myself,' * (node is self)}master - 0 0 1 connected "
-                                    f"{first}-{last}\n" for first, last, node in ranges))
+            return as_reply("".join(f"{node.id} {node.endpoint}@0 {'myself,' * (node is self)}{node.flags} - 0 0 1 "
+                                    f"connected {first}-{last}\n" for first, last, node in ranges))
         if what == b"INFO":
             return self.cluster.info
         return as_reply(self.id) if what == b"MYID" else b"-ERR unknown subcommand\r\n"

@@ -7,7 +7,7 @@ import node_modules
 import redis.cluster
 from harness import needs, only_azimuth, only_plain, test
 from queues import BullMq, Celery, Laravel
-from redis_cluster import SLOTS
+from redis_cluster import SLOTS, RedisCluster
 from sharded import Sharded, expect
 
 
@@ -20,7 +20,8 @@ def run_apps(stage, site, *names):
 @test
 @only_plain
 def queues_with_a_tag_work_through_moves_and_failovers(stage):
-    site, jobs = Sharded(stage), 120
+    # With full coverage, a failover may cost a client of another shard its connection (proxy/shards/commands.md).
+    site, jobs = Sharded(stage, RedisCluster.shared("--cluster-require-full-coverage", "no", replicas=1)), 120
     address = site.front.address
     queues = [BullMq(address, jobs, node_modules.modules_directory(stage.options), tag="{bull}"),
               Celery(address, jobs, processes=1, tag="{celery}"), Laravel(address, jobs, tag="{laravel}")]

@@ -3,12 +3,14 @@
 import contextlib
 
 import harness
-from harness import needs, only_azimuth, test, wait_until
+from harness import needs, only_azimuth, only_plain, test, wait_until
 from redis_cluster import RedisCluster, slot_of
 from resp import Closed, encode
-from sharded import MIB, Sharded, expect, expect_error, hears
+from sharded import MIB, Sharded, SimulatedCluster, expect, expect_error, hears
 
 COUNT = "return redis.call('incr', KEYS[1])"
+DOWN = b"-CLUSTERDOWN The cluster is down\r\n"
+UNSERVED = b"-CLUSTERDOWN Hash slot not served\r\n"
 
 
 def send(client, *commands):
@@ -230,6 +232,73 @@ def writes_are_held_until_the_cluster_has_elected(stage):
     send(client, ["INCR", b], ["INCR", c], ["MSET", a, 5, b, 5], ["MULTI"], ["INCR", b], ["EXEC"], ["DBSIZE"])
     site.cluster.fail_over(1, "election")
     expect(client.read_n(7), [1, 1, "OK", "OK", "QUEUED", [6], 3])
+
+
+@only_azimuth
+@only_plain
+def writes_are_held_while_slots_seem_to_have_no_owner(stage):
+    """As at a server that has heard of a primary's demotion, and not yet of its heir."""
+    cluster = SimulatedCluster(stage, 3)
+    site = Sharded(stage, cluster, hold_ms=600_000, workers=1)
+    client, node, key = site.connect(), cluster.nodes[1], site.keys[1]
+    node.refusals = [UNSERVED]
+    expect(client.cmd("INCR", key), 1)
+    cluster.ranges.pop()
+    wait_until(lambda: "not whole" in site.status().get("why", ""), 60, "azimuth sees the gap")
+    node.refusals = [DOWN, UNSERVED] * 3
+    expect(client.cmd("INCR", key), 2)
+
+
+@only_azimuth
+@only_plain
+def i7_a_refused_write_is_not_repeated_behind_a_later_one(stage):
+    cluster = SimulatedCluster(stage, 3)
+    site = Sharded(stage, cluster)
+    plain, told, node, key = site.connect(), site.connect(errors=True), cluster.nodes[1], site.keys[1]
+    ids = [client.cmd("CLIENT", "ID") for client in (plain, told)]
+    node.refusals = [DOWN]
+    refused, accepted = told.pipeline(["INCR", key], ["INCR", key])
+    expect_error(refused, "CLUSTERDOWN azimuth", "overtaken", "did not run")
+    expect(accepted, 1)
+    node.refusals = [DOWN]
+    send(plain, ["INCR", key], ["INCR", key])
+    expect(plain.read_to_end(), b"")
+    expect(told.cmd("GET", key), b"2")
+    expect([site.overtaken(each) for each in ids], [1, 1])
+
+
+@only_azimuth
+@only_plain
+def a_reply_of_azimuths_own_overtakes_nothing(stage):
+    cluster = SimulatedCluster(stage, 3)
+    site = Sharded(stage, cluster)
+    for node in cluster.nodes:
+        node.refusals = [DOWN]
+    result, refusal = site.connect().pipeline(["EVAL", "return 1", 0], ["RENAME", *site.keys[:2]])
+    expect(result, 1)
+    expect_error(refusal, "CROSSSLOT")
+
+
+@only_azimuth
+@only_plain
+@needs(redis=(6, 2))
+def a_primary_that_was_given_up_and_is_back_may_pause(stage):
+    """As it does in its next planned failover. Azimuth waits only a second for one that is still given up."""
+    cluster = SimulatedCluster(stage, 3)
+    site = Sharded(stage, cluster, workers=1)
+    client, key = site.connect(), site.keys[1]
+    for flags, failed in (("master,fail", True), ("master", False)):
+        expect(client.cmd("GET", key), None)
+        cluster.nodes[1].flags = flags
+        wait_until(lambda: client.cmd("GET", key) is None and ("failed" in site.status().get("why", "")) == failed, 60,
+                   f"azimuth sees {flags}, while its connection stays in use")
+    cluster.backend.do("CLIENT", "PAUSE", 60000, "WRITE")
+    try:
+        client.send("INCR", key)
+        assert client.silent(1.5), "the write was given up"
+    finally:
+        cluster.backend.do("CLIENT", "UNPAUSE")
+    expect(client.read(), 1)
 
 
 @only_azimuth

@@ -31,6 +31,7 @@ KEY_NUMBERS = itertools.count()
 GET_AT_PRIMARY = "return redis.call('get', KEYS[1])"
 UNCERTAIN = RespError("UNCERTAIN azimuth")
 NOT_RUN = ("CLUSTERDOWN azimuth", "EXECABORT")
+OUT_OF_TURN = ("has overtaken it", "a command in front of it was lost")
 
 # From a key's value and the argument: its next value, and the reply.
 EFFECTS = {
@@ -78,12 +79,19 @@ class Model:
         return join != "sum" or reply in list(sums)
 
 
+def outages(cluster):
+    """How often a server has counted the cluster as down."""
+    return sum(node.log().count(b"Cluster state changed: fail") for node in cluster.nodes)
+
+
 class Player:
     """Players differ in protocol, in asking for errors, and in having several keys in a slot."""
 
     def __init__(self, site, number, seed, kills):
         self.random, self.kills = random.Random(seed + number), kills
         self.site, self.number = site, number
+        self.hears_errors = number < CLIENTS // 2
+        self.outages_before = outages(site.cluster)
         self.take_new_keys()
         self.client = self.connect()
         self.sha = self.client.cmd("SCRIPT", "LOAD", "return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))")
@@ -97,7 +105,17 @@ class Player:
 
     def connect(self):
         with contextlib.suppress(Closed, ConnectionError):
-            return self.site.connect(resp=2 + self.number % 2, errors=self.number < CLIENTS // 2)
+            client = self.site.connect(resp=2 + self.number % 2, errors=self.hears_errors)
+            self.id, self.overtaken = None if self.kills else client.cmd("CLIENT", "ID"), 0
+            return client
+
+    def was_overtaken(self):
+        """Whether a server that counted the cluster as down has just refused one command and run a later one.
+
+        That can happen in a planned failover, and is the only excuse for a failure while no server is lost.
+        """
+        before, self.overtaken = self.overtaken, self.site.overtaken(self.id)
+        return self.overtaken > before and outages(self.site.cluster) > self.outages_before
 
     def value(self):
         return b"%d," % self.random.randrange(10 ** 6) * (3000 if self.random.random() < 0.003 else 1)
@@ -134,8 +152,14 @@ class Player:
             for operation in operations:
                 replies.append(self.client.read_n(len(operation.commands))[-1])
         except (Closed, ConnectionError):
-            assert self.kills, "a client was disconnected, though no server was lost"
+            assert self.kills or (not self.hears_errors and self.was_overtaken()), (
+                "a client was disconnected, though no server was lost")
             self.client = wait_until(self.connect, 90, "a new connection")
+        else:
+            errors = [reply for reply in replies if isinstance(reply, RespError)]
+            if errors and not self.kills:
+                explained = all(any(why in each for why in OUT_OF_TURN) for each in errors)
+                assert explained and self.was_overtaken(), f"errors, though no server was lost: {errors}"
         return replies + [UNCERTAIN] * (len(operations) - len(replies))
 
     def play(self, operations):
@@ -144,7 +168,7 @@ class Player:
         self.history.extend(zip(operations, replies))
         for operation, reply in zip(operations, replies):
             if isinstance(reply, RespError):
-                assert self.kills and reply.startswith((UNCERTAIN, *NOT_RUN)), self.describe(operation, operations)
+                assert reply.startswith((UNCERTAIN, *NOT_RUN)), self.describe(operation, operations)
                 self.doubts += 1
                 if reply.startswith(UNCERTAIN):
                     self.model.may_have_run(operation)
