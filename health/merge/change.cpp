@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "health/merge/reason.h"
 #include "health/merge/record.h"
 
 namespace azimuth::merge {
@@ -37,14 +38,6 @@ Command increment_command(const std::string& key, const Write& write) {
   return {"INCRBY", key, write.increment};
 }
 
-// Empty if Redis would not take the sum as one increment.
-std::string increment_text(long double sum) {
-  if (!(std::fabs(sum) <= static_cast<long double>(INT64_MAX))) return {};
-  std::array<char, 40> text{};
-  std::snprintf(text.data(), text.size(), "%.19Lg", sum);
-  return text.data();
-}
-
 void add_parts(Change& change, const Touch& touch, const std::vector<Reply>& replies) {
   const Kind kind = collection_of(touch.style);
   auto reply = replies.begin();
@@ -65,6 +58,10 @@ void add_elements(Change& change, const std::vector<Reply>& replies) {
   const auto right =
       std::min<std::int64_t>({change.did.right.added, length - left, std::ssize(tail)});
   change.drained = change.did.shared_elements(length) == 0;
+  ListEnd &left_end = change.did.left, &right_end = change.did.right;
+  const bool was_empty =
+      length + left_end.taken + right_end.taken <= left_end.added + right_end.added;
+  if (was_empty) left_end.taken = right_end.taken = 0;
   for (std::int64_t i = 1; i <= left; ++i) {
     change.writes.push_back({Kind::kList, std::to_string(-i), head[left - i].text});
   }
@@ -89,11 +86,13 @@ void add_history(Write& write, const Touch& touch) {
   if (touch.style == Style::kCounter && touch.replaced == 0) {
     write.increment = increment_text(touch.sum);
   }
-  if (collection_of(touch.style) == Kind::kNone) return;
-  const auto part = touch.parts.find(write.field);
-  write.stamp = part == touch.parts.end() ? touch.replaced : part->second.written;
-  if (part != touch.parts.end() && part->second.only_incremented && write.value) {
-    write.increment = increment_text(part->second.sum);
+  if (collection_of(touch.style) == Kind::kNone || write.kind == Kind::kDump) return;
+  const auto found = touch.parts.find(write.field);
+  const Part part = found != touch.parts.end() ? found->second : Part{touch.replaced, 0, false};
+  write.stamp = write.value ? part.written : std::max(part.written, part.ttl);
+  write.ttl = part.ttl;
+  if (part.only_incremented && part.written != 0 && write.value) {
+    write.increment = increment_text(part.sum);
   }
 }
 
@@ -108,19 +107,31 @@ void add_removals(Change& change, const Touch& touch) {
   }
 }
 
-void change_fields(auto& visit, auto& change) {
+void change_fields(auto& visit, auto& change, int version) {
   auto& did = change.did;
   visit(change.db, change.key, change.type, change.expires_ms, change.drained, change.maybe_evicted,
         change.maybe_expired, change.maybe_same, change.withheld, did.style, did.written,
         did.replaced, did.trimmed, did.ttl, did.deleted, did.left.taken, did.right.taken,
         did.offset);
+  if (version < 3) return;
+  auto& share = change.share;
+  visit(did.had_ttl, change.fields_expire, change.bulky, share.unit, share.atomic,
+        share.stands_alone, share.leaves_ttl, share.builds_on);
 }
 
-void write_fields(auto& visit, auto& write) {
+void write_fields(auto& visit, auto& write, int version) {
   visit(write.kind, write.field, write.value, write.increment, write.field_expires_ms, write.stamp);
+  if (version >= 3) visit(write.ttl);
 }
 
 }  // namespace
+
+std::string increment_text(long double sum) {
+  if (!(std::fabs(sum) <= static_cast<long double>(INT64_MAX))) return {};
+  std::array<char, 40> text{};
+  std::snprintf(text.data(), text.size(), "%.19Lg", sum);
+  return text.data();
+}
 
 Kind kind_named(std::string_view name) {
   const auto found = std::find(kKindNames.begin(), kKindNames.end(), name);
@@ -174,7 +185,15 @@ bool Change::is_whole() const {
 void Change::shift(std::int64_t ms) {
   const auto move = [ms](Stamp& stamp) { stamp += is_timed(stamp) ? static_cast<Stamp>(ms) : 0; };
   for (Stamp* stamp : {&did.written, &did.replaced, &did.trimmed, &did.ttl}) move(*stamp);
-  for (Write& write : writes) move(write.stamp);
+  for (Write& write : writes) {
+    move(write.stamp);
+    move(write.ttl);
+  }
+}
+
+void Change::forget_pops() {
+  if (did.popped_shared() && share.atomic && withheld.empty()) withheld = reason::kUnmerged;
+  did.left.taken = did.right.taken = 0;
 }
 
 Command whole_read(const std::string& key, Kind type) {
@@ -205,6 +224,13 @@ std::vector<Write> whole_writes(Kind type, const Reply& reply) {
   return writes;
 }
 
+Command size_read(const std::string& key, Kind type) {
+  if (type == Kind::kHash) return {"HLEN", key};
+  if (type == Kind::kSet) return {"SCARD", key};
+  if (type == Kind::kZset) return {"ZCARD", key};
+  return type == Kind::kList ? Command{"LLEN", key} : Command{};
+}
+
 Command part_read(const std::string& key, Kind type, const std::string& name) {
   return {type == Kind::kHash ? "HGET" : type == Kind::kSet ? "SISMEMBER" : "ZSCORE", key, name};
 }
@@ -217,7 +243,7 @@ Change begin_change(int db, const std::string& key, const Touch& touch, Kind typ
   change.type = type;
   if (type == Kind::kNone && !touch.shrunk) {  // it has expired since the tail was read
     change.did.style = Style::kNone;
-    change.did.deleted = true;
+    change.did.deleted = change.did.had_ttl = true;
     change.did.written = change.did.replaced = std::max(touch.written, touch.ttl);
   }
   return change;
@@ -227,7 +253,7 @@ std::vector<Command> value_reads(const Change& change, const Touch& touch) {
   const std::string& key = change.key;
   if (change.is_whole()) {
     if (change.type == Kind::kNone) return {};
-    return {whole_read(key, change.type)};
+    return {whole_read(key, change.bulky ? Kind::kDump : change.type)};
   }
   if (touch.style == Style::kQueue) {
     return {{"LLEN", key},
@@ -245,7 +271,7 @@ std::vector<Command> value_reads(const Change& change, const Touch& touch) {
 void add_values(Change& change, const Touch& touch, const std::vector<Reply>& replies) {
   if (change.is_whole()) {
     if (!replies.empty()) change.writes = whole_writes(change.type, replies[0]);
-    add_removals(change, touch);
+    if (!change.bulky) add_removals(change, touch);
   } else if (touch.style == Style::kQueue) {
     add_elements(change, replies);
     drop_foreign_elements(change, touch);
@@ -262,20 +288,24 @@ void add_values(Change& change, const Touch& touch, const std::vector<Reply>& re
 Command to_record(const Change& change) {
   Command record;
   RecordWriter writer(record);
-  change_fields(writer, change);
-  for (const Write& write : change.writes) write_fields(writer, write);
+  change_fields(writer, change, kRecordVersion);
+  for (const Write& write : change.writes) write_fields(writer, write, kRecordVersion);
   return record;
 }
 
-std::optional<Change> change_from(const Words& record) {
+std::optional<Change> change_from(const Words& record, int version) {
   Change change;
   RecordReader reader(record);
-  change_fields(reader, change);
+  change_fields(reader, change, version);
   while (!reader.at_end()) {
-    write_fields(reader, change.writes.emplace_back());
+    write_fields(reader, change.writes.emplace_back(), version);
     if (change.writes.back().kind > Kind::kCommand) return std::nullopt;
   }
   if (!reader.ok() || change.type > Kind::kDump) return std::nullopt;
+  // The release that wrote version 2 took an edit of a string for its replacement.
+  if (version < 3 && change.type == Kind::kString && change.did.style == Style::kOpaque) {
+    change.did.replaced = change.did.written;
+  }
   return change;
 }
 

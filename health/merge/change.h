@@ -42,10 +42,23 @@ struct Write {
   std::string increment = {};             // if only increments led to `value`: their sum
   std::int64_t field_expires_ms = 0;      // Unix time; 0: never
   Stamp stamp = 0;                        // 0: a member that is unchanged since the fork
+  Stamp ttl = 0;                          // when a field's TTL was set or cleared
 };
+
+// A sum as `Write::increment`. Empty if Redis would not take it as one increment.
+std::string increment_text(long double sum);
 
 // Appends the commands that carry out `write` on `key`. May extend the last command instead.
 void append_commands(std::vector<Command>& commands, const std::string& key, const Write& write);
+
+// Whose change of a key this is. A key that several units wrote has a change for each.
+struct Share {
+  UnitId unit = 0;
+  bool atomic = false;        // else it has only single writes, which came after a unit
+  bool stands_alone = false;  // single writes have replaced the unit's; they are never filed with it
+  bool leaves_ttl = false;    // other units changed the key's TTL
+  std::vector<UnitId> builds_on = {};  // the units that incremented the same counters just before
+};
 
 struct Change {
   int db = 0;
@@ -56,20 +69,27 @@ struct Change {
   bool drained = false;         // a queue that has no element from before the fork left
   bool maybe_evicted = false;   // the loser evicts keys, so a DEL may not be a client's
   bool maybe_expired = false;   // likewise, since keys have expired there
+  bool fields_expire = false;   // likewise for an HDEL, since fields have had TTLs there
+  bool bulky = false;           // a collection of so many parts that it is read by DUMP
   bool maybe_same = false;      // the tail is lost, so the key may not have been written at all
   std::string withheld;         // if not empty: why this goes to the file of losers in any case
   std::vector<Write> writes;
+  Share share;
 
   // Whether `writes` hold the whole value, and not only the parts that changed.
   bool is_whole() const;
   // Adds `ms` to the times of its writes, for a winner whose clock is ahead by so much.
   void shift(std::int64_t ms);
+  // Gives up the pops of elements from before the fork, whose positions cannot be trusted.
+  void forget_pops();
 };
 
 // The command that reads all of a key, and its reply as writes: fields and members by name,
 // elements in order. `type` must not be kNone.
 Command whole_read(const std::string& key, Kind type);
 std::vector<Write> whole_writes(Kind type, const Reply& reply);
+// The command that counts the parts of a collection; empty for any other type.
+Command size_read(const std::string& key, Kind type);
 // The command that reads one field or member.
 Command part_read(const std::string& key, Kind type, const std::string& name);
 
@@ -79,7 +99,9 @@ std::vector<Command> value_reads(const Change& change, const Touch& touch);
 void add_values(Change& change, const Touch& touch, const std::vector<Reply>& replies);
 
 // A change as the words of one record in a file, and back. Nothing if the words are not a change.
+// Version 2 has no units and no TTLs of fields apart from their values.
+inline constexpr int kRecordVersion = 3;
 Command to_record(const Change& change);
-std::optional<Change> change_from(const Words& record);
+std::optional<Change> change_from(const Words& record, int version = kRecordVersion);
 
 }  // namespace azimuth::merge

@@ -56,7 +56,11 @@ void Custody::observe(const std::vector<Fork>& forks, const std::string& leader,
 
 void Custody::on_lead(const std::vector<Fork>& forks) {
   if (reign_.forks.empty() || reign_.forks.back().replid != forks.back().replid) {
-    reign_ = {forks, forks.back().epoch};
+    // A Redis that goes on under a new lineage still holds the tail that it has saved.
+    const bool goes_on = !reign_.forks.empty() && reign_.saved <= forks.back().begin &&
+                         epoch_of(forks, reign_.forks.back().replid) != 0;
+    const std::uint64_t saved = goes_on ? reign_.saved : 0;
+    reign_ = {forks, forks.back().epoch, saved, saved};
   } else if (reign_.forks.back() != forks.back()) {
     // The same Redis leads again. The old rows stay, since the fork may lie among them.
     reign_.saved_before = reign_.saved;

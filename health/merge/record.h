@@ -24,9 +24,10 @@ class RecordWriter {
   void put(const std::string& text) { record_.push_back(text); }
   void put(const std::optional<std::string>& text) { record_.push_back(text ? "+" + *text : ""); }
   void put(const Position& position) { (*this)(position.epoch, position.offset); }
-  void put(const std::vector<Position>& positions) {
-    put(positions.size());
-    for (const Position& position : positions) put(position);
+  template <class Item>
+  void put(const std::vector<Item>& items) {
+    put(items.size());
+    for (const Item& item : items) put(item);
   }
   void put(const auto& number) { put(std::to_string(static_cast<std::int64_t>(number))); }
 
@@ -51,9 +52,10 @@ class RecordReader {
     if (const std::string_view word = next(); !word.empty()) text = word.substr(1);
   }
   void get(Position& position) { (*this)(position.epoch, position.offset); }
-  void get(std::vector<Position>& positions) {
+  template <class Item>
+  void get(std::vector<Item>& items) {
     std::size_t count = 0;
-    for (get(count); ok_ && count != 0; --count) get(positions.emplace_back());
+    for (get(count); ok_ && count != 0; --count) get(items.emplace_back());
   }
   template <class Number>
   void get(Number& number) {

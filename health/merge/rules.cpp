@@ -5,6 +5,8 @@
 #include <utility>
 
 #include "conf/letters.h"
+#include "health/merge/job_queues.h"
+#include "health/merge/stream_rules.h"
 
 namespace azimuth::merge {
 namespace {
@@ -21,11 +23,14 @@ bool needs_deletion(const Change& change) {
   return change.writes[0].kind != Kind::kString && change.writes[0].kind != Kind::kDump;
 }
 
-// An XADD under another id, without its options.
-Command with_entry_id(const Command& xadd, const std::string& id) {
-  Command command = {"XADD", xadd[1], id};
-  command.insert(command.end(), xadd.begin() + entry_id_index(xadd) + 1, xadd.end());
-  return command;
+// Only the TTL of a field.
+Write field_ttl_write(const std::string& key, const Write& write) {
+  Command command = {"HPERSIST", key, "FIELDS", "1", write.field};
+  if (write.field_expires_ms != 0) {
+    command = {"HPEXPIREAT", key, std::to_string(write.field_expires_ms),
+               "FIELDS",     "1", write.field};
+  }
+  return {Kind::kCommand, write.field, encode(command)};
 }
 
 class Planner {
@@ -41,19 +46,23 @@ class Planner {
         expires_ms_(present.expires_ms) {}
 
   Plan plan() && {
+    plan_.additions = present_.ahead.value_or(Additions{});
+    plan_.conflict = overlaps();
     plan_.verdict = decide();
+    const auto& losses = plan_.losses;
+    const auto displaced = std::count_if(losses.begin(), losses.end(),
+                                         [](const Loss& loss) { return loss.of_winner; });
+    const auto renumbered = std::count_if(losses.begin(), losses.end(), [](const Loss& loss) {
+      return loss.reason == reason::kRenumbered;
+    });
     plan_.gives_nothing_up =
-        !winner_.merged && plan_.verdict < Verdict::kSuperseded &&
-        std::all_of(plan_.losses.begin(), plan_.losses.end(), [](const Loss& loss) {
-          return loss.of_winner || loss.reason == reason::kRenumbered;
-        });
+        plan_.verdict < Verdict::kSuperseded && displaced + renumbered == std::ssize(losses);
+    if (displaced != 0 && present_.expires_ms != 0) keep_winners(ttl_write(present_.expires_ms));
     return std::move(plan_);
   }
 
  private:
   Verdict decide() {
-    if (winner_.merged)
-      return winner_.written > loser_.written ? Verdict::kMerged : Verdict::kTaken;
     // Most keys that have expired on the loser end here.
     const bool gone = change_.type == Kind::kNone;
     if (gone && present_.type == Kind::kNone) return Verdict::kUnchanged;
@@ -62,12 +71,14 @@ class Planner {
       plan_.losses = losses_of(change_, change_.withheld);
       return Verdict::kSetAside;
     }
+    if (loser_.written == 0 && loser_.ttl == 0) return Verdict::kUnchanged;
     if (gone && winner_.replaced >= loser_.written) return Verdict::kSuperseded;
     if (!merge_value()) {
+      plan_.conflict = loser_.written != 0;
       plan_.losses = losses_of(change_, reason::kSuperseded);
-      if (present_.type == change_.type && loser_.ttl > std::max(winner_.written, winner_.ttl)) {
-        merge_ttl();
-      }
+      // The TTL that came with a replacement is given up with it.
+      const Stamp others = std::max({winner_.written, winner_.ttl, loser_.replaced});
+      if (present_.type == change_.type && loser_.ttl > others) merge_ttl();
       return plan_.commands.empty() ? Verdict::kSuperseded : Verdict::kMerged;
     }
     merge_ttl();
@@ -75,15 +86,35 @@ class Planner {
     return plan_.losses.empty() ? Verdict::kUnchanged : Verdict::kSuperseded;
   }
 
+  // Whether both sides wrote the same thing. That counts whatever the values and the times are,
+  // since each side may have gone by its own write to do something only once.
+  bool overlaps() const {
+    if (loser_.written == 0) return false;
+    if (loser_.popped_shared() && (!has_positions() || winner_.popped_shared())) return true;
+    if (winner_.written == 0) return false;
+    if (winner_.replaced != 0 || loser_.replaced != 0) return true;
+    if (loser_.trimmed != 0 && winner_.has_shrunk) return true;
+    return std::any_of(change_.writes.begin(), change_.writes.end(), [&](const Write& write) {
+      if (write.stamp == 0 || write.kind != collection_of(loser_.style)) return false;
+      const Part theirs = winners_part(write);
+      if (!write.value && winner_.trimmed != 0) return true;
+      return theirs.written != 0 && !adds_up(write, theirs);
+    });
+  }
+
   // Returns false if the winner's version stands whole.
   bool merge_value() {
     if (loser_.written == 0) return present_.type == change_.type;
     if (winner_.replaced >= loser_.written) return false;
-    const bool is_later = loser_.written > winner_.written;
-    const bool made_anew = change_.type != Kind::kNone && is_later && loser_.written > winner_.ttl;
+    const bool made_anew =
+        change_.type != Kind::kNone && loser_.written > std::max(winner_.written, winner_.ttl);
     if (outlived_the_loser() && !made_anew) return false;
-    const bool alone = winner_.written == 0;
-    if (alone && change_.is_whole() && (loser_.replaced != 0 || loser_.style != Style::kZset)) {
+    // What was only added to a key after its expiry does not replace the winner's.
+    const bool may_replace =
+        change_.is_whole() && (!outlived_the_loser() || loser_.style == Style::kNone);
+    const bool only_trimmed =
+        loser_.replaced == 0 && loser_.style == Style::kZset && !change_.bulky;
+    if (winner_.written == 0 && may_replace && !only_trimmed) {
       if (change_.maybe_same) displace_whole();
       take_whole();
     } else if (const Kind type = shared_collection(); type != Kind::kNone) {
@@ -97,7 +128,7 @@ class Planner {
     } else if (both(Style::kSketch)) {
       plan_.commands.push_back({"SET", marker_, string_write().value.value_or("")});
       plan_.commands.push_back({"PFMERGE", key_, marker_});
-    } else if (is_later && change_.is_whole()) {
+    } else if (may_replace && loser_.replaced > winner_.written && !winner_.in_unit) {
       displace_whole();
       take_whole();
     } else {
@@ -107,10 +138,13 @@ class Planner {
   }
 
   // The stream does not tell a client's DEL from an expiry or an eviction, and neither of these
-  // may take anything from a key that the winner has kept in use.
+  // may take anything from a key that the winner has kept in use. A TTL from before the fork would
+  // have ended the key on the winner, too, unless the winner has emptied and refilled it.
   bool outlived_the_loser() const {
     if (!loser_.deleted) return false;
-    if (change_.maybe_evicted && winner_.written != 0) return true;
+    const bool expired = (change_.maybe_expired && (loser_.had_ttl || winner_.has_shrunk)) ||
+                         (change_.fields_expire && present_.type == Kind::kHash);
+    if (winner_.written != 0 && (change_.maybe_evicted || expired)) return true;
     return winner_.ttl != 0 && (winner_.replaced == 0 || change_.maybe_expired);
   }
 
@@ -120,7 +154,8 @@ class Planner {
   }
   bool can_add_to(Kind type) const {
     const bool fits = present_.type == type || present_.type == Kind::kNone;
-    return fits && winner_.style != Style::kOpaque;
+    const bool replaced_by_unit = winner_.replaced != 0 && winner_.in_unit;
+    return fits && winner_.style != Style::kOpaque && !replaced_by_unit;
   }
   Write string_write() const { return change_.writes.empty() ? Write{} : change_.writes[0]; }
 
@@ -140,6 +175,7 @@ class Planner {
       take(write);
     }
     if (change_.type != Kind::kString) expires_ms_ = 0;
+    replaces_ = loser_.replaced != 0;
   }
 
   // --- hashes, sets and sorted sets --------------------------------------------------------------
@@ -147,11 +183,12 @@ class Planner {
   // The type that the key has or had on both sides, if it is one of these; else kNone.
   Kind shared_collection() const {
     if (winner_.style == Style::kOpaque || loser_.style == Style::kOpaque) return Kind::kNone;
+    if (change_.bulky) return Kind::kNone;
     Kind ours = change_.type != Kind::kNone ? change_.type : collection_of(loser_.style);
     Kind theirs = present_.type != Kind::kNone ? present_.type : collection_of(winner_.style);
     if (change_.type == Kind::kNone && loser_.replaced != 0) ours = theirs;
-    const bool deleted = present_.type == Kind::kNone && winner_.replaced != 0;
-    if (winner_.written == 0 || deleted) theirs = ours;
+    const bool had_no_type = winner_.written == 0 || winner_.replaced != 0;
+    if (present_.type == Kind::kNone && had_no_type) theirs = ours;
     const bool has_parts = ours == Kind::kHash || ours == Kind::kSet || ours == Kind::kZset;
     // Without a tail, a member that the winner has popped looks like one that the loser has added.
     if (change_.maybe_same && winner_.trimmed != 0) return Kind::kNone;
@@ -164,6 +201,7 @@ class Planner {
     for (const Write& write : change_.writes) {
       if (write.kind != type) continue;  // it was removed from a key of another type
       if (write.value && write.stamp != 0) merge_part(write);
+      if (write.value && write.stamp == 0) merge_field_ttl(write);
       kept.insert(write.field);
     }
     for (const Write& write : change_.writes) {
@@ -183,30 +221,70 @@ class Planner {
     const auto found = winner_.parts.find(write.field);
     const bool same_type = collection_of(winner_.style) == write.kind;
     if (same_type && found != winner_.parts.end()) return found->second;
-    return {.written = winner_.replaced, .only_incremented = winner_.replaced == 0};
+    const bool replaced = winner_.replaced != 0;
+    return {winner_.replaced, 0, !replaced, replaced && winner_.in_unit};
+  }
+
+  // A sum of scores is rounded, so a score that only the loser changed is copied instead.
+  static bool adds_up(const Write& write, const Part& theirs) {
+    return !write.increment.empty() && theirs.only_incremented &&
+           (write.kind == Kind::kHash || theirs.written != 0);
   }
 
   void merge_part(Write write) {
     const Part theirs = winners_part(write);
-    // A sum of scores is rounded, so a score that only the loser changed is copied instead.
-    const bool adds_up = !write.increment.empty() && theirs.only_incremented &&
-                         (write.kind == Kind::kHash || theirs.written != 0);
-    if (adds_up) return take(write);
-    if (theirs.written >= write.stamp) return lose(std::move(write), reason::kSuperseded);
+    if (adds_up(write, theirs)) {
+      take(write);
+      return merge_field_ttl(write);
+    }
+    const bool in_use = theirs.written != 0 || theirs.ttl != 0;
+    const bool may_have_expired =
+        change_.fields_expire && write.kind == Kind::kHash && !write.value;
+    if (theirs.written >= write.stamp || theirs.in_unit || (in_use && may_have_expired)) {
+      return supersede(std::move(write));
+    }
     const Command current = part_read(key_, write.kind, write.field);
     if (theirs.written != 0 || change_.maybe_same) displace(write, current);
     guard(current);
     write.increment.clear();
+    if (theirs.ttl > std::max(write.stamp, write.ttl)) write.field_expires_ms = deadline_of(write);
     take(write);
   }
 
-  // --- lists -------------------------------------------------------------------------------------
+  // For a field whose value stays or is only incremented. Setting a field clears its TTL.
+  void merge_field_ttl(const Write& write) {
+    if (write.ttl == 0) return;
+    const Part theirs = winners_part(write);
+    const Stamp changed = std::max(theirs.ttl, theirs.only_incremented ? 0 : theirs.written);
+    const bool in_use = theirs.written != 0 || theirs.ttl != 0;
+    if (write.ttl > changed && !(in_use && has_passed(write.field_expires_ms))) {
+      return take(field_ttl_write(key_, write));
+    }
+    plan_.lose(field_ttl_write(key_, write), reason::kSuperseded);
+  }
+
+  // Of the winner's field, in Unix milliseconds; 0: it has none.
+  std::int64_t deadline_of(const Write& write) {
+    if (write.kind != Kind::kHash || !present_.has_field_ttls) return 0;
+    const Reply& reply = read({"HPEXPIRETIME", key_, "FIELDS", "1", write.field});
+    return reply.elements.empty() ? 0 : std::max<std::int64_t>(reply.elements[0].number(), 0);
+  }
+
+  // --- lists and streams -------------------------------------------------------------------------
+
+  bool has_positions() const { return both(Style::kQueue) && !present_.busy; }
 
   void merge_queue() {
-    const bool popped = loser_.left.taken != 0 || loser_.right.taken != 0;
-    const bool has_positions = both(Style::kQueue) && !present_.busy;
-    if (popped && has_positions) remove_popped();
-    for (const Write& write : change_.writes) take(write);
+    if (loser_.popped_shared() && has_positions()) remove_popped();
+    for (const Write& write : change_.writes) {
+      const auto job = winner_.parts.find(job_id_of(write.value.value_or("")));
+      if (job != winner_.parts.end() && job->second.written != 0) {
+        supersede(write);
+        continue;
+      }
+      take(write);
+      ++(write.field.starts_with('-') ? plan_.additions.left : plan_.additions.right);
+    }
   }
 
   // Removes the elements from before the fork that the loser has popped and the winner has not.
@@ -220,8 +298,8 @@ class Planner {
     if (change_.drained) left = winner_.left.added == 0 ? shared : 0;
     const std::int64_t right =
         change_.drained ? shared - left : beyond(loser_.right, winner_.right, shared - left);
-    remove_elements(true, winner_.left.added, left);
-    remove_elements(false, winner_.right.added, right);
+    remove_elements(true, winner_.left.added + plan_.additions.left, left);
+    remove_elements(false, winner_.right.added + plan_.additions.right, right);
     if (left + right == length) expires_ms_ = 0;
   }
 
@@ -239,83 +317,33 @@ class Planner {
     plan_.commands.push_back({"LREM", key_, std::to_string(left ? count : -count), marker_});
   }
 
-  // --- streams -----------------------------------------------------------------------------------
-
   void merge_stream() {
-    if (winner_.written == 0) {
-      guard({"XLEN", key_});
-      for (const Write& write : change_.writes) take(write);
-      return;
-    }
-    last_entry_ = winner_.last_entry;
-    for (const Write& write : change_.writes) {
-      const Command command = decode(write.value.value_or(""));
-      if (command.size() < 3 || !equal_ignoring_case(command[0], "xdel")) continue;
-      for (std::size_t i = 2; i < command.size(); ++i) deleted_.insert(EntryId::of(command[i]));
-    }
-    for (const Write& write : change_.writes) merge_stream_command(write);
-  }
-
-  // Deliveries (XCLAIM, XGROUP SETID) are dropped, so the winner delivers those entries again.
-  void merge_stream_command(const Write& write) {
-    Command command = decode(write.value.value_or(""));
-    if (command.size() < 3) return;
-    const std::string name = lower_case(command[equal_ignoring_case(command[0], "xgroup") ? 1 : 0]);
-    if (name == "xadd") {
-      add_entry(command);
-    } else if (name == "xdel" || name == "xack") {
-      // An id from after the fork may name another entry on the winner.
-      const auto ids = command.begin() + (name == "xdel" ? 2 : 3);
-      const auto end = std::remove_if(ids, command.end(), [&](const std::string& id) {
-        return added_.contains(EntryId::of(id)) || is_winners(EntryId::of(id));
-      });
-      if (end != ids) plan_.commands.emplace_back(command.begin(), end);
-    } else if (name == "create" && command.size() > 4) {
-      add_group(command[3], command[4]);
-    } else if (name == "xtrim" || name == "xsetid" || name == "destroy") {
-      lose(write, reason::kNotCarried);
-    }
-  }
-
-  bool is_winners(EntryId id) const {
-    return winner_.first_entry != EntryId{} && id >= winner_.first_entry;
-  }
-
-  void add_entry(const Command& xadd) {
-    const EntryId id = EntryId::of(xadd[entry_id_index(xadd)]);
-    added_.insert(id);
-    if (deleted_.contains(id)) return;
-    last_entry_ = std::max(id, last_entry_.next());
-    plan_.commands.push_back(with_entry_id(xadd, present_.busy ? "*" : last_entry_.text()));
-    if (present_.busy || last_entry_ != id) {
-      lose({Kind::kStream, id.text(), encode(xadd)}, reason::kRenumbered);
-    }
-  }
-
-  // The group starts early enough to be offered all that the winner has added.
-  void add_group(const std::string& name, std::string start) {
-    if (winner_.parts.contains(name) || !groups_.insert(name).second) return;
-    if (is_winners(start == "$" ? winner_.first_entry : EntryId::of(start))) {
-      start = winner_.first_entry.previous().text();
-    }
-    plan_.commands.push_back({"XGROUP", "CREATE", key_, name, start, "MKSTREAM"});
+    if (winner_.written != 0) return plan_stream(change_, winner_, present_, plan_);
+    guard({"XLEN", key_});
+    for (const Write& write : change_.writes) take(write);
+    for (Command& command : plan_.commands) strip_idempotence(command);
   }
 
   // --- the TTL -----------------------------------------------------------------------------------
 
+  bool has_passed(std::int64_t deadline_ms) const {
+    return deadline_ms != 0 && deadline_ms <= present_.now_ms;
+  }
+
   void merge_ttl() {
     if (change_.type == Kind::kNone) return;
-    const bool untouched = winner_.written == 0 && winner_.ttl == 0;
-    const bool created = present_.type == Kind::kNone && !present_.busy;
-    // A deadline that has passed would delete what the winner may have written after it.
-    const bool passed = change_.expires_ms != 0 && change_.expires_ms <= present_.now_ms &&
-                        winner_.written >= loser_.ttl;
-    const bool is_later = loser_.ttl > winner_.ttl && !passed;
+    const bool untouched = winner_.written == 0 && winner_.ttl == 0 && !change_.share.leaves_ttl;
+    const bool created = present_.type == Kind::kNone && (!present_.busy || winner_.written == 0);
+    // A deadline that has passed would delete what the winner has written.
+    const bool is_later =
+        loser_.ttl > winner_.ttl && (replaces_ || !has_passed(change_.expires_ms));
     const std::int64_t wanted =
         untouched || created || is_later ? change_.expires_ms : present_.expires_ms;
-    if (wanted != expires_ms_) take(ttl_write(wanted));
+    // Earlier units of the transaction may have emptied the key, which takes its TTL.
+    const bool is_unsure = present_.ahead && !present_.busy && wanted != 0;
+    if (wanted != expires_ms_ || is_unsure) take(ttl_write(wanted));
     if (loser_.ttl != 0 && wanted != change_.expires_ms) {
-      lose(ttl_write(change_.expires_ms), reason::kSuperseded);
+      plan_.lose(ttl_write(change_.expires_ms), reason::kSuperseded);
     }
   }
 
@@ -323,16 +351,21 @@ class Planner {
 
   void take(const Write& write) { append_commands(plan_.commands, key_, write); }
 
-  void lose(Write write, std::string_view why) {
-    plan_.losses.push_back({std::move(write), std::string(why)});
+  void supersede(Write write) {
+    plan_.conflict = true;
+    plan_.lose(std::move(write), reason::kSuperseded);
+  }
+
+  void keep_winners(Write write) {
+    plan_.losses.push_back({std::move(write), std::string(reason::kSuperseded), true});
   }
 
   // Records the winner's value, which `current` reads, unless `later` writes the same.
   void displace(const Write& later, const Command& current) {
     Write old{later.kind, later.field, read(current).text};
+    old.field_expires_ms = deadline_of(later);
     if (old.kind == Kind::kSet && std::exchange(old.value, "") != "1") return;
-    if (!old.value || old.value == later.value) return;
-    plan_.losses.push_back({std::move(old), std::string(reason::kSuperseded), true});
+    if (old.value && old.value != later.value) keep_winners(std::move(old));
   }
 
   void displace_whole() {
@@ -341,19 +374,10 @@ class Planner {
     displace(kind == change_.type ? string_write() : Write{kind}, whole_read(key_, kind));
   }
 
-  const Reply& read(const Command& command) {
-    static const Reply kUnanswered;
-    plan_.reads.push_back(command);
-    const auto found = present_.answers.find(command);
-    if (found != present_.answers.end()) return found->second;
-    plan_.complete = false;
-    return kUnanswered;
-  }
+  const Reply& read(const Command& command) { return plan_.read(present_, command); }
 
   void guard(const Command& command) {
-    if (!present_.busy) return;
-    read(command);
-    plan_.guards.push_back(command);
+    if (present_.busy) plan_.guard(present_, command);
   }
 
   const Change& change_;
@@ -364,11 +388,7 @@ class Planner {
   const std::string& marker_;
   Plan plan_;
   std::int64_t expires_ms_;  // of the winner's key after the commands so far
-
-  // Of a stream.
-  EntryId last_entry_;
-  std::set<EntryId> added_, deleted_;
-  std::set<std::string> groups_;
+  bool replaces_ = false;    // they replace the whole key, as a client did
 };
 
 }  // namespace
@@ -378,14 +398,24 @@ Plan plan_merge(const Change& change, const Touch& winner, const Present& presen
   return Planner(change, winner, present, marker).plan();
 }
 
+Plan plan_filing(const Change& change, std::string_view why) {
+  Plan plan;
+  plan.losses = losses_of(change, why);
+  plan.verdict = Verdict::kSetAside;
+  return plan;
+}
+
 std::vector<Loss> losses_of(const Change& change, std::string_view why) {
   if (change.withheld == reason::kTooLarge) return {{{change.type}, change.withheld}};
+  if (change.did.written == 0 && change.did.ttl == 0) return {};
   const std::string text(change.withheld.empty() ? why : change.withheld);
   std::vector<Loss> losses;
   const bool only_trimmed = change.did.style == Style::kZset && change.did.replaced == 0;
   if (needs_deletion(change) && !only_trimmed) losses.push_back({{Kind::kNone}, text});
   for (const Write& write : change.writes) {
     if (write.stamp != 0) losses.push_back({write, text});
+    const bool keeps_ttl = write.stamp == 0 || !write.increment.empty();
+    if (keeps_ttl && write.ttl != 0) losses.push_back({field_ttl_write(change.key, write), text});
   }
   if (change.expires_ms != 0 || change.did.ttl > change.did.replaced) {
     losses.push_back({ttl_write(change.expires_ms), text});
@@ -394,11 +424,20 @@ std::vector<Loss> losses_of(const Change& change, std::string_view why) {
 }
 
 std::vector<Command> restore_commands(const std::string& key, const Loss& loss) {
-  if (loss.reason == reason::kRenumbered || loss.reason == reason::kNotCarried) return {};
-  if (loss.reason == reason::kTooLarge && loss.write.kind != Kind::kCommand) return {};
+  const Write& write = loss.write;
+  for (const auto never : {reason::kRenumbered, reason::kFinished, reason::kNotCarried}) {
+    if (loss.reason == never) return {};
+  }
+  const bool only_names_a_type =
+      !write.value && write.field.empty() && write.kind != Kind::kNone && write.kind != Kind::kTtl;
+  if (loss.reason == reason::kTooLarge && only_names_a_type) return {};
+  // If the value had a TTL, a line of its own follows.
+  if (write.kind == Kind::kString && write.value && write.increment.empty()) {
+    return {{"SET", key, *write.value}};
+  }
   std::vector<Command> commands;
-  append_commands(commands, key, loss.write);
-  if (loss.write.kind != Kind::kStream || commands.empty()) return commands;
+  append_commands(commands, key, write);
+  if (write.kind != Kind::kStream || commands.empty()) return commands;
   if (!equal_ignoring_case(commands[0][0], "xadd")) return {};
   return {with_entry_id(commands[0], "*")};
 }

@@ -74,6 +74,7 @@ std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis
                                 const Reign& reign) {
   std::optional<Split> split = redis.master ? place_data(forks, redis, reign) : std::nullopt;
   if (!split || !place_fork(*split, forks, reign)) return std::nullopt;
+  split->saved = reign.saved_before;
   split->begin = std::max(split->begin, reign.saved_before);
   if (split->end > split->begin) return split;
   // It has written nothing itself, but what it inherited has yet to be filed.

@@ -3,6 +3,7 @@
 // Invariant: only the Redis of a former primary of this group has a split (I5). Pure.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -33,11 +34,13 @@ struct Split {
   std::uint64_t fork = 0;
   Evidence evidence = Evidence::kProcess;
   std::uint64_t shared_end = 0;  // how much of the shared lineage the loser has
+  std::uint64_t saved = 0;       // up to here, an earlier tail of this node has saved or filed all
 
   // The same in each attempt to merge this tail.
   std::string id() const { return replid.substr(0, 16) + "-" + std::to_string(begin); }
-  // Whether the loser holds writes between `fork` and `begin` that an earlier primary is to merge.
-  bool inherits() const { return fork < begin && replid != shared_replid; }
+  // The loser may hold writes from here to `begin` that an earlier primary is to merge.
+  std::uint64_t inherited_from() const { return std::max(fork, saved); }
+  bool inherits() const { return inherited_from() < begin && replid != shared_replid; }
 };
 
 // The offset up to which the history holds the lineage `replid`: unbounded for its present one,

@@ -1,6 +1,7 @@
 // The ids of stream entries, and where XADD has its own. Pure.
 #pragma once
 
+#include <algorithm>
 #include <compare>
 #include <cstddef>
 #include <cstdint>
@@ -8,6 +9,7 @@
 #include <string_view>
 
 #include "conf/letters.h"
+#include "health/merge/command.h"
 #include "health/numbers.h"
 
 namespace azimuth::merge {
@@ -40,5 +42,28 @@ std::size_t entry_id_index(const Strings& xadd) {
   }
   return at < xadd.size() ? at : xadd.size() - 1;
 }
+
+// An XADD under another id, without its options.
+inline Command with_entry_id(const Command& xadd, const std::string& id) {
+  Command command = {"XADD", xadd[1], id};
+  const auto fields = xadd.begin() + static_cast<std::ptrdiff_t>(entry_id_index(xadd)) + 1;
+  command.insert(command.end(), fields, xadd.end());
+  return command;
+}
+
+// A server takes IDMP and IDMPAUTO together with an id only from its master.
+inline void strip_idempotence(Command& command) {
+  if (!equal_ignoring_case(command[0], "xadd")) return;
+  for (std::size_t at = 2; at < entry_id_index(command); ++at) {
+    const std::string option = lower_case(command[at]);
+    if (option != "idmp" && option != "idmpauto") continue;
+    const auto first = command.begin() + static_cast<std::ptrdiff_t>(at);
+    command.erase(first, first + std::min<std::ptrdiff_t>(option == "idmp" ? 3 : 2, command.end() - first));
+    return;
+  }
+}
+
+// The index of `last-delivered-id` in each group that XINFO GROUPS lists.
+inline constexpr std::size_t kPositionInGroupInfo = 7;
 
 }  // namespace azimuth::merge

@@ -1,5 +1,6 @@
 // Reads one side's replication stream since the fork into a summary for each key: what was written,
-// how and when. Values are not kept, except for streams; they are read from Redis afterwards.
+// how, when, and by which units. Values are not kept, except for streams; they are read from Redis
+// afterwards.
 //
 // Invariant: a command that is not understood never makes a winner's key look untouched. Pure.
 #pragma once
@@ -8,6 +9,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -15,29 +17,12 @@
 #include <vector>
 
 #include "health/merge/command.h"
+#include "health/merge/effects.h"
+#include "health/merge/marker.h"
 #include "health/merge/stream_entry.h"
 #include "health/merge/timeline.h"
 
 namespace azimuth::merge {
-
-// Each transaction of a merge sets the key kMarkerPrefix + its id to the stamp of the writes that
-// follow, and finally deletes it. So a stream shows which writes were merged, though no key
-// remains.
-inline constexpr std::string_view kMarkerPrefix = "azimuth:merge:";
-
-// The commands that a key has seen since it was last replaced. The numbers are stored in files.
-enum class Style : std::uint8_t {
-  kNone,
-  kCounter,  // INCR and its kin
-  kSketch,   // PFADD, PFMERGE
-  kHash,
-  kSet,
-  kZset,
-  kQueue,  // pushes and pops
-  kList,   // also LSET, LINSERT, LREM or LTRIM
-  kStream,
-  kOpaque,  // anything else, or a mixture
-};
 
 // One end of a list, counted as if the elements from before the fork never ran out.
 struct ListEnd {
@@ -46,63 +31,82 @@ struct ListEnd {
 };
 
 struct Summary {
-  Style style = Style::kNone;
-  Stamp written = 0;     // any change of the value
-  Stamp replaced = 0;    // the whole key was set or deleted
-  Stamp trimmed = 0;     // members were removed without being named (ZPOPMIN, ZREMRANGEBYRANK)
-  Stamp ttl = 0;         // the TTL was set or cleared
-  bool deleted = false;  // there was a DEL, which may have been an expiry or an eviction
+  Style style = Style::kNone;  // since the key was last replaced
+  bool deleted = false;        // there was a DEL, which may have been an expiry or an eviction
+  bool had_ttl = false;        // ... after this side may have given the key a TTL
+  Stamp written = 0;           // any change of the value
+  Stamp replaced = 0;          // the whole key was set or deleted
+  Stamp trimmed = 0;           // members were removed without being named (ZPOPMIN)
+  Stamp ttl = 0;               // the TTL was set or cleared
   ListEnd left, right;
   std::uint64_t offset = 0;  // of the end of the last command
 
   // How many elements from before the fork a queue of `length` still holds.
   std::int64_t shared_elements(std::int64_t length) const;
+  bool popped_shared() const { return left.taken != 0 || right.taken != 0; }
 };
 
-// A field, a member, or a consumer group.
+// A field, a member, a consumer group, or a job in a list.
 struct Part {
   Stamp written = 0;
+  Stamp ttl = 0;  // a field's TTL was set or cleared
   bool only_incremented = true;
-  long double sum = 0;  // exact for 64-bit integers
+  bool in_unit = false;  // a unit wrote it, and no single write has replaced that
+  long double sum = 0;   // exact for 64-bit integers
+};
+
+// One effect on a loser's key, or several alike in a row.
+struct Act {
+  UnitId unit = 0;      // a run of single writes to the key has a number, too
+  bool single = false;  // it is no part of a unit
+  Op op = Op::kEdit;
+  bool left = false;
+  std::string part;
+  long double amount = 0;
 };
 
 struct Touch : Summary {
-  bool shrunk = false;  // the last write removed something, so the key may have become empty
-  bool merged = false;  // winner: this merge has written the key already
-  long double sum = 0;  // kCounter
+  bool shrunk = false;      // the last write removed something, so the key may have become empty
+  bool has_shrunk = false;  // any write did
+  bool in_unit = false;     // a unit wrote it, and no single write has replaced the key since
+  bool unknown = false;     // a command that the table lacks wrote it
+  bool merged = false;      // winner: this merge has written the key's single writes already
+  long double sum = 0;      // kCounter
   std::map<std::string, Part, std::less<>> parts;
+  std::vector<Act> acts;              // loser: from the first unit that wrote the key on
   std::vector<std::string> commands;  // loser, kStream: encoded
   std::vector<std::string> foreign;   // loser, kQueue: elements that another member's merge pushed
   EntryId first_entry, last_entry;    // kStream: the ids added; 0-0 if none
 };
 
+// The keys of a command that the table lacks, as the server names them. Nothing if it cannot.
+using KeysOf = std::function<std::optional<Command>(const Words&)>;
+
 class Touches {
  public:
   using Keys = std::map<std::string, Touch, std::less<>>;
-  // A loser's command that is not carried over: a flush, SWAPDB, FUNCTION, or an unknown one.
+  // A loser's command that is not carried over: a flush, SWAPDB, FUNCTION, or one without keys.
   struct Skipped {
     int db = 0;
     std::uint64_t offset = 0;
     std::string command;  // encoded
   };
-  static constexpr int kUnknownDb = -1;
-
-  // What a replicated command of this name changes.
-  enum class Reach : std::uint8_t { kNothing, kKeys, kServer };
-  static Reach reach_of(std::string_view name);
 
   // Follows all keys. The stream begins in database `db`, which may be kUnknownDb.
-  static Touches of_loser(int db) { return {db, ""}; }
+  static Touches of_loser(int db, KeysOf keys_of = {}) { return {db, "", std::move(keys_of)}; }
   // Follows only the keys given to track().
-  static Touches of_winner(const std::string& merge_id) {
-    return {kUnknownDb, std::string(kMarkerPrefix) + merge_id};
+  static Touches of_winner(const std::string& merge_id, KeysOf keys_of = {}) {
+    return {kUnknownDb, marker_key(merge_id), std::move(keys_of)};
   }
 
   // The reference is valid until the next add(); for a winner, as long as this object.
   Touch& track(int db, std::string_view key);
+  // Winner: if the element is a job, a push of the same job to this list will show among its parts.
+  void track_job(int db, std::string_view key, std::string_view element);
   // Before the first add().
   void begin_in(int db) { db_ = db; }
-  // Takes the next command of the stream, which ends at `offset`. `words` must not be empty.
+  // Takes the next command of the stream, which ends at `offset`. `words` must not be empty. A
+  // transaction takes effect at its EXEC.
   void add(const Words& words, std::uint64_t offset, Stamp stamp);
 
   const std::map<int, Keys>& databases() const { return databases_; }
@@ -110,48 +114,64 @@ class Touches {
   // False if a loser's command was skipped, or is another merge's.
   bool is_complete() const { return skipped_.empty() && !has_merged_writes_; }
   bool swapped(int db) const { return swapped_.contains(db); }
+  // Loser: the highest number in any Act.
+  UnitId last_unit() const { return last_unit_; }
+  // Loser: the units that have a skipped command, or a key that a flush has removed.
+  const std::set<UnitId>& broken_units() const { return broken_units_; }
+  // Winner: the units that this merge is done with, and why each was filed; empty if it was merged.
+  const std::map<UnitId, std::string>& done_units() const { return done_units_; }
   // An estimate of the memory in use, which never falls.
-  std::size_t bytes() const { return bytes_; }
+  std::size_t bytes() const { return bytes_ + step_.capacity() * sizeof(Pending); }
 
  private:
-  struct Rule;
-  static const Rule* rule_for(const std::string& name);
-  Touches(int db, std::string marker) : marker_(std::move(marker)), db_(db) {}
+  // Whose write a command is.
+  enum class Author : std::uint8_t { kClient, kThisMerge, kOtherMerge };
+  struct Pending {
+    Effect effect;
+    std::uint64_t offset = 0;
+    Stamp stamp = 0;
+    Author author = Author::kClient;
+    MarkerState marker;
+  };
+
+  Touches(int db, std::string marker, KeysOf keys_of)
+      : marker_(std::move(marker)), keys_of_(std::move(keys_of)), db_(db) {}
   bool is_winner() const { return !marker_.empty(); }
 
-  bool take_framing(const std::string& name, const Words& words);
-  void apply(const Rule& rule, const Words& words);
-  Touch& find(int db, std::string_view key);
-  Touch& write(std::string_view key, Style style, bool shrinks = false);
-  Touch& replace(int db, std::string_view key, bool keeps_ttl = false);
-  Part& write_part(Touch& touch, std::string_view name);
-  void write_parts(const Rule& rule, const Words& words, std::size_t first);
-  void zadd(const Words& words);
-  void push(std::string_view key, bool left, std::int64_t count);
-  void note_foreign(const Words& push);
-  void pop(std::string_view key, bool left, std::int64_t count);
-  void write_stream(std::string_view key, const Words& words);
-  void flush(int db);
-  void swap_databases(int a, int b);
-  void replace_everywhere(const Words& words);
-  void unknown(const Words& words);
-  void skip(const Words& words);
+  bool take_framing(const Words& words);
+  std::vector<Effect> read_effects(const Words& words) const;
+  void note_foreign(const Words& words);
+  void note_jobs(const Words& push);
+  void replace_everywhere(const Effect& effect);
+  void end_step(bool one_deletion);
+  bool is_unit() const;
+  void apply(const Pending& pending, bool in_unit);
+  Touch* find(int db, std::string_view key);
+  void write(Touch& touch, const Effect& effect, Stamp stamp, bool in_unit);
+  void write_part(Touch& touch, const Effect& effect, Stamp stamp, bool in_unit);
+  void write_stream(Touch& touch, const Effect& effect, Stamp stamp);
+  void log(Touch& touch, const Effect& effect, bool in_unit);
+  void flush(int db, Stamp stamp);
 
   std::string marker_;  // this merge's; empty for a loser
+  KeysOf keys_of_;
   std::map<int, Keys> databases_;
   std::vector<Skipped> skipped_;
-  std::set<int> flushed_, swapped_;
+  std::map<int, Stamp> flushed_;
+  std::set<int> swapped_;
+  std::set<UnitId> broken_units_;
+  std::map<UnitId, std::string> done_units_;
+  UnitId last_unit_ = 0;
   std::size_t bytes_ = 0;
-  Touch untracked_;  // takes the writes to keys that are not followed
   bool has_merged_writes_ = false;
 
-  // The command being read.
+  // The step being read: one command, or one transaction.
   int db_;
-  std::uint64_t offset_ = 0;
-  Stamp stamp_ = 0;
+  std::vector<Pending> step_;
+  UnitId unit_ = 0;
   bool in_transaction_ = false;
-  std::string open_marker_;  // of the merge whose transaction this is, if any
-  Stamp marker_stamp_ = 0;
+  Author author_ = Author::kClient;
+  MarkerState open_marker_;
 };
 
 }  // namespace azimuth::merge

@@ -240,13 +240,13 @@ void Merges::give_up_saving(Instant now, const std::string& why) {
   stop_.request_stop();
 }
 
-// Starts the snapshot if there is time. Writes that nobody acknowledged are not worth any.
+// Starts the snapshot if there is time. Data that nobody is likely to miss is worth less of it.
 bool Merges::has_no_time_for_snapshot(const merge::Split& split, const Sight& sight) {
-  const Duration if_needed =
-      split.evidence == merge::Evidence::kNone ? kSaveWithinIfNeeded : kSnapshotWithinIfNeeded;
+  const bool is_minor = quorum_only_ || split.evidence == merge::Evidence::kNone;
+  const Duration if_needed = is_minor ? kSaveWithinIfNeeded : kSnapshotWithinIfNeeded;
   const Duration within = is_needed(sight) ? if_needed : kSnapshotWithin;
-  if (quorum_only_ || sight.now - rejoin_.given_up > within) {
-    const std::string why = rejoin_.why + (quorum_only_ ? "" : "; no snapshot: it took too long");
+  if (sight.now - rejoin_.given_up > within) {
+    const std::string why = rejoin_.why + "; no snapshot: it took too long";
     merge::report_failure(progress_, split.id(), why, "nowhere");
     return true;
   }
@@ -306,7 +306,8 @@ void Merges::start_applying(const Sight& sight) {
   };
   stop_ = {};
   merge::Primary primary{server_at("the primary", sight.redis.settings(), stop_.get_token(), open),
-                         sight.forks, std::max<std::size_t>(sight.view.quorum_copies, 1) - 1};
+                         sight.forks, std::max<std::size_t>(sight.view.quorum_copies, 1) - 1,
+                         keys_};
   start(Job::kApply, sight,
         [this, primary = std::move(primary), last = failures_ >= kMergeAttemptsMax] {
           for (const auto& file : merge::pending_tails(data_dir_)) {

@@ -1,10 +1,15 @@
 #include "proxy/merge/apply.h"
 
+#include <algorithm>
+#include <cstddef>
 #include <cstdlib>
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "conf/key_patterns.h"
+#include "conf/letters.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/merge/save.h"
@@ -15,11 +20,12 @@
 namespace azimuth::merge {
 namespace {
 
-// A batch is one transaction, for which the primary's clients wait. A key is never split.
+// A batch is one transaction, for which the primary's clients wait. A key or a unit is never split.
 constexpr std::size_t kBatchKeysMax = 200;
 constexpr std::size_t kBatchBytesMax = 512 * kKiB;
+constexpr std::size_t kUnitBytesMax = 64 * kMiB;
 constexpr std::size_t kBytesPerWrite = 256;  // stands for its time in Redis
-constexpr int kConfirmSeconds = 60;  // then other tails get their turn
+constexpr int kConfirmSeconds = 60;          // then other tails get their turn
 constexpr std::int64_t kClocksAgreeMs = 100;
 
 std::filesystem::path spool_path(std::filesystem::path tail) {
@@ -46,12 +52,17 @@ class Applier {
         split_(reader_.header().split),
         included_(is_included(split_, primary.forks)),
         next_(reader_.next()),
-        touches_(Touches::of_winner(split_.id())),
+        touches_(Touches::of_winner(split_.id(), keys_by(primary.server))),
+        planner_(touches_, marker_key(split_.id())),
         losers_(data_dir_, split_.id()),
         status_{Stage::kMerging, split_.id(), split_.end - split_.begin} {
     TailReader keys(file);
     while (const std::optional<Change> change = keys.next()) {
       touches_.track(change->db, change->key);
+      for (const Write& write : change->writes) {
+        if (write.kind != Kind::kList || !write.value) continue;
+        touches_.track_job(change->db, change->key, *write.value);
+      }
       status_.keys_left = ++status_.keys;
     }
   }
@@ -117,39 +128,52 @@ class Applier {
       status_.keys_left = 0;
       return;
     }
-    Winner winner(primary_.server, primary_.forks.back().replid, split_, spool, touches_, losers_);
-    merge_keys(winner, *fork == split_.begin);
+    at_fork_ = *fork == split_.begin;
+    Winner winner(primary_.server, primary_.forks.back().replid, split_, spool, touches_, planner_,
+                  losers_);
+    merge_keys(winner);
     SpoolNotes notes = spool.notes();
     notes.finished = winner.offset();
     notes.counts = status_.counts;
     spool.set_notes(notes);
-    if (*fork == split_.begin) tell_sessions({primary_.forks.back().epoch, notes.finished});
+    if (at_fork_) tell_sessions({primary_.forks.back().epoch, notes.finished});
   }
 
-  // Pops are carried over by position, which takes a tail that begins `at_fork`.
-  void merge_keys(Winner& winner, bool at_fork) {
+  void merge_keys(Winner& winner) {
+    const bool compares = next_ && next_->maybe_same && next_->share.unit != 0;
+    const auto others = compares ? winner.track_other_keys() : std::vector<const Touch*>();
+    read_history(winner);
+    // A key from before the fork that the loser lacks was deleted there, by any part of the unit.
+    const auto is_old = [](const Touch* touch) { return touch->written == 0; };
+    if (winner.has_tail() && (!others || std::any_of(others->begin(), others->end(), is_old))) {
+      planner_.file(next_->share.unit, reason::kConflict);
+    }
+    while (next_) {
+      const std::size_t held = batch_.size();
+      read_batch();
+      if (compares) winner.compare(Items(batch_).subspan(held));
+      settle(held);
+      const Items whole = Items(batch_).first(whole_units());
+      if (!whole.empty()) winner.merge(whole);
+      if (!whole.empty()) settle(0);
+    }
+    winner.catch_up();
+    losers_.sync();
+    if (!winner.has_tail() && count(Verdict::kSetAside) != 0) {
+      throw LastingFailure(winner.why_no_tail());
+    }
+  }
+
+  void read_history(Winner& winner) {
     const bool timed = reader_.header().timed;
     const bool by_time = winner.read_history(timed);
+    knows_history_ = true;
     if (timed && !by_time && winner.has_tail()) {
       log_warning("merge_untimed", {{"merge", status_.id},
                                     {"reason", "the primary's writes have no time marks"},
                                     {"believed", "primary"}});
     }
-    const std::int64_t shift_ms = by_time ? clock_shift(winner.clock()) : 0;
-    while (next_batch()) {
-      for (Item& item : batch_) {
-        item.change.shift(shift_ms);
-        if (!at_fork) item.change.did.left.taken = item.change.did.right.taken = 0;
-      }
-      winner.merge(batch_);
-    }
-    winner.catch_up();
-    losers_.sync();
-    if (!winner.has_tail() && count(Verdict::kSetAside) != 0) {
-      throw LastingFailure(
-          "the primary's backlog no longer reaches the fork; raise cluster.backlog_outage_ms and "
-          "backlog_bytes_max to merge after longer splits");
-    }
+    shift_ms_ = by_time ? clock_shift(winner.clock()) : 0;
   }
 
   void tell_sessions(Position at) {
@@ -168,33 +192,91 @@ class Applier {
     return primary.by.ms;
   }
 
-  // Counts the batch that is done and reads the next one. Returns false at the end.
-  bool next_batch() {
-    for (const Item& item : batch_) {
+  // Appends the next changes to what is left of the last batch.
+  void read_batch() {
+    std::size_t bytes = 0;
+    for (std::size_t keys = 0; next_ && keys < kBatchKeysMax; ++keys, next_ = reader_.next()) {
+      bytes += weight_of(*next_);
+      if (keys != 0 && bytes > kBatchBytesMax) break;
+      Change& change = batch_.emplace_back(Item{std::move(*next_)}).change;
+      change.shift(shift_ms_);
+      if (change.withheld.empty() && !selects(primary_.keys, change.key)) {
+        change.withheld = reason::kExcluded;
+      }
+      if (!at_fork_) change.forget_pops();
+    }
+  }
+
+  // How many items of the batch can be merged before more is read. The others are the beginning of
+  // a unit. If that outgrows the memory for one transaction, it is filed piece by piece.
+  std::size_t whole_units() {
+    const UnitId open = next_ ? next_->share.unit : 0;
+    if (batch_.empty()) return 0;
+    if (batch_[0].change.share.unit == oversized_) {
+      for (Item& item : first_unit(batch_)) item.change.share.stands_alone = false;
+    }
+    if (open == 0 || open == oversized_) return batch_.size();
+    if (batch_[0].change.share.unit != open) {
+      weighed_ = open_bytes_ = 0;
+      const auto begins = std::find_if(batch_.begin(), batch_.end(), [&](const Item& one) {
+        return one.change.share.unit == open;
+      });
+      return static_cast<std::size_t>(begins - batch_.begin());
+    }
+    for (; weighed_ < batch_.size(); ++weighed_) open_bytes_ += weight_of(batch_[weighed_].change);
+    if (open_bytes_ <= kUnitBytesMax) return 0;
+    planner_.file(open, reason::kTooLarge);
+    oversized_ = open;
+    weighed_ = open_bytes_ = 0;
+    return whole_units();
+  }
+
+  // Counts and drops the items from `first` on that are done.
+  void settle(std::size_t first) {
+    const auto begin = batch_.begin() + static_cast<std::ptrdiff_t>(first);
+    const auto is_done = [](const Item& item) { return item.done; };
+    for (const Item& item : Items(batch_).subspan(first)) {
+      if (!item.done) continue;
+      --status_.keys_left;
       ++count(item.plan.verdict);
       if (!item.plan.gives_nothing_up) superseded_.add(item.change.key);
     }
-    status_.keys_left -= batch_.size();
-    batch_.clear();
+    batch_.erase(std::remove_if(begin, batch_.end(), is_done), batch_.end());
     publish();
-    for (std::size_t bytes = 0; next_ && batch_.size() < kBatchKeysMax; next_ = reader_.next()) {
-      bytes += weight_of(*next_);
-      if (!batch_.empty() && (bytes > kBatchBytesMax || next_->db != batch_[0].change.db)) break;
-      batch_.push_back({std::move(*next_)});
-    }
-    return !batch_.empty();
   }
 
   void set_rest_aside() {
+    if (!knows_history_) recall_earlier_attempts();
     do {
+      read_batch();
       for (Item& item : batch_) {
         const Change& change = item.change;
-        if (item.done || touches_.track(change.db, change.key).merged) continue;
-        item.plan.verdict = Verdict::kSetAside;
-        losers_.add(change, losses_of(change, reason::kUnmerged));
+        if (std::exchange(item.done, true)) continue;
+        item.plan.verdict = planner_.was_merged(change) ? Verdict::kMerged : Verdict::kSetAside;
+        if (item.plan.verdict == Verdict::kMerged) continue;
+        if (change.share.unit != 0) planner_.file(change.share.unit, reason::kUnmerged);
+        const UnitId unit = planner_.filed_with(change);
+        losers_.add(change,
+                    losses_of(change, unit != 0 ? planner_.filed_as(unit) : reason::kUnmerged),
+                    unit);
       }
-    } while (next_batch());
+      settle(0);
+    } while (next_);
     losers_.sync();
+  }
+
+  // Without a primary, only the spool shows what is merged already and must not be filed.
+  void recall_earlier_attempts() {
+    const std::optional<std::uint64_t> fork = fork_in(primary_.forks, split_);
+    if (!fork) return;
+    try {
+      const Spool spool(spool_path_, primary_.forks, *fork);
+      spool.replay([&](const Words& words, std::uint64_t end) {
+        if (has_rule(lower_case(words[0]))) touches_.add(words, end, kLatest);
+      });
+    } catch (const Failure&) {
+      return;  // then all is filed
+    }
   }
 
   std::uint64_t& count(Verdict verdict) {
@@ -218,10 +300,17 @@ class Applier {
   std::optional<Change> next_;
   std::vector<Item> batch_;
   Touches touches_;
+  BatchPlanner planner_;
   LosersFile losers_;
   std::uint64_t losers_published_ = 0;
   MergeStatus status_;
   KeyFilter superseded_;
+  bool at_fork_ = true;  // the tail begins there, so its pops can be carried over by position
+  bool knows_history_ = false;
+  std::int64_t shift_ms_ = 0;
+  // The unit that the batch begins with, while its end has yet to be read.
+  std::size_t weighed_ = 0, open_bytes_ = 0;
+  UnitId oversized_ = UINT32_MAX;
 };
 
 }  // namespace

@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <filesystem>
+#include <string>
 #include <vector>
 
 #include "health/group_state.h"
@@ -14,8 +15,9 @@ namespace azimuth::merge {
 
 struct Primary {
   Server server;
-  std::vector<Fork> forks;   // its history; the last one is its own
-  std::size_t replicas = 0;  // that must hold a write besides it, for a quorum
+  std::vector<Fork> forks;                // its history; the last one is its own
+  std::size_t replicas = 0;               // that must hold a write besides it, for a quorum
+  std::vector<std::string> keys = {"*"};  // that may be merged into it: the setting merge.keys
 };
 
 // If the tail can never be merged, or `last_attempt` fails, its values go to the file of losers and

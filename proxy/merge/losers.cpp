@@ -57,7 +57,7 @@ std::string to_line(const Loser& loser) {
   object["merge"] = loser.merge;
   if (loser.unit != 0) object["unit"] = loser.unit;
   object["side"] = loser.loss.of_winner ? "winner" : "loser";
-  object["database"] = loser.db == Touches::kUnknownDb ? Json() : Json(loser.db);
+  object["database"] = loser.db == kUnknownDb ? Json() : Json(loser.db);
   put_name(object, "key", loser.key);
   object["type"] = kKindNames[static_cast<std::size_t>(write.kind)];
   put_name(object, "field", write.field);
@@ -79,7 +79,7 @@ std::optional<Loser> loser_from(std::string_view line) {
     loser.unit = object.value("unit", std::uint32_t{0});
     loser.loss.of_winner = object.at("side") == "winner";
     const Json& db = object.at("database");
-    loser.db = db.is_null() ? Touches::kUnknownDb : db.get<int>();
+    loser.db = db.is_null() ? kUnknownDb : db.get<int>();
     loser.key = get_name(object, "key");
     write.kind = kind_named(object.at("type").get<std::string>());
     write.field = get_name(object, "field");

@@ -29,7 +29,7 @@ inline constexpr std::uint64_t kLosersBytesMax = 256 * kMiB;
 struct Loser {
   std::string time;  // when it was recorded: 2026-01-31T23:59:59Z
   std::string merge;
-  int db = 0;  // or Touches::kUnknownDb
+  int db = 0;  // or kUnknownDb
   std::string key;
   std::uint64_t offset = 0;
   Loss loss;

@@ -52,7 +52,7 @@ std::string listing(const Loser& loser) {
   add("unit", loser.unit == 0 ? "" : std::to_string(loser.unit));
   add("reason", loser.loss.reason);
   add("side", loser.loss.of_winner ? "winner" : "");
-  add("db", loser.db == Touches::kUnknownDb ? "unknown" : std::to_string(loser.db));
+  add("db", loser.db == kUnknownDb ? "unknown" : std::to_string(loser.db));
   add("key", loser.key);
   add("type", kKindNames[static_cast<std::size_t>(write.kind)]);
   add("field", write.field);
@@ -121,7 +121,7 @@ class LosersPrinter {
   std::optional<Loser> parse(const std::string& line, const Place& place) {
     std::optional<Loser> loser = loser_from(line);
     if (!loser) skip(place, "the line is damaged");
-    if (loser && loser->db == Touches::kUnknownDb) loser->db = options_.db;
+    if (loser && loser->db == kUnknownDb) loser->db = options_.db;
     return loser;
   }
 

@@ -1,7 +1,10 @@
 #include "proxy/merge/redis.h"
 
+#include <algorithm>
+#include <optional>
 #include <utility>
 
+#include "conf/letters.h"
 #include "health/info_fields.h"
 #include "health/numbers.h"
 #include "proxy/base/clock.h"
@@ -23,6 +26,57 @@ Reply reply_of(ParsedReply from) {
   return reply;
 }
 
+// Most commands have their keys at fixed places, which COMMAND INFO tells once. For the others the
+// server has to see each call.
+class KeyFinder {
+ public:
+  explicit KeyFinder(const Server& server) : server_(server) {}
+
+  std::optional<Command> keys_of(const Words& words) {
+    const auto [first, last, step] = places_of(lower_case(words[0]));
+    Command keys;
+    if (step > 0) {
+      const std::int64_t size = std::ssize(words), end = last < 0 ? size + last + 1 : last + 1;
+      for (std::int64_t i = first; i < std::min(end, size); i += step) keys.emplace_back(words[i]);
+      return keys;
+    }
+    Command question = {"COMMAND", "GETKEYS"};
+    question.insert(question.end(), words.begin(), words.end());
+    const Reply reply = ask(question);
+    if (reply.error && reply.text.value_or("").find("no key") == std::string::npos) return {};
+    for (const Reply& key : reply.elements) keys.push_back(key.text.value_or(""));
+    return keys;
+  }
+
+ private:
+  struct Places {
+    std::int64_t first = 0, last = 0, step = 0;  // a step of 0: they are not fixed
+  };
+
+  Places places_of(const std::string& name) {
+    if (const auto known = places_.find(name); known != places_.end()) return known->second;
+    const Reply reply = ask({"COMMAND", "INFO", name});
+    Places& places = places_[name];
+    if (reply.elements.empty() || reply.elements[0].elements.size() < 6) return places;
+    const std::vector<Reply>& row = reply.elements[0].elements;
+    const bool movable = std::any_of(row[2].elements.begin(), row[2].elements.end(),
+                                     [](const Reply& flag) { return flag.text == "movablekeys"; });
+    if (!movable && row[3].number() > 0)
+      places = {row[3].number(), row[4].number(), row[5].number()};
+    return places;
+  }
+
+  Reply ask(const Command& command) {
+    if (!redis_) redis_.emplace(server_);
+    redis_->send(command);
+    return redis_->read();
+  }
+
+  const Server& server_;
+  std::optional<Redis> redis_;
+  std::map<std::string, Places> places_;
+};
+
 }  // namespace
 
 Command login(const std::string& username, const std::string& password) {
@@ -38,13 +92,20 @@ void check_size(std::size_t bytes) {
 
 std::int64_t unix_ms() { return (clock_now() + clock_day()).ms; }
 
+bool is_forbidden(const Reply& reply) {
+  const std::string error = reply.error ? reply.text.value_or("") : "";
+  return error.starts_with("NOPERM") && error.find("permissions to access") != std::string::npos;
+}
+
 const Reply& expect(const Reply& reply, std::string_view command) {
   if (!reply.error) return reply;
   const std::string error = reply.text.value_or("");
   const std::string refuses = "Redis refuses " + std::string(command);
   if (error.starts_with("NOPERM")) {  // its text may name a key
-    throw LastingFailure(refuses + ": to merge, azimuth's login needs the rights " +
-                         std::string(kMergeRights));
+    const std::string advice =
+        refuses + ": to merge, azimuth's login needs the rights " + std::string(kMergeRights);
+    if (is_forbidden(reply)) throw Forbidden(advice);
+    throw LastingFailure(advice);
   }
   if (error.starts_with("ERR")) throw LastingFailure(refuses + ": " + error);
   throw Failure(refuses + ": " + error);
@@ -72,6 +133,18 @@ std::map<int, std::uint64_t> Info::keyspace() const {
     }
   }
   return sizes;
+}
+
+bool Info::has_field_ttls() const {
+  if (number("expired_subkeys") + number("expired_fields") != 0) return true;
+  return std::any_of(fields.begin(), fields.end(), [](const auto& field) {
+    const std::string& line = field.second;
+    const auto counts = [&](std::string_view name) {
+      const std::size_t at = line.find(name);
+      return at != std::string::npos && leading_number(line.substr(at + name.size())) != 0;
+    };
+    return field.first.starts_with("db") && (counts("subexpiry=") || counts("volatile_items="));
+  });
 }
 
 // --- commands ------------------------------------------------------------------------------------
@@ -128,11 +201,33 @@ std::vector<Redis::KeyFacts> Redis::look_up(const std::vector<std::string>& keys
   for (const Command& command : first) expect(read(), command[0]);
   std::vector<KeyFacts> facts(keys.size());
   for (KeyFacts& each : facts) {
-    const std::int64_t ms = expect(read(), expiry).number();
-    each.type = expect(read(), "TYPE").text.value_or("");
+    const Reply deadline = read(), type = read();
+    each.forbidden = is_forbidden(deadline) || is_forbidden(type);
+    const std::int64_t ms = each.forbidden ? -1 : expect(deadline, expiry).number();
+    each.type = each.forbidden ? "none" : expect(type, "TYPE").text.value_or("");
     each.expires_ms = ms < 0 || each.type == "none" ? 0 : origin + ms;
   }
   return facts;
+}
+
+void Redis::scan(const std::function<bool(int, const std::string&)>& take) {
+  for (const auto& [db, keys] : info().keyspace()) {
+    ask({"SELECT", std::to_string(db)});
+    std::string cursor = "0";
+    do {
+      const Reply page = ask({"SCAN", cursor, "COUNT", "1000"});
+      cursor = page.elements.at(0).text.value_or("0");
+      for (const Reply& key : page.elements.at(1).elements) {
+        if (!take(db, key.text.value_or(""))) return;
+      }
+    } while (cursor != "0");
+  }
+}
+
+KeysOf keys_by(const Server& server) {
+  return [finder = std::make_shared<KeyFinder>(server)](const Words& words) {
+    return finder->keys_of(words);
+  };
 }
 
 // --- the stream ----------------------------------------------------------------------------------

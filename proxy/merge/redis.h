@@ -14,6 +14,7 @@
 
 #include "conf/limits.h"
 #include "health/merge/command.h"
+#include "health/merge/touches.h"
 #include "proxy/base/reply_parser.h"
 
 namespace azimuth::merge {
@@ -35,6 +36,11 @@ struct LastingFailure : Failure {
   using Failure::Failure;
 };
 
+// The ACL lets azimuth's login use the command, but not on this key.
+struct Forbidden : LastingFailure {
+  using LastingFailure::LastingFailure;
+};
+
 // A connection as bytes.
 class Channel {
  public:
@@ -54,6 +60,8 @@ struct Server {
 Command login(const std::string& username, const std::string& password);
 // Throws if so many bytes of replies or commands are too many to hold at once.
 void check_size(std::size_t bytes);
+// Whether expect() would throw Forbidden.
+bool is_forbidden(const Reply& reply);
 // Throws if `reply` is an error. `command` is its name.
 const Reply& expect(const Reply& reply, std::string_view command);
 
@@ -67,6 +75,8 @@ struct Info {
   bool backlog_reaches(std::uint64_t offset) const;
   // The number of keys in each database that has any.
   std::map<int, std::uint64_t> keyspace() const;
+  // Whether any field of a hash has a TTL, or has expired since Redis started.
+  bool has_field_ttls() const;
 };
 
 class Redis {
@@ -88,10 +98,14 @@ class Redis {
   struct KeyFacts {
     std::string type;
     std::int64_t expires_ms = 0;  // Unix time; 0: never
+    bool forbidden = false;       // by the ACL; then nothing else is known
   };
   // With nothing outstanding. The commands `first` go ahead in the same pipeline.
   std::vector<KeyFacts> look_up(const std::vector<std::string>& keys,
                                 const std::vector<Command>& first = {});
+
+  // Calls `take` with each key of each database, at least once, until it returns false.
+  void scan(const std::function<bool(int db, const std::string& key)>& take);
 
   std::unique_ptr<Channel> release() && { return std::move(channel_); }
 
@@ -102,6 +116,9 @@ class Redis {
   std::size_t received_ = 0;
   std::map<std::string, bool> commands_;
 };
+
+// Asks `server`, which must outlive the result, for the keys of commands. It connects when needed.
+KeysOf keys_by(const Server& server);
 
 // Takes a command of a stream, and the offset of its end.
 using TakeCommand = std::function<void(const Words&, std::uint64_t)>;

@@ -1,18 +1,22 @@
 #include "proxy/merge/save.h"
 
 #include <algorithm>
+#include <cstddef>
 #include <functional>
+#include <iterator>
 #include <map>
 #include <memory>
 #include <optional>
 #include <set>
+#include <span>
 #include <utility>
 #include <vector>
 
 #include "conf/letters.h"
 #include "health/merge/rules.h"
-#include "health/numbers.h"
+#include "health/merge/units.h"
 #include "proxy/base/log.h"
+#include "proxy/merge/command_filer.h"
 #include "proxy/merge/losers.h"
 #include "proxy/merge/survey.h"
 #include "proxy/merge/tail_file.h"
@@ -21,9 +25,32 @@ namespace azimuth::merge {
 namespace {
 
 constexpr std::size_t kKeysPerRead = 200;
+// Read by its parts, a collection takes about 700 bytes for each.
+constexpr std::int64_t kBulkyAbove = 50'000;
 // Without a tail the whole data set is compared, while the member waits to rejoin.
 constexpr std::uint64_t kComparedKeysMax = 250'000;
 constexpr std::uint64_t kComparedBytesMax = 256 * kMiB;
+
+// One key of the tail.
+struct Source {
+  UnitId first_unit;
+  int db;
+  const std::string* key;
+  const Touch* touch;
+};
+using Sources = std::span<const Source>;
+
+// Calls `take` with the sources of each database.
+void by_database(std::span<Source> sources, const auto& take) {
+  std::stable_sort(sources.begin(), sources.end(),
+                   [](const Source& a, const Source& b) { return a.db < b.db; });
+  while (!sources.empty()) {
+    std::size_t size = 1;
+    while (size < sources.size() && sources[size].db == sources[0].db) ++size;
+    take(sources.first(size));
+    sources = sources.subspan(size);
+  }
+}
 
 class Saver {
  public:
@@ -45,7 +72,7 @@ class Saver {
       save(has_tail_ ? read_tail() : list_all_keys());
     } catch (const LastingFailure& failure) {
       if (!has_tail_) throw;
-      keep_commands(reason::kUnmerged, [](const Words&) { return true; });
+      file_commands(split_.begin, split_.end, first_db_, all_as(reason::kUnmerged));
       report_failure(progress_, split_.id(), failure.what(), data_dir_ / kLosersName);
     }
     progress_.update([&](MergeReport& report) { report.losers += losers_.added(); });
@@ -70,9 +97,9 @@ class Saver {
     if (!db) db = survey.guess_database(loser_.server);
     if (!db) throw LastingFailure("the tail does not say which database it is of");
     first_db_ = *db;
-    if (split_.inherits() && info_.backlog_reaches(split_.fork)) keep_inherited();
+    if (split_.inherits() && info_.backlog_reaches(split_.inherited_from())) keep_inherited();
 
-    Touches touches = Touches::of_loser(first_db_);
+    Touches touches = Touches::of_loser(first_db_, keys_by(loser_.server));
     const Stamp untimed = std::min(split_.epoch, kBeforeMarks - 1);
     each_command(split_.begin, split_.end, [&](const Words& words, std::uint64_t offset) {
       touches.add(words, offset, survey.timeline().at(offset, untimed));
@@ -93,27 +120,19 @@ class Saver {
 
   // Without a tail, any key may have been replaced, but must not beat any write that is known.
   Touches list_all_keys() {
-    const std::map<int, std::uint64_t> keyspace = info_.keyspace();
     std::uint64_t total = 0;
-    for (const auto& [db, keys] : keyspace) total += keys;
+    for (const auto& [db, keys] : info_.keyspace()) total += keys;
     if (total > kComparedKeysMax || info_.number("used_memory_dataset") > kComparedBytesMax) {
       throw LastingFailure(
           "the local Redis no longer has its tail in the backlog, and too much data to compare");
     }
     Touches touches = Touches::of_loser(0);
-    for (const auto& [db, keys] : keyspace) {
-      redis_.ask({"SELECT", std::to_string(db)});
-      std::string cursor = "0";
-      do {
-        const Reply page = redis_.ask({"SCAN", cursor, "COUNT", "1000"});
-        cursor = page.elements.at(0).text.value_or("0");
-        for (const Reply& key : page.elements.at(1).elements) {
-          Touch& touch = touches.track(db, key.text.value_or(""));
-          touch.written = touch.replaced = touch.ttl = 1;
-          touch.offset = split_.end;
-        }
-      } while (cursor != "0");
-    }
+    redis_.scan([&](int db, const std::string& key) {
+      Touch& touch = touches.track(db, key);
+      touch.written = touch.replaced = touch.ttl = 1;
+      touch.offset = split_.end;
+      return true;
+    });
     return touches;
   }
 
@@ -135,24 +154,15 @@ class Saver {
     }
     announce(total);
     TailWriter file(data_dir_, header);
-    for (const auto& [db, keys] : touches.databases()) {
-      redis_.ask({"SELECT", std::to_string(db)});
-      for (auto next = keys.begin(); next != keys.end();) {
-        std::vector<std::string> names;
-        while (next != keys.end() && names.size() < kKeysPerRead) names.push_back((next++)->first);
-        std::vector<Change> changes = begin_changes(touches, db, names);
-        withhold_large(changes);
-        read_values(std::move(changes), keys, file);
-      }
-    }
+    write_changes(touches, file);
     for (const Touches::Skipped& each : touches.skipped()) {
       losers_.add(each.db, "", each.offset,
                   {{Kind::kCommand, "", each.command}, std::string(reason::kNotCarried)});
     }
-    if (has_tail_ && !too_large_.empty()) {
-      keep_commands(reason::kTooLarge, [&](const Words& words) {
-        return std::any_of(words.begin() + 1, words.end(),
-                           [&](std::string_view word) { return too_large_.contains(word); });
+    if (has_tail_ && !unread_.empty()) {
+      file_commands(split_.begin, split_.end, first_db_, [&](int db, const std::string& key) {
+        const auto found = unread_.find({db, key});
+        return found == unread_.end() ? CommandFiler::Label{} : found->second;
       });
     }
     losers_.sync();
@@ -173,29 +183,96 @@ class Saver {
     });
   }
 
-  std::vector<Change> begin_changes(const Touches& touches, int db,
-                                    const std::vector<std::string>& names) {
-    const bool evicts = info_.number("evicted_keys") != 0;
-    const bool expires = info_.number("expired_keys") != 0;
-    std::vector<Change> changes;
-    const std::vector<Redis::KeyFacts> found = redis_.look_up(names);
+  // Keys are read in the order of their first units. A share in a later unit waits for its turn.
+  void write_changes(const Touches& touches, TailWriter& file) {
+    std::vector<Source> sources;
+    for (const auto& [db, keys] : touches.databases()) {
+      for (const auto& [key, touch] : keys) sources.push_back({0, db, &key, &touch});
+    }
+    const Units units(touches, queue_lengths(sources));
+    for (Source& source : sources) source.first_unit = units.first_of(*source.touch);
+    std::stable_sort(sources.begin(), sources.end(),
+                     [](const Source& a, const Source& b) { return a.first_unit < b.first_unit; });
+
+    std::map<UnitId, std::string> waiting;
+    std::size_t waiting_bytes = 0;
+    const auto write = [&](Change change, const Touch& touch) {
+      std::vector<Change> shares;
+      if (!touch.acts.empty())
+        shares = units.split(std::move(change), touch);
+      else
+        shares.push_back(std::move(change));
+      for (Change& share : shares) {
+        if (!pops_are_sure_) share.forget_pops();
+        const std::string record = TailWriter::encoded(share);
+        const bool waits = !touch.acts.empty() && share.share.unit != 0;
+        if (!waits) file.add_encoded(record);
+        if (waits) waiting[share.share.unit] += record;
+        waiting_bytes += waits ? record.size() : 0;
+      }
+      if (waiting_bytes > kTouchesBytesMax) throw LastingFailure("the tail's units are too large");
+    };
+    for (std::span<Source> rest = sources; !rest.empty();) {
+      const std::span<Source> some = rest.first(std::min(rest.size(), kKeysPerRead));
+      rest = rest.subspan(some.size());
+      by_database(some,
+                  [&](Sources keys) { read_values(begin_changes(touches, keys), keys, write); });
+      while (!waiting.empty() && (rest.empty() || waiting.begin()->first < rest[0].first_unit)) {
+        file.add_encoded(waiting.begin()->second);
+        waiting_bytes -= waiting.extract(waiting.begin()).mapped().size();
+      }
+    }
+  }
+
+  Units::Lengths queue_lengths(const std::vector<Source>& all) {
+    std::vector<Source> queues;
+    std::copy_if(all.begin(), all.end(), std::back_inserter(queues), [](const Source& source) {
+      return source.touch->style == Style::kQueue && !source.touch->acts.empty();
+    });
+    Units::Lengths lengths;
+    by_database(queues, [&](Sources some) {
+      redis_.ask({"SELECT", std::to_string(some[0].db)});
+      for (const Source& source : some) redis_.send({"LLEN", *source.key});
+      for (const Source& source : some) lengths[source.touch] = redis_.read().number();
+    });
+    return lengths;
+  }
+
+  std::vector<Change> begin_changes(const Touches& touches, Sources sources) {
+    const int db = sources[0].db;
+    std::vector<std::string> names;
+    for (const Source& source : sources) names.push_back(*source.key);
+    const auto found = redis_.look_up(names, {{"SELECT", std::to_string(db)}});
     if (has_tail_) note_expiries(touches);
-    for (const Redis::KeyFacts& facts : found) {
-      const std::string& key = names[changes.size()];
-      Change change =
-          begin_change(db, key, touches.databases().at(db).at(key), kind_named(facts.type));
-      change.expires_ms = facts.expires_ms;
-      change.maybe_evicted = evicts;
-      change.maybe_expired = expires || expired_.contains(key);
-      if (change.type == Kind::kNone && expired_.contains(key)) change.did.deleted = true;
-      if (!pops_are_sure_) change.did.left.taken = change.did.right.taken = 0;
+    std::vector<Change> changes;
+    for (std::size_t i = 0; i < found.size(); ++i) {
+      const Touch& touch = *sources[i].touch;
+      Change change = begin_change(db, names[i], touch, kind_named(found[i].type));
+      const bool has_expired = expired_.contains(names[i]);
+      change.expires_ms = found[i].expires_ms;
+      change.maybe_evicted = info_.number("evicted_keys") != 0;
+      change.maybe_expired = info_.number("expired_keys") != 0 || has_expired;
+      change.fields_expire = fields_expire_;
+      if (change.type == Kind::kNone && has_expired) change.did.deleted = change.did.had_ttl = true;
       change.maybe_same = !has_tail_;
+      // Without a tail no unit is known, so all that is to be merged counts as one.
+      if (!has_tail_ && split_.evidence != Evidence::kNone) change.share = {1, true};
+      if (touch.unknown) change.withheld = reason::kUnknownCommand;
       if (touches.swapped(db)) change.withheld = reason::kUnmerged;
       if (split_.evidence == Evidence::kNone) change.withheld = reason::kUnverified;
-      if (loser_.quorum_only) change.withheld = reason::kUnacknowledged;
+      if (loser_.quorum_only) change.withheld = reason::kQuorumListeners;
+      if (found[i].forbidden) leave_unread(change, sources[i], reason::kForbidden);
       changes.push_back(std::move(change));
     }
+    weigh(changes, sources);
     return changes;
+  }
+
+  // The key's commands are filed in place of its value.
+  void leave_unread(Change& change, const Source& source, std::string_view why) {
+    change.withheld = why;
+    if (why == reason::kForbidden) change.did = {};
+    unread_[{change.db, change.key}] = {why, source.first_unit};
   }
 
   // Keys go on expiring behind the end of the tail, not least because they are looked up.
@@ -211,48 +288,61 @@ class Saver {
     });
   }
 
-  void withhold_large(std::vector<Change>& changes) {
-    if (info_.number("used_memory") <= kValueBytesMax) return;
-    for (const Change& change : changes) redis_.send({"MEMORY", "USAGE", change.key});
-    for (Change& change : changes) {
-      if (std::cmp_less_equal(redis_.read().number(), kValueBytesMax) || !change.is_whole())
-        continue;
-      change.withheld = reason::kTooLarge;
-      too_large_.insert(change.key);
+  // Finds the keys that are too large to be read whole, and those that are best read by DUMP.
+  void weigh(std::vector<Change>& changes, Sources sources) {
+    const bool may_be_too_large = info_.number("used_memory") > kValueBytesMax;
+    const auto is_counted = [&](const Change& change) {
+      return has_tail_ && change.is_whole() && !size_read(change.key, change.type).empty();
+    };
+    for (const Change& change : changes) {
+      if (is_counted(change)) redis_.send(size_read(change.key, change.type));
+      if (may_be_too_large && change.is_whole()) redis_.send({"MEMORY", "USAGE", change.key});
+    }
+    for (std::size_t i = 0; i < changes.size(); ++i) {
+      Change& change = changes[i];
+      change.bulky = is_counted(change) && redis_.read().number() > kBulkyAbove;
+      if (may_be_too_large && change.is_whole() &&
+          std::cmp_greater(redis_.read().number(), kValueBytesMax)) {
+        leave_unread(change, sources[i], reason::kTooLarge);
+      }
     }
   }
 
   // All reads are sent at once, but only one key's values are in memory at a time.
-  void read_values(std::vector<Change> changes, const Touches::Keys& keys, TailWriter& file) {
-    const bool fields_expire = redis_.has_command("HPEXPIRETIME");
+  void read_values(std::vector<Change> changes, Sources sources, const auto& take) {
+    const auto is_read = [&](const Change& change) {
+      return change.withheld != reason::kTooLarge && change.withheld != reason::kForbidden;
+    };
     std::vector<std::vector<Command>> reads(changes.size());
     for (std::size_t i = 0; i < changes.size(); ++i) {
-      if (changes[i].withheld == reason::kTooLarge) continue;
-      reads[i] = value_reads(changes[i], keys.at(changes[i].key));
+      if (is_read(changes[i])) reads[i] = value_reads(changes[i], *sources[i].touch);
       for (const Command& read : reads[i]) redis_.send(read);
     }
     for (std::size_t i = 0; i < changes.size(); ++i) {
       Change change = std::move(changes[i]);
       std::vector<Reply> replies;
-      for (const Command& read : reads[i]) replies.push_back(expect(redis_.read(), read[0]));
-      add_values(change, keys.at(change.key), replies);
-      if (fields_expire && change.type == Kind::kHash) read_field_ttls(change);
+      for (const Command& read : reads[i]) {
+        const Reply& reply = replies.emplace_back(redis_.read());
+        if (is_forbidden(reply))
+          leave_unread(change, sources[i], reason::kForbidden);
+        else
+          expect(reply, read[0]);
+      }
+      if (is_read(change)) add_values(change, *sources[i].touch, replies);
+      if (fields_expire_ && change.type == Kind::kHash && !change.bulky) read_field_ttls(change);
       const bool expired_meanwhile = change.expires_ms != 0 && change.expires_ms <= unix_ms() + 1;
-      if (expired_meanwhile) change.did.deleted = change.maybe_expired = true;
-      file.add(change);
+      if (expired_meanwhile) change.did.deleted = change.did.had_ttl = change.maybe_expired = true;
+      take(std::move(change), *sources[i].touch);
     }
   }
 
   // On a second connection, since the first has replies outstanding.
   void read_field_ttls(Change& change) {
-    const std::string db = std::to_string(change.db);
-    const std::string keyspace = info_.text("db" + db);
-    const bool none = keyspace.ends_with("subexpiry=0") || keyspace.ends_with("volatile_items=0");
-    if (none || change.writes.empty()) return;
+    if (change.writes.empty()) return;
     if (!second_) second_ = std::make_unique<Redis>(loser_.server);
     Command read = {"HPEXPIRETIME", change.key, "FIELDS", std::to_string(change.writes.size())};
     for (const Write& write : change.writes) read.push_back(write.field);
-    second_->ask({"SELECT", db});
+    second_->ask({"SELECT", std::to_string(change.db)});
     const Reply deadlines = second_->ask(read);
     for (std::size_t i = 0; i < deadlines.elements.size(); ++i) {
       const std::int64_t ms = deadlines.elements[i].number();
@@ -263,34 +353,20 @@ class Saver {
 
   // --- if there are no values to be had ----------------------------------------------------------
 
-  using Wanted = std::function<bool(const Words&)>;
+  static CommandFiler::LabelOf all_as(std::string_view why) {
+    return [why](int, const std::string&) { return CommandFiler::Label{why}; };
+  }
 
-  void keep_commands(std::string_view why, const Wanted& wanted) {
-    each_command(split_.begin, split_.end, keeper(first_db_, why, wanted));
+  void file_commands(std::uint64_t begin, std::uint64_t end, int db, CommandFiler::LabelOf label) {
+    each_command(begin, end, CommandFiler(losers_, db, std::move(label)));
     losers_.sync();
   }
 
   // An earlier primary of this side has to merge these, but it may never return.
   void keep_inherited() {
-    const auto db = survey_of(split_.fork, split_.begin).find_database(loser_.server, split_.fork);
-    each_command(split_.fork, split_.begin,
-                 keeper(db.value_or(Touches::kUnknownDb), reason::kInherited,
-                        [](const Words&) { return true; }));
-    losers_.sync();
-  }
-
-  // Files the wanted commands of a stream that begins in database `db`.
-  TakeCommand keeper(int db, std::string_view why, const Wanted& wanted) {
-    return [this, db, why, wanted](const Words& words, std::uint64_t offset) mutable {
-      if (equal_ignoring_case(words[0], "select")) read_number(words.back(), db);
-      const Touches::Reach reach = Touches::reach_of(words[0]);
-      if (reach == Touches::Reach::kNothing || !wanted(words)) return;
-      const bool of_keys = reach == Touches::Reach::kKeys && words.size() > 1;
-      if (of_keys && words[1].starts_with(kMarkerPrefix)) return;
-      losers_.add(db, std::string(of_keys ? words[1] : ""), offset,
-                  {{Kind::kCommand, "", encode({words.begin(), words.end()})},
-                   std::string(of_keys ? why : reason::kNotCarried)});
-    };
+    const std::uint64_t from = split_.inherited_from();
+    const auto db = survey_of(from, split_.begin).find_database(loser_.server, from);
+    file_commands(from, split_.begin, db.value_or(kUnknownDb), all_as(reason::kInherited));
   }
 
   const FormerPrimary& loser_;
@@ -301,14 +377,15 @@ class Saver {
   std::unique_ptr<Redis> second_;
   const Info info_;
   const bool has_tail_;
+  const bool fields_expire_ = info_.has_field_ttls();
   LosersFile losers_;
-  int first_db_ = Touches::kUnknownDb;
+  int first_db_ = kUnknownDb;
   // Pops are carried over by position, which takes the right list as it was at the fork.
   bool pops_are_sure_ = false;
   bool timed_ = false;
   std::unique_ptr<Feed> behind_tail_;
   std::set<std::string, std::less<>> expired_;  // keys of the tail, since its end
-  std::set<std::string, std::less<>> too_large_;
+  std::map<std::pair<int, std::string>, CommandFiler::Label> unread_;
 };
 
 }  // namespace

@@ -16,7 +16,8 @@ struct FormerPrimary {
   Server server;       // fenced
   std::string run_id;  // of the process that `split` was found in
   Split split;
-  // All its clients wait for a quorum, so none of them was told that a write of the tail succeeded.
+  // All its listeners wait for a quorum. Clients were then not told that a write of the tail
+  // succeeded, and have repeated it, unless their session or their sidecar chose `async`.
   bool quorum_only = false;
   std::vector<EpochStart> history;  // its last epochs
   EpochStart successor;             // the epoch that it is about to follow

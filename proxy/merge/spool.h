@@ -21,7 +21,7 @@ namespace azimuth::merge {
 
 // What one attempt leaves for the next. An offset is 0 until it is known.
 struct SpoolNotes {
-  int first_db = Touches::kUnknownDb;
+  int first_db = kUnknownDb;
   std::uint64_t met = 0;       // the winner's offset when the loser first reached it
   std::uint64_t finished = 0;  // ... and when all keys were merged
   KeyCounts counts{};          // once finished

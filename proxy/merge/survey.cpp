@@ -3,9 +3,10 @@
 #include <algorithm>
 #include <cstddef>
 #include <map>
+#include <vector>
 
 #include "conf/letters.h"
-#include "health/merge/touches.h"
+#include "health/merge/effects.h"
 
 namespace azimuth::merge {
 
@@ -13,14 +14,18 @@ void Survey::add(const Words& words) {
   constexpr std::size_t kKeysMax = 1000;
   timeline_.add(words);
   selected_ = selected_ || equal_ignoring_case(words[0], "select");
-  if (selected_ || Touches::reach_of(words[0]) == Touches::Reach::kNothing) return;
+  if (selected_) return;
   marked_ = marked_ || is_mark(words);
-  if (keys_.size() < kKeysMax) keys_.emplace(words.size() > 1 ? words[1] : "");
+  if (keys_.size() >= kKeysMax) return;
+  // Every write depends on the database, but only known keys can show which one it is.
+  for (const Effect& effect : effects_of(words, 0).value_or(std::vector<Effect>(1))) {
+    keys_.insert(effect.key);
+  }
 }
 
 std::optional<int> Survey::find_database(const Server& server, std::uint64_t offset) const {
   if (marked_) return 0;
-  if (keys_.empty()) return Touches::kUnknownDb;
+  if (keys_.empty()) return kUnknownDb;
   constexpr std::uint64_t kMargin = 256 * kKiB;  // a full backlog moves on meanwhile
   const Info info = Redis(server).info();
   const bool full =
@@ -36,11 +41,11 @@ std::optional<int> Survey::guess_database(const Server& server) const {
   Redis redis(server);
   std::map<int, std::uint64_t> candidates = redis.info().keyspace();
   if (candidates.size() > 1) {
-    Command exists = {"EXISTS"};
-    exists.insert(exists.end(), keys_.begin(), keys_.end());
+    const std::vector<std::string> keys(keys_.begin(), keys_.end());
     std::erase_if(candidates, [&](const auto& candidate) {
-      redis.ask({"SELECT", std::to_string(candidate.first)});
-      return redis.ask(exists).number() == 0;
+      const auto found = redis.look_up(keys, {{"SELECT", std::to_string(candidate.first)}});
+      return std::all_of(found.begin(), found.end(),
+                         [](const Redis::KeyFacts& key) { return key.type == "none"; });
     });
   }
   return candidates.size() == 1 ? std::optional(candidates.begin()->first) : std::nullopt;

@@ -19,7 +19,7 @@ class Survey {
 
   const Timeline& timeline() const { return timeline_; }
   // The first database of the stream, which began behind `offset` at `server`: by a time mark, or
-  // by the last SELECT in the backlog before it. Touches::kUnknownDb if no write depends on it.
+  // by the last SELECT in the backlog before it. kUnknownDb if no write depends on it.
   std::optional<int> find_database(const Server& server, std::uint64_t offset) const;
   // If that fails: the only database that has any of the first keys.
   std::optional<int> guess_database(const Server& server) const;

@@ -10,9 +10,11 @@
 namespace azimuth::merge {
 namespace {
 
-constexpr std::string_view kTailFormat = "azimuth tail 2";
+constexpr int kOldestVersion = 2;
 constexpr std::uint64_t kTailFileBytesMax = 512 * kMiB;
 constexpr std::size_t kChunkBytes = 128 * kKiB;
+
+std::string format_of(int version) { return "azimuth tail " + std::to_string(version); }
 
 void header_fields(auto& visit, auto& header) {
   auto& split = header.split;
@@ -61,7 +63,7 @@ TailWriter::TailWriter(const std::filesystem::path& data_dir, const TailHeader& 
       chunk_(kChunkBytes, '\0') {
   ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_compressionLevel, 1);
   ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_checksumFlag, 1);
-  Command record = {std::string(kTailFormat)};
+  Command record = {format_of(kRecordVersion)};
   RecordWriter writer(record);
   header_fields(writer, header);
   compress(encode(record), ZSTD_e_continue);
@@ -69,8 +71,8 @@ TailWriter::TailWriter(const std::filesystem::path& data_dir, const TailHeader& 
 
 TailWriter::~TailWriter() { removed(draft_); }
 
-void TailWriter::add(const Change& change) {
-  compress(encode(to_record(change)), ZSTD_e_continue);
+void TailWriter::add_encoded(std::string_view records) {
+  compress(records, ZSTD_e_continue);
   if (file_.size() <= kTailFileBytesMax) return;
   throw LastingFailure("the values of the tail take more than " +
                        std::to_string(kTailFileBytesMax / kMiB) + " MiB on disk");
@@ -102,12 +104,13 @@ TailReader::TailReader(const std::filesystem::path& path)
   std::string format;
   reader(format);
   header_fields(reader, header_);
-  if (!reader.ok() || format != kTailFormat) fail();
+  while (version_ >= kOldestVersion && format != format_of(version_)) --version_;
+  if (!reader.ok() || version_ < kOldestVersion) fail();
 }
 
 std::optional<Change> TailReader::next() {
   if (!read_record()) return std::nullopt;
-  std::optional<Change> change = change_from(record_);
+  std::optional<Change> change = change_from(record_, version_);
   if (!change) fail();
   return change;
 }

@@ -1,6 +1,6 @@
 // `data_dir/merge-ID.tail`: the changes of one tail, from when they are read until enough members
 // hold the result of their merge. It is a zstd frame of RESP arrays: a header, then one for each
-// key (health/merge/change.h), ordered by database.
+// change (health/merge/change.h). A unit's changes stand together, and units in their order.
 //
 // Invariants: a file has its name only once it is whole and durable. A reader that reaches the end
 // without throwing has seen it undamaged.
@@ -48,7 +48,9 @@ class TailWriter {
   // Leaves nothing behind unless commit() has succeeded.
   ~TailWriter();
 
-  void add(const Change& change);
+  static std::string encoded(const Change& change) { return encode(to_record(change)); }
+  void add(const Change& change) { add_encoded(encoded(change)); }
+  void add_encoded(std::string_view records);
   void commit();
 
  private:
@@ -81,6 +83,7 @@ class TailReader {
   std::size_t used_ = 0;  // of plain_
   bool ended_ = false;    // the frame
   Words record_;
+  int version_ = kRecordVersion;
   TailHeader header_;
 };
 

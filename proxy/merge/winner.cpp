@@ -1,95 +1,77 @@
 #include "proxy/merge/winner.h"
 
 #include <algorithm>
-#include <iterator>
+#include <cstddef>
+#include <map>
 #include <optional>
 #include <utility>
 
 #include "proxy/base/clock.h"
 #include "proxy/merge/survey.h"
+#include "proxy/merge/transaction.h"
 
 namespace azimuth::merge {
 namespace {
 
-constexpr int kWatchedAttempts = 3;  // for a key on its own, before it counts as busy
+constexpr int kWatchedAttempts = 3;  // for a unit on its own, before its keys count as busy
 constexpr int kGuardedAttempts = 30;
+// Redis searches a client's watched keys for each new one.
+constexpr std::size_t kWatchedKeysMax = 1000;
 constexpr int kReadRoundsMax = 4;
 constexpr int kClockQuestions = 5;
 constexpr std::uint64_t kSpoolGrowthMax = 512 * kMiB;  // beyond what the backlog held
 
-// ARGV holds commands, each behind the reply that it must give and its length. A reply is "-" for
-// nil or "+" and its text; a write has "". Returns 0 if a reply differs.
-constexpr const char* kGuardedScript = R"(
-local at = 1
-while at <= #ARGV do
-  local expected, last = ARGV[at], at + 1 + ARGV[at + 1]
-  if expected == '' then
-    redis.call(unpack(ARGV, at + 2, last))
-  else
-    local reply = redis.pcall(unpack(ARGV, at + 2, last))
-    if (reply and '+' .. tostring(reply) or '-') ~= expected then return 0 end
-  end
-  at = last + 1
-end
-return 1)";
-
-Command guarded(const Item& item) {
-  Command eval = {"EVAL", kGuardedScript, "1", item.change.key};
-  const auto add = [&](const std::string& expected, const Command& command) {
-    eval.insert(eval.end(), {expected, std::to_string(command.size())});
-    eval.insert(eval.end(), command.begin(), command.end());
-  };
-  for (const Command& guard : item.plan.guards) {
-    const Reply& reply = item.present.answers.at(guard);
-    add(reply.text ? "+" + *reply.text : "-", guard);
-  }
-  for (const Command& command : item.plan.commands) add("", command);
-  return eval;
-}
-
-std::string marker_of(const Split& split) { return std::string(kMarkerPrefix) + split.id(); }
-
-Redis connect_to_primary(const Server& server, const std::string& replid) {
-  Redis redis(server);
-  if (redis.info().text("master_replid") != replid) throw Failure("the primary has changed");
+std::unique_ptr<Redis> connect_to_primary(const Server& server, const std::string& replid) {
+  auto redis = std::make_unique<Redis>(server);
+  if (redis->info().text("master_replid") != replid) throw Failure("the primary has changed");
   return redis;
 }
 
-// Returns the replies, between those to the marker's commands; none if a watched key has changed.
-std::vector<Reply> transact(Redis& redis, const std::string& marker,
-                            const std::vector<Command>& commands) {
-  // If MULTI were refused, commands behind it in a pipeline would run on their own.
-  redis.ask({"MULTI"});
-  redis.send({"SET", marker, ""});
-  for (const Command& command : commands) redis.send(command);
-  redis.send({"DEL", marker});
-  redis.send({"EXEC"});
-  expect(redis.read(), "SET");
-  for (const Command& command : commands) expect(redis.read(), command[0]);
-  expect(redis.read(), "DEL");
-  Reply result = expect(redis.read(), "EXEC");
-  if (!result.elements.empty() && result.elements.size() != commands.size() + 2) {
-    throw Failure("EXEC gave too few or too many replies");
-  }
-  return std::move(result.elements);
+// A backlog that has never been full has lost nothing: it was started behind the offset.
+std::string why_backlog_is_short(const Info& info) {
+  const bool ran_over = info.number("repl_backlog_histlen") >= info.number("repl_backlog_size") / 2;
+  return ran_over ? "the primary's backlog no longer reaches the fork; raise "
+                    "cluster.backlog_outage_ms and backlog_bytes_max to merge after longer splits"
+                  : "the primary's backlog begins behind the fork, since its Redis has taken a "
+                    "full copy or has restarted; a larger backlog would not have helped";
+}
+
+// Only the positions in a list or a stream cannot be guarded by a script.
+bool needs_watch(const Change& change) {
+  return change.did.popped_shared() || change.did.style == Style::kStream;
 }
 
 }  // namespace
 
 Winner::Winner(const Server& server, const std::string& replid, const Split& split, Spool& spool,
-               Touches& touches, LosersFile& losers)
+               Touches& touches, BatchPlanner& planner, LosersFile& losers)
     : server_(server),
       replid_(replid),
       redis_(connect_to_primary(server, replid)),
-      marker_(marker_of(split)),
+      marker_(marker_key(split.id())),
       spool_(spool),
       touches_(touches),
+      planner_(planner),
       losers_(losers) {}
+
+std::optional<std::vector<const Touch*>> Winner::track_other_keys() {
+  std::vector<const Touch*> others;
+  const auto has_room = [&] { return touches_.bytes() < kTouchesBytesMax / 2; };
+  redis_->scan([&](int db, const std::string& key) {
+    const std::size_t before = touches_.bytes();
+    const Touch& touch = touches_.track(db, key);
+    if (touches_.bytes() != before) others.push_back(&touch);
+    return has_room();
+  });
+  return has_room() ? std::optional(others) : std::nullopt;
+}
 
 bool Winner::read_history(bool timed) {
   SpoolNotes notes = spool_.notes();
   if (notes.met == 0) notes.met = offset();
-  if (redis_.info().backlog_reaches(spool_.end())) {
+  if (const Info info = redis_->info(); !info.backlog_reaches(spool_.end())) {
+    why_no_tail_ = why_backlog_is_short(info);
+  } else {
     feed_ = std::make_unique<Feed>(server_, replid_, spool_.end());
     feed_->read_commands(notes.met,
                          [&](const Words&, std::uint64_t) { spool_.append(feed_->command()); });
@@ -97,10 +79,10 @@ bool Winner::read_history(bool timed) {
   }
   Survey survey;
   spool_.replay([&](const Words& words, std::uint64_t) { survey.add(words); });
-  if (notes.first_db == Touches::kUnknownDb) {
+  if (notes.first_db == kUnknownDb) {
     std::optional<int> db = survey.find_database(server_, spool_.begin());
     if (!db) db = survey.guess_database(server_);
-    notes.first_db = db.value_or(Touches::kUnknownDb);
+    notes.first_db = db.value_or(kUnknownDb);
   }
   spool_.set_notes(notes);
 
@@ -116,7 +98,7 @@ bool Winner::read_history(bool timed) {
 }
 
 std::uint64_t Winner::offset() {
-  const Reply role = redis_.ask({"ROLE"});
+  const Reply role = redis_->ask({"ROLE"});
   if (role.elements.at(0).text != "master") throw Failure("the primary has changed");
   return static_cast<std::uint64_t>(role.elements.at(1).number());
 }
@@ -141,7 +123,7 @@ ClockSight::Ahead Winner::clock() {
   ClockSight sight;
   for (int i = 0; i < kClockQuestions; ++i) {
     const Instant asked = clock_now();
-    const std::vector<Reply> time = redis_.ask({"TIME"}).elements;
+    const std::vector<Reply> time = redis_->ask({"TIME"}).elements;
     const Duration there{time.at(0).number() * 1000 + time.at(1).number() / 1000};
     sight.on_answer(asked, clock_now(), there, Duration{unix_ms()});
   }
@@ -150,123 +132,164 @@ ClockSight::Ahead Winner::clock() {
 
 // --- attempts ------------------------------------------------------------------------------------
 
-void Winner::merge(std::span<Item> items) {
-  if (items.size() == 1) return merge_alone(items[0]);
-  if (attempt(items)) return;
-  merge(items.first(items.size() / 2));
-  merge(items.subspan(items.size() / 2));
+void Winner::merge(Items items) {
+  std::size_t half = first_unit(items).size();
+  if (half == items.size()) return merge_unit(items);
+  try {
+    if (items.size() <= kWatchedKeysMax && attempt(items)) return;
+  } catch (const Forbidden&) {
+    redis_ = connect_to_primary(server_, replid_);  // replies are outstanding
+  }
+  while (half < items.size() / 2) {
+    const std::size_t more = first_unit(items.subspan(half)).size();
+    if (half + more == items.size()) break;
+    half += more;
+  }
+  merge(items.first(half));
+  merge(items.subspan(half));
 }
 
-void Winner::merge_alone(Item& item) {
-  for (int i = 0; i < kWatchedAttempts + kGuardedAttempts; ++i) {
-    item.present.busy = i >= kWatchedAttempts;
-    if (attempt({&item, 1})) return;
+void Winner::merge_unit(Items unit) {
+  const std::uint64_t began = spool_.end();
+  std::string_view why = reason::kUnmerged;
+  try {
+    for (int i = 1; i <= kWatchedAttempts + kGuardedAttempts; ++i) {
+      if (attempt(unit)) return;
+      if (i < kWatchedAttempts) continue;
+      catch_up();
+      for (const Item& item : unit) {
+        const Touch& touch = touch_of(item);
+        if (touch.offset > began || i > 2 * kWatchedAttempts) busy_.insert(&touch);
+      }
+    }
+  } catch (const Forbidden&) {
+    redis_ = connect_to_primary(server_, replid_);
+    redis_->ask({"WATCH", marker_});  // if it is the marker, nothing can be merged
+    why = reason::kForbidden;
   }
-  item.change.withheld = reason::kUnmerged;
-  item.change.maybe_same = false;
-  attempt({&item, 1});
+  if (const UnitId id = unit[0].change.share.unit; id != 0) planner_.file(id, why);
+  for (Item& item : unit) {
+    item.change.share.stands_alone = false;
+    item.plan = plan_filing(item.change, why);
+    finish(item);
+  }
 }
 
 // Returns false if clients have written some of the keys meanwhile.
-bool Winner::attempt(std::span<Item> items) {
-  Items open;
-  for (Item& item : items) open.push_back(&item);
-  const auto all_done = [&] {
-    std::erase_if(open, [](const Item* item) { return item->done; });
-    return open.empty();
-  };
-  for (int round = 0; round < kReadRoundsMax && !all_done(); ++round) {
-    read(open);
+bool Winner::attempt(Items items) {
+  for (int round = 0; round < kReadRoundsMax; ++round) {
+    read(items);
     catch_up();
-    if (plan(open)) return all_done() || commit(open);
+    const bool complete = planner_.plan(items);
+    for (Item& item : items) {
+      // A key that is settled need not be watched in the next attempt.
+      const bool is_settled = item.plan.complete && item.plan.commands.empty();
+      if (is_settled && item.change.share.unit == 0) finish(item);
+    }
+    if (complete) return commit(items);
   }
-  return all_done();
+  return false;
 }
 
-void Winner::read(const Items& items) {
+void Winner::compare(Items items) {
+  const UnitId unit = items[0].change.share.unit;
+  if (planner_.was_merged(items[0].change)) return;
+  for (Item& item : items) item.change.share.unit = 0;  // so that a filed unit is read, too
+  for (int round = 0; round < 2; ++round) {
+    read(items);
+    catch_up();
+    for (Item& item : items) planner_.plan_alone(item);
+  }
+  for (Item& item : items) {
+    if (item.plan.conflict) planner_.file(unit, reason::kConflict);
+    item.done = item.plan.complete && item.plan.verdict == Verdict::kUnchanged;
+    item.change.share.unit = unit;
+    item.present = {};
+    item.plan = {};
+  }
+}
+
+void Winner::read(Items items) {
+  std::map<int, std::vector<Item*>> by_db;
+  for (Item& item : items) {
+    Change& change = item.change;
+    if (!has_tail() && change.withheld.empty()) change.withheld = reason::kUnmerged;
+    item.present.busy =
+        busy_.contains(&touch_of(item)) || (items.size() > kWatchedKeysMax && !needs_watch(change));
+    if (!item.done && planner_.needs_reading(change)) by_db[change.db].push_back(&item);
+  }
+  redis_->ask({"UNWATCH"});
+  for (const auto& [db, some] : by_db) read_in(db, some);
+}
+
+void Winner::read_in(int db, const std::vector<Item*>& items) {
   std::vector<std::string> keys;
   Command watch = {"WATCH", marker_};
   for (const Item* item : items) {
     keys.push_back(item->change.key);
     if (!item->present.busy) watch.push_back(item->change.key);
   }
-  const std::vector<Redis::KeyFacts> facts =
-      redis_.look_up(keys, {{"UNWATCH"}, {"SELECT", std::to_string(items[0]->change.db)}, watch});
+  const bool has_field_ttls = redis_->has_command("HPEXPIRETIME");
+  const auto facts = redis_->look_up(keys, {{"SELECT", std::to_string(db)}, watch});
   for (const Item* item : items) {
-    for (const Command& command : item->plan.reads) redis_.send(command);
+    for (const Command& command : item->plan.reads) redis_->send(command);
   }
   const std::int64_t now_ms = unix_ms();
-  const std::size_t before = redis_.received();
+  const std::size_t before = redis_->received();
   for (std::size_t i = 0; i < items.size(); ++i) {
+    if (facts[i].forbidden) throw Forbidden("azimuth's login may not use a key of the tail");
     Present& present = items[i]->present;
-    present = {kind_named(facts[i].type), facts[i].expires_ms, now_ms, {}, present.busy};
+    present = {
+        kind_named(facts[i].type), facts[i].expires_ms, now_ms, {}, present.busy, has_field_ttls};
     for (const Command& command : items[i]->plan.reads) {
-      const Reply& reply = present.answers[command] = redis_.read();
-      check_size(redis_.received() - before);
-      // A key whose type has changed gets another plan.
-      if (reply.error && !reply.text.value_or("").starts_with("WRONGTYPE"))
-        expect(reply, command[0]);
+      const Reply& reply = present.answers[command] = redis_->read();
+      check_size(redis_->received() - before);
+      // A key that is gone, or whose type has changed, gets another plan.
+      const std::string error = reply.error ? reply.text.value_or("") : "";
+      if (!error.starts_with("WRONGTYPE") && error != "ERR no such key") expect(reply, command[0]);
     }
   }
 }
 
-// Finishes the items that need no commands. Returns false if some need more to be read.
-bool Winner::plan(const Items& items) {
-  bool complete = true;
-  for (Item* item : items) {
-    Change& change = item->change;
-    if (!has_tail() && change.withheld.empty()) change.withheld = reason::kUnmerged;
-    const Touch& touch = touches_.track(change.db, change.key);
-    item->plan = plan_merge(change, touch, item->present, marker_);
-    complete = complete && item->plan.complete;
-    if (!item->plan.complete || !item->plan.commands.empty()) continue;
-    losers_.add(change, item->plan.losses);
-    item->done = true;
+bool Winner::commit(Items items) {
+  bool has_commands = false, has_losses = false;
+  for (Item& item : items) {
+    if (item.done) continue;
+    has_commands = has_commands || !item.plan.commands.empty();
+    has_losses = has_losses || !item.plan.losses.empty();
+    losers_.add(item.change, std::exchange(item.plan.losses, {}), planner_.filed_with(item.change));
   }
-  return complete;
-}
-
-bool Winner::commit(const Items& items) {
-  std::vector<Command> commands;
-  bool has_losses = false;
-  Stamp stamp = 0;
-  for (Item* item : items) {
-    Plan& plan = item->plan;
-    if (!plan.guards.empty()) plan.commands = {guarded(*item)};
-    const Stamp own = std::max(item->change.did.written, item->change.did.ttl);
-    if (std::exchange(stamp, own) != own) {
-      plan.commands.insert(plan.commands.begin(), Command{"SET", marker_, std::to_string(own)});
-    }
-    commands.insert(commands.end(), plan.commands.begin(), plan.commands.end());
-    losers_.add(item->change, plan.losses);
-    has_losses = has_losses || !plan.losses.empty();
-  }
-  if (has_losses) losers_.sync();
-  const std::vector<Reply> replies = transact(redis_, marker_, commands);
-  if (replies.empty()) return false;
-
-  auto next = replies.begin() + 1;
-  for (Item* item : items) {
-    const auto first = std::exchange(next, next + std::ssize(item->plan.commands));
-    if (!item->plan.guards.empty() && next[-1].text == "0") return false;  // a busy key is alone
-    if (std::any_of(first, next, [](const Reply& reply) { return reply.error; })) {
-      losers_.add(item->change, losses_of(item->change, reason::kRefused));
-      losers_.sync();
+  if (has_commands) {
+    if (has_losses) losers_.sync();
+    Transaction transaction(items, planner_, marker_);
+    if (!transaction.run(*redis_)) return false;
+    for (const auto& [item, command] : transaction.refusals()) {
+      item->plan.lose({Kind::kCommand, "", encode(command)}, reason::kRefused);
       item->plan.verdict = Verdict::kSetAside;
       item->plan.gives_nothing_up = false;
     }
-    item->done = true;
   }
+  has_losses = false;
+  for (Item& item : items) {
+    has_losses = has_losses || (!item.done && !item.plan.losses.empty());
+    finish(item);
+  }
+  if (has_losses) losers_.sync();
   return true;
+}
+
+void Winner::finish(Item& item) {
+  if (std::exchange(item.done, true)) return;
+  losers_.add(item.change, item.plan.losses, planner_.filed_with(item.change));
 }
 
 // WAIT goes by the connection's last write, so it first makes one.
 bool is_replicated(const Server& server, const std::string& replid, const Split& split,
                    std::size_t replicas, int seconds) {
-  Redis redis = connect_to_primary(server, replid);
-  transact(redis, marker_of(split), {});
+  const std::unique_ptr<Redis> redis = connect_to_primary(server, replid);
+  transact(*redis, marker_key(split.id()), {});
   for (int second = 0; second < seconds; ++second) {
-    const Reply copies = redis.ask({"WAIT", std::to_string(replicas), "1000"});
+    const Reply copies = redis->ask({"WAIT", std::to_string(replicas), "1000"});
     if (std::cmp_greater_equal(copies.number(), replicas)) return true;
   }
   return false;

@@ -6,19 +6,25 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "faults"))
 
-from splits import Split, wait_merge  # noqa: E402
+from splits import Split, at_redis, wait_merge  # noqa: E402
 
 import harness  # noqa: E402
 from cluster import Cluster  # noqa: E402
 
 
-def repeated(count, call):
-    """Commands that make `call`, in which `i` counts, so many times."""
-    return [["EVAL", f"for i = {first}, {first + 999} do redis.call({call}) end", 0] for first in range(0, count, 1000)]
+def repeated(count, *commands):
+    """The commands so many times; `#` in them counts."""
+    return [command.replace("#", str(number)) for number in range(count) for command in commands]
 
 
-def measure(stage, loser, winner):
-    with Cluster(stage) as cluster:
+def in_one_script(count, call):
+    """One unit that makes `call`, in which `i` counts, so many times."""
+    return [["EVAL", f"for i = 1, {count} do redis.call({call}) end", 0]]
+
+
+def measure(stage, loser, winner, shared=()):
+    with Cluster(stage, text="backlog_bytes_min = 67108864") as cluster:
+        at_redis(cluster.wait_whole(), *shared)
         split = Split(cluster).write(loser, winner)
         with split.winner.redis.connect() as client:
             client.pipeline(["CONFIG", "RESETSTAT"],
@@ -33,18 +39,49 @@ def measure(stage, loser, winner):
 
 @harness.test
 def of_100000_keys_half_are_superseded(stage):
-    measure(stage, repeated(100_000, "'SET', 'key:' .. i, 'loser'"),
-            repeated(50_000, "'SET', 'key:' .. 2 * i, 'winner'"))
+    measure(stage, repeated(100_000, "SET key:# loser"), repeated(50_000, "SET key:# winner"))
+
+
+@harness.test
+def of_50000_units_of_two_keys_half_are_filed(stage):
+    measure(stage, repeated(50_000, "MSET a:# loser b:# loser"), repeated(25_000, "SET a:# winner"))
+
+
+@harness.test
+def of_20000_jobs_all_share_a_counter_a_list_and_a_stream(stage):
+    def add(side):
+        return "MULTI", "INCR id", f"HSET {side}:# data x", f"LPUSH wait {side}:#", "XADD events * added #", "EXEC"
+    measure(stage, repeated(20_000, *add("loser")), repeated(100, *add("winner")))
+
+
+@harness.test
+def a_unit_of_1000_keys(stage):
+    measure(stage, in_one_script(1000, "'SET', 'key:' .. i, 'loser'"), ["SET other winner"])
+
+
+@harness.test
+def a_unit_of_100000_keys(stage):
+    measure(stage, in_one_script(100_000, "'SET', 'key:' .. i, 'loser'"), ["SET other winner"])
 
 
 @harness.test
 def a_hash_of_10000_fields(stage):
-    measure(stage, repeated(10_000, "'HSET', 'hash', i, 'loser'"), ["HSET hash 0 winner"])
+    measure(stage, repeated(10_000, "HSET hash # loser"), ["HSET hash 0 winner"])
 
 
 @harness.test
 def a_hash_of_100000_fields(stage):
-    measure(stage, repeated(100_000, "'HSET', 'hash', i, 'loser'"), ["HSET hash 0 winner"])
+    measure(stage, repeated(100_000, "HSET hash # loser"), ["HSET hash 0 winner"])
+
+
+@harness.test
+def a_list_of_400000_that_only_the_loser_has_edited(stage):
+    measure(stage, ["LREM list 1 job:7"], [], in_one_script(400_000, "'RPUSH', 'list', 'job:' .. i"))
+
+
+@harness.test
+def a_list_of_400000_that_both_sides_have_written(stage):
+    measure(stage, ["LREM list 1 job:7"], ["RPUSH list w"], in_one_script(400_000, "'RPUSH', 'list', 'job:' .. i"))
 
 
 if __name__ == "__main__":

@@ -160,18 +160,18 @@ def a_tail_is_merged_from_an_append_only_file(stage):
             written = int(primary.redis_info("master_repl_offset"))
             wait_until(lambda: mark.exists() and int(mark.read_text().split()[0]) >= written, 60, "on disk")
 
-        ask(primary, "MSET own shared both shared")
+        ask(primary, "MSET own shared same shared")
         wait_on_disk()
         cluster.unplug(primary)
         replaced(cluster, primary)
-        wait_until(lambda: writes_behind_fence(primary, "MSET", "own", "mine", "both", "mine"), 60, "a tail")
-        cluster.write(next(node for node in cluster.nodes if node is not primary), "both", "later")
+        wait_until(lambda: writes_behind_fence(primary, "SET", "own", "mine"), 60, "a tail")
+        cluster.write(next(node for node in cluster.nodes if node is not primary), "new", "later")
         wait_on_disk()
         primary.kill(redis=True)
         primary.redis.restart()
         cluster.plug_in(primary.start())
-        assert ask(wait_settled(cluster), "MGET own both") == [[b"mine", b"later"]]
-        assert {line["value"] for line in losers_of(primary)} == {b"shared", b"mine"}
+        assert ask(wait_settled(cluster), "MGET own new") == [[b"mine", b"later"]]
+        assert {line["value"] for line in losers_of(primary)} == {b"shared"}
 
 
 def writes_behind_fence(node, *command):

@@ -15,12 +15,11 @@ import signal
 import threading
 
 from splits import (BASIC_RIGHTS, MERGE_RIGHTS, Split, ask, at_redis, azimuth_losers, cluster_with_login, filed,
-                    losers_of, merge_of, run_all, wait_settled)
+                    losers_of, merge_of, restore, run_all, wait_settled)
 
 import harness
 from cluster import Cluster
 from harness import RedisServer, held, needs, only_azimuth, wait_until
-from resp import RespError
 
 FILLER = [["SET", "filler", "x" * 20_000]] * 150  # more than a small backlog holds
 
@@ -43,13 +42,6 @@ def read_snapshot(node, *commands):
     pathlib.Path(redis.dir, "dump.rdb").write_bytes(snapshot.read_bytes())
     with redis.start(), redis.connect() as client:
         return run_all(client, *commands)
-
-
-def restore(node, *filters):
-    commands = azimuth_losers(node, "--restore", *filters).stdout
-    with node.client(timeout=60) as client:
-        client.send_raw(commands + b"ECHO end\r\n")
-        assert not [reply for reply in iter(client.read, b"end") if isinstance(reply, RespError)]
 
 
 # --- the rules -----------------------------------------------------------------------------------
@@ -112,7 +104,7 @@ def a_key_that_expires_while_the_tail_is_saved_stays_if_the_winner_has_prolonged
 def a_third_side_is_ordered_by_its_epoch(stage):
     with Cluster(stage, members=5) as cluster:
         cluster.wait_whole()
-        first = Split(cluster).write(loser=["SET k first", "HSET h a first b first", "INCRBY n 1"])
+        first = Split(cluster).write(loser=["SET k first", "HSET h a first", "HSET h b first", "INCRBY n 1"])
         second = Split(cluster, first.winner).write(loser=["SET k second", "HSET h a second", "INCRBY n 10"],
                                                     winner=["INCRBY n 100"])
         first.heal()
@@ -127,7 +119,7 @@ def what_no_quorum_client_was_promised_is_only_filed(stage):
     with Cluster(stage, listen='durability = "quorum"') as cluster:
         split = Split(cluster).write(loser=["INCR n"], winner=["INCR n"])
         split.heal()
-        assert ask(split.loser, "GET n") == [b"1"] and filed(split.loser) == {("n", b"1", "unacknowledged")}
+        assert ask(split.loser, "GET n") == [b"1"] and filed(split.loser) == {("n", b"1", "quorum-listeners")}
 
 
 # --- while other things happen -------------------------------------------------------------------
@@ -136,7 +128,7 @@ def what_no_quorum_client_was_promised_is_only_filed(stage):
 def keys_that_are_written_without_pause_are_merged(stage):
     with cluster_with_login(stage, f"{BASIC_RIGHTS} {MERGE_RIGHTS}") as cluster:
         split = Split(cluster).write(
-            loser=["INCRBY n 1000", "RPUSH q loser", "HSET h own loser both loser", "XADD s * by loser"])
+            loser=["INCRBY n 1000", "RPUSH q loser", "HSET h own loser", "HSET h both loser", "XADD s * by loser"])
         winner, over, rounds = split.winner, threading.Event(), []
 
         def write():
@@ -251,19 +243,36 @@ def beyond_the_backlogs_nothing_later_is_overwritten(stage):
         ask(cluster.wait_whole(), "SET elsewhere 1", "SELECT 7", *FILLER)
         split = Split(cluster).write(loser=["SELECT 7", "SET k loser"],
                                      winner=["SELECT 7", "SET k winner", "DEL k", *FILLER])
-        assert "backlog" in split.heal("failed")["reason"]
+        assert "raise cluster.backlog_outage_ms" in split.heal("failed")["reason"]
         (line,) = losers_of(split.loser)
         assert (line["database"], line["value"], line["reason"]) == (7, b"loser", "unmerged")
         assert ask(split.loser, "SELECT 7", "GET k")[1] is None
 
 
 @only_azimuth
-def beyond_its_own_backlog_the_losers_data_is_compared(stage):
+def beyond_its_own_backlog_the_losers_data_is_compared_and_counts_as_one_unit(stage):
+    turns = (([], ["SET new winner"], set()),
+             (["SET both loser"], ["SET both winner"], {"own:1", "both"}),
+             (["DEL new"], [], {"own:2"}))
     with cluster_with_small_backlogs(stage) as cluster:
-        split = Split(cluster).write(loser=["MSET own loser both loser", *FILLER], winner=["SET both winner"])
-        split.heal()
-        assert ask(split.loser, "MGET own both") == [[b"loser", b"winner"]]
-        assert filed(split.loser) == {("both", b"loser", "superseded")}
+        for turn, (loser, winner, unit) in enumerate(turns):
+            split = Split(cluster, wait_settled(cluster)).write([f"SET own:{turn} loser", *loser, *FILLER], winner)
+            split.heal()
+            assert ask(split.loser, f"MGET own:{turn} new") == [[None if unit else b"loser", b"winner"]]
+            assert {line["key"] for line in losers_of(split.loser, "--key", f"own:{turn}")} == unit
+
+
+@only_azimuth
+def the_advice_fits_a_backlog_that_began_behind_the_fork(stage):
+    """The successor is replaced by a member that has taken a full copy since."""
+    with Cluster(stage) as cluster:
+        split = Split(cluster).write(loser=["SET k loser"], winner=["SET other 1"])
+        copied = next(node for node in cluster.members() if node not in (split.loser, split.winner))
+        copied.redis.kill()
+        copied.redis.restart()
+        wait_until(lambda: copied.redis_info("master_link_status") == "up", 60, "it has its copy")
+        cluster.switch_over(copied, copied.id)
+        assert "a larger backlog would not have helped" in split.heal("failed")["reason"]
 
 
 @only_azimuth
@@ -292,14 +301,12 @@ def a_tail_that_is_not_saved_in_time_is_kept_as_a_snapshot(stage):
 @needs((7, 0))
 def a_snapshot_past_the_fork_is_compared(stage):
     with Cluster(stage) as cluster:
-        ask(cluster.wait_whole(), "MSET same 1 both 1 deleted 1", "HSET h a 1")
-        split = Split(cluster).write(loser=["MSET own loser both loser", "HSET h b 2", "SAVE"],
-                                     winner=["SET both winner", "DEL deleted", "HSET h c 3"])
+        ask(cluster.wait_whole(), "MSET same 1 old 1", "HSET h a 1")
+        split = Split(cluster).write(loser=["MSET own loser old loser", "HSET h b 2", "SAVE"], winner=["SET new 1"])
         split.loser.redis.kill(signal.SIGTERM)
         split.loser.redis.restart()
         assert split.heal()["unchanged"] == 1
-        assert ask(split.loser, "MGET own both deleted", "HLEN h") == [[b"loser", b"winner", None], 3]
-        assert ("both", b"loser", "superseded") in filed(split.loser)
+        assert ask(split.loser, "MGET own old new", "HLEN h") == [[b"loser", b"loser", b"1"], 2]
 
 
 if __name__ == "__main__":

@@ -6,7 +6,7 @@ import pathlib
 import time
 
 from sides import MERGE, cast, primary_of, split_off, wait_marked, write
-from splits import ask, losers_of, run_all, wait_merge, wait_settled
+from splits import ask, at_redis, losers_of, merge_of, restore, run_all, wait_merge, wait_settled
 
 import netns
 from harness import needs, only_azimuth, wait_until
@@ -45,6 +45,46 @@ def a_wrong_clock_a_small_backlog_and_restarts_change_nothing(stage):
 
 
 @only_azimuth
+def later_edits_expiries_and_units_take_nothing_from_the_majority(stage):
+    """Each key has a write of the majority, and then one of the minority. Only `token` was replaced by a client."""
+    with PlacedCluster(stage, text=MERGE) as cluster:
+        primary, replica, _ = cast(cluster)
+        write(primary, "RPUSH jobs a b", "RPUSH refilled old", "EXPIRE refilled 9000", "HSET short a 1", "SADD anew a")
+        with split_off(cluster, replica) as (loser, winner):
+            write(winner, "RPUSH jobs sure", "LPOP refilled", "RPUSH refilled sure", "HSET short b 1", "SADD anew sure",
+                  "SETBIT bits 1 1", "MSET a sure b sure", "SET c sure", "SET token sure EX 9000")
+            wait_marked(winner)
+            write(loser, "LREM jobs 1 a", "PEXPIRE refilled 1", "PEXPIRE short 1", "PEXPIRE anew 1", "SETBIT bits 2 1",
+                  "SET a later", "MSET c later d later", "SET token later")
+            wait_until(lambda: at_redis(loser, "EXISTS refilled short anew") == [0], 60, "they have expired")
+            write(loser, "RPUSH refilled later", "SADD anew later")
+            wait_marked(loser)
+        primary = wait_settled(cluster)
+        assert ask(primary, "LRANGE jobs 0 -1", "LRANGE refilled 0 -1", "HLEN short", "SISMEMBER anew sure",
+                   "GETBIT bits 1", "MGET a c d token", "TTL token") == [
+            [b"a", b"b", b"sure"], [b"sure"], 2, 1, 1, [b"sure", b"sure", None, b"later"], -1]
+        restore(replica, "--key", "token")
+        value, ttl = ask(primary, "GET token", "TTL token")
+        assert value == b"sure" and ttl > 0
+
+
+@only_azimuth
+def a_tail_that_waits_through_another_split_is_not_filed_as_well(stage):
+    with PlacedCluster(stage, text=MERGE) as cluster:
+        loser = cast(cluster)[0]
+        with split_off(cluster, loser) as (_, winner):
+            write(loser, "INCR n")
+            at_redis(winner, "CONFIG SET maxmemory 1")
+        wait_until(lambda: "OOM" in merge_of(loser)["reason"], 60, "the merge waits")
+        cluster.unplug(loser)
+        at_redis(winner, "CONFIG SET maxmemory 0")
+        if loser.redis_role() == "master":  # else it has rejoined meanwhile
+            write(primary_of(cluster, [loser]), "PING")
+        cluster.plug_in(loser)
+        assert ask(wait_settled(cluster), "GET n") == [b"1"] and not losers_of(loser)
+
+
+@only_azimuth
 def a_restart_between_healing_and_saving_loses_nothing(stage):
     """By then the node's state has the winner's history, which does not know the loser's."""
     with PlacedCluster(stage, text=MERGE) as cluster:
@@ -71,8 +111,8 @@ def sessions_read_their_writes_or_hear_of_a_later_one(stage):
             for node, scope in ((primary, "connection"), (primary, "user"), (sidecar, "connection"), (sidecar, "node")):
                 name = node.id + scope
                 clients[name] = client = stack.enter_context(node.client(timeout=60))
-                token = run_all(client, f"AZIMUTH SESSION {scope}", f"MSET own:{name} mine both:{name} mine",
-                                "AZIMUTH TOKEN")[-1]
+                token = run_all(client, f"AZIMUTH SESSION {scope}", f"SET own:{name} mine",
+                                f"SET both:{name} mine", "AZIMUTH TOKEN")[-1]
             wait_marked(primary)
             ask(winner, *[f"SET both:{name} later" for name in clients])
         wait_merge(primary, "done")

@@ -62,6 +62,13 @@ def losers_of(node, *filters):
     return [{**line, "value": None if line["value"] is None else base64.b64decode(line["value"])} for line in lines]
 
 
+def restore(node, *filters):
+    commands = azimuth_losers(node, "--restore", *filters).stdout
+    with node.client(timeout=60) as client:
+        client.send_raw(commands + b"ECHO end\r\n")
+        assert not [reply for reply in iter(client.read, b"end") if isinstance(reply, RespError)]
+
+
 def at_redis(node, *commands):
     with node.redis.connect() as client:
         return run_all(client, *commands)

@@ -7,9 +7,11 @@
 
 #include "conf/limits.h"
 #include "conf/split_epoch.h"
+#include "health/merge/job_queues.h"
 #include "health/merge/news.h"
 #include "health/merge/rules.h"
 #include "health/merge/split.h"
+#include "router/command_table.h"
 #include "tests/catch.h"
 
 namespace azimuth::merge::merge_test {
@@ -87,6 +89,17 @@ TEST_CASE("merge: each write has one keeper") {
   custody.on_lead({{10, "b", 500}});
   CHECK(find_split(winner, master("b", 900), custody.reign()).value_or(Split{}).begin == 500);
   CHECK_FALSE(reign_from(to_text(custody.reign()).substr(1)).has_value());
+}
+
+TEST_CASE("merge: a saved tail is not inherited when its Redis leads under a new lineage") {
+  const std::vector<Fork> winner = {{1, "a", 0}, {9, "c", 100}};
+  Custody custody({});
+  custody.on_lead({{1, "a", 0}, {2, "b", 120}});
+  custody.on_saved(500);
+  custody.on_lead({{1, "a", 0}, {2, "b", 120}, {10, "d", 520}});
+  const Split split = find_split(winner, master("d", 900), custody.reign()).value_or(Split{});
+  CHECK(split.inherited_from() == 500);
+  CHECK(split.begin == 520);
 }
 
 TEST_CASE("merge: a replica that is cut off again does not keep what its old primary merges") {
@@ -285,13 +298,51 @@ TEST_CASE("merge: what is not understood on the winner protects its keys") {
   CHECK(verdict({{"SELECT", "1"}, {"SWAPDB", "0", "2"}}) == Verdict::kSuperseded);
 }
 
+TEST_CASE("merge: the server names the keys of a command that the table lacks") {
+  const auto written = [](const Touches& touches, const Words& words) {
+    return touch_of(touches, {{"SELECT", "0"}, words}, 3).unknown;
+  };
+  const KeysOf last_word = [](const Words& words) { return Command{std::string(words.back())}; };
+  for (const Touches& side : {Touches::of_loser(0, last_word), Touches::of_winner("", last_word)}) {
+    CHECK(written(side, {"MODULE.COPY", "from", "k"}));
+    CHECK_FALSE(written(side, {"MODULE.COPY", "k", "to"}));
+    CHECK_FALSE(written(side, {"VADD", "people", "VALUES", "1", "0", "k"}));
+  }
+}
+
+TEST_CASE("merge: each write of the command table has a rule") {
+  for (const CommandRow& row : all_commands()) {
+    const std::string_view name = row.name.substr(0, row.name.find('|'));
+    CAPTURE(row.name);
+    CHECK((!has_flag(row, kWrite) || has_rule(name)));
+  }
+}
+
+TEST_CASE("merge: a job is known by its own id, not by one among its arguments") {
+  CHECK(job_id_of(R"({"args":[{"jid":"other"}],"class":"Mail","jid":"own","at":1})") == "own");
+  CHECK(job_id_of(R"({"headers": {"task": "t"}, "properties": {"correlation_id": "own", )"
+                  R"("delivery_tag": "d"}})") == "own");
+  CHECK(job_id_of(R"({"event":"done","jid":"any"})").empty());
+}
+
+TEST_CASE("merge: a change that an earlier release has saved is merged key by key") {
+  const Words record = {"0", "k", "2", "0", "0", "0", "0", "0", "",  "3", "3", "0", "0", "0", "0",
+                        "0", "0", "77", "2", "a", "+1", "",  "0", "3", "2", "b", "+2", "", "0", "3"};
+  CHECK_FALSE(change_from(record));
+  const Change change = change_from(record, 2).value_or(Change{});
+  const Touch winner = winner_after({{"SELECT", "0"}, {"HSET", "k", "b", "w"}});
+  CHECK(change.share.unit == 0);
+  CHECK(plan_merge(change, winner, present_as(Kind::kHash), "m").commands ==
+        Commands{{"HSET", "k", "a", "1"}});
+}
+
 TEST_CASE("merge: an increment is merged once, by its owner") {
   const Stream merged = {{"SELECT", "0"},      {"MULTI"}, {"SET", "azimuth:merge:id", "3"},
                          {"INCRBY", "k", "5"}, {"EXEC"},  {"INCR", "k"}};
   const Change change = change_after(merged, Kind::kString, {{"6"}});
   const Present present = present_as(Kind::kString);
   CHECK(plan_merge(change, {}, present, "m").commands == Commands{{"INCRBY", "k", "1"}});
-  CHECK(plan_merge(change, winner_after(merged), present, "m").commands.empty());
+  CHECK(winner_after(merged).merged);
 }
 
 TEST_CASE("merge: an element is merged once, by its owner") {

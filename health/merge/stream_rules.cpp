@@ -1,0 +1,273 @@
+#include "health/merge/stream_rules.h"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "conf/letters.h"
+#include "health/numbers.h"
+
+namespace azimuth::merge {
+namespace {
+
+// An id below this is no time of day, so the application has chosen it.
+constexpr std::uint64_t kChosenIdsBelowMs = 1'000'000'000'000;
+
+// A consumer group that the loser has read by.
+struct Group {
+  EntryId first, last;                 // that were delivered there
+  std::map<EntryId, Command> pending;  // by their XCLAIM
+  // On the winner.
+  std::optional<EntryId> position;  // the last id delivered; nothing if it cannot be moved
+  EntryId target;                   // where the merge moves it
+  bool caught_up = false;           // there it has no entry of the winner left to read
+
+  bool has_finished(EntryId id) const { return id <= last && !pending.contains(id); }
+};
+
+// The index of the first id of XDEL, XACK, XDELEX or XACKDEL; 0 for any other command.
+std::size_t first_removed(const std::string& name, const Command& command) {
+  if (name == "xdel" || name == "xack") return name == "xdel" ? 2 : 3;
+  if (name != "xdelex" && name != "xackdel") return 0;
+  std::size_t at = name == "xdelex" ? 2 : 3;
+  while (at < command.size() && !equal_ignoring_case(command[at], "ids")) ++at;
+  return std::min(at + 2, command.size());
+}
+
+// The number of ids stands in front of them, and an option may stand behind.
+std::size_t end_of_removed(const std::string& name, const Command& command, std::size_t first) {
+  if (name == "xdel" || name == "xack") return command.size();
+  return std::min<std::size_t>(first + leading_number(command[first - 1]), command.size());
+}
+
+// An option of XDELEX or XACKDEL stands in front of IDS, or behind the ids.
+bool has_option(const Command& command, std::size_t first_id, std::string_view option) {
+  const std::size_t earliest = equal_ignoring_case(command[0], "xdelex") ? 2 : 3;
+  return (first_id >= earliest + 3 && equal_ignoring_case(command[first_id - 3], option)) ||
+         equal_ignoring_case(command.back(), option);
+}
+
+class StreamPlanner {
+ public:
+  StreamPlanner(const Change& change, const Touch& winner, const Present& present, Plan& plan)
+      : change_(change), key_(change.key), winner_(winner), present_(present), plan_(plan) {
+    plan_.additions.last_entry = std::max(plan_.additions.last_entry, winner.last_entry);
+  }
+
+  void run() {
+    each_command([&](auto&&... what) { survey(what...); });
+    find_positions();
+    each_command([&](auto&&... what) { carry_over(what...); });
+    for (const auto& [name, group] : groups_) move_group(name, group);
+    delete_finished();
+  }
+
+ private:
+  // The name of XGROUP's subcommand stands for the command's.
+  void each_command(const auto& take) {
+    for (const Write& write : change_.writes) {
+      Command command = decode(write.value.value_or(""));
+      if (command.size() < 3) continue;
+      const bool of_group = equal_ignoring_case(command[0], "xgroup");
+      take(lower_case(command[of_group ? 1 : 0]), command, write);
+    }
+  }
+
+  bool is_winners(EntryId id) const {
+    return winner_.first_entry != EntryId{} && id >= winner_.first_entry;
+  }
+  // An id from after the fork may name another entry on the winner.
+  bool is_shared(EntryId id) const { return !added_.contains(id) && !is_winners(id); }
+
+  // --- what the loser did
+  // --------------------------------------------------------------------------
+
+  void survey(const std::string& name, const Command& command, const Write&) {
+    if (name == "xadd") added_.insert(EntryId::of(command[entry_id_index(command)]));
+    if (name == "setid" && command.size() > 4) deliver(command[3], EntryId::of(command[4]));
+    if (name == "destroy" && command.size() > 3) groups_.erase(command[3]);
+    if (name == "create" && command.size() > 4 && !winner_.parts.contains(command[3])) {
+      starts_.emplace(command[3], start_of(command[4]));
+    }
+    if (name == "xclaim" && command.size() > 5) survey_claim(command);
+    const std::size_t first = first_removed(name, command);
+    if (first == 0) return;
+    const bool only_if_finished = has_option(command, first, "acked");
+    for (std::size_t i = first; i < end_of_removed(name, command, first); ++i) {
+      const EntryId id = EntryId::of(command[i]);
+      const bool was_pending =
+          name.starts_with("xack") && groups_[command[2]].pending.erase(id) != 0;
+      // XACKDEL deletes only what is pending, and the winner may never have delivered the entry.
+      if (name != "xdel" && name != "xdelex" && !(name == "xackdel" && was_pending)) continue;
+      (only_if_finished ? deleted_if_finished_ : deleted_).insert(id);
+      if (was_pending && !only_if_finished) acknowledged_away_.insert(id);
+    }
+  }
+
+  void survey_claim(Command claim) {
+    const std::string group = claim[2];
+    if (equal_ignoring_case(claim.end()[-2], "lastid")) {
+      deliver(group, EntryId::of(claim.back()));
+      claim.resize(claim.size() - 2);
+    }
+    const EntryId id = EntryId::of(claim[5]);
+    groups_[group].pending[id] = std::move(claim);
+  }
+
+  void deliver(const std::string& name, EntryId id) {
+    Group& group = groups_[name];
+    if (group.first == EntryId{}) group.first = id;
+    group.last = id;
+  }
+
+  // A new group starts early enough to be offered all that the winner has added.
+  std::string start_of(const std::string& wanted) const {
+    const bool is_late = is_winners(wanted == "$" ? winner_.first_entry : EntryId::of(wanted));
+    return is_late ? winner_.first_entry.previous().text() : wanted;
+  }
+
+  // --- how far each group can be moved
+  // -------------------------------------------------------------
+
+  // WATCH does not see deliveries, so the positions are always guarded.
+  void find_positions() {
+    if (groups_.empty() || present_.busy || present_.type != Kind::kStream) return;
+    const bool added = winner_.first_entry != EntryId{};
+    const Reply& newest = plan_.read(
+        present_, {"XREVRANGE", key_, added ? winner_.first_entry.previous().text() : "+", "-",
+                   "COUNT", "1"});
+    const EntryId last_shared = newest.elements.empty() ? EntryId{} : id_at(newest.elements[0], 0);
+    std::map<std::string, EntryId> positions;
+    for (const auto& [name, start] : starts_) positions[name] = EntryId::of(start);
+    for (const Reply& group : plan_.guard(present_, {"XINFO", "GROUPS", key_}).elements) {
+      if (group.elements.size() <= kPositionInGroupInfo) continue;
+      positions[group.elements[1].text.value_or("")] = id_at(group, kPositionInGroupInfo);
+    }
+    for (auto& [name, group] : groups_) {
+      const auto found = positions.find(name);
+      if (found == positions.end()) continue;
+      group.position = group.target = found->second;
+      // A group that stands before the loser's first delivery may have been set back on purpose.
+      if (!winner_.parts.contains(name) || group.target >= group.first) {
+        group.target = std::max(group.target, std::min(group.last, last_shared));
+      }
+      group.caught_up = group.target >= std::max(winner_.last_entry, last_shared);
+    }
+  }
+
+  static EntryId id_at(const Reply& reply, std::size_t index) {
+    return index < reply.elements.size() ? EntryId::of(reply.elements[index].text.value_or(""))
+                                         : EntryId{};
+  }
+
+  // --- the commands
+  // --------------------------------------------------------------------------------
+
+  void carry_over(const std::string& name, const Command& command, const Write& write) {
+    if (name == "xadd") {
+      add_entry(command);
+    } else if (const std::size_t first = first_removed(name, command); first != 0) {
+      remove_shared(name, command, first);
+    } else if (name == "create" && command.size() > 4) {
+      const auto start = starts_.extract(command[3]);
+      if (start.empty()) return;
+      plan_.commands.push_back({"XGROUP", "CREATE", key_, command[3], start.mapped(), "MKSTREAM"});
+    } else if (name != "xclaim" && name != "setid" && name != "createconsumer") {
+      plan_.lose(write, reason::kNotCarried);
+      plan_.conflict = plan_.conflict || name != "xtrim";
+    }
+  }
+
+  void add_entry(const Command& xadd) {
+    const EntryId id = EntryId::of(xadd[entry_id_index(xadd)]);
+    if (deleted_.contains(id)) return;
+    const bool would_return = std::any_of(groups_.begin(), groups_.end(), [&](const auto& each) {
+      return !each.second.caught_up && each.second.has_finished(id);
+    });
+    if (would_return)
+      return plan_.lose({Kind::kStream, id.text(), encode(xadd)}, reason::kFinished);
+    EntryId& last = plan_.additions.last_entry;
+    last = renumbered_[id] = std::max(id, last.next());
+    plan_.commands.push_back(with_entry_id(xadd, present_.busy ? "*" : last.text()));
+    if (!present_.busy && last == id) return;
+    plan_.lose({Kind::kStream, id.text(), encode(xadd)}, reason::kRenumbered);
+    plan_.conflict = plan_.conflict || id.ms < kChosenIdsBelowMs;
+  }
+
+  void remove_shared(const std::string& name, Command command, std::size_t first) {
+    const auto ids = command.begin() + static_cast<std::ptrdiff_t>(first);
+    const auto end =
+        command.begin() + static_cast<std::ptrdiff_t>(end_of_removed(name, command, first));
+    const auto kept = std::remove_if(
+        ids, end, [&](const std::string& id) { return !is_shared(EntryId::of(id)); });
+    if (kept == ids) return;
+    if (name != "xdel" && name != "xack") ids[-1] = std::to_string(kept - ids);
+    command.erase(kept, end);
+    plan_.commands.push_back(std::move(command));
+    plan_.conflict =
+        plan_.conflict || present_.busy || winner_.has_shrunk || !winner_.parts.empty();
+  }
+
+  void move_group(const std::string& name, const Group& group) {
+    if (!group.position) return;
+    EntryId target = group.target;
+    for (const auto& [old_id, new_id] : renumbered_) {
+      if (group.caught_up && old_id <= group.last) target = new_id;
+    }
+    for (auto [id, claim] : group.pending) {
+      const std::optional<EntryId> here = on_winner(id);
+      if (!here || *here <= *group.position || *here > target) continue;
+      claim[5] = here->text();
+      plan_.commands.push_back(std::move(claim));
+    }
+    if (target > *group.position) {
+      plan_.commands.push_back({"XGROUP", "SETID", key_, name, target.text()});
+    }
+  }
+
+  // What the loser's commands could not delete here, since the groups had yet to be moved.
+  void delete_finished() {
+    for (const EntryId id : acknowledged_away_) {
+      if (is_shared(id)) plan_.commands.push_back({"XDEL", key_, id.text()});
+    }
+    for (const EntryId id : deleted_if_finished_) {
+      const std::optional<EntryId> here = on_winner(id);
+      if (here) plan_.commands.push_back({"XDELEX", key_, "ACKED", "IDS", "1", here->text()});
+    }
+  }
+
+  // Nothing for an entry of the loser that is not merged.
+  std::optional<EntryId> on_winner(EntryId id) const {
+    if (const auto moved = renumbered_.find(id); moved != renumbered_.end()) return moved->second;
+    return is_shared(id) ? std::optional(id) : std::nullopt;
+  }
+
+  const Change& change_;
+  const std::string& key_;
+  const Touch& winner_;
+  const Present& present_;
+  Plan& plan_;
+
+  // By the loser.
+  std::set<EntryId> added_, deleted_;
+  std::set<EntryId> acknowledged_away_;    // deleted by XACKDEL, and delivered in the tail
+  std::set<EntryId> deleted_if_finished_;  // by the option ACKED
+  std::map<EntryId, EntryId> renumbered_;  // its merged entries, and their ids on the winner
+  std::map<std::string, Group> groups_;
+  std::map<std::string, std::string> starts_;  // of the groups that only the loser has made
+};
+
+}  // namespace
+
+void plan_stream(const Change& change, const Touch& winner, const Present& present, Plan& plan) {
+  StreamPlanner(change, winner, present, plan).run();
+}
+
+}  // namespace azimuth::merge

@@ -1,0 +1,311 @@
+#include "health/merge/units.h"
+
+#include <algorithm>
+#include <array>
+#include <numeric>
+#include <set>
+#include <string>
+
+#include "conf/letters.h"
+#include "health/merge/reason.h"
+
+namespace azimuth::merge {
+namespace {
+
+// A unit's share in one Write.
+struct Claim {
+  UnitId unit = 0;
+  long double amount = 0;     // of a counter
+  bool stands_alone = false;  // a single write has replaced what the unit wrote
+};
+
+// Who wrote what in one key.
+class Claims {
+ public:
+  Claims(const Touch& touch, std::int64_t length) : touch_(touch) {
+    const bool is_intact = touch.replaced == 0 && touch.trimmed == 0;
+    const ListEnd &left = touch.left, &right = touch.right;
+    // Once pops have eaten into what the other end added, two ends no longer tell whose is left.
+    const bool ends_met = left.added > 0 && right.added > 0 && length < left.added + right.added;
+    if (is_intact && touch.style == Style::kCounter) {
+      claim_counter("", all_acts());
+    } else if (is_intact && collection_of(touch.style) != Kind::kNone) {
+      claim_parts();
+    } else if (is_intact && touch.style == Style::kQueue && !ends_met) {
+      claim_elements(length);
+    } else if (is_intact && touch.style == Style::kStream && only_adds_entries()) {
+      claim_entries();
+    } else {
+      whole = true;
+      claim_value("", all_acts(), true);
+    }
+  }
+
+  bool whole = false;  // the key cannot be divided; its claim has the name ""
+  std::map<std::string, std::vector<Claim>, std::less<>> by_field;  // Write::field
+  UnitId pops = 0;  // who took elements from before the fork; 0: single writes
+  std::vector<std::pair<UnitId, UnitId>> joined, ordered;
+
+ private:
+  using Acts = std::vector<const Act*>;
+
+  Acts all_acts() const {
+    Acts acts;
+    for (const Act& act : touch_.acts) acts.push_back(&act);
+    return acts;
+  }
+
+  // Single increments go with the unit before them.
+  void claim_counter(const std::string& field, const Acts& acts) {
+    std::vector<Claim>& claims = by_field[field];
+    for (const Act* act : acts) {
+      if (act->op == Op::kExpire) continue;
+      if (claims.empty() || (!act->single && claims.back().unit != act->unit)) {
+        if (!claims.empty()) ordered.emplace_back(claims.back().unit, act->unit);
+        claims.push_back({act->unit});
+      }
+      claims.back().amount += act->amount;
+    }
+  }
+
+  void claim_value(const std::string& field, const Acts& acts, bool of_key) {
+    Claim claim{.stands_alone = true};
+    for (const Act* act : acts) {
+      const bool replaces = of_key ? act->op == Op::kReplace || act->op == Op::kDelete
+                                   : act->op == Op::kSetPart || act->op == Op::kRemovePart;
+      if (act->single) {
+        claim.stands_alone = claim.stands_alone || replaces;
+        continue;
+      }
+      if (claim.unit != 0) joined.emplace_back(claim.unit, act->unit);
+      claim.unit = act->unit;
+      if (act->op != Op::kExpire) claim.stands_alone = false;
+    }
+    by_field[field] = {claim.unit != 0 ? claim : Claim{acts.back()->unit}};
+  }
+
+  // A sum of scores is rounded, so only the counters of a hash are divided.
+  void claim_parts() {
+    std::map<std::string, Acts> by_part;
+    for (const Act& act : touch_.acts) {
+      if (act.op != Op::kExpire) by_part[act.part].push_back(&act);
+    }
+    for (const auto& [name, acts] : by_part) {
+      const Part& part = touch_.parts.at(name);
+      if (touch_.style == Style::kHash && part.only_incremented && part.written != 0) {
+        claim_counter(name, acts);
+      } else {
+        claim_value(name, acts, false);
+      }
+    }
+  }
+
+  // No element is known by its value, so all units that pop join all whose elements are gone.
+  void claim_elements(std::int64_t length) {
+    std::array<Acts, 2> ends;  // who pushed each element, the outermost last
+    Acts gone;
+    for (const Act& act : touch_.acts) {
+      Acts& end = ends[act.left ? 1 : 0];
+      const auto count = static_cast<std::size_t>(act.amount);
+      if (act.op == Op::kPush) end.insert(end.end(), count, &act);
+      if (act.op != Op::kPop) continue;
+      if (!act.single) pops = act.unit;
+      gone.push_back(&act);
+      for (std::size_t i = 0; i < count && !end.empty(); ++i, end.pop_back()) {
+        gone.push_back(end.back());
+      }
+    }
+    for (const bool left : {false, true}) {
+      const Acts& end = ends[left ? 1 : 0];
+      std::int64_t index = std::min((left ? touch_.left : touch_.right).added, length);
+      index -= std::ssize(end);
+      UnitId before = 0;
+      for (const Act* act : end) {
+        if (index < 0) gone.push_back(act);
+        if (index >= 0) claim_in_order(left ? -index - 1 : index, before, act->unit);
+        ++index;
+      }
+    }
+    for (const Act* act : gone) {
+      if (pops != 0 && !act->single) joined.emplace_back(pops, act->unit);
+    }
+  }
+
+  bool only_adds_entries() const {
+    Words words;
+    return std::all_of(touch_.commands.begin(), touch_.commands.end(), [&](const std::string& one) {
+      parse_command(one, words);
+      return equal_ignoring_case(words[0], "xadd") || equal_ignoring_case(words[0], "xtrim");
+    });
+  }
+
+  void claim_entries() {
+    std::int64_t index = std::ssize(touch_.commands);
+    for (const Act& act : touch_.acts) index -= static_cast<std::int64_t>(act.amount);
+    UnitId before = 0;
+    for (const Act& act : touch_.acts) {
+      const std::int64_t end = index + static_cast<std::int64_t>(act.amount);
+      for (; index < end; ++index) claim_in_order(index, before, act.unit);
+    }
+  }
+
+  void claim_in_order(std::int64_t index, UnitId& before, UnitId unit) {
+    by_field[std::to_string(index)] = {{unit}};
+    if (before != 0 && before != unit) ordered.emplace_back(before, unit);
+    before = unit;
+  }
+
+  const Touch& touch_;
+};
+
+// The shares of one key, by their unit and whether they stand alone.
+class Shares {
+ public:
+  explicit Shares(Change& whole) : writes_(std::exchange(whole.writes, {})), blank_(whole) {
+    blank_.did.left.taken = blank_.did.right.taken = 0;
+  }
+
+  Change& of(UnitId unit, bool stands_alone = false) {
+    return shares_.try_emplace({unit, stands_alone}, blank_).first->second;
+  }
+
+  // The increments in front of the first claim are single writes.
+  void divide_counter(const Write& write, long double sum, const std::vector<Claim>& claims) {
+    std::map<UnitId, long double> amounts;
+    UnitId before = 0;
+    for (const Claim& claim : claims) {
+      amounts[claim.unit] += claim.amount;
+      sum -= claim.amount;
+      if (before != 0 && before != claim.unit) of(claim.unit).share.builds_on.push_back(before);
+      before = claim.unit;
+    }
+    if (sum != 0 || claims.empty()) amounts[0] = sum;
+    for (const auto& [unit, amount] : amounts) {
+      of(unit).writes.emplace_back(write).increment = increment_text(amount);
+    }
+  }
+
+  std::vector<Write>& writes() { return writes_; }
+  std::map<std::pair<UnitId, bool>, Change>& all() { return shares_; }
+
+ private:
+  std::vector<Write> writes_;
+  Change blank_;
+  std::map<std::pair<UnitId, bool>, Change> shares_;
+};
+
+}  // namespace
+
+Units::Units(const Touches& loser, Lengths lengths)
+    : lengths_(std::move(lengths)),
+      root_(loser.last_unit() + 1),
+      atomic_(root_.size()),
+      broken_(root_.size()) {
+  std::iota(root_.begin(), root_.end(), 0);
+  std::vector<std::pair<UnitId, UnitId>> ordered;
+  for (const auto& [db, keys] : loser.databases()) {
+    for (const auto& [key, touch] : keys) {
+      if (touch.acts.empty()) continue;
+      const Claims claims(touch, length_of(touch));
+      for (const auto& [a, b] : claims.joined) join(a, b);
+      ordered.insert(ordered.end(), claims.ordered.begin(), claims.ordered.end());
+      for (const Act& act : touch.acts) atomic_[act.unit] = !act.single;
+    }
+  }
+  std::sort(ordered.rbegin(), ordered.rend());
+  keep_order(ordered);
+  for (UnitId unit = 0; unit < root_.size(); ++unit) {
+    root_[unit] = find(unit);
+    if (atomic_[unit]) atomic_[root_[unit]] = true;
+  }
+  for (const UnitId unit : loser.broken_units()) broken_[root_[unit]] = true;
+}
+
+std::int64_t Units::length_of(const Touch& touch) const {
+  const auto found = lengths_.find(&touch);
+  return found == lengths_.end() ? 0 : found->second;
+}
+
+UnitId Units::find(UnitId unit) {
+  while (root_[unit] != unit) unit = root_[unit] = root_[root_[unit]];
+  return unit;
+}
+
+void Units::join(UnitId a, UnitId b) {
+  const UnitId first = find(a), second = find(b);
+  root_[std::max(first, second)] = std::min(first, second);
+}
+
+// Joined units are merged at the place of the first, so they also join those that they would pass.
+// `pairs` come with the latest first, which lets one round follow a whole chain back.
+void Units::keep_order(const std::vector<std::pair<UnitId, UnitId>>& pairs) {
+  for (bool again = true; std::exchange(again, false);) {
+    for (const auto& [earlier, later] : pairs) {
+      if (find(earlier) <= find(later)) continue;
+      join(earlier, later);
+      again = true;
+    }
+  }
+}
+
+UnitId Units::first_of(const Touch& touch) const {
+  UnitId first = touch.acts.empty() ? 0 : root_[touch.acts[0].unit];
+  for (const Act& act : touch.acts) first = std::min(first, root_[act.unit]);
+  return first;
+}
+
+void Units::assign(Change& share, UnitId unit) const {
+  share.share.unit = unit;
+  share.share.atomic = atomic_[unit];
+  if (broken_[unit] && share.withheld.empty() && !share.share.stands_alone) {
+    share.withheld = reason::kUnmerged;
+  }
+}
+
+std::vector<Change> Units::split(Change change, const Touch& touch) const {
+  std::vector<Change> result;
+  std::set<UnitId> writers, ttl_writers;
+  for (const Act& act : touch.acts) {
+    if (!act.single) writers.insert(root_[act.unit]);
+    if (act.op == Op::kExpire) ttl_writers.insert(root_[act.unit]);
+  }
+  Claims claims(touch, length_of(touch));
+  const bool has_no_values =
+      change.writes.empty() && (change.is_whole() || !change.withheld.empty());
+  if (claims.whole || has_no_values) {
+    change.share.stands_alone = claims.whole && claims.by_field[""][0].stands_alone;
+    result.assign(writers.size() - 1, change);
+    result.push_back(std::move(change));
+    auto share = result.begin();
+    for (const UnitId unit : writers) assign(*share++, unit);
+    return result;
+  }
+
+  Shares shares(change);
+  for (Write& write : shares.writes()) {
+    std::vector<Claim>& claimed = claims.by_field[write.field];
+    for (Claim& claim : claimed) claim.unit = root_[claim.unit];
+    if (write.kind != Kind::kZset && !write.increment.empty()) {
+      const bool is_field = write.kind == Kind::kHash;
+      shares.divide_counter(write, is_field ? touch.parts.at(write.field).sum : touch.sum, claimed);
+    } else {
+      const Claim claim = claimed.empty() ? Claim{} : claimed[0];
+      shares.of(claim.unit, claim.stands_alone).writes.push_back(std::move(write));
+    }
+  }
+  if (change.did.popped_shared()) shares.of(root_[claims.pops]).did = change.did;
+  // A unit of which nothing is left in the key has still written it.
+  for (const UnitId unit : writers) shares.of(unit);
+  for (const UnitId unit : ttl_writers) shares.of(unit);
+  for (auto& [whose, share] : shares.all()) {
+    if (share.writes.empty() && !share.did.popped_shared()) share.did.written = 0;
+    share.share.stands_alone = whose.second;
+    share.share.leaves_ttl = !ttl_writers.empty() && !ttl_writers.contains(whose.first);
+    if (share.share.leaves_ttl) share.did.ttl = 0;
+    assign(share, whose.first);
+    result.push_back(std::move(share));
+  }
+  return result;
+}
+
+}  // namespace azimuth::merge

@@ -1,0 +1,233 @@
+"""A merge tears no transaction (I11), takes nothing that the majority was promised (I3), and can be limited."""
+# load: 40 s, 40 % of a core
+# run: dev
+# run: release --server redis-6.0 --only go_on_transferring
+# run: release --server redis-8.8 --only by_their_rules
+import glob
+import random
+import threading
+from typing import Any, NamedTuple
+
+from splits import (BASIC_RIGHTS, MERGE_RIGHTS, Split, ask, at_redis, cluster_with_login, losers_of, merge_of, restore,
+                    run_all, wait_settled)
+
+import harness
+from cluster import Cluster
+from harness import Stage, only_azimuth, wait_until
+
+SIDEKIQ_JOB = '{"args":[],"class":"Mail","jid":"%s","enqueued_at":%d}'
+MOVE = """local from, to = redis.call('GET', KEYS[1]), redis.call('GET', KEYS[2])
+redis.call('SET', KEYS[1], from - 1) redis.call('SET', KEYS[2], to + 1)"""
+
+
+class Story(NamedTuple):
+    """Commands are separated by `;`, and `@` stands for a prefix of the story's own. `expected` is what `asked`
+    answers after the merge, flattened, with `-` for nil."""
+    shared: str
+    loser: str
+    winner: str
+    asked: str
+    expected: str
+
+
+def unit(commands: str) -> str:
+    return f"MULTI; {commands}; EXEC"
+
+
+def job(name: str) -> str:
+    return unit(f"INCR @id; HSET @{name} data x; LPUSH @wait {name}; ZADD @:marker 0 0; XADD @events * added {name}")
+
+
+READ = "XREADGROUP GROUP g c STREAMS @s >"
+STORIES = {
+    "a unit without a conflict is merged": Story(
+        "", unit("SET @a 1; INCR @n; SADD @s l"), "INCR @n; SADD @s w", "MGET @a @n; SCARD @s", "1 2 2"),
+    "one command is a unit, too": Story(
+        "", "MSET @a l @b l; HSET @h a l b l", "SET @b w; HSET @h b w", "MGET @a @b; HMGET @h a b", "- w - w"),
+    "but not a DEL of several keys": Story("MSET @a 1 @b 1", "DEL @a @b", "SET @b w", "MGET @a @b", "- w"),
+    "a guard on both sides": Story(
+        "", f"{unit('SADD @s 1; DECR @n')}; {unit('SADD @s 2; DECR @n')}; DECR @n", unit("SADD @s 2; DECR @n"),
+        "GET @n; SCARD @s", "-2 2"),
+    "a token that both sides have spent": Story(
+        "SET @t 1", unit("DEL @t; INCR @n"), unit("DEL @t; INCR @n"), "GET @n", "1"),
+    "later changes are filed, replacements are not": Story(
+        "", "MSET @a l @b l @c l; APPEND @a +; SET @b new", "SET @c w", "MGET @a @b @c", "- new w"),
+    "so are the fields of a hash that would be a fragment": Story(
+        "HSET @old f 0", f"{unit('HSET @new a l; HSET @old a l; SET @c l')}; HSET @new b l; HSET @old b l", "SET @c w",
+        "EXISTS @new; HMGET @old a b", "0 - l"),
+    "a chain of transfers": Story(
+        "MSET @a 5 @b 5 @c 5", "MSET @a 4 @b 6; MSET @b 5 @c 6", "SET @c 5", "MGET @a @b @c", "5 5 5"),
+    "a TTL goes with its unit": Story(
+        "SADD @s 0", f"SADD @s 1; {unit('EXPIRE @s 900; SET @c l')}", "SET @c w", "SCARD @s; TTL @s", "2 -1"),
+    "a limiter adds up": Story("", unit("INCR @n; EXPIRE @n 900"), unit("INCR @n; EXPIRE @n 900"), "GET @n", "2"),
+    "a unit over two databases": Story(
+        "", unit("SET @a l; SELECT 3; SET @b l; SELECT 0") + "; " + unit("SET @c l; SELECT 3; SET @d l; SELECT 0"),
+        "SET @c w", "MGET @a @c; SELECT 3; MGET @b @d; KEYS azimuth*; SELECT 0", "l w OK l - OK"),
+    "jobs with ids of their own stay in order": Story(
+        "", f"{job('j1')}; LPUSH @wait j2; {job('j3')}", f"{job('w1')}; ZPOPMIN @:marker",
+        "LRANGE @wait 0 -1; GET @id; XLEN @events", "j3 j2 j1 w1 3 3"),
+    "a job whose id the winner has drawn takes the later ones along": Story(
+        "", f"{job('j1')}; {job('j2')}; {job('j3')}", job("j2"), "LRANGE @wait 0 -1; GET @id; EXISTS @j3", "j1 j2 2 0"),
+    "a finished job stays so if its worker's unit is filed": Story(
+        "", f"{job('j1')}; {unit('RPOP @wait; SET @last l')}", "SET @last w", "LLEN @wait; EXISTS @j1", "0 0"),
+    "a job that both sides have taken": Story(
+        "RPUSH @q a b", unit("LPOP @q; INCR @n"), unit("LPOP @q; INCR @n"), "LRANGE @q 0 -1; GET @n", "b 1"),
+    "old elements are taken from behind new ones": Story(
+        "RPUSH @q a b", f"{unit('RPUSH @q c; SET @x l')}; {unit('RPOP @q; RPOP @q; RPUSH @q d; INCR @n')}; LPUSH @q e",
+        "RPUSH @q w", "LRANGE @q 0 -1; GET @n", "e a w d 1"),
+    "a job that both sides have pushed": Story(
+        "", f"LPUSH @q {SIDEKIQ_JOB % ('j1', 1)} {SIDEKIQ_JOB % ('j2', 1)}", f"LPUSH @q {SIDEKIQ_JOB % ('j1', 2)}",
+        "LRANGE @q 0 -1", f"{SIDEKIQ_JOB % ('j2', 1)} {SIDEKIQ_JOB % ('j1', 2)}"),
+    "an entry id that both sides have chosen": Story(
+        "", unit("XADD @s 0-1 by l; INCR @n"), unit("XADD @s 0-1 by w; INCR @n"), "XLEN @s; GET @n", "1 1"),
+    "old entries that the loser has finished": Story(
+        "XADD @s 1-1 n 1; XADD @s 1-2 n 2; XGROUP CREATE @s g 0", f"{READ}; XACK @s g 1-1", "XADD @s 3-1 n w",
+        f"XPENDING @s g; {READ}", "1 1-2 1-2 c 1 @s 3-1 n w"),
+    "new entries that it has finished, for a group that is behind": Story(
+        "XGROUP CREATE @s g 0 MKSTREAM", f"XADD @s 1-1 n 1; XADD @s 1-2 n 2; {READ}; XACK @s g 1-1", "XADD @s 3-1 n w",
+        READ, "@s 3-1 n w 3-2 n 2"),
+    "... and for one that has caught up": Story(
+        "XGROUP CREATE @s g 0 MKSTREAM", f"XADD @s 1-1 n 1; XADD @s 1-2 n 2; {READ}; XACK @s g 1-1; XADD @s 1-3 n 3",
+        f"XADD @s 3-1 n w; {READ}; XACK @s g 3-1", f"XLEN @s; XPENDING @s g; {READ}", "4 1 3-3 3-3 c 1 @s 3-4 n 3"),
+}
+
+
+def commands_of(text: str, number: int) -> list[str]:
+    return [command for command in text.replace("@", f"{number}:").split("; ") if command]
+
+
+def flattened(reply: Any) -> list[str]:
+    if isinstance(reply, list):
+        return [word for each in reply for word in flattened(each)]
+    return ["-" if reply is None else reply.decode() if isinstance(reply, bytes) else str(reply)]
+
+
+def reasons_of(node: Any) -> dict[str, str]:
+    return {line["key"]: line["reason"] for line in losers_of(node)}
+
+
+@only_azimuth
+def units_are_merged_by_their_rules(stage: Stage) -> None:
+    def all_of(part: str) -> list[str]:
+        return [each for number, story in enumerate(STORIES.values()) for each in commands_of(getattr(story, part), number)]
+
+    with cluster_with_login(stage, f"{BASIC_RIGHTS} {MERGE_RIGHTS}") as cluster:
+        ask(cluster.wait_whole(), *all_of("shared"))
+        split = Split(cluster).write(all_of("loser"), all_of("winner"))
+        split.heal()
+        for number, (name, story) in enumerate(STORIES.items()):
+            answered = " ".join(flattened(ask(split.winner, *commands_of(story.asked, number))))
+            assert answered == story.expected.replace("@", f"{number}:"), (name, answered)
+        assert "refused" not in reasons_of(split.loser).values()
+
+
+@only_azimuth
+def a_filed_unit_is_restored_whole_and_nothing_that_was_merged(stage: Stage) -> None:
+    """An increment that overflows is all that is filed of its key."""
+    with Cluster(stage) as cluster:
+        ask(cluster.wait_whole(), "HSET h big 9223372036854775800")
+        split = Split(cluster).write(
+            ["INCR n", "MULTI", "INCRBY n 10", "SET a l EX 900", "SET b l", "EXEC", "INCRBY n 100", "HINCRBY h big 5",
+             "HINCRBY h small 1"],
+            ["SET b w EX 900", "HINCRBY h big 5"])
+        assert split.heal()["set_aside"] == 4
+        assert ask(split.loser, "MGET n a b") == [[b"1", None, b"w"]]
+        restore(split.loser, "--key", "a")
+        values, a_ttl, b_ttl = ask(split.loser, "MGET n a b", "TTL a", "TTL b")
+        assert (values, a_ttl > 0, b_ttl) == ([b"111", b"l", b"l"], True, -1)
+        ask(split.loser, "HSET h big 0")
+        restore(split.loser, "--reason", "refused")
+        assert ask(split.loser, "HMGET h big small") == [[b"5", b"1"]]
+
+
+@only_azimuth
+def only_the_chosen_keys_are_merged(stage: Stage) -> None:
+    with Cluster(stage) as cluster:
+        for turn, (keys, merged) in enumerate(((["cart:*", "!cart:lock*"], [b"l", None, None, None]), ([], [None] * 4))):
+            split = Split(cluster, wait_settled(cluster))
+            split.loser.more_text = f"[merge]\nkeys = {keys}"
+            split.write([f"SET cart:a{turn} l", f"SET cart:lock{turn} l", f"MSET cart:b{turn} l other{turn} l"]).heal()
+            names = [f"{name}{turn}" for name in ("cart:a", "cart:lock", "cart:b", "other")]
+            assert ask(split.loser, ["MGET", *names]) == [merged]
+            reasons = reasons_of(split.loser)
+            assert [reasons.get(name) for name in names] == [None if value else "excluded" for value in merged]
+
+
+@only_azimuth
+def a_forbidden_key_costs_only_its_units(stage: Stage) -> None:
+    """The loser may not read `secret`, and the winner may not write `there`."""
+    with cluster_with_login(stage, f"{BASIC_RIGHTS} {MERGE_RIGHTS}") as cluster:
+        split = Split(cluster).write(["SET cart:a l", "MULTI", "SET cart:b l", "INCR secret", "EXEC", "INCR secret",
+                                      "MSET cart:c l there l", "MSET cart:d l cart:e l"])
+        at_redis(split.loser, "ACL SETUSER azimuth resetkeys ~cart:* ~there ~azimuth:*")
+        at_redis(split.winner, "ACL SETUSER azimuth resetkeys ~cart:* ~azimuth:*")
+        split.heal()
+        read = "MGET cart:a cart:b cart:c cart:d secret there"
+        assert ask(split.loser, read) == [[b"l", None, None, b"l", None, None]]
+        assert reasons_of(split.loser) == dict.fromkeys(("cart:b", "secret", "cart:c", "there"), "forbidden")
+        restore(split.loser, "--key", "cart:[bc]")
+        assert ask(split.loser, read) == [[b"l", b"l", b"l", b"l", b"2", b"l"]]
+
+
+@only_azimuth
+def what_is_too_large_to_watch_or_to_read_in_parts_is_merged_whole(stage: Stage) -> None:
+    def fill(call: str, count: int) -> list[Any]:
+        return ["EVAL", f"for i = 1, {count} do redis.call({call}) end", 0]
+
+    with Cluster(stage) as cluster:
+        at_redis(cluster.wait_whole(), fill("'RPUSH', 'own', i", 51_000), "SORT own STORE both")
+        split = Split(cluster).write(
+            [fill("'SET', 'a' .. i, 'l', 'EX', 900", 1100), fill("'SET', 'b' .. i, 'l'", 1100), "LREM own 1 7",
+             "LREM both 1 7"],
+            ["SET b999 w", "RPUSH both w"])
+        split.heal()
+        assert ask(split.loser, "DBSIZE", "LLEN own", "LLEN both") == [1103, 50_999, 51_001]
+        assert ask(split.loser, "TTL a1")[0] > 0
+        assert [line["type"] for line in losers_of(split.loser, "--key", "both")] == ["dump"]
+
+
+@only_azimuth
+def clients_that_go_on_transferring_see_no_half_of_a_unit(stage: Stage) -> None:
+    """Each unit also counts itself in a key that is too busy for WATCH. The merge is killed once, and goes on."""
+    pairs, over, totals = 1500, threading.Event(), []
+
+    def transfer(source: int, target: int) -> list[Any]:
+        return ["EVAL", MOVE + " redis.call('HINCRBY', 'moves', KEYS[1], 1)", 2, f"a{source}", f"a{target}"]
+
+    def load(winner: Any, rng: random.Random) -> None:
+        with winner.client(timeout=60) as client:
+            while not over.is_set():
+                pair = 2 * rng.randrange(pairs)
+                replies = run_all(client, *[transfer(0, 1)] * 3, ["MGET", f"a{pair}", f"a{pair + 1}"],
+                                  transfer(pair + 1, pair) if rng.random() < 0.05 else "PING")
+                totals.append(sum(map(int, replies[3])))
+
+    accounts = [f"a{number}" for number in range(2 * pairs)]
+    with Cluster(stage) as cluster:
+        ask(cluster.wait_whole(), *[f"SET {account} 100" for account in accounts])
+        split = Split(cluster).write([transfer(number, number + 1) for number in range(0, 2 * pairs, 2)])
+        clients = [threading.Thread(target=load, args=(split.winner, random.Random(seed))) for seed in (1, 2)]
+        try:
+            for client in clients:
+                client.start()
+            wait_until(lambda: totals, 60, "transfers")
+            loser = split.loser.start()
+            wait_until(lambda: merge_of(loser).get("taken") or merge_of(loser).get("state") == "done", 120, "it merges")
+            loser.kill()
+            loser.start()
+            wait_until(lambda: not glob.glob(f"{loser.data_dir}/*.tail"), 120, "the merge is over")
+        finally:
+            over.set()
+            for client in clients:
+                client.join()
+        balances, moves = ask(split.winner, ["MGET", *accounts], ["HMGET", "moves", *accounts])
+        assert set(totals) == {200}
+        for at in range(0, 2 * pairs, 2):
+            sent, got = (int(count or 0) for count in moves[at:at + 2])
+            assert [int(each) for each in balances[at:at + 2]] == [100 - sent + got, 100 + sent - got], at
+        unmerged = {account for account, count in zip(accounts[2::2], moves[2::2]) if count is None}
+        assert unmerged == set(reasons_of(loser)) & set(accounts[2::2]) and len(unmerged) < pairs - 1
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
