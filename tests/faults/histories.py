@@ -1,4 +1,4 @@
-"""Random histories for both sides of a split, and a judge of their merge.
+"""Random histories for both sides of a split, in which the loser makes only single writes, and a judge of each key.
 
 The judge shares nothing with azimuth. It never sees a replication stream: it goes by what the generator meant each
 command to do, by Redis's replies, and by snapshots at the fork, of both sides, and of the result.
@@ -10,7 +10,6 @@ from typing import Any, NamedTuple
 
 DATABASES = (0, 1, 5)
 TYPES = ("string", "counter", "sketch", "hash", "set", "zset", "queue", "stream")
-KEYS = (*TYPES, "moved", "spare")
 COLLECTIONS = ("hash", "set", "zset")
 HOUR_MS = 3_600_000
 RUN_ALL = """local replies = {}
@@ -23,11 +22,19 @@ return replies"""
 
 
 class Step(NamedTuple):
-    """A command, and what it does if it takes effect: (key, how, part) each. `sure`: it does unless it fails; otherwise
-    an empty or zero reply means that it did not."""
+    """A command, and what it does to its key if it takes effect. `sure`: it does unless it fails; otherwise an empty or
+    zero reply means that it did not."""
     words: tuple
-    effects: tuple
+    how: str
+    part: Any = None
     sure: bool = True
+
+
+class Write(NamedTuple):
+    how: str
+    part: Any
+    turn: int
+    in_unit: bool
 
 
 class State(NamedTuple):
@@ -37,7 +44,7 @@ class State(NamedTuple):
 
 
 class Case(NamedTuple):
-    """All that is known of one key. `ours` and `theirs` are the loser's and the winner's (how, part, turn)."""
+    """All that is known of one key. `ours` and `theirs` are the loser's and the winner's writes."""
     key: str
     fork: State
     loser: State
@@ -57,32 +64,33 @@ class Histories:
         self.homes = {f"{number}:": rng.choice(DATABASES) for number in range(count)}
         self.turn = 0  # each play() is later than the one before
         self.serial = itertools.count(1)
+        self.done = collections.defaultdict(list)  # (side, key) -> [Write]
 
     def unique(self):
         return f"v{next(self.serial)}"
 
     def steps(self, prefix, name):
         """A write that suits the key, or now and then one for a key of any type."""
-        rng, key, spare = self.rng, prefix + name, prefix + "spare"
+        rng, key = self.rng, prefix + name
         luck = rng.random()
         if luck < 0.05:
-            return [Step((rng.choice(("DEL", "UNLINK")), key), ((key, "delete", None),), False)]
+            return [Step((rng.choice(("DEL", "UNLINK")), key), "delete", sure=False)]
         if luck < 0.11:
             deadline = (int(time.time() * 1000) // HOUR_MS + rng.randint(5, 500)) * HOUR_MS
             words = ("PERSIST", key) if luck < 0.07 else ("PEXPIREAT", key, deadline)
-            return [Step(words, ((key, "ttl", None),), False)]
+            return [Step(words, "ttl", sure=False)]
         if luck < 0.14 and name not in ("counter", "sketch"):
-            made = rng.choice((("SET", spare, self.unique()), ("HSET", spare, "a", next(self.serial)),
-                               ("SADD", spare, "a", "e")))
-            return [Step(made, ()), Step(("RENAME", spare, key), ((spare, "delete", None), (key, "replace", None)))]
-        return [rng.choice(self.writes(prefix, name))]
+            made = rng.choice((("SET", key, self.unique()), ("SUNIONSTORE", key, "source"),
+                               ("ZUNIONSTORE", key, 1, "source"), None))
+            return [Step(made, "replace")] if made else [
+                Step(("DEL", key), "delete", sure=False), rng.choice(self.writes(key, "hash"))]
+        return [rng.choice(self.writes(key, name))]
 
-    def writes(self, prefix, name):
-        key, moved = prefix + name, prefix + "moved"
+    def writes(self, key, name):
         value, number, part, by = self.unique(), next(self.serial), self.rng.choice("abcd"), self.rng.randint(1, 9)
 
         def step(how, *words, of=None, sure=True):
-            return Step((words[0], key, *words[1:]), ((key, how, of),), sure)
+            return Step((words[0], key, *words[1:]), how, of, sure)
 
         return {
             "string": [step("replace", "SET", value), step("replace", "MSET", value), step("replace", "GETSET", value),
@@ -97,37 +105,36 @@ class Histories:
                      step("zset+", "ZINCRBY", by, part, of=part),
                      step("zset", "ZREM", part, of=part, sure=False)] * 2 + [step("zset-", "ZPOPMIN", sure=False)],
             "queue": [step("queue", "LPUSH", value), step("queue", "RPUSH", value, self.unique()),
-                      step("queue", "LPOP", sure=False), step("queue", "RPOP", sure=False),
-                      Step(("RPOPLPUSH", key, moved), ((key, "queue", None), (moved, "queue", None)), False)] * 4
+                      step("queue", "LPOP", sure=False), step("queue", "RPOP", sure=False)] * 4
             + [step("list", "LSET", 0, value)],
             "stream": [step("stream", "XADD", "*", "payload", value)],
         }[name]
 
-    def play(self, client, length):
-        """Continues each history by up to `length` writes. Returns key -> [(how, part, turn)]."""
+    def play(self, client, side, length):
+        """Continues each history by up to `length` writes. Some of the winner's are units."""
         self.turn += 1
         sent = []
         for prefix, database in self.homes.items():
             names = self.rng.choices(TYPES, k=self.rng.randint(0, length))
             steps = [step for name in names for step in self.steps(prefix, name)]
-            plain = [[str(word) for word in step.words] for step in steps]
-            script = [["EVAL", RUN_ALL, 0, *map(" ".join, plain)]]
-            form = self.rng.choice((plain, [["MULTI"], *plain, ["EXEC"]], script))
-            sent.append((steps, form is plain, [["SELECT", database], *form]))
-        done = collections.defaultdict(list)
-        for (steps, is_plain, _), replies in zip(sent, ask_groups(client, [each[2] for each in sent])):
-            for step, reply in zip(steps, replies[1:] if is_plain else replies[-1], strict=True):
+            form = [[str(word) for word in step.words] for step in steps]
+            is_unit = side == "winner" and self.rng.random() < 0.3
+            if is_unit:
+                form = atomically(self.rng, [["SET", prefix + "unit", "1"], *form])
+            source = [["SADD", "source", "a", "e"]] if side == "fork" else []
+            sent.append((steps, is_unit, [["SELECT", database], *source, *form]))
+        for (steps, is_unit, _), replies in zip(sent, ask_groups(client, [each[2] for each in sent])):
+            for step, reply in zip(steps, (replies[-1] if is_unit else replies)[-len(steps):]):
                 failed = isinstance(reply, str) and reply != "OK"
                 assert not failed or "WRONGTYPE" in reply or reply.startswith("ERR no such key"), (step, reply)
-                for key, how, part in step.effects if not failed and (step.sure or reply) else ():
-                    done[key].append((how, part, self.turn))
-        return done
+                if not failed and (step.sure or reply):
+                    self.done[side, step.words[1]].append(Write(step.how, step.part, self.turn, is_unit))
 
     def snapshot(self, client):
         """key -> State"""
         states = {}
         for database in DATABASES:
-            keys = [prefix + name for prefix, home in self.homes.items() if home == database for name in KEYS]
+            keys = [prefix + name for prefix, home in self.homes.items() if home == database for name in TYPES]
             client.cmd("SELECT", database)
             facts = list(ask_groups(client, [[["TYPE", key], ["PTTL", key]] for key in keys]))
             values = ask_groups(client, [[read_command(key, kind)] for key, (kind, _) in zip(keys, facts)])
@@ -135,6 +142,11 @@ class Histories:
                 expires = round((time.time() * 1000 + ttl) / HOUR_MS) if ttl >= 0 else None
                 states[key] = State(str(kind), value_of(kind, value), expires)
         return states
+
+
+def atomically(rng, commands):
+    """As a transaction or as a script. The last reply holds those of the commands."""
+    return rng.choice(([["MULTI"], *commands, ["EXEC"]], [["EVAL", RUN_ALL, 0, *map(" ".join, commands)]]))
 
 
 def ask_groups(client, groups):
@@ -177,12 +189,18 @@ WHOLE = {"delete", "replace"}
 
 
 def hows(done):
-    return {how for how, _, _ in done} - {"ttl"}
+    return {write.how for write in done} - {"ttl"}
 
 
 def last(done, kinds=None):
     """The turn of the last write of these kinds, by default of any that changes the value; 0 if there is none."""
-    return max((turn for how, _, turn in done if how in (kinds or hows(done))), default=0)
+    return max((write.turn for write in done if write.how in (kinds or hows(done))), default=0)
+
+
+def is_protected(done, replacing=WHOLE):
+    """Whether a unit wrote the value, and no single write has replaced it since."""
+    decisive = [write for write in done if write.how in replacing or (write.in_unit and write.how != "ttl")]
+    return bool(decisive) and decisive[-1].in_unit
 
 
 def changed_ttl(done):
@@ -190,7 +208,7 @@ def changed_ttl(done):
 
 
 def since_replaced(done):
-    return done[max((at + 1 for at, (how, _, _) in enumerate(done) if how in WHOLE), default=0):]
+    return done[max((at + 1 for at, write in enumerate(done) if write.how in WHOLE), default=0):]
 
 
 def types_of(done, state):
@@ -212,8 +230,11 @@ def rule_for(case):
     made_anew = ours_is_later and case.loser.type != "none" and last(case.ours) > changed_ttl(case.theirs)
     if last(case.theirs, WHOLE) > last(case.ours) or (may_be_expiry(case) and not made_anew):
         return "later"
-    if not theirs:
+    may_replace = not may_be_expiry(case) or not hows(since_replaced(case.ours))
+    if not theirs and may_replace:
         return "loser"
+    if last(case.theirs, WHOLE) and is_protected(case.theirs) and ours in ({"queue"}, {"stream"}):
+        return "later"
     if ours == theirs and ours in ({"add"}, {"unite"}, {"queue"}):
         return min(ours)
     if ours == {"queue"} and case.winner.type in ("list", "none"):
@@ -223,8 +244,8 @@ def rule_for(case):
     types = types_of(case.ours, case.loser) | types_of(case.theirs, case.winner)
     if len(types) == 1 and min(types) in COLLECTIONS:
         return "parts"
-    is_whole = case.loser.type == "string" or ours & {*WHOLE, "list", "zset-"}
-    return "replaces" if ours_is_later and is_whole else "later"
+    replaces = may_replace and last(case.ours, WHOLE) > last(case.theirs) and not is_protected(case.theirs)
+    return "replaces" if replaces else "later"
 
 
 def judge(case):
@@ -278,7 +299,10 @@ def judge_parts(case):
         if may_be_expiry(case) and name not in loser:
             ours = since_replaced(ours)
         popped_here = not theirs and name not in loser and not may_be_expiry(case)
-        later = loser if last(ours) > last(theirs) or popped_here else winner
+        overwrites = last(ours) > last(theirs) and not is_protected(theirs, {*WHOLE, kind})
+        if last(theirs, WHOLE) and not last(since_replaced(theirs), {kind}) and is_protected(case.theirs):
+            overwrites = False  # a unit has written to the new key, and all of that counts as its own
+        later = loser if overwrites or popped_here else winner
         if ours and theirs and all(how.endswith("+") for how in hows(ours + theirs)):
             if not popped and int(result.get(name, 0)) != int(loser[name]) + int(winner[name]) - int(fork.get(name, 0)):
                 return f"the increments of {name} do not add up"
@@ -298,7 +322,10 @@ def judge_ttl(case, rule):
     if case.loser.type == "none" or (rule in ("winner", "later") and case.loser.type != case.winner.type):
         ours_is_later = False
     elif rule == "later":
-        ours_is_later = ours_is_later and changed_ttl(case.ours) > last(case.theirs)
+        changed = last(since_replaced(case.ours), {"ttl"})
+        ours_is_later = changed > max(changed_ttl(case.theirs), last(case.theirs))
+        if changed == last(case.ours, WHOLE) and case.result.expires == case.winner.expires:
+            return None  # with the same time as the value that was given up, it counts as part of that
     elif not case.theirs or case.winner.type == "none":
         ours_is_later = True
     expected = case.loser if ours_is_later else case.winner
@@ -333,15 +360,16 @@ MISTAKES_OF_TIME = {
 }
 
 
-def check_merge(snapshots, ours, theirs, losers, by_time=False):
+def check_keys(histories, snapshots, losers, by_time=False):
     """`snapshots`: of the fork, the loser, the winner and the result. `losers`: the lines of the file."""
     lines = collections.defaultdict(set)
     for line in losers:
         lines[line["key"], line["side"]].add((line["field"], line["value"]))
-    cases = [Case(key, *[each[key] for each in snapshots], ours[key], theirs[key], lines[key, "loser"],
-                  lines[key, "winner"]) for key in snapshots[0]]
-    wrong = [f"{judge(case)}: {case}" for case in cases if judge(case)]
-    assert not wrong, f"{len(wrong)} keys:\n" + "\n".join(wrong[:6])
+    cases = [Case(key, *[each[key] for each in snapshots], histories.done["loser", key], histories.done["winner", key],
+                  lines[key, "loser"], lines[key, "winner"]) for key in snapshots[0]]
+    wrong = sorted(filter(judge, cases), key=lambda case: -len(case.ours + case.theirs))
+    shortest = {(rule_for(case), judge(case)): case for case in wrong}
+    assert not wrong, f"{len(wrong)} keys:\n" + "\n".join(f"{why}: {case}" for why, case in shortest.items())
     print(f"       {dict(collections.Counter(map(rule_for, cases)))}", flush=True)
     for name, (rule, spoil) in {**MISTAKES, **(MISTAKES_OF_TIME if by_time else {})}.items():
         assert any(judge(spoil(case)) for case in cases if rule_for(case) == rule), f"the judge misses: {name}"

@@ -1,16 +1,18 @@
-"""Random histories on a former primary and on its successor are merged by the rules (I10)."""
-# load: 8 s, 50 % of a core
+"""Random histories on a former primary and on its successor are merged by the rules (I3, I10, I11)."""
+# load: 10 s, 60 % of a core
 # run: dev
-# run: tsan
+# run: tsan --only applications
 # run: release --server redis-6.0
-# run: release --server redis-8.0
+# run: release --server redis-8.0 --only applications
 # run: release --server valkey-9
 # full: release --histories 5000
 import argparse
 import random
 
-from histories import Histories, check_merge
+from applications import Applications
+from histories import Histories, check_keys
 from splits import BASIC_RIGHTS, MERGE_RIGHTS, Split, cluster_with_login, losers_of
+from unit_judge import check_units
 
 import harness
 from harness import only_azimuth
@@ -20,26 +22,42 @@ def options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--histories", type=int, help="so many histories by --seed, instead of 200 fixed ones")
 
 
-@only_azimuth
-def random_histories_are_merged_by_the_rules(stage: harness.Stage) -> None:
-    """With the login that the manual gives."""
-    count = stage.options.histories
-    histories = Histories(stage.random if count else random.Random(1), count or 200)
+def merge(stage: harness.Stage, histories: Histories | Applications, before: int, after: int) -> tuple:
+    """Returns the snapshots, the file of losers and the status. Azimuth has the login that the manual gives."""
     with cluster_with_login(stage, f"{BASIC_RIGHTS} {MERGE_RIGHTS}") as cluster:
         with cluster.wait_whole().client() as client:
-            histories.play(client, 50)
-            fork = histories.snapshot(client)
+            histories.play(client, "fork", before)
+            snapshots = [histories.snapshot(client)]
         split = Split(cluster)
         with split.losing_side() as client:
-            ours, loser = histories.play(client, 30), histories.snapshot(client)
+            histories.play(client, "loser", after)
+            snapshots.append(histories.snapshot(client))
         with split.winner.client() as client:
-            theirs, winner = histories.play(client, 30), histories.snapshot(client)
+            histories.play(client, "winner", after)
+            snapshots.append(histories.snapshot(client))
             status = split.heal()
-            result = histories.snapshot(client)
+            snapshots.append(histories.snapshot(client))
             assert not client.cmd("KEYS", "azimuth*")
-        check_merge((fork, loser, winner, result), ours, theirs, losers_of(split.loser))
-        assert status["set_aside"] == 0
         cluster.wait_same_data()
+        return snapshots, losers_of(split.loser), status
+
+
+@only_azimuth
+def single_writes_are_merged_by_the_rules(stage: harness.Stage) -> None:
+    count = stage.options.histories
+    histories = Histories(stage.random if count else random.Random(1), count or 200)
+    snapshots, losers, status = merge(stage, histories, 50, 30)
+    check_keys(histories, snapshots, losers)
+    assert status["set_aside"] == 0
+
+
+@only_azimuth
+def applications_keep_their_units_and_invariants(stage: harness.Stage) -> None:
+    count = stage.options.histories
+    applications = Applications(stage.random if count else random.Random(1), count or 200)
+    snapshots, losers, status = merge(stage, applications, 8, 6)
+    check_units(applications, snapshots, losers)
+    assert status["set_aside"] > 0
 
 
 if __name__ == "__main__":

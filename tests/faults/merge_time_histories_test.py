@@ -1,14 +1,15 @@
-"""Random histories on both sides of a split are merged by time (I10)."""
-# load: 12 s, 50 % of a core
+"""Random histories on both sides of a split are merged by time (I3, I10, I11)."""
+# load: 12 s, 40 % of a core
 # run: release
 # full: release --histories 5000
 import argparse
-import collections
 import random
 
-from histories import Histories, check_merge
+from applications import Applications
+from histories import Histories, check_keys
 from sides import MERGE, cast, split_off, wait_marked
 from splits import losers_of, merge_of, wait_settled
+from unit_judge import check_units
 
 import harness
 import netns
@@ -20,31 +21,44 @@ def options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--histories", type=int, help="so many histories by --seed, instead of 200 fixed ones")
 
 
-@only_azimuth
-def random_histories_are_merged_by_time(stage: harness.Stage) -> None:
-    """A replica goes on, so the winner is a primary that never stopped."""
-    count = stage.options.histories
-    histories = Histories(stage.random if count else random.Random(2), count or 200)
+def merge(stage: harness.Stage, histories: Histories | Applications, before: int, after: int) -> tuple:
+    """Returns the snapshots, the file of losers and the status. A replica goes on, so the winner never stopped."""
     with PlacedCluster(stage, text=MERGE) as cluster:
         primary, replica, _ = cast(cluster)
         with primary.client() as client:
-            histories.play(client, 50)
-            states = [histories.snapshot(client)]
-        done: tuple[dict, dict] = collections.defaultdict(list), collections.defaultdict(list)
+            histories.play(client, "fork", before)
+            snapshots = [histories.snapshot(client)]
         with split_off(cluster, replica) as sides:
             for turn in range(5):
                 with sides[turn % 2].client() as client:
-                    for key, writes in histories.play(client, 15).items():
-                        done[turn % 2][key] += writes
+                    histories.play(client, "winner" if turn % 2 else "loser", after)
                 wait_marked(sides[turn % 2])
             for side in sides:
                 with side.client() as client:
-                    states.append(histories.snapshot(client))
+                    snapshots.append(histories.snapshot(client))
         with wait_settled(cluster).client() as client:
-            states.append(histories.snapshot(client))
+            snapshots.append(histories.snapshot(client))
             assert not client.cmd("KEYS", "azimuth*")
-        check_merge(states, *done, losers_of(replica), by_time=True)
-        assert merge_of(replica)["set_aside"] == 0 and not replica.events("merge_clocks_differ")
+        assert not replica.events("merge_clocks_differ")
+        return snapshots, losers_of(replica), merge_of(replica)
+
+
+@only_azimuth
+def single_writes_are_merged_by_time(stage: harness.Stage) -> None:
+    count = stage.options.histories
+    histories = Histories(stage.random if count else random.Random(2), count or 200)
+    snapshots, losers, status = merge(stage, histories, 50, 15)
+    check_keys(histories, snapshots, losers, by_time=True)
+    assert status["set_aside"] == 0
+
+
+@only_azimuth
+def applications_keep_their_units_and_invariants(stage: harness.Stage) -> None:
+    count = stage.options.histories
+    applications = Applications(stage.random if count else random.Random(2), count or 200)
+    snapshots, losers, status = merge(stage, applications, 8, 2)
+    check_units(applications, snapshots, losers)
+    assert status["set_aside"] > 0
 
 
 if __name__ == "__main__":
