@@ -1,13 +1,21 @@
 // The BullMQ application of tests/e2e/queues.py:
-//   node bullmq.mjs add N | work
+//   node bullmq.mjs add N | add - | work
+// `add -` reads lines "NUMBER QUEUE", and prints each number when its job is added.
 import { appendFileSync, statSync } from "node:fs";
+import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Queue, Worker } from "bullmq";
 import { Redis } from "ioredis";
 
-const { REDIS_URL, GATE_FILE, DONE_FILE, QUEUE_TAG } = process.env;
+const { REDIS_URL, GATE_FILE, DONE_FILE, QUEUE_TAG, QUEUES = "test", LOCK_MS = 3000 } = process.env;
 const prefix = `${QUEUE_TAG}bull`;
 const [part, count] = process.argv.slice(2);
+const names = QUEUES.split(" ");
+const jobOptions = (number) => ({
+  removed: { removeOnComplete: true },
+  chosen: { jobId: `job-${number}` },
+  delayed: { delay: 300 },
+});
 
 const { sendCommand } = Redis.prototype;
 Redis.prototype.sendCommand = function (command, ...rest) {
@@ -17,7 +25,7 @@ Redis.prototype.sendCommand = function (command, ...rest) {
   return sendCommand.call(this, command, ...rest);
 };
 
-async function note({ data: { number } }) {
+async function note({ data: { number = -1 } }) {
   await sleep(5);
   while (statSync(GATE_FILE).size <= number) await sleep(20);
   appendFileSync(DONE_FILE, `${number}\n`);
@@ -26,11 +34,21 @@ async function note({ data: { number } }) {
 const connection = new Redis(REDIS_URL, { maxRetriesPerRequest: null });
 if (part === "work") {
   // What a lost connection has left behind is found again soon.
-  const stalled = { lockDuration: 3000, stalledInterval: 1000, maxStalledCount: 100 };
-  const worker = new Worker("test", note, { connection, prefix, concurrency: 4, ...stalled });
-  worker.once("ready", () => console.error("worker ready"));
-  worker.on("error", (error) => console.error(String(error)));
-  worker.on("failed", (job, error) => console.error("failed", job?.data.number, String(error)));
+  const stalled = { lockDuration: Number(LOCK_MS), stalledInterval: 1000, maxStalledCount: 100 };
+  for (const name of names) {
+    const worker = new Worker(name, note, { connection, prefix, concurrency: 4, ...stalled });
+    worker.once("ready", () => console.error("worker ready"));
+    worker.on("error", (error) => console.error(String(error)));
+    worker.on("failed", (job, error) => console.error("failed", job?.data.number, String(error)));
+  }
+} else if (count === "-") {
+  const streams = { events: { maxLen: 10 } }; // soon full, like that of any queue in use
+  const queues = new Map(names.map((name) => [name, new Queue(name, { connection, prefix, streams })]));
+  for await (const line of createInterface({ input: process.stdin })) {
+    const [number, name] = line.split(" ");
+    await queues.get(name).add("note", { number: Number(number) }, jobOptions(number)[name]);
+    console.log(number);
+  }
 } else {
   const queue = new Queue("test", { connection, prefix });
   const jobs = Array.from({ length: Number(count) }, (_, number) => ({ name: "note", data: { number } }));

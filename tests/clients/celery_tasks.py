@@ -1,4 +1,7 @@
-"""The Celery application of tests/e2e/queues.py. Run with a number, it adds so many jobs."""
+"""The Celery application of tests/e2e/queues.py. Run with a number, it adds so many jobs.
+
+Run with "-", it reads lines that begin with a number, and prints each number when its job is added.
+"""
 import os
 import sys
 
@@ -24,7 +27,7 @@ if "PATCH_KOMBU" in os.environ:
     transport.Transport.Channel = Channel
 
 app = Celery("celery_tasks", broker=os.environ["REDIS_URL"])
-app.conf.broker_transport_options = {"visibility_timeout": 5}
+app.conf.broker_transport_options = {"visibility_timeout": int(os.environ.get("VISIBILITY_S", 5))}
 if tag := os.environ.get("QUEUE_TAG"):  # kombu 5.2 omits the prefix when it watches `unacked_key`
     app.conf.broker_transport_options.update(global_keyprefix=tag, unacked_key=f"{tag}unacked")
 app.conf.broker_connection_max_retries = None
@@ -38,5 +41,7 @@ def say_ready(**_):
 
 
 if __name__ == "__main__":
-    for number in range(int(sys.argv[1])):
+    numbers = (int(line.split()[0]) for line in sys.stdin) if sys.argv[1] == "-" else range(int(sys.argv[1]))
+    for number in numbers:
         note.apply_async([number], task_id=str(number))
+        print(number, flush=True)

@@ -1,11 +1,15 @@
 # The Sidekiq application of tests/e2e/queues.py. Run with a number, it adds so many jobs.
+# Run with "-", it reads lines "NUMBER KIND", and prints each number when its job is added.
 require "sidekiq"
 
 # Sidekiq 6 talks through the gem redis, Sidekiq 7 through redis-client.
 CLIENT = Sidekiq::VERSION.to_i < 7 ? Redis : RedisClient
 CLIENT.silence_deprecations = true if CLIENT.respond_to?(:silence_deprecations=)
 Sidekiq.logger.level = Logger::WARN
-Sidekiq.configure_server { |config| config.on(:startup) { warn "worker ready" } }
+Sidekiq.configure_server do |config|
+  config.on(:startup) { warn "worker ready" }
+  (config.respond_to?(:[]=) ? config : config.options)[:poll_interval_average] = ENV["POLL_S"]&.to_f
+end
 
 module LogErrorReply
   def initialize(reply, *)
@@ -25,4 +29,15 @@ class Note
   end
 end
 
-Note.perform_bulk(Array.new(Integer(ARGV[0])) { |number| [number] }) if $PROGRAM_NAME == __FILE__
+return unless $PROGRAM_NAME == __FILE__
+
+if ARGV[0] == "-"
+  $stdout.sync = true
+  $stdin.each_line do |line|
+    number, kind = line.split
+    Note.perform_in(kind == "scheduled" ? 0.3 : 0, Integer(number))
+    puts number
+  end
+else
+  Note.perform_bulk(Array.new(Integer(ARGV[0])) { |number| [number] })
+end

@@ -190,13 +190,13 @@ def free_port():
     return free_ports(1)
 
 
-def spawn(argv, log, **options):
+def spawn(argv, log, stdin=subprocess.DEVNULL, **options):
     def child():
         LIBC.prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
 
     # A process group of its own: the kernel wakes what a test has frozen when the test's group becomes an orphan
     # (setpgid(2)), as one does that was started in the background by a shell that ends.
-    process = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stderr=log, preexec_fn=child, process_group=0, **options)
+    process = subprocess.Popen(argv, stdin=stdin, stderr=log, preexec_fn=child, process_group=0, **options)
     _live.append(process)
     if os.path.basename(argv[0]) == "azimuth" and isinstance(getattr(log, "name", None), str):
         sanitizer.watch(process, log.name)

@@ -52,15 +52,15 @@ class JobQueue:
                               cwd=self.folder, env=self.environment)
         assert done.returncode == 0, f"{self.name} adds no jobs:\n{done.stdout[-1500:]}\n{done.stderr[-2500:]}"
 
-    def start_workers(self):
-        while len(self.workers) < WORKERS:
+    def start_workers(self, count=WORKERS):
+        while len(self.workers) < count:
             with open(self.log_file, "ab") as log:
                 self.workers.append(
                     harness.spawn(self.worker(), log, stdout=log, cwd=self.folder, env=self.environment))
 
     def wait_for_workers(self):
         """Some workers end if Redis is lost while they start."""
-        self._wait(lambda: self.log().count(self.ready_line) >= WORKERS, "the workers are ready")
+        self._wait(lambda: self.log().count(self.ready_line) >= len(self.workers), "the workers are ready")
 
     def allow(self, jobs):
         """Lets the first so many jobs finish."""
