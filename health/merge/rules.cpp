@@ -91,6 +91,7 @@ class Planner {
   bool overlaps() const {
     if (loser_.written == 0) return false;
     if (loser_.popped_shared() && (!has_positions() || winner_.popped_shared())) return true;
+    if (outlived_the_loser()) return true;
     if (winner_.written == 0) return false;
     if (winner_.replaced != 0 || loser_.replaced != 0) return true;
     if (loser_.trimmed != 0 && winner_.has_shrunk) return true;

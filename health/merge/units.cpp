@@ -181,7 +181,9 @@ class Shares {
     }
     if (sum != 0 || claims.empty()) amounts[0] = sum;
     for (const auto& [unit, amount] : amounts) {
-      of(unit).writes.emplace_back(write).increment = increment_text(amount);
+      Write& share = of(unit).writes.emplace_back(write);
+      share.increment = increment_text(amount);
+      share.stamp = 1;  // its value has the other shares in it, and must not beat any write
     }
   }
 

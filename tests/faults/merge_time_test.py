@@ -72,9 +72,11 @@ def later_edits_expiries_and_units_take_nothing_from_the_majority(stage):
 def a_tail_that_waits_through_another_split_is_not_filed_as_well(stage):
     with PlacedCluster(stage, text=MERGE) as cluster:
         loser = cast(cluster)[0]
-        with split_off(cluster, loser) as (_, winner):
-            write(loser, "INCR n")
-            at_redis(winner, "CONFIG SET maxmemory 1")
+        cluster.unplug(loser)
+        write(primary_of(cluster, [loser]), "INCR n")
+        winner = primary_of(cluster, [node for node in cluster.nodes if node is not loser], split=False)
+        at_redis(winner, "CONFIG SET maxmemory 1")
+        cluster.plug_in(loser)
         wait_until(lambda: "OOM" in merge_of(loser)["reason"], 60, "the merge waits")
         cluster.unplug(loser)
         at_redis(winner, "CONFIG SET maxmemory 0")
