@@ -51,7 +51,9 @@ void BatchPlanner::plan_unit(Items unit) {
       continue;
     }
     item.plan = plan_filing(change, filed_as(id));
-    if (change.type == Kind::kHash) filed_hashes_.insert(&touch_of(change));
+    if (change.type != Kind::kHash) continue;
+    UnitId& first = filed_hashes_.try_emplace(&touch_of(change), id).first->second;
+    first = std::min(first, id);
   }
 }
 
@@ -65,8 +67,9 @@ std::string_view BatchPlanner::reason_to_file(Items unit) const {
     const bool lacks_base = std::any_of(earlier.begin(), earlier.end(),
                                         [&](UnitId each) { return !filed_as(each).empty(); });
     // Some fields of an object, without those that a filed unit gave it, are worse than none.
-    const bool is_fragment =
-        item.present.type == Kind::kNone && filed_hashes_.contains(&touch_of(item.change));
+    const auto filed = filed_hashes_.find(&touch_of(item.change));
+    const bool is_fragment = item.present.type == Kind::kNone && filed != filed_hashes_.end() &&
+                             filed->second < item.change.share.unit;
     if ((atomic && item.plan.conflict) || lacks_base || is_fragment) return reason::kConflict;
   }
   return {};

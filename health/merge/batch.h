@@ -4,7 +4,6 @@
 #pragma once
 
 #include <map>
-#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -55,8 +54,8 @@ class BatchPlanner {
   Touches& winner_;
   const std::string marker_;
   std::map<UnitId, std::string> filed_;
-  std::set<const Touch*> filed_hashes_;
-  std::map<const Touch*, Additions> ahead_;  // in the transaction that is being planned
+  std::map<const Touch*, UnitId> filed_hashes_;  // with the first filed unit that wrote each
+  std::map<const Touch*, Additions> ahead_;      // in the transaction that is being planned
 };
 
 }  // namespace azimuth::merge

@@ -96,14 +96,16 @@ void add_history(Write& write, const Touch& touch) {
   }
 }
 
-// A whole value does not show when its missing parts were removed.
+// A whole value does not show when its missing parts were removed, nor that a unit wrote them.
 void add_removals(Change& change, const Touch& touch) {
   const Kind kind = collection_of(touch.style);
   if (kind == Kind::kNone) return;
   std::set<std::string> present;
   for (const Write& write : change.writes) present.insert(write.field);
   for (const auto& [name, part] : touch.parts) {
-    if (is_timed(part.written) && !present.contains(name)) change.writes.push_back({kind, name});
+    // A member that was only incremented has been trimmed, which takes nothing from the winner.
+    if (part.only_incremented || present.contains(name)) continue;
+    if (is_timed(part.written) || !touch.acts.empty()) change.writes.push_back({kind, name});
   }
 }
 
@@ -115,8 +117,9 @@ void change_fields(auto& visit, auto& change, int version) {
         did.offset);
   if (version < 3) return;
   auto& share = change.share;
-  visit(did.had_ttl, change.fields_expire, change.bulky, share.unit, share.atomic,
-        share.stands_alone, share.leaves_ttl, share.builds_on);
+  visit(did.had_ttl, did.flushed, change.fields_expire, change.bulky, change.first_entry.ms,
+        change.first_entry.sequence, share.unit, share.atomic, share.stands_alone, share.leaves_ttl,
+        share.builds_on);
 }
 
 void write_fields(auto& visit, auto& write, int version) {
@@ -260,6 +263,7 @@ std::vector<Command> value_reads(const Change& change, const Touch& touch) {
             {"LRANGE", key, "0", std::to_string(touch.left.added)},
             {"LRANGE", key, std::to_string(-touch.right.added - 1), "-1"}};
   }
+  if (touch.style == Style::kStream) return {{"XRANGE", key, "-", "+", "COUNT", "1"}};
   std::vector<Command> reads;
   reads.reserve(touch.parts.size());
   for (const auto& [name, part] : touch.parts) {
@@ -276,6 +280,9 @@ void add_values(Change& change, const Touch& touch, const std::vector<Reply>& re
     add_elements(change, replies);
     drop_foreign_elements(change, touch);
   } else if (touch.style == Style::kStream) {
+    const std::vector<Reply>& first = replies[0].elements;
+    change.first_entry = first.empty() ? EntryId{UINT64_MAX, UINT64_MAX}
+                                       : EntryId::of(first[0].elements.at(0).text.value_or(""));
     for (const std::string& command : touch.commands) {
       change.writes.push_back({Kind::kStream, std::to_string(change.writes.size()), command});
     }

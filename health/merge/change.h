@@ -73,6 +73,7 @@ struct Change {
   bool bulky = false;           // a collection of so many parts that it is read by DUMP
   bool maybe_same = false;      // the tail is lost, so the key may not have been written at all
   std::string withheld;         // if not empty: why this goes to the file of losers in any case
+  EntryId first_entry;          // a stream's; trims have taken all before it
   std::vector<Write> writes;
   Share share;
 

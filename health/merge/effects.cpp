@@ -112,7 +112,12 @@ class Reading {
     if (row.form == Form::kParts) each(row.at, size, part);
     if (row.form == Form::kListedFields) {
       const std::size_t number = behind(2, "fields");
-      if (number < size) each(number + 1, number + 1 + row.step * count(number), part);
+      if (number >= size) return {};
+      const std::size_t end = number + 1 + row.step * count(number);
+      each(number + 1, end, part);
+      if (behind(2, "keepttl") < number || behind(end, "keepttl") <= size) {
+        for (Effect& effect : effects_) effect.op = Op::kOverwritePart;
+      }
     }
     if (row.form == Form::kOwn) own_form();
     return std::move(effects_);
@@ -122,6 +127,8 @@ class Reading {
   void add_arguments(Effect& effect) const {
     const bool has_more = words_.size() > 2;
     effect.left = name_[0] == 'l';
+    effect.takes_work =
+        name_.find("pop") == 1 || name_.starts_with("xack") || name_.starts_with("xdel");
     if (effect.op == Op::kPush) effect.amount = static_cast<long double>(words_.size() - 2);
     if (effect.op == Op::kPop) effect.amount = has_more ? count(2) : 1;
     if (effect.op == Op::kStream) effect.part = encode({words_.begin(), words_.end()});
@@ -196,6 +203,7 @@ class Reading {
       Effect& effect = add(pops ? Op::kPop : Op::kPush, pops ? 1 : 2, Style::kQueue);
       effect.left = pops ? from_left : to_left;
       effect.amount = 1;
+      effect.takes_work = pops;
     }
   }
 

@@ -36,6 +36,7 @@ enum class Op : std::uint8_t {
   kUnknown,    // by a command that the table lacks
   // On the field or member `part`.
   kSetPart,
+  kOverwritePart,  // HSETEX KEEPTTL, which is also how HINCRBYFLOAT may be replicated
   kRemovePart,
   kIncrementPart,
   kExpirePart,
@@ -59,7 +60,8 @@ struct Effect {
   bool left = false;  // the end of a list
   int db = 0;
   std::string key = {}, part = {};
-  long double amount = 0;  // exact for 64-bit integers
+  long double amount = 0;   // exact for 64-bit integers
+  bool takes_work = false;  // a pop, or a stream's acknowledgement or deletion
 
   bool has_key() const { return op < Op::kFlush; }
   bool has_part() const { return op >= Op::kSetPart && op <= Op::kExpirePart; }

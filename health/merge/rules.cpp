@@ -90,7 +90,8 @@ class Planner {
   // since each side may have gone by its own write to do something only once.
   bool overlaps() const {
     if (loser_.written == 0) return false;
-    if (loser_.popped_shared() && (!has_positions() || winner_.popped_shared())) return true;
+    const bool pops_by_position = loser_.popped_shared() && !change_.is_whole();
+    if (pops_by_position && (!has_positions() || winner_.popped_shared())) return true;
     if (outlived_the_loser()) return true;
     if (winner_.written == 0) return false;
     if (winner_.replaced != 0 || loser_.replaced != 0) return true;
@@ -105,7 +106,8 @@ class Planner {
 
   // Returns false if the winner's version stands whole.
   bool merge_value() {
-    if (loser_.written == 0) return present_.type == change_.type;
+    const bool is_being_made = present_.ahead && present_.type == Kind::kNone;
+    if (loser_.written == 0) return present_.type == change_.type || is_being_made;
     if (winner_.replaced >= loser_.written) return false;
     const bool made_anew =
         change_.type != Kind::kNone && loser_.written > std::max(winner_.written, winner_.ttl);
@@ -138,10 +140,12 @@ class Planner {
     return true;
   }
 
-  // The stream does not tell a client's DEL from an expiry or an eviction, and neither of these
-  // may take anything from a key that the winner has kept in use. A TTL from before the fork would
-  // have ended the key on the winner, too, unless the winner has emptied and refilled it.
+  // The stream does not tell a client's DEL from an expiry or an eviction, and neither these nor
+  // a flush may take anything from a key that the winner has kept in use. A TTL from before the
+  // fork would have ended the key on the winner, too, unless the winner has emptied and refilled
+  // it.
   bool outlived_the_loser() const {
+    if (loser_.flushed && (winner_.written != 0 || winner_.ttl != 0)) return true;
     if (!loser_.deleted) return false;
     const bool expired = (change_.maybe_expired && (loser_.had_ttl || winner_.has_shrunk)) ||
                          (change_.fields_expire && present_.type == Kind::kHash);
@@ -241,10 +245,14 @@ class Planner {
     const bool in_use = theirs.written != 0 || theirs.ttl != 0;
     const bool may_have_expired =
         change_.fields_expire && write.kind == Kind::kHash && !write.value;
-    if (theirs.written >= write.stamp || theirs.in_unit || (in_use && may_have_expired)) {
+    // After an expiry the loser has counted from nothing.
+    const bool resets = theirs.written != 0 && theirs.only_incremented && outlived_the_loser();
+    if (theirs.written >= write.stamp || theirs.in_unit || (in_use && may_have_expired) || resets) {
       return supersede(std::move(write));
     }
     const Command current = part_read(key_, write.kind, write.field);
+    const bool may_be_popped = theirs.written != 0 && winner_.trimmed >= write.stamp;
+    if (may_be_popped && write.value && !read(current).text) return supersede(std::move(write));
     if (theirs.written != 0 || change_.maybe_same) displace(write, current);
     guard(current);
     write.increment.clear();
@@ -331,13 +339,22 @@ class Planner {
     return deadline_ms != 0 && deadline_ms <= present_.now_ms;
   }
 
+  // Whether the loser's TTL must not apply to a key that keeps something of the winner's.
+  bool would_do_harm() {
+    if (outlived_the_loser() && loser_.ttl <= loser_.replaced) return true;
+    if (change_.expires_ms == 0) return false;
+    // A list that the winner has emptied and refilled since is another one.
+    const bool may_be_refilled = present_.type == Kind::kList && winner_.popped_shared() &&
+                                 winner_.written >= loser_.ttl &&
+                                 winner_.shared_elements(read({"LLEN", key_}).number()) == 0;
+    return may_be_refilled || has_passed(change_.expires_ms);
+  }
+
   void merge_ttl() {
     if (change_.type == Kind::kNone) return;
     const bool untouched = winner_.written == 0 && winner_.ttl == 0 && !change_.share.leaves_ttl;
     const bool created = present_.type == Kind::kNone && (!present_.busy || winner_.written == 0);
-    // A deadline that has passed would delete what the winner has written.
-    const bool is_later =
-        loser_.ttl > winner_.ttl && (replaces_ || !has_passed(change_.expires_ms));
+    const bool is_later = loser_.ttl > winner_.ttl && (replaces_ || !would_do_harm());
     const std::int64_t wanted =
         untouched || created || is_later ? change_.expires_ms : present_.expires_ms;
     // Earlier units of the transaction may have emptied the key, which takes its TTL.

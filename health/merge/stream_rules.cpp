@@ -91,8 +91,8 @@ class StreamPlanner {
 
   void survey(const std::string& name, const Command& command, const Write&) {
     if (name == "xadd") added_.insert(EntryId::of(command[entry_id_index(command)]));
-    if (name == "setid" && command.size() > 4) deliver(command[3], EntryId::of(command[4]));
-    if (name == "destroy" && command.size() > 3) groups_.erase(command[3]);
+    if (name == "setid" && command.size() > 4) deliver(command[3], position_by(command));
+    if (name == "destroy" && command.size() > 3) starts_.erase(command[3]);
     if (name == "create" && command.size() > 4 && !winner_.parts.contains(command[3])) {
       starts_.emplace(command[3], start_of(command[4]));
     }
@@ -109,6 +109,12 @@ class StreamPlanner {
       (only_if_finished ? deleted_if_finished_ : deleted_).insert(id);
       if (was_pending && !only_if_finished) acknowledged_away_.insert(id);
     }
+  }
+
+  // Of XGROUP SETID. Without an entry of the loser, nothing says which one `$` was.
+  EntryId position_by(const Command& setid) {
+    if (setid[4] != "$") return EntryId::of(setid[4]);
+    return added_.empty() ? groups_[setid[3]].last : *added_.rbegin();
   }
 
   void survey_claim(Command claim) {
@@ -187,7 +193,7 @@ class StreamPlanner {
 
   void add_entry(const Command& xadd) {
     const EntryId id = EntryId::of(xadd[entry_id_index(xadd)]);
-    if (deleted_.contains(id)) return;
+    if (deleted_.contains(id) || id < change_.first_entry) return;
     const bool would_return = std::any_of(groups_.begin(), groups_.end(), [&](const auto& each) {
       return !each.second.caught_up && each.second.has_finished(id);
     });

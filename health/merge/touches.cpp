@@ -33,7 +33,7 @@ void replace(Touch& touch, Op op, Stamp stamp) {
   touch.style = Style::kNone;
   touch.shrunk = true;
   touch.in_unit = touch.in_unit && op == Op::kOverwrite;
-  touch.unknown = false;
+  touch.unknown = touch.flushed = false;
   touch.parts.clear();
   touch.commands.clear();
   touch.foreign.clear();
@@ -56,6 +56,11 @@ EntryId added_entry(const Command& command) {
   return adds ? EntryId::of(command[entry_id_index(command)]) : EntryId{};
 }
 
+bool adds_work(const Effect& effect) {
+  if (effect.op == Op::kStream) return added_entry(decode(effect.part)) != EntryId{};
+  return effect.op == Op::kPush || effect.has_part();
+}
+
 }  // namespace
 
 // Once the shared elements have run out, the length never exceeds what both ends have added.
@@ -69,7 +74,9 @@ Touch& Touches::track(int db, std::string_view key) {
   if (!is_new) return touch;
   bytes_ += kNodeBytes + sizeof(Touch) + key.size();
   for (const auto& [flushed, stamp] : flushed_) {
-    if (flushed == db || flushed == kAllDatabases) touch.replaced = touch.ttl = stamp;
+    if (flushed != db && flushed != kAllDatabases) continue;
+    touch.replaced = touch.ttl = stamp;
+    touch.flushed = true;
   }
   return touch;
 }
@@ -186,12 +193,17 @@ void Touches::end_step(bool one_deletion) {
 
 // Whether the step writes several keys, or several things in one key that a merge could separate.
 bool Touches::is_unit() const {
+  if (step_.size() < 2) return false;
   const Effect *first = nullptr, *named = nullptr;
+  bool takes = false, adds = false;
   for (const Pending& pending : step_) {
     const Effect& effect = pending.effect;
     if (is_wakeup(effect)) continue;
     if (first == nullptr) first = &effect;
     if (std::tie(effect.db, effect.key) != std::tie(first->db, first->key)) return true;
+    takes = takes || effect.takes_work;
+    adds = adds || adds_work(effect);
+    if (takes && adds) return true;
     const bool replaces = effect.op <= Op::kDelete;
     if (!replaces && (!effect.has_part() || effect.op == Op::kExpirePart)) continue;
     if (named == nullptr) named = &effect;
@@ -272,7 +284,7 @@ void Touches::write_part(Touch& touch, const Effect& effect, Stamp stamp, bool i
   const bool increments = effect.op == Op::kIncrementPart;
   part.sum += effect.amount;
   part.only_incremented = part.only_incremented && increments;
-  part.in_unit = in_unit || (part.in_unit && increments);
+  part.in_unit = in_unit || (part.in_unit && (increments || effect.op == Op::kOverwritePart));
 }
 
 void Touches::write_stream(Touch& touch, const Effect& effect, Stamp stamp) {

@@ -34,6 +34,7 @@ struct Summary {
   Style style = Style::kNone;  // since the key was last replaced
   bool deleted = false;        // there was a DEL, which may have been an expiry or an eviction
   bool had_ttl = false;        // ... after this side may have given the key a TTL
+  bool flushed = false;        // it was last replaced by a loser's flush
   Stamp written = 0;           // any change of the value
   Stamp replaced = 0;          // the whole key was set or deleted
   Stamp trimmed = 0;           // members were removed without being named (ZPOPMIN)

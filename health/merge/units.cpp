@@ -69,7 +69,7 @@ class Claims {
   }
 
   void claim_value(const std::string& field, const Acts& acts, bool of_key) {
-    Claim claim{.stands_alone = true};
+    Claim claim;
     for (const Act* act : acts) {
       const bool replaces = of_key ? act->op == Op::kReplace || act->op == Op::kDelete
                                    : act->op == Op::kSetPart || act->op == Op::kRemovePart;
@@ -79,7 +79,7 @@ class Claims {
       }
       if (claim.unit != 0) joined.emplace_back(claim.unit, act->unit);
       claim.unit = act->unit;
-      if (act->op != Op::kExpire) claim.stands_alone = false;
+      claim.stands_alone = false;
     }
     by_field[field] = {claim.unit != 0 ? claim : Claim{acts.back()->unit}};
   }
@@ -302,7 +302,8 @@ std::vector<Change> Units::split(Change change, const Touch& touch) const {
   for (auto& [whose, share] : shares.all()) {
     if (share.writes.empty() && !share.did.popped_shared()) share.did.written = 0;
     share.share.stands_alone = whose.second;
-    share.share.leaves_ttl = !ttl_writers.empty() && !ttl_writers.contains(whose.first);
+    share.share.leaves_ttl =
+        !ttl_writers.empty() && (whose.second || !ttl_writers.contains(whose.first));
     if (share.share.leaves_ttl) share.did.ttl = 0;
     assign(share, whose.first);
     result.push_back(std::move(share));

@@ -65,6 +65,8 @@ class Applier {
       }
       status_.keys_left = ++status_.keys;
     }
+    // What an earlier attempt has filed stays filed, even if its conflict is gone.
+    for (const auto& [unit, why] : losers_.units()) planner_.file(unit, why);
   }
 
   // Returns why the tail was not merged; empty if it was.
@@ -271,6 +273,7 @@ class Applier {
     if (!fork) return;
     try {
       const Spool spool(spool_path_, primary_.forks, *fork);
+      touches_.begin_in(spool.notes().first_db);
       spool.replay([&](const Words& words, std::uint64_t end) {
         if (has_rule(lower_case(words[0]))) touches_.add(words, end, kLatest);
       });

@@ -36,8 +36,9 @@ std::string get_name(const Json& object, const std::string& field) {
   return exact != object.end() ? decoded(*exact) : object.at(field).get<std::string>();
 }
 
-// Of all but the time, which comes first.
+// Of all but the time and the reason, which come first and last, and may differ between attempts.
 std::size_t line_hash(std::string_view line) {
+  line = line.substr(0, line.rfind(','));
   return std::hash<std::string_view>()(line.substr(line.find(',') + 1));
 }
 
@@ -99,7 +100,7 @@ LosersFile::LosersFile(std::filesystem::path data_dir, std::string merge_id,
     : data_dir_(std::move(data_dir)), merge_id_(std::move(merge_id)), bytes_max_(bytes_max) {}
 
 void LosersFile::add(int db, const std::string& key, std::uint64_t offset, const Loss& loss,
-                     std::uint32_t unit) {
+                     UnitId unit) {
   if (!file_) open();
   const std::string line = to_line({time_, merge_id_, db, key, offset, loss, unit});
   if (known_.contains(line_hash(line))) return;
@@ -110,7 +111,7 @@ void LosersFile::add(int db, const std::string& key, std::uint64_t offset, const
   ++added_;
 }
 
-void LosersFile::add(const Change& change, const std::vector<Loss>& losses, std::uint32_t unit) {
+void LosersFile::add(const Change& change, const std::vector<Loss>& losses, UnitId unit) {
   for (const Loss& loss : losses) add(change.db, change.key, change.did.offset, loss, unit);
 }
 
@@ -130,15 +131,31 @@ void LosersFile::open() {
 
 // Notes the lines that this merge has in a file. Returns whether there are any.
 bool LosersFile::recall(const char* name) {
-  const std::string mark = "\"merge\":" + Json(merge_id_).dump();
   bool found = false;
-  std::ifstream earlier(data_dir_ / name);
-  for (std::string line; std::getline(earlier, line);) {
-    if (line.find(mark) == std::string::npos) continue;
+  each_line(name, [&](const std::string& line) {
     known_.insert(line_hash(line));
     found = true;
-  }
+  });
   return found;
+}
+
+std::map<UnitId, std::string> LosersFile::units() const {
+  std::map<UnitId, std::string> reasons;
+  for (const char* name : {kOlderLosersName, kLosersName}) {
+    each_line(name, [&](const std::string& line) {
+      if (line.find(",\"unit\":") == std::string::npos) return;
+      if (const auto loser = loser_from(line)) reasons.emplace(loser->unit, loser->loss.reason);
+    });
+  }
+  return reasons;
+}
+
+void LosersFile::each_line(const char* name, const TakeLine& take) const {
+  const std::string mark = "\"merge\":" + Json(merge_id_).dump();
+  std::ifstream file(data_dir_ / name);
+  for (std::string line; std::getline(file, line);) {
+    if (line.find(mark) != std::string::npos) take(line);
+  }
 }
 
 void LosersFile::make_room() {

@@ -9,6 +9,8 @@
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
+#include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -33,7 +35,7 @@ struct Loser {
   std::string key;
   std::uint64_t offset = 0;
   Loss loss;
-  std::uint32_t unit = 0;  // the lines of one merge with the same number belong together; 0: none
+  UnitId unit = 0;  // the lines of one merge with the same number belong together; 0: none
 };
 
 // Without a line end.
@@ -47,16 +49,20 @@ class LosersFile {
   LosersFile(std::filesystem::path data_dir, std::string merge_id,
              std::uint64_t bytes_max = kLosersBytesMax);
 
-  void add(int db, const std::string& key, std::uint64_t offset, const Loss& loss,
-           std::uint32_t unit = 0);
-  void add(const Change& change, const std::vector<Loss>& losses, std::uint32_t unit = 0);
+  void add(int db, const std::string& key, std::uint64_t offset, const Loss& loss, UnitId unit = 0);
+  void add(const Change& change, const std::vector<Loss>& losses, UnitId unit = 0);
   // Returns when all that was added is on the disk.
   void sync();
+  // The units of this merge that the files have lines of, and the reason of each.
+  std::map<UnitId, std::string> units() const;
   // How many lines this object has written.
   std::uint64_t added() const { return added_; }
 
  private:
+  using TakeLine = std::function<void(const std::string&)>;
+
   void open();
+  void each_line(const char* name, const TakeLine& take) const;
   bool recall(const char* name);
   void make_room();
 

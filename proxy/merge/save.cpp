@@ -270,6 +270,10 @@ class Saver {
 
   // The key's commands are filed in place of its value.
   void leave_unread(Change& change, const Source& source, std::string_view why) {
+    if (!has_tail_ && why == reason::kForbidden) {
+      throw LastingFailure(
+          "the tail is lost, and azimuth's login may not read all keys to compare");
+    }
     change.withheld = why;
     if (why == reason::kForbidden) change.did = {};
     unread_[{change.db, change.key}] = {why, source.first_unit};

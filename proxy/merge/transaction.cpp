@@ -28,6 +28,9 @@ while at <= #ARGV do
 end
 return results)";
 
+// Lua's unpack() fails at about 8,000 words, which would end the script halfway.
+bool fits_script(const Command& command) { return command.size() <= 7000; }
+
 std::string expectation(const Command& guard, const Reply& reply) {
   if (guard[0] != "XINFO") return reply.text ? "+" + *reply.text : "-";
   std::string positions = "+";
@@ -108,7 +111,7 @@ bool Transaction::run(Redis& redis) {
   std::optional<std::vector<Reply>> replies;
   if (!has_guards_) {
     replies = transact(redis, marker_, commands_);
-  } else {
+  } else if (std::all_of(commands_.begin(), commands_.end(), fits_script)) {
     std::vector<Command> script;
     script.push_back(guarded());
     std::optional<std::vector<Reply>> result = transact(redis, marker_, script);

@@ -14,7 +14,8 @@ class Transaction {
   // Takes the commands out of the items that are not done. They must outlive this object.
   Transaction(Items items, const BatchPlanner& planner, std::string marker);
 
-  // Returns false, and has written nothing, if a watched key or a guard has changed.
+  // Returns false, and has written nothing, if a watched key or a guard has changed, or if a
+  // command is too long to be guarded.
   bool run(Redis& redis);
 
   struct Refusal {

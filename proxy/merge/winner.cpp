@@ -194,29 +194,30 @@ bool Winner::attempt(Items items) {
 void Winner::compare(Items items) {
   const UnitId unit = items[0].change.share.unit;
   if (planner_.was_merged(items[0].change)) return;
-  for (Item& item : items) item.change.share.unit = 0;  // so that a filed unit is read, too
   for (int round = 0; round < 2; ++round) {
-    read(items);
+    read(items, true);
     catch_up();
     for (Item& item : items) planner_.plan_alone(item);
   }
   for (Item& item : items) {
     if (item.plan.conflict) planner_.file(unit, reason::kConflict);
     item.done = item.plan.complete && item.plan.verdict == Verdict::kUnchanged;
-    item.change.share.unit = unit;
     item.present = {};
     item.plan = {};
   }
 }
 
-void Winner::read(Items items) {
+void Winner::read(Items items, bool also_filed) {
   std::map<int, std::vector<Item*>> by_db;
+  std::size_t watched = 0;
   for (Item& item : items) {
     Change& change = item.change;
+    if (item.done || planner_.was_merged(change)) continue;
     if (!has_tail() && change.withheld.empty()) change.withheld = reason::kUnmerged;
-    item.present.busy =
-        busy_.contains(&touch_of(item)) || (items.size() > kWatchedKeysMax && !needs_watch(change));
-    if (!item.done && planner_.needs_reading(change)) by_db[change.db].push_back(&item);
+    const bool has_room =
+        items.size() <= kWatchedKeysMax || (needs_watch(change) && ++watched <= kWatchedKeysMax);
+    item.present.busy = !has_room || busy_.contains(&touch_of(item));
+    if (also_filed || planner_.needs_reading(change)) by_db[change.db].push_back(&item);
   }
   redis_->ask({"UNWATCH"});
   for (const auto& [db, some] : by_db) read_in(db, some);

@@ -64,7 +64,7 @@ class Winner {
  private:
   void merge_unit(Items unit);
   bool attempt(Items items);
-  void read(Items items);
+  void read(Items items, bool also_filed = false);
   void read_in(int db, const std::vector<Item*>& items);
   void note(const Words& words, std::uint64_t end, Stamp stamp);
   bool commit(Items items);

@@ -52,17 +52,21 @@ def later_edits_expiries_and_units_take_nothing_from_the_majority(stage):
         write(primary, "RPUSH jobs a b", "RPUSH refilled old", "EXPIRE refilled 9000", "HSET short a 1", "SADD anew a")
         with split_off(cluster, replica) as (loser, winner):
             write(winner, "RPUSH jobs sure", "LPOP refilled", "RPUSH refilled sure", "HSET short b 1", "SADD anew sure",
-                  "SETBIT bits 1 1", "MSET a sure b sure", "SET c sure", "SET token sure EX 9000")
+                  "SETBIT bits 1 1", "MSET a sure b sure", "SET c sure", "SET token sure EX 9000",
+                  "HINCRBY count n 100", "EXPIRE count 9000", "SELECT 4", "RPUSH flushed sure")
             wait_marked(winner)
             write(loser, "LREM jobs 1 a", "PEXPIRE refilled 1", "PEXPIRE short 1", "PEXPIRE anew 1", "SETBIT bits 2 1",
-                  "SET a later", "MSET c later d later", "SET token later")
-            wait_until(lambda: at_redis(loser, "EXISTS refilled short anew") == [0], 60, "they have expired")
-            write(loser, "RPUSH refilled later", "SADD anew later")
+                  "SET a later", "MSET c later d later", "SET token later", "HSET count n 5", "PEXPIRE count 1")
+            wait_until(lambda: at_redis(loser, "EXISTS refilled short anew count") == [0], 60, "they have expired")
+            write(loser, "RPUSH refilled later", "SADD anew later", "HINCRBY count n 1", "SELECT 4", "SET other 1",
+                  "FLUSHDB", "RPUSH flushed later")
             wait_marked(loser)
         primary = wait_settled(cluster)
         assert ask(primary, "LRANGE jobs 0 -1", "LRANGE refilled 0 -1", "HLEN short", "SISMEMBER anew sure",
                    "GETBIT bits 1", "MGET a c d token", "TTL token") == [
             [b"a", b"b", b"sure"], [b"sure"], 2, 1, 1, [b"sure", b"sure", None, b"later"], -1]
+        count, ttl, _, flushed = ask(primary, "HGET count n", "TTL count", "SELECT 4", "LRANGE flushed 0 -1")
+        assert (count, ttl > 0, flushed) == (b"100", True, [b"sure"])
         restore(replica, "--key", "token")
         value, ttl = ask(primary, "GET token", "TTL token")
         assert value == b"sure" and ttl > 0

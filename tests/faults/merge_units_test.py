@@ -59,6 +59,19 @@ STORIES = {
         "MSET @a 5 @b 5 @c 5", "MSET @a 4 @b 6; MSET @b 5 @c 6", "SET @c 5", "MGET @a @b @c", "5 5 5"),
     "a TTL goes with its unit": Story(
         "SADD @s 0", f"SADD @s 1; {unit('EXPIRE @s 900; SET @c l')}", "SET @c w", "SCARD @s; TTL @s", "2 -1"),
+    "... also if nothing else wrote the key": Story(
+        "SET @a 1", unit("EXPIRE @a 900; SET @c l"), "SET @c w", "TTL @a", "-1"),
+    "a member that was removed before a trim": Story(
+        "ZADD @z 1 m 2 old 9 rest", f"{unit('ZREM @z m; RPUSH @q m')}; ZREMRANGEBYSCORE @z 0 2", "ZADD @z 8 m",
+        "LLEN @q", "0"),
+    "a list that is popped and edited by the loser alone": Story(
+        "RPUSH @q a b c", "RPOPLPUSH @q @done; LREM @q 1 a", "", "LRANGE @q 0 -1; LLEN @done", "b 1"),
+    "a filed unit leaves an earlier one of its hash alone": Story(
+        "", f"HSET @h a 1 b 2; {unit('HSET @h c 3; SET @x l')}", "SET @x w", "HMGET @h a c", "1 -"),
+    "a pop and an addition": Story(
+        "ZADD @z 1 a", unit("ZPOPMIN @z; ZADD @z 2 l"), unit("ZPOPMIN @z; ZADD @z 2 w"), "ZRANGE @z 0 -1", "w"),
+    "a sliding window adds up": Story(
+        "ZADD @z 1 old", *[unit(f"ZREMRANGEBYSCORE @z 0 1; ZADD @z 2 {by}") for by in "lw"], "ZRANGE @z 0 -1", "l w"),
     "a limiter adds up": Story("", unit("INCR @n; EXPIRE @n 900"), unit("INCR @n; EXPIRE @n 900"), "GET @n", "2"),
     "a unit over two databases": Story(
         "", unit("SET @a l; SELECT 3; SET @b l; SELECT 0") + "; " + unit("SET @c l; SELECT 3; SET @d l; SELECT 0"),
@@ -75,11 +88,15 @@ STORIES = {
     "old elements are taken from behind new ones": Story(
         "RPUSH @q a b", f"{unit('RPUSH @q c; SET @x l')}; {unit('RPOP @q; RPOP @q; RPUSH @q d; INCR @n')}; LPUSH @q e",
         "RPUSH @q w", "LRANGE @q 0 -1; GET @n", "e a w d 1"),
+    "a rotation is a unit": Story("RPUSH @q a b", "RPOPLPUSH @q @q", "RPOP @q", "LRANGE @q 0 -1", "a"),
+    "a list that was refilled has no TTL": Story("RPUSH @q a", "EXPIRE @q 900", "LPOP @q; RPUSH @q w", "TTL @q", "-1"),
     "a job that both sides have pushed": Story(
         "", f"LPUSH @q {SIDEKIQ_JOB % ('j1', 1)} {SIDEKIQ_JOB % ('j2', 1)}", f"LPUSH @q {SIDEKIQ_JOB % ('j1', 2)}",
         "LRANGE @q 0 -1", f"{SIDEKIQ_JOB % ('j2', 1)} {SIDEKIQ_JOB % ('j1', 2)}"),
     "an entry id that both sides have chosen": Story(
         "", unit("XADD @s 0-1 by l; INCR @n"), unit("XADD @s 0-1 by w; INCR @n"), "XLEN @s; GET @n", "1 1"),
+    "an entry that the loser has trimmed": Story(
+        "", "XADD @s 1-1 n 1; XADD @s MAXLEN 1 1-2 n 2", "XADD @s 3-1 n w", "XRANGE @s - +", "3-1 n w 3-2 n 2"),
     "old entries that the loser has finished": Story(
         "XADD @s 1-1 n 1; XADD @s 1-2 n 2; XGROUP CREATE @s g 0", f"{READ}; XACK @s g 1-1", "XADD @s 3-1 n w",
         f"XPENDING @s g; {READ}", "1 1-2 1-2 c 1 @s 3-1 n w"),
@@ -138,6 +155,23 @@ def a_filed_unit_is_restored_whole_and_nothing_that_was_merged(stage: Stage) -> 
         ask(split.loser, "HSET h big 0")
         restore(split.loser, "--reason", "refused")
         assert ask(split.loser, "HMGET h big small") == [[b"5", b"1"]]
+
+
+@only_azimuth
+def what_one_attempt_has_filed_is_not_merged_by_the_next(stage: Stage) -> None:
+    """The winner is out of memory, and the setting changes meanwhile."""
+    with Cluster(stage) as cluster:
+        split = Split(cluster).write(["MULTI", "INCR n", "SET lock l", "EXEC", "SET k l"])
+        at_redis(split.winner, "CONFIG SET maxmemory 1")
+        split.loser.more_text = '[merge]\nkeys = ["!lock"]'
+        loser = split.loser.start()
+        wait_until(lambda: "OOM" in merge_of(loser)["reason"], 60, "the merge waits")
+        loser.kill()
+        loser.more_text = ""
+        at_redis(split.winner, "CONFIG SET maxmemory 0")
+        split.heal()
+        restore(loser)
+        assert ask(loser, "MGET n lock k") == [[b"1", b"l", b"l"]]
 
 
 @only_azimuth
