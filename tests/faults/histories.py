@@ -298,10 +298,17 @@ def judge_parts(case):
                         for done in (case.ours, case.theirs))
         if may_be_expiry(case) and name not in loser:
             ours = since_replaced(ours)
+        if name not in loser and hows(ours) == {"zset+"}:
+            ours = []  # it was popped
         popped_here = not theirs and name not in loser and not may_be_expiry(case)
         overwrites = last(ours) > last(theirs) and not is_protected(theirs, {*WHOLE, kind})
-        if last(theirs, WHOLE) and not last(since_replaced(theirs), {kind}) and is_protected(case.theirs):
-            overwrites = False  # a unit has written to the new key, and all of that counts as its own
+        if may_be_expiry(case) and hows(theirs) == {kind + "+"}:
+            overwrites = False
+        # A unit that writes to a new key may protect all of it, and a pop may have taken any member.
+        may_stand = (last(theirs, WHOLE) and is_protected(case.theirs)) or (
+            theirs and name not in winner and last(case.theirs, {"zset-"}) > last(ours))
+        if may_stand and result.get(name) == winner.get(name) != loser.get(name):
+            overwrites = False
         later = loser if overwrites or popped_here else winner
         if ours and theirs and all(how.endswith("+") for how in hows(ours + theirs)):
             if not popped and int(result.get(name, 0)) != int(loser[name]) + int(winner[name]) - int(fork.get(name, 0)):
@@ -315,19 +322,28 @@ def judge_parts(case):
     return None
 
 
+def may_be_refilled(case):
+    """The winner's list may be another one than that to which the loser gave a deadline."""
+    old = case.fork.value if case.fork.type == "list" else []
+    is_new = case.winner.type == "list" and set(old).isdisjoint(case.winner.value)
+    return is_new and case.loser.expires and last(case.theirs) > changed_ttl(case.ours)
+
+
 def judge_ttl(case, rule):
     if case.result.type == "none":
         return None
     ours_is_later = changed_ttl(case.ours) > changed_ttl(case.theirs)
     if case.loser.type == "none" or (rule in ("winner", "later") and case.loser.type != case.winner.type):
         ours_is_later = False
-    elif rule == "later":
-        changed = last(since_replaced(case.ours), {"ttl"})
-        ours_is_later = changed > max(changed_ttl(case.theirs), last(case.theirs))
-        if changed == last(case.ours, WHOLE) and case.result.expires == case.winner.expires:
-            return None  # with the same time as the value that was given up, it counts as part of that
-    elif not case.theirs or case.winner.type == "none":
+    elif rule != "later" and (not case.theirs or case.winner.type == "none"):
         ours_is_later = True
+    elif rule == "later" or (rule == "parts" and may_be_expiry(case)):
+        changed = last(since_replaced(case.ours), {"ttl"})
+        ours_is_later = changed > max(changed_ttl(case.theirs), last(case.theirs) if rule == "later" else 0)
+        if changed == last(case.ours, WHOLE) and case.result.expires == case.winner.expires:
+            return None  # at the same time as a write that was given up, it counts as part of that
+    if may_be_refilled(case) and case.result.expires == case.winner.expires:
+        return None
     expected = case.loser if ours_is_later else case.winner
     return None if case.result.expires == expected.expires else "the TTL is not the later change"
 

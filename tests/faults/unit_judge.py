@@ -94,20 +94,20 @@ def possible(case: Case, cell: Cell) -> set[int]:
     """What the loser's writes that are not filed can make of the winner's value."""
     values = {case.winner[cell]}
     rivals = [(act, each) for act, each in case.theirs if covers(each, cell) and each.how not in ("ttl", "trim")]
-    builds_on_filed = False
+    builds_on_filed = was_put = False
     for act, effect in case.ours:
         if not covers(effect, cell) or effect.how == "ttl":
             continue
         fate = case.fate(act)
         if effect.how == "put":
-            builds_on_filed = fate == "filed" and act.is_unit
+            builds_on_filed, was_put = fate == "filed" and act.is_unit, True
         if fate == "filed":
             continue
         if effect.how in ("trim", "expire"):
             values |= set() if rivals or (effect.how == "trim" and case.loser[cell]) else {0}
             continue
         after = {effect.value} if effect.how == "put" else {value + effect.value for value in values}
-        overwrites = any(collide(effect, rival) for _, rival in rivals)
+        overwrites = any(was_put or collide(effect, rival) for _, rival in rivals)
         if builds_on_filed or (overwrites and not may_overwrite(act, rivals)):
             values &= after if fate == "merged" else values
             continue
