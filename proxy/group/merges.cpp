@@ -1,5 +1,6 @@
 #include "proxy/group/merges.h"
 
+#include <malloc.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -276,6 +277,7 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
   job_end_ = split.end;
   start(Job::kSave, sight, [this, loser = former_primary(split, sight)] {
     merge::save_tail(loser, data_dir_, progress_);
+    ::malloc_trim(0);  // the merge needs as much again, and its thread may get another arena
   });
 }
 

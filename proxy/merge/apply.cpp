@@ -23,9 +23,11 @@ namespace {
 // A batch is one transaction, for which the primary's clients wait. A key or a unit is never split.
 constexpr std::size_t kBatchKeysMax = 200;
 constexpr std::size_t kBatchBytesMax = 512 * kKiB;
-constexpr std::size_t kUnitBytesMax = 64 * kMiB;
 constexpr std::size_t kBytesPerWrite = 256;  // stands for its time in Redis
-constexpr int kConfirmSeconds = 60;          // then other tails get their turn
+// A larger unit would stop the primary for about a second, and is filed.
+constexpr std::size_t kUnitKeysMax = 120'000;
+constexpr std::size_t kUnitBytesMax = 64 * kMiB;
+constexpr int kConfirmSeconds = 60;  // then other tails get their turn
 constexpr std::int64_t kClocksAgreeMs = 100;
 
 std::filesystem::path spool_path(std::filesystem::path tail) {
@@ -153,11 +155,14 @@ class Applier {
     while (next_) {
       const std::size_t held = batch_.size();
       read_batch();
-      if (compares) winner.compare(Items(batch_).subspan(held));
-      settle(held);
-      const Items whole = Items(batch_).first(whole_units());
-      if (!whole.empty()) winner.merge(whole);
-      if (!whole.empty()) settle(0);
+      if (compares) {
+        winner.compare(Items(batch_).subspan(held));
+        settle(held);
+      }
+      if (const std::size_t whole = whole_units(); whole != 0) {
+        winner.merge(Items(batch_).first(whole));
+        settle(0);
+      }
     }
     winner.catch_up();
     losers_.sync();
@@ -201,6 +206,7 @@ class Applier {
       bytes += weight_of(*next_);
       if (keys != 0 && bytes > kBatchBytesMax) break;
       Change& change = batch_.emplace_back(Item{std::move(*next_)}).change;
+      batch_bytes_ += weight_of(change);
       change.shift(shift_ms_);
       if (change.withheld.empty() && !selects(primary_.keys, change.key)) {
         change.withheld = reason::kExcluded;
@@ -210,27 +216,22 @@ class Applier {
   }
 
   // How many items of the batch can be merged before more is read. The others are the beginning of
-  // a unit. If that outgrows the memory for one transaction, it is filed piece by piece.
+  // a unit. If that outgrows one transaction, it is filed piece by piece.
   std::size_t whole_units() {
-    const UnitId open = next_ ? next_->share.unit : 0;
     if (batch_.empty()) return 0;
-    if (batch_[0].change.share.unit == oversized_) {
+    const UnitId first = batch_[0].change.share.unit, open = next_ ? next_->share.unit : 0;
+    if (first == open && open != 0 &&
+        (batch_.size() > kUnitKeysMax || batch_bytes_ > kUnitBytesMax)) {
+      planner_.file(open, reason::kTooLarge);
+      oversized_ = open;
+    }
+    if (first == oversized_) {
       for (Item& item : first_unit(batch_)) item.change.share.stands_alone = false;
     }
     if (open == 0 || open == oversized_) return batch_.size();
-    if (batch_[0].change.share.unit != open) {
-      weighed_ = open_bytes_ = 0;
-      const auto begins = std::find_if(batch_.begin(), batch_.end(), [&](const Item& one) {
-        return one.change.share.unit == open;
-      });
-      return static_cast<std::size_t>(begins - batch_.begin());
-    }
-    for (; weighed_ < batch_.size(); ++weighed_) open_bytes_ += weight_of(batch_[weighed_].change);
-    if (open_bytes_ <= kUnitBytesMax) return 0;
-    planner_.file(open, reason::kTooLarge);
-    oversized_ = open;
-    weighed_ = open_bytes_ = 0;
-    return whole_units();
+    const auto is_open = [&](const Item& item) { return item.change.share.unit == open; };
+    return static_cast<std::size_t>(std::find_if(batch_.begin(), batch_.end(), is_open) -
+                                    batch_.begin());
   }
 
   // Counts and drops the items from `first` on that are done.
@@ -240,6 +241,7 @@ class Applier {
     for (const Item& item : Items(batch_).subspan(first)) {
       if (!item.done) continue;
       --status_.keys_left;
+      batch_bytes_ -= weight_of(item.change);
       ++count(item.plan.verdict);
       if (!item.plan.gives_nothing_up) superseded_.add(item.change.key);
     }
@@ -302,6 +304,7 @@ class Applier {
   const bool included_;
   std::optional<Change> next_;
   std::vector<Item> batch_;
+  std::size_t batch_bytes_ = 0;
   Touches touches_;
   BatchPlanner planner_;
   LosersFile losers_;
@@ -311,9 +314,7 @@ class Applier {
   bool at_fork_ = true;  // the tail begins there, so its pops can be carried over by position
   bool knows_history_ = false;
   std::int64_t shift_ms_ = 0;
-  // The unit that the batch begins with, while its end has yet to be read.
-  std::size_t weighed_ = 0, open_bytes_ = 0;
-  UnitId oversized_ = UINT32_MAX;
+  std::optional<UnitId> oversized_;
 };
 
 }  // namespace

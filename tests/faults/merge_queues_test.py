@@ -231,8 +231,7 @@ class Cut:
             return self.left[number] if number in self.minority.read("done") else max(self.left[number], 1)
         if number >= self.healed_from and self.mode == "merge":
             return math.inf  # the election that ends a split disconnects clients, which then repeat their commands
-        # Sidekiq's pollers move a job by two separate commands, so nothing shows that both sides moved the same one.
-        return 1 + (self.left[number] if job == ("Sidekiq", "scheduled", "common") else 0)
+        return 1
 
     def must_run(self, number: int) -> bool:
         job = self.jobs[number]
