@@ -47,6 +47,11 @@ std::string check_pattern(const std::string& key, std::string_view text) {
     return key + R"( holds an empty pattern: write one such as "cache:*", or )" + key +
            " = [] for no key at all";
   }
+  // These would match no key, and so leave nothing out.
+  if (text.starts_with("! ") || text.find(",!") != text.npos || text.find(", ") != text.npos) {
+    return key + R"( holds a pattern with a stray comma or blank: write each in quotes of its )" +
+           R"(own, such as ["!lock:*", "!stock:*"], or write [ ] or [!] for one that is meant)";
+  }
   if (text != "!") return {};
   return key + R"( holds a "!" with no pattern behind it: write what to leave out, such as )" +
          R"("!queue:*", or '\!' for the key of that name)";

@@ -301,8 +301,9 @@ void add_losers_options(CommandLine& line) {
       ->type_name("N")
       ->check(CLI::NonNegativeNumber);
   command.add_option("--merge", wanted.merge, "Only this merge")->type_name("ID");
-  command.add_option("--unit", wanted.unit, "Only this unit; each merge numbers its own")
+  command.add_option("--unit", wanted.unit, "Only this unit of that merge")
       ->type_name("N")
+      ->needs("--merge")
       ->check(CLI::Range(std::uint32_t{1}, UINT32_MAX).description(""));
   command.add_option("--reason", wanted.reason, "Only this reason, such as superseded or unmerged")
       ->type_name("REASON");

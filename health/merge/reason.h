@@ -1,6 +1,7 @@
 // Why a value is in the file of losers; examples/merging.md explains each.
 #pragma once
 
+#include <array>
 #include <string_view>
 
 namespace azimuth::merge::reason {
@@ -21,5 +22,10 @@ inline constexpr std::string_view kUnmerged = "unmerged";
 inline constexpr std::string_view kInherited = "inherited";
 inline constexpr std::string_view kRefused = "refused";
 inline constexpr std::string_view kTooLarge = "too-large";
+
+inline constexpr std::array kAll = {kSuperseded,      kConflict,       kExcluded,   kForbidden,
+                                    kUnknownCommand,  kRenumbered,     kFinished,   kNotCarried,
+                                    kQuorumListeners, kUnacknowledged, kUnverified, kUnmerged,
+                                    kInherited,       kRefused,        kTooLarge};
 
 }  // namespace azimuth::merge::reason

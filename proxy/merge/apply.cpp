@@ -112,7 +112,7 @@ class Applier {
                             {"merged", count(Verdict::kMerged)},
                             {"superseded", count(Verdict::kSuperseded)},
                             {"set_aside", count(Verdict::kSetAside)},
-                            {"losers", losers_.added()},
+                            {"losers", losers_.lines()},
                             {"ms", (clock_now() - began_).ms}});
     status_.stage = Stage::kDone;
     publish();

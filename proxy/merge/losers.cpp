@@ -150,6 +150,14 @@ std::map<UnitId, std::string> LosersFile::units() const {
   return reasons;
 }
 
+std::uint64_t LosersFile::lines() const {
+  std::uint64_t count = 0;
+  for (const char* name : {kOlderLosersName, kLosersName}) {
+    each_line(name, [&](const std::string&) { ++count; });
+  }
+  return count;
+}
+
 void LosersFile::each_line(const char* name, const TakeLine& take) const {
   const std::string mark = "\"merge\":" + Json(merge_id_).dump();
   std::ifstream file(data_dir_ / name);

@@ -55,6 +55,8 @@ class LosersFile {
   void sync();
   // The units of this merge that the files have lines of, and the reason of each.
   std::map<UnitId, std::string> units() const;
+  // How many lines of this merge the files have, once they are synced.
+  std::uint64_t lines() const;
   // How many lines this object has written.
   std::uint64_t added() const { return added_; }
 

@@ -1,5 +1,7 @@
 #include "proxy/merge/losers_command.h"
 
+#include <fnmatch.h>
+
 #include <algorithm>
 #include <deque>
 #include <filesystem>
@@ -12,6 +14,7 @@
 #include <vector>
 
 #include "conf/key_patterns.h"
+#include "conf/letters.h"
 #include "proxy/base/log.h"
 #include "proxy/merge/losers.h"
 
@@ -20,11 +23,36 @@ namespace {
 
 // Earlier releases wrote the same reason under another name.
 std::string_view present_name(std::string_view why) {
-  return why == "unacknowledged" ? "quorum-listeners" : why;
+  return why == reason::kUnacknowledged ? reason::kQuorumListeners : why;
+}
+
+// As for KEYS, and with the shell's [!a] and [[:digit:]] besides.
+bool matches_key(const std::string& pattern, const std::string& key) {
+  const bool is_shells = pattern.find("[!") != pattern.npos || pattern.find("[:") != pattern.npos;
+  return is_shells ? ::fnmatch(pattern.c_str(), key.c_str(), 0) == 0
+                   : matches_pattern(pattern, key);
+}
+
+// Why a filter could only mislead; empty if all are sound. Times are compared as text.
+std::string mistake_in(const LosersOptions& wanted) {
+  constexpr std::string_view kTime = "0000-00-00T00:00:00Z";
+  const auto fits = [](char given, char form) {
+    return form == '0' ? is_digit(given) : given == form;
+  };
+  if (wanted.since.size() > kTime.size() ||
+      !std::equal(wanted.since.begin(), wanted.since.end(), kTime.begin(), fits)) {
+    return "--since takes a time in UTC such as 2026-01-31T23:59:59, or its beginning";
+  }
+  if (wanted.reason.empty() ||
+      std::count(reason::kAll.begin(), reason::kAll.end(), wanted.reason) != 0)
+    return {};
+  std::string text = "--reason takes one of:";
+  for (const std::string_view each : reason::kAll) text.append(" ").append(each);
+  return text;
 }
 
 bool matches(const Loser& loser, const LosersOptions& wanted) {
-  return (wanted.key.empty() || matches_pattern(wanted.key, loser.key)) &&
+  return (wanted.key.empty() || matches_key(wanted.key, loser.key)) &&
          (wanted.merge.empty() || wanted.merge == loser.merge) &&
          (wanted.reason.empty() ||
           present_name(wanted.reason) == present_name(loser.loss.reason)) &&
@@ -202,8 +230,8 @@ class LosersPrinter {
 
   const LosersOptions& options_;
   std::deque<File> files_;
-  std::deque<Group> groups_;  // in the order of their first lines
-  std::map<std::string, std::map<std::uint32_t, Group*>> units_;  // by merge and number
+  std::deque<Group> groups_;                               // in the order of their first lines
+  std::map<std::string, std::map<UnitId, Group*>> units_;  // by merge and number
   int selected_ = -1;
   bool failed_ = false;
 };
@@ -213,6 +241,10 @@ class LosersPrinter {
 int run_losers(const LosersOptions& options) {
   const std::filesystem::path folder = options.data_dir;
   LosersPrinter printer(options);
+  if (const std::string mistake = mistake_in(options); !mistake.empty()) {
+    printer.complain(mistake);
+    return 2;
+  }
   if (!std::filesystem::is_directory(folder)) {
     printer.complain("there is no folder \"" + options.data_dir +
                      "\"; name a node's data_dir with --data-dir, or its settings with --config");

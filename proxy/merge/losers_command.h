@@ -19,7 +19,7 @@ struct LosersOptions {
   bool restore = false;
 };
 
-// Returns the exit code: 1 if a file or a line could not be read or used.
+// Returns the exit code: 1 if a file or a line could not be read or used, 2 for a wrong filter.
 int run_losers(const LosersOptions& options);
 
 }  // namespace azimuth::merge

@@ -102,10 +102,12 @@ const Reply& expect(const Reply& reply, std::string_view command) {
   const std::string error = reply.text.value_or("");
   const std::string refuses = "Redis refuses " + std::string(command);
   if (error.starts_with("NOPERM")) {  // its text may name a key
-    const std::string advice =
-        refuses + ": to merge, azimuth's login needs the rights " + std::string(kMergeRights);
-    if (is_forbidden(reply)) throw Forbidden(advice);
-    throw LastingFailure(advice);
+    const std::string needs = refuses + ": to merge, azimuth's login needs ";
+    if (is_forbidden(reply)) {
+      throw Forbidden(needs + "~*, or ~" + std::string(kMarkerPrefix) +
+                      "* beside its key patterns");
+    }
+    throw LastingFailure(needs + "the rights " + std::string(kMergeRights));
   }
   if (error.starts_with("ERR")) throw LastingFailure(refuses + ": " + error);
   throw Failure(refuses + ": " + error);

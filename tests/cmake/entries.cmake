@@ -1,6 +1,6 @@
 # How ctest entries are named, labelled and scheduled. tests/run.sh puts the entries of all builds into one queue.
 #
-# Labels: `standard` runs in every tests/run.sh, `quick` in tests/run.sh quick, `full` only in tests/run.sh full.
+# Labels: `standard` runs in a plain tests/run.sh, `quick` in tests/run.sh quick, `full` only in tests/run.sh full.
 # ctest's -j is a budget in per cent of a core, and an entry's PROCESSORS is its share.
 
 if(AZIMUTH_FUZZ)

@@ -92,6 +92,8 @@ TEST_CASE("merge.keys refuses what is no pattern, or could be misread") {
   const std::vector<Mistake> cases = {
       {R"([""])", "holds an empty pattern"},
       {"a,,b", "holds an empty pattern"},
+      {R"(["!lock:*,!stock:*"])", "a stray comma or blank"},
+      {R"(["! lock:*"])", "a stray comma or blank"},
       {"*,!", "with no pattern behind it"},
       {"!{a,b}:*", "write a list"},
       {"a[,;]*", "write a list"},

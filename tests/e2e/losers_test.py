@@ -65,10 +65,12 @@ def one_matching_line_brings_its_unit(stage):
     for options in (["--key", "c"], ["--reason", "refused"], ["--since", "2026-02"], ["--unit", "1", "--merge", "m1"]):
         assert listed(stage, folder, *options) == ["a", "b", "c"], options
     assert listed(stage, folder, "--db", "3") == ["a", "b", "c", "last"]
-    assert listed(stage, folder, "--unit", "1") == ["a", "b", "c", "other"]
+    assert listed(stage, folder, "--key", "[!a-c]ther") == ["other"]
     assert listed(stage, folder, "--key", "a", "--db", "3") == []
     for wrong in ("0", "-1", "4294967296", "x"):
-        losers(stage, folder, "--unit", wrong, code=2)
+        losers(stage, folder, "--merge", "m1", "--unit", wrong, code=2)
+    for mistake in (["--unit", "1"], ["--since", "12/27/2026"], ["--since", "2026-12-26 23:00"], ["--reason", "lost"]):
+        assert mistake[0].encode() in losers(stage, folder, "--restore", *mistake, code=2).stderr
 
 
 @only_azimuth
@@ -147,7 +149,7 @@ def patterns_match_as_in_keys(stage):
     with stage.redis().connect() as client:
         client.pipeline(*[["SET", key, "v"] for key in keys])
         for _ in range(300):
-            pattern = "".join(rng.choices(pieces, k=rng.randint(1, 6)))
+            pattern = "".join(rng.choices(pieces, k=rng.randint(1, 6))).replace("[!", "[a!")
             expected = sorted(key.decode() for key in client.cmd("KEYS", pattern))
             assert listed(stage, folder, "--key=" + pattern) == expected, pattern
 

@@ -1,0 +1,83 @@
+"""The judges of the random histories catch deliberate defects in the rules of a merge.
+
+A copy of health/merge gets all defects, each behind a switch, and is linked in front of the build's own libraries.
+"""
+# load: 120 s, 70 % of a core
+# full: release
+import os
+import pathlib
+import re
+import shlex
+import subprocess
+import sys
+from typing import NamedTuple
+
+import netns
+
+import harness
+from harness import Stage, only_azimuth
+
+HERE = pathlib.Path(__file__).resolve().parent
+SOURCES = HERE.parent.parent / "health" / "merge"
+SWITCH = """#include <cstdlib>
+#include <string_view>
+#define DEFECT(name) (std::string_view(std::getenv("AZIMUTH_MERGE_DEFECT")) == name)
+"""
+
+
+class Defect(NamedTuple):
+    """While it is on, the expression `right` in `file` has the value `wrong`."""
+    file: str
+    right: str
+    wrong: str
+    judge: str = "merge_histories_test.py"
+
+
+DEFECTS = {
+    "conflicts are ignored": Defect("batch.cpp", "(atomic && item.plan.conflict)", "false"),
+    "later increments outlive their unit": Defect("batch.cpp", "!filed_as(each).empty()", "false"),
+    "units that overwrite each other are not joined": Defect("units.cpp", "claims.joined", "decltype(claims.joined)()"),
+    "both sides may pop the same element": Defect("rules.cpp", "loser_.popped_shared() && !change_.is_whole()", "false"),
+    "finished entries return": Defect("stream_rules.cpp", "each.second.has_finished(id)", "false"),
+    "an edit replaces the winner's key": Defect("rules.cpp", "loser_.replaced > winner_.written",
+                                                "loser_.written > winner_.written", "merge_time_histories_test.py"),
+    "the winner's units are not protected": Defect("rules.cpp", "!winner_.in_unit", "true",
+                                                   "merge_time_histories_test.py"),
+}
+
+
+def build_defective(build: pathlib.Path) -> str:
+    texts = {path.name: path.read_text() for path in sorted(SOURCES.glob("*.cpp"))}
+    for name, (file, right, wrong, _) in DEFECTS.items():
+        assert texts[file].count(right) == 1, f"{file} must have this once: {right}"
+        texts[file] = texts[file].replace(right, f'(DEFECT("{name}") ? {wrong} : {right})')
+    folder = pathlib.Path(harness.directory())
+    (folder / "merge.cpp").write_text(SWITCH + "".join(texts.values()))
+    commands = subprocess.check_output(["ninja", "-t", "commands", "azimuth"], cwd=build, text=True)
+    link = shlex.split(commands.splitlines()[-1].split("&&")[1])
+    at = link.index("-o")
+    link[at:at + 2] = ["-O0", "-std=c++20", f"-I{SOURCES.parent.parent}", f"{folder}/merge.cpp", "-o", f"{folder}/azimuth"]
+    subprocess.run(link, cwd=build, check=True)
+    return f"{folder}/azimuth"
+
+
+@only_azimuth
+def each_defect_is_caught(stage: Stage) -> None:
+    binary = build_defective(pathlib.Path(stage.binary).resolve().parent)
+
+    def judged(judge: str, defect: str) -> str:
+        return subprocess.run([sys.executable, HERE / judge, "--azimuth", binary], capture_output=True, text=True,
+                              env={**os.environ, "AZIMUTH_MERGE_DEFECT": defect}, check=False).stdout
+
+    for judge in {defect.judge for defect in DEFECTS.values()}:
+        assert " 0 failed" in judged(judge, "none"), f"{judge} fails without a defect"
+    missed = []
+    for name, defect in DEFECTS.items():
+        complaint = re.search(r"^AssertionError: .*", judged(defect.judge, name), re.MULTILINE)
+        print(f"       {name}: {complaint and complaint[0]}"[:160], flush=True)
+        missed += [] if complaint else [name]
+    assert not missed, missed
+
+
+if __name__ == "__main__":
+    netns.run(__doc__)
