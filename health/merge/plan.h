@@ -36,6 +36,7 @@ struct Present {
   // long as the plan's guards give the same answers.
   bool busy = false;
   bool has_field_ttls = false;  // the server knows them
+  bool evicts = false;          // it has evicted keys, so it promises to keep none
   // If earlier units of the same transaction write the key, too.
   std::optional<Additions> ahead = {};
 };

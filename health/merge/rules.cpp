@@ -140,16 +140,17 @@ class Planner {
     return true;
   }
 
-  // The stream does not tell a client's DEL from an expiry or an eviction, and neither these nor
-  // a flush may take anything from a key that the winner has kept in use. A TTL from before the
-  // fork would have ended the key on the winner, too, unless the winner has emptied and refilled
-  // it.
+  // The stream does not tell a client's DEL from an expiry or an eviction. Neither these nor a
+  // flush may take anything from a key that the winner has kept in use. A TTL from before the fork
+  // would have ended the key on the winner, too, unless the winner has emptied and refilled it.
   bool outlived_the_loser() const {
     if (loser_.flushed && (winner_.written != 0 || winner_.ttl != 0)) return true;
     if (!loser_.deleted) return false;
+    const bool is_promised = present_.type != Kind::kNone && !present_.evicts;
+    if (change_.maybe_evicted && (winner_.written != 0 || is_promised)) return true;
     const bool expired = (change_.maybe_expired && (loser_.had_ttl || winner_.has_shrunk)) ||
                          (change_.fields_expire && present_.type == Kind::kHash);
-    if (winner_.written != 0 && (change_.maybe_evicted || expired)) return true;
+    if (winner_.written != 0 && expired) return true;
     return winner_.ttl != 0 && (winner_.replaced == 0 || change_.maybe_expired);
   }
 

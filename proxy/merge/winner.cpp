@@ -69,7 +69,9 @@ std::optional<std::vector<const Touch*>> Winner::track_other_keys() {
 bool Winner::read_history(bool timed) {
   SpoolNotes notes = spool_.notes();
   if (notes.met == 0) notes.met = offset();
-  if (const Info info = redis_->info(); !info.backlog_reaches(spool_.end())) {
+  const Info info = redis_->info();
+  evicts_ = info.number("evicted_keys") != 0;
+  if (!info.backlog_reaches(spool_.end())) {
     why_no_tail_ = why_backlog_is_short(info);
   } else {
     feed_ = std::make_unique<Feed>(server_, replid_, spool_.end());
@@ -240,8 +242,12 @@ void Winner::read_in(int db, const std::vector<Item*>& items) {
   for (std::size_t i = 0; i < items.size(); ++i) {
     if (facts[i].forbidden) throw Forbidden("azimuth's login may not use a key of the tail");
     Present& present = items[i]->present;
-    present = {
-        kind_named(facts[i].type), facts[i].expires_ms, now_ms, {}, present.busy, has_field_ttls};
+    present.type = kind_named(facts[i].type);
+    present.expires_ms = facts[i].expires_ms;
+    present.now_ms = now_ms;
+    present.has_field_ttls = has_field_ttls;
+    present.evicts = evicts_;
+    present.answers.clear();
     for (const Command& command : items[i]->plan.reads) {
       const Reply& reply = present.answers[command] = redis_->read();
       check_size(redis_->received() - before);

@@ -84,6 +84,7 @@ class Winner {
   LosersFile& losers_;
   std::set<const Touch*> busy_;  // keys on which WATCH has kept failing
   std::string why_no_tail_;
+  bool evicts_ = false;
 };
 
 // Waits for up to `seconds` until so many replicas hold all that the primary has by now.

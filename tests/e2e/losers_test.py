@@ -77,8 +77,8 @@ def one_matching_line_brings_its_unit(stage):
 def a_unit_is_restored_in_one_transaction(stage):
     folder = scattered()
     assert losers(stage, folder, "--restore", "--db", "3").stdout == commands(
-        "SELECT 0", "MULTI", "SET a v KEEPTTL", "SELECT 3", "SET b v KEEPTTL", "SET c v KEEPTTL", "EXEC",
-        "SELECT 3", "SET last v KEEPTTL")
+        "SELECT 0", "MULTI", "SET a v", "SELECT 3", "SET b v", "SET c v", "EXEC",
+        "SELECT 3", "SET last v")
     redis = stage.redis()
     with stage.azimuth(redis).connect() as client:
         client.send_raw(losers(stage, folder, "--restore").stdout + commands("ECHO end"))
@@ -95,10 +95,10 @@ def an_unknown_database_holds_back_the_whole_unit(stage):
     folder = folder_with([line("a", unit=1), line("b", unit=1, database=None), line("c"),
                           line("nothing to restore", unit=2, database=None, reason="not-carried")])
     done = losers(stage, folder, "--restore", code=1)
-    assert done.stdout == commands("SELECT 0", "SET c v KEEPTTL")
+    assert done.stdout == commands("SELECT 0", "SET c v")
     assert re.fullmatch(rb".*losers.jsonl:2: skipped: its database is not known.*--db\n", done.stderr), done
     assert losers(stage, folder, "--restore", "--db", "5").stdout == commands(
-        "SELECT 0", "MULTI", "SET a v KEEPTTL", "SELECT 5", "SET b v KEEPTTL", "EXEC")
+        "SELECT 0", "MULTI", "SET a v", "SELECT 5", "SET b v", "EXEC")
 
 
 @only_azimuth
@@ -114,11 +114,11 @@ def inherited_lines_are_restored_only_on_demand(stage):
                           line("c", reason="inherited", unit=1)])
     assert listed(stage, folder) == ["a", "b", "c"]
     done = losers(stage, folder, "--restore")
-    assert done.stdout == commands("SELECT 0", "SET b v KEEPTTL")
+    assert done.stdout == commands("SELECT 0", "SET b v")
     assert b"left out 2 lines" in done.stderr, done
     assert not losers(stage, folder, "--restore", "--key", "b").stderr
     done = losers(stage, folder, "--restore", "--reason", "inherited", "--db", "0")
-    assert done.stdout == commands("SELECT 0", "SET a v KEEPTTL", "MULTI", "SET c v KEEPTTL", "EXEC")
+    assert done.stdout == commands("SELECT 0", "SET a v", "MULTI", "SET c v", "EXEC")
     assert not done.stderr
 
 

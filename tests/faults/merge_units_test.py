@@ -175,6 +175,20 @@ def what_one_attempt_has_filed_is_not_merged_by_the_next(stage: Stage) -> None:
 
 
 @only_azimuth
+def an_eviction_takes_no_key_from_a_winner_that_has_room(stage: Stage) -> None:
+    """If both evict, the data is a cache, and its invalidations count for more."""
+    evict = ["CONFIG SET maxmemory-policy volatile-random", "CONFIG SET maxmemory 1", "PING", "CONFIG SET maxmemory 0"]
+    with Cluster(stage) as cluster:
+        for winner_evicts in (False, True):
+            ask(wait_settled(cluster), "SET promised 1 EX 9000", "SET invalidated 1")
+            split = Split(cluster).write(["DEL invalidated", *evict])
+            assert at_redis(split.loser, "EXISTS promised") == [0]
+            at_redis(split.winner, *evict * winner_evicts)
+            split.heal()
+            assert ask(split.loser, "EXISTS promised invalidated") == [0 if winner_evicts else 2]
+
+
+@only_azimuth
 def only_the_chosen_keys_are_merged(stage: Stage) -> None:
     with Cluster(stage) as cluster:
         for turn, (keys, merged) in enumerate(((["cart:*", "!cart:lock*"], [b"l", None, None, None]), ([], [None] * 4))):

@@ -154,6 +154,16 @@ def increments_are_merged_or_filed_once(case: Case) -> Iterator[object]:
             yield cell
 
 
+def later_increments_go_with_a_filed_unit(case: Case) -> Iterator[object]:
+    filed = set()
+    for act, (_, key, part, _) in case.ours:
+        if act.is_unit and case.hows((key, part)) == {"add"}:
+            if case.fate(act) == "filed":
+                filed.add((key, part))
+            elif case.fate(act) == "merged" and (key, part) in filed:
+                yield act.commands
+
+
 def sides_that_do_not_meet_are_merged_completely(case: Case) -> Iterator[object]:
     if not any(meet(ours, theirs) for _, ours in case.ours for _, theirs in case.theirs):
         yield from case.lines
@@ -212,6 +222,9 @@ MISTAKES: dict[Callable[[Case], Iterator[object]], dict[str, Callable[[Case], Ca
         "lines have no number": _lines(lambda case: [line._replace(unit=None) for line in case.lines]),
         "each line has its own": _lines(lambda case: [line._replace(unit=at) for at, line in enumerate(case.lines)])},
     increments_are_merged_or_filed_once: {"lines are doubled": _lines(lambda case: case.lines * 2)},
+    later_increments_go_with_a_filed_unit: {
+        "only the first unit is filed": _lines(lambda case: [
+            line for line in case.lines if line.unit == min(each.unit or 0 for each in case.lines)])},
     sides_that_do_not_meet_are_merged_completely: {
         "the tail is dropped": _result(lambda case, cell: case.winner[cell])},
     finished_work_stays_finished: {"all that was pushed is merged": _pushes_return},
@@ -246,6 +259,8 @@ def describe(case: Case) -> str:
 
 def check_units(applications: Applications, snapshots: list[dict[int, Data]], losers: list[dict[str, Any]]) -> None:
     """`snapshots`: of the fork, the loser, the winner and the result. `losers`: the lines of the file."""
+    refused = [line for line in losers if line["reason"] == "refused"]
+    assert not refused, refused[0]
     lines = collections.defaultdict(list)
     for line in filter(None, (line_of(line) for line in losers if line["key"] != "poke")):
         lines[int(line.cell[0].name.split(":")[0])].append(line)
