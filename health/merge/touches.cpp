@@ -307,8 +307,8 @@ void Touches::write_stream(Touch& touch, const Effect& effect, Stamp stamp) {
 }
 
 void Touches::log(Touch& touch, const Effect& effect, bool in_unit) {
-  if (!in_unit && touch.acts.empty()) return;
   Act* const last = touch.acts.empty() ? nullptr : &touch.acts.back();
+  if (!in_unit && last == nullptr) return;
   const UnitId unit = in_unit ? unit_ : last->single ? last->unit : ++last_unit_;
   const std::string_view part = effect.has_part() ? effect.part : std::string_view();
   const long double amount = effect.op == Op::kStream ? 1 : effect.amount;

@@ -37,7 +37,7 @@ DEFECTS = {
     "conflicts are ignored": Defect("batch.cpp", "(atomic && item.plan.conflict)", "false"),
     "later increments outlive their unit": Defect("batch.cpp", "!filed_as(each).empty()", "false"),
     "units that overwrite each other are not joined": Defect("units.cpp", "claims.joined", "decltype(claims.joined)()"),
-    "both sides may pop the same element": Defect("rules.cpp", "loser_.popped_shared() && !change_.is_whole()", "false"),
+    "both sides may pop one element": Defect("rules.cpp", "loser_.popped_shared() && !change_.is_whole()", "false"),
     "finished entries return": Defect("stream_rules.cpp", "each.second.has_finished(id)", "false"),
     "an edit replaces the winner's key": Defect("rules.cpp", "loser_.replaced > winner_.written",
                                                 "loser_.written > winner_.written", "merge_time_histories_test.py"),
@@ -55,10 +55,10 @@ def build_defective(build: pathlib.Path) -> str:
     (folder / "merge.cpp").write_text(SWITCH + "".join(texts.values()))
     commands = subprocess.check_output(["ninja", "-t", "commands", "azimuth"], cwd=build, text=True)
     link = shlex.split(commands.splitlines()[-1].split("&&")[1])
-    at = link.index("-o")
-    link[at:at + 2] = ["-O0", "-std=c++20", f"-I{SOURCES.parent.parent}", f"{folder}/merge.cpp", "-o", f"{folder}/azimuth"]
+    at, binary = link.index("-o"), f"{folder}/azimuth"
+    link[at:at + 2] = ["-O0", "-std=c++20", f"-I{SOURCES.parent.parent}", f"{folder}/merge.cpp", "-o", binary]
     subprocess.run(link, cwd=build, check=True)
-    return f"{folder}/azimuth"
+    return binary
 
 
 @only_azimuth

@@ -71,7 +71,8 @@ STORIES = {
     "a pop and an addition": Story(
         "ZADD @z 1 a", unit("ZPOPMIN @z; ZADD @z 2 l"), unit("ZPOPMIN @z; ZADD @z 2 w"), "ZRANGE @z 0 -1", "w"),
     "a sliding window adds up": Story(
-        "ZADD @z 1 old", *[unit(f"ZREMRANGEBYSCORE @z 0 1; ZADD @z 2 {by}") for by in "lw"], "ZRANGE @z 0 -1", "l w"),
+        "ZADD @z 1 old", unit("ZREMRANGEBYSCORE @z 0 1; ZADD @z 2 l"), unit("ZREMRANGEBYSCORE @z 0 1; ZADD @z 2 w"),
+        "ZRANGE @z 0 -1", "l w"),
     "a limiter adds up": Story("", unit("INCR @n; EXPIRE @n 900"), unit("INCR @n; EXPIRE @n 900"), "GET @n", "2"),
     "a unit over two databases": Story(
         "", unit("SET @a l; SELECT 3; SET @b l; SELECT 0") + "; " + unit("SET @c l; SELECT 3; SET @d l; SELECT 0"),
@@ -126,7 +127,8 @@ def reasons_of(node: Any) -> dict[str, str]:
 @only_azimuth
 def units_are_merged_by_their_rules(stage: Stage) -> None:
     def all_of(part: str) -> list[str]:
-        return [each for number, story in enumerate(STORIES.values()) for each in commands_of(getattr(story, part), number)]
+        texts = [getattr(story, part) for story in STORIES.values()]
+        return [command for number, text in enumerate(texts) for command in commands_of(text, number)]
 
     with cluster_with_login(stage, f"{BASIC_RIGHTS} {MERGE_RIGHTS}") as cluster:
         ask(cluster.wait_whole(), *all_of("shared"))
@@ -190,8 +192,9 @@ def an_eviction_takes_no_key_from_a_winner_that_has_room(stage: Stage) -> None:
 
 @only_azimuth
 def only_the_chosen_keys_are_merged(stage: Stage) -> None:
+    turns: list[tuple[list[str], list[Any]]] = [(["cart:*", "!cart:lock*"], [b"l", None, None, None]), ([], [None] * 4)]
     with Cluster(stage) as cluster:
-        for turn, (keys, merged) in enumerate(((["cart:*", "!cart:lock*"], [b"l", None, None, None]), ([], [None] * 4))):
+        for turn, (keys, merged) in enumerate(turns):
             split = Split(cluster, wait_settled(cluster))
             split.loser.more_text = f"[merge]\nkeys = {keys}"
             split.write([f"SET cart:a{turn} l", f"SET cart:lock{turn} l", f"MSET cart:b{turn} l other{turn} l"]).heal()

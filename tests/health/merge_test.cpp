@@ -257,7 +257,7 @@ TEST_CASE("merge: a field that was removed is not taken for a set's member of th
     for (const Words& words : early) touches.add(words, 1, stamp_at(ms));
     return touch_of(touches, late, stamp_at(9));
   };
-  const Stream renamed = {{"RENAME", "other", "k"}}, emptied = {{"HDEL", "k", "a"}};
+  const Stream copied = {{"COPY", "other", "k"}}, emptied = {{"HDEL", "k", "a"}};
   const Reply members{{}, {{"a"}}};
   const auto plan_of = [&](const Touch& loser, Kind type, const Touch& winner, Kind theirs) {
     Change change = begin_change(0, "k", loser, type);
@@ -267,11 +267,11 @@ TEST_CASE("merge: a field that was removed is not taken for a set's member of th
     return plan_merge(change, winner, present, "m").commands;
   };
   const Touches loser = Touches::of_loser(0), winner = Touches::of_winner("id");
-  const Touch a_set = after(winner, renamed, {}, 5);
-  CHECK(plan_of(after(loser, renamed, emptied, 2), Kind::kNone, a_set, Kind::kSet).empty());
-  CHECK(plan_of(after(loser, renamed, emptied, 7), Kind::kNone, a_set, Kind::kSet) ==
+  const Touch a_set = after(winner, copied, {}, 5);
+  CHECK(plan_of(after(loser, copied, emptied, 2), Kind::kNone, a_set, Kind::kSet).empty());
+  CHECK(plan_of(after(loser, copied, emptied, 7), Kind::kNone, a_set, Kind::kSet) ==
         Commands{{"SREM", "k", "a"}});
-  CHECK(plan_of(after(loser, renamed, {}, 5), Kind::kSet, after(winner, renamed, emptied, 2),
+  CHECK(plan_of(after(loser, copied, {}, 5), Kind::kSet, after(winner, copied, emptied, 2),
                 Kind::kNone) == Commands{{"SADD", "k", "a"}});
 }
 
