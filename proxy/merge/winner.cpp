@@ -15,8 +15,9 @@ namespace {
 
 constexpr int kWatchedAttempts = 3;  // for a unit on its own, before its keys count as busy
 constexpr int kGuardedAttempts = 30;
-// Redis searches a client's watched keys for each new one.
-constexpr std::size_t kWatchedKeysMax = 1000;
+// Redis searches a client's watched keys for each new one, and serves others only between reads.
+constexpr std::size_t kWatchedKeysMax = 10'000;
+constexpr std::size_t kKeysPerWatch = 200;
 constexpr int kReadRoundsMax = 4;
 constexpr int kClockQuestions = 5;
 constexpr std::uint64_t kSpoolGrowthMax = 512 * kMiB;  // beyond what the backlog held
@@ -222,10 +223,15 @@ void Winner::read(Items items, bool also_filed) {
     if (also_filed || planner_.needs_reading(change)) by_db[change.db].push_back(&item);
   }
   redis_->ask({"UNWATCH"});
-  for (const auto& [db, some] : by_db) read_in(db, some);
+  const std::size_t before = redis_->received();
+  for (const auto& [db, all] : by_db) {
+    for (std::size_t at = 0; at < all.size(); at += kKeysPerWatch) {
+      read_in(db, std::span(all).subspan(at, std::min(kKeysPerWatch, all.size() - at)), before);
+    }
+  }
 }
 
-void Winner::read_in(int db, const std::vector<Item*>& items) {
+void Winner::read_in(int db, std::span<Item* const> items, std::size_t received_before) {
   std::vector<std::string> keys;
   Command watch = {"WATCH", marker_};
   for (const Item* item : items) {
@@ -238,7 +244,6 @@ void Winner::read_in(int db, const std::vector<Item*>& items) {
     for (const Command& command : item->plan.reads) redis_->send(command);
   }
   const std::int64_t now_ms = unix_ms();
-  const std::size_t before = redis_->received();
   for (std::size_t i = 0; i < items.size(); ++i) {
     if (facts[i].forbidden) throw Forbidden("azimuth's login may not use a key of the tail");
     Present& present = items[i]->present;
@@ -250,7 +255,7 @@ void Winner::read_in(int db, const std::vector<Item*>& items) {
     present.answers.clear();
     for (const Command& command : items[i]->plan.reads) {
       const Reply& reply = present.answers[command] = redis_->read();
-      check_size(redis_->received() - before);
+      check_size(redis_->received() - received_before);
       // A key that is gone, or whose type has changed, gets another plan.
       const std::string error = reply.error ? reply.text.value_or("") : "";
       if (!error.starts_with("WRONGTYPE") && error != "ERR no such key") expect(reply, command[0]);

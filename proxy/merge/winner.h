@@ -18,6 +18,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -65,7 +66,7 @@ class Winner {
   void merge_unit(Items unit);
   bool attempt(Items items);
   void read(Items items, bool also_filed = false);
-  void read_in(int db, const std::vector<Item*>& items);
+  void read_in(int db, std::span<Item* const> items, std::size_t received_before);
   void note(const Words& words, std::uint64_t end, Stamp stamp);
   bool commit(Items items);
   void finish(Item& item);

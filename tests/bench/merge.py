@@ -55,8 +55,8 @@ def of_20000_jobs_all_share_a_counter_a_list_and_a_stream(stage):
 
 
 @harness.test
-def a_unit_of_1000_keys(stage):
-    measure(stage, in_one_script(1000, "'SET', 'key:' .. i, 'loser'"), ["SET other winner"])
+def a_unit_of_10000_keys(stage):
+    measure(stage, in_one_script(10_000, "'SET', 'key:' .. i, 'loser'"), ["SET other winner"])
 
 
 @harness.test

@@ -228,11 +228,11 @@ def what_is_too_large_to_watch_or_to_read_in_parts_is_merged_whole(stage: Stage)
     with Cluster(stage) as cluster:
         at_redis(cluster.wait_whole(), fill("'RPUSH', 'own', i", 51_000), "SORT own STORE both")
         split = Split(cluster).write(
-            [fill("'SET', 'a' .. i, 'l', 'EX', 900", 1100), fill("'SET', 'b' .. i, 'l'", 1100), "LREM own 1 7",
+            [fill("'SET', 'a' .. i, 'l', 'EX', 900", 10_100), fill("'SET', 'b' .. i, 'l'", 1100), "LREM own 1 7",
              "LREM both 1 7"],
             ["SET b999 w", "RPUSH both w"])
         split.heal()
-        assert ask(split.loser, "DBSIZE", "LLEN own", "LLEN both") == [1103, 50_999, 51_001]
+        assert ask(split.loser, "DBSIZE", "LLEN own", "LLEN both") == [10_103, 50_999, 51_001]
         assert ask(split.loser, "TTL a1")[0] > 0
         assert [line["type"] for line in losers_of(split.loser, "--key", "both")] == ["dump"]
 
