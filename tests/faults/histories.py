@@ -8,6 +8,8 @@ import itertools
 import time
 from typing import Any, NamedTuple
 
+from splits import check_lease
+
 DATABASES = (0, 1, 5)
 TYPES = ("string", "counter", "sketch", "hash", "set", "zset", "queue", "stream")
 COLLECTIONS = ("hash", "set", "zset")
@@ -153,7 +155,9 @@ def ask_groups(client, groups):
     """Yields the replies to each group of commands, with few round trips."""
     for first in range(0, len(groups), 100):
         some = groups[first:first + 100]
-        replies = iter(client.pipeline(*itertools.chain(*some), timeout=120))
+        answered = client.pipeline(*itertools.chain(*some), timeout=120)
+        check_lease(answered)
+        replies = iter(answered)
         yield from [list(itertools.islice(replies, len(group))) for group in some]
 
 

@@ -229,8 +229,9 @@ class Cut:
         job = self.jobs[number]
         if job.origin == "minority":  # one that has run there runs again if its end was not recorded any more
             return self.left[number] if number in self.minority.read("done") else max(self.left[number], 1)
-        if number >= self.healed_from and self.mode == "merge":
-            return math.inf  # the election that ends a split disconnects clients, which then repeat their commands
+        if self.mode == "merge" and (number >= self.healed_from or job.library == "Celery"):
+            # The election that ends a split disconnects clients. They repeat commands, and put back prefetched jobs.
+            return math.inf
         return 1
 
     def must_run(self, number: int) -> bool:

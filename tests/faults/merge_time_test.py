@@ -78,12 +78,15 @@ def a_tail_that_waits_through_another_split_is_not_filed_as_well(stage):
         loser = cast(cluster)[0]
         cluster.unplug(loser)
         write(primary_of(cluster, [loser]), "INCR n")
-        winner = primary_of(cluster, [node for node in cluster.nodes if node is not loser], split=False)
-        at_redis(winner, "CONFIG SET maxmemory 1")
+        majority = [node for node in cluster.nodes if node is not loser]
+        primary_of(cluster, majority, split=False)
+        for node in majority:
+            at_redis(node, "CONFIG SET maxmemory 1")
         cluster.plug_in(loser)
         wait_until(lambda: "OOM" in merge_of(loser)["reason"], 60, "the merge waits")
         cluster.unplug(loser)
-        at_redis(winner, "CONFIG SET maxmemory 0")
+        for node in majority:
+            at_redis(node, "CONFIG SET maxmemory 0")
         if loser.redis_role() == "master":  # else it has rejoined meanwhile
             write(primary_of(cluster, [loser]), "PING")
         cluster.plug_in(loser)

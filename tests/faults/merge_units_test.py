@@ -277,7 +277,8 @@ def clients_that_go_on_transferring_see_no_half_of_a_unit(stage: Stage) -> None:
             sent, got = (int(count or 0) for count in moves[at:at + 2])
             assert [int(each) for each in balances[at:at + 2]] == [100 - sent + got, 100 + sent - got], at
         unmerged = {account for account, count in zip(accounts[2::2], moves[2::2]) if count is None}
-        assert unmerged == set(reasons_of(loser)) & set(accounts[2::2]) and len(unmerged) < pairs - 1
+        filed = {line["key"] for line in losers_of(loser, check=False)}  # the kill may have torn a line
+        assert unmerged == filed & set(accounts[2::2]) and len(unmerged) < pairs - 1
 
 
 if __name__ == "__main__":

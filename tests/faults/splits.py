@@ -9,16 +9,26 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
 
 from cluster import Cluster  # noqa: E402
-from harness import wait_until  # noqa: E402
+from harness import in_time, wait_until  # noqa: E402
 from resp import RespError  # noqa: E402
 
 BASIC_RIGHTS = "-@all +info +role +config +replicaof +psync +replconf +ping +command"
 MERGE_RIGHTS = "~* +@read +@write +@transaction +select +eval +wait +time"
 
 
+def check_lease(replies):
+    """A machine that stalls costs the primary its lease, which is no wrong answer."""
+    for reply in replies:
+        if isinstance(reply, list):
+            check_lease(reply)
+        elif isinstance(reply, RespError):
+            in_time(not any(word in reply for word in ("NOREPLICAS", "READONLY", "CLUSTERDOWN", "UNCERTAIN")), reply)
+
+
 def run_all(client, *commands):
     """Each command is a list of words, or a text. None may fail."""
     replies = client.pipeline(*[each.split() if isinstance(each, str) else each for each in commands], timeout=120)
+    check_lease(replies)
     assert not [reply for reply in replies if isinstance(reply, RespError)], replies[:20]
     return replies
 
@@ -56,9 +66,9 @@ def azimuth_losers(node, *options, check=True):
                           capture_output=True, check=check, timeout=120)
 
 
-def losers_of(node, *filters):
+def losers_of(node, *filters, check=True):
     """The lines of its file of losers, with their values decoded."""
-    lines = [json.loads(line) for line in azimuth_losers(node, "--json", *filters).stdout.splitlines()]
+    lines = [json.loads(line) for line in azimuth_losers(node, "--json", *filters, check=check).stdout.splitlines()]
     return [{**line, "value": None if line["value"] is None else base64.b64decode(line["value"])} for line in lines]
 
 
