@@ -74,8 +74,9 @@ void Pipeline::on_error(Call& call, std::string_view queue_error) {
     trouble_ = {};  // it has been blocked since the last try, not held
   }
   call.asking = redirect.kind == Kind::kAsk && to != nullptr;
-  call.migrating =
-      call.migrating || redirect.kind == Kind::kAsk || redirect.kind == Kind::kTryAgain;
+  const bool refuses_slot = redirect.kind == Kind::kDown || redirect.kind == Kind::kUnserved;
+  call.migrating = (call.migrating && !refuses_slot) || redirect.kind == Kind::kAsk ||
+                   redirect.kind == Kind::kTryAgain;
   call.probing = to == nullptr;
   if (call.asking) call.server = to;
   if (redirect.kind == Kind::kMoved && to != nullptr) servers.move(call.slot, *to);

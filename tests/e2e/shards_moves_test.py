@@ -269,6 +269,19 @@ def i7_a_refused_write_is_not_repeated_behind_a_later_one(stage):
 
 @only_azimuth
 @only_plain
+def i7_nor_is_one_that_the_target_of_a_moving_slot_refuses(stage):
+    cluster = SimulatedCluster(stage, 3)
+    site = Sharded(stage, cluster)
+    (_, source, target), key = cluster.nodes, site.keys[1]
+    source.refusals = [f"-ASK {slot_of(key)} {target.host}:{target.port}\r\n".encode()] * 2
+    target.refusals, target.lies = [UNSERVED], {b"ASKING": b"+OK\r\n"}
+    refused, accepted = site.connect(errors=True).pipeline(["INCR", key], ["INCR", key])
+    expect_error(refused, "CLUSTERDOWN azimuth", "overtaken", "did not run")
+    expect(accepted, 1)
+
+
+@only_azimuth
+@only_plain
 def a_reply_of_azimuths_own_overtakes_nothing(stage):
     cluster = SimulatedCluster(stage, 3)
     site = Sharded(stage, cluster)
