@@ -21,7 +21,7 @@ def options(parser):
 
 
 class Writer(threading.Thread):
-    """Writes each token as a key, a field and an element, counts it, and contends for one key."""
+    """Writes each token as a key, a field and an element and counts it, in one unit; then contends for one key."""
 
     def __init__(self, node):
         super().__init__(daemon=True)
@@ -37,9 +37,9 @@ class Writer(threading.Thread):
                 while not self.over.wait(0.02):
                     token = next(tokens)
                     replies = client.pipeline(["MULTI"], ["SET", token, 1], ["HSET", "hash", token, 1],
-                                              ["RPUSH", "list", token], ["INCR", "count"], ["SET", "last", token],
-                                              ["EXEC"])
-                    if isinstance(replies[-1], list):
+                                              ["RPUSH", "list", token], ["INCR", "count"], ["EXEC"],
+                                              ["SET", "last", token])
+                    if isinstance(replies[-2], list):
                         self.acknowledged.append(token)
 
 
