@@ -86,8 +86,7 @@ class StreamPlanner {
   // An id from after the fork may name another entry on the winner.
   bool is_shared(EntryId id) const { return !added_.contains(id) && !is_winners(id); }
 
-  // --- what the loser did
-  // --------------------------------------------------------------------------
+  // --- what the loser did ------------------------------------------------------------------------
 
   void survey(const std::string& name, const Command& command, const Write&) {
     if (name == "xadd") added_.insert(EntryId::of(command[entry_id_index(command)]));
@@ -139,8 +138,7 @@ class StreamPlanner {
     return is_late ? winner_.first_entry.previous().text() : wanted;
   }
 
-  // --- how far each group can be moved
-  // -------------------------------------------------------------
+  // --- how far each group can be moved -----------------------------------------------------------
 
   // WATCH does not see deliveries, so the positions are always guarded.
   void find_positions() {
@@ -173,8 +171,7 @@ class StreamPlanner {
                                          : EntryId{};
   }
 
-  // --- the commands
-  // --------------------------------------------------------------------------------
+  // --- the commands ------------------------------------------------------------------------------
 
   void carry_over(const std::string& name, const Command& command, const Write& write) {
     if (name == "xadd") {
