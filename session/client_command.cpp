@@ -185,6 +185,9 @@ void append_client_line(std::string& out, const ClientDescription& client) {
   if (client.shows_library) {
     out.append(" lib-name=").append(client.lib_name).append(" lib-ver=").append(client.lib_ver);
   }
+  append_field(out, " tot-net-in=", client.tot_net_in);
+  append_field(out, " tot-net-out=", client.tot_net_out);
+  append_field(out, " tot-cmds=", client.tot_cmds);
 }
 
 Result<ClientListRequest> parse_client_list(std::span<const std::string_view> args) {

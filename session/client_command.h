@@ -70,6 +70,9 @@ struct ClientDescription {
   std::uint64_t oll = 0;
   std::uint64_t omem = 0;
   std::uint64_t tot_mem = 0;
+  std::uint64_t tot_net_in = 0;
+  std::uint64_t tot_net_out = 0;
+  std::uint64_t tot_cmds = 0;
   std::string_view events = "r";
   std::string_view cmd;  // full name, "client|list"; empty: no command yet, shown as NULL
   std::string_view user = "default";

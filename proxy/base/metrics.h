@@ -104,9 +104,20 @@ enum class ErrorKind : uint8_t {
 inline constexpr std::array<std::string_view, 5> kErrorKindNames = {"uncertain", "clusterdown",
                                                                     "protocol", "refused", "redis"};
 
+// Why a client was turned down, though its request was right in itself.
+enum class RefusalCause : uint8_t {
+  kLogin,       // a wrong user or password
+  kPermission,  // NOPERM, NOAUTH
+  kServer,      // OOM, MISCONF, CLUSTERDOWN and their kin
+  kConnection,  // clients_max, or a failure of TLS
+};
+inline constexpr std::array<std::string_view, 4> kRefusalCauseNames = {"login", "permission",
+                                                                       "server", "connection"};
+
 static_assert(kCommandRouteNames.size() == static_cast<size_t>(CommandRoute::kLocal) + 1);
 static_assert(kCutReasonNames.size() == static_cast<size_t>(CutReason::kTls) + 1);
 static_assert(kErrorKindNames.size() == static_cast<size_t>(ErrorKind::kRedis) + 1);
+static_assert(kRefusalCauseNames.size() == static_cast<size_t>(RefusalCause::kConnection) + 1);
 
 // The statuses of REST responses.
 inline constexpr std::array<unsigned, 12> kRestStatuses = {200, 204, 400, 401, 405, 408,
@@ -135,6 +146,7 @@ struct alignas(64) WorkerMetrics {
   Gauge upstream_away_ms;      // how long the primary has been unreachable
 
   std::array<Counter, kErrorKindNames.size()> errors;
+  std::array<Counter, kRefusalCauseNames.size()> refusals;
   Counter floors_lost;       // sessions that had seen data which a failover lost
   Counter gates_closed;      // batches of reads for which a replica failed its check
   Counter commands_resent;   // reads, and commands known not to have run
@@ -149,6 +161,10 @@ struct alignas(64) WorkerMetrics {
   Gauge dedicated_in_use, dedicated_idle;
   Gauge buffered_bytes;  // held requests and unsent replies of all this worker's clients
 
+  // How long writes waited for the primary of that epoch; the epoch is 0 until a primary changes.
+  Gauge pause_ms, pause_epoch;
+  std::array<Histogram, kCommandIdCount> command_latency;  // by id, measured like read_latency
+
   void count_command(size_t id, CommandRoute route, uint64_t n = 1) {
     commands[id < kCommandIdCount ? id : kExtraCommandId][static_cast<size_t>(route)].add(n);
   }
@@ -160,6 +176,7 @@ struct alignas(64) WorkerMetrics {
       if (kRestStatuses[i] == status) return rest_responses[i].add();
     }
   }
+  void count_refusal(RefusalCause cause) { refusals[static_cast<size_t>(cause)].add(); }
   void count_cut(CutReason reason) { connections_cut[static_cast<size_t>(reason)].add(); }
   void count_error(ErrorKind kind) { errors[static_cast<size_t>(kind)].add(); }
 };

@@ -31,7 +31,7 @@ struct Described {
   std::string addr, laddr;
 };
 
-void describe(Worker& worker, Client& client, Described& out) {
+void describe(Worker& worker, Client& client, uint64_t asker, Described& out) {
   const Session& session = client.session;
   ClientDescription& line = out.line;
   out.addr = peer_text(client.wire.fd());
@@ -65,6 +65,11 @@ void describe(Worker& worker, Client& client, Described& out) {
   line.qbuf = client.input ? client.input->bytes.size() : 0;
   line.omem = client.output_size();
   line.tot_mem = sizeof(Client) + line.qbuf + line.omem;
+  line.tot_net_in = worker.clients().total_of(client, Total::kBytesIn);
+  line.tot_net_out = worker.clients().total_of(client, Total::kBytesOut);
+  line.tot_cmds = worker.clients().total_of(client, Total::kCommands);
+  // As in Redis, the command that asks has not counted yet.
+  if (client.id == asker && line.tot_cmds != 0) --line.tot_cmds;
   if (session.monitoring) line.flags |= kClientMonitor;
   if (line.sub + line.psub + line.ssub != 0) line.flags |= kClientPubsub;
   if (session.in_multi) line.flags |= kClientMulti;
@@ -98,7 +103,7 @@ std::string search_worker(Worker& worker, const ClientQuery& query) {
   worker.clients().for_each([&](Client& client) {
     if (!query.concerns_client(client.id)) return;
     Described described;
-    describe(worker, client, described);
+    describe(worker, client, query.asker, described);
     // A client whose user is unknown matches every KILL USER, or it could hide from it.
     if (client.nameless && query.filter.user && query.action != ClientAction::kList) {
       described.line.user = *query.filter.user;
@@ -210,7 +215,7 @@ void search_clients(Worker& home, const ClientQuery& query, const OnFound& done)
 
 std::string client_line(Worker& worker, Client& client) {
   Described described;
-  describe(worker, client, described);
+  describe(worker, client, client.id, described);
   std::string line;
   append_client_line(line, described.line);
   return line + '\n';
@@ -223,6 +228,7 @@ void share_clients_with_cluster(Process& process) {
     Worker& worker = *each;
     worker.peers().links()->answerer().set_handler(
         [&worker](std::string_view question, Answerer::Respond respond) {
+          if (worker.monitors().answer(question, respond)) return true;
           const std::optional<ClientQuery> query = decode_client_query(question);
           if (query) search_node(worker, *query, std::move(respond));
           return query.has_value();

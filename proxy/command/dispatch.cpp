@@ -129,6 +129,8 @@ Step subscribe(Worker& worker, Client& client, const Request& request, const Com
 // From this request on, replies on the client's own connection pass unparsed (see pass_on).
 Step opaque(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   if (!own_connection(worker, client) || !drained_or_wait(client)) return Step::kWait;
+  if (row.handling == Handling::kMonitor && !worker.monitors().add_or_wait(client))
+    return Step::kWait;
   worker.record_command(&row, CommandRoute::kDedicated);
   client.opaque = true;
   // The result of an AUTH queued in MULTI will pass unparsed, too.
@@ -377,6 +379,9 @@ Step pass_on(Worker& worker, Client& client, const Request& request, const Comma
   } else if (!room_or_wait(client, *client.dedicated)) {
     return Step::kWait;
   } else {
+    // RESET ends a MONITOR, and a command without a name may be RESET.
+    if (row != nullptr ? row->handling == Handling::kReset : is_unnamed(client, request.args()[0]))
+      worker.monitors().remove(client);
     client.nameless = client.nameless || may_log_in(client, request, row);
     client.dedicated->send_more(request.block, request.bytes);
   }

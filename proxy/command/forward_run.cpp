@@ -39,6 +39,7 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
   const char* const begin = p;
   const uint32_t inflight_before = client.inflight;
   bool writes = false;
+  uint32_t primary_only = 0;
   Entry entry;
   entry.client = client.self;
   entry.start_us = worker.now_us();
@@ -49,13 +50,20 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
     if (status != FrameStatus::kComplete || frame.rewritten) break;
     const CommandRow* const row = find_command(frame.args[0]);
     if (row == nullptr || !is_plain(*row, frame)) break;
-    if (backend.plain_role(*row) == Role::kReads ? no_reads : traits.reads_only()) break;
-    if (replica != nullptr && (row->place != Place::kAnywhere || !replica->can_retain(frame.size)))
-      break;
+    const bool reads = backend.plain_role(*row) == Role::kReads;
+    if (reads ? no_reads : traits.reads_only()) break;
+    const bool anywhere = row->place == Place::kAnywhere;
+    if (replica != nullptr && (!anywhere || !replica->can_retain(frame.size))) break;
+    if (!anywhere && worker.audit().concerns(row->id)) break;
     if (paced && is_slowed(row)) {
       if (client.paced_bytes < frame.size) break;
       backend.pace().spend(client, frame.size);
     }
+    if (!anywhere) {
+      ++primary_only;
+      if (reads) count_follower(worker, client, upstream, *row);
+    }
+    worker.sampler().on_request(client, frame, p);
     const bool write = (row->flags & (kWrite | kMayReplicate)) != 0;
     writes |= write;
     entry.size = frame.size;
@@ -69,10 +77,13 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
     p += frame.size;
   }
   if (p == begin) return p;
+  const uint32_t requests = client.inflight - inflight_before;
+  worker.clients().add_to(client, Total::kCommands, requests);
   if (replica != nullptr) {
     const bool near = backend.replica().place(replica->seat()).near;
-    worker.metrics().count_read(near ? Reason::kReadLocal : Reason::kReadRegion,
-                                client.inflight - inflight_before);
+    worker.metrics().count_read(near ? Reason::kReadLocal : Reason::kReadRegion, requests);
+  } else if (clustered && requests != primary_only && !entry.pinned) {
+    backend.replica().count_followers(client, upstream, requests - primary_only);
   }
   client.last_command = entry.command;
   upstream.end_run(block, {begin, static_cast<size_t>(p - begin)}, writes);

@@ -34,15 +34,19 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
     if (client.wait != Wait::kNone) return nullptr;
     if (replica != nullptr) return replica;
   }
+  const auto follow = [&](Upstream& primary) {
+    if (counts_as_read) count_follower(worker, client, primary, *row);
+    return &primary;
+  };
   if (client.inflight != 0) {
     Upstream* current = client.upstream;
-    if (current == client.dedicated) return current;
+    if (current == client.dedicated) return follow(*current);
     // A request may follow a write or a script on its connection; only a read may follow a read.
     // With `quorum`, a read does not follow a write, because its reply would be withheld, too.
     if (!current->retired() &&
         (current->role() == role ||
          (!quorum && (current->role() == Role::kWrites || current->role() == Role::kScripts)))) {
-      return current;
+      return follow(*current);
     }
     if (current->traits().reads_only()) {
       client.mixed_credit = kMixedCredit;
@@ -55,11 +59,12 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   // Keep large or unread replies off shared connections, where they would delay other clients.
   if (client.large_credit != 0 && (reads || client.unread > kClientOutputHighBytes)) {
     --client.large_credit;
-    return &worker.backend().pool().lend(client);
+    Upstream& own = worker.backend().pool().lend(client);
+    return mixes ? follow(own) : &own;
   }
   if (mixes) {
     --client.mixed_credit;
-    return &worker.backend().pool().shared(*client.identity, Role::kWrites);
+    return follow(worker.backend().pool().shared(*client.identity, Role::kWrites));
   }
   return &worker.backend().pool().shared(*client.identity, role);
 }
@@ -99,6 +104,15 @@ std::optional<Step> tell_of_loss(Worker& worker, Client& client, const Request& 
 }
 
 }  // namespace
+
+void count_follower(Worker& worker, const Client& client, const Upstream& primary,
+                    const CommandRow& row) {
+  if (!worker.backend().clustered() || client.pinned()) return;
+  if (row.place == Place::kAnywhere)
+    return worker.backend().replica().count_followers(client, primary, 1);
+  worker.metrics().count_read(has_flag(row, kReadonly) ? Reason::kNotReplicaSafe
+                                                       : Reason::kPrimaryOnly);
+}
 
 Step forward_dedicated(Worker& worker, Client& client, const Request& request,
                        const CommandRow& row, EntryKind kind, Topic topic) {
@@ -208,6 +222,7 @@ bool paced_or_wait(Worker& worker, Client& client, const CommandRow* row, uint64
 }
 
 void answer(Worker& worker, Client& client, std::string_view text) {
+  if (text.starts_with('-')) worker.audit().on_error(client, client.last_command, text);
   if (reply_wanted(client.session)) worker.clients().reply(client, text);
 }
 

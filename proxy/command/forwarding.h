@@ -49,6 +49,9 @@ bool paced_or_wait(Worker& worker, Client& client, const CommandRow* row, uint64
 Entry entry_for(Client& client, const CommandRow* row);
 // For a request that azimuth makes on the client's behalf, and that writes nothing.
 Entry entry_on_behalf(Client& client);
+// Counts a read that follows earlier requests of the client to the primary.
+void count_follower(Worker& worker, const Client& client, const Upstream& primary,
+                    const CommandRow& row);
 // On the client's own connection if it must keep one, otherwise on a shared one.
 Step forward_plain(Worker& worker, Client& client, const Request& request, const CommandRow* row,
                    EntryKind kind = EntryKind::kReply, Topic topic = Topic::kNone);

@@ -28,6 +28,12 @@ std::string encode_steps(const HelloRequest& hello) {
   return encode_request(words);
 }
 
+// Gives the client the reply to its login as `user`.
+void answer_login(Worker& worker, Client& client, std::string_view user, std::string_view reply) {
+  if (reply.starts_with("-WRONGPASS")) worker.audit().on_failed_login(client, user);
+  answer(worker, client, reply);
+}
+
 // Lets Redis check a password on the connection reserved for logins, where a change of user affects
 // no other client.
 Step ask_login(Worker& worker, Client& client, std::string_view bytes, Continuation then) {
@@ -72,6 +78,7 @@ void finish_server_info(Worker& worker, Client& client, const std::string& reply
       worker.backend().pool().renew_identity(client);
     }
     if (login != nullptr) {
+      if (reply.starts_with("-WRONGPASS")) worker.audit().on_failed_login(client, login->user);
       // After an error it is unknown whether the login took effect.
       failed ? lose_name(client) : log_in(worker, client, login->user, login->password);
     }
@@ -119,7 +126,7 @@ void apply_hello_steps(Worker& worker, Client& client, const HelloRequest& hello
     client.extra().hello_step = i;
     if (std::max(step.user.size(), step.password.size()) > kUnauthBulkBytesMax) {
       client.extra().deferred.clear();
-      return answer(worker, client, kWrongPassReply);  // as handle_auth()
+      return answer_login(worker, client, step.user, kWrongPassReply);  // as handle_auth()
     }
     // Sent as HELLO, because AUTH may have been renamed.
     const std::vector<std::string_view> auth = {"HELLO", "2", "AUTH", step.user, step.password};
@@ -132,11 +139,11 @@ void apply_hello_steps(Worker& worker, Client& client, const HelloRequest& hello
 
 void finish_hello(Worker& worker, Client& client, const std::string& reply) {
   const std::vector<std::string> args = take_deferred(client);
-  if (reply.starts_with('-')) return answer(worker, client, reply);
-  client.extra().deferred = encode_request(views(args));
   const HelloRequest hello = parse_hello(views(args));
   const size_t step = client.extra().hello_step;
   const HelloStep& login = hello.steps[step];
+  if (reply.starts_with('-')) return answer_login(worker, client, login.user, reply);
+  client.extra().deferred = encode_request(views(args));
   log_in(worker, client, login.user, login.password);
   apply_hello_steps(worker, client, hello, step + 1);
 }
@@ -147,12 +154,13 @@ std::string_view auth_user(std::span<const std::string_view> args) {
 
 // Redis has accepted the password already, so only -WRONGPASS can still fail the login.
 void confirm_login(Worker& worker, Client& client, const std::string& reply) {
-  answer(worker, client, reply.starts_with("-WRONGPASS") ? std::string_view(reply) : kOkReply);
+  answer_login(worker, client, client.identity->user,
+               reply.starts_with("-WRONGPASS") ? std::string_view(reply) : kOkReply);
 }
 
 void finish_auth(Worker& worker, Client& client, const std::string& reply) {
   const std::vector<std::string> args = take_deferred(client);
-  if (!reply.starts_with("+OK")) return answer(worker, client, reply);
+  if (!reply.starts_with("+OK")) return answer_login(worker, client, auth_user(views(args)), reply);
   log_in(worker, client, auth_user(views(args)), args.back());
   if (client.dedicated != nullptr) return answer(worker, client, reply);
   Upstream& reads = worker.backend().pool().shared(*client.identity, Role::kReads);
@@ -198,7 +206,7 @@ Step handle_auth(Worker& worker, Client& client, const Request& request) {
     // The login connection may be unauthenticated, and Redis would close it for so long an
     // argument.
     if (arg.size() > kUnauthBulkBytesMax) {
-      answer(worker, client, kWrongPassReply);
+      answer_login(worker, client, "", kWrongPassReply);
       return Step::kDone;
     }
   }

@@ -28,6 +28,15 @@ std::optional<std::string> offered_password(std::string_view authorization) {
   return login.substr(colon + 1);
 }
 
+// `address` is "HOST" or "HOST:PORT".
+bool names_loopback(std::string_view address) {
+  if (address.starts_with("[::1]")) return true;
+  if (address.starts_with("[::ffff:127.")) return true;
+  const std::string_view host = address.substr(0, address.find(':'));
+  return host == "localhost" ||
+         (host.starts_with("127.") && host.find_first_not_of("0123456789.") == host.npos);
+}
+
 }  // namespace
 
 bool proves_password(std::string_view authorization, std::string_view password) {
@@ -36,6 +45,11 @@ bool proves_password(std::string_view authorization, std::string_view password) 
   return offered && SHA256(octets_of(*offered), offered->size(), theirs.data()) != nullptr &&
          SHA256(octets_of(password), password.size(), ours.data()) != nullptr &&
          CRYPTO_memcmp(theirs.data(), ours.data(), ours.size()) == 0;
+}
+
+bool is_local_request(std::string_view peer, std::string_view host) {
+  const bool by_unix_socket = peer.find('/') != peer.npos;
+  return (by_unix_socket || names_loopback(peer)) && names_loopback(host);
 }
 
 std::string basic_authorization(std::string_view password) {

@@ -1,4 +1,5 @@
-// admin.password in HTTP's Authorization header. Pure.
+// Who asks the admin listener: admin.password in HTTP's Authorization header, and where a request
+// comes from. Pure.
 #pragma once
 
 #include <string>
@@ -12,5 +13,9 @@ bool proves_password(std::string_view authorization, std::string_view password);
 
 // A value for that header.
 std::string basic_authorization(std::string_view password);
+
+// Whether a request from `peer` with this Host header was made on this machine and for it. Another
+// host name may be that of a reverse proxy, or of a web site that resolves to 127.0.0.1.
+bool is_local_request(std::string_view peer, std::string_view host);
 
 }  // namespace azimuth

@@ -4,6 +4,7 @@
 #include <charconv>
 #include <utility>
 
+#include "proxy/base/log.h"
 #include "proxy/control/admin_login.h"
 #include "proxy/control/metrics_text.h"
 #include "proxy/control/status_page.h"
@@ -44,7 +45,16 @@ HttpResponse perform(const AdminServer::Action& action, const HttpRequest& reque
       response.body = "Not for web pages.\n";
       return response;
     }
-    if (auto done = action(request.path, request.query)) return response_of(std::move(*done));
+    if (auto done = action(request.path, request.query)) {
+      std::string node;
+      for (const char* name : {"to", "force", "add", "remove"}) {
+        const std::string value = query_value(request.query, name);
+        if (!value.empty()) node = std::string(name) + " " + value;
+      }
+      log_info("admin_command",
+               {{"addr", request.peer}, {"command", "POST " + request.path}, {"subject", node}});
+      return response_of(std::move(*done));
+    }
   }
   response.status = 405;
   response.headers.emplace_back("Allow", "GET, HEAD");
@@ -54,7 +64,11 @@ HttpResponse perform(const AdminServer::Action& action, const HttpRequest& reque
 
 HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Action& action,
                     const HttpRequest& request, std::string_view password) {
-  if (!may_enter(request, password)) return ask_for_password();
+  if (!may_enter(request, password)) {
+    // A browser tries without a password first.
+    if (!request.authorization.empty()) log_warning("admin_login_failed", {{"addr", request.peer}});
+    return ask_for_password();
+  }
   if (request.method != rest::Method::kGet && request.method != rest::Method::kHead) {
     return perform(action, request, !password.empty());
   }
@@ -94,8 +108,11 @@ AdminResponse readiness_page(const NodeReport& node, bool needs_copy) {
 AdminServer::AdminServer(uv_loop_t* loop, Handler handler, HttpLimits limits, Action action)
     : server_(
           loop,
-          [this, handler = std::move(handler), action = std::move(action)](
-              const HttpRequest& request) { return answer(handler, action, request, password_); },
+          [this, handler = std::move(handler),
+           action = std::move(action)](const HttpRequest& request) {
+            asked_locally_ = is_local_request(request.peer, request.host);
+            return answer(handler, action, request, password_);
+          },
           limits) {}
 
 std::string query_value(std::string_view query, std::string_view name) {

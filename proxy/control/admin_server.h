@@ -35,6 +35,8 @@ class AdminServer {
   // Applies from the next request on. Empty: there is no login.
   void set_password(std::string_view password) { password_ = password; }
   bool has_password() const { return !password_.empty(); }
+  // Inside a Handler: the request was made on this machine (admin_login.h).
+  bool asked_locally() const { return asked_locally_; }
 
   Outcome listen(const Endpoint& endpoint) { return server_.listen(endpoint); }
   const Endpoint& bound() const { return server_.bound(); }
@@ -44,6 +46,7 @@ class AdminServer {
 
  private:
   std::string password_;
+  bool asked_locally_ = false;
   HttpServer server_;
 };
 

@@ -87,7 +87,7 @@ Outcome Control::open() {
   }
   if (settings_->admin || group_) {
     site_ = std::make_unique<live::Site>(
-        settings_->node.id, [this] { return node_status(); },
+        settings_->node.id, [this] { return node_status(); }, process_.load_samples,
         group_ ? &group_->messenger() : nullptr);
   }
   if (group_) {

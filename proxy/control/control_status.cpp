@@ -35,6 +35,7 @@ RedisFacts redis_facts(const RedisSettings& settings, const RedisWatch* watch) {
   facts.replid = state.replid;
   facts.role = to_string(state.role);
   facts.offset = state.offset;
+  facts.usage = watch->usage();
   return facts;
 }
 
@@ -50,7 +51,7 @@ AdminResponse Control::admin_response(std::string_view path) {
     const std::string sick = pulses_.why_unhealthy(uv_now(&loop_));
     if (!sick.empty()) return {503, AdminResponse().content_type, "not well: " + sick + "\n"};
   }
-  if (auto page = site_->serve(path, admin_->has_password())) {
+  if (auto page = site_->serve(path, {admin_->has_password(), admin_->asked_locally()})) {
     return {200, std::string(page->content_type), std::move(page->body)};
   }
   board_.refresh_facts(kFactsAgeMsMax);

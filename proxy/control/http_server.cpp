@@ -33,7 +33,8 @@ HttpRequest request_of(const rest::HttpHead& head) {
           .from_page = head.has(rest::Header::kOrigin),
           .from_own_page = head.has(rest::Header::kAzimuthPage),
           .authorization = std::string(head[rest::Header::kAuthorization]),
-          .body = {}};
+          .body = {},
+          .host = std::string(head[rest::Header::kHost])};
 }
 
 std::string serialise(const HttpResponse& response, bool keep_alive, bool with_body) {
@@ -136,6 +137,8 @@ class HttpServer::Connection {
           return;
         case Event::kHead:
           request_ = request_of(reader_.head());
+          if (uv_os_fd_t fd = -1; uv_fileno(&stream_.handle, &fd) == 0)
+            request_.peer = peer_text(fd);
           break;
         case Event::kBody:
           if (request_.body.size() + reader_.body().size() > server_.limits_.body_bytes_max) {

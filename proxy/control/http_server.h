@@ -38,6 +38,8 @@ struct HttpRequest {
   bool from_own_page = false;
   std::string authorization;  // that header's value
   std::string body;
+  std::string host = {};  // the Host header
+  std::string peer = {};  // the address that it came from, as in CLIENT LIST
 };
 
 struct HttpResponse {

@@ -357,11 +357,13 @@ void append_reads(Text& text, const CounterTotals& totals) {
                totals.gates_closed);
 }
 
-void append_histogram(Text& text, std::string_view route, std::span<const uint64_t> buckets,
-                      uint64_t sum_us) {
+// Buckets below `first` and above `last` are merged into the next one shown.
+void append_histogram(Text& text, Label label, std::span<const uint64_t> buckets, uint64_t sum_us,
+                      size_t first = 0, size_t last = Histogram::kBuckets) {
   uint64_t count = 0;
   for (size_t i = 0; i < buckets.size(); ++i) {
     count += buckets[i];
+    if (i < first || (i > last && i + 1 < buckets.size())) continue;
     char bound[40] = "+Inf";
     char* end = bound + 4;
     if (i + 1 < buckets.size()) {
@@ -369,10 +371,39 @@ void append_histogram(Text& text, std::string_view route, std::span<const uint64
                           static_cast<double>(Histogram::upper_us(i)) / 1e6)
                 .ptr;
     }
-    text.sample(count, {{"route", route}, {"le", std::string_view(bound, end)}}, "_bucket");
+    text.sample(count, {label, {"le", std::string_view(bound, end)}}, "_bucket");
   }
-  text.sample(static_cast<double>(sum_us) / 1e6, {{"route", route}}, "_sum");
-  text.sample(count, {{"route", route}}, "_count");
+  text.sample(static_cast<double>(sum_us) / 1e6, {label}, "_sum");
+  text.sample(count, {label}, "_count");
+}
+
+// Only commands that were used have series, and all that the table lacks share one name.
+void append_command_latency(Text& text, WorkerMetricsView workers) {
+  text.family("azimuth_command_latency_seconds", "histogram",
+              "From a request framed to its reply framed, by command.");
+  const auto rows = all_commands();
+  for (size_t id = 0; id < kCommandIdCount; ++id) {
+    std::array<uint64_t, Histogram::kBuckets> buckets{};
+    uint64_t sum_us = 0;
+    for (const WorkerMetrics* worker : workers) {
+      for (size_t i = 0; i < buckets.size(); ++i)
+        buckets[i] += worker->command_latency[id].bucket(i);
+      sum_us += worker->command_latency[id].sum_us();
+    }
+    if (buckets == decltype(buckets){}) continue;
+    append_histogram(text, {"command", id < rows.size() ? rows[id].name : "(other)"}, buckets,
+                     sum_us, Histogram::bucket_of(64), Histogram::bucket_of(4'000'000));
+  }
+}
+
+void append_refusals(Text& text, WorkerMetricsView workers) {
+  text.family("azimuth_refusals_total", "counter",
+              "Logins, commands and connections that were refused, by cause.");
+  for (size_t cause = 0; cause < kRefusalCauseNames.size(); ++cause) {
+    uint64_t count = 0;
+    for (const WorkerMetrics* worker : workers) count += worker->refusals[cause].get();
+    text.sample(count, {{"cause", kRefusalCauseNames[cause]}});
+  }
 }
 
 void append_clients(Text& text, const CounterTotals& totals) {
@@ -446,8 +477,10 @@ std::string prometheus_text(const NodeReport& node, WorkerMetricsView workers) {
   append_reads(text, totals);
   text.family("azimuth_command_duration_seconds", "histogram",
               "From a request framed to its reply framed.");
-  append_histogram(text, "reads", totals.read_latency, totals.read_latency_sum_us);
-  append_histogram(text, "writes", totals.write_latency, totals.write_latency_sum_us);
+  append_histogram(text, {"route", "reads"}, totals.read_latency, totals.read_latency_sum_us);
+  append_histogram(text, {"route", "writes"}, totals.write_latency, totals.write_latency_sum_us);
+  append_command_latency(text, workers);
+  append_refusals(text, workers);
   append_clients(text, totals);
   append_upstream(text, totals);
   return text.take();

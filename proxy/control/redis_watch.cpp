@@ -270,6 +270,10 @@ void RedisWatch::on_reply(const ParsedReply& reply) {
   questions_.pop_front();
   if (question == Question::kLogin) return on_login_reply(reply);
   if (question == Question::kCommands) return on_commands_reply(reply);
+  if (question == Question::kUsage) {
+    usage_ = read_usage(reply.text);
+    return;
+  }
 
   RedisReply answer;
   std::vector<std::string> words;
@@ -294,6 +298,8 @@ void RedisWatch::on_reply(const ParsedReply& reply) {
   judge_release();
   hooks_.on_news();
   ask_commands();
+  const std::string_view info[] = {"INFO"};
+  if (probe_.state().refusal == RedisRefusal::kNone) send(info, Question::kUsage);
 }
 
 void RedisWatch::on_login_reply(const ParsedReply& reply) {

@@ -25,6 +25,7 @@
 #include "proxy/base/reply_parser.h"
 #include "proxy/control/redis_machine.h"
 #include "proxy/group/redis_socket.h"
+#include "proxy/group/redis_usage.h"
 #include "proxy/net/address_candidates.h"
 #include "proxy/net/socket.h"
 #include "router/extra_commands.h"
@@ -62,6 +63,8 @@ class RedisWatch {
   bool closed() const { return handles_ == 0; }
 
   const RedisProbe& probe() const { return probe_; }
+  // As of the last round; nothing if Redis does not say.
+  const std::optional<RedisUsage>& usage() const { return usage_; }
   // What Redis says to azimuth's own login, if it refuses that; else empty.
   const std::string& login_error() const { return login_error_; }
   // The machine that Redis runs on has answered nothing for so long, though it was asked, on this
@@ -75,7 +78,7 @@ class RedisWatch {
 
  private:
   // What the next reply answers.
-  enum class Question : uint8_t { kLogin, kProbe, kCommands };
+  enum class Question : uint8_t { kLogin, kProbe, kCommands, kUsage };
 
   Instant now() const { return {static_cast<int64_t>(uv_now(loop_))}; }
   void on_timer();
@@ -101,6 +104,7 @@ class RedisWatch {
   RedisSettings settings_;
   Hooks hooks_;
   RedisProbe probe_;
+  std::optional<RedisUsage> usage_;
   std::string trouble_ = "it has not been asked yet";
   std::string unsupported_;  // which server it is, if azimuth does not work with it
   std::mt19937_64 random_;

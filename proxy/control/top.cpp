@@ -68,7 +68,8 @@ std::string refresh_snapshot(const Endpoint& node, uint32_t timeout_ms, live::Sn
     if (reply->status == 404) return "it has no live page; for an older release use azimuth status";
     *body = std::move((*reply).body);
   }
-  if (!live::draw(fresh, {})) return "what answers there is not azimuth";
+  if (!live::draw(fresh, {.rows = std::numeric_limits<size_t>::max()}))
+    return "what answers there is not azimuth";
   snapshot = std::move(fresh);
   return "";
 }

@@ -60,6 +60,7 @@ void Backend::retry_in(uint64_t delay_ms) {
 
 void Backend::set_topology(std::shared_ptr<const Topology> topology,
                            const SocketAddress& redis_address, uint64_t hand_over) {
+  if (!target_of(*topology).same_place(target_)) pause_.begin(stalled_since_ms());
   topology_ = std::move(topology);
   redis_address_ = redis_address;
   hand_over_ = hand_over;
@@ -74,6 +75,9 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
     logged_losses_.clear();
     pool_.retarget();
   }
+  // If no request waits for the new primary, no connection to it may be made for a long time.
+  const auto waits = [](Upstream& each) { return !each.ready() && each.outstanding() != 0; };
+  if (target_.kind != TargetKind::kNone && !pool_.any_of(waits)) end_pause();
   replica_.set_topology(*topology_);
   pace_.renew();
   voters_.count();
@@ -126,6 +130,7 @@ void Backend::on_upstream_ready(Upstream& upstream) {
   Identity* const identity = upstream.identity();
   if (upstream.role() == Role::kAuth && identity == &pool_.default_identity()) login_.on_answered();
   if (target_.kind == TargetKind::kNone) return;  // the Redis that it has reached is no primary
+  end_pause();
   if (const uint64_t since_ms = std::exchange(away_since_ms_, 0); since_ms != 0) {
     losses_.drop_gone(worker_.now_ms() - since_ms);
     login_.on_back();
@@ -163,6 +168,26 @@ void Backend::measure_outage(uint64_t now_ms) {
   if (away_since_ms_ == 0 || pool_.any_of(reaches)) reached_ms_ = now_ms;
   const uint64_t away_ms = now_ms - std::max(away_since_ms_, reached_ms_);
   worker_.metrics().upstream_away_ms.set(static_cast<int64_t>(away_ms));
+}
+
+// Since when the primary has served no writes: they are held, it is away, or it owes a reply.
+uint64_t Backend::stalled_since_ms() {
+  const uint64_t now_ms = worker_.now_ms();
+  uint64_t since_ms = holding_ ? holding_since_ms_ : now_ms;
+  if (away_since_ms_ != 0) since_ms = std::min(since_ms, std::max(away_since_ms_, reached_ms_));
+  pool_.for_each([&](Upstream& each) {
+    if (!each.traits().shared || each.role() == Role::kReplica || each.paused()) return;
+    since_ms = std::min(since_ms, now_ms - std::min<uint64_t>(now_ms, each.front_age_us() / 1000));
+  });
+  return since_ms;
+}
+
+void Backend::end_pause() {
+  const std::optional<uint64_t> pause_ms = pause_.end(worker_.now_ms(), target_.epoch);
+  // A sidecar keeps no connections, so it cannot tell when the primary went away.
+  if (!pause_ms || sparing() || worker_.shards() != nullptr) return;
+  worker_.metrics().pause_ms.set(static_cast<int64_t>(*pause_ms));
+  worker_.metrics().pause_epoch.set(static_cast<int64_t>(target_.epoch));
 }
 
 void Backend::log_planned_loss(std::string_view why) {

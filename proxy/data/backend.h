@@ -25,6 +25,7 @@
 #include "proxy/data/target.h"
 #include "proxy/data/voters.h"
 #include "proxy/data/write_pace.h"
+#include "proxy/data/write_pause.h"
 #include "router/topology.h"
 
 namespace azimuth {
@@ -103,6 +104,8 @@ class Backend {
  private:
   void set_holding(bool holding);
   void measure_outage(uint64_t now_ms);
+  uint64_t stalled_since_ms();
+  void end_pause();
 
   Worker& worker_;
   const Lease& lease_;
@@ -120,6 +123,7 @@ class Backend {
   uint64_t reached_ms_ = 0;                 // when a connection to the primary was last ready
   std::vector<std::string> logged_losses_;  // since the primary last changed
   uv_timer_t retry_{};
+  WritePause pause_;
 
   Pool pool_{*this};
   LoginRule login_{*this};

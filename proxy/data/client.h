@@ -8,6 +8,7 @@
 // parts of their own would cost padding and pointers. Owned by one worker, through Clients.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -45,6 +46,10 @@ enum class Wait : uint8_t {
 };
 
 inline constexpr uint8_t kNoSeat = UINT8_MAX;
+
+// What CLIENT LIST counts for each client.
+enum class Total : uint8_t { kCommands, kBytesIn, kBytesOut };
+using Totals = std::array<uint32_t, 3>;
 
 // Bytes that were received and not yet dispatched.
 struct Input {
@@ -162,6 +167,8 @@ struct Client {
   bool superseded : 1 = false;  // a merge brought it back, but perhaps not all of its writes
   bool waited : 1 = false;      // the present read has waited for it once already
   bool stateless : 1 = false;   // it comes and goes with each request (Floors::begin_request)
+
+  Totals totals{};  // the low 32 bits; Clients has the others
 
   ClientExtra& extra() {
     if (!extra_) extra_ = std::make_unique<ClientExtra>();

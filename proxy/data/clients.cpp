@@ -40,6 +40,7 @@ void Clients::admit(int fd, size_t listener, Front& front) {
       [[maybe_unused]] const ssize_t n = ::send(fd, full.data(), full.size(), MSG_NOSIGNAL);
     }
     ::close(fd);
+    worker_.metrics().count_refusal(RefusalCause::kConnection);
     return worker_.metrics().count_cut(CutReason::kTooManyClients);
   }
   tune(fd, limits.tcp_keepalive_s);
@@ -96,6 +97,17 @@ Client* Clients::find_by_id(uint64_t id) {
   return found;
 }
 
+void Clients::carry(const Client& client, Total total) {
+  ++high_totals_[client.id][static_cast<size_t>(total)];
+}
+
+uint64_t Clients::total_of(const Client& client, Total total) const {
+  const auto index = static_cast<size_t>(total);
+  const auto high = high_totals_.find(client.id);
+  return (high != high_totals_.end() ? uint64_t{high->second[index]} << 32U : 0) +
+         client.totals[index];
+}
+
 // --- reading -----------------------------------------------------------------------------------
 
 void Clients::on_poll(uv_poll_t* handle, int status, int events) {
@@ -148,6 +160,7 @@ size_t Clients::receive(Client& client, char* to, size_t most) {
 
 void Clients::note_received(Client& client, size_t bytes) {
   worker_.metrics().client_bytes_in.add(bytes);
+  add_to(client, Total::kBytesIn, bytes);
   client.active_s = static_cast<uint32_t>(worker_.now_ms() / 1000);
 }
 
@@ -243,6 +256,7 @@ void Clients::on_wire_error(Client& client) {
 
 void Clients::refuse_tls(Client& client, std::string_view reason) {
   worker_.process().tls_refusals.add(client.wire.fd(), reason, worker_.now_ms());
+  worker_.metrics().count_refusal(RefusalCause::kConnection);
   cut(client, CutReason::kTls);
 }
 
@@ -271,6 +285,7 @@ void Clients::on_closed(uv_handle_t* handle) {
   auto& client = *static_cast<Client*>(handle->data);
   Worker& worker = Worker::of(handle->loop);
   if (client.translated) client.front->on_closed(client);
+  worker.clients().high_totals_.erase(client.id);
   const ClientRef self = client.self;
   client = Client();
   client.self = self;

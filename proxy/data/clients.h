@@ -13,6 +13,7 @@
 #include <functional>
 #include <memory>
 #include <string_view>
+#include <unordered_map>
 #include <vector>
 
 #include "proxy/base/metrics.h"
@@ -47,6 +48,13 @@ class Clients {
   }
   // No client is left, not even one that is closing.
   bool empty() const { return free_.size() == capacity_; }
+  // `amount` is below 2^32.
+  void add_to(Client& client, Total total, size_t amount) {
+    uint32_t& low = client.totals[static_cast<size_t>(total)];
+    if (__builtin_add_overflow(low, static_cast<uint32_t>(amount), &low)) [[unlikely]]
+      carry(client, total);
+  }
+  uint64_t total_of(const Client& client, Total total) const;
 
   // --- reading
   // Returns the bytes read. After 0 the client may have been cut.
@@ -100,6 +108,7 @@ class Clients {
 
   Client& at(uint32_t index) { return (*chunks_[index / kChunkClients])[index % kChunkClients]; }
   Client& take_free();
+  void carry(const Client& client, Total total);
   static void on_poll(uv_poll_t* handle, int status, int events);
   static void on_closed(uv_handle_t* handle);
   void on_readable(Client& client);
@@ -113,6 +122,7 @@ class Clients {
 
   // clients_output.cpp
   void mark_dirty(Client& client);
+  void note_sent(Client& client, size_t bytes);
   OutQueue& output_of(Client& client);
   void flush(Client& client);
   void after_flush(Client& client);
@@ -120,6 +130,7 @@ class Clients {
   Worker& worker_;
   std::vector<std::unique_ptr<Chunk>> chunks_;
   std::vector<uint32_t> free_;
+  std::unordered_map<uint64_t, Totals> high_totals_;  // by id, of the few clients that have any
   uint32_t capacity_ = 0;
   uint32_t connected_ = 0;
   bool crowded_ = false;

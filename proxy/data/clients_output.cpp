@@ -15,6 +15,11 @@ void Clients::mark_dirty(Client& client) {
   dirty_.push_back(&client);
 }
 
+void Clients::note_sent(Client& client, size_t bytes) {
+  worker_.metrics().client_bytes_out.add(bytes);
+  add_to(client, Total::kBytesOut, bytes);
+}
+
 // The client's queue, with the span moved into it so that the order holds.
 OutQueue& Clients::output_of(Client& client) {
   if (!client.output) client.output = std::make_unique<OutQueue>();
@@ -53,7 +58,7 @@ size_t Clients::splice(Client& client, int from, size_t most) {
   if (to < 0 || client.output_size() != 0 || client.want_write) return 0;
   const SplicePipe::Moved moved = worker_.splice().move(from, to, most);
   if (moved.taken == 0) return 0;
-  worker_.metrics().client_bytes_out.add(moved.sent);
+  note_sent(client, moved.sent);
   if (moved.rest) deliver(client, moved.rest, moved.rest_bytes());
   mark_dirty(client);
   return moved.taken;
@@ -76,7 +81,7 @@ void Clients::flush(Client& client) {
   if (!backlog && !client.want_write && client.span_size != 0) {
     const ssize_t n = client.wire.write({client.span, client.span_size});
     if (n < 0) return cut(client, CutReason::kReset);
-    worker_.metrics().client_bytes_out.add(static_cast<uint64_t>(n));
+    note_sent(client, static_cast<size_t>(n));
     client.span += n;
     client.span_size -= static_cast<uint32_t>(n);
     if (client.span_size != 0) client.want_write = true;
@@ -88,7 +93,7 @@ void Clients::flush(Client& client) {
     if (n < 0) return cut(client, CutReason::kReset);
     client.want_write = n == 0;
     if (n == 0) break;
-    worker_.metrics().client_bytes_out.add(static_cast<uint64_t>(n));
+    note_sent(client, static_cast<size_t>(n));
     client.output->consume(static_cast<size_t>(n));
     unread_.on_taken(client);
   }

@@ -203,6 +203,8 @@ const char* DedicatedUpstream::consume_next(const BlockRef& block, const char* p
 
 const char* DedicatedUpstream::consume_opaque(const BlockRef& block, const char* p,
                                               const char* end) {
+  // Reads that replicas have answered meanwhile come first.
+  if (monitor_ && monitor_->between_replies()) worker_.monitors().deliver();
   const std::string_view bytes(p, static_cast<size_t>(end - p));
   const MonitorFilter::Piece piece =
       monitor_ ? monitor_->next(bytes) : MonitorFilter::Piece{bytes.size(), true};

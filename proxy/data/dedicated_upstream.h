@@ -52,6 +52,8 @@ class DedicatedUpstream final : public Upstream {
   // After the outstanding replies, everything from Redis goes to the owner unread. With `monitors`,
   // azimuth's own commands are filtered out.
   void make_opaque(bool monitors);
+  // Null unless the owner has sent MONITOR.
+  const MonitorFilter* monitor() const { return monitor_ ? &*monitor_ : nullptr; }
   // Queues what must stand in front of the owner's WAIT or WAITAOF.
   void prepare_wait(std::span<const std::string_view> args);
   // A command is blocked at a former primary, which will end it when it is demoted.

@@ -14,6 +14,8 @@
 #include "proxy/base/applied.h"
 #include "proxy/base/directory.h"
 #include "proxy/base/lease.h"
+#include "proxy/base/load_samples.h"
+#include "proxy/base/read_log.h"
 #include "proxy/base/scopes.h"
 #include "proxy/base/shard_counts.h"
 #include "proxy/data/token.h"
@@ -36,6 +38,8 @@ struct Process {
   DirectoryBoard directory;
   Scopes scopes;
   ShardCounts shard_counts;
+  LoadSamples load_samples;
+  ReadLog read_log;
   Tokens tokens;
   TlsContexts tls;
   TlsRefusalLog tls_refusals;

@@ -216,7 +216,11 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   }
   client.waited = false;
   worker_.metrics().count_read(reason);
-  if (!goes_to_replica(pick)) return nullptr;
+  if (!goes_to_replica(pick)) {
+    if (row.place == azimuth::Place::kAnywhere && reason != Reason::kPrimaryOnly)
+      last_detour_ = reason;
+    return nullptr;
+  }
   ReplicaUpstream& upstream = *connection(client, pick.seat);
   if (in_flight && client.upstream != &upstream)
     return nullptr;  // a retired connection still owes it replies
@@ -233,6 +237,18 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   }
   upstream.require(offset, any);
   return &upstream;
+}
+
+void Replica::count_followers(const Client& client, const Upstream& primary, uint32_t reads) {
+  const Topology& topology = backend_.topology();
+  Reason reason = primary.role() == Role::kReads ? last_detour_ : Reason::kWriteInFlight;
+  const bool leads = topology.local == topology.primary;
+  if (leads || reason == Reason::kReadLocal)
+    reason = leads ? Reason::kReadLocal : Reason::kNotReady;
+  if (backend_.is_strong(client)) reason = Reason::kPrimaryOnly;
+  if (topology.members.size() == 1) reason = Reason::kOnlyNode;
+  if (topology.vacant()) reason = Reason::kVacant;
+  worker_.metrics().count_read(reason, reads);
 }
 
 // Makes the client wait until a replica has reached its floor, for at most reads.wait_ms.

@@ -90,6 +90,8 @@ class Replica {
   // Returns the connection for a read of `bytes`, and counts the reason. Null: the read goes to the
   // primary, or the client now waits briefly (Wait::kApplied) for a replica to reach its floor.
   Upstream* choose(Client& client, const CommandRow& row, std::size_t bytes);
+  // Counts `reads` that follow earlier requests of the client to the primary, without choose().
+  void count_followers(const Client& client, const Upstream& primary, std::uint32_t reads);
   // Where a read would go right now. pick() changes nothing; `row` is null for an unknown command.
   struct Pick {
     std::uint8_t seat = 0;
@@ -152,6 +154,7 @@ class Replica {
   int avoided_ = -1;
   std::uint64_t avoided_until_ms_ = 0;
   bool choose_anew_ = false;
+  Reason last_detour_ = Reason::kNotReady;  // why a read last went to the primary
   Freshness freshness_;
   ReadSample sample_;
   std::uint64_t ticked_ms_ = 0;

@@ -63,13 +63,17 @@ void ReplicaUpstream::place_reads(std::string_view role) {
 }
 
 // Draws from the batch whose gate has just opened the reads that are to count at the primary.
+// A monitor is shown all of them.
 void ReplicaUpstream::sample_reads() {
   ReadSample& sample = backend_.replica().sample();
-  if (!sample.counts()) return;
+  const bool monitored = worker_.monitors().recording();
+  if (!sample.counts() && !monitored) return;
   bool next_batch = false;
   queue_.for_each([&](const Entry& entry, std::string_view request) {
     next_batch = next_batch || entry.topic == Topic::kGate;
-    if (!next_batch && !entry.injected && sample.draws()) sample.add(identity_, request);
+    if (next_batch || entry.injected) return;
+    if (monitored) worker_.monitors().record(entry.client, request);
+    if (sample.counts() && sample.draws()) sample.add(identity_, request);
   });
 }
 

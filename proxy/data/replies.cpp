@@ -35,8 +35,10 @@ void record_latency(Worker& worker, const Client& client, const Entry& first, ui
 void count_reply(Worker& worker, Client& client, const Entry& entry, bool error) {
   if (error && !entry.answered()) worker.metrics().count_error(ErrorKind::kRedis);
   // As in Redis, the time that a command blocks is no latency.
-  if (entry.topic != Topic::kBlocking)
+  if (entry.topic != Topic::kBlocking) {
     record_latency(worker, client, entry, !entry.write, entry.write);
+    worker.metrics().command_latency[entry.command].record(worker.now_us() - entry.start_us);
+  }
   count_off(client, 1);
 }
 
@@ -172,6 +174,11 @@ void on_whole_reply(Worker& worker, const Entry& entry, const std::string& text)
     LoginRule::on_change();
   Client* const client = worker.client(entry.client);
   if (client == nullptr) return;
+  // Other collected errors may answer a question of azimuth's; answer() sees those that it passes
+  // on.
+  const bool shown = entry.kind != EntryKind::kCollect || entry.topic == Topic::kInfo ||
+                     entry.topic == Topic::kReplicas;
+  if (shown && text.starts_with('-')) worker.audit().on_error(*client, entry.command, text);
   if (entry.kind != EntryKind::kCollect) {
     if (!entry.silent) worker.clients().reply(*client, text);
     return on_replied(worker, entry, text[0], text.size());

@@ -18,6 +18,11 @@ bool is_unrepeatable_request(const Entry& entry, uint64_t) {
   return !entry.injected && !entry.repeatable;
 }
 
+void audit_error(Worker& worker, const Entry& entry, std::string_view beginning) {
+  const Client* const client = entry.injected ? nullptr : worker.client(entry.client);
+  if (client != nullptr) worker.audit().on_error(*client, entry.command, beginning);
+}
+
 }  // namespace
 
 // --- reading -----------------------------------------------------------------------------------
@@ -72,11 +77,23 @@ const char* Upstream::consume_run(const BlockRef& block, const char* p, const ch
     return p;
   }
   const Entry first = queue_.front();
-  const ReplyRun run = take_run(queue_, first, p, end, [this](const Entry& entry) {
+  // All replies of a run took equally long, so like commands are recorded together.
+  uint16_t command = first.command;
+  uint32_t recorded = 0;
+  const auto record_until = [&](uint32_t replies) {
+    worker_.metrics().command_latency[command].record(worker_.now_us() - first.start_us,
+                                                      replies - std::exchange(recorded, replies));
+  };
+  const ReplyRun run = take_run(queue_, first, p, end, [&](const Entry& entry, uint32_t index) {
     if (may_load_) [[unlikely]]
       note_served(entry);
+    if (entry.command == command) [[likely]]
+      return;
+    record_until(index);
+    command = entry.command;
   });
   if (run.replies == 0) return p;
+  record_until(run.replies);
   tags_.on_reply();
   if (Client* const client = worker_.client(first.client)) {
     worker_.clients().deliver(*client, block, {p, run.size});
@@ -97,6 +114,8 @@ const char* Upstream::consume_frame(const BlockRef& block, const char* p, const 
     }
     frame == Frame::kReply ? begin_reply(*p) : intake_.begin_push(frame);
     if (!ready()) return end;
+    if (*p == '-' && frame == Frame::kReply && !is_kept(intake_.fate())) [[unlikely]]
+      audit_error(worker_, queue_.front(), {p, static_cast<size_t>(end - p)});
   }
   const std::optional<ReplyIntake::Piece> piece = intake_.feed(p, end);
   if (!piece) {
@@ -196,6 +215,8 @@ void Upstream::finish_reply() {
   if (plan.fate == Fate::kJudge) judge_error(text);
   const Entry entry = queue_.front();
   if (may_load_ && type != '-') note_served(entry);
+  if (size > kStreamThresholdBytes && !entry.injected) [[unlikely]]
+    worker_.sampler().on_large_reply(entry.client, entry.row(), queue_.copy_of_front(), size);
   std::string request(plan.keeps_request ? queue_.copy_of_front() : std::string_view());
   const bool astray = queue_.followed() && role_ != Role::kReplica && is_replicas_tag(entry, text);
   queue_.pop();

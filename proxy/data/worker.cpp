@@ -64,6 +64,8 @@ void Worker::on_tick() {
   peers_.on_tick();
   for (const auto& listener : listeners_) listener->on_tick();
   clients_.on_tick(now_ms());
+  sampler().on_tick();
+  monitors().on_tick();
 }
 
 void Worker::on_mail() {

@@ -19,11 +19,14 @@
 #include "proxy/base/mailbox.h"
 #include "proxy/base/metrics.h"
 #include "proxy/base/slowlog.h"
+#include "proxy/data/audit.h"
 #include "proxy/data/backend.h"
 #include "proxy/data/clients.h"
 #include "proxy/data/listener.h"
+#include "proxy/data/monitors.h"
 #include "proxy/data/peers.h"
 #include "proxy/data/process.h"
+#include "proxy/data/sampler.h"
 #include "proxy/data/shard_path.h"
 #include "proxy/net/splice.h"
 #include "router/extra_commands.h"
@@ -68,6 +71,9 @@ class Worker {
   Client* client(ClientRef ref) { return clients_.find(ref); }
   Backend& backend() { return backend_; }
   Peers& peers() { return peers_; }
+  Sampler& sampler() { return observers_.sampler; }
+  Audit& audit() { return observers_.audit; }
+  Monitors& monitors() { return observers_.monitors; }
   // Null unless it stands in front of a Redis Cluster.
   ShardPath* shards() { return shards_.get(); }
 
@@ -102,6 +108,13 @@ class Worker {
     ~Loop();
     uv_loop_t uv{};
   };
+  // The parts that tell operators what clients do.
+  struct Observers {
+    explicit Observers(Worker& worker) : sampler(worker), audit(worker), monitors(worker) {}
+    Sampler sampler;
+    Audit audit;
+    Monitors monitors;
+  };
 
   void end_turn();
   void on_tick();
@@ -128,6 +141,7 @@ class Worker {
   bool ended_ = false;
 
   std::vector<std::unique_ptr<Listener>> listeners_;
+  Observers observers_{*this};
   Clients clients_{*this};
   Backend backend_;
   Peers peers_{*this};

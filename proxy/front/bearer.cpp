@@ -73,6 +73,8 @@ bool Bearers::admit(Client& client, const std::string& token, Attempt& attempt,
       failure =
           attempt.answer.empty() ? rest::Failure{401, kWrongToken} : login_failure(attempt.answer);
       attempt.suspect = failure->status == 401;
+      // What stands in front of a colon may be part of a password.
+      if (attempt.suspect) worker_.audit().on_failed_login(client, "");
       break;
     case Verdict::kAccepted:
       attempt.suspect = false;

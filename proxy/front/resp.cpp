@@ -115,6 +115,10 @@ const char* RespFront::dispatch_all(Client& client, const BlockRef& block, const
                                            : dispatch(worker_, client,
                                                       {frame_, {p, size}, block, p + size != end});
         if (step == Step::kWait) return p;
+        worker_.clients().add_to(client, Total::kCommands, 1);
+        worker_.sampler().on_request(client, frame_, p);
+        if (worker_.audit().concerns(client.last_command)) [[unlikely]]
+          worker_.audit().on_command(client, frame_, p);
         p += size;
         if (client.wait != Wait::kAnswer && client.wait != Wait::kBlocked) {
           end_request(client.session);

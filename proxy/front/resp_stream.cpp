@@ -46,6 +46,8 @@ bool RespFront::begin_stream(Client& client, const RequestCursor& cursor, const 
     protocol_error(client, "-ERR Protocol error: this command is too large for azimuth\r\n");
   }
   if (decision != StreamDecision::kStream) return false;
+  worker_.clients().add_to(client, Total::kCommands, 1);
+  worker_.sampler().on_request(client, frame_, nullptr);
   client.stream = std::make_unique<RequestStream>(RequestStream{cursor, worker_.now_ms()});
   client.dedicated->send_more(block, bytes);
   end_request(client.session);

@@ -66,7 +66,9 @@ std::string_view SentinelFront::answer_all(Client& client, std::string_view byte
     if (status == FrameStatus::kComplete) {
       std::vector<std::string_view> args;
       collect_args(frame, bytes.data(), args);
-      clients.write(client, session_of(client).run(args, worker_.settings().sentinel, view));
+      const std::string reply = session_of(client).run(args, worker_.settings().sentinel, view);
+      if (reply.starts_with("-WRONGPASS")) worker_.audit().on_failed_login(client, "");
+      clients.write(client, reply);
       if (same_word(args[0], "quit")) clients.close_when_flushed(client);
       if (client.output_size() > kClientOutputHighBytes)
         clients.cut(client, CutReason::kOutputLimit);

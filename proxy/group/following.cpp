@@ -139,6 +139,7 @@ PolledServer::Hooks Following::server_hooks() {
     const Follower::Info info{address_text(from.address(), false), round.replies.front(),
                               round.thorough, from.can_log_out()};
     follower_.on_info(from.endpoint(), info, now());
+    if (round.thorough) note_usage(usage_, to_string(from.endpoint()), round.replies.front());
     decide_soon();
   };
   hooks.on_trouble = [this](const PolledServer& from, Contact contact, const std::string& why) {

@@ -35,6 +35,7 @@ class Following final : public Followed {
   const std::shared_ptr<const Topology>& topology() const override { return topology_; }
   void describe(NodeReport& node) const override {
     describe_followed(follower_, *topology_, name_, node);
+    node.usage = usage_;
   }
 
  private:
@@ -60,6 +61,7 @@ class Following final : public Followed {
   Follower follower_;
   FollowLog log_;
   std::shared_ptr<const Topology> topology_;
+  UsageByServer usage_;
 
   TlsContexts tls_;
   PolledServer::Access server_access_, sentinel_access_;

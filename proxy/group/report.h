@@ -11,6 +11,7 @@
 
 #include "conf/position.h"
 #include "proxy/group/peer_report.h"
+#include "proxy/group/redis_usage.h"
 #include "proxy/group/shard_report.h"
 #include "proxy/group/sync_report.h"
 #include "proxy/merge/progress.h"
@@ -107,6 +108,7 @@ struct RedisFacts {
   std::string server_name, valkey_version;  // Valkey only; its `version` is a Redis version
   std::string role;                         // as Redis reports it: "master", "replica", "unknown"
   int64_t offset = -1;
+  std::optional<RedisUsage> usage = {};
 };
 
 struct ProcessFacts {
@@ -142,6 +144,7 @@ struct NodeReport {
   std::optional<ClusterReport> cluster;
   std::optional<FollowReport> follow;
   std::optional<ShardsReport> shards;
+  UsageByServer usage;  // of followed servers, or of those of a Redis Cluster
   ProcessFacts process;
 };
 

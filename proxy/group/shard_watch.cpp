@@ -7,6 +7,7 @@
 #include "conf/limits.h"
 #include "proxy/base/log.h"
 #include "proxy/group/shard_report.h"
+#include "session/own_command.h"
 
 namespace azimuth {
 namespace {
@@ -64,6 +65,7 @@ void ShardWatch::close() {
 
 void ShardWatch::describe(NodeReport& node) const {
   node.role = "follower";
+  node.usage = usage_;
   const ShardMap unread;
   node.shards =
       report_shards(topology_->shards ? *topology_->shards : unread, troubles_, counts_.all());
@@ -106,9 +108,15 @@ void ShardWatch::match_polls() {
 
 PolledServer::Hooks ShardWatch::hooks() {
   PolledServer::Hooks hooks;
-  hooks.questions = [](bool) { return shard_questions(); };
+  hooks.questions = [](bool thorough) {
+    std::vector<std::string> questions = shard_questions();
+    if (thorough) questions.push_back(own_request(std::vector<std::string_view>{"INFO"}));
+    return questions;
+  };
   hooks.on_round = [this](const PolledServer& from, const PolledServer::Round& round) {
-    survey_.on_replies(from.endpoint(), address_text(from.address(), false), round.replies, now());
+    if (round.thorough) note_usage(usage_, to_string(from.endpoint()), round.replies.back());
+    const std::span replies(round.replies.data(), round.replies.size() - (round.thorough ? 1 : 0));
+    survey_.on_replies(from.endpoint(), address_text(from.address(), false), replies, now());
     decide_soon();
   };
   hooks.on_trouble = [this](const PolledServer& from, Contact contact, const std::string& why) {

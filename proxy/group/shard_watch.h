@@ -48,6 +48,7 @@ class ShardWatch final : public Followed {
   std::shared_ptr<const Topology> topology_;
   std::map<std::string, std::string> troubles_;  // as last logged
   ShardCounts::ByServer counted_;                // at the last round
+  UsageByServer usage_;
 
   TlsContexts tls_;
   PolledServer::Access access_;

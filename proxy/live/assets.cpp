@@ -14,6 +14,7 @@ AZIMUTH_EMBED(azimuth_web_main, "proxy/live/web/main.js");
 AZIMUTH_EMBED(azimuth_web_common, "proxy/live/web/common.js");
 AZIMUTH_EMBED(azimuth_web_map, "proxy/live/web/map.js");
 AZIMUTH_EMBED(azimuth_web_charts, "proxy/live/web/charts.js");
+AZIMUTH_EMBED(azimuth_web_rankings, "proxy/live/web/rankings.js");
 AZIMUTH_EMBED(azimuth_web_switchover, "proxy/live/web/switchover.js");
 
 namespace azimuth::live {
@@ -31,6 +32,7 @@ constexpr Asset kAssets[] = {
     {"/live/common.js", kScriptType, azimuth_web_common},
     {"/live/map.js", kScriptType, azimuth_web_map},
     {"/live/charts.js", kScriptType, azimuth_web_charts},
+    {"/live/rankings.js", kScriptType, azimuth_web_rankings},
     {"/live/switchover.js", kScriptType, azimuth_web_switchover},
 };
 

@@ -13,6 +13,8 @@ constexpr unsigned kUnansweredMax = 4;
 constexpr Duration kAskSilentEvery = seconds(60);
 constexpr Duration kVitalsLast = seconds(15);
 constexpr Duration kPromptWithin = seconds(2);
+constexpr Duration kOwnRankingsLast = milliseconds(900);
+constexpr Duration kRankingsLast = seconds(3);  // beyond the time that a round takes
 
 }  // namespace
 
@@ -48,6 +50,7 @@ Collector::Source& Collector::source_for(const NodeRecord& node) {
 }
 
 void Collector::poll(Instant now, Roster roster, bool watched) {
+  watched_ = watched;
   while (sources_.size() > kSourcesMax) {
     sources_.erase(std::min_element(
         sources_.begin(), sources_.end(),
@@ -78,7 +81,7 @@ void Collector::ask_longest_waiting(Instant now, std::vector<Source*> due) {
 void Collector::ask(Instant now, Source& source) {
   source.asked = now;
   ++source.unanswered;
-  send_(source.node.address, encode_query({source.node.boot, now, source.read}));
+  send_(source.node.address, encode_query({source.node.boot, now, source.read, watched_}));
 }
 
 // --- messages ------------------------------------------------------------------------------------
@@ -90,8 +93,16 @@ void Collector::on_message(Instant now, std::string_view address, std::string_vi
     if (query->boot != boot_) return;
     if (source != sources_.end()) source->second.its_query = query;
     send_(address, encode_excerpt(*query, now, journal_));
-  } else if (auto excerpt = decode_excerpt(message); excerpt && source != sources_.end()) {
-    take(now, source->second, std::move(*excerpt));
+    if (query->wants_rankings) send_(address, encode_rankings(*query, own_rankings(now)));
+    return;
+  }
+  if (source == sources_.end()) return;
+  Source& from = source->second;
+  if (auto excerpt = decode_excerpt(message)) {
+    take(now, from, std::move(*excerpt));
+  } else if (auto ranked = decode_rankings(message, from.node.id, from.node.boot)) {
+    from.rankings = std::move(*ranked);
+    from.ranked = now;
   }
 }
 
@@ -142,6 +153,22 @@ const Vitals* Collector::vitals_of(Instant now, std::string_view id) const {
   const Source& source = found->second;
   const bool fresh = source.unanswered < kUnansweredMax && now < source.heard + kVitalsLast;
   return fresh ? &source.vitals : nullptr;
+}
+
+const Rankings& Collector::own_rankings(Instant now) const {
+  if (rank_ && now >= own_rankings_until_) {
+    own_rankings_ = rank_();
+    own_rankings_until_ = now + kOwnRankingsLast;
+  }
+  return own_rankings_;
+}
+
+Rankings Collector::rankings(Instant now) const {
+  std::vector<const Rankings*> nodes = {&own_rankings(now)};
+  for (const auto& [id, source] : sources_) {
+    if (now < source.ranked + round_ + kRankingsLast) nodes.push_back(&source.rankings);
+  }
+  return join_rankings(nodes);
 }
 
 const NodeRecord* Collector::last_seen(std::string_view id) const {

@@ -45,6 +45,8 @@ class Collector {
   void record(const NodeReport& node, const Reading& reading);
   void observe(const NodeReport& node) { journal_.observe(node); }
   void note(const Event& event);
+  // `rank` makes this node's rankings. It is called only while some node's page is open.
+  void rank_by(std::function<Rankings()> rank) { rank_ = std::move(rank); }
 
   // Sends the queries that are due. Call once a second. `watched`: somebody looks at this node's
   // page.
@@ -57,6 +59,8 @@ class Collector {
   const Vitals& own_vitals() const { return journal_.vitals(); }
   // Null unless that node has answered lately.
   const Vitals* vitals_of(Instant now, std::string_view id) const;
+  // Of this node, and of the others that have answered lately.
+  Rankings rankings(Instant now) const;
   // The last gossip record of a node that was asked; null if there is none.
   const NodeRecord* last_seen(std::string_view id) const;
 
@@ -75,10 +79,13 @@ class Collector {
     unsigned unanswered = 0;
     std::optional<Duration> clock_shift;  // to add to its times
     Vitals vitals;
+    Rankings rankings;
+    Instant ranked;
     std::optional<Query> its_query;  // the last that it sent here
   };
 
   Source& source_for(const NodeRecord& node);
+  const Rankings& own_rankings(Instant now) const;
   void ask_longest_waiting(Instant now, std::vector<Source*> due);
   void ask(Instant now, Source& source);
   void take(Instant now, Source& source, Excerpt excerpt);
@@ -92,6 +99,10 @@ class Collector {
   History history_;
   uint64_t late_samples_ = 0;
   Timeline timeline_;
+  bool watched_ = false;
+  std::function<Rankings()> rank_;
+  mutable Rankings own_rankings_;
+  mutable Instant own_rankings_until_;
 };
 
 }  // namespace azimuth::live

@@ -46,6 +46,12 @@ json card_json(const Card& card) {
     object["load"] = load_json(*card.load);
     object["cpu_percent"] = rounded(card.cpu_percent);
   }
+  if (card.usage) {
+    object["redis"] = {{"memory_bytes", card.usage->memory_bytes},
+                       {"memory_bytes_max", card.usage->memory_bytes_max},
+                       {"keys", card.usage->keys},
+                       {"evicted_keys", card.usage->evicted_keys}};
+  }
   if (card.lag) {
     object["lag_bytes"] = card.lag->bytes;
     object["lag_ms"] = card.lag->ms;
@@ -59,10 +65,36 @@ json card_json(const Card& card) {
   return object;
 }
 
+void add_rankings(json& document, const Picture& picture, Viewer viewer) {
+  bool any_hidden = false;
+  for (size_t list = 0; list < picture.rankings.size(); ++list) {
+    const bool of_keys =
+        list == static_cast<size_t>(Ranked::kKeys) || list == static_cast<size_t>(Ranked::kReplies);
+    json& rows = document["rankings"][kRankedNames[list]] = json::array();
+    for (const Rank& rank : picture.rankings[list]) {
+      const bool may_see = viewer.has_password || (viewer.is_local && !rank.guarded);
+      const bool hidden = of_keys && !may_see && !rank.name.empty();
+      any_hidden = any_hidden || hidden;
+      json row = {{"name", hidden ? "(hidden)" : rank.name},
+                  {"detail", rank.detail},
+                  {"node", rank.node},
+                  {"rate", rounded(rank.rate)}};
+      if (hidden) row["hidden"] = true;
+      if (rank.reply_bytes != 0) row["bytes"] = rank.reply_bytes;
+      rows.push_back(std::move(row));
+    }
+  }
+  json& notes = document["ranking_notes"] = json::array();
+  if (any_hidden) notes.push_back("Key names are data. Set admin.password to see them.");
+  if (!picture.unranked.empty()) {
+    notes.push_back("Without the clients of " + some_of(picture.unranked) + " (older release).");
+  }
+}
+
 }  // namespace
 
 std::string now_json(Instant now, const NodeReport& node, const Picture& picture,
-                     const Revisions& revisions, bool can_switch) {
+                     const Revisions& revisions, Viewer viewer) {
   json document;
   document["now"] = now.ms;
   document["node"] = node.id;
@@ -73,7 +105,9 @@ std::string now_json(Instant now, const NodeReport& node, const Picture& picture
   document["headline"] = picture.headline;
   document["notes"] = picture.notes;
   document["total"] = load_json(picture.total);
-  document["can_switch"] = can_switch;
+  document["can_switch"] = viewer.has_password && node.cluster;
+  if (picture.pause_ms) document["pause_ms"] = *picture.pause_ms;
+  add_rankings(document, picture, viewer);
   document["revisions"] = {{"history", revisions.history}, {"events", revisions.events}};
   json& cards = document["cards"] = json::array();
   for (const Card& card : picture.cards) cards.push_back(card_json(card));

@@ -14,9 +14,16 @@ struct Revisions {
   std::string history, events;
 };
 
-// /live/now
+// Who asks the admin listener.
+struct Viewer {
+  bool has_password = false;  // admin.password is set, so the viewer knows it
+  bool is_local = false;      // a program or a browser on this machine
+};
+
+// /live/now. Key names are data. A viewer with the password gets all. Without one, a local viewer
+// gets those that clients use without a login, since it could do the same; others get none.
 std::string now_json(Instant now, const NodeReport& node, const Picture& picture,
-                     const Revisions& revisions, bool can_switch);
+                     const Revisions& revisions, Viewer viewer);
 // /live/history: an array for each figure, up to `last_slot`, with null where nothing is known.
 std::string history_json(const History& history, int64_t last_slot);
 // /live/events: newest first.

@@ -59,6 +59,7 @@ void Journal::observe(const NodeReport& node) {
   vitals_.epoch = node.epoch;
   if (node.redis) {
     vitals_.server = server_of(*node.redis);
+    vitals_.usage = node.redis->usage;
     vitals_.activity = activity_of(*node.redis, sync ? sync->state : CatchUpState::kNone);
   }
   vitals_.trouble = trouble_at(node);
@@ -91,6 +92,12 @@ std::optional<int64_t> Journal::record(const NodeReport& node, Reading reading) 
   vitals_.cpu_percent = rate_between(*last_, reading, &Reading::cpu_us) / 1e4F;
   vitals_.stream_rate = rate_between(*last_, reading, &Reading::stream_bytes);
   vitals_.stream_wire_rate = rate_between(*last_, reading, &Reading::stream_wire_bytes);
+  vitals_.pause = reading.pause;
+  for (size_t i = 0; i < reading.refusals.size(); ++i) {
+    vitals_.refusals[i] = reading.refusals[i] - refusals_.front()[i];
+  }
+  refusals_.push_back(reading.refusals);
+  if (refusals_.size() > kRefusalSeconds) refusals_.pop_front();
   last_ = reading;
   observe(node);
 

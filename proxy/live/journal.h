@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <optional>
 #include <string>
 #include <vector>
@@ -33,6 +34,9 @@ enum class Activity : uint8_t {
   kTakingCopy
 };
 
+// For how many readings, a second apart, a refusal keeps the page from saying that all is well.
+inline constexpr size_t kRefusalSeconds = 10;
+
 // A node in the last second.
 struct Vitals {
   uint64_t epoch = 0;
@@ -48,6 +52,11 @@ struct Vitals {
   // On the primary, and on a node that follows: the replicas, slowest first.
   std::vector<ReplicaLag> lags;
   uint64_t write_delay_us = 0;
+  // The release that has none of the following sends no rankings either.
+  bool ranks = false;
+  RefusalCounts refusals{};  // in the last kRefusalSeconds
+  Pause pause;
+  std::optional<RedisUsage> usage;
 };
 
 class Journal {
@@ -70,6 +79,7 @@ class Journal {
   Reading slot_start_;
   uint64_t counted_local_ = 0;  // the last reads_local, as the workers counted it
   float slot_lag_bytes_ = 0;
+  std::deque<RefusalCounts> refusals_{RefusalCounts{}};  // of the last readings, oldest first
 };
 
 }  // namespace azimuth::live

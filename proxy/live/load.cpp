@@ -58,6 +58,9 @@ Reading read_counters(Instant now, std::span<const WorkerMetrics* const> workers
     }
     sum.errors += worker->connections_cut[static_cast<size_t>(CutReason::kUpstream)].get();
     sum.clients += worker->connections_current.get();
+    for (size_t i = 0; i < sum.refusals.size(); ++i) sum.refusals[i] += worker->refusals[i].get();
+    sum.pause = std::max(sum.pause, Pause{static_cast<uint64_t>(worker->pause_epoch.get()),
+                                          static_cast<uint64_t>(worker->pause_ms.get())});
   }
   return sum;
 }

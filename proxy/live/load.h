@@ -2,6 +2,7 @@
 #pragma once
 
 #include <array>
+#include <compare>
 #include <cstdint>
 #include <map>
 #include <span>
@@ -47,6 +48,16 @@ inline constexpr std::array<Figure, 10> kFigures = {{
     {"lag_bytes", &Load::lag_bytes, false},
 }};
 
+using RefusalCounts = std::array<uint64_t, kRefusalCauseNames.size()>;
+
+// How long writes waited for the primary of `epoch`. Of two, the greater is the one to show.
+struct Pause {
+  uint64_t epoch = 0;  // 0: the primary has never changed
+  uint64_t ms = 0;
+
+  friend auto operator<=>(const Pause&, const Pause&) = default;
+};
+
 // A node's counters at one moment.
 struct Reading {
   using Buckets = std::array<uint64_t, Histogram::kBuckets>;
@@ -56,6 +67,8 @@ struct Reading {
   int64_t clients = 0;
   uint64_t stream_bytes = 0, stream_wire_bytes = 0;  // replication received
   uint64_t cpu_us = 0;
+  RefusalCounts refusals{};
+  Pause pause;
 };
 
 // Fills in all but the stream and the CPU time.

@@ -8,7 +8,17 @@
 namespace azimuth::live {
 namespace {
 
-enum class Tag : uint8_t { kQuery = 1, kExcerpt, kVitals, kLag, kEvent, kSample, kMore };
+enum class Tag : uint8_t {
+  kQuery = 1,
+  kExcerpt,
+  kVitals,
+  kLag,
+  kEvent,
+  kSample,
+  kMore,
+  kRankings,
+  kRank
+};
 
 constexpr size_t kTroubleBytesMax = 200;
 constexpr size_t kEventRecordBytesMax = kNameBytesMax + kTitleBytesMax + kDetailBytesMax + 32;
@@ -71,6 +81,14 @@ WireWriter vitals_record(const Vitals& vitals) {
   put_tenths(out, vitals.stream_rate);
   put_tenths(out, vitals.stream_wire_rate);
   out.number(vitals.write_delay_us);
+  for (const uint64_t count : vitals.refusals) out.number(count);
+  out.number(vitals.pause.epoch);
+  out.number(vitals.pause.ms);
+  const RedisUsage usage = vitals.usage.value_or(RedisUsage{});
+  for (const uint64_t each :
+       {usage.memory_bytes, usage.memory_bytes_max, usage.keys, usage.evicted_keys}) {
+    out.number(each);
+  }
   return out;
 }
 void get_vitals(WireReader& in, Vitals& vitals) {
@@ -85,6 +103,12 @@ void get_vitals(WireReader& in, Vitals& vitals) {
   vitals.stream_rate = get_tenths(in);
   vitals.stream_wire_rate = get_tenths(in);
   vitals.write_delay_us = in.number();
+  vitals.ranks = !in.at_end();
+  if (!vitals.ranks) return;
+  for (uint64_t& count : vitals.refusals) count = in.number();
+  vitals.pause = {in.number(), in.number()};
+  const RedisUsage usage{in.number(), in.number(), in.number(), in.number()};
+  if (usage.memory_bytes != 0) vitals.usage = usage;
 }
 
 WireWriter lag_record(const ReplicaLag& lag) {
@@ -112,6 +136,21 @@ WireWriter event_record(const Event& event) {
 Event get_event(WireReader& in) {
   const auto text = [&in] { return std::string(in.text(kMessageBytesMax)); };
   return {in.number(), {get_time(in)}, get_choice(in, Tone::kBad), text(), text(), text()};
+}
+
+WireWriter rank_record(size_t list, const Rank& rank) {
+  WireWriter out;
+  out.u8(static_cast<uint8_t>(list));
+  out.text(rank.name);
+  out.text(rank.detail);
+  put_tenths(out, rank.rate);
+  out.number(rank.reply_bytes);
+  out.boolean(rank.guarded);
+  return out;
+}
+Rank get_rank(WireReader& in, const std::string& node) {
+  const auto text = [&in] { return std::string(in.text(kMessageBytesMax)); };
+  return {text(), text(), node, get_tenths(in), in.number(), in.boolean()};
 }
 
 // Returns false if the record would leave fewer than `spare` bytes in the message.
@@ -142,7 +181,23 @@ bool put_news(WireWriter& out, const Journal& journal, Cursor after) {
 
 }  // namespace
 
-std::string encode_query(const Query& query) { return start_message(Tag::kQuery, query).take(); }
+std::string encode_query(const Query& query) {
+  WireWriter out = start_message(Tag::kQuery, query);
+  out.boolean(query.wants_rankings);
+  return out.take();
+}
+
+std::string encode_rankings(const Query& query, const Rankings& rankings) {
+  WireWriter out = start_message(Tag::kRankings, query);
+  for (size_t place = 0; place < kRanksMax; ++place) {
+    for (size_t list = 0; list < rankings.size(); ++list) {
+      if (place >= rankings[list].size()) continue;
+      if (!put_record(out, Tag::kRank, rank_record(list, rankings[list][place]), 0))
+        return out.take();
+    }
+  }
+  return out.take();
+}
 
 std::string encode_excerpt(const Query& query, Instant now, const Journal& journal) {
   WireWriter out = start_message(Tag::kExcerpt, query);
@@ -158,7 +213,8 @@ std::string encode_excerpt(const Query& query, Instant now, const Journal& journ
 
 std::optional<Query> decode_query(std::string_view bytes) {
   WireReader in(bytes);
-  const Query query = get_query(in, Tag::kQuery);
+  Query query = get_query(in, Tag::kQuery);
+  query.wants_rankings = !in.at_end() && in.boolean();
   return in.ok() ? std::optional(query) : std::nullopt;
 }
 
@@ -179,6 +235,23 @@ std::optional<Excerpt> decode_excerpt(std::string_view bytes) {
   }
   if (!in.ok()) return std::nullopt;
   return excerpt;
+}
+
+std::optional<Rankings> decode_rankings(std::string_view bytes, const std::string& node,
+                                        uint64_t boot) {
+  WireReader in(bytes);
+  if (get_query(in, Tag::kRankings).boot != boot) return std::nullopt;
+  Rankings rankings;
+  while (!in.at_end()) {
+    const auto tag = static_cast<Tag>(in.u8());
+    WireReader record = in.block(kMessageBytesMax);
+    if (tag != Tag::kRank) continue;
+    const size_t list = record.u8();
+    if (list < rankings.size()) rankings[list].push_back(get_rank(record, node));
+    if (!record.ok()) in.fail();
+  }
+  if (!in.ok()) return std::nullopt;
+  return rankings;
 }
 
 }  // namespace azimuth::live

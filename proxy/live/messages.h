@@ -1,4 +1,4 @@
-// The two datagrams by which a node reads another one's journal. Records are blocks
+// The datagrams by which a node reads another one's journal and rankings. Records are blocks
 // (health/wire.h), so a later release may append fields to them. Pure.
 #pragma once
 
@@ -10,6 +10,7 @@
 
 #include "conf/limits.h"
 #include "proxy/live/journal.h"
+#include "proxy/live/ranking.h"
 
 namespace azimuth::live {
 
@@ -29,6 +30,7 @@ struct Query {
   uint64_t boot = 0;  // of the process whose journal is meant
   Instant sent;       // by the asker's clock
   Cursor after;
+  bool wants_rankings = false;  // they come in a second datagram
 };
 
 // Its times and slots are by the clock of the node that answers.
@@ -45,9 +47,14 @@ std::string encode_query(const Query& query);
 // The vitals, and as much after the query's cursor as fits into kMessageBytesMax: at least one
 // record. Long texts are clipped, and the replicas with the least lag may be left out.
 std::string encode_excerpt(const Query& query, Instant now, const Journal& journal);
+// As many rows as fit into kMessageBytesMax, the first of each list before the second of any.
+std::string encode_rankings(const Query& query, const Rankings& rankings);
 
-// Both return nothing for any other or malformed message.
+// All return nothing for any other or malformed message.
 std::optional<Query> decode_query(std::string_view bytes);
 std::optional<Excerpt> decode_excerpt(std::string_view bytes);
+// `node` is the sender, whose process must be that of `boot`.
+std::optional<Rankings> decode_rankings(std::string_view bytes, const std::string& node,
+                                        uint64_t boot);
 
 }  // namespace azimuth::live

@@ -10,6 +10,10 @@ namespace azimuth::live {
 namespace {
 
 constexpr size_t kTroublesNamedMax = 3;
+// By RefusalCause.
+constexpr std::array<const char*, kRefusalCauseNames.size()> kRefusalWords = {
+    "failed logins", "denied commands", "commands that Redis could not take",
+    "refused connections"};
 
 template <class Node>
 Card card_for(const Node& node, std::string role, std::string state) {
@@ -41,6 +45,7 @@ void show_trouble(Card& card, const std::string& trouble) {
 
 void show_redis(Card& card, const Vitals& vitals) {
   card.server = vitals.server;
+  if (vitals.activity != Activity::kGone) card.usage = vitals.usage;
   switch (vitals.activity) {
     case Activity::kServing:
       return;
@@ -76,8 +81,10 @@ class Painter {
     } else if (node_.redis) {
       add_single(*node_.redis);
     }
-    for (const Card& card : picture_.cards) {
+    for (Card& card : picture_.cards) {
       if (card.load) picture_.total.include(*card.load);
+      const auto polled = node_.usage.find(card.id);
+      if (polled != node_.usage.end() && card.tone != Tone::kBad) card.usage = polled->second;
     }
     if (node_.shards) {
       judge_shards(*node_.shards);
@@ -85,6 +92,7 @@ class Painter {
       sort_cards();
       judge();
     }
+    add_clients_view();
     return std::move(picture_);
   }
 
@@ -332,6 +340,35 @@ class Painter {
     conclude(well ? Tone::kGood : Tone::kWarning, *node_.primary + " is the primary", why);
   }
 
+  // What the clients of all nodes cause and suffer, whichever cards those nodes have.
+  void add_clients_view() {
+    picture_.rankings = collector_.rankings(now_);
+    std::vector<std::string> ids = {node_.id}, refusing;
+    for (const NodeRecord* each : roster_) {
+      if (each->id != node_.id && is_running(*each)) ids.push_back(each->id);
+    }
+    RefusalCounts refusals{};
+    Pause pause;
+    for (const std::string& id : ids) {
+      const Vitals* const vitals = vitals_of(id);
+      if (vitals == nullptr) continue;
+      if (!vitals->ranks && id != node_.id) picture_.unranked.push_back(id);
+      pause = std::max(pause, vitals->pause);
+      if (vitals->refusals != RefusalCounts{}) refusing.push_back(id);
+      for (size_t i = 0; i < refusals.size(); ++i) refusals[i] += vitals->refusals[i];
+    }
+    if (pause.epoch != 0 && pause.epoch == node_.epoch) picture_.pause_ms = pause.ms;
+    if (refusing.empty()) return;
+    std::string note = "clients are refused at " + some_of(refusing) + ":";
+    for (size_t i = 0; i < refusals.size(); ++i) {
+      if (refusals[i] == 0) continue;
+      note.append(note.ends_with(':') ? " " : ", ").append(kRefusalWords[i]);
+      note.append(" (" + std::to_string(refusals[i]) + ")");
+    }
+    picture_.notes.push_back(note + " in " + std::to_string(kRefusalSeconds) + " s");
+    picture_.tone = std::max(picture_.tone, Tone::kWarning);
+  }
+
   Instant now_;
   const NodeReport& node_;
   Roster roster_;
@@ -340,6 +377,15 @@ class Painter {
 };
 
 }  // namespace
+
+std::string some_of(std::span<const std::string> ids) {
+  std::string text;
+  for (size_t i = 0; i < std::min(ids.size(), kTroublesNamedMax); ++i) {
+    text.append(i == 0 ? "" : ", ").append(ids[i]);
+  }
+  if (ids.size() <= kTroublesNamedMax) return text;
+  return text + " and " + std::to_string(ids.size() - kTroublesNamedMax) + " more";
+}
 
 Picture picture_of(Instant now, const NodeReport& node, Roster roster, const Collector& collector) {
   return Painter(now, node, roster, collector).paint();

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -27,6 +28,7 @@ struct Card {
   bool may_lead = false;
   std::optional<size_t> shard;  // of a Redis Cluster's server
   std::string slots;            // of a shard's primary
+  std::optional<RedisUsage> usage;
 };
 
 struct Picture {
@@ -36,7 +38,13 @@ struct Picture {
   std::vector<std::string> notes;
   std::vector<Card> cards;  // by region and zone; within a zone, sources first. Or by shard
   Load total;
+  std::optional<uint64_t> pause_ms;  // how long writes waited for the present primary
+  Rankings rankings;
+  std::vector<std::string> unranked;  // nodes of a release that sends no rankings
 };
+
+// For people: "a1, b1, c1 and 4 more".
+std::string some_of(std::span<const std::string> ids);
 
 Picture picture_of(Instant now, const NodeReport& node, Roster roster, const Collector& collector);
 

@@ -5,6 +5,7 @@
 #include <cmath>
 #include <cstdio>
 #include <ctime>
+#include <initializer_list>
 #include <nlohmann/json.hpp>
 #include <string_view>
 #include <utility>
@@ -147,6 +148,104 @@ void add_nodes(std::vector<Line>& lines, const json& cards, size_t columns) {
   }
 }
 
+// `text` in exactly `width` columns.
+std::string cell_of(std::string text, size_t width, bool numeric = false) {
+  if (text.size() > width && width > 2) text.replace(width - 2, text.npos, "..");
+  return text.insert(numeric ? 0 : text.size(), width - std::min(width, text.size()), ' ');
+}
+
+void add_usage(std::vector<Line>& lines, const json& cards) {
+  size_t width = 0;
+  for (const json& card : cards) {
+    if (card.contains("redis")) width = std::max({width, text_at(card, "id").size(), size_t{5}});
+  }
+  if (width == 0) return;
+  const auto row = [](const std::array<std::string, 4>& figures) {
+    std::string text;
+    for (const std::string& each : figures) text += cell_of(each, 10, true);
+    return text;
+  };
+  lines.emplace_back();
+  lines.push_back(
+      {{cell_of("REDIS", width) + row({"MEMORY", "LIMIT", "KEYS", "EVICTED"}), kFaint}});
+  for (const json& card : cards) {
+    if (!card.contains("redis")) continue;
+    const auto figure = [&card](const char* key) { return card.at("redis").value(key, 0.0); };
+    const double limit = figure("memory_bytes_max");
+    lines.push_back({{cell_of(text_at(card, "id"), width), kBold},
+                     {row({as_bytes(figure("memory_bytes")), limit > 0 ? as_bytes(limit) : "none",
+                           as_count(figure("keys")), as_count(figure("evicted_keys"))})}});
+  }
+}
+
+// --- rankings ------------------------------------------------------------------------------------
+
+struct Ranking {
+  const char* list;
+  const char* title;
+  bool with_node;
+};
+
+// One row of a ranking in `width` columns. The name is cut last.
+Line rank_row(const json& rank, bool with_node, size_t width) {
+  std::string figure = cell_of(as_count(rank.value("rate", 0.0)), 5, true);
+  if (rank.contains("bytes")) figure = cell_of(as_bytes(rank.value("bytes", 0.0)), 9, true);
+  const size_t room = width - figure.size();
+  std::string name = text_at(rank, "name"), aside;
+  name = cell_of(name, std::min(name.size(), room));
+  const std::string detail = text_at(rank, "detail");
+  const std::string node = with_node ? " @" + text_at(rank, "node") : "";
+  if (!detail.empty()) aside = (name.empty() ? "" : " ") + detail;
+  const size_t left = room - name.size();
+  if (aside.size() + node.size() <= left) {
+    aside += node;
+  } else if (left >= node.size() + 6) {
+    aside = cell_of(aside, left - node.size()) + node;
+  } else if (left >= node.size() || left < 6) {
+    aside = left >= node.size() ? node : "";
+  }
+  return {{name}, {cell_of(aside, left), kFaint}, {figure, kBold}};
+}
+
+// Rankings side by side, with at most `rows` rows each.
+void add_band(std::vector<Line>& lines, const json& now, std::initializer_list<Ranking> band,
+              size_t columns, size_t rows) {
+  constexpr size_t kGap = 2;
+  const size_t width = (std::clamp<size_t>(columns, 60, 160) + kGap) / band.size() - kGap;
+  size_t filled_rows = 0;
+  for (const Ranking& each : band) {
+    filled_rows = std::max(filled_rows, std::min(now.at("rankings").at(each.list).size(), rows));
+  }
+  if (filled_rows == 0) return;
+  const size_t top = lines.size() + 1;
+  lines.resize(top + 1 + filled_rows);
+  for (const Ranking& each : band) {
+    const json& ranks = now.at("rankings").at(each.list);
+    const std::string unit = std::string_view(each.list) == "replies" ? "LARGEST" : "REQ/s";
+    lines[top].push_back({cell_of(each.title, width - unit.size()) + unit + "  ", kFaint});
+    for (size_t i = 0; i < filled_rows; ++i) {
+      Line row = {{std::string(width, ' ')}};
+      if (i < ranks.size())
+        row = rank_row(ranks[i], each.with_node && now.contains("epoch"), width);
+      row.push_back({std::string(kGap, ' ')});
+      lines[top + 1 + i].insert(lines[top + 1 + i].end(), row.begin(), row.end());
+    }
+  }
+}
+
+void add_rankings(std::vector<Line>& lines, const json& now, const Screen& screen) {
+  if (!now.contains("rankings")) return;  // an older release
+  const size_t rows = screen.rows < 36 ? 2 : screen.rows < 50 ? 3 : 5;
+  add_band(lines, now, {{"clients", "CLIENTS", true}, {"keys", "HOT KEYS", true}}, screen.columns,
+           std::max<size_t>(rows, 3));
+  add_band(lines, now,
+           {{"hosts", "HOSTS", true}, {"users", "USERS", false}, {"commands", "COMMANDS", false}},
+           screen.columns, rows);
+  add_band(lines, now, {{"replies", "LARGE REPLIES", true}}, screen.columns, rows);
+  for (const json& note : now.at("ranking_notes"))
+    lines.push_back({{tamed(note.get<std::string>()), kFaint}});
+}
+
 // --- charts --------------------------------------------------------------------------------------
 
 struct Chart {
@@ -218,10 +317,22 @@ std::vector<Line> lay_out(const Snapshot& snapshot, const Screen& screen,
   lines.push_back({{text_at(now, "headline"), style_of(now)}});
   for (const json& note : now.at("notes"))
     lines.push_back({{"  " + tamed(note.get<std::string>())}});
+  if (now.contains("pause_ms")) {
+    const double pause_us = std::max(now.value("pause_ms", 0.0), 1.0) * 1000;
+    lines.push_back({{"  the last failover paused writes for " + as_time(pause_us), kFaint}});
+  }
+  const json history = json::parse(snapshot.history);
   lines.emplace_back();
   add_nodes(lines, now.at("cards"), screen.columns);
-  lines.emplace_back();
-  add_charts(lines, now.at("total"), json::parse(snapshot.history), screen);
+  add_rankings(lines, now, screen);
+  add_usage(lines, now.at("cards"));
+  // On a short screen the charts give way to the latest events.
+  constexpr size_t kEventRows = 4, kChartRowsLeast = 3;
+  if (const size_t taken = lines.size() + kEventRows; taken + kChartRowsLeast <= screen.rows) {
+    lines.emplace_back();
+    add_charts(lines, now.at("total"), history, screen);
+    lines.resize(std::min(lines.size(), screen.rows - kEventRows));
+  }
   lines.emplace_back();
   lines.push_back({{"EVENTS", kFaint}});
   for (const json& each : json::parse(snapshot.events)) {

@@ -6,7 +6,6 @@
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/group/messenger.h"
-#include "proxy/live/documents.h"
 
 namespace azimuth::live {
 namespace {
@@ -17,7 +16,8 @@ constexpr std::string_view kJsonType = "application/json";
 
 }  // namespace
 
-Site::Site(std::string node, std::function<NodeReport()> report, Messenger* messenger)
+Site::Site(std::string node, std::function<NodeReport()> report, const LoadSamples& samples,
+           Messenger* messenger)
     : node_(std::move(node)),
       report_(std::move(report)),
       messenger_(messenger),
@@ -28,6 +28,7 @@ Site::Site(std::string node, std::function<NodeReport()> report, Messenger* mess
                    messenger_->send_journal(address, message);
                  }) {
   event_log().keep_recent();
+  collector_.rank_by([this, &samples] { return rank_samples(samples.copy(), node_); });
   if (messenger_ == nullptr) return;
   messenger_->receive_journals([this](Instant, std::string_view from, const Envelope& envelope) {
     take_events();
@@ -94,20 +95,21 @@ std::string Site::events_revision() const {
   return started_ + "-" + std::to_string(collector_.timeline().last_number());
 }
 
-const std::string& Site::present(bool has_password) {
-  return present_.at(std::to_string(now().ms / kPresentLasts.ms), [&] {
+const std::string& Site::present(Viewer viewer) {
+  Cached& cached = present_[viewer.has_password ? 2 : viewer.is_local ? 1 : 0];
+  return cached.at(std::to_string(now().ms / kPresentLasts.ms), [&] {
     note_viewer();
     take_events();
     const NodeReport node = report_();
     collector_.observe(node);
     return now_json(now(), node, picture_of(now(), node, roster(), collector_),
-                    {history_revision(), events_revision()}, has_password && node.cluster);
+                    {history_revision(), events_revision()}, viewer);
   });
 }
 
-std::optional<Resource> Site::serve(std::string_view path, bool has_password) {
-  if (path == "/") return index_page(present(has_password));
-  if (path == "/live/now") return Resource{kJsonType, present(has_password)};
+std::optional<Resource> Site::serve(std::string_view path, Viewer viewer) {
+  if (path == "/") return index_page(present(viewer));
+  if (path == "/live/now") return Resource{kJsonType, present(viewer)};
   if (path == "/live/history") {
     const auto make = [this] {
       return history_json(collector_.history(), collector_.settled_slot(now()));

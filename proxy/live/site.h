@@ -5,6 +5,7 @@
 // thread.
 #pragma once
 
+#include <array>
 #include <functional>
 #include <optional>
 #include <span>
@@ -14,6 +15,7 @@
 
 #include "proxy/live/assets.h"
 #include "proxy/live/collector.h"
+#include "proxy/live/documents.h"
 
 namespace azimuth {
 class Messenger;
@@ -24,8 +26,9 @@ namespace azimuth::live {
 class Site {
  public:
   // `report` describes this node, whose id is `node`. `messenger` is null outside a cluster;
-  // otherwise it outlives this object.
-  Site(std::string node, std::function<NodeReport()> report, Messenger* messenger);
+  // otherwise it outlives this object, as `samples` do.
+  Site(std::string node, std::function<NodeReport()> report, const LoadSamples& samples,
+       Messenger* messenger);
   ~Site();
   Site(const Site&) = delete;
   Site& operator=(const Site&) = delete;
@@ -35,7 +38,7 @@ class Site {
   // Call before the node leaves its group.
   void leave();
   // Serves / and /live/...; returns nothing for other paths.
-  std::optional<Resource> serve(std::string_view path, bool has_password);
+  std::optional<Resource> serve(std::string_view path, Viewer viewer);
 
  private:
   struct Cached {
@@ -49,7 +52,7 @@ class Site {
   void note_viewer();
   std::string history_revision() const;
   std::string events_revision() const;
-  const std::string& present(bool has_password);
+  const std::string& present(Viewer viewer);
 
   const std::string node_;
   const std::function<NodeReport()> report_;
@@ -58,7 +61,8 @@ class Site {
   const std::string started_;  // keeps this process's revisions apart from an earlier one's
   Collector collector_;
   Instant watched_until_;
-  Cached present_, history_, events_;
+  std::array<Cached, 3> present_;  // for a stranger, a local viewer, and one with the password
+  Cached history_, events_;
 };
 
 }  // namespace azimuth::live

@@ -25,6 +25,7 @@ constexpr Wording kWordings[] = {
     {"reloaded", Tone::kPlain, "{} reloaded its settings", "{changed} changed"},
     // The reason may quote the settings file, passwords included.
     {"reload_error", Tone::kWarning, "{} found a mistake in its settings", "see its log"},
+    {"flush_command", Tone::kWarning, "A client of {} sent {command}", "the log has its address"},
     {"ballot", Tone::kPlain, "{} called an election", "{text}"},
     {"re_election", Tone::kWarning, "{} cannot stay the primary", "{text}"},
     {"lease_lost", Tone::kBad, "{} lost its lease", "no majority of the voters answers"},

@@ -83,8 +83,8 @@ struct ReplyRun {
 };
 
 // The fast path for most traffic: pops the plain requests that `first`'s client sent in one turn,
-// as long as their replies are whole, short and no errors. `visit` sees each entry before it is
-// popped.
+// as long as their replies are whole, short and no errors. `visit` sees each entry and its index
+// in the run before it is popped.
 template <typename Visit>
 ReplyRun take_run(RequestQueue& queue, const Entry& first, const char* p, const char* end,
                   Visit visit) {
@@ -97,9 +97,8 @@ ReplyRun take_run(RequestQueue& queue, const Entry& first, const char* p, const 
     const size_t size = ReplyCursor::quick(p, end);
     if (size == 0 || size > kStreamThresholdBytes) break;
     p += size;
-    ++run.replies;
     run.writes += entry.write;
-    visit(entry);
+    visit(entry, run.replies++);
     queue.pop();
   }
   run.size = static_cast<size_t>(p - begin);

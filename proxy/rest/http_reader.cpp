@@ -26,7 +26,8 @@ constexpr std::array<std::string_view, static_cast<size_t>(Header::kCount)> kHea
     "expect",
     "origin",
     "access-control-request-headers",
-    "x-azimuth-page"};
+    "x-azimuth-page",
+    "host"};
 
 #ifdef AZIMUTH_LLHTTP
 

@@ -35,6 +35,7 @@ enum class Header : uint8_t {
   kOrigin,
   kRequestHeaders,  // of a CORS preflight
   kAzimuthPage,
+  kHost,
   kCount,
 };
 

@@ -21,6 +21,7 @@ void record_latency(Worker& worker, const Client& client, const Call& call) {
   if (call.row == nullptr || call.blocks) return;
   const uint32_t took_us = worker.now_us() - call.start_us;
   (call.writes ? worker.metrics().write_latency : worker.metrics().read_latency).record(took_us);
+  worker.metrics().command_latency[call.row->id].record(took_us);
   if (!worker.slowlog().is_slow(took_us)) return;
   Entry entry;
   entry.command = call.row->id;
@@ -235,6 +236,8 @@ void Pipeline::pass_command(Call& last) {
   Losses& losses = worker.backend().losses();
   // A client whose login no longer works has to log in again. It must not go on as if its MULTI or
   // WATCH had been accepted.
+  const uint16_t command = last.row != nullptr ? last.row->id : client_.last_command;
+  if (shut_out != nullptr) worker.audit().on_error(client_, command, shut_out->reply);
   if (shut_out != nullptr && !last.silent) output.add(client_, shut_out->reply);
   if (shut_out != nullptr || (lost && (torn_ || last.blocks || !losses.hears_errors(client_)))) {
     output.flush();
@@ -243,6 +246,15 @@ void Pipeline::pass_command(Call& last) {
   }
   const std::string_view reply = last.join != nullptr ? output.join(*front_, last) : last.reply;
   record_latency(worker, client_, last);
+  if (const size_t bytes = std::exchange(passed_bytes_, 0) + reply.size();
+      bytes > kStreamThresholdBytes) [[unlikely]] {
+    // The last call of a split command or of a transaction does not name the keys.
+    const bool whole = last.join == nullptr && last.queued == 0;
+    worker.sampler().on_large_reply(client_.self, last.row,
+                                    whole ? last.request : std::string_view(), bytes);
+  }
+  if (reply.starts_with('-') && !torn_ && !last.then) [[unlikely]]
+    worker.audit().on_error(client_, command, reply);
   if (last.then) {
     output.flush();
     if (!gone_) last.then(last, reply);
@@ -261,6 +273,7 @@ void Pipeline::pass_partial() {
   if (!call.plain() || call.held || call.reply.size() < kStreamThresholdBytes) return;
   if (!torn_) note_shown(call);
   torn_ = true;
+  passed_bytes_ += call.reply.size();
   if (!call.silent) shards_.output().add(client_, call.reply);
   set_reply(call, {});
 }

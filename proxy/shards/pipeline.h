@@ -149,6 +149,7 @@ class Pipeline {
     uint32_t tries = 0;
   } trouble_;
   bool redirected_ = false;  // a call has bounced or was lost since the pipeline was last empty
+  size_t passed_bytes_ = 0;  // of the front call's reply, while it is torn
   bool torn_ = false;        // the client has got part of the front call's reply
   bool alone_ = false;
   bool keeps_lanes_ = false;

@@ -75,6 +75,8 @@ void Pipeline::on_replica_reply(Call& call) {
   --sent_;
   call.state = Call::State::kAnswered;
   shards_.worker().metrics().count_read(Reason::kReadRegion);
+  Monitors& monitors = shards_.worker().monitors();
+  if (monitors.recording() && !gone_) monitors.record(client_.self, call.request);
 }
 
 // The slot's later reads follow, or their replies could be older than this one's.

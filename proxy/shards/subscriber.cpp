@@ -32,6 +32,14 @@ bool changes_subscriptions(const CommandRow& row) {
   return row.handling == Handling::kSubscribe || row.handling == Handling::kUnsubscribe;
 }
 
+Monitors::Shown show_to_guest(Worker& worker, Client& client, std::string_view lines) {
+  const Guest* const guest = static_cast<Shards*>(worker.shards())->find(client);
+  if (guest == nullptr || !guest->subscriber || !guest->subscriber->monitors())
+    return Monitors::Shown::kNever;
+  if (!lines.empty()) guest->subscriber->on_message({Interest::Kind::kMonitor, {}}, lines);
+  return Monitors::Shown::kYes;
+}
+
 }  // namespace
 
 bool Subscriber::serves(const CommandRow& row) {
@@ -106,7 +114,10 @@ void Subscriber::on_changed(std::string_view error) {
       inbox.add(confirmation(&each));
     }
     inbox.add(pending_.early);
+    if (pending_.kind == Interest::Kind::kMonitor)
+      guest_.shards.worker().monitors().add(guest_.client, show_to_guest);
   } else if (reply_wanted(guest_.client.session)) {
+    guest_.shards.worker().audit().on_error(guest_.client, guest_.client.last_command, error);
     inbox.add(error);
   }
   std::exchange(pending_, {});  // an assignment would keep the memory

@@ -5,6 +5,7 @@ FIELDS = (
     "id addr laddr fd name age idle flags db sub psub ssub multi qbuf qbuf-free argv-mem multi-mem "
     "rbs rbp obl oll omem tot-mem events cmd user redir resp"
 ).split()
+TOTALS = ["tot-net-in", "tot-net-out", "tot-cmds"]  # azimuth has them in front of any server
 
 
 def line(text):
@@ -21,7 +22,7 @@ def own(client):
     assert text.endswith("\n") and text.count("\n") == 1, text
     names = [item.split("=")[0] for item in text.strip().split(" ")]
     assert [name for name in names if name in FIELDS] == FIELDS, text
-    assert names == FIELDS or server_version()[1][:2] != (7, 0), text  # newer ones have more
+    assert names in (FIELDS, FIELDS + TOTALS) or server_version()[1][:2] != (7, 0), text  # newer ones have more
     return line(text)
 
 

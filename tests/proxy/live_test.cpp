@@ -187,7 +187,7 @@ TEST_CASE("a frame of top fits any screen, and a node's text cannot control it")
   node.why = node.members[0].zone = "\033[2J\xc2\x9b\n\xff שלום";
   two.viewer.note(event_named("odd", node.why));
   const Snapshot snapshot = {
-      now_json(two.now, node, picture_of(two.now, node, two.roster, two.viewer), {}, false),
+      now_json(two.now, node, picture_of(two.now, node, two.roster, two.viewer), {}, {}),
       history_json(two.viewer.history(), slot_of(two.now)), events_json(two.viewer.timeline())};
   const size_t size = GENERATE(1, 5, 40, 80, 300);
   const std::vector<std::string> lines = draw(snapshot, {size, size}).value();

@@ -359,8 +359,9 @@ ReplyRun run_of(const std::vector<Entry>& entries, std::string_view bytes) {
   for (const Entry& entry : entries) line.push(entry, "request;");
   line.send();
   size_t visited = 0;
-  const ReplyRun run = take_run(line.queue, entries.front(), bytes.data(),
-                                bytes.data() + bytes.size(), [&](const Entry&) { ++visited; });
+  const ReplyRun run =
+      take_run(line.queue, entries.front(), bytes.data(), bytes.data() + bytes.size(),
+               [&](const Entry&, uint32_t) { ++visited; });
   CHECK(visited == run.replies);
   CHECK(line.queue.size() == entries.size() - run.replies);
   return run;

@@ -46,7 +46,7 @@ TEST_CASE("a line of CLIENT LIST is Redis's") {
         "id=100 addr=127.0.0.1:59694 laddr=127.0.0.1:17791 fd=7 name= age=0 idle=0 flags=tB db=0 "
         "sub=0 psub=0 ssub=0 multi=-1 qbuf=381 qbuf-free=20093 argv-mem=10 multi-mem=0 rbs=16384 "
         "rbp=16384 obl=20 oll=2 omem=20912 tot-mem=58666 events=r cmd=client|info user=default "
-        "redir=0 resp=2");
+        "redir=0 resp=2 tot-net-in=0 tot-net-out=0 tot-cmds=0");
 }
 
 TEST_CASE("flags are Redis's letters in Redis's order, and make the type") {

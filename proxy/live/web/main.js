@@ -1,8 +1,9 @@
 // Keeps the page up to date, and shows the verdict and the events.
 // Each document is complete in itself, so after a sleep or a restart there is nothing to catch up on.
 import { showCharts } from './charts.js';
-import { byId, clock, dot, dotted, getJson, h, isolated, plural, sleep, update } from './common.js';
+import {byId, clock, dot, dotted, duration, getJson, h, isolated, plural, sleep, update} from './common.js';
 import { showMap } from './map.js';
+import {showRankings} from './rankings.js';
 import { offerSwitchover } from './switchover.js';
 
 const POLL_MS = 400;
@@ -37,11 +38,16 @@ function showPresent(now) {
 
   document.title = `${now.name} · azimuth`;
   update(byId('name'), now.name);
-  update(byId('verdict'),
-    h('h1', { class: now.tone }, dot(), isolated(now.headline)),
-    h('p', {}, now.tone === 'good' ? allIsWell(now) : dotted(...now.notes.map((note) => isolated(note)))));
+  update(
+      byId('verdict'), h('h1', {class: now.tone}, dot(), isolated(now.headline)),
+      h('p', {},
+        now.tone === 'good' ? allIsWell(now) : dotted(...now.notes.map((note) => isolated(note)))),
+      now.pause_ms !== undefined &&
+          h('p', {},
+            `The last failover paused writes for ${duration(Math.max(now.pause_ms, 1) * 1000)}.`));
   update(byId('about'), dotted(['Seen from ', isolated(now.node)], now.epoch && `epoch ${now.epoch}`, `azimuth ${now.version}`));
   showMap(now);
+  showRankings(now);
   offerSwitchover(now);
 }
 

@@ -1,5 +1,5 @@
 // The picture: zones (or a Redis Cluster's shards) as areas, a card for each node, and the streams between them.
-import { READ_PLACES, byId, bytes, count, dot, dotted, duration, h, isolated, sum, update } from './common.js';
+import {byId, bytes, count, dot, dotted, duration, h, isolated, plural, READ_PLACES, sum, update} from './common.js';
 
 // In pixels. They fit the gaps in style.css.
 const PORT = 24; // from a card's left edge to where streams meet it
@@ -31,6 +31,16 @@ function traffic(load) {
   ];
 }
 
+/** @type {(redis: Usage) => Element} */
+function usage(redis) {
+  const limit = redis.memory_bytes_max ? ` of ${bytes(redis.memory_bytes_max)}` : ', no limit';
+  return h(
+      'p', {class: 'facts usage'},
+      dotted(
+          `Memory ${bytes(redis.memory_bytes)}${limit}`, plural(redis.keys, 'key'),
+          `${count(redis.evicted_keys)} evicted`));
+}
+
 // The caption of the stream that ends at this card.
 /** @type {(card: Card) => Element} */
 function inlet(card) {
@@ -44,21 +54,19 @@ function inlet(card) {
 
 /** @type {(card: Card, self: string) => Element} */
 function node(card, self) {
-  return h('li', { class: `${card.tone} ${card.role}`, 'data-node': card.id },
-    inlet(card),
-    h('div', { class: 'card panel' },
-      h('div', { class: 'row' },
-        h('h4', {}, isolated(card.id)),
-        h('span', { class: 'role' }, card.role),
-        h('span', { class: 'state' }, dot(), card.state)),
-      h('p', { class: 'facts' }, dotted(
-        card.id === self && 'This node',
-        card.slots && `Slots ${card.slots}`,
-        'shard' in card && card.zone && isolated(card.zone),
-        card.server && isolated(card.server),
-        card.load && `proxy CPU ${Math.round(card.cpu_percent ?? 0)}%`)),
-      card.load && traffic(card.load),
-      card.note && h('p', { class: 'note' }, isolated(card.note))));
+  return h(
+      'li', {class: `${card.tone} ${card.role}`, 'data-node': card.id}, inlet(card),
+      h('div', {class: 'card panel'},
+        h('div', {class: 'row'}, h('h4', {}, isolated(card.id)),
+          h('span', {class: 'role'}, card.role), h('span', {class: 'state'}, dot(), card.state)),
+        h('p', {class: 'facts'},
+          dotted(
+              card.id === self && 'This node', card.slots && `Slots ${card.slots}`,
+              'shard' in card && card.zone && isolated(card.zone),
+              card.server && isolated(card.server),
+              card.load && `proxy CPU ${Math.round(card.cpu_percent ?? 0)}%`)),
+        card.redis && usage(card.redis), card.load && traffic(card.load),
+        card.note && h('p', {class: 'note'}, isolated(card.note))));
 }
 
 /** @type {(members: Card[], self: string) => Element} */

@@ -8,6 +8,18 @@ type Figure =
 type Load = Record<Figure, number>;
 type Revisions = Record<'history' | 'events', number>;
 
+type Usage = Record<'memory_bytes'|'memory_bytes_max'|'keys'|'evicted_keys', number>;
+
+interface Rank {
+  name: string;
+  detail: string;
+  node: string;
+  rate: number;
+  bytes?: number;
+  hidden?: boolean;
+}
+type Rankings = Record<'clients'|'keys'|'users'|'hosts'|'commands'|'replies', Rank[]>;
+
 interface Card {
   id: string;
   zone: string;
@@ -28,6 +40,7 @@ interface Card {
   source?: string;
   stream_bytes_per_s?: number;
   compression?: number;
+  redis?: Usage;
 }
 
 interface Now {
@@ -43,6 +56,9 @@ interface Now {
   can_switch: boolean;
   revisions: Revisions;
   cards: Card[];
+  pause_ms?: number;
+  rankings: Rankings;
+  ranking_notes: string[];
 }
 
 interface LoadHistory extends Record<Figure, (number | null)[]> {

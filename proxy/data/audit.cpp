@@ -1,0 +1,146 @@
+#include "proxy/data/audit.h"
+
+#include <algorithm>
+#include <functional>
+#include <vector>
+
+#include "proxy/base/log.h"
+#include "proxy/data/worker.h"
+#include "session/words.h"
+
+namespace azimuth {
+namespace {
+
+constexpr uint64_t kMistakeRepeatsMs = 10'000;
+constexpr size_t kMistakesKeptMax = 1024;
+
+// Errors by which Redis or azimuth turn down a command that is right in itself.
+constexpr std::string_view kUnableErrors[] = {
+    "-OOM ",     "-MISCONF ", "-READONLY ",    "-NOREPLICAS ", "-MASTERDOWN ",
+    "-LOADING ", "-BUSY ",    "-CLUSTERDOWN ", "-UNCERTAIN ",  "-ERR max number of clients"};
+
+bool is_flush(const CommandRow& row) {
+  return is(row, CommandId::kFlushall) || is(row, CommandId::kFlushdb) ||
+         is(row, CommandId::kSwapdb);
+}
+
+bool is_operators(const CommandRow& row) {
+  // Redis flags these as administrative, but programs send them all day.
+  if (is(row, CommandId::kReplconf) || is(row, CommandId::kClientNoEvict) ||
+      is(row, CommandId::kClientUnblock) || is(row, CommandId::kAclLog)) {
+    return false;
+  }
+  return (has_flag(row, kAdmin) && !has_flag(row, kInquiry)) || is_flush(row) ||
+         is(row, CommandId::kFunctionFlush) || is(row, CommandId::kFunctionDelete) ||
+         is(row, CommandId::kFunctionRestore) || is(row, CommandId::kScriptFlush);
+}
+
+bool changes_cluster(std::span<const std::string_view> args) {
+  return args.size() > 1 && (same_word(args[1], "switchover") || same_word(args[1], "elect") ||
+                             same_word(args[1], "member"));
+}
+
+// The row of a command that Redis knows under another name; null if it is none.
+const CommandRow* renamed_row(const Identity& identity, std::span<const std::string_view> args) {
+  if (identity.names.empty()) return nullptr;
+  const auto found = identity.names.find(lower_case(args[0]));
+  const CommandRow* const row =
+      found != identity.names.end() ? found->second.value_or(nullptr) : nullptr;
+  return row != nullptr && row->has_subcommands && args.size() > 1 ? find_subcommand(*row, args[1])
+                                                                   : row;
+}
+
+}  // namespace
+
+std::string admin_subject(const CommandRow& row, std::span<const std::string_view> args) {
+  std::string subject;
+  const auto add = [&subject](std::string_view word) {
+    if (subject.size() > kLogValueBytesMax) return;
+    subject.append(subject.empty() ? "" : " ").append(word.substr(0, kLogValueBytesMax));
+  };
+  if (row.handling == Handling::kAzimuth) {
+    for (const std::string_view word : args.subspan(1)) add(word);
+  } else if (is(row, CommandId::kAclSetuser) && args.size() > 2) {
+    // Where the name was forgotten, a password may stand in its place.
+    if (args[2].find_first_of("><#!") == std::string_view::npos) add(args[2]);
+  } else if (is(row, CommandId::kAclDeluser)) {
+    for (size_t i = 2; i < args.size(); ++i) add(args[i]);
+  } else if (is(row, CommandId::kConfigSet)) {
+    for (size_t i = 2; i < args.size(); i += 2) {
+      add(args[i]);
+      // The words of a password that lacks its quotes would pass for further names.
+      const std::string name = lower_case(args[i].substr(0, kLogValueBytesMax));
+      if (name.find("pass") != name.npos || name.find("auth") != name.npos) break;
+    }
+  }
+  return subject;
+}
+
+Audit::Audit(Worker& worker) : worker_(worker) {
+  for (const CommandRow& row : all_commands()) {
+    concerns_[row.id] = is_operators(row) || row.handling == Handling::kAzimuth;
+  }
+  concerns_[kExtraCommandId] = true;  // it may be one of these, renamed
+}
+
+void Audit::on_command(const Client& client, const RequestFrame& frame, const char* begin) {
+  if (client.identity == nullptr || !client.session.authenticated) return;
+  const std::span<const std::string_view> first(frame.args.data(), frame.stored);
+  const CommandRow* const row = client.last_command < kCommandCount
+                                    ? &all_commands()[client.last_command]
+                                    : renamed_row(*client.identity, first);
+  if (row == nullptr) return;
+  if (!(row->handling == Handling::kAzimuth ? changes_cluster(first) : is_operators(*row))) return;
+  std::vector<std::string_view> args;
+  collect_args(frame, begin, args);
+  // Two names, so that a script that makes thousands of users cannot crowd out a FLUSHALL.
+  log_info(is_flush(*row) ? "flush_command" : "admin_command",
+           {{"addr", peer_text(client.wire.fd())},
+            {"user", client.identity->user},
+            {"name", client.session.name()},
+            {"command", row->name},
+            {"subject", admin_subject(*row, args)}});
+}
+
+void Audit::on_error(const Client& client, uint16_t command, std::string_view reply) {
+  const auto begins = [reply](std::string_view error) { return reply.starts_with(error); };
+  if (std::any_of(std::begin(kUnableErrors), std::end(kUnableErrors), begins)) {
+    return worker_.metrics().count_refusal(RefusalCause::kServer);
+  }
+  if (client.identity == nullptr) return;
+  if (begins("-WRONGPASS ")) {
+    // A login reports itself, with the name that was tried. Otherwise Redis has refused a client
+    // that had logged in before.
+    const bool logs_in = client.last_command == static_cast<uint16_t>(CommandId::kAuth) ||
+                         client.last_command == static_cast<uint16_t>(CommandId::kHello);
+    if (!logs_in) on_failed_login(client, client.identity->user);
+    return;
+  }
+  if (!begins("-NOPERM ") && !begins("-NOAUTH ")) return;
+  worker_.metrics().count_refusal(RefusalCause::kPermission);
+  if (!is_news(client, command)) return;
+  // Redis's text may name the key.
+  log_warning("command_denied",
+              {{"addr", peer_text(client.wire.fd())},
+               {"user", client.identity->user},
+               {"name", client.session.name()},
+               {"command", command < kCommandCount ? all_commands()[command].name : "(unknown)"},
+               {"reason", reply.substr(1, reply.find(' ') - 1)}});
+}
+
+void Audit::on_failed_login(const Client& client, std::string_view user) {
+  worker_.metrics().count_refusal(RefusalCause::kLogin);
+  if (!is_news(client, std::hash<std::string_view>{}(user))) return;
+  log_warning("login_failed", {{"addr", peer_text(client.wire.fd())}, {"user", user}});
+}
+
+bool Audit::is_news(const Client& client, size_t mistake) {
+  const uint64_t now_ms = worker_.now_ms();
+  if (now_ms - logged_since_ms_ >= kMistakeRepeatsMs || logged_.size() >= kMistakesKeptMax) {
+    logged_.clear();
+    logged_since_ms_ = now_ms;
+  }
+  return logged_.insert(client.id * kCommandIdCount + mistake).second;
+}
+
+}  // namespace azimuth

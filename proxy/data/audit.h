@@ -1,0 +1,46 @@
+// Logs failed logins, denied commands and operators' commands with the client's address, and counts
+// refusals for the status page. Redis cannot do this: it sees only azimuth's connections.
+//
+// Invariants: no password, rule, value or key is logged. A connection that repeats a mistake is
+// logged once in ten seconds, on top of the log's own limit. Owned by one worker.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string>
+#include <string_view>
+#include <unordered_set>
+
+#include "proxy/data/client.h"
+
+namespace azimuth {
+
+// The users, settings or node that an operator's command names, separated by spaces; empty if it
+// names none. `args` are all of the request's. Pure.
+std::string admin_subject(const CommandRow& row, std::span<const std::string_view> args);
+
+class Audit {
+ public:
+  explicit Audit(Worker& worker);
+
+  // Whether a command with this id, at most kExtraCommandId, may be an operator's.
+  bool concerns(uint16_t command) const { return concerns_[command]; }
+  // Such a command has been handed on. `frame` describes the request at `begin`.
+  void on_command(const Client& client, const RequestFrame& frame, const char* begin);
+  // The client is sent the error that `reply` begins with, for the command with this id.
+  void on_error(const Client& client, uint16_t command, std::string_view reply);
+  // `user` is the name that was tried; empty if it cannot be told from the password.
+  void on_failed_login(const Client& client, std::string_view user);
+
+ private:
+  bool is_news(const Client& client, size_t mistake);
+
+  std::array<bool, kCommandIdCount> concerns_{};
+  Worker& worker_;
+  std::unordered_set<size_t> logged_;  // hashes of a connection and its mistake
+  uint64_t logged_since_ms_ = 0;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,213 @@
+#include "proxy/data/monitors.h"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "health/wire.h"
+#include "proxy/base/log.h"
+#include "proxy/data/dedicated_upstream.h"
+#include "proxy/data/worker.h"
+#include "session/monitor_line.h"
+
+namespace azimuth {
+namespace {
+
+// A question is this byte and a cursor. The answer is the next cursor, the gap flag, and the lines.
+constexpr uint8_t kMonitorQuestion = 'M';
+constexpr uint64_t kMonitorWaitMsMax = 1000;
+constexpr uint64_t kListNodesEveryMs = 1000;
+constexpr uint64_t kAskFailingEveryMs = 2000;
+constexpr size_t kNodesAskedPerTickMax = 32;
+constexpr size_t kUnshownBytesMax = 2 * ReadLog::kBytesMax;
+
+void log_incomplete(std::string_view node, std::string_view reason) {
+  log_warning("monitor_incomplete", {{"node", node}, {"reason", reason}});
+}
+
+Monitors::Shown show_on_own_connection(Worker& worker, Client& client, std::string_view lines) {
+  using Shown = Monitors::Shown;
+  if (!client.opaque) {
+    return client.wait != Wait::kNone || client.resuming ? Shown::kLater : Shown::kNever;
+  }
+  const MonitorFilter* const stream =
+      client.dedicated != nullptr ? client.dedicated->monitor() : nullptr;
+  if (stream == nullptr || stream->accepted() == false) return Shown::kNever;
+  if (!stream->accepted().has_value() || !stream->between_replies()) return Shown::kLater;
+  if (!lines.empty()) worker.clients().reply(client, lines);
+  return Shown::kYes;
+}
+
+}  // namespace
+
+// --- monitors ----------------------------------------------------------------------------------
+
+bool Monitors::add_or_wait(Client& client) {
+  // On a distrusted connection the client could forge Redis's +OK.
+  if (!worker_.backend().clustered() || client.dedicated->distrusted()) {
+    remove(client);
+    return true;
+  }
+  const auto is_it = [&client](const Monitor& each) { return each.client == client.self; };
+  if (std::any_of(monitors_.begin(), monitors_.end(), is_it)) return true;
+  add(client, show_on_own_connection);
+  if (worker_.peers().links() == nullptr || listed_) return true;
+  monitors_.back().waits_until_ms = worker_.now_ms() + kMonitorWaitMsMax;
+  client.wait = Wait::kAnswer;
+  list_nodes();
+  return false;
+}
+
+void Monitors::add(const Client& client, Show show) {
+  remove(client);
+  if (monitors_.empty()) cursor_ = 0;
+  // What was read before goes to the earlier monitors alone.
+  take(worker_.settings().node.id, worker_.process().read_log.read(cursor_, worker_.now_ms()));
+  monitors_.push_back({client.self, show});
+}
+
+void Monitors::remove(const Client& client) {
+  std::erase_if(monitors_, [&client](const Monitor& each) { return each.client == client.self; });
+}
+
+void Monitors::take(std::string_view node, const ReadLog::Excerpt& excerpt) {
+  if (node == worker_.settings().node.id) cursor_ = excerpt.cursor;
+  bool gap = excerpt.gap;
+  for (Monitor& each : monitors_) {
+    const bool fits = each.lines.size() + excerpt.lines.size() <= kUnshownBytesMax;
+    if (fits) each.lines += excerpt.lines;
+    gap = gap || !fits;
+  }
+  if (gap) log_incomplete(node, "reads came faster than a monitor took them");
+}
+
+void Monitors::deliver() {
+  if (monitors_.empty()) return;
+  take(worker_.settings().node.id, worker_.process().read_log.read(cursor_, worker_.now_ms()));
+  for (Monitor& each : monitors_) {
+    Client* const client = worker_.client(each.client);
+    const Shown shown = client != nullptr ? each.show(worker_, *client, each.lines) : Shown::kNever;
+    if (shown == Shown::kYes) std::string().swap(each.lines);
+    if (shown == Shown::kNever) each.show = nullptr;
+  }
+  std::erase_if(monitors_, [](const Monitor& each) { return each.show == nullptr; });
+}
+
+void Monitors::on_tick() {
+  if (worker_.index() == 0) worker_.process().read_log.free_if_unwanted(worker_.now_ms());
+  deliver();
+  if (monitors_.empty()) {
+    sources_.clear();
+    listed_ = false;
+  } else if (worker_.peers().links() != nullptr) {
+    if (worker_.now_ms() >= list_at_ms_) list_nodes();
+    ask_nodes();
+    end_waits();
+  }
+}
+
+void Monitors::end_waits() {
+  const auto tried = [](const auto& each) { return each.second.tried; };
+  const bool all_write = listed_ && std::all_of(sources_.begin(), sources_.end(), tried);
+  for (Monitor& each : monitors_) {
+    if (each.waits_until_ms == 0 || (!all_write && worker_.now_ms() < each.waits_until_ms))
+      continue;
+    each.waits_until_ms = 0;
+    if (Client* const client = worker_.client(each.client)) worker_.clients().resume(*client);
+  }
+}
+
+// --- the other nodes ---------------------------------------------------------------------------
+
+void Monitors::list_nodes() {
+  list_at_ms_ = worker_.now_ms() + kListNodesEveryMs;
+  worker_.process().list_peers([this](std::vector<PeerNode> nodes) {
+    worker_.post([this, nodes = std::move(nodes)](Worker&) {
+      std::map<std::string, Source> before = std::exchange(sources_, {});
+      for (const PeerNode& node : nodes) {
+        const Source& known = before[node.id];
+        sources_[node.id] = known.node.boot == node.boot ? known : Source{node};
+      }
+      if (std::exchange(listed_, true)) return;
+      ask_nodes();
+      end_waits();
+    });
+  });
+}
+
+// Hundreds of sidecars are asked in turns.
+void Monitors::ask_nodes() {
+  std::vector<Source*> due;
+  for (auto& [id, source] : sources_) {
+    if (source.due_ms <= worker_.now_ms()) due.push_back(&source);
+  }
+  std::sort(due.begin(), due.end(), [](auto* a, auto* b) { return a->due_ms < b->due_ms; });
+  due.resize(std::min(due.size(), kNodesAskedPerTickMax));
+  for (Source* source : due) {
+    source->due_ms = UINT64_MAX;
+    WireWriter question;
+    question.u8(kMonitorQuestion);
+    question.number(source->cursor);
+    worker_.peers().links()->asker().ask(
+        {source->node}, question.take(),
+        [this, node = source->node, cursor = source->cursor](const NodeAnswers& answers) {
+          on_answer(node, cursor, answers);
+        });
+  }
+}
+
+void Monitors::on_answer(const PeerNode& node, uint64_t cursor, const NodeAnswers& answers) {
+  const auto found = sources_.find(node.id);
+  if (found == sources_.end()) return;
+  Source& source = found->second;
+  if (source.node.boot != node.boot || source.cursor != cursor) return;  // an earlier monitor's
+  WireReader in(answers.given.empty() ? std::string_view() : answers.given.front().text);
+  ReadLog::Excerpt excerpt;
+  excerpt.cursor = in.number();
+  excerpt.gap = in.boolean();
+  excerpt.lines = in.text(ReadLog::kBytesMax);
+  source.tried = true;
+  source.due_ms = worker_.now_ms() + (in.ok() ? 0 : kAskFailingEveryMs);
+  if (in.ok()) {
+    source.cursor = excerpt.cursor;
+    take(node.id, excerpt);
+    deliver();
+  } else if (!source.failing) {
+    log_incomplete(node.id, "it does not answer, or runs an older release");
+  }
+  source.failing = !in.ok();
+  end_waits();
+}
+
+// --- reads -------------------------------------------------------------------------------------
+
+bool Monitors::recording() const { return worker_.process().read_log.wanted(worker_.now_ms()); }
+
+void Monitors::record(ClientRef reader, std::string_view request) {
+  const Client* const client = worker_.client(reader);
+  if (client == nullptr || request.empty()) return;
+  std::vector<std::string_view> args;
+  collect_args(request.data(), request.data() + request.size(), args);
+  const auto now = std::chrono::system_clock::now().time_since_epoch();
+  std::string line;
+  append_monitor_line(line, std::chrono::duration_cast<std::chrono::microseconds>(now).count(),
+                      client->session.db, peer_text(client->wire.fd()), args);
+  worker_.process().read_log.append(line);
+}
+
+bool Monitors::answer(std::string_view question, const Answerer::Respond& respond) {
+  WireReader in(question);
+  const bool is_ours = in.u8() == kMonitorQuestion;
+  const uint64_t cursor = in.number();
+  if (!is_ours || !in.ok()) return false;
+  return worker_.post([cursor, respond](Worker& worker) {
+    const ReadLog::Excerpt excerpt = worker.process().read_log.read(cursor, worker.now_ms());
+    WireWriter out;
+    out.number(excerpt.cursor);
+    out.boolean(excerpt.gap);
+    out.text(excerpt.lines);
+    respond(out.take());
+  });
+}
+
+}  // namespace azimuth

@@ -1,0 +1,80 @@
+// MONITOR for reads that replicas answer. A monitor's own connection goes to the primary, which
+// never sees those. So while there is a monitor, each node writes MONITOR's lines for its clients'
+// reads at replicas (base/read_log.h), and the monitor's worker fetches them ten times a second.
+//
+// Invariants: reads go where they would go without a monitor. A client is shown lines only after
+// Redis has accepted its MONITOR, and only between two of Redis's own. Owned by one worker.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "proxy/base/read_log.h"
+#include "proxy/data/client.h"
+#include "proxy/peer/questions.h"
+
+namespace azimuth {
+
+class Monitors {
+ public:
+  enum class Shown : uint8_t {
+    kYes,
+    kLater,  // the lines are offered again
+    kNever,  // the client is no monitor
+  };
+  // Gives whole lines, perhaps none, to a monitor.
+  using Show = Shown (*)(Worker& worker, Client& client, std::string_view lines);
+
+  explicit Monitors(Worker& worker) : worker_(worker) {}
+
+  // --- monitors
+  // Precedes a MONITOR on the client's own connection. False: the client waits, for at most a
+  // second, until the other nodes write their lines.
+  bool add_or_wait(Client& client);
+  // For a monitor whose lines take another way.
+  void add(const Client& client, Show show);
+  void remove(const Client& client);
+  // Passes on the lines that are at hand.
+  void deliver();
+  // Called every 100 ms.
+  void on_tick();
+
+  // --- reads
+  bool recording() const;
+  // While recording(): a replica answers this request.
+  void record(ClientRef reader, std::string_view request);
+  // Another node asks for lines; see Answerer::Handler. False: the question is of another kind.
+  bool answer(std::string_view question, const Answerer::Respond& respond);
+
+ private:
+  struct Monitor {
+    ClientRef client;
+    Show show = nullptr;
+    uint64_t waits_until_ms = 0;  // 0: it does not wait
+    std::string lines = {};       // not shown yet
+  };
+  struct Source {
+    PeerNode node;
+    uint64_t cursor = 0;
+    uint64_t due_ms = 0;  // UINT64_MAX while it is being asked
+    bool tried = false, failing = false;
+  };
+
+  void list_nodes();
+  void ask_nodes();
+  void on_answer(const PeerNode& node, uint64_t cursor, const NodeAnswers& answers);
+  void take(std::string_view node, const ReadLog::Excerpt& excerpt);
+  void end_waits();
+
+  Worker& worker_;
+  std::vector<Monitor> monitors_;
+  uint64_t cursor_ = 0;                    // in this node's log
+  std::map<std::string, Source> sources_;  // the other nodes, by id
+  bool listed_ = false;
+  uint64_t list_at_ms_ = 0;
+};
+
+}  // namespace azimuth
