@@ -171,6 +171,7 @@ struct ClusterSettings {
   std::vector<Endpoint> seeds;
   std::uint32_t bootstrap_expect = 1;
   std::string key_file;
+  std::uint32_t old_key_ms = 0;  // 0: a replaced key is accepted until all nodes have the new one
   Partition partition = Partition::kPause;
   std::optional<bool> voter;  // see votes()
   std::uint32_t lease_ms = 1000;
@@ -183,6 +184,8 @@ struct ClusterSettings {
   std::uint64_t backlog_bytes_min = 16 * kMiB;
   std::uint64_t backlog_bytes_max = 256 * kMiB;
   bool tunnel_tree = true;
+  std::vector<std::string> prefer;  // nodes, zones or regions for the primary, the best first
+  std::uint32_t prefer_after_ms = 10'000;
 
   friend bool operator==(const ClusterSettings&, const ClusterSettings&) = default;
 };

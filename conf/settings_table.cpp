@@ -208,7 +208,7 @@ constexpr SettingRow kRows[] = {
     {.section = "redis",
      .key = "password_file",
      .field = field<&Settings::redis, &RedisSettings::password_file>,
-     .doc = "A file that holds the password, in the place of password. SIGHUP reads it again.",
+     .doc = "A file that holds the password, in the place of password. The file is watched.",
      .sample = "\"/run/secrets/redis-password\"",
      .text = TextRule::kPath},
     {.section = "redis",
@@ -388,7 +388,7 @@ constexpr SettingRow kRows[] = {
      .key = "tls_cert_file",
      .field = field<&Settings::listen, &ListenSettings::tls_cert_file>,
      .doc = "With a certificate the listener speaks TLS only. PEM: the certificate and the CAs in "
-            "between. SIGHUP reads the files again.",
+            "between. The files are watched.",
      .sample = "\"/etc/azimuth/server.crt\"",
      .text = TextRule::kPath},
     {.section = "listen",
@@ -473,8 +473,7 @@ constexpr SettingRow kRows[] = {
      .field = field<&Settings::peer, &PeerSettings::tls_cert_file>,
      .doc = "With certificates, links between the nodes are mutual TLS 1.3, and the cluster key is "
             "proved inside. PEM: this node's certificate, for servers and clients, and the CAs in "
-            "between. All three tls_ keys or none, on every node alike; SIGHUP reads the files "
-            "again.",
+            "between. All three tls_ keys or none, on every node alike; the files are watched.",
      .sample = "\"/etc/azimuth/node.crt\"",
      .text = TextRule::kPath},
     {.section = "peer",
@@ -590,11 +589,18 @@ constexpr SettingRow kRows[] = {
      .field = field<&Settings::cluster, &ClusterSettings::key_file>,
      .doc =
          "The file of the cluster's key, which all nodes share: 64 hexadecimal digits, mode 0600. "
-         "azimuth keygen prints one.",
+         "azimuth keygen prints one. The file is watched, and may hold a second key on a second line.",
      .sample = "\"/etc/azimuth/cluster.key\"",
      .text = TextRule::kPath,
      .required = true,
      .needs_restart = true},
+    {.section = "cluster",
+     .key = "old_key_ms",
+     .field = field<&Settings::cluster, &ClusterSettings::old_key_ms>,
+     .doc = "How long a key that was taken out of key_file is still accepted, at most. Nodes that "
+            "lack the new one by then are shut out. 0: until every node has the new one.",
+     .least = 0,
+     .most = 2'592'000'000},
     {.section = "cluster",
      .key = "partition",
      .field = field<&Settings::cluster, &ClusterSettings::partition>,
@@ -683,6 +689,20 @@ constexpr SettingRow kRows[] = {
      .doc = "true: while this node is the primary, replicas of another zone replicate from one "
             "among them, as far as that leaves enough copies for `quorum`, so that the stream "
             "crosses to their zone once; false: each from the primary."},
+    {.section = "cluster",
+     .key = "prefer",
+     .field = field<&Settings::cluster, &ClusterSettings::prefer>,
+     .doc = "Where the primary is wanted: nodes, zones or regions, the best first. It breaks ties "
+            "in an election, and brings the primary back by a switchover. Set the same on all "
+            "members and witnesses.",
+     .text = TextRule::kName},
+    {.section = "cluster",
+     .key = "prefer_after_ms",
+     .field = field<&Settings::cluster, &ClusterSettings::prefer_after_ms>,
+     .doc = "How long a preferred member must be in sync before the primary moves to it. The time "
+            "doubles with each further move or failed attempt in a row.",
+     .least = 100,
+     .most = 86'400'000},
     {.section = "cluster",
      .key = "hold_timeout_ms",
      .field = field<&Settings::hold, &HoldSettings::timeout_ms>,

@@ -94,6 +94,7 @@ int load(const SettingsArguments& arguments, bool key_may_lack, RunOptions& opti
     if (!odd.empty()) return complain(error, kExitMistake);
   }
   read_places(result);
+  options.stamps = stamp_files(result.settings);
   read_password_file(result);
   if (const int wrong = complain(result.errors, kExitFault); wrong != 0) return wrong;
   CertificatesResult certificates = read_certificates(result);
@@ -102,7 +103,7 @@ int load(const SettingsArguments& arguments, bool key_may_lack, RunOptions& opti
   options.certificates = std::move(certificates.certificates);
   options.settings = std::move(result.settings);
   if (!options.settings.cluster) return 0;
-  Result<ClusterKeys> keys = read_cluster_key(options.settings.cluster->key_file);
+  Result<KeyList> keys = read_cluster_key(options.settings.cluster->key_file);
   if (keys.ok()) {
     options.keys = std::move(*keys);
     return 0;

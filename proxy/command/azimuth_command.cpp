@@ -374,7 +374,7 @@ void finish_token(Worker& worker, Client& client, const std::string& reply) {
   }
   if (topology.followed) position = topology.lineage.to_token(position.offset);
   std::string out;
-  append_bulk(out, worker.process().tokens.make(position));
+  append_bulk(out, worker.peers().tokens().make(position));
   answer(worker, client, out);
 }
 
@@ -442,7 +442,7 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
         worker.backend().topology().followed ? kAskReplication : kAskRole;
     return ask_redis(worker, client, role, question, finish_token, Topic::kToken);
   } else if (same_word(sub, "token") && args.size() == 3) {
-    const Result<Position> position = worker.process().tokens.read(args[2]);
+    const Result<Position> position = worker.peers().tokens().read(args[2]);
     const Topology& topology = worker.backend().topology();
     const uint64_t epoch = position.ok() ? epoch_of_token(topology, *position) : 0;
     if (epoch > topology.epoch && !client.waited) {

@@ -4,6 +4,7 @@
 #include <array>
 #include <ctime>
 
+#include "conf/quoted.h"
 #include "proxy/base/log.h"
 
 namespace azimuth {
@@ -57,16 +58,22 @@ void CertificateWatch::renew(const TlsContexts& fresh, const Settings& running,
   renew_if_both(tls_.redis, fresh.redis);
   renew_if_both(tls_.sentinels, fresh.sentinels);
   renew_if_both(tls_.tunnel, fresh.tunnel);
-  if (tls_.tunnel && !fresh.tunnel) {
+  if (tls_.tunnel && !fresh.tunnel && wanted.redis) {
     log_warning(
         "setting_needs_restart",
         {{"key", "redis.tls_cert_file"},
          {"reason", "the replication port cannot serve it, and keeps the old certificate"}});
   }
   warned_unix_s_.clear();
-  for (const CertificateExpiry& each : expiries(running)) {
-    log_info("certificates_read", {{"ends", date_text(each.ends_unix_s)}, {"for", each.use}});
+  const auto log_read = [](const std::shared_ptr<TlsContext>& context, const std::string& use) {
+    if (!context) return;
+    const std::optional<std::int64_t> ends = context->contents().ends_unix_s;
+    log_info("certificates_read", {{"ends", ends ? date_text(*ends) : "-"}, {"for", use}});
+  };
+  for (size_t i = 0; i < running.listen.size(); ++i) {
+    if (fresh.listener(i)) log_read(tls_.listener(i), "listen." + std::to_string(i));
   }
+  if (fresh.redis || fresh.sentinels) log_read(tls_.redis ? tls_.redis : tls_.sentinels, "redis");
 }
 
 std::vector<CertificateExpiry> CertificateWatch::expiries(const Settings& running) const {
@@ -90,10 +97,26 @@ bool CertificateWatch::any() const {
                      [](const auto& each) { return each != nullptr; });
 }
 
+std::vector<CertificateExpiry> CertificateWatch::with_links(const Settings& running) const {
+  std::vector<CertificateExpiry> all = expiries(running);
+  if (certificates_ && running.peer) {
+    all.insert(all.begin(), {"peer", running.peer->tls_cert_file, certificates_->ends_unix_s()});
+  }
+  return all;
+}
+
+std::vector<std::string> CertificateWatch::expired(const Settings& running) const {
+  std::vector<std::string> all;
+  for (const CertificateExpiry& each : with_links(running)) {
+    if (each.ends_unix_s > std::time(nullptr)) continue;
+    all.push_back("the certificate of " + each.use + " expired at " + date_text(each.ends_unix_s) +
+                  ": renew " + printable(each.file));
+  }
+  return all;
+}
+
 void CertificateWatch::warn_of_expiry(const Settings& running) {
-  if (certificates_ && running.peer)
-    warn(running.peer->tls_cert_file, certificates_->ends_unix_s());
-  for (const CertificateExpiry& each : expiries(running)) warn(each.file, each.ends_unix_s);
+  for (const CertificateExpiry& each : with_links(running)) warn(each.file, each.ends_unix_s);
 }
 
 void CertificateWatch::warn(const std::string& file, std::int64_t ends_s) {
@@ -109,7 +132,7 @@ void CertificateWatch::warn(const std::string& file, std::int64_t ends_s) {
             {{"file", file},
              {"ends", date_text(ends_s)},
              {"days_left", left_s > 0 ? left_s / kDayS : 0},
-             {"do", "renew it, or the CA above it, and send SIGHUP"}});
+             {"do", "renew it, or the CA above it"}});
 }
 
 }  // namespace azimuth

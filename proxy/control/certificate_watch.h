@@ -33,9 +33,13 @@ class CertificateWatch {
   void log_current() const;
 
   // --- towards clients and Redis
-  // Renews the contexts from `fresh`, which was read for `wanted`. It turns TLS neither on nor off.
+  // Renews the contexts from `fresh`, which was read for `wanted`. It turns TLS neither on nor off,
+  // and leaves a context alone that `fresh` lacks.
   void renew(const TlsContexts& fresh, const Settings& running, const Settings& wanted);
   std::vector<CertificateExpiry> expiries(const Settings& running) const;
+
+  // One sentence for each certificate in use that has expired.
+  std::vector<std::string> expired(const Settings& running) const;
 
   // Whether the node has any TLS files to read again.
   bool any() const;
@@ -43,6 +47,7 @@ class CertificateWatch {
   void warn_of_expiry(const Settings& running);
 
  private:
+  std::vector<CertificateExpiry> with_links(const Settings& running) const;
   void warn(const std::string& file, std::int64_t ends_s);
 
   std::shared_ptr<const LinkCertificates> certificates_;

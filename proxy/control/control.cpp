@@ -37,6 +37,8 @@ Control::Control(Process& process, const RunOptions& options,
       options_(options),
       settings_(std::move(settings)),
       certificates_(options.certificates, options.tls),
+      files_(options.stamps),
+      file_password_(options.settings.redis ? options.settings.redis->password : ""),
       front_door_(process.directory, *settings_, std::move(listening)) {
   AZIMUTH_CHECK(uv_loop_init(&loop_) == 0);
   loop_.data = this;
@@ -133,6 +135,7 @@ void Control::on_tick() {
     syncs_->on_tick(clock_now(), group_->pilot());
     group_->set_waits(syncs_->waits(clock_now()));
   }
+  if (!shutdown_.begun()) watch_secrets();
   refresh_board();
   certificates_.warn_of_expiry(*settings_);
   if (site_) site_->on_tick(board_.read(), metrics());
@@ -230,7 +233,7 @@ void Control::watch_machine() {
 
 void Control::reload() {
   const bool has_password_file = settings_->redis && !settings_->redis->password_file.empty();
-  if (options_.config_file.empty() && !certificates_.any() && !has_password_file) {
+  if (options_.config_file.empty() && !certificates_.any() && !has_password_file && !group_) {
     return log_warning("reload_skipped", {{"reason", "the node runs without --config"}});
   }
   const Result<std::string> text = options_.config_file.empty()
@@ -242,6 +245,7 @@ void Control::reload() {
   SettingsResult parsed =
       parse_settings(*text, options_.config_file, options_.overrides, host_name(), std::getenv);
   read_places(parsed);
+  const FileStamps stamps = stamp_files(parsed.settings);
   read_password_file(parsed);
   CertificatesResult certificates = read_certificates(parsed);
   std::vector<SettingsError> errors = parsed.errors;
@@ -255,10 +259,19 @@ void Control::reload() {
                      {{"errors", errors.size()}, {"reason", "the old settings stay in force"}});
   }
   certificates_.renew(tls, *settings_, parsed.settings);
-  apply(parsed.settings, std::move(certificates.certificates));
+  if (settings_->peer && parsed.settings.peer) {
+    set_certificates(std::move(certificates.certificates));
+  }
+  files_.on_read(stamps);
+  read_key_file();
+  const auto [changed, left] = apply(parsed.settings);
+  log_info("reloaded",
+           {{"file", options_.config_file}, {"changed", changed}, {"need_restart", left}});
 }
 
-void Control::apply(const Settings& wanted, std::shared_ptr<const LinkCertificates> certificates) {
+std::pair<size_t, size_t> Control::apply(const Settings& wanted) {
+  if (wanted.redis) file_password_ = wanted.redis->password;
+  password_trial_.reset();
   const auto applied = std::make_shared<const Settings>(without_restart(*settings_, wanted));
   const std::vector<SettingChange> changed = diff(*settings_, *applied);
   const std::vector<SettingChange> left = diff(*applied, wanted);
@@ -268,7 +281,6 @@ void Control::apply(const Settings& wanted, std::shared_ptr<const LinkCertificat
   for_each_live_worker([&applied](Worker& worker) {
     worker.post([applied](Worker& each) { each.apply_settings(applied); });
   });
-  if (settings_->peer && wanted.peer) set_certificates(std::move(certificates));
   if (watch_) watch_->set_settings(*watched_redis());
   if (following_) following_->set_settings(*settings_);
   if (group_ && settings_->redis) group_->set_redis_settings(*settings_->redis);
@@ -284,10 +296,8 @@ void Control::apply(const Settings& wanted, std::shared_ptr<const LinkCertificat
     log_warning("setting_needs_restart",
                 {{"key", change.key}, {"in_force", change.before}, {"in_file", change.after}});
   }
-  log_info(
-      "reloaded",
-      {{"file", options_.config_file}, {"changed", changed.size()}, {"need_restart", left.size()}});
   refresh_board();
+  return {changed.size(), left.size()};
 }
 
 void Control::set_certificates(std::shared_ptr<const LinkCertificates> certificates) {
@@ -352,6 +362,7 @@ void Control::check_drain() {
 // Runs once the workers have ended: restores Redis's settings and says goodbye to the group.
 void Control::depart() {
   if (!group_) return finish();
+  read_key_file();  // a key that was replaced just before a restart must be remembered too
   site_->leave();
   group_->leave();
   shutdown_.begin_departure(uv_now(&loop_));
@@ -371,6 +382,7 @@ void Control::finish() {
   if (group_) group_->close();
   if (following_) following_->close();
   if (watch_) watch_->close();
+  password_trial_.reset();
   if (admin_) admin_->close();
   front_door_.close();
   mailbox_.close();

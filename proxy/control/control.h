@@ -14,6 +14,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "conf/result.h"
@@ -21,8 +22,10 @@
 #include "proxy/base/mailbox.h"
 #include "proxy/control/admin_server.h"
 #include "proxy/control/certificate_watch.h"
+#include "proxy/control/file_watch.h"
 #include "proxy/control/free_memory.h"
 #include "proxy/control/front_door.h"
+#include "proxy/control/password_trial.h"
 #include "proxy/control/quiet_workers.h"
 #include "proxy/control/redis_watch.h"
 #include "proxy/control/run.h"
@@ -74,7 +77,9 @@ class Control {
   void watch_machine();
 
   void reload();
-  void apply(const Settings& wanted, std::shared_ptr<const LinkCertificates> certificates);
+  // Puts in force what needs no restart, after SIGHUP or a new password file. Returns how many
+  // settings have changed, and how many need a restart.
+  std::pair<size_t, size_t> apply(const Settings& wanted);
   void set_certificates(std::shared_ptr<const LinkCertificates> certificates);
 
   void drain(int number);
@@ -101,6 +106,15 @@ class Control {
   // What the watch is for: the local Redis, or a followed primary. Nothing if there is neither.
   std::optional<RedisSettings> watched_redis() const;
 
+  // control_secrets.cpp
+  void watch_secrets();
+  // These two return why the files are refused; empty: they are in use.
+  std::string read_tls_files(const WatchedSecret& secret);
+  std::string read_peer_files();
+  void read_key_file();
+  void read_password();
+  void try_password();
+
   // control_syncs.cpp
   void make_syncs();
   void on_sync(SyncNews news);
@@ -108,6 +122,7 @@ class Control {
   // control_status.cpp
   AdminResponse admin_response(std::string_view path);
   NodeReport node_status();
+  NodeReport status_without_secrets();
   void refresh_board();
   std::vector<const WorkerMetrics*> metrics() const;
   void append_links(ClusterReport& report) const;
@@ -137,6 +152,9 @@ class Control {
   std::uint64_t tunnel_to_retry_ = 0;  // that epoch if its port failed to open, else 0
 
   CertificateWatch certificates_;
+  FileWatch files_;
+  std::string file_password_;                      // as last given to apply(), or at the start
+  std::unique_ptr<PasswordTrial> password_trial_;  // null unless the file has a new password
   WorkerPulses pulses_;
   FreeMemory free_memory_;
   Shutdown shutdown_;

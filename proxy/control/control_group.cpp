@@ -77,6 +77,13 @@ void Control::make_group(Membership membership) {
   };
   group_ = std::make_unique<Group>(&loop_, *settings_, std::move(membership), process_.lease,
                                    process_.applied, std::move(hooks), clock_now());
+  process_.keys = group_->keys().in_force();
+  use_keys(*process_.link, *process_.keys);
+  group_->keys().watch([this](const std::shared_ptr<const KeysInForce>& keys) {
+    for_each_live_worker([&keys](Worker& worker) {
+      worker.post([keys](Worker& each) { each.peers().set_keys(*keys); });
+    });
+  });
   process_.lease.safe.set_workers(settings_->node.workers,
                                   [this](unsigned index) { process_.workers[index]->wake(); });
   process_.await_copies = [this] { post([this] { group_->await_copies(); }); };

@@ -60,6 +60,15 @@ AdminResponse Control::admin_response(std::string_view path) {
 }
 
 NodeReport Control::node_status() {
+  NodeReport node = status_without_secrets();
+  const std::vector<std::string> expired = certificates_.expired(*settings_);
+  node.certificate_expired = !expired.empty();
+  for (const std::string& each : expired) add_reason(node.why, each);
+  for (const std::string& each : files_.faults()) add_reason(node.why, each);
+  return node;
+}
+
+NodeReport Control::status_without_secrets() {
   NodeReport node;
   node.id = settings_->node.id;
   node.zone = settings_->node.zone;

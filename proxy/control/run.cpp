@@ -71,7 +71,6 @@ LinkSettings link_settings(const RunOptions& options, const Membership& membersh
   link.zone = settings.node.zone;
   link.region = settings.node.region;
   link.boot = membership.boot;
-  link.psk = membership.keys.link.view();
   link.plaintext = settings.peer->plaintext;
   link.compression = settings.peer->compression;
   link.level_min = settings.peer->compression_level_min;
@@ -140,7 +139,6 @@ int run_proxy(const RunOptions& options) {
     if (!prepared.ok()) return fail_start(prepared.error().message);
     membership = std::move(*prepared);
     process.link = link_settings(options, *membership);
-    process.tokens = Tokens(membership->keys.token, settings->cluster->name);
   } else {
     process.lease.grant_for_ever();
   }

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "conf/settings.h"
+#include "proxy/control/file_watch.h"
 #include "proxy/net/tls_context.h"
 #include "proxy/peer/certificates.h"
 #include "proxy/peer/cluster_key.h"
@@ -26,7 +27,8 @@ struct RunOptions {
   Settings settings;                   // the file with the overrides applied
   std::shared_ptr<const LinkCertificates> certificates;  // loaded from the peer.tls_* files
   TlsContexts tls;                                       // from those of listen and redis
-  std::optional<ClusterKeys> keys;                       // from cluster.key_file
+  std::optional<KeyList> keys;                           // from cluster.key_file
+  FileStamps stamps;                                     // of all these files, before they were read
 };
 
 // Runs the node until SIGTERM or SIGINT has drained it, and returns 0. If start-up fails, prints

@@ -162,6 +162,9 @@ Json cluster_json(const ClusterReport& cluster) {
   if (cluster.certificate_ends_unix_s) {
     object["certificate_ends"] = *cluster.certificate_ends_unix_s;
   }
+  object["keys"] = cluster.keys;
+  object["former_keys"] = cluster.former_keys;
+  if (!cluster.placing.empty()) object["prefer"] = cluster.placing;
   if (cluster.clock_ahead_ms) object["clock_ahead_ms"] = *cluster.clock_ahead_ms;
   object["sources"] = Json::object();
   for (const auto& [member, source] : cluster.sources) object["sources"][member] = source;

@@ -257,6 +257,10 @@ Result<std::string> status_table(std::string_view document) {
                                    text_of(cluster, "sidecars")});
     if (names_of(cluster, "removed") != "-")
       rows.push_back({"taken out", names_of(cluster, "removed")});
+    const std::string former = names_of(cluster, "former_keys");
+    rows.push_back(
+        {"key", names_of(cluster, "keys") + (former == "-" ? "" : "; still accepted: " + former)});
+    if (cluster.contains("prefer")) rows.push_back({"prefer", text_of(cluster, "prefer")});
     const std::string slowness = slowness_of(member(cluster, "back_pressure"));
     if (!slowness.empty()) rows.push_back({"writes", slowness});
     const std::string chains = chains_of(status);

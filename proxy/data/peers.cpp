@@ -10,6 +10,8 @@ Peers::Peers(Worker& worker) : worker_(worker) {
   Process& process = worker.process();
   Backend& backend = worker.backend();
   if (!process.link) return;
+  tokens_ = Tokens({}, process.link->cluster);
+  tokens_.set_keys(*process.keys);
   if (worker.settings().redis) {
     relays_.emplace(worker.loop(), metrics_, process.lease, backend.redis_address());
     relays_->set_on_copy([&](const CopyNews& news) { process.on_copy(worker.index(), news); });
@@ -39,6 +41,11 @@ void Peers::apply_settings() {
   // The kernel spreads other nodes' links over the workers, so each takes an equal share.
   const size_t workers = settings.node.workers;
   relays_->set_most((settings.limits.peer_connections_max + workers - 1) / workers);
+}
+
+void Peers::set_keys(const KeysInForce& keys) {
+  tokens_.set_keys(keys);
+  if (links_) links_->set_keys(keys);
 }
 
 void Peers::set_topology(const Topology& topology, const Target& before, const Target& now) {

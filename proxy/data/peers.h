@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "proxy/data/target.h"
+#include "proxy/data/token.h"
 #include "proxy/peer/command_pipes.h"
 #include "proxy/peer/links.h"
 #include "proxy/peer/relay.h"
@@ -28,10 +29,13 @@ class Peers {
   Relays* relays() { return relays_ ? &*relays_ : nullptr; }
   std::unique_ptr<TunnelListener>& tunnel() { return tunnel_; }
   CommandPipes& command_pipes() { return command_pipes_; }
+  const Tokens& tokens() const { return tokens_; }
   // Any thread.
   const LinkMetrics& metrics() const { return metrics_; }
 
   void apply_settings();
+  // Only in a cluster.
+  void set_keys(const KeysInForce& keys);
   // Tells the relays what they may let through. `before` and `now` say where the primary was and
   // is.
   void set_topology(const Topology& topology, const Target& before, const Target& now);
@@ -41,6 +45,7 @@ class Peers {
  private:
   Worker& worker_;
   LinkMetrics metrics_;
+  Tokens tokens_;
   std::optional<Relays> relays_;
   std::optional<Links> links_;
   std::unique_ptr<TunnelListener> tunnel_;

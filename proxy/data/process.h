@@ -18,7 +18,6 @@
 #include "proxy/base/read_log.h"
 #include "proxy/base/scopes.h"
 #include "proxy/base/shard_counts.h"
-#include "proxy/data/token.h"
 #include "proxy/net/tls_context.h"
 #include "proxy/net/tls_faults.h"
 #include "proxy/peer/links.h"
@@ -40,7 +39,7 @@ struct Process {
   ShardCounts shard_counts;
   LoadSamples load_samples;
   ReadLog read_log;
-  Tokens tokens;
+  std::shared_ptr<const KeysInForce> keys;  // that the workers start with; null without a cluster
   TlsContexts tls;
   TlsRefusalLog tls_refusals;
   std::optional<LinkSettings> link;  // none without a cluster

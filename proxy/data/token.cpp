@@ -34,8 +34,15 @@ uint64_t number_at(std::string_view bytes, size_t at) {
 
 }  // namespace
 
-std::string Tokens::sealed(std::string_view body) const {
-  const auto digest = keyed_digest(key_, cluster_ + '\n' + std::string(body));
+void Tokens::set_keys(const KeysInForce& keys) {
+  keys_.clear();
+  for (const ClusterKeys& key : keys.accepted) keys_.push_back(key.token);
+  for (const ClusterKeys& key : keys.retired) keys_.push_back(key.token);
+  ++generation_;
+}
+
+std::string Tokens::sealed(const SecretKey& key, std::string_view body) const {
+  const auto digest = keyed_digest(key, cluster_ + '\n' + std::string(body));
   return std::string(body) + std::string(reinterpret_cast<const char*>(digest.data()), kMacBytes);
 }
 
@@ -43,7 +50,7 @@ std::string Tokens::make(Position position) const {
   std::string body;
   append_number(body, position.epoch);
   append_number(body, position.offset);
-  std::string text = to_base64(sealed(body));
+  std::string text = to_base64(sealed(keys_.front(), body));
   text.resize(kTextBytes);
   std::replace(text.begin(), text.end(), '+', '-');
   std::replace(text.begin(), text.end(), '/', '_');
@@ -64,11 +71,13 @@ Result<Position> Tokens::read(std::string_view token) const {
   std::replace(text.begin(), text.end(), '_', '/');
   const std::string bytes = from_base64(text + "==").value_or("");
   if (bytes.size() != kBodyBytes + kMacBytes) return no_token("altered");
-  const std::string expected = sealed(bytes.substr(0, kBodyBytes));
-  if (CRYPTO_memcmp(expected.data(), bytes.data(), bytes.size()) != 0) {
-    return no_token("altered, or of another cluster");
+  for (const SecretKey& key : keys_) {
+    const std::string expected = sealed(key, bytes.substr(0, kBodyBytes));
+    if (CRYPTO_memcmp(expected.data(), bytes.data(), bytes.size()) == 0) {
+      return Position{number_at(bytes, 0), number_at(bytes, 8)};
+    }
   }
-  return Position{number_at(bytes, 0), number_at(bytes, 8)};
+  return no_token("altered, or of another cluster");
 }
 
 }  // namespace azimuth

@@ -31,7 +31,7 @@ struct RestShared {
   Worker& worker;
   RespFront resp{worker};  // takes the translated commands
   Bearers bearers{worker};
-  SyncTokens tokens{worker.process().tokens, worker.random()};
+  SyncTokens tokens{worker.peers().tokens(), worker.random()};
   rest::Scripts scripts{};
   rest::Bytes out{};  // where a response is put together
 };

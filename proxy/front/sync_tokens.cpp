@@ -9,7 +9,8 @@ SyncTokens::Signed& SyncTokens::slot_of(std::string_view text) {
 }
 
 std::string_view SyncTokens::make(Position position) {
-  if (last_.text.empty() || last_.position != position) {
+  if (last_.text.empty() || last_.position != position || generation_ != tokens_.generation()) {
+    generation_ = tokens_.generation();
     last_ = {tokens_.make(position), position};
     slot_of(last_.text) = last_;
   }

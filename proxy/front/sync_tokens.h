@@ -32,6 +32,7 @@ class SyncTokens {
 
   const Tokens& tokens_;
   uint64_t number_;
+  uint64_t generation_ = 0;  // of the keys that last_ was signed under
   rest::Bytes made_;
   // Signatures are cached, because they are slow: the requests of one batch share a position, and
   // tokens mostly return to the worker that made them.

@@ -29,6 +29,7 @@
 #include "proxy/base/lease.h"
 #include "proxy/group/copies.h"
 #include "proxy/group/gossip_log.h"
+#include "proxy/group/key_change.h"
 #include "proxy/group/member_redis.h"
 #include "proxy/group/member_wishes.h"
 #include "proxy/group/membership.h"
@@ -122,6 +123,7 @@ class Group {
   std::string announced() const;
   const std::shared_ptr<const Topology>& topology() const { return topology_; }
   Messenger& messenger() { return messenger_; }
+  KeyChange& keys() { return keys_; }
   // Null before start(), and on a node without a Redis.
   const RedisPilot* pilot() const;
   void describe(NodeReport& report) const;
@@ -179,6 +181,7 @@ class Group {
   // The parts that feed them and act for them.
   Participation participation_;
   Messenger messenger_;
+  KeyChange keys_;
   GossipLog gossip_log_;
   MemberRedis redis_;
   Sidecar sidecar_;

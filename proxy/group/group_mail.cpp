@@ -53,6 +53,8 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
     case DatagramKind::kMerge:
       merges_.news().on_message(now, envelope.body);
       break;
+    case DatagramKind::kKeys:
+      return keys_.on_notice(now, from, envelope);
     case DatagramKind::kJournal:
       return;
   }
@@ -125,6 +127,7 @@ void Group::describe(NodeReport& report) const {
                                      replica.behind.ms, replica.position, replica.weight};
   }
   messenger_.describe(*report.cluster);
+  keys_.describe(report);
 }
 
 std::string Group::why_not_ready() const {

@@ -5,6 +5,7 @@
 #include <cstring>
 #include <utility>
 
+#include "proxy/group/key_change.h"
 #include "proxy/net/socket.h"
 #include "proxy/peer/datagram_socket.h"
 
@@ -41,12 +42,13 @@ Endpoint client_endpoint(const Settings& settings, const Endpoint& advertise) {
 
 }  // namespace
 
-Result<Membership> prepare_membership(const Settings& settings, const ClusterKeys& keys) {
+Result<Membership> prepare_membership(const Settings& settings, const KeyList& keys) {
   Membership membership;
   membership.keys = keys;
   Result<std::unique_ptr<StateFile>> file = StateFile::open(settings.node.data_dir);
   if (!file.ok()) return file.error();
   membership.file = std::move(*file);
+  membership.former_keys = load_former_keys(*membership.file, keys);
   Result<std::optional<GroupState>> saved =
       membership.file->load(settings.cluster->name, settings.node.id);
   if (!saved.ok()) return saved.error();

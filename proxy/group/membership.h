@@ -19,7 +19,7 @@
 namespace azimuth {
 
 struct Membership {
-  ClusterKeys keys;
+  KeyList keys, former_keys;  // of the key file; kept from before a change of it
   std::unique_ptr<StateFile> file;
   std::optional<GroupState> saved;
   std::string address;  // advertised, as a number
@@ -27,7 +27,7 @@ struct Membership {
   std::uint64_t boot = 0;
 };
 // An error is one of start-up, and says what to do.
-Result<Membership> prepare_membership(const Settings& settings, const ClusterKeys& keys);
+Result<Membership> prepare_membership(const Settings& settings, const KeyList& keys);
 
 // The endpoint with a number for a host name, for the setting `key`. Waits for the name server: for
 // start-up only.

@@ -8,12 +8,36 @@
 
 namespace azimuth {
 
-Messenger::Messenger(std::string cluster, Endpoint bind, const ClusterKeys& keys,
-                     const Gossip& gossip)
+Messenger::Messenger(std::string cluster, Endpoint bind, KeyRing ring, const Gossip& gossip)
     : cluster_(std::move(cluster)),
       bind_(std::move(bind)),
       gossip_(gossip),
-      sealed_(keys.datagram, cluster_, random_bytes(SealedDatagrams::kRandomBytes)) {}
+      ring_(std::move(ring)),
+      sealed_(ring_.keys().front().datagram, cluster_, random_bytes(SealedDatagrams::kRandomBytes),
+              ring_.keys().front().id) {
+  take_keys();
+}
+
+void Messenger::take_keys() {
+  sealed_.keep_keys(ring_.keys());
+  for (const ClusterKeys& key : ring_.keys()) {
+    sealed_.add_key(key.datagram, random_bytes(SealedDatagrams::kRandomBytes), key.id);
+  }
+}
+
+// A node whose key is not known gets a copy under each. Any datagram may arrive twice anyway.
+void Messenger::seal_and_send(std::string_view address, std::string_view envelope) {
+  const std::string_view known = ring_.key_for(address);
+  for (const ClusterKeys& key : ring_.keys()) {
+    if (known.empty() || key.id == known) socket_->send(address, sealed_.seal(envelope, key.id));
+  }
+}
+
+void Messenger::send_key_notice(std::string_view address, std::string_view message) {
+  if (socket_) seal_and_send(address, keys_envelope(gossip_.self().id, message));
+}
+
+bool Messenger::hears_other_key() const { return clock_now() < other_key_until_; }
 
 Outcome Messenger::open(uv_loop_t* loop) {
   const Result<Endpoint> address = numeric_endpoint(bind_, "peer.address");
@@ -37,7 +61,7 @@ void Messenger::close() {
 }
 
 void Messenger::send(const GossipOutbox::Packet& packet) {
-  socket_->send(packet.to, sealed_.seal(gossip_envelope(packet.bytes)));
+  seal_and_send(packet.to, gossip_envelope(packet.bytes));
 }
 
 void Messenger::send(const std::string& node, const GroupMessage& message) {
@@ -46,21 +70,21 @@ void Messenger::send(const std::string& node, const GroupMessage& message) {
     ++messages_unsent_;
     return;
   }
-  socket_->send(address, sealed_.seal(leadership_envelope(gossip_.self().id, encode(message))));
+  seal_and_send(address, leadership_envelope(gossip_.self().id, encode(message)));
 }
 
 void Messenger::send_merge_news(std::string_view message) {
   if (message.empty()) return;
   const std::string text = merge_envelope(gossip_.self().id, message);
   for (const NodeRecord* node : gossip_.nodes()) {
-    if (node->founding == gossip_.self().founding) socket_->send(node->address, sealed_.seal(text));
+    if (node->founding == gossip_.self().founding) seal_and_send(node->address, text);
   }
 }
 
 void Messenger::receive_journals(Receiver receiver) { journal_receiver_ = std::move(receiver); }
 
 void Messenger::send_journal(std::string_view address, std::string_view message) {
-  if (socket_) socket_->send(address, sealed_.seal(journal_envelope(gossip_.self().id, message)));
+  if (socket_) seal_and_send(address, journal_envelope(gossip_.self().id, message));
 }
 
 void Messenger::on_datagram(std::string_view from, std::string_view datagram) {
@@ -68,6 +92,7 @@ void Messenger::on_datagram(std::string_view from, std::string_view datagram) {
   const Instant now = clock_now();
   const SealedDatagrams::Opened opened = sealed_.open(now, datagram);
   if (opened.fault != DatagramFault::kNone) {
+    if (opened.fault == DatagramFault::kWrongKey) other_key_until_ = now + seconds(10);
     if (opened.worth_a_line) {
       log_warning(
           "datagram_dropped",
@@ -80,6 +105,10 @@ void Messenger::on_datagram(std::string_view from, std::string_view datagram) {
     ++messages_refused_;
     return;
   }
+  ring_.on_heard(now, from, opened.key);
+  // Behind NAT a node sends from another address than it advertises.
+  const NodeRecord* const sender = gossip_.find(envelope->sender);
+  if (sender != nullptr && sender->address != from) ring_.on_heard(now, sender->address, opened.key);
   const Receiver& receiver =
       envelope->kind == DatagramKind::kJournal ? journal_receiver_ : receiver_;
   if (receiver) receiver(now, from, *envelope);

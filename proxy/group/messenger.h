@@ -1,7 +1,7 @@
 // The group's UDP endpoint. It seals and opens datagrams, finds the address of a node, and counts
 // what is dropped.
 //
-// Invariants: only datagrams sealed with the cluster's key reach the receiver. At most
+// Invariants: only datagrams sealed with an accepted key reach the receiver. At most
 // kCorrespondentsMax sender addresses are remembered. Owned by the control thread.
 #pragma once
 
@@ -20,8 +20,8 @@
 #include "health/gossip.h"
 #include "health/leadership_messages.h"
 #include "proxy/group/report.h"
-#include "proxy/peer/cluster_key.h"
 #include "proxy/peer/datagram_socket.h"
+#include "proxy/peer/key_ring.h"
 #include "proxy/peer/sealed_datagram.h"
 
 namespace azimuth {
@@ -32,7 +32,7 @@ class Messenger {
   using Receiver = std::function<void(Instant now, std::string_view from, const Envelope&)>;
 
   // `gossip` supplies this node's id and the others' addresses, and must outlive this object.
-  Messenger(std::string cluster, Endpoint bind, const ClusterKeys& keys, const Gossip& gossip);
+  Messenger(std::string cluster, Endpoint bind, KeyRing ring, const Gossip& gossip);
 
   // Binds the socket. Datagrams are ignored until start() is called.
   Outcome open(uv_loop_t* loop);
@@ -56,6 +56,14 @@ class Messenger {
   void send_journal(std::string_view address, std::string_view message);
   const Gossip& gossip() const { return gossip_; }
 
+  // The cluster keys. Call take_keys() after the ring has gained or lost one.
+  KeyRing& ring() { return ring_; }
+  void take_keys();
+  // Does nothing while the socket is closed.
+  void send_key_notice(std::string_view address, std::string_view message);
+  // Whether a datagram under a key that this node lacks has arrived in the last few seconds.
+  bool hears_other_key() const;
+
   // Returns the address that `node` advertises. If gossip does not know the node, or takes it for
   // dead, sender_address() is preferred. Empty if neither is known.
   std::string address_of(const std::string& node) const;
@@ -66,12 +74,15 @@ class Messenger {
   void describe(ClusterReport& report) const;
 
  private:
+  void seal_and_send(std::string_view address, std::string_view envelope);
   void on_datagram(std::string_view from, std::string_view datagram);
 
   const std::string cluster_;
   const Endpoint bind_;
   const Gossip& gossip_;
+  KeyRing ring_;
   SealedDatagrams sealed_;
+  Instant other_key_until_{};
   std::unique_ptr<DatagramSocket> socket_;
   Receiver receiver_, journal_receiver_;
   bool receiving_ = false;

@@ -81,6 +81,9 @@ struct ClusterReport {
   std::optional<SyncsReport> syncs;                // set if this node has a Redis
   std::optional<merge::MergeReport> merges;        // likewise
   std::optional<int64_t> certificate_ends_unix_s;  // unset if links use only the cluster key
+  // The ids of the cluster keys in the key file, and of those that are still accepted beside them.
+  std::vector<std::string> keys, former_keys;
+  std::string placing;  // on the primary: what cluster.prefer is waiting for; empty: nothing
 };
 
 // The part of the report that only a node with [follow] has.
@@ -140,6 +143,7 @@ struct NodeReport {
   std::vector<std::string> listen;  // endpoints as text
   std::optional<RedisFacts> redis;  // unset if this node has no Redis
   std::vector<CertificateExpiry> certificates;
+  bool certificate_expired = false;  // one that is in use; `why` names it
   std::vector<MemberStatus> members;
   std::optional<ClusterReport> cluster;
   std::optional<FollowReport> follow;

@@ -288,6 +288,10 @@ class Painter {
   }
 
   void conclude(Tone tone, std::string headline, const std::string& why) {
+    if (node_.certificate_expired && tone != Tone::kBad) {
+      tone = Tone::kBad;
+      headline = "A certificate has expired";
+    }
     picture_.tone = tone;
     picture_.headline = std::move(headline);
     if (!why.empty()) picture_.notes.insert(picture_.notes.begin(), why);

@@ -38,7 +38,7 @@ std::string trust_fault(long error, std::string_view whose) {
   const std::string start(whose);
   switch (error) {
     case X509_V_ERR_CERT_HAS_EXPIRED:
-      return start + " has expired, or a CA above it has: renew it, and send that azimuth SIGHUP";
+      return start + " has expired, or a CA above it has: renew it";
     case X509_V_ERR_CERT_NOT_YET_VALID:
       return start + " is not valid yet: compare the clocks of the machines";
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:

@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
@@ -22,7 +23,7 @@ namespace azimuth {
 namespace {
 
 constexpr std::size_t kDigits = 2 * SecretKey::kBytes;
-// A key in UTF-16 with some blanks and empty lines, and no more.
+// Two keys in UTF-16 with some blanks and empty lines, and no more.
 constexpr std::size_t kFileBytesMax = 512;
 constexpr std::string_view kMakeOne = "make one with \"azimuth keygen\" and copy it to every node";
 
@@ -60,8 +61,21 @@ Result<ClusterKeys> keys_from(std::string_view text) {
   }
   if (all_zero)
     return bad_key("holds nothing but zeros, which is no secret: " + std::string(kMakeOne));
-  return ClusterKeys{derive_key(key, "azimuth datagram v1"), derive_key(key, "azimuth link v1"),
-                     derive_key(key, "azimuth token v1")};
+  return keys_of(key);
+}
+
+Result<KeyList> keys_in_lines(std::string_view text) {
+  KeyList all;
+  text = trimmed(text);
+  do {
+    const std::string_view line = text.substr(0, text.find('\n'));
+    const Result<ClusterKeys> keys = keys_from(trimmed(line));
+    if (!keys) return keys.error();
+    if (std::ranges::find(all, *keys) == all.end()) all.push_back(*keys);
+    text = trimmed(text.substr(line.size()));
+  } while (!text.empty());
+  if (all.size() > kKeysInFileMax) return bad_key("holds more than two keys: take the oldest out");
+  return all;
 }
 
 }  // namespace
@@ -101,6 +115,16 @@ std::array<std::uint8_t, 32> keyed_digest(const SecretKey& key, std::string_view
   return digest;
 }
 
+ClusterKeys keys_of(const SecretKey& root) {
+  const SecretKey name = derive_key(root, "azimuth id v1");
+  std::string id;
+  for (const char c : name.view().substr(0, 8)) {
+    id += "0123456789abcdef"[static_cast<unsigned char>(c) % 16];
+  }
+  return {derive_key(root, "azimuth datagram v1"), derive_key(root, "azimuth link v1"),
+          derive_key(root, "azimuth token v1"), root, id};
+}
+
 Result<ClusterKeys> parse_cluster_key(std::string_view bytes) {
   std::string text = utf8_text(bytes);
   Result<ClusterKeys> keys = keys_from(trimmed(text));
@@ -108,7 +132,7 @@ Result<ClusterKeys> parse_cluster_key(std::string_view bytes) {
   return keys;
 }
 
-Result<ClusterKeys> read_cluster_key(const std::string& path) {
+Result<KeyList> read_cluster_key(const std::string& path) {
   const auto named = [&](const std::string& what) {
     return bad_key("key_file " + path + " " + what);
   };
@@ -140,11 +164,10 @@ Result<ClusterKeys> read_cluster_key(const std::string& path) {
     if (got == 0) break;
     size += static_cast<std::size_t>(got);
   }
-  Result<ClusterKeys> keys =
-      size == sizeof text
-          ? Result<ClusterKeys>(bad_key("is longer than " + std::to_string(kDigits) +
-                                        " hexadecimal digits: " + std::string(kMakeOne)))
-          : parse_cluster_key({text, size});
+  std::string lines = utf8_text({text, size});
+  Result<KeyList> keys = keys_in_lines(lines);
+  if (size == sizeof text) keys = bad_key("is longer than two keys: " + std::string(kMakeOne));
+  OPENSSL_cleanse(lines.data(), lines.size());
   OPENSSL_cleanse(text, sizeof text);
   if (!keys) return named(keys.error().message);
   return keys;

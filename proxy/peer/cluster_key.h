@@ -11,6 +11,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "conf/result.h"
 
@@ -45,12 +46,22 @@ struct ClusterKeys {
   SecretKey datagram;  // the root of each session's key, see sealed_datagram.h
   SecretKey link;      // the PSK of the TLS links
   SecretKey token;     // of AZIMUTH TOKEN
+  SecretKey root;      // as in the file: only to derive keys for further purposes from
+  std::string id;      // eight hexadecimal digits that name the key and reveal nothing of it
+
+  friend bool operator==(const ClusterKeys& a, const ClusterKeys& b) {
+    return a.root.view() == b.root.view();
+  }
 };
+ClusterKeys keys_of(const SecretKey& root);
+
+using KeyList = std::vector<ClusterKeys>;
+inline constexpr std::size_t kKeysInFileMax = 2;
 
 // 64 hexadecimal digits, whatever an editor has put around them.
 Result<ClusterKeys> parse_cluster_key(std::string_view bytes);
-// The same from a file of mode 0600 or stricter. The error says what to do; it is kUnavailable
-// where there is no such file.
-Result<ClusterKeys> read_cluster_key(const std::string& path);
+// The keys in a file of mode 0600 or stricter: one, or two on a line each. The error says what to
+// do; it is kUnavailable where there is no such file.
+Result<KeyList> read_cluster_key(const std::string& path);
 
 }  // namespace azimuth

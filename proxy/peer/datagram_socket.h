@@ -23,7 +23,13 @@ namespace azimuth {
 
 // --- The envelope: the first byte under the seal -------------------------------------------------
 
-enum class DatagramKind : std::uint8_t { kGossip = 1, kLeadership = 2, kJournal = 3, kMerge = 4 };
+enum class DatagramKind : std::uint8_t {
+  kGossip = 1,
+  kLeadership = 2,
+  kJournal = 3,
+  kMerge = 4,
+  kKeys = 5,
+};
 
 struct Envelope {
   DatagramKind kind;
@@ -34,6 +40,7 @@ std::string gossip_envelope(std::string_view packet);
 std::string leadership_envelope(std::string_view sender, std::string_view message);
 std::string journal_envelope(std::string_view sender, std::string_view message);
 std::string merge_envelope(std::string_view sender, std::string_view message);
+std::string keys_envelope(std::string_view sender, std::string_view message);
 // Points into `text`. Nothing for a kind that this release does not know.
 std::optional<Envelope> open_envelope(std::string_view text);
 

@@ -12,7 +12,7 @@ namespace {
 
 bool known(std::uint8_t type) {
   return type >= static_cast<std::uint8_t>(FrameType::kHello) &&
-         type <= static_cast<std::uint8_t>(FrameType::kSafe);
+         type <= static_cast<std::uint8_t>(FrameType::kKeys);
 }
 
 // WINDOW, PACKED, PACE, QUORUM: one number.

@@ -39,6 +39,7 @@ enum class FrameType : std::uint8_t {
   kQuorum = 13,  // how many replicas must hold a `quorum` write; of the link
   kAwait = 14,  // `quorum` writes are under way: SAFE is to come as soon as it changes; of the link
   kSafe = 15,   // how far enough voters hold the primary's history; of the link
+  kKeys = 16,   // proofs of the cluster keys that the sender accepts (link_keys.cpp); of the link
 };
 
 // What a stream is for; said when it is opened.

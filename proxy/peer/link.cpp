@@ -65,7 +65,7 @@ void Link::on_connected() {
 }
 
 void Link::secure() {
-  maker_ = links_.channels_;
+  maker_ = links_.channels_for(name_);
   channel_ = maker_->make(opener_);
   state_ = State::kSecuring;
 }

@@ -212,6 +212,10 @@ class Link {
   void update_poll();
   void protocol_error(std::string_view why) { die(LinkFault::kProtocol, why); }
 
+  // --- while the cluster key changes: link_keys.cpp
+  void prove_keys();
+  void check_keys();
+
   // --- between zones: link_zones.cpp
   bool offers_packing();
   void meet_peer();
@@ -236,6 +240,7 @@ class Link {
   std::unique_ptr<SecureChannel> channel_;
   FrameReader reader_;
   HelloFrame peer_;
+  std::string key_proofs_;  // the peer's last KEYS frame
   FrameWriter plain_;  // frames of this turn
   std::uint64_t turn_ = 1;
   std::unordered_map<std::uint32_t, std::unique_ptr<Stream>> streams_;

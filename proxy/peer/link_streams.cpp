@@ -285,6 +285,10 @@ void Link::on_frame(const FrameView& frame) {
   if (frame.type == FrameType::kPing) return put_frame(FrameType::kPong, 0, {});
   if (frame.type == FrameType::kPong) return;
   if (frame.type == FrameType::kPacked) return on_packed(frame.bytes);
+  if (frame.type == FrameType::kKeys) {
+    key_proofs_ = frame.bytes;
+    return;
+  }
   Stream* stream = find(frame.stream);
   if (stream == nullptr) {
     if (frame.stream == 0 || frame.stream > last_id_) protocol_error("a stream never opened");
@@ -308,6 +312,7 @@ void Link::on_frame(const FrameView& frame) {
     case FrameType::kQuorum:
     case FrameType::kAwait:
     case FrameType::kSafe:
+    case FrameType::kKeys:
     case FrameType::kHello:
     case FrameType::kOpen:
     case FrameType::kData:
@@ -343,6 +348,9 @@ void Link::on_hello(std::string_view payload) {
   state_ = State::kUp;
   meet_peer();
   links_.on_link_up(*this);
+  check_keys();  // the handshake may have begun before a key was retired
+  if (dead()) return;
+  if (!links_.settings().other_psks.empty()) prove_keys();
   if (!plain_.empty()) mark_dirty();
   update_poll();
 }

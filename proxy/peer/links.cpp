@@ -49,11 +49,11 @@ Links::Links(uv_loop_t* loop, LinkSettings settings, StreamHost* host, LinkMetri
       metrics_(metrics),
       pack_(settings_.pack_memory_bytes_max),
       random_(std::move(random)),
-      channels_(make_channels()),
       tick_(new uv_timer_t),
       soon_(new uv_timer_t),
       wake_(new uv_timer_t),
       wire_(kReceiveBlockBytes) {
+  make_channels();
   uv_timer_init(loop_, tick_);
   uv_timer_init(loop_, soon_);
   uv_timer_init(loop_, wake_);
@@ -337,17 +337,6 @@ void Links::on_wake() {
   std::vector<Link*> waiting;
   waiting.swap(waiting_);
   for (Link* link : waiting) link->mark_dirty();
-}
-
-std::unique_ptr<SecureChannelMaker> Links::make_channels() const {
-  if (settings_.plaintext) return make_plaintext(settings_.psk);
-  if (settings_.certificates == nullptr) return make_tls(settings_.psk);
-  return make_certified_tls(settings_.certificates, settings_.psk);
-}
-
-void Links::set_certificates(std::shared_ptr<const LinkCertificates> certificates) {
-  settings_.certificates = std::move(certificates);
-  channels_ = make_channels();
 }
 
 }  // namespace azimuth

@@ -14,6 +14,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -26,6 +27,7 @@
 #include "proxy/base/metrics.h"
 #include "proxy/net/socket.h"
 #include "proxy/peer/certificates.h"
+#include "proxy/peer/key_ring.h"
 #include "proxy/peer/link.h"
 #include "proxy/peer/questions.h"
 
@@ -43,7 +45,12 @@ struct LinkSettings {
   std::size_t pack_memory_bytes_max = kPackMemoryBytesMax;
   // peer.tls_cert_file and so on: asked for beside the key. None: the key alone.
   std::shared_ptr<const LinkCertificates> certificates;
+  // While the key changes: those that are accepted beside `psk`, and the one of them to open a
+  // link with, by the peer's address.
+  std::vector<std::string> other_psks;
+  std::map<std::string, std::string> psk_by_address;
 };
+void use_keys(LinkSettings& settings, const KeysInForce& keys);
 
 // Where a node stands, by the group's record of it.
 struct PeerPlace {
@@ -101,6 +108,8 @@ class Links {
   void stop_listening();
   // For links that are made from now on; those that stand go on.
   void set_certificates(std::shared_ptr<const LinkCertificates> certificates);
+  // Links that stand go on, unless their peer has none of these keys.
+  void set_keys(const KeysInForce& keys);
   // A connection that was accepted elsewhere.
   void accept(int fd);
 
@@ -158,7 +167,8 @@ class Links {
   // The link shall be flushed at that time.
   void wake_at(Link& link, std::uint64_t due_ms);
   void on_wake();
-  std::unique_ptr<SecureChannelMaker> make_channels() const;
+  void make_channels();
+  const std::shared_ptr<SecureChannelMaker>& channels_for(const std::string& address) const;
   bool is_news(const Link& link, std::string_view why);
 
   uv_loop_t* loop_;
@@ -170,7 +180,7 @@ class Links {
   PrimaryNews news_{*this};
   Asker asker_{*this};
   Answerer answerer_;
-  std::shared_ptr<SecureChannelMaker> channels_;
+  std::map<std::string, std::shared_ptr<SecureChannelMaker>> channels_;  // by the opener's key
   uv_timer_t* tick_ = nullptr;
   uv_timer_t* soon_ = nullptr;
   uv_timer_t* wake_ = nullptr;  // for links that hold replication back

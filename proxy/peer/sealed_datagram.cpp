@@ -7,6 +7,7 @@
 #include <bitset>
 #include <cstring>
 #include <list>
+#include <map>
 #include <unordered_map>
 #include <utility>
 
@@ -105,6 +106,14 @@ struct Session {
   std::string id;
   OwnedCipher cipher;
   ReplayWindow window;
+  std::string key;  // its id
+};
+
+struct SealingKey {
+  SecretKey root;
+  std::string own_session;
+  OwnedCipher own_cipher;
+  std::uint64_t counter = 0;
 };
 
 OwnedCipher make_cipher(const SecretKey& root, std::string_view session, bool sealing) {
@@ -124,11 +133,8 @@ std::string_view explain(DatagramFault fault) { return name_of(kExplanations, fa
 struct SealedDatagrams::Machine {
   using Sessions = std::list<Session>;  // the last heard from first
 
-  SecretKey root;
+  std::map<std::string, SealingKey, std::less<>> keys;  // by id
   std::string cluster;
-  std::string own_session;
-  OwnedCipher own_cipher;
-  std::uint64_t counter = 0;
   Sessions sessions;
   std::unordered_map<std::string_view, Sessions::iterator> by_id;  // keys point into the sessions
   double ration = kDatagramNewSessionsPerSecond;
@@ -136,25 +142,33 @@ struct SealedDatagrams::Machine {
   std::array<Instant, kDatagramFaults> said{};
   std::array<bool, kDatagramFaults> ever_said{};
 
-  std::string mark(std::string_view random, std::string_view what) const {
+  static std::string mark(const SecretKey& root, std::string_view random, std::string_view what) {
     const auto digest =
         keyed_digest(root, std::string(what).append(1, '\0').append(random).append(1, '\0'));
     return {reinterpret_cast<const char*>(digest.data()), kMarkBytes};
   }
-  std::string key_mark(std::string_view random) const { return mark(random, "key"); }
-  std::string cluster_mark(std::string_view random) const {
-    return mark(random, "cluster " + cluster);
+  std::string cluster_mark(const SecretKey& root, std::string_view random) const {
+    return mark(root, random, "cluster " + cluster);
+  }
+
+  // Finds the key whose marks the session bears.
+  DatagramFault find_key(std::string_view session, std::string& id) const {
+    const std::string_view random = session.substr(0, kRandomBytes);
+    DatagramFault fault = DatagramFault::kWrongKey;
+    for (const auto& [name, key] : keys) {
+      if (session.substr(kRandomBytes, kMarkBytes) != mark(key.root, random, "key")) continue;
+      fault = DatagramFault::kOtherCluster;
+      if (session.substr(kRandomBytes + kMarkBytes) != cluster_mark(key.root, random)) continue;
+      id = name;
+      return DatagramFault::kNone;
+    }
+    return fault;
   }
 
   // What an unknown session shows before any key is made for it.
-  DatagramFault look_at(Instant now, std::string_view session) {
-    const std::string_view random = session.substr(0, kRandomBytes);
-    if (session.substr(kRandomBytes, kMarkBytes) != key_mark(random)) {
-      return DatagramFault::kWrongKey;
-    }
-    if (session.substr(kRandomBytes + kMarkBytes) != cluster_mark(random)) {
-      return DatagramFault::kOtherCluster;
-    }
+  DatagramFault look_at(Instant now, std::string_view session, std::string& key) {
+    const DatagramFault fault = find_key(session, key);
+    if (fault != DatagramFault::kNone) return fault;
     const Duration since = std::max(Duration{}, now - ration_at);
     ration_at = now;
     ration = std::min<double>(
@@ -184,7 +198,7 @@ struct SealedDatagrams::Machine {
            EVP_DecryptFinal_ex(cipher, bytes_of(text) + text.size(), &size) == 1;
   }
 
-  DatagramFault open(Instant now, std::string_view datagram, std::string& text) {
+  DatagramFault open(Instant now, std::string_view datagram, std::string& text, std::string& key) {
     if (datagram.empty() || datagram.size() > kDatagramBytesMax) return DatagramFault::kMalformed;
     if (datagram[0] != kVersion) {
       // A later release keeps the version's place; what is as short as this is not one's datagram.
@@ -200,12 +214,13 @@ struct SealedDatagrams::Machine {
       if (!session.window.fresh(number)) return DatagramFault::kReplayed;
       if (!decrypt(session.cipher.get(), datagram, text)) return DatagramFault::kForged;
       session.window.mark(number);
+      key = session.key;
       sessions.splice(sessions.begin(), sessions, known->second);
       return DatagramFault::kNone;
     }
-    const DatagramFault fault = look_at(now, id);
+    const DatagramFault fault = look_at(now, id, key);
     if (fault != DatagramFault::kNone) return fault;
-    Session session{std::string(id), make_cipher(root, id, false), {}};
+    Session session{std::string(id), make_cipher(keys.at(key).root, id, false), {}, key};
     if (!decrypt(session.cipher.get(), datagram, text)) return DatagramFault::kForged;
     session.window.mark(number);
     if (sessions.size() == kDatagramSessionsMax) {
@@ -228,27 +243,46 @@ struct SealedDatagrams::Machine {
 };
 
 SealedDatagrams::SealedDatagrams(const SecretKey& datagram_key, std::string_view cluster,
-                                 std::string_view random)
+                                 std::string_view random, std::string_view id)
     : machine_(std::make_unique<Machine>()) {
+  machine_->cluster = cluster;
+  add_key(datagram_key, random, id);
+}
+
+void SealedDatagrams::add_key(const SecretKey& datagram_key, std::string_view random,
+                              std::string_view id) {
   AZIMUTH_CHECK(random.size() == kRandomBytes);
+  if (machine_->keys.contains(id)) return;
+  SealingKey& key = machine_->keys[std::string(id)];
+  key.root = datagram_key;
+  key.own_session = std::string(random) + Machine::mark(key.root, random, "key") +
+                    machine_->cluster_mark(key.root, random);
+  key.own_cipher = make_cipher(key.root, key.own_session, true);
+}
+
+void SealedDatagrams::keep_keys(const KeyList& kept) {
   Machine& machine = *machine_;
-  machine.root = datagram_key;
-  machine.cluster = cluster;
-  machine.own_session =
-      std::string(random) + machine.key_mark(random) + machine.cluster_mark(random);
-  machine.own_cipher = make_cipher(machine.root, machine.own_session, true);
+  std::erase_if(machine.keys, [&](const auto& each) {
+    return std::ranges::find(kept, each.first, &ClusterKeys::id) == kept.end();
+  });
+  const auto orphaned = [&](const Session& each) { return !machine.keys.contains(each.key); };
+  std::erase_if(machine.by_id, [&](const auto& each) { return orphaned(*each.second); });
+  machine.sessions.remove_if(orphaned);
 }
 
 SealedDatagrams::~SealedDatagrams() = default;
 
-std::string SealedDatagrams::seal(std::string_view text) {
+std::string SealedDatagrams::seal(std::string_view text, std::string_view id) {
   Machine& machine = *machine_;
+  const auto found = machine.keys.find(id);
+  AZIMUTH_CHECK(found != machine.keys.end());
+  SealingKey& key = found->second;
   std::string datagram(kHeadBytes + text.size() + kTagBytes, '\0');
   datagram[0] = kVersion;
-  std::memcpy(datagram.data() + 1, machine.own_session.data(), kSessionBytes);
-  put_counter(datagram.data() + 1 + kSessionBytes, ++machine.counter);
+  std::memcpy(datagram.data() + 1, key.own_session.data(), kSessionBytes);
+  put_counter(datagram.data() + 1 + kSessionBytes, ++key.counter);
   const Nonce nonce = nonce_of(std::string_view(datagram).substr(1 + kSessionBytes));
-  Cipher cipher = machine.own_cipher.get();
+  Cipher cipher = key.own_cipher.get();
   unsigned char* out = bytes_of(datagram) + kHeadBytes;
   int size = 0;
   const bool done =
@@ -266,7 +300,7 @@ std::string SealedDatagrams::seal(std::string_view text) {
 
 SealedDatagrams::Opened SealedDatagrams::open(Instant now, std::string_view datagram) {
   Opened opened;
-  opened.fault = machine_->open(now, datagram, opened.text);
+  opened.fault = machine_->open(now, datagram, opened.text, opened.key);
   if (opened.fault != DatagramFault::kNone) opened.text.clear();
   ++counters_.opened[static_cast<std::size_t>(opened.fault)];
   opened.worth_a_line = machine_->worth_a_line(now, opened.fault);

@@ -14,8 +14,8 @@
 // been returned before as long as its session is remembered (the kDatagramSessionsMax last heard
 // from). A datagram that was recorded may so be played to a receiver that has started since: the
 // machines above stand any delay and repetition, as UDP itself may do. A datagram that does not
-// authenticate changes nothing, and costs two HMACs, one HKDF and one GCM at most; new sessions are
-// rationed (I9). Owned by one thread; no sockets, clocks or randomness.
+// authenticate changes nothing, and costs two HMACs a key, one HKDF and one GCM at most; new
+// sessions are rationed (I9). Owned by one thread; no sockets, clocks or randomness.
 #pragma once
 
 #include <array>
@@ -56,20 +56,27 @@ class SealedDatagrams {
     // The first of its fault since the start, or for a minute: worth a line in the log.
     bool worth_a_line = false;
     std::string text;  // no fault: what had been sealed
+    std::string key;   // no fault: the id of the key that it was sealed with
   };
   struct Counters {
     std::uint64_t sealed = 0;
     std::array<std::uint64_t, kDatagramFaults> opened{};  // by fault; kNone: accepted
   };
 
-  // `random`: kRandomBytes unpredictable bytes, new at each start.
-  SealedDatagrams(const SecretKey& datagram_key, std::string_view cluster, std::string_view random);
+  // `random`: kRandomBytes unpredictable bytes, new at each start. `id` names the key.
+  SealedDatagrams(const SecretKey& datagram_key, std::string_view cluster, std::string_view random,
+                  std::string_view id = {});
   ~SealedDatagrams();
   SealedDatagrams(const SealedDatagrams&) = delete;
   SealedDatagrams& operator=(const SealedDatagrams&) = delete;
 
-  // kDatagramSealBytes longer than `text`.
-  std::string seal(std::string_view text);
+  // Accepts one more key, unless there is one of that id. `random` must never have been used.
+  void add_key(const SecretKey& datagram_key, std::string_view random, std::string_view id);
+  // Forgets all keys but those of `kept`, and their sessions.
+  void keep_keys(const KeyList& kept);
+
+  // kDatagramSealBytes longer than `text`. There must be a key of that id.
+  std::string seal(std::string_view text, std::string_view id = {});
   [[nodiscard]] Opened open(Instant now, std::string_view datagram);
 
   const Counters& counters() const { return counters_; }

@@ -13,6 +13,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace azimuth {
 
@@ -38,6 +39,11 @@ class SecureChannel {
   // Gives back the memory that traffic needs, which idle links by the thousand do not.
   virtual void shrink();
 
+  // Once kOpen: the key that the other side has proved, and bytes that only this channel has, the
+  // same at both its ends.
+  virtual std::string_view key() const = 0;
+  virtual std::string binding() const = 0;
+
   State state() const { return state_; }
   const std::string& why() const { return why_; }
 
@@ -58,11 +64,14 @@ class SecureChannelMaker {
   virtual std::unique_ptr<SecureChannel> make(bool opener) = 0;
 };
 
-// `psk`: 32 bytes.
-std::unique_ptr<SecureChannelMaker> make_tls(std::string_view psk);
-std::unique_ptr<SecureChannelMaker> make_plaintext(std::string_view psk);
+// `psk`: 32 bytes. An opener uses that one; an acceptor takes the `others` too.
+std::unique_ptr<SecureChannelMaker> make_tls(std::string_view psk,
+                                             const std::vector<std::string>& others = {});
+std::unique_ptr<SecureChannelMaker> make_plaintext(std::string_view psk,
+                                                   const std::vector<std::string>& others = {});
 // TLS by certificates on both sides, and inside it the proof of knowing the key.
 std::unique_ptr<SecureChannelMaker> make_certified_tls(
-    std::shared_ptr<const LinkCertificates> certificates, std::string_view psk);
+    std::shared_ptr<const LinkCertificates> certificates, std::string_view psk,
+    const std::vector<std::string>& others = {});
 
 }  // namespace azimuth

@@ -18,6 +18,7 @@ namespace {
 constexpr std::uint64_t kRecordsPerKeyMax = std::uint64_t{1} << 22U;
 constexpr std::size_t kRecordBytesMax = SSL3_RT_MAX_PLAIN_LENGTH;
 constexpr std::size_t kProofBytes = 32;
+constexpr std::size_t kKeptHelloBytesMax = 4096;
 constexpr std::string_view kExporterLabel = "EXPORTER-azimuth-link-1";
 
 long wire_control(BIO*, int command, long, void*) { return command == BIO_CTRL_FLUSH ? 1 : 0; }
@@ -56,6 +57,15 @@ void refuse_others(SSL_CTX* context, LinkTrust trust) {
                               trust == LinkTrust::kKey ? check_hello<LinkTrust::kKey>
                                                        : check_hello<LinkTrust::kCertificates>,
                               nullptr);
+}
+
+ChannelKeys::ChannelKeys(std::string_view psk, const std::vector<std::string>& others)
+    : all(others) {
+  all.emplace(all.begin(), psk);
+}
+
+ChannelKeys::~ChannelKeys() {
+  for (std::string& key : all) OPENSSL_cleanse(key.data(), key.size());
 }
 
 std::string link_mac(std::string_view key, std::string_view text) {
@@ -101,24 +111,49 @@ BioMethod make_wire_method() {
 // --- the channel -------------------------------------------------------------------------------
 
 TlsChannel::TlsChannel(SSL_CTX* context, const BIO_METHOD* method, bool opener, LinkTrust trust,
-                       std::string_view key)
-    : ssl_(SSL_new(context)), opener_(opener), trust_(trust), key_(key) {
+                       const ChannelKeys& keys)
+    : opener_(opener),
+      trust_(trust),
+      method_(method),
+      keys_(keys),
+      keeps_hello_(!opener && trust == LinkTrust::kKey && keys.all.size() > 1) {
+  begin(context);
+  if (opener) go_on();
+}
+
+void TlsChannel::begin(SSL_CTX* context) {
+  ssl_.reset(SSL_new(context));
   AZIMUTH_CHECK(ssl_ != nullptr);
-  BIO* bio = BIO_new(method);
+  SSL_set_app_data(ssl_.get(), this);
+  BIO* bio = BIO_new(method_);
   AZIMUTH_CHECK(bio != nullptr);
   ends_.out = &wire_;
   BIO_set_data(bio, &ends_);
   BIO_set_init(bio, 1);
   SSL_set_bio(ssl_.get(), bio, bio);  // takes both
-  if (!opener) {
+  if (!opener_) {
     SSL_set_accept_state(ssl_.get());
     return;
   }
   // Whoever answers an offered PSK by a certificate has none: with nobody to trust, no certificate
   // is good.
-  if (trust == LinkTrust::kKey) SSL_set_verify(ssl_.get(), SSL_VERIFY_PEER, nullptr);
+  if (trust_ == LinkTrust::kKey) SSL_set_verify(ssl_.get(), SSL_VERIFY_PEER, nullptr);
   SSL_set_connect_state(ssl_.get());
-  go_on();
+}
+
+void TlsChannel::receive(std::string_view wire) {
+  ends_.in = wire;
+  keeps_hello_ = keeps_hello_ && hello_.size() + wire.size() <= kKeptHelloBytesMax;
+  if (keeps_hello_) hello_ += wire;
+}
+
+bool TlsChannel::try_next_key() {
+  if (!keeps_hello_ || key_ + 1 == keys_.all.size()) return false;
+  ++key_;
+  wire_.clear();  // the alert
+  ends_.in = hello_;
+  begin(SSL_get_SSL_CTX(ssl_.get()));
+  return true;
 }
 
 std::size_t TlsChannel::read(char* to, std::size_t size) {
@@ -169,12 +204,14 @@ void TlsChannel::renew_key() {
 // --- the handshake -----------------------------------------------------------------------------
 
 void TlsChannel::go_on() {
-  if (!secured_) {
+  while (!secured_) {
     ERR_clear_error();
     const int rc = SSL_do_handshake(ssl_.get());
     if (rc != 1) {
       const int error = SSL_get_error(ssl_.get(), rc);
+      if (error != SSL_ERROR_WANT_READ && try_next_key()) continue;
       if (error != SSL_ERROR_WANT_READ) fail_by(error);
+      keeps_hello_ = keeps_hello_ && wire_.empty();
       return;
     }
     on_secured();
@@ -185,6 +222,7 @@ void TlsChannel::go_on() {
 // What the contexts allow is looked at once more: nothing else may ever pass.
 void TlsChannel::on_secured() {
   secured_ = true;
+  keeps_hello_ = false;
   AZIMUTH_CHECK(SSL_version(ssl_.get()) == TLS1_3_VERSION);
   const bool by_key = SSL_session_reused(ssl_.get()) != 0;
   if (trust_ == LinkTrust::kKey) {
@@ -196,19 +234,19 @@ void TlsChannel::on_secured() {
       SSL_get_verify_result(ssl_.get()) != X509_V_OK) {
     return fail("the peer has not shown a good certificate");
   }
-  begin_proof();
+  if (opener_) put(proof(true));
 }
 
-void TlsChannel::begin_proof() {
+std::string TlsChannel::binding() const {
   std::string exporter(kProofBytes, '\0');
   AZIMUTH_CHECK(SSL_export_keying_material(
                     ssl_.get(), reinterpret_cast<unsigned char*>(exporter.data()), exporter.size(),
                     kExporterLabel.data(), kExporterLabel.size(), nullptr, 0, 0) == 1);
-  const std::string of_opener = link_mac(key_, "certified opener" + exporter);
-  const std::string of_acceptor = link_mac(key_, "certified acceptor" + exporter);
-  own_proof_ = opener_ ? of_opener : of_acceptor;
-  peer_proof_ = opener_ ? of_acceptor : of_opener;
-  if (opener_) put(own_proof_);
+  return exporter;
+}
+
+std::string TlsChannel::proof(bool of_opener) const {
+  return link_mac(key(), (of_opener ? "certified opener" : "certified acceptor") + binding());
 }
 
 void TlsChannel::take_proof() {
@@ -226,13 +264,17 @@ void TlsChannel::take_proof() {
     }
     heard_proof_.append(bytes, n);
   }
-  if (CRYPTO_memcmp(peer_proof_.data(), heard_proof_.data(), kProofBytes) != 0) {
+  while (CRYPTO_memcmp(proof(!opener_).data(), heard_proof_.data(), kProofBytes) != 0) {
+    if (!opener_ && key_ + 1 < keys_.all.size()) {
+      ++key_;
+      continue;
+    }
     SSL_shutdown(ssl_.get());
     return fail(
         "the peer has a good certificate and another cluster key: every node needs the "
         "same key_file");
   }
-  if (!opener_) put(own_proof_);
+  if (!opener_) put(proof(false));
   if (state_ == State::kHandshake) state_ = State::kOpen;
 }
 
@@ -266,7 +308,7 @@ std::string TlsChannel::reason_text(unsigned long code) const {
       return "the peer has no certificate" + std::string(kEverywhere);
     case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED:
       return "the peer says that this node's certificate, or a CA above it, has expired: renew it, "
-             "and send SIGHUP; or compare the clocks";
+             "or compare the clocks";
     case SSL_R_TLSV1_ALERT_UNKNOWN_CA:
       return certified ? "the peer knows no CA of this node's certificate: its tls_ca_file lacks it"
                        : otherwise;

@@ -17,6 +17,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "proxy/net/openssl.h"
 #include "proxy/peer/tls.h"
@@ -30,6 +31,16 @@ BioMethod make_wire_method();
 // HMAC-SHA256.
 std::string link_mac(std::string_view key, std::string_view text);
 
+// The keys of a maker's channels, the opener's first. Wiped when they go out of use.
+struct ChannelKeys {
+  ChannelKeys(std::string_view psk, const std::vector<std::string>& others);
+  ~ChannelKeys();
+  ChannelKeys(const ChannelKeys&) = delete;
+  ChannelKeys& operator=(const ChannelKeys&) = delete;
+
+  std::vector<std::string> all;
+};
+
 // By what the sides know each other. Told apart in the first message, so that a node that was set
 // up the other way hears so.
 enum class LinkTrust : std::uint8_t { kKey, kCertificates };
@@ -37,15 +48,17 @@ void refuse_others(SSL_CTX* context, LinkTrust trust);
 
 class TlsChannel final : public SecureChannel {
  public:
-  // `key`: of the proof, kCertificates; outlives the channel.
+  // `keys` outlive the channel.
   TlsChannel(SSL_CTX* context, const BIO_METHOD* method, bool opener, LinkTrust trust,
-             std::string_view key);
+             const ChannelKeys& keys);
 
-  void receive(std::string_view wire) override { ends_.in = wire; }
+  void receive(std::string_view wire) override;
   std::size_t read(char* to, std::size_t size) override;
   void write(std::string_view plain) override;
   void renew_key() override;
   void shrink() override;
+  std::string_view key() const override { return keys_.all[key_]; }
+  std::string binding() const override;
 
  private:
   struct WireEnds {
@@ -56,9 +69,11 @@ class TlsChannel final : public SecureChannel {
   static int wire_write(BIO* bio, const char* data, std::size_t size, std::size_t* written);
   static int wire_read(BIO* bio, char* data, std::size_t size, std::size_t* got);
 
+  void begin(SSL_CTX* context);
+  bool try_next_key();
   void go_on();
   void on_secured();
-  void begin_proof();
+  std::string proof(bool of_opener) const;
   void take_proof();
   void put(std::string_view plain);
   void fail_by(int error);
@@ -69,8 +84,14 @@ class TlsChannel final : public SecureChannel {
   const bool opener_;
   const LinkTrust trust_;
   bool secured_ = false;  // the handshake is over, and with kCertificates the proof begins
-  const std::string_view key_;
-  std::string own_proof_, peer_proof_, heard_proof_;
+  const BIO_METHOD* const method_;
+  const ChannelKeys& keys_;
+  std::size_t key_ = 0;  // the one of keys_ that is being tried, or has been proved
+  // The opener's first message does not say which key it is by. So an acceptor with several keys
+  // keeps it until it has answered, and plays it again for each key.
+  bool keeps_hello_;
+  std::string hello_;
+  std::string heard_proof_;
   std::uint64_t records_ = 0;
 };
 

@@ -26,7 +26,7 @@ constexpr std::size_t kMacBytes = 32;
 
 class PlainChannel final : public SecureChannel {
  public:
-  PlainChannel(const std::string& key, bool opener) : key_(key), opener_(opener) {
+  PlainChannel(const ChannelKeys& keys, bool opener) : keys_(keys), opener_(opener) {
     own_number_.resize(kNumberBytes);
     AZIMUTH_CHECK(RAND_bytes(reinterpret_cast<unsigned char*>(own_number_.data()),
                              static_cast<int>(kNumberBytes)) == 1);
@@ -47,6 +47,11 @@ class PlainChannel final : public SecureChannel {
   void write(std::string_view plain) override {
     AZIMUTH_CHECK(state_ != State::kHandshake);
     if (state_ == State::kOpen) wire_ += plain;
+  }
+
+  std::string_view key() const override { return keys_.all[key_]; }
+  std::string binding() const override {
+    return opener_ ? own_number_ + peer_number_ : peer_number_ + own_number_;
   }
 
  private:
@@ -74,9 +79,11 @@ class PlainChannel final : public SecureChannel {
         greet();
       }
     } else {
-      const std::string expected = proof(!opener_);
-      if (CRYPTO_memcmp(expected.data(), gathered_.data(), kMacBytes) != 0) {
-        return fail("the peer does not know the cluster key");
+      while (CRYPTO_memcmp(proof(!opener_).data(), gathered_.data(), kMacBytes) != 0) {
+        if (opener_ || key_ + 1 == keys_.all.size()) {
+          return fail("the peer does not know the cluster key");
+        }
+        ++key_;
       }
       if (!opener_) wire_ += proof(false);
       state_ = State::kOpen;
@@ -85,13 +92,11 @@ class PlainChannel final : public SecureChannel {
   }
 
   std::string proof(bool of_opener) const {
-    std::string text(of_opener ? "opener" : "acceptor");
-    text += opener_ ? own_number_ : peer_number_;
-    text += opener_ ? peer_number_ : own_number_;
-    return link_mac(key_, text);
+    return link_mac(key(), (of_opener ? "opener" : "acceptor") + binding());
   }
 
-  const std::string& key_;
+  const ChannelKeys& keys_;
+  std::size_t key_ = 0;
   const bool opener_;
   std::string own_number_, peer_number_;
   std::string gathered_;
@@ -100,20 +105,20 @@ class PlainChannel final : public SecureChannel {
 
 class PlainMaker final : public SecureChannelMaker {
  public:
-  explicit PlainMaker(std::string_view psk) : key_(psk) {}
-  ~PlainMaker() override { OPENSSL_cleanse(key_.data(), key_.size()); }
+  PlainMaker(std::string_view psk, const std::vector<std::string>& others) : keys_(psk, others) {}
   std::unique_ptr<SecureChannel> make(bool opener) override {
-    return std::make_unique<PlainChannel>(key_, opener);
+    return std::make_unique<PlainChannel>(keys_, opener);
   }
 
  private:
-  std::string key_;
+  ChannelKeys keys_;
 };
 
 }  // namespace
 
-std::unique_ptr<SecureChannelMaker> make_plaintext(std::string_view psk) {
-  return std::make_unique<PlainMaker>(psk);
+std::unique_ptr<SecureChannelMaker> make_plaintext(std::string_view psk,
+                                                   const std::vector<std::string>& others) {
+  return std::make_unique<PlainMaker>(psk, others);
 }
 
 }  // namespace azimuth
