@@ -5,12 +5,14 @@
 # run: release
 import itertools
 import os
+import secrets
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
 
 import harness  # noqa: E402
 from cluster import Cluster  # noqa: E402
+from rotation import Traffic, give_key, why  # noqa: E402
 
 
 @harness.only_azimuth
@@ -43,6 +45,31 @@ def no_quorum_write_is_lost_in_a_rolling_upgrade(stage):
             cluster.wait_whole()
             write_and_read_everywhere()
         cluster.wait_same_data()
+
+
+@harness.only_azimuth
+def a_node_of_the_earlier_release_stays_while_the_others_have_a_new_key(stage: harness.Stage) -> None:
+    old, new = secrets.token_hex(32), secrets.token_hex(32)
+    with Cluster(stage, start=False) as cluster:
+        earlier, *later = cluster.nodes
+        earlier.binary = stage.options.previous or stage.binary
+        for node in cluster.nodes:
+            give_key(node, old)
+            node.start()
+        cluster.wait_whole()
+        with Traffic(cluster.nodes) as traffic:
+            for node in later:
+                give_key(node, new)
+            harness.wait_until(lambda: all(why(node).endswith("new one at a1") for node in later), what="two keys")
+            for member in ("b1", "a1", "c1"):
+                cluster.lead_by(member)
+                traffic.goes_on()
+        assert not earlier.events("datagram_dropped")
+        earlier.end()
+        give_key(earlier, new)
+        earlier.start()
+        cluster.wait_whole()
+        cluster.write(earlier, "k", "v")
 
 
 def add_options(parser):

@@ -1,0 +1,222 @@
+"""The cluster key, certificates and the password file change while azimuth runs, without a signal."""
+# load: 50 s, 35 % of a core
+# run: dev --only a_new_cluster_key renewed_certificates a_new_password
+# run: release --only a_node_that_keeps an_expired
+# full: tsan
+import json
+import os
+import secrets
+import socket
+import ssl
+import subprocess
+import time
+from typing import Any
+
+import harness
+import pki
+from cluster import Cluster, ClusterNode
+from harness import RedisServer, Stage, only_azimuth, wait_until
+from node import Node
+from resp import Client
+from rotation import Traffic, give_key, mount, why
+
+
+def keys_of(node: ClusterNode) -> tuple[list[str], list[str]]:
+    cluster = node.status()["cluster"]
+    return cluster["keys"], cluster["former_keys"]
+
+
+def start_with_key(cluster: Cluster, key: str, peer_text: str = "") -> None:
+    for node in cluster.nodes:
+        give_key(node, key)
+        node.peer_text = peer_text
+        node.start()
+
+
+def read(path: str) -> str:
+    with open(path) as file:
+        return file.read()
+
+
+def pem_files(identity: pki.Identity) -> dict[str, str]:
+    return {"tls.crt": read(identity.cert), "tls.key": read(identity.key), "ca.crt": read(identity.ca)}
+
+
+def tls_settings(folder: str) -> str:
+    return f'tls_cert_file = "{folder}/tls.crt"\ntls_key_file = "{folder}/tls.key"\n'
+
+
+def presented(port: int) -> str:
+    """The certificate that a new client is shown."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    with context.wrap_socket(socket.create_connection(("127.0.0.1", port), 20)) as connection:
+        return ssl.DER_cert_to_PEM_cert(connection.getpeercert(True) or b"")
+
+
+def status_text(stage: Stage, port: int) -> str:
+    return subprocess.run([stage.binary, "status", "--addr", f"127.0.0.1:{port}"], capture_output=True, text=True,
+                          timeout=30).stdout
+
+
+@only_azimuth
+def a_new_cluster_key_is_taken_up_in_any_order_and_the_old_one_ends(stage: Stage) -> None:
+    old, new = secrets.token_hex(32), secrets.token_hex(32)
+    with Cluster(stage, sidecars=1, start=False) as cluster:
+        start_with_key(cluster, old)
+        primary = cluster.wait_whole()
+        before, (old_id, _) = cluster.agreed(), keys_of(primary)
+        early, late = (node for node in cluster.members() if node is not primary)
+        sidecar = cluster.by_id("s1")
+        with primary.client() as client:
+            token = client.cmd("AZIMUTH", "TOKEN")
+        with Traffic([primary, late, sidecar]) as traffic:
+            give_key(primary, new[:40])
+            wait_until(lambda: "holds 40 characters" in why(primary), what="a refusal")
+            assert primary.key in primary.events("secret_refused")[0] and keys_of(primary) == (old_id, [])
+
+            give_key(early, new)
+            wait_until(lambda: keys_of(early)[1] == old_id, what="two keys")
+            early.kill()
+            early.start()  # it alone has the new key, and has to remember the old one
+            cluster.wait_whole()
+            cluster.write(early, "k", "v")
+            assert bytes.fromhex(old) not in open(os.path.join(early.data_dir, "former.keys"), "rb").read()
+
+            give_key(primary, new)
+            give_key(sidecar, new, old)
+            wait_until(lambda: why(primary).endswith(f"waiting for the new one at {late.id}"), what="the last one")
+            assert f"still accepted: {old_id[0]}" in status_text(stage, primary.admin_port)
+            fresh = cluster.add("s2", member=False)
+            give_key(fresh, new)
+            cluster.write(fresh.start(), "k", "by a node that never had the old key")
+            traffic.goes_on()
+
+            give_key(late, new)
+            give_key(sidecar, new)
+            wait_until(lambda: all(keys_of(node) == (keys_of(fresh)[0], []) for node in cluster.nodes), 60, "one key")
+        assert cluster.agreed() == before
+        assert not [line for node in cluster.nodes for line in node.events("link_lost") if "fault=unsafe" in line]
+        assert all(new not in node.log() and old not in node.log() for node in cluster.nodes)
+        with late.client() as client:
+            assert client.cmd("AZIMUTH", "TOKEN", token) == "OK"
+
+        early.kill()
+        early.start()  # the disk has forgotten the old key, too
+        assert keys_of(early)[1] == []
+        stranger = cluster.add("s3", member=False)
+        give_key(stranger, old)
+        dropped = primary.status()["cluster"]["datagrams"]["dropped_wrong_key"]
+        stranger.start()
+        wait_until(lambda: primary.status()["cluster"]["datagrams"]["dropped_wrong_key"] > dropped, what="a drop")
+        assert stranger.status()["primary"] is None
+
+
+@only_azimuth
+def a_node_that_keeps_the_old_key_is_shut_out_at_the_limit_and_returns_with_the_new(stage: Stage) -> None:
+    old, new = secrets.token_hex(32), secrets.token_hex(32)
+    with Cluster(stage, members=1, sidecars=1, start=False, text="old_key_ms = 2000") as cluster:
+        start_with_key(cluster, old, "plaintext = true")
+        primary, sidecar = cluster.wait_whole(), cluster.by_id("s1")
+        with sidecar.client() as listener:
+            listener.cmd("SUBSCRIBE", "news")  # keeps its link open
+            give_key(primary, new)
+            assert "shut_out=s1" in wait_until(lambda: primary.events("key_retired"), what="the limit")[0]
+            wait_until(lambda: "no longer accepted" in "".join(primary.events("link_lost")), what="the link's end")
+        wait_until(lambda: "another cluster key" in why(sidecar), what="the cause in its status")
+        give_key(sidecar, new)
+        cluster.write(sidecar, "k", "v")
+
+
+@only_azimuth
+def renewed_certificates_are_taken_up_and_a_faulty_one_is_named(stage: Stage) -> None:
+    authority = pki.Authority(harness.directory())
+    first, second = authority.issue("first", days=30), authority.issue("second", days=60)
+    with Cluster(stage, members=2, start=False) as cluster:
+        for node in cluster.nodes:
+            mount(node.dir, pem_files(first))
+            node.peer_text = tls_settings(node.dir) + f'tls_ca_file = "{node.dir}/ca.crt"'
+        ports = {node.id: harness.free_port() for node in cluster.nodes}
+        for node in cluster.nodes:
+            node.more_text = f'[[listen]]\naddress = "127.0.0.1:{ports[node.id]}"\n{tls_settings(node.dir)}'
+            node.start()
+        primary = cluster.wait_whole()
+        before, ends = cluster.agreed(), primary.status()["cluster"]["certificate_ends"]
+
+        def by_tls(node: ClusterNode) -> Client:
+            client = Client(("127.0.0.1", ports[node.id]))
+            client.sock = first.client_context().wrap_socket(client.sock, server_hostname="localhost")
+            return client
+
+        with Traffic(cluster.nodes, by_tls):
+            mount(primary.dir, {**pem_files(second), "tls.crt": read(second.cert)[:300]})
+            wait_until(lambda: "listen.1 keeps" in why(primary) and "peer keeps" in why(primary), what="refusals")
+            assert f"{primary.dir}/tls.crt" in status_text(stage, primary.admin_port)
+            assert len(primary.events("secret_refused")) == 2 and presented(ports[primary.id]) == read(first.cert)
+            for node in cluster.nodes:
+                mount(node.dir, pem_files(second))
+            wait_until(lambda: all(presented(port) == read(second.cert) for port in ports.values()), what="renewal")
+            assert primary.status()["cluster"]["certificate_ends"] > ends and why(primary) == ""
+        assert cluster.agreed() == before
+
+
+@only_azimuth
+def an_expired_certificate_is_the_headline(stage: Stage) -> None:
+    authority = pki.Authority(harness.directory())
+    good = authority.issue("good")
+    with open(os.path.join(authority.dir, "ca.conf"), "w") as file:
+        file.write(f"[ca]\ndefault_ca=c\n[c]\ndatabase={authority.dir}/index\nnew_certs_dir={authority.dir}\n"
+                   "rand_serial=yes\ndefault_md=sha256\npolicy=p\n[p]\ncommonName=supplied\n")
+    open(os.path.join(authority.dir, "index"), "w").close()
+    pki.openssl("req", "-new", "-key", good.key, "-subj", "/CN=brief", "-out", f"{authority.dir}/request")
+    redis = RedisServer()
+    brief = pki.openssl("ca", "-batch", "-notext", "-config", f"{authority.dir}/ca.conf", "-cert", authority.file,
+                        "-keyfile", authority.key, "-in", f"{authority.dir}/request",
+                        "-enddate", time.strftime("%y%m%d%H%M%SZ", time.gmtime(time.time() + 5)))
+    mount(authority.dir, {"tls.crt": brief.decode(), "tls.key": read(good.key)})
+    node = Node(stage, redis, f'[[listen]]\naddress = "127.0.0.1:0"\n{tls_settings(authority.dir)}')
+    wait_until(lambda: "the certificate of listen.1 expired" in status_text(stage, node.admin_port()), what="expiry")
+    assert json.loads(node.get("/live/now")[1])["headline"] == "A certificate has expired"
+    mount(authority.dir, {"tls.crt": read(good.cert), "tls.key": read(good.key)})
+    wait_until(lambda: why(node) == "", what="renewal")
+    node.stop()
+    redis.kill()
+
+
+@only_azimuth
+def a_new_password_waits_for_redis_and_reaches_replication(stage: Stage) -> None:
+    def at_each_redis(*command: str) -> list[Any]:
+        replies = []
+        for node in cluster.nodes:
+            with node.redis.connect() as client:
+                replies.append(client.cmd(*command))
+        return replies
+
+    with Cluster(stage, start=False) as cluster:
+        assert at_each_redis("ACL", "SETUSER", "azimuth", "on", ">first", "~*", "+@all") == ["OK"] * 3
+        for node in cluster.nodes:
+            mount(node.dir, {"password": "first\n"})
+            node.redis_text = f'username = "azimuth"\npassword_file = "{node.dir}/password"'
+            node.start()
+        primary = cluster.wait_whole()
+        before = cluster.agreed()
+        with Traffic(cluster.nodes) as traffic:
+            for node in cluster.nodes:
+                mount(node.dir, {"password": "second\n"})
+            wait_until(lambda: all("does not accept the password" in why(node) for node in cluster.nodes), what="a try")
+            traffic.goes_on()
+            at_each_redis("ACL", "SETUSER", "azimuth", ">second")
+            wait_until(lambda: all(reply[1] == b"second" for reply in at_each_redis("CONFIG", "GET", "masterauth")),
+                       what="masterauth")
+            at_each_redis("ACL", "SETUSER", "azimuth", "<first")
+            assert cluster.agreed() == before and why(primary) == ""
+        at_each_redis("CLIENT", "KILL", "USER", "azimuth")  # the probe, the pilot, the tap and the replicas
+        cluster.wait_whole().kill(redis=True)
+        survivors = [node for node in cluster.nodes if node.runs()]
+        with Traffic(survivors):
+            pass
+        assert all("second" not in line for node in cluster.nodes for line in node.events("setting_changed"))
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
