@@ -589,7 +589,8 @@ constexpr SettingRow kRows[] = {
      .field = field<&Settings::cluster, &ClusterSettings::key_file>,
      .doc =
          "The file of the cluster's key, which all nodes share: 64 hexadecimal digits, mode 0600. "
-         "azimuth keygen prints one. The file is watched, and may hold a second key on a second line.",
+         "azimuth keygen prints one. The file is watched, and may hold a second key on a second "
+         "line.",
      .sample = "\"/etc/azimuth/cluster.key\"",
      .text = TextRule::kPath,
      .required = true,

@@ -52,6 +52,12 @@ std::size_t copied_by(const Question& q, const std::string& voter) {
       .size();
 }
 
+// Higher is better.
+std::size_t liking(const Question& q, const std::string& voter) {
+  const auto found = q.places.find(voter);
+  return found == q.places.end() ? 0 : SIZE_MAX - found->second;
+}
+
 // Higher wins.
 auto rank(const Question& q, const std::string& voter) {
   const Promise& promise = promise_of(q, voter);
@@ -59,7 +65,7 @@ auto rank(const Question& q, const std::string& voter) {
   if (defective(Defect::kLineagesCompared)) at.epoch = 0;
   if (defective(Defect::kHandOverWithoutTarget) && voter == q.preferred) at.epoch = UINT64_MAX;
   return std::tuple(at, voter == q.preferred, promise.apart, !promise.reluctant,
-                    copied_by(q, voter), promise.led);
+                    copied_by(q, voter), promise.led, liking(q, voter));
 }
 
 // "n1 (Redis refuses ...) and n2 (...)"
@@ -283,7 +289,7 @@ Choice choose_by_content(const Question& q) {
   }
   // Who has just failed comes last, and in front of it whose copies others cannot load.
   const auto rank = [&](const std::string& member) {
-    return std::pair(!promise_of(q, member).reluctant, copied_by(q, member));
+    return std::tuple(!promise_of(q, member).reluctant, copied_by(q, member), liking(q, member));
   };
   return {*std::max_element(members.begin(), members.end(),
                             [&](const auto& a, const auto& b) { return rank(a) < rank(b); }),

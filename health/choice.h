@@ -46,6 +46,8 @@ struct Question {
   Holdings others = {};
   // Voters known to have no Redis, for as long as they have not promised.
   std::vector<std::string> witnesses = {};
+  // Each voter's rank by cluster.prefer, lower is better. It breaks the last tie before the id.
+  std::map<std::string, std::size_t> places = {};
 };
 
 struct Choice {

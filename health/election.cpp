@@ -156,16 +156,15 @@ void Leadership::Machine::ballot_progress(Instant now) {
       return fail_ballot(now, ballot->winner + " was elected and has not taken over");
     if (now < ballot->next_send) return;
     ballot->next_send = now + times.again;
-    send(ballot->winner, Elected{ballot->epoch, ballot->winner, !ballot->forced.empty(),
-                                 ballot->electorate, state.founding});
+    send(ballot->winner, result_of_ballot());
     return;
   }
   const Electorate& electorate = ballot->electorate;
   if (electorate.removes(ballot->forced))
     return fail_ballot(now, ballot->forced + " was taken out of the group");
-  const Choice choice =
-      choose({electorate, ballot->promises, state.forks, ballot->preferred, ballot->forced,
-              ballot->bootstrap, ballot->others, witnesses_of(electorate)});
+  const Choice choice = choose({electorate, ballot->promises, state.forks, ballot->preferred,
+                                ballot->forced, ballot->bootstrap, ballot->others,
+                                witnesses_of(electorate), place_ranks(electorate)});
   // Members without a vote have a say where the voters have lost what they held.
   const bool waits = !choice.whole && !others_to_hear().empty();
   const Instant latest = ballot->since + (waits ? times.hearing : times.grace);
@@ -311,13 +310,18 @@ void Leadership::Machine::on_reject(Instant now, std::string_view from, const Re
 }
 
 // The choice of an epoch is made once.
+Elected Leadership::Machine::result_of_ballot() const {
+  return {ballot->epoch,           ballot->winner,
+          !ballot->forced.empty(), ballot->electorate,
+          state.founding,          ballot->by_hand && ballot->winner == ballot->preferred};
+}
+
 void Leadership::Machine::announce(Instant now, const std::string& winner) {
   ballot->winner = winner;
   ballot->announced = now;
   ballot->next_send = now + times.again;
   if (ballot->bootstrap) ballot->electorate.epoch = ballot->epoch;
-  const Elected elected{ballot->epoch, winner, !ballot->forced.empty(), ballot->electorate,
-                        state.founding};
+  const Elected elected = result_of_ballot();
   for (const std::string& voter : others_asked()) send(voter, elected);
   if (!is_self(winner)) return;
   adopt(elected.electorate);
@@ -360,6 +364,7 @@ void Leadership::Machine::on_elected(Instant now, std::string_view from, const E
   if (!in_group() || !settings.has_redis) return;
   const std::string run_id = pending && pending->answer ? pending->run_id : std::string();
   if (run_id.empty()) return;  // this process has shown nothing that it could have won with
+  if (elected.by_hand) placement.pin();
   const std::string awaited = elected.forced ? why : "";
   start_leading(now, elected.epoch, run_id, false);
   lead->forced_while = awaited.substr(0, awaited.find(';'));

@@ -4,6 +4,7 @@
 //   -> the successor has applied it -> demoting: this Redis becomes a replica, so that its offset
 //   grows no more -> the successor has applied that too -> a ballot that it wins
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "conf/limits.h"
@@ -64,14 +65,15 @@ std::string Leadership::Machine::why_too_old(const std::vector<std::string>& old
 
 std::string Leadership::Machine::successor(Instant now, std::string* obstacle) const {
   std::string best;
-  std::pair<std::ptrdiff_t, std::uint64_t> best_rank;
+  std::tuple<std::ptrdiff_t, std::size_t, std::uint64_t> best_rank;
   *obstacle = "no other member votes";
   for (const std::string& node : other_voters(state.electorate)) {
     std::string flaw = unfit(now, node);
     const auto found = peers.find(node);
     if (flaw.empty()) {
-      // Whose copies most can load; of those, who is furthest.
-      const std::pair rank(-std::ssize(too_old_for(node)), found->second.grant->offset);
+      // Whose copies most can load; of those, the most preferred; then who is furthest.
+      const std::tuple rank(-std::ssize(too_old_for(node)), SIZE_MAX - place_rank(node),
+                            found->second.grant->offset);
       if (best.empty() || rank > best_rank) {
         best = node;
         best_rank = rank;
@@ -101,7 +103,6 @@ Outcome Leadership::Machine::begin_hand_over(Instant now, std::string_view to) {
   if (in_split()) return refused(std::string(kNotInSplit));
   if (!lead) {
     if (view.leader.empty()) return refused("there is no primary: " + view.why);
-    if (view.leader == to) return Done{};
     pass_on(view.leader, Wish::Kind::kSwitchOver, to);
     return Done{};
   }
@@ -186,6 +187,7 @@ void Leadership::Machine::hand_over_progress(Instant now) {
   if ((!redis.master && caught_up) || gone || now >= plan.stage_since + times.lease) {
     Ballot asked;
     if (plan.named || redis.disk_trouble.empty()) asked.preferred = plan.to;
+    asked.by_hand = plan.by_hand;
     start_ballot(now, std::move(asked));
   }
 }
@@ -273,7 +275,7 @@ void Leadership::Machine::on_wish(Instant now, std::string_view from, const Wish
   else if (wish.kind == Wish::Kind::kForce)
     outcome = begin_force(now, wish.node);
   else
-    outcome = begin_hand_over(now, wish.node);
+    outcome = switch_by_hand(now, wish.node);
   result.accepted = outcome.ok();
   if (!outcome) result.text = outcome.error().message;
   send(from, std::move(result));

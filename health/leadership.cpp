@@ -126,6 +126,7 @@ void Leadership::Machine::settle(Instant now) {
   answer_pending(now);
   split_progress(now);
   lead_progress(now);
+  placing_progress(now);
   hand_over_progress(now);
   membership_progress(now);
   ballot_progress(now);
@@ -459,7 +460,7 @@ void Leadership::on_rest(Instant now) {
 }
 
 Outcome Leadership::switch_over(Instant now, std::string_view to) {
-  Outcome outcome = machine_->begin_hand_over(now, to);
+  Outcome outcome = machine_->switch_by_hand(now, to);
   machine_->settle(now);
   return outcome;
 }

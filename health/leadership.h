@@ -22,6 +22,7 @@
 #include "health/group_state.h"
 #include "health/leadership_messages.h"
 #include "health/local_redis.h"
+#include "health/placement.h"
 
 namespace azimuth {
 
@@ -38,6 +39,7 @@ struct LeadershipSettings {
   // other has, are given up. 0: it is not given.
   Duration force_after{0};
   bool splits = false;  // a side without a majority goes on (health/splits.md)
+  Preference prefer = {};
 };
 
 // What gossip knows of another node of the cluster.
@@ -127,6 +129,11 @@ class Leadership {
   // This node's tunnel of that epoch leads to `source` now, and nowhere else any more.
   void on_source(Instant now, std::uint64_t epoch, std::string_view source);
   void set_tunnel_tree(Instant now, bool wanted);
+  // Another list also ends the effect of a switchover by hand.
+  void set_preference(Instant now, Preference preference);
+  const Preference& preference() const;
+  // While this node leads: why the primary is not where it is preferred. Empty if it is.
+  const std::string& placing() const;
   // The Redis of `node` asks this node's for a full copy, and waits. While this node leads, it may
   // have that of another one: whoever is in copied_elsewhere() is not to be copied to from here.
   void on_copy_wanted(Instant now, std::string_view node, std::uint64_t dataset_bytes);

@@ -7,6 +7,7 @@
 //   membership.cpp  the first ballot of all; voters that join, leave or have lost their state
 //   members.cpp     members that an operator takes out, and lets in again
 //   hand_over.cpp   planned hand-overs, and an operator's word
+//   placing.cpp     the primary moves to where it is preferred (placement.h)
 //   sources.cpp     from whom each replica takes the stream (tunnel_tree.h)
 //   splits.cpp      a side without a majority that goes on
 //
@@ -216,6 +217,7 @@ struct Leadership::Machine {
     std::uint64_t released = 0;
     bool bootstrap = false;
     std::string preferred, forced;
+    bool by_hand = false;  // an operator has asked for the hand-over to `preferred`
     Electorate electorate;
     Instant since{};
     Instant next_send{};
@@ -246,9 +248,11 @@ struct Leadership::Machine {
     std::uint64_t target = 0;
     Instant next_ask{};
     bool named = false;            // by an operator: nobody else will do
+    bool by_hand = false;          // the successor is to stay, whatever cluster.prefer says
     std::optional<Wished> wished;  // what it is a part of: the leader is to be taken out
   };
   std::optional<HandOver> hand_over;
+  Placement placement;
 
   // --- a node on a side without a majority ---
 
@@ -402,6 +406,7 @@ struct Leadership::Machine {
   void try_again_or_yield(Instant now);
   void on_promise(Instant now, std::string_view from, const Promise& promise);
   void on_reject(Instant now, std::string_view from, const Reject& reject);
+  Elected result_of_ballot() const;
   void announce(Instant now, const std::string& winner);
   void fail_ballot(Instant now, std::string reason);
   // Whom the next ballot is to elect by force; empty: it goes by the rules.
@@ -443,6 +448,13 @@ struct Leadership::Machine {
   void answer_wished(WishStanding standing, const std::string& text);
   void answer_wish(std::string_view by, WishResult result);
   std::string taken_out() const;
+
+  // --- placing.cpp ---
+
+  std::size_t place_rank(const std::string& node) const;
+  std::map<std::string, std::size_t> place_ranks(const Electorate& electorate) const;
+  void placing_progress(Instant now);
+  Outcome switch_by_hand(Instant now, std::string_view to);
 
   // --- hand_over.cpp ---
 

@@ -61,6 +61,8 @@ struct Grant {
   bool waits = false;               // in the queue of those that copy its source's Redis
   std::uint64_t copies_broken = 0;  // on their way to its Redis, since its node has started
   std::uint32_t copy_format = 0;    // that its Redis writes and loads (server_release.h)
+  std::uint32_t prefer_digest = 0;  // of its cluster.prefer (placement.h)
+  bool reluctant = false;           // its last promotion failed, or its disk does
 
   friend bool operator==(const Grant&, const Grant&) = default;
 };
@@ -161,6 +163,7 @@ struct Elected {
   bool forced = false;
   Electorate electorate;
   std::uint32_t founding = 0;
+  bool by_hand = false;  // an operator's switchover: cluster.prefer is not to undo it
 
   friend bool operator==(const Elected&, const Elected&) = default;
 };

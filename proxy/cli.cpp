@@ -270,8 +270,8 @@ void add_asking_options(CommandLine& line) {
                                 "The document itself, as GET /status gives it");
   line.top_command->add_flag("--once", line.once, "Print one frame and exit");
   line.switchover_command
-      ->add_option("--to", line.successor, "Which member; without it, the fittest")
-      ->type_name("NODE");
+      ->add_option("--to", line.successor, "Which member, zone or region; without it, the fittest")
+      ->type_name("NAME");
   line.member_command->require_subcommand(1);
   for (CLI::App* command : {line.remove_command, line.add_command}) {
     command->add_option("node", line.member, "Which node")->type_name("NODE")->required();

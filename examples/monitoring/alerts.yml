@@ -128,4 +128,4 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within two weeks"
-          description: "Renew it and send SIGHUP."
+          description: "Renew it. Azimuth reads the new files within seconds."

@@ -235,7 +235,7 @@ constexpr std::string_view kHelp[] = {
     "    its user, its client-name, its node; sets it.",
     "SLOWLOG GET [<count>] | LEN | RESET",
     "    Requests that took long, as azimuth saw them.",
-    "SWITCHOVER [<node>]",
+    "SWITCHOVER [<node>|<zone>]",
     "    Hands the writes over to that member, or to the fittest; answers when it is done.",
     "ELECT FORCE <node>",
     "    Makes a member the primary though it may lack acknowledged writes: when no fit one is "

@@ -5,6 +5,8 @@
 // Invariants: it runs on the main thread and never waits for a worker. Workers never wait for it
 // either: they read its status from a StatusBoard. A reload is applied whole or not at all. SIGTERM
 // and SIGINT start the sequence in shutdown.h, at the end of which run() returns.
+//
+// Large because it owns every part that runs on its loop; each part keeps its own state.
 #pragma once
 
 #include <uv.h>

@@ -28,7 +28,7 @@ struct RunOptions {
   std::shared_ptr<const LinkCertificates> certificates;  // loaded from the peer.tls_* files
   TlsContexts tls;                                       // from those of listen and redis
   std::optional<KeyList> keys;                           // from cluster.key_file
-  FileStamps stamps;                                     // of all these files, before they were read
+  FileStamps stamps;  // of all these files, before they were read
 };
 
 // Runs the node until SIGTERM or SIGINT has drained it, and returns 0. If start-up fails, prints

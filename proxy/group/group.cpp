@@ -56,6 +56,7 @@ LeadershipSettings leadership_settings(const Settings& settings) {
   wanted.hold = milliseconds(settings.hold.timeout_ms);
   wanted.force_after = milliseconds(settings.cluster->force_after_ms);
   wanted.splits = settings.cluster->partition == Partition::kMerge;
+  wanted.prefer = {settings.cluster->prefer, milliseconds(settings.cluster->prefer_after_ms)};
   return wanted;
 }
 
@@ -73,9 +74,10 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       leadership_(leadership_settings(settings), membership_.saved, membership_.boot, now),
       back_pressure_(settings.back_pressure),
       participation_(*membership_.file),
-      messenger_(settings.cluster->name, settings.peer->address,
-                 KeyRing(std::move(membership_.keys), std::exchange(membership_.former_keys, {}), now),
-                 gossip_),
+      messenger_(
+          settings.cluster->name, settings.peer->address,
+          KeyRing(std::move(membership_.keys), std::exchange(membership_.former_keys, {}), now),
+          gossip_),
       keys_(messenger_, *membership_.file, leadership_.state().electorate),
       gossip_log_(gossip_, messenger_, now),
       redis_(settings.redis, *settings.cluster, lease),

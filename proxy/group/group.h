@@ -7,6 +7,8 @@
 // depend on is on disk. A node without a say (participation.h) sends no leadership messages, fences
 // its Redis and drops its lease (I1, I2). The lease is published before the topology that relies on
 // it. Owned by the control thread; destroy it only once closed() is true.
+//
+// Large because it owns every machine of the group, and each part that feeds one.
 #pragma once
 
 #include <uv.h>
@@ -95,10 +97,12 @@ class Group {
   void set_redis_settings(const RedisSettings& settings);
   void set_back_pressure(const BackPressureSettings& settings);
   void set_tunnel_tree(bool wanted);
+  void set_preference(const ClusterSettings& cluster);
   void set_merge_keys(const std::vector<std::string>& keys) { merges_.set_keys(keys); }
 
   // An operator's requests for a new primary. `answer` is called once: with an empty string when
-  // the new primary is ready, otherwise with the reason for the failure.
+  // the new primary is ready, otherwise with the reason for the failure. `to` is a node, a
+  // zone or a region; it is success if the primary is there already.
   void switch_over(const std::string& to, Wishes::Answer answer,
                    Duration within = Wishes::kOfferWithin);
   void force(const std::string& node, Wishes::Answer answer);
@@ -151,6 +155,7 @@ class Group {
   Instant next_wakeup(Instant now) const;
 
   // group_wishes.cpp
+  std::string member_at(const std::string& place) const;
   Outcome pass_on(const Wish& wish);
   void ask(Wish::Kind kind, const std::string& node, Wishes::Answer answer,
            Duration within = Wishes::kOfferWithin);

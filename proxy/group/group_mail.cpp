@@ -106,6 +106,7 @@ void Group::describe(NodeReport& report) const {
   azimuth::describe(sight(), report);
   if (!has_say() && !participation_.leaving()) report.why = participation_.why_no_say();
   report.cluster->switchover = wishes_.last();
+  report.cluster->placing = leadership_.placing();
   report.cluster->change = member_wishes_.last();
   report.cluster->write_delay_us = back_pressure_.delay_us();
   if (const auto clock = gossip_.clock_of(published_.leader); clock && redis_.started()) {

@@ -1,5 +1,7 @@
 // Operators' requests ("wishes"): they go to this node's leadership or, on a sidecar, to the
 // leader.
+#include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "proxy/base/clock.h"
@@ -8,8 +10,28 @@
 namespace azimuth {
 
 void Group::switch_over(const std::string& to, Wishes::Answer answer, Duration within) {
-  if (!to.empty() && published_.leader == to) return answer(to + " is the primary already");
-  ask(Wish::Kind::kSwitchOver, to, std::move(answer), within);
+  ask(Wish::Kind::kSwitchOver, to.empty() ? to : member_at(to), std::move(answer), within);
+}
+
+// The member that a switchover to a zone or a region means: the primary if it is there, else the
+// best one that is. A node's name, or an unknown one, is returned as it is.
+std::string Group::member_at(const std::string& place) const {
+  std::vector<const NodeRecord*> nodes = gossip_.nodes();
+  nodes.push_back(&gossip_.self());
+  std::erase_if(nodes, [](const NodeRecord* each) { return !each->member; });
+  if (std::ranges::find(nodes, place, &NodeRecord::id) != nodes.end()) return place;
+  std::erase_if(
+      nodes, [&](const NodeRecord* each) { return each->zone != place && each->region != place; });
+  const auto best = std::ranges::min_element(nodes, {}, [this](const NodeRecord* each) {
+    return std::tuple(each->id != published_.leader, each->status != NodeStatus::kAlive,
+                      !each->wants_vote, !each->readable,
+                      leadership_.preference().rank(each->id, each->zone, each->region), each->id);
+  });
+  return best == nodes.end() ? place : (*best)->id;
+}
+
+void Group::set_preference(const ClusterSettings& cluster) {
+  leadership_.set_preference(clock_now(), {cluster.prefer, milliseconds(cluster.prefer_after_ms)});
 }
 
 void Group::force(const std::string& node, Wishes::Answer answer) {

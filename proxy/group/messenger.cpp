@@ -108,7 +108,8 @@ void Messenger::on_datagram(std::string_view from, std::string_view datagram) {
   ring_.on_heard(now, from, opened.key);
   // Behind NAT a node sends from another address than it advertises.
   const NodeRecord* const sender = gossip_.find(envelope->sender);
-  if (sender != nullptr && sender->address != from) ring_.on_heard(now, sender->address, opened.key);
+  if (sender != nullptr && sender->address != from)
+    ring_.on_heard(now, sender->address, opened.key);
   const Receiver& receiver =
       envelope->kind == DatagramKind::kJournal ? journal_receiver_ : receiver_;
   if (receiver) receiver(now, from, *envelope);

@@ -69,7 +69,9 @@ void Wishes::on_view(Instant now, const GroupView& view) {
   for (Pending& each : take_all()) {
     const bool moved = each.taken && view.leader_ready && view.epoch > each.epoch;
     const bool fulfilled = each.to.empty() ? view.leader != each.from : view.leader == each.to;
-    if ((moved && fulfilled) || (view.leader_ready && has_moved(each, view))) {
+    const bool stays = each.kind == Wish::Kind::kSwitchOver && each.taken && view.leader_ready &&
+                       !view.handing_over && view.leader == each.to;
+    if ((moved && fulfilled) || stays || (view.leader_ready && has_moved(each, view))) {
       settle(each.answer, "");
     } else if (moved && each.to.empty()) {
       put_back(now, std::move(each), "node " + view.leader + " is the primary again");

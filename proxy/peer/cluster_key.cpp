@@ -1,6 +1,7 @@
 #include "proxy/peer/cluster_key.h"
 
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <openssl/core_names.h>
 #include <openssl/crypto.h>
 #include <openssl/evp.h>
@@ -8,6 +9,8 @@
 #include <openssl/kdf.h>
 #include <openssl/params.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -39,6 +42,14 @@ std::optional<std::uint8_t> digit(char c) {
 }
 
 void* mutable_bytes(std::string_view text) { return const_cast<char*>(text.data()); }
+
+// A container's runtime mounts a secret read-only from memory, for that container alone. Its files
+// belong to root, so they have to be readable by others.
+bool is_mounted_secret(int fd) {
+  struct statfs mount {};
+  return ::fstatfs(fd, &mount) == 0 && mount.f_type == TMPFS_MAGIC &&
+         (static_cast<unsigned long>(mount.f_flags) & ST_RDONLY) != 0;
+}
 
 // The errors say how the text is shaped and never what it is.
 Result<ClusterKeys> keys_from(std::string_view text) {
@@ -149,7 +160,7 @@ Result<KeyList> read_cluster_key(const std::string& path) {
   struct stat info {};
   if (::fstat(fd, &info) != 0) return system("cannot be looked at");
   if (!S_ISREG(info.st_mode)) return named("is no file");
-  if ((info.st_mode & 077U) != 0) {
+  if ((info.st_mode & 077U) != 0 && !is_mounted_secret(fd)) {
     char mode[8];
     std::snprintf(mode, sizeof mode, "%04o", info.st_mode & 07777U);
     return named("has mode " + std::string(mode) +

@@ -1,9 +1,9 @@
 // The one secret of a cluster, and the keys that are derived from it.
 //
 // Invariants: the text of the key is in no error, log or status; a file that others could read is
-// refused. Keys of different purposes are independent (HKDF-SHA256, RFC 5869, a label for each):
-// who learns one learns nothing of another. Derivation is pure; reading touches the disk. Any
-// thread.
+// refused, unless it is a mounted secret. Keys of different purposes are independent (HKDF-SHA256,
+// RFC 5869, a label for each): who learns one learns nothing of another. Derivation is pure;
+// reading touches the disk. Any thread.
 #pragma once
 
 #include <array>

@@ -240,7 +240,6 @@ class Link {
   std::unique_ptr<SecureChannel> channel_;
   FrameReader reader_;
   HelloFrame peer_;
-  std::string key_proofs_;  // the peer's last KEYS frame
   FrameWriter plain_;  // frames of this turn
   std::uint64_t turn_ = 1;
   std::unordered_map<std::uint32_t, std::unique_ptr<Stream>> streams_;

@@ -286,7 +286,7 @@ void Link::on_frame(const FrameView& frame) {
   if (frame.type == FrameType::kPong) return;
   if (frame.type == FrameType::kPacked) return on_packed(frame.bytes);
   if (frame.type == FrameType::kKeys) {
-    key_proofs_ = frame.bytes;
+    channel_->later_proofs() = frame.bytes;
     return;
   }
   Stream* stream = find(frame.stream);

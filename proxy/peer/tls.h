@@ -44,6 +44,9 @@ class SecureChannel {
   virtual std::string_view key() const = 0;
   virtual std::string binding() const = 0;
 
+  // Where the link keeps the other side's proofs of further keys (link_keys.cpp).
+  std::string& later_proofs() { return later_proofs_; }
+
   State state() const { return state_; }
   const std::string& why() const { return why_; }
 
@@ -54,6 +57,7 @@ class SecureChannel {
   std::size_t wire_sent_ = 0;
   State state_ = State::kHandshake;
   std::string why_;
+  std::string later_proofs_;
 };
 
 // What the channels of a worker have in common. Outlives them.

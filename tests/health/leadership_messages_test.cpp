@@ -97,10 +97,10 @@ TEST_CASE("a source goes there and back, and is none of an older release's") {
   grant.copies_broken = 3;
   const std::string bytes = encode(grant);
   CHECK(std::get<Grant>(*decode_group_message(bytes)) == grant);
-  const Result<GroupMessage> older = decode_group_message(bytes.substr(0, bytes.size() - 9));
+  const Result<GroupMessage> older = decode_group_message(bytes.substr(0, bytes.size() - 11));
   REQUIRE(older.ok());
   CHECK_FALSE(std::get<Grant>(*older).knows_sources);
-  const Result<GroupMessage> between = decode_group_message(bytes.substr(0, bytes.size() - 3));
+  const Result<GroupMessage> between = decode_group_message(bytes.substr(0, bytes.size() - 5));
   REQUIRE(between.ok());
   CHECK(std::get<Grant>(*between).source == "b1");
   CHECK_FALSE(std::get<Grant>(*between).waits);

@@ -1,0 +1,69 @@
+// Leadership's side of cluster.prefer: it shows placement.h the members, and begins the hand-over.
+#include <utility>
+
+#include "health/leadership_machine.h"
+
+namespace azimuth {
+
+std::size_t Leadership::Machine::place_rank(const std::string& node) const {
+  if (is_self(node)) return settings.prefer.rank(node, settings.zone, settings.region);
+  const auto found = peers.find(node);
+  if (found == peers.end()) return settings.prefer.rank(node, {}, {});
+  return settings.prefer.rank(node, found->second.facts.zone, found->second.facts.region);
+}
+
+std::map<std::string, std::size_t> Leadership::Machine::place_ranks(
+    const Electorate& electorate) const {
+  std::map<std::string, std::size_t> ranks;
+  if (settings.prefer.names.empty()) return ranks;
+  for (const std::string& voter : electorate.voters) ranks[voter] = place_rank(voter);
+  return ranks;
+}
+
+void Leadership::Machine::placing_progress(Instant now) {
+  if (follows(now) && !lead) placement.release();
+  const bool free = leading(now) && lead->ready && !hand_over && !change && !wished && !leaving;
+  if (!free || in_split() || settings.prefer.names.empty()) return placement.on_rest();
+  const std::size_t own_rank = place_rank(settings.node);
+  std::vector<Placement::Candidate> better;
+  for (const std::string& node : other_voters(state.electorate)) {
+    const Peer* const known = peers.contains(node) ? &peers.at(node) : nullptr;
+    const std::size_t rank = place_rank(node);
+    if (rank >= own_rank || (known != nullptr && !known->facts.member)) continue;
+    Placement::Candidate each{node, rank, unfit(now, node), 0};
+    if (each.obstacle.empty() && known != nullptr && known->grant) {
+      each.digest = known->grant->prefer_digest;
+      each.obstacle = known->grant->reluctant ? node + " has failed to lead, or its disk fails"
+                                              : why_too_old(too_old_for(node), node);
+    }
+    better.push_back(std::move(each));
+  }
+  const std::string to = placement.on_tick(now, settings.prefer, std::move(better));
+  if (to.empty()) return;
+  event("preferred", to + " comes before " + settings.node + " in cluster.prefer");
+  if (const Outcome begun = begin_hand_over(now, to); !begun.ok()) {
+    event("hand_over_failed", "to " + to + ": " + begun.error().message);
+  }
+}
+
+Outcome Leadership::Machine::switch_by_hand(Instant now, std::string_view to) {
+  if (is_self(to) && leading(now) && lead->ready && !hand_over) {
+    placement.pin();
+    return Done{};
+  }
+  Outcome begun = begin_hand_over(now, to);
+  // A primary that shuts down hands over the same way, but nobody has chosen its successor.
+  if (begun.ok() && hand_over) hand_over->by_hand = !leaving || !to.empty();
+  return begun;
+}
+
+void Leadership::set_preference(Instant now, Preference preference) {
+  if (preference.names != machine_->settings.prefer.names) machine_->placement.release();
+  machine_->settings.prefer = std::move(preference);
+  machine_->settle(now);
+}
+
+const Preference& Leadership::preference() const { return machine_->settings.prefer; }
+const std::string& Leadership::placing() const { return machine_->placement.why(); }
+
+}  // namespace azimuth
