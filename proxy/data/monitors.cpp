@@ -28,11 +28,11 @@ void log_incomplete(std::string_view node, std::string_view reason) {
 Monitors::Shown show_on_own_connection(Worker& worker, Client& client, std::string_view lines) {
   using Shown = Monitors::Shown;
   if (!client.opaque) {
-    return client.wait != Wait::kNone || client.resuming ? Shown::kLater : Shown::kNever;
+    return client.wait != Wait::kNone || client.resuming ? Shown::kLater : Shown::kEnded;
   }
   const MonitorFilter* const stream =
       client.dedicated != nullptr ? client.dedicated->monitor() : nullptr;
-  if (stream == nullptr || stream->accepted() == false) return Shown::kNever;
+  if (stream == nullptr || stream->accepted() == false) return Shown::kEnded;
   if (!stream->accepted().has_value() || !stream->between_replies()) return Shown::kLater;
   if (!lines.empty()) worker.clients().reply(client, lines);
   return Shown::kYes;
@@ -86,9 +86,9 @@ void Monitors::deliver() {
   take(worker_.settings().node.id, worker_.process().read_log.read(cursor_, worker_.now_ms()));
   for (Monitor& each : monitors_) {
     Client* const client = worker_.client(each.client);
-    const Shown shown = client != nullptr ? each.show(worker_, *client, each.lines) : Shown::kNever;
+    const Shown shown = client != nullptr ? each.show(worker_, *client, each.lines) : Shown::kEnded;
     if (shown == Shown::kYes) std::string().swap(each.lines);
-    if (shown == Shown::kNever) each.show = nullptr;
+    if (shown == Shown::kEnded) each.show = nullptr;
   }
   std::erase_if(monitors_, [](const Monitor& each) { return each.show == nullptr; });
 }

@@ -23,7 +23,7 @@ class Monitors {
   enum class Shown : uint8_t {
     kYes,
     kLater,  // the lines are offered again
-    kNever,  // the client is no monitor
+    kEnded,  // the client is no monitor
   };
   // Gives whole lines, perhaps none, to a monitor.
   using Show = Shown (*)(Worker& worker, Client& client, std::string_view lines);

@@ -12,8 +12,7 @@ namespace {
 constexpr size_t kTroublesNamedMax = 3;
 // By RefusalCause.
 constexpr std::array<const char*, kRefusalCauseNames.size()> kRefusalWords = {
-    "failed logins", "denied commands", "commands that Redis could not take",
-    "refused connections"};
+    "failed login", "denied command", "server error", "rejected connection"};
 
 template <class Node>
 Card card_for(const Node& node, std::string role, std::string state) {
@@ -347,30 +346,30 @@ class Painter {
   // What the clients of all nodes cause and suffer, whichever cards those nodes have.
   void add_clients_view() {
     picture_.rankings = collector_.rankings(now_);
-    std::vector<std::string> ids = {node_.id}, refusing;
+    std::vector<std::pair<std::string, const Vitals*>> nodes = {{node_.id, vitals_of(node_.id)}};
     for (const NodeRecord* each : roster_) {
-      if (each->id != node_.id && is_running(*each)) ids.push_back(each->id);
+      const Vitals* const vitals = vitals_of(each->id);
+      if (each->id == node_.id || !is_running(*each) || vitals == nullptr) continue;
+      nodes.emplace_back(each->id, vitals);
+      if (!vitals->ranks) picture_.unranked.push_back(each->id);
     }
-    RefusalCounts refusals{};
     Pause pause;
-    for (const std::string& id : ids) {
-      const Vitals* const vitals = vitals_of(id);
-      if (vitals == nullptr) continue;
-      if (!vitals->ranks && id != node_.id) picture_.unranked.push_back(id);
-      pause = std::max(pause, vitals->pause);
-      if (vitals->refusals != RefusalCounts{}) refusing.push_back(id);
-      for (size_t i = 0; i < refusals.size(); ++i) refusals[i] += vitals->refusals[i];
-    }
+    for (const auto& [id, vitals] : nodes) pause = std::max(pause, vitals->pause);
     if (pause.epoch != 0 && pause.epoch == node_.epoch) picture_.pause_ms = pause.ms;
-    if (refusing.empty()) return;
-    std::string note = "clients are refused at " + some_of(refusing) + ":";
-    for (size_t i = 0; i < refusals.size(); ++i) {
-      if (refusals[i] == 0) continue;
-      note.append(note.ends_with(':') ? " " : ", ").append(kRefusalWords[i]);
-      note.append(" (" + std::to_string(refusals[i]) + ")");
+    for (size_t cause = 0; cause < kRefusalWords.size(); ++cause) {
+      std::vector<std::string> refusing;
+      uint64_t count = 0;
+      for (const auto& [id, vitals] : nodes) {
+        if (vitals->refusals[cause] != 0) refusing.push_back(id);
+        count += vitals->refusals[cause];
+      }
+      if (count == 0) continue;
+      picture_.notes.push_back("clients are refused at " + some_of(refusing) + ": " +
+                               std::to_string(count) + " " + kRefusalWords[cause] +
+                               (count == 1 ? "" : "s") + " in " + std::to_string(kRefusalSeconds) +
+                               " s");
+      picture_.tone = std::max(picture_.tone, Tone::kWarning);
     }
-    picture_.notes.push_back(note + " in " + std::to_string(kRefusalSeconds) + " s");
-    picture_.tone = std::max(picture_.tone, Tone::kWarning);
   }
 
   Instant now_;

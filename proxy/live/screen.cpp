@@ -148,9 +148,9 @@ void add_nodes(std::vector<Line>& lines, const json& cards, size_t columns) {
   }
 }
 
-// `text` in exactly `width` columns.
+// `text` in exactly `width` columns. A longer one loses its middle: keys differ at their ends.
 std::string cell_of(std::string text, size_t width, bool numeric = false) {
-  if (text.size() > width && width > 2) text.replace(width - 2, text.npos, "..");
+  if (text.size() > width && width > 2) text.replace(width / 2 - 1, text.size() - width + 2, "..");
   return text.insert(numeric ? 0 : text.size(), width - std::min(width, text.size()), ' ');
 }
 
@@ -197,13 +197,11 @@ Line rank_row(const json& rank, bool with_node, size_t width) {
   const std::string node = with_node ? " @" + text_at(rank, "node") : "";
   if (!detail.empty()) aside = (name.empty() ? "" : " ") + detail;
   const size_t left = room - name.size();
-  if (aside.size() + node.size() <= left) {
-    aside += node;
-  } else if (left >= node.size() + 6) {
-    aside = cell_of(aside, left - node.size()) + node;
-  } else if (left >= node.size() || left < 6) {
-    aside = left >= node.size() ? node : "";
-  }
+  constexpr size_t kDetailColumnsLeast = 6;
+  const size_t for_detail = left - std::min(left, node.size());
+  if (aside.size() > for_detail)
+    aside = for_detail < kDetailColumnsLeast ? "" : cell_of(aside, for_detail);
+  if (node.size() <= left) aside += node;
   return {{name}, {cell_of(aside, left), kFaint}, {figure, kBold}};
 }
 
@@ -326,8 +324,10 @@ std::vector<Line> lay_out(const Snapshot& snapshot, const Screen& screen,
   add_nodes(lines, now.at("cards"), screen.columns);
   add_rankings(lines, now, screen);
   add_usage(lines, now.at("cards"));
-  // On a short screen the charts give way to the latest events.
+  // On a short screen the blank lines and the charts give way to the latest events.
   constexpr size_t kEventRows = 4, kChartRowsLeast = 3;
+  if (lines.size() + kEventRows > screen.rows)
+    std::erase_if(lines, [](const Line& each) { return each.empty(); });
   if (const size_t taken = lines.size() + kEventRows; taken + kChartRowsLeast <= screen.rows) {
     lines.emplace_back();
     add_charts(lines, now.at("total"), history, screen);

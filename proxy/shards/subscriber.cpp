@@ -35,7 +35,7 @@ bool changes_subscriptions(const CommandRow& row) {
 Monitors::Shown show_to_guest(Worker& worker, Client& client, std::string_view lines) {
   const Guest* const guest = static_cast<Shards*>(worker.shards())->find(client);
   if (guest == nullptr || !guest->subscriber || !guest->subscriber->monitors())
-    return Monitors::Shown::kNever;
+    return Monitors::Shown::kEnded;
   if (!lines.empty()) guest->subscriber->on_message({Interest::Kind::kMonitor, {}}, lines);
   return Monitors::Shown::kYes;
 }

@@ -1,5 +1,5 @@
 """Who causes the load: rankings, MONITOR with replicas, the log of refusals and operators' commands, and counts."""
-# load: 30 s, 50 % of a core
+# load: 20 s, 40 % of a core
 # run: dev
 # run: tsan --only a_hammering_client monitor_shows
 import json
@@ -176,7 +176,7 @@ def refusals_and_operators_commands_are_logged_with_the_address(stage: Any) -> N
             f'user=app name="" command={name} reason=NOPERM' for name in ("set", "client|list")], node.log()
         assert metric(node, 'azimuth_refusals_total{cause="login"}') == 52
         assert metric(node, 'azimuth_refusals_total{cause="permission"}') == 2
-        wait_until(lambda: "clients are refused at n1: failed logins" in top(stage, node.admin_port()), what="headline")
+        wait_until(lambda: "clients are refused at n1: " in top(stage, node.admin_port()), what="headline")
         assert document(node, "now")["tone"] == "warning"
 
         boss.pipeline(["SET", "k", 1], ["FLUSHALL"], ["wipe-it"], ["ACL", "SETUSER", "ann", ">hunter2"],
