@@ -2,6 +2,7 @@
 //
 // Invariant: memory does not grow with the load. A worker takes a fixed number of samples a second,
 // and some more while its load rises; each is short, and is dropped when it is too old to count.
+// Thread-safe, except for SamplePace, which is owned by one worker.
 #pragma once
 
 #include <algorithm>

@@ -65,7 +65,7 @@ json card_json(const Card& card) {
   return object;
 }
 
-void add_rankings(json& document, const Picture& picture, Viewer viewer) {
+void put_rankings(json& document, const Picture& picture, Viewer viewer) {
   bool any_hidden = false;
   for (size_t list = 0; list < picture.rankings.size(); ++list) {
     const bool of_keys =
@@ -107,7 +107,7 @@ std::string now_json(Instant now, const NodeReport& node, const Picture& picture
   document["total"] = load_json(picture.total);
   document["can_switch"] = viewer.has_password && node.cluster;
   if (picture.pause_ms) document["pause_ms"] = *picture.pause_ms;
-  add_rankings(document, picture, viewer);
+  put_rankings(document, picture, viewer);
   document["revisions"] = {{"history", revisions.history}, {"events", revisions.events}};
   json& cards = document["cards"] = json::array();
   for (const Card& card : picture.cards) cards.push_back(card_json(card));

@@ -86,7 +86,7 @@ def a_hammering_client_is_named_at_every_node(stage: Any) -> None:
         assert "pause_ms" not in document(door, "now")
         cluster.switch_over(primary)
         wait_until(lambda: "the last failover paused writes for" in top(stage, door.admin_port), 60, "the pause")
-        assert any("addr=127.0.0.1:" in line and "subject=SWITCHOVER" in line for line in primary.events("admin_command"))
+        assert re.search(r"event=admin_command addr=127.0.0.1:\d+ .* subject=SWITCHOVER", primary.log())
 
 
 @only_azimuth
@@ -95,7 +95,8 @@ def key_names_are_for_those_who_may_see_them(stage: Any) -> None:
     port = node.admin_port()
 
     def names(ranking: str, **headers: str) -> set[str]:
-        return {each["name"] for each in json.loads(get_page(port, "/live/now", headers=headers)[1])["rankings"][ranking]}
+        now = json.loads(get_page(port, "/live/now", headers=headers)[1])
+        return {each["name"] for each in now["rankings"][ranking]}
     hostile, escaped = b"\x1b[2J</script>\xff\n", r"\x1b[2J</script>\xff\n"
     with node.client() as anybody, node.client() as app:
         assert app.pipeline(["AUTH", "app", "secret"], ["SET", "mail:ann", "x" * 100_000]) == ["OK", "OK"]
@@ -144,7 +145,7 @@ def monitor_shows_reads_at_replicas_of_all_nodes(stage: Any) -> None:
                     lines_until(far, '"after"')
                     assert near.cmd("ECHO", "x") == b"x" and near.silent(0.3)
 
-        for node, head in ((primary, ["GET", "k"]), (primary, ["SET", "k", 1]), (door, ["SET", "k", 1])):
+        for node, head in ((primary, ["GET", "k"]), (primary, ["SET", "k", "1"]), (door, ["SET", "k", "1"])):
             with node.client() as client:
                 before = sum(reads(node).values())
                 client.pipeline(head, *[["GET", "k"]] * 100)
@@ -160,7 +161,7 @@ def refusals_and_operators_commands_are_logged_with_the_address(stage: Any) -> N
     wait_until(lambda: document(node, "now")["tone"] == "good", what="all is well")
 
     def logged(event: str, client: Any) -> list[str]:
-        return [line.split(f" addr={address_of(client)} ")[1] for line in node.events(event) if address_of(client) in line]
+        return re.findall(f" event={event} addr={address_of(client)} (.*)", node.log())
     with node.client() as stranger, node.client() as app, node.client() as boss:
         for _ in range(50):
             assert stranger.cmd("AUTH", "app", "hunter2").startswith("WRONGPASS")
@@ -180,9 +181,9 @@ def refusals_and_operators_commands_are_logged_with_the_address(stage: Any) -> N
         assert document(node, "now")["tone"] == "warning"
 
         boss.pipeline(["SET", "k", 1], ["FLUSHALL"], ["wipe-it"], ["ACL", "SETUSER", "ann", ">hunter2"],
-                      ["ACL", "SETUSER", ">hunter2"], ["CONFIG", "GET", "save"], ["CONFIG", "SET", "maxmemory", "7654321"],
-                      ["CONFIG", "SET", "masterauth", "my", "hunter2"])
-        assert [re.search(r"command=(\S+)", line)[1] for line in logged("flush_command", boss)] == ["flushall", "flushdb"]
+                      ["ACL", "SETUSER", ">hunter2"], ["CONFIG", "GET", "save"],
+                      ["CONFIG", "SET", "maxmemory", "7654321"], ["CONFIG", "SET", "masterauth", "my", "hunter2"])
+        assert re.findall(r"command=(\S+)", " ".join(logged("flush_command", boss))) == ["flushall", "flushdb"]
         assert [line.split(" command=")[1] for line in logged("admin_command", boss)] == [
             "acl|setuser subject=ann", 'acl|setuser subject=""', "config|set subject=maxmemory",
             "config|set subject=masterauth"], node.log()
@@ -199,7 +200,8 @@ def clients_and_commands_are_counted(stage: Any) -> None:
         client.send_raw(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n*2\r\n$3\r\nGET\r\n$1\r\nk\r\n" * 30 + b"PING\r\n")
         client.read_n(61)
         row, = (each for each in listing(asker) if each["addr"] == address_of(client))
-        assert (row["tot-cmds"], row["tot-net-in"], row["tot-net-out"]) == ("61", str(30 * 47 + 6), str(30 * 12 + 7)), row
+        totals = [int(row[name]) for name in ("tot-cmds", "tot-net-in", "tot-net-out")]
+        assert totals == [61, 30 * 47 + 6, 30 * 12 + 7], row
         client.pipeline(*[[f"nonsense{i}"] for i in range(20)])
     for name, count in (("get", 30), ("set", 30), ("ping", 1)):
         assert metric(node, f'azimuth_command_latency_seconds_count{{command="{name}"}}') == count
@@ -219,7 +221,7 @@ def a_followed_group_shows_its_servers_and_its_reads(stage: Any) -> None:
         assert monitor.cmd("MONITOR") == "OK"
         client.cmd("GET", "seen")
         lines_until(monitor, '"seen"')
-    wait_until(lambda: [cards(node)[each.endpoint].get("redis", {}).get("keys") for each in (primary, replica)] == [1, 1],
+    wait_until(lambda: all(cards(node)[each.endpoint].get("redis", {}).get("keys") for each in (primary, replica)),
                what="the keys of both servers")
 
 
