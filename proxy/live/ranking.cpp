@@ -8,6 +8,9 @@
 namespace azimuth::live {
 namespace {
 
+// Under an even load any key may be drawn once or twice, and would seem to have a large share.
+constexpr size_t kSamplesOfHotKeyMin = 3;
+
 class Tally {
  public:
   void add(Ranked list, const Rank& rank) {
@@ -50,6 +53,10 @@ float per_second(uint64_t amount, Duration span) {
 }  // namespace
 
 Rankings rank_samples(std::span<const LoadSample> samples, const std::string& node) {
+  std::map<std::string_view, size_t> times_drawn;
+  for (const LoadSample& each : samples) {
+    for (const std::string& key : each.keys) times_drawn[key] += each.reply_bytes == 0 ? 1 : 0;
+  }
   Tally tally;
   for (const LoadSample& each : samples) {
     const std::string host = each.address.substr(0, each.address.rfind(':'));
@@ -68,6 +75,7 @@ Rankings rank_samples(std::span<const LoadSample> samples, const std::string& no
     tally.add(Ranked::kCommands, {each.command, "", node, rate});
     const std::string database = each.db != 0 ? "db " + std::to_string(each.db) : "";
     for (const std::string& key : each.keys) {
+      if (times_drawn[key] < kSamplesOfHotKeyMin) continue;
       const float keys = static_cast<float>(each.key_count) / static_cast<float>(each.keys.size());
       tally.add(Ranked::kKeys, {key, database, node, rate * keys, 0, each.logged_in});
     }

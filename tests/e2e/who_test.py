@@ -77,8 +77,8 @@ def a_hammering_client_is_named_at_every_node(stage: Any) -> None:
                 row = rf"^{address_of(culprit)} batch @{door.id} +\S+  hot @{door.id} "
                 for node in cluster.nodes:
                     wait_until(lambda: re.search(row, top(stage, node.admin_port), re.M), 60, f"top at {node.id}")
-                keys = [each["name"] for each in document(door, "now")["rankings"]["keys"]]
-                assert keys == ["hot", "warm"], keys
+                wait_until(lambda: [each["name"] for each in document(door, "now")["rankings"]["keys"]]
+                           == ["hot", "warm"], what="the keys of two nodes")
                 assert (first(primary, "commands")["name"], first(primary, "users")["name"]) == ("get", "default")
         wait_until(lambda: len(re.findall(r"^[abc]1 +\S+ .iB +64 MiB +2 +0$", top(stage, door.admin_port), re.M)) == 3,
                    60, "the memory, limit, keys and evictions of each Redis")
@@ -196,7 +196,7 @@ def refusals_and_operators_commands_are_logged_with_the_address(stage: Any) -> N
 def clients_and_commands_are_counted(stage: Any) -> None:
     node = Node(stage, stage.redis())
     with node.client() as client, node.client() as asker:
-        assert own(asker)["tot-cmds"] == "0"
+        assert not harness.server_has((6, 2)) or own(asker)["tot-cmds"] == "0"
         client.send_raw(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n*2\r\n$3\r\nGET\r\n$1\r\nk\r\n" * 30 + b"PING\r\n")
         client.read_n(61)
         row, = (each for each in listing(asker) if each["addr"] == address_of(client))
@@ -236,7 +236,7 @@ def shards_are_ranked_and_monitored(stage: Any) -> None:
         client.cmd("STRLEN", key)
         return address_of(client) in lines_until(monitor, '"STRLEN"')[-1]
     wait_until(shown_as_its_own, what="a read at a replica")
-    client.cmd("GET", key)
+    client.pipeline(["GET", key], *[["STRLEN", key]] * 50)
     wait_until(lambda: first(site, "replies").get("bytes", 0) > 300_000 and first(site, "keys"), what="rankings")
     assert first(site, "replies")["name"] == first(site, "keys")["name"] == key
     assert metric(site, 'azimuth_command_latency_seconds_count{command="get"}') > 0

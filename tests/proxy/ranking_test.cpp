@@ -61,8 +61,10 @@ TEST_CASE("old samples are dropped, those of large replies later") {
 }
 
 TEST_CASE("keys add up over nodes, and addresses do not") {
-  const Rankings a = rank_samples(std::vector{sample_of("k", 100), sample_of("one", 250)}, "a1");
-  const Rankings b = rank_samples(std::vector{sample_of("k", 200, true)}, "b1");
+  std::vector at_a(4, sample_of("k", 25));
+  at_a.push_back(sample_of("drawn once", 1000));
+  const Rankings a = rank_samples(at_a, "a1");
+  const Rankings b = rank_samples(std::vector(4, sample_of("k", 50, true)), "b1");
   const Rankings all = join_rankings(std::array{&b, &a});
   const Rank& hottest = list_of(all, Ranked::kKeys).at(0);
   CHECK(hottest.name == "k");
