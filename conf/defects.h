@@ -43,6 +43,12 @@ enum class Defect : std::uint8_t {
   kSidesShareEpoch,        // two sides take the same epoch
   kSplitOverwrites,        // any Redis follows a split's leader, whatever it holds
   kQuorumInSplit,          // a side without a majority acknowledges `quorum` writes
+  kConfigNotSaved,         // a change of users is reported as saved, and is not
+  kConfigAnsweredEarly,    // a change of users is answered before a majority has it
+  kConfigNotGathered,      // a new leader goes by its own record of users
+  kConfigNotRestored,      // a Redis that has restarted keeps the users of its file
+  kReadsWithOldUsers,      // a replica answers reads without the leader's permission
+  kDriftIgnored,           // the record keeps a right that an operator has taken away directly
 };
 
 #ifdef AZIMUTH_DEFECTS

@@ -19,9 +19,17 @@ struct Flag {
   bool NodeRecord::*field;
 };
 constexpr Flag kFlags[] = {
-    {1, &NodeRecord::member},        {2, &NodeRecord::wants_vote},   {4, &NodeRecord::has_state},
-    {8, &NodeRecord::redis_ready},   {16, &NodeRecord::redis_empty}, {32, &NodeRecord::readable},
-    {64, &NodeRecord::counts_reads}, {128, &NodeRecord::hasty},
+    {1, &NodeRecord::member},
+    {2, &NodeRecord::wants_vote},
+    {4, &NodeRecord::has_state},
+    {8, &NodeRecord::redis_ready},
+    {16, &NodeRecord::redis_empty},
+    {32, &NodeRecord::readable},
+    {64, &NodeRecord::counts_reads},
+    {128, &NodeRecord::hasty},
+    {256, &NodeRecord::shares_config},
+    {512, &NodeRecord::outdated},
+    {1024, &NodeRecord::members_differ},
 };
 
 std::string encode_record(const NodeRecord& record) {

@@ -65,6 +65,7 @@ struct LocalRedis {
   // Why it takes no writes, though it obeys: its disk (redis_state.h). Of a replica: why it would
   // take none as the primary.
   std::string disk_trouble;
+  bool refuses_users = false;  // of the cluster's (health/config); not the pilot's to know
   ServerRelease release;  // which server it is, and so whose full copies it loads
   // It has a maxmemory, and evicts what is read least: reads elsewhere have to count here.
   bool counts_reads = false;

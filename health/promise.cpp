@@ -248,7 +248,7 @@ Promise Leadership::Machine::stated(bool shown) const {
   promise.rested = promise.led != 0 && state.rested == promise.led;
   promise.copy_format = copy_format(redis.release);
   promise.trouble = redis.trouble.substr(0, kReasonBytesMax);
-  promise.reluctant = leaving || last_now < reluctant_until;
+  promise.reluctant = leaving || last_now < reluctant_until || redis.refuses_users;
   promise.leader_at = leader_at;
   if (!state.electorate.newer_than(pending->electorate)) return promise;
   promise.electorate = state.electorate;

@@ -94,6 +94,9 @@ void RedisPilot::Machine::disconnect(Instant now, std::string_view reason, std::
   wakeup = now + backoff.next(random);
   out.connect = false;  // what was not carried out yet is out of date
   out.commands.clear();
+  if (std::ranges::count(asked, Question::kRewrite, &Asked::question) != 0) {
+    out.rewritten = "ERR the connection was lost";
+  }
   asked.clear();
   if (leaving) left = true;
   if (!std::exchange(told_down, true)) {
@@ -254,6 +257,9 @@ void RedisPilot::Machine::answer(Instant now, const Asked& question, const Pilot
       return;
     case Question::kTry:
       if (!error) emit("redis_ordered", question.text);
+      return;
+    case Question::kRewrite:
+      out.rewritten = error ? reply.text : std::string();
       return;
     case Question::kFence:
     case Question::kChange:
@@ -433,6 +439,7 @@ void RedisPilot::set_login(std::string username, std::string password) {
   // Without a login too: one that is set all the same would be refused by the primary.
   machine_->settings.need("masteruser", std::move(username));
   machine_->settings.need("masterauth", std::move(password), PilotSettings::Rule::kEqual, true);
+  machine_->settings_asked = {};  // an earlier password may be on its way
 }
 
 void RedisPilot::set_tls_replication(bool tls) {

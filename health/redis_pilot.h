@@ -12,6 +12,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -52,6 +53,8 @@ struct PilotOutbox {
   };
   std::vector<Event> events;
   bool facts_changed = false;
+  // The end of rewrite_config(): Redis's error, or an empty text.
+  std::optional<std::string> rewritten;
 };
 
 // What its Redis has measured, as it was last asked: for people, and for what is shown of syncs.
@@ -99,6 +102,8 @@ class RedisPilot {
   // The tap has seen this much of its lineage applied; more exact and earlier than asking.
   void on_applied(Instant now, std::uint64_t offset);
   void on_tick(Instant now, std::uint64_t random);
+  // Runs CONFIG REWRITE so that the file has the fence, also while Redis takes writes.
+  void rewrite_config(Instant now);
   // Puts back what was changed, as far as that is safe (the last commands; on_reply as before).
   void leave(Instant now);
   bool left() const;

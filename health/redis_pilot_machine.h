@@ -67,6 +67,7 @@ struct RedisPilot::Machine {
     kChange,     // CONFIG SET `name`, which the settings wanted
     kCommand,    // REPLICAOF, or a setting given back: `name` for people
     kTry,        // what may be refused
+    kRewrite,    // CONFIG REWRITE
   };
   struct Asked {
     Question question;

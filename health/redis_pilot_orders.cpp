@@ -179,6 +179,23 @@ bool RedisPilot::Machine::promote(Instant now) {
   return true;
 }
 
+// The three commands leave in one piece, so Redis runs no client's write between them.
+void RedisPilot::rewrite_config(Instant now) {
+  Machine& m = *machine_;
+  if (m.phase != Machine::Phase::kOpen || m.leaving) {
+    m.out.rewritten = "ERR azimuth is not connected";
+    return;
+  }
+  const auto set_fence = [&](std::int64_t count) {
+    m.send(now, {"CONFIG", "SET", Machine::kFenceName, std::to_string(count)},
+           {Machine::Question::kFence, Machine::kFenceName, {}, 0});
+  };
+  const bool lifted = m.fence_sent == Machine::kLeadingCount;
+  if (lifted) set_fence(Machine::kFencedCount);
+  m.send(now, {"CONFIG", "REWRITE"}, {Machine::Question::kRewrite, {}, {}, 0});
+  if (lifted) set_fence(Machine::kLeadingCount);
+}
+
 void RedisPilot::leave(Instant now) {
   Machine& m = *machine_;
   if (m.leaving) return;

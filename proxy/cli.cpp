@@ -208,6 +208,8 @@ struct CommandLine {
       "remove", "Take a member or a witness out, a dead one too; the primary hands over first");
   CLI::App* add_command = member_command->add_subcommand(
       "add", "Let one that was taken out in again; a new one joins by itself");
+  CLI::App* align_command =
+      app.add_subcommand("align", "Give all members the primary's users and Redis settings");
   CLI::App* losers_command =
       app.add_subcommand("losers", "List or restore the values that merges on this node gave up");
   CLI::App* keygen_command =
@@ -260,8 +262,9 @@ void add_dev_options(CommandLine& line) {
 }
 
 void add_asking_options(CommandLine& line) {
-  for (CLI::App* command : {line.status_command, line.top_command, line.switchover_command,
-                            line.elect_command, line.remove_command, line.add_command}) {
+  for (CLI::App* command :
+       {line.status_command, line.top_command, line.switchover_command, line.elect_command,
+        line.remove_command, line.add_command, line.align_command}) {
     command->add_option("--addr", line.address, "The node's admin address")
         ->type_name("ADDR:PORT|unix:PATH")
         ->capture_default_str();
@@ -349,6 +352,7 @@ int parse_and_run(int argc, char** argv) {
   if (line.elect_command->parsed()) return run_elect_force(line.address, line.forced);
   if (line.remove_command->parsed()) return run_member_change(line.address, false, line.member);
   if (line.add_command->parsed()) return run_member_change(line.address, true, line.member);
+  if (line.align_command->parsed()) return run_align(line.address);
   if (line.losers_command->parsed()) return losers(line.settings, line.losers);
   if (line.keygen_command->parsed()) return keygen();
   return kExitMistake;

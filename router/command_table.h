@@ -78,7 +78,7 @@ enum class Handling : std::uint8_t {
   kScriptFlush,
   kEval,       // EVAL, EVAL_RO: Redis keeps the script
   kEvalsha,    // EVALSHA, EVALSHA_RO: may meet NOSCRIPT
-  kAclChange,  // may change who may log in, or what they may do
+  kAclChange,  // changes or saves users or settings; in a cluster, those of all members
   kUrgent,     // must not queue behind the stuck script that it asks about or kills
   kPinned,     // SCRIPT DEBUG, CLIENT NO-TOUCH: changes the connection, which is this client's then
   kRefused,    // would take control of replication away from azimuth

@@ -38,7 +38,8 @@ struct Member {
   // Its Redis, as a replica, follows this epoch's primary through this port of its node's; 0: not.
   std::uint16_t replica_port = 0;
   // Its Redis is of the primary's release, and its clock not ahead of the primary's. Others have
-  // other words for the same (ZSCORE 0.1), or find keys expired that are there.
+  // other words for the same (ZSCORE 0.1), or find keys expired that are there. Nor may it lack
+  // a change of users (I12).
   bool answers_alike = true;
 
   friend bool operator==(const Member&, const Member&) = default;

@@ -54,6 +54,9 @@ class Lease {
   // When a worker last waited for replicas to confirm a write (its uv_now()), or 0 if none has.
   // Unlike the rest of the lease, workers write this.
   std::atomic<std::uint64_t> copies_awaited_ms{0};
+  // While there is a primary, the local Redis may answer reads as a replica before this uv_now():
+  // until then no change of users is answered without it (I12).
+  std::atomic<std::uint64_t> reads_until_ms{UINT64_MAX};
 
  private:
   std::atomic<std::uint64_t> process_{kNoProcess};

@@ -1,4 +1,4 @@
-// The name by which Redis knows a script. Any thread.
+// The name by which Redis knows a script, and the hash by which it knows a password. Any thread.
 #pragma once
 
 #include <openssl/evp.h>
@@ -8,11 +8,11 @@
 
 namespace azimuth {
 
-// The script's SHA-1 in hex, as EVALSHA takes it; empty if OpenSSL refuses SHA-1.
-inline std::string script_name(std::string_view body) {
+// Empty if OpenSSL refuses the algorithm.
+inline std::string hex_digest(std::string_view body, const EVP_MD* algorithm) {
   unsigned char digest[EVP_MAX_MD_SIZE];
   unsigned int size = 0;
-  if (EVP_Digest(body.data(), body.size(), digest, &size, EVP_sha1(), nullptr) != 1) return {};
+  if (EVP_Digest(body.data(), body.size(), digest, &size, algorithm, nullptr) != 1) return {};
   constexpr std::string_view kDigits = "0123456789abcdef";
   std::string name;
   for (unsigned int i = 0; i < size; ++i) {
@@ -20,6 +20,13 @@ inline std::string script_name(std::string_view body) {
     name += kDigits[digest[i] & 15];
   }
   return name;
+}
+
+// The script's SHA-1, as EVALSHA takes it.
+inline std::string script_name(std::string_view body) { return hex_digest(body, EVP_sha1()); }
+// As ACL GETUSER shows it.
+inline std::string password_hash(std::string_view password) {
+  return hex_digest(password, EVP_sha256());
 }
 
 }  // namespace azimuth

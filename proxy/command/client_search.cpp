@@ -229,6 +229,13 @@ void share_clients_with_cluster(Process& process) {
     worker.peers().links()->answerer().set_handler(
         [&worker](std::string_view question, Answerer::Respond respond) {
           if (worker.monitors().answer(question, respond)) return true;
+          if (config::is_question(question)) {
+            worker.process().answer_config(
+                std::string(question), [&worker, respond](const std::string& bytes) {
+                  worker.post([respond, bytes](Worker&) { respond(bytes); });
+                });
+            return true;
+          }
           const std::optional<ClientQuery> query = decode_client_query(question);
           if (query) search_node(worker, *query, std::move(respond));
           return query.has_value();

@@ -321,6 +321,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
     case Handling::kEvalsha:
       return handle_script(worker, client, request, row);
     case Handling::kAclChange:
+      if (const auto step = change_cluster(worker, client, request, row)) return *step;
       if (in_multi) {
         if (!drained_or_wait(client)) return Step::kWait;  // MULTI may yet be refused
         client.extra().changes_users = true;

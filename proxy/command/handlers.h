@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -34,7 +35,8 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
 // Inside MULTI: a command that azimuth would answer itself outside.
 Step queue_local(Worker& worker, Client& client, const Request& request, const CommandRow& row);
 // Refuses a command inside MULTI, and makes Redis abort the transaction.
-Step poison(Client& client);
+// `command` is given for one that changes all members, so that the error says so.
+Step poison(Client& client, uint16_t command = kExtraCommandId);
 // Asks the client's own connection for its protocol, and for its `name`, which may have changed.
 void ask_state(Client& client, bool name);
 
@@ -51,6 +53,15 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request);
 // Redis has allowed it, by `reply`.
 void perform_azimuth(Worker& worker, Client& client, std::span<const std::string_view> args,
                      std::string_view reply);
+
+// --- config_commands.cpp
+// A command with Handling::kAclChange. Nothing: it concerns the primary's Redis alone.
+std::optional<Step> change_cluster(Worker& worker, Client& client, const Request& request,
+                                   const CommandRow& row);
+// Gives the client `reply` once all members have the script, or after a second. An empty `name`
+// stands for SCRIPT FLUSH.
+void share_script(Worker& worker, Client& client, const std::string& name, std::string body,
+                  const std::string& reply);
 
 // --- scripts.cpp
 // EVAL, EVALSHA, SCRIPT LOAD and SCRIPT FLUSH.

@@ -46,13 +46,15 @@ void finish_load(Worker& worker, Client& client, const std::string& reply) {
   const std::vector<std::string> args = take_deferred(client);
   if (ReplyReader(reply).next(sha) && !sha.is_error() && args.size() == 3) {
     remember_script(worker, std::string(sha.text), args[2], ScriptCache::Origin::kLoaded);
+    return share_script(worker, client, std::string(sha.text), args[2], reply);
   }
   answer(worker, client, reply);
 }
 
 void finish_flush(Worker& worker, Client& client, const std::string& reply) {
-  if (!reply.starts_with('-')) forget_scripts(worker);
-  answer(worker, client, reply);
+  if (reply.starts_with('-')) return answer(worker, client, reply);
+  forget_scripts(worker);
+  share_script(worker, client, {}, {}, reply);
 }
 
 }  // namespace
@@ -72,7 +74,10 @@ void note_evaluated(Worker& worker, std::string_view body) {
 }
 
 void forget_scripts(Worker& worker) {
-  on_all_workers(worker, [](Worker& each) { each.backend().scripts().clear(); });
+  on_all_workers(worker, [](Worker& each) {
+    each.backend().scripts().clear();
+    each.backend().changes().forget_scripts(each.now_ms());
+  });
 }
 
 Step handle_script(Worker& worker, Client& client, const Request& request, const CommandRow& row) {

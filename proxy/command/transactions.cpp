@@ -8,8 +8,9 @@ namespace azimuth {
 
 // For commands that would act on Redis's connections instead of azimuth's clients, or suppress
 // replies. Redis gets a malformed command instead, and the client gets azimuth's error.
-Step poison(Client& client) {
+Step poison(Client& client, uint16_t command) {
   Entry entry = entry_on_behalf(client);
+  entry.command = command;
   entry.kind = EntryKind::kCollect;
   entry.topic = Topic::kPoison;
   entry.repeatable = false;

@@ -64,6 +64,7 @@ Control::Control(Process& process, const RunOptions& options,
   process_.status_json = [this](bool with_info) {
     NodeReport node = board_.read();
     if (!with_info) return status_json_without_info(node);
+    if (node.cluster) hide_user_names(*node.cluster);
     return status_json(node, metrics());
   };
   process_.info_section = [this] {
@@ -112,8 +113,9 @@ void Control::run(const SocketAddress& redis) {
       &tick_, [](uv_timer_t* handle) { static_cast<Control*>(handle->loop->data)->on_tick(); }, 0,
       kTickMs);
   redis_address_ = redis;
-  start_watch(redis);
   if (group_) group_->start(process_.tls);
+  if (group_ && settings_->redis) use_password(group_->config().set_login(*settings_->redis));
+  start_watch(redis);
   if (following_) following_->start(process_.tls);
   uv_run(&loop_, UV_RUN_DEFAULT);
 }
@@ -272,6 +274,13 @@ void Control::reload() {
 std::pair<size_t, size_t> Control::apply(const Settings& wanted) {
   if (wanted.redis) file_password_ = wanted.redis->password;
   password_trial_.reset();
+  if (!group_ || !settings_->redis || !wanted.redis) return put_in_force(wanted);
+  Settings with_login = wanted;
+  with_login.redis->password = group_->config().set_login(*wanted.redis);
+  return put_in_force(with_login);
+}
+
+std::pair<size_t, size_t> Control::put_in_force(const Settings& wanted) {
   const auto applied = std::make_shared<const Settings>(without_restart(*settings_, wanted));
   const std::vector<SettingChange> changed = diff(*settings_, *applied);
   const std::vector<SettingChange> left = diff(*applied, wanted);

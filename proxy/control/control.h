@@ -82,6 +82,8 @@ class Control {
   // Puts in force what needs no restart, after SIGHUP or a new password file. Returns how many
   // settings have changed, and how many need a restart.
   std::pair<size_t, size_t> apply(const Settings& wanted);
+  // The same for settings that have the password to use, which the cluster may have changed.
+  std::pair<size_t, size_t> put_in_force(const Settings& wanted);
   void set_certificates(std::shared_ptr<const LinkCertificates> certificates);
 
   void drain(int number);
@@ -100,6 +102,11 @@ class Control {
   void step_down();
   void ask_group(Wish::Kind kind, const std::string& node, const Wishes::Answer& answer);
   std::optional<AdminResponse> admin_action(std::string_view path, std::string_view query);
+
+  // control_config.cpp
+  ConfigKeeper::Hooks config_hooks();
+  void use_password(const std::string& password);
+  void align(const Wishes::Answer& answer);
 
   // control_follow.cpp
   void make_following(const FollowSettings& follow);

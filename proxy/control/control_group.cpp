@@ -38,6 +38,7 @@ const char* name_of(Wish::Kind kind) {
 void Control::make_group(Membership membership) {
   make_syncs();
   Group::Hooks hooks;
+  hooks.config = config_hooks();
   hooks.on_topology = [this](const std::shared_ptr<const Topology>& topology) {
     set_topology(topology);
   };
@@ -194,6 +195,9 @@ void Control::ask_group(Wish::Kind kind, const std::string& node, const Wishes::
   if (!group_) return told("this node is in no cluster");
   switch (kind) {
     case Wish::Kind::kSwitchOver:
+      for (const config::Note& note : group_->config().notes()) {
+        if (!note.is_limit()) log_warning("members_differ", {{"text", note.text}});
+      }
       return group_->switch_over(node, told);
     case Wish::Kind::kForce:
       return group_->force(node, told);
@@ -203,7 +207,8 @@ void Control::ask_group(Wish::Kind kind, const std::string& node, const Wishes::
   }
 }
 
-// What POST asks for: /switchover[?to=NODE], /elect?force=NODE, /member?remove=NODE or ?add=NODE.
+// What POST asks for: /switchover[?to=NODE], /elect?force=NODE, /member?remove=NODE or ?add=NODE,
+// /align.
 std::optional<AdminResponse> Control::admin_action(std::string_view path, std::string_view query) {
   using Kind = Wish::Kind;
   Kind kind = Kind::kSwitchOver;
@@ -219,13 +224,13 @@ std::optional<AdminResponse> Control::admin_action(std::string_view path, std::s
     kind = node.empty() ? Kind::kRemove : Kind::kAdd;
     if (node.empty()) node = query_value(query, "remove");
     if (node.empty()) return text_page(400, "POST /member?remove=NODE, or /member?add=NODE");
-  } else {
+  } else if (path != "/align") {
     return std::nullopt;
   }
   // The caller polls /status for the outcome. Only an immediate refusal is in this response.
   const uint64_t wish = wishes_.add();
-  ask_group(kind, node,
-            [this, wish](const std::string& why_not) { wishes_.finish(wish, why_not); });
+  const auto finish = [this, wish](const std::string& why_not) { wishes_.finish(wish, why_not); };
+  path == "/align" ? align(finish) : ask_group(kind, node, finish);
   const std::string& how = wishes_.outcomes().back().how;
   if (how.starts_with(kWishRefused)) return text_page(409, how.substr(kWishRefused.size()));
   return text_page(202, "asked: wish " + std::to_string(wish));

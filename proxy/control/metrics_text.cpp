@@ -273,6 +273,8 @@ void append_group_facts(Text& text, const NodeReport& node) {
   text.gauge("azimuth_leading", "Whether this node's Redis takes the writes.",
              node.role == "primary" ? 1 : 0);
   text.gauge("azimuth_isolated", "Whether the node hears from no majority.", node.isolated ? 1 : 0);
+  text.gauge("azimuth_members_differ", "Whether members differ in users or Redis settings.",
+             std::ranges::all_of(node.cluster->config, &config::Note::is_limit) ? 0 : 1);
   text.gauge("azimuth_split", "Whether the node is on a side that went on without a majority.",
              is_split_epoch(node.epoch) ? 1 : 0);
   if (node.cluster->clock_ahead_ms) {

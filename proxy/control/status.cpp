@@ -166,6 +166,10 @@ Json cluster_json(const ClusterReport& cluster) {
   object["former_keys"] = cluster.former_keys;
   if (!cluster.placing.empty()) object["prefer"] = cluster.placing;
   if (cluster.clock_ahead_ms) object["clock_ahead_ms"] = *cluster.clock_ahead_ms;
+  object["config"] = {{"differences", Json::array()}, {"limits", Json::array()}};
+  for (const config::Note& note : cluster.config) {
+    object["config"][note.is_limit() ? "limits" : "differences"].push_back(note.text);
+  }
   object["sources"] = Json::object();
   for (const auto& [member, source] : cluster.sources) object["sources"][member] = source;
   if (cluster.syncs) add_syncs(object, *cluster.syncs);
@@ -364,6 +368,13 @@ uint64_t quantile_us(std::span<const uint64_t> buckets, double share) {
     if (static_cast<double>(seen) >= wanted) return Histogram::upper_us(i);
   }
   return Histogram::upper_us(buckets.size() - 1);
+}
+
+void hide_user_names(ClusterReport& cluster) {
+  constexpr auto kUsers = config::Note::Kind::kUsers;
+  if (std::erase_if(cluster.config, [](const auto& note) { return note.kind == kUsers; }) == 0)
+    return;
+  cluster.config.push_back({kUsers, "members differ in users; the admin listener says in which"});
 }
 
 std::string status_json_without_info(const NodeReport& node) {

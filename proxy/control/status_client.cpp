@@ -209,9 +209,24 @@ void print_primary(const Json& status) {
               text_of(status, "epoch").c_str());
 }
 
+// What clients would meet at another primary. The request that follows reports any fault.
+void warn_of_differences(const std::string& address) {
+  const auto endpoint = admin_endpoint(address);
+  if (!endpoint.ok()) return;
+  const auto reply = http_request(*endpoint, "GET", "/status", kTimeoutMs);
+  if (!reply.ok()) return;
+  const Json status = Json::parse(reply->body, nullptr, false);
+  for (const Json& each : member(member(member(status, "cluster"), "config"), "differences")) {
+    if (!each.is_string()) continue;
+    std::fprintf(stderr, "azimuth switchover: warning: %s\n",
+                 printable(each.get<std::string>()).c_str());
+  }
+}
+
 }  // namespace
 
 int run_switchover(const std::string& address, const std::string& node) {
+  warn_of_differences(address);
   const std::string query = node.empty() ? "" : "?to=" + percent_encoded(node);
   return run_wish("switchover", address, "/switchover" + query, print_primary);
 }
@@ -228,6 +243,12 @@ int run_member_change(const std::string& address, bool add, const std::string& n
     // (A sidecar does not know who votes.)
     if (!member(cluster, "voters").empty()) text += "; voters: " + names_of(cluster, "voters");
     std::printf("%s\n", text.c_str());
+  });
+}
+
+int run_align(const std::string& address) {
+  return run_wish("align", address, "/align", [](const Json&) {
+    std::puts("all members have the primary's users and settings");
   });
 }
 

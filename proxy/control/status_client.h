@@ -37,5 +37,7 @@ int run_switchover(const std::string& address, const std::string& node);
 int run_elect_force(const std::string& address, const std::string& node);
 // `azimuth member remove` and `member add`, alike: 0 when a majority knows.
 int run_member_change(const std::string& address, bool add, const std::string& node);
+// `azimuth align`, alike: 0 when all members have the primary's users and settings.
+int run_align(const std::string& address);
 
 }  // namespace azimuth

@@ -261,6 +261,11 @@ Result<std::string> status_table(std::string_view document) {
     rows.push_back(
         {"key", names_of(cluster, "keys") + (former == "-" ? "" : "; still accepted: " + former)});
     if (cluster.contains("prefer")) rows.push_back({"prefer", text_of(cluster, "prefer")});
+    for (const auto& [label, list] : {std::pair("differs", "differences"), {"config", "limits"}}) {
+      for (const Json& each : member(member(cluster, "config"), list)) {
+        if (each.is_string()) rows.push_back({label, printable(each.get<std::string>())});
+      }
+    }
     const std::string slowness = slowness_of(member(cluster, "back_pressure"));
     if (!slowness.empty()) rows.push_back({"writes", slowness});
     const std::string chains = chains_of(status);

@@ -22,6 +22,7 @@
 #include "proxy/data/refusals.h"
 #include "proxy/data/replica.h"
 #include "proxy/data/scripts.h"
+#include "proxy/data/sent_changes.h"
 #include "proxy/data/target.h"
 #include "proxy/data/voters.h"
 #include "proxy/data/write_pace.h"
@@ -55,6 +56,7 @@ class Backend {
   Refusals& refusals() { return refusals_; }
   Losses& losses() { return losses_; }
   ScriptCache& scripts() { return scripts_; }
+  SentChanges& changes() { return changes_; }
 
   // --- where the primary is
   // `hand_over` numbers the hand-over that the topology is holding for.
@@ -134,6 +136,7 @@ class Backend {
   Refusals refusals_{*this};
   Losses losses_{worker_};
   ScriptCache scripts_;
+  SentChanges changes_;
 };
 
 }  // namespace azimuth

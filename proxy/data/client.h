@@ -32,6 +32,8 @@ class Upstream;
 class Worker;
 struct Client;
 struct Identity;
+struct PreparedChange;
+struct UserBatch;
 
 // What a client waits for before its next request is looked at.
 enum class Wait : uint8_t {
@@ -99,6 +101,8 @@ struct ClientExtra {
   // Answers that are kept until the same request is dispatched again.
   std::optional<bool> same_for_all;  // Redis does not reserve the command for its own machine
   bool script_tried = false;        // the EVALSHA's script was loaded, or could not be
+  std::shared_ptr<PreparedChange> prepared;  // what the leader says of an ACL or CONFIG command
+  std::shared_ptr<UserBatch> batch;          // pipelined changes of users that are not spread yet
   // About the open transaction.
   std::string login_in_multi;   // its last AUTH or HELLO AUTH
   bool ask_after_exec = false;  // it may change the protocol or the name
@@ -150,6 +154,7 @@ struct Client {
   bool eof : 1 = false;         // nothing more will be read, but replies are owed
   bool close_after_flush : 1 = false;
   bool closing : 1 = false;
+  bool corked : 1 = false;      // its replies stay queued until Clients::uncork()
   bool translated : 1 = false;  // its front rewrites the replies
   // Membership in the lists of Clients.
   bool dirty : 1 = false;

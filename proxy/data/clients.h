@@ -87,6 +87,7 @@ class Clients {
   size_t splice(Client& client, int from, size_t most);
   // Writes to every client that has got something new.
   void flush();
+  void uncork(Client& client);
   Unread& unread() { return unread_; }
 
   // --- ending

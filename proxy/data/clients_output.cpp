@@ -76,7 +76,16 @@ void Clients::flush() {
   span_block_ = BlockRef();  // lets the receive block be used again from its start
 }
 
+void Clients::uncork(Client& client) {
+  client.corked = false;
+  mark_dirty(client);
+}
+
 void Clients::flush(Client& client) {
+  if (client.corked) [[unlikely]] {
+    if (client.span_size != 0) output_of(client);
+    return after_flush(client);
+  }
   const bool backlog = client.output && !client.output->empty();
   if (!backlog && !client.want_write && client.span_size != 0) {
     const ssize_t n = client.wire.write({client.span, client.span_size});

@@ -32,6 +32,11 @@ void disown_requests(Worker& worker, Client& client) {
   client.resuming = false;
   client.refused.reset();
   client.stream.reset();
+  if (client.corked) {  // its replies would promise too much
+    client.corked = false;
+    client.output.reset();
+    client.span_size = 0;
+  }
   if (client.inflight != 0 && client.upstream != nullptr) client.upstream->pause_reading(false);
   client.upstream = nullptr;
   client.inflight = client.ending = 0;

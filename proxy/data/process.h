@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "health/config/messages.h"
 #include "health/leadership_messages.h"
 #include "proxy/base/applied.h"
 #include "proxy/base/directory.h"
@@ -65,6 +66,13 @@ struct Process {
   std::function<void(Wish::Kind kind, std::string node,
                      std::function<void(const std::string&)> answer)>
       ask_group;
+  // A step of a change of users or settings, and another node's question about them
+  // (health/config). `take` runs on the control thread.
+  std::function<void(config::Request request, Duration within,
+                     std::function<void(const config::Verdict&)> take)>
+      ask_config;
+  std::function<void(std::string question, std::function<void(const std::string&)> take)>
+      answer_config;
   // Gives `take` the other living nodes, sidecars included. It runs on the control thread.
   std::function<void(std::function<void(std::vector<PeerNode>)> take)> list_peers;
 };

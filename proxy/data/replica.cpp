@@ -136,6 +136,8 @@ ReplicaSight Replica::sight(const Client& client, uint8_t seat, const Scope::Sig
   sight.member = places_[seat].member;
   sight.reachable = there(seat) && upstream != nullptr && upstream->ready() &&
                     !upstream->retired() && !client.identity->denies_role(worker_.now_ms());
+  if (places_[seat].near && now >= worker_.process().lease.reads_until_ms) [[unlikely]]
+    sight.reachable = sight.reachable && backend_.topology().vacant();
   // A read must be retained, to be repeated at the primary if the replica fails.
   sight.too_long = bytes > kRetainedRequestBytesMax;
   if (!sight.too_long && sight.reachable) sight.reachable = upstream->can_retain(bytes);

@@ -130,7 +130,10 @@ void read_reply(Worker& worker, Client& client, const Entry& entry, const std::s
       return reply(entry.is(CommandId::kRole) ? role_without_taps(text)
                                               : rewrite_info(text, {}, protocol, pose));
     case Topic::kPoison:
-      return reply("-ERR azimuth: this command is not allowed inside a transaction\r\n");
+      return reply(entry.row() == nullptr
+                       ? "-ERR azimuth: this command is not allowed inside a transaction\r\n"
+                       : "-ERR azimuth: this command is not allowed inside a transaction, since "
+                         "it has to reach all members before it is answered\r\n");
     case Topic::kExecLost:
     case Topic::kExecBroken:
     case Topic::kUncounted:
@@ -170,8 +173,10 @@ void on_replied(Worker& worker, const Entry& entry, char type, size_t bytes) {
 
 void on_whole_reply(Worker& worker, const Entry& entry, const std::string& text) {
   // A new password counts even if the client that set it has gone.
-  if (entry.row() != nullptr && entry.row()->handling == Handling::kAclChange)
+  if (entry.row() != nullptr && entry.row()->handling == Handling::kAclChange) {
     LoginRule::on_change();
+    worker.backend().changes().on_reply(entry.client, text);
+  }
   Client* const client = worker.client(entry.client);
   if (client == nullptr) return;
   // Other collected errors may answer a question of azimuth's; answer() sees those that it passes

@@ -28,6 +28,7 @@ NodeRecord first_record(const Settings& settings, const Membership& membership) 
   self.boot = membership.boot;
   self.member = settings.redis.has_value();
   self.wants_vote = votes(settings);
+  self.shares_config = true;
   self.has_state = membership.saved && membership.saved->electorate.version > 0;
   self.founding = membership.saved ? membership.saved->founding : 0;
   self.bootstrap_expect = settings.cluster->bootstrap_expect;
@@ -85,13 +86,20 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       seeds_(settings.cluster->seeds, membership_.address),
       copies_(lease.safe, [this](const std::string& node,
                                  const GroupMessage& message) { messenger_.send(node, message); }),
-      merges_(loop, settings, membership_, hooks_.pipe_to_primary) {
+      merges_(loop, settings, membership_, hooks_.pipe_to_primary),
+      config_(loop, settings, *membership_.file, keys_, messenger_, redis_, lease, [this] {
+        hooks_.config.on_news = [this] { turns_.run(); };
+        return hooks_.config;
+      }()) {
   topology_ = std::make_shared<const Topology>(topology_of(sight()));
 }
 
 Group::~Group() { AZIMUTH_CHECK(closed()); }
 
-Outcome Group::open() { return messenger_.open(turns_.loop()); }
+Outcome Group::open() {
+  if (Outcome read = config_.open(); !read.ok()) return read;
+  return messenger_.open(turns_.loop());
+}
 
 void Group::start(const TlsContexts& tls) {
   turns_.start({.round = [this](Instant now) { run_round(now); },
@@ -101,6 +109,7 @@ void Group::start(const TlsContexts& tls) {
     on_envelope(now, from, envelope);
   });
   start_redis(tls);
+  config_.start();
   gossip_.set_seeds(seeds_.addresses());
   turns_.run();
 }
@@ -132,7 +141,8 @@ void Group::share_facts(Instant now) {
     if (const NodeRecord* leader = gossip_.find(published_.leader)) {
       redis_.control().on_primary(leader->replid, leader->offset);
     }
-    const LocalRedis facts = redis_.current_facts();
+    LocalRedis facts = redis_.current_facts();
+    facts.refuses_users = config_.reluctant();
     const MemberRedis::Changes changed = redis_.refresh_facts(facts);
     if (changed.release) hooks_.on_release(facts.release);
     if (changed.followed_epoch) topology_stale_ = true;
@@ -143,6 +153,8 @@ void Group::share_facts(Instant now) {
     record.offset = facts.offset;
     record.release = release_number(facts.release);
     record.counts_reads = facts.counts_reads;
+    record.outdated = config_.outdated();
+    record.members_differ = config_.members_differ();
     // Only a Redis whose data is complete enough for it to be elected may be read.
     const bool intact = leadership_.state().intact_run_id == facts.run_id;
     record.readable = intact && is_readable(facts, published_);
@@ -168,7 +180,7 @@ void Group::share_facts(Instant now) {
   const NodeRecord& known = gossip_.self();
   topology_stale_ |= record.readable != known.readable || record.epoch != known.epoch ||
                      record.replica_port != known.replica_port || record.release != known.release ||
-                     record.counts_reads != known.counts_reads;
+                     record.counts_reads != known.counts_reads || record.outdated != known.outdated;
   if (record != known) gossip_.update_self(record);
 }
 
@@ -205,6 +217,7 @@ void Group::take_leadership(Instant now) {
       messenger_.count_unsent();
     }
   }
+  share_view();
   if (redis_.started()) order(now, outbox.order);
   std::set<std::string> elsewhere = leadership_.copied_elsewhere();
   if (elsewhere != nodes_.elsewhere) hooks_.on_elsewhere(nodes_.elsewhere = std::move(elsewhere));
@@ -214,11 +227,11 @@ void Group::take_leadership(Instant now) {
 }
 
 // Passes leadership's order on to Redis. A node without a say orders a fence instead, and so does
-// one that has a tail to merge.
+// one that has a tail to merge, or is elected and lacks the cluster's users and settings (I12).
 void Group::order(Instant now, const RedisOrder& wanted) {
   if (participation_.leaving()) return;
   RedisOrder now_wanted = wanted;
-  if (!has_say()) {
+  if (!has_say() || (wanted.kind == OrderKind::kLead && !config_.may_lead())) {
     now_wanted = {};
     now_wanted.epoch = wanted.epoch;
   }
@@ -226,6 +239,17 @@ void Group::order(Instant now, const RedisOrder& wanted) {
                                              leadership_.state().forks, *topology_, gossip_});
   if (redis_.order(std::move(now_wanted))) topology_stale_ = true;
   route_tunnel();
+}
+
+// A node without a say reports to no leader, and is none.
+void Group::share_view() {
+  const GroupView& view = is_sidecar() ? published_ : leadership_.view();
+  const bool peers_changed = std::exchange(peers_changed_, false);
+  const bool adopted = leadership_.state().adopted;
+  if (has_say()) return config_.on_group(view, adopted, peers_changed);
+  GroupView vacant = view;
+  vacant.leader.clear();
+  config_.on_group(vacant, adopted, peers_changed);
 }
 
 void Group::route_tunnel() {
@@ -421,12 +445,13 @@ void Group::close() {
   wishes_.end("the node stops");
   member_wishes_.end("the node stops");
   merges_.close();
+  config_.close();
   messenger_.close();
   if (redis_.started()) redis_.control().close();
 }
 
 bool Group::closed() const {
-  return turns_.closed() && (!redis_.started() || redis_.control().closed());
+  return turns_.closed() && config_.closed() && (!redis_.started() || redis_.control().closed());
 }
 
 }  // namespace azimuth

@@ -29,6 +29,7 @@
 #include "proxy/base/applied.h"
 #include "proxy/base/directory.h"
 #include "proxy/base/lease.h"
+#include "proxy/group/config_keeper.h"
 #include "proxy/group/copies.h"
 #include "proxy/group/gossip_log.h"
 #include "proxy/group/key_change.h"
@@ -68,6 +69,7 @@ class Group {
     // The local Redis is now a different server or version.
     std::function<void(const ServerRelease& release)> on_release;
     Merges::PipeToPrimary pipe_to_primary = {};
+    ConfigKeeper::Hooks config = {};
   };
 
   Group(uv_loop_t* loop, const Settings& settings, Membership membership, Lease& lease,
@@ -76,7 +78,8 @@ class Group {
   Group(const Group&) = delete;
   Group& operator=(const Group&) = delete;
 
-  // Binds the UDP address. An error means that the node cannot start.
+  // Binds the UDP address, and reads the cluster's users and settings. An error means that the node
+  // cannot start.
   Outcome open();
   void start(const TlsContexts& tls);
   std::vector<PeerNode> peers() const { return living_peers(sight()); }
@@ -128,6 +131,7 @@ class Group {
   const std::shared_ptr<const Topology>& topology() const { return topology_; }
   Messenger& messenger() { return messenger_; }
   KeyChange& keys() { return keys_; }
+  ConfigKeeper& config() { return config_; }
   // Null before start(), and on a node without a Redis.
   const RedisPilot* pilot() const;
   void describe(NodeReport& report) const;
@@ -146,6 +150,7 @@ class Group {
   void take_gossip(Instant now);
   void take_leadership(Instant now);
   void set_lease();
+  void share_view();
   void order(Instant now, const RedisOrder& wanted);
   void route_tunnel();
   void publish(Instant now);
@@ -195,11 +200,13 @@ class Group {
   MemberWishes member_wishes_;
   Copies copies_;
   Merges merges_;
+  ConfigKeeper config_;
 
   // What was last published through the hooks, which are called only for changes.
   GroupView published_;  // leadership's view, except that a node without a say never leads
   std::shared_ptr<const Topology> topology_;
   bool topology_stale_ = false;
+  bool peers_changed_ = true;  // since config_ was last told
   std::uint32_t write_delay_us_ = 0;
   struct {
     std::set<std::string> elsewhere, too_old;

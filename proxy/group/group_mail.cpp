@@ -55,6 +55,8 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
       break;
     case DatagramKind::kKeys:
       return keys_.on_notice(now, from, envelope);
+    case DatagramKind::kConfig:
+      return config_.on_datagram(now, envelope);
     case DatagramKind::kJournal:
       return;
   }
@@ -89,7 +91,7 @@ void Group::on_gossip_event(Instant now, const GossipOutbox::Event& event) {
     const std::uint32_t founding = leadership_.state().founding;
     if (founding == 0 || record->founding == founding) leadership_.on_followed(now, record->epoch);
   }
-  topology_stale_ = true;
+  topology_stale_ = peers_changed_ = true;
   turns_.request_round();
 }
 
@@ -108,6 +110,7 @@ void Group::describe(NodeReport& report) const {
   report.cluster->switchover = wishes_.last();
   report.cluster->placing = leadership_.placing();
   report.cluster->change = member_wishes_.last();
+  report.cluster->config = config_.notes();
   report.cluster->write_delay_us = back_pressure_.delay_us();
   if (const auto clock = gossip_.clock_of(published_.leader); clock && redis_.started()) {
     report.cluster->clock_ahead_ms = -clock->by.ms;

@@ -71,7 +71,7 @@ MemberRedis::Changes MemberRedis::refresh_facts(const LocalRedis& facts) {
   reported_ = facts;
   aof_mark_->set(control_->pilot().aof_mark());
   if (facts.done == OrderKind::kLead) {
-    const bool logs_in = settings_ && !settings_->password.empty();
+    const bool logs_in = !control_->settings().password.empty();
     const bool can_prove = !logs_in || has_reset(facts.release);
     lease_.set_process(can_prove ? process_of(facts.run_id) : Lease::kAnyProcess);
   }

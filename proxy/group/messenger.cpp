@@ -73,6 +73,11 @@ void Messenger::send(const std::string& node, const GroupMessage& message) {
   seal_and_send(address, leadership_envelope(gossip_.self().id, encode(message)));
 }
 
+void Messenger::send_config(const std::string& node, std::string_view message) {
+  const std::string address = address_of(node);
+  if (!address.empty()) seal_and_send(address, config_envelope(gossip_.self().id, message));
+}
+
 void Messenger::send_merge_news(std::string_view message) {
   if (message.empty()) return;
   const std::string text = merge_envelope(gossip_.self().id, message);

@@ -138,6 +138,12 @@ void RedisControl::set_settings(const RedisSettings& settings) {
   if (!facts.alive || !facts.trouble.empty()) lost("the settings have a new login");
 }
 
+void RedisControl::rewrite_config(std::function<void(const std::string& error)> done) {
+  on_rewritten_ = std::move(done);
+  pilot_.rewrite_config(clock_now());
+  carry_out();
+}
+
 void RedisControl::leave() {
   pilot_.leave(clock_now());
   carry_out();
@@ -216,6 +222,7 @@ void RedisControl::carry_out() {
     for (const PilotOutbox::Event& event : outbox.events) {
       if (hooks_.on_event) hooks_.on_event(event);
     }
+    if (outbox.rewritten && on_rewritten_) std::exchange(on_rewritten_, {})(*outbox.rewritten);
     if (outbox.facts_changed && hooks_.on_facts) hooks_.on_facts();
   }
   carrying_out_ = false;

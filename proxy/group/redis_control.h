@@ -77,6 +77,8 @@ class RedisControl {
   // After a reload. A new login is for the next connection; that is now where the old one is of no
   // use.
   void set_settings(const RedisSettings& settings);
+  // Runs CONFIG REWRITE with the fence up. `done` gets Redis's error, or an empty text.
+  void rewrite_config(std::function<void(const std::string& error)> done);
   // Puts back what was changed; pilot().left() says when that is done (at most a second or so).
   void leave();
   // Idempotent.
@@ -131,6 +133,7 @@ class RedisControl {
   bool login_pending_ = false;   // the next reply is AUTH's
   std::string login_error_;      // the last one told
   std::uint64_t wanted_tunnel_ = 0;
+  std::function<void(const std::string&)> on_rewritten_;
 
   RedisProcess process_;
   Duration silence_ = seconds(1);

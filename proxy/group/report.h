@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "conf/position.h"
+#include "health/config/messages.h"
 #include "proxy/group/peer_report.h"
 #include "proxy/group/redis_usage.h"
 #include "proxy/group/shard_report.h"
@@ -75,6 +76,7 @@ struct ClusterReport {
   // replica only itself.
   std::vector<std::pair<std::string, std::string>> sources;
   uint64_t source_changes = 0;  // changes of source that this node ordered as the primary
+  std::vector<config::Note> config;  // where members differ, and what is not shared
   std::vector<NamedCount> datagrams;
   std::vector<NamedCount> links;                   // three gauges, then totals since the start
   std::vector<PeerReport> peers;                   // link traffic by peer

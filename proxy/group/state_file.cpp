@@ -64,12 +64,13 @@ int write_file(int directory, const char* name, std::string_view bytes) {
 }
 
 // The file's bytes, at most one more than may be; 0 or an errno.
-int read_file(int directory, const char* name, std::string& out) {
+int read_file(int directory, const char* name, std::string& out,
+              std::size_t bytes_max = kGroupStateFileBytesMax) {
   const int fd = ::openat(directory, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
   if (fd < 0) return errno;
   int error = 0;
   char block[4096];
-  while (error == 0 && out.size() <= kGroupStateFileBytesMax) {
+  while (error == 0 && out.size() <= bytes_max) {
     const ssize_t n = ::read(fd, block, sizeof block);
     if (n == 0) break;
     if (n > 0) out.append(block, static_cast<size_t>(n));
@@ -145,8 +146,28 @@ std::string StateFile::read(const char* name) const {
   return read_file(directory_, name, text) == 0 ? text : std::string();
 }
 
+Result<std::string> StateFile::load_bytes(const char* name, std::size_t bytes_max) const {
+  std::string text;
+  const int error = read_file(directory_, name, text, bytes_max);
+  if (error == ENOENT || (error == 0 && text.size() <= bytes_max)) return text;
+  return disk_fault("cannot read " + path_of(name), error != 0 ? error : EFBIG);
+}
+
+Outcome StateFile::append(const char* name, std::string_view text, bool durable) const {
+  const int fd = ::openat(directory_, name, O_WRONLY | O_APPEND | O_CLOEXEC | O_NOFOLLOW);
+  int error = fd < 0 ? errno : write_all(fd, text);
+  if (error == 0 && durable && ::fdatasync(fd) != 0) error = errno;
+  if (fd >= 0) ::close(fd);
+  if (error != 0) return disk_fault("cannot write " + path_of(name), error);
+  return Done{};
+}
+
+std::string StateFile::path_of(const char* name) const {
+  return path_.substr(0, path_.rfind('/') + 1) + name;
+}
+
 Outcome StateFile::replace(const char* name, std::string_view text) const {
-  const std::string what = "cannot write " + path_.substr(0, path_.rfind('/') + 1) + name;
+  const std::string what = "cannot write " + path_of(name);
   const std::string beside = std::string(name) + ".new";
   if (const int error = write_file(directory_, beside.c_str(), text); error != 0) {
     ::unlinkat(directory_, beside.c_str(), 0);  // a full disk needs the room

@@ -33,11 +33,16 @@ class StateFile {
   // read is empty. replace() is as atomic and durable as save().
   std::string read(const char* name) const;
   Outcome replace(const char* name, std::string_view text) const;
+  // As read(), but only a missing file is empty; any other fault is an error.
+  Result<std::string> load_bytes(const char* name, std::size_t bytes_max) const;
+  // Adds to a file that exists. After an error a part of `text` may be there.
+  Outcome append(const char* name, std::string_view text, bool durable) const;
 
   const std::string& path() const { return path_; }
 
  private:
   StateFile(std::string data_dir, int directory, int lock);
+  std::string path_of(const char* name) const;
 
   const std::string path_;
   const int directory_;

@@ -121,8 +121,8 @@ Topology topology_of(const GroupSight& sight) {
     const bool ready = is_in_sync(sight, *record);
     member.readiness = ready ? Readiness::kReady : Readiness::kNotReady;
     if (ready && index != topology.primary) member.replica_port = record->replica_port;
-    member.answers_alike =
-        primary == nodes.end() || (answers_alike(**primary, *record) && !record->hasty);
+    member.answers_alike = primary == nodes.end() || (answers_alike(**primary, *record) &&
+                                                      !record->hasty && !record->outdated);
     topology.members.push_back(std::move(member));
   }
   return topology;
@@ -232,6 +232,22 @@ void follow_history(std::vector<Fork>& forks, const NodeRecord& leader, std::uin
   forks.push_back({leader.epoch, leader.replid, leader.begin});
   std::erase_if(forks, [&](const Fork& each) { return each.epoch < first; });
   if (forks.size() > kForksMax) forks.erase(forks.begin());
+}
+
+config::Sight config_sight(const NodeRecord& self, const std::vector<const NodeRecord*>& others,
+                           const GroupView& view) {
+  config::Sight sight{view, {}, false, {}};
+  for (const NodeRecord* each : others) {
+    if (each->status == NodeStatus::kLeft || is_foreign(self.founding, *each)) continue;
+    const bool out = view.electorate.removes(each->id);
+    sight.has_outsiders = sight.has_outsiders || ((!each->member || out) && lives(*each));
+    if (each->id == view.leader) sight.members_differ = each->members_differ;
+    const bool sidecar = !each->member && !each->wants_vote;
+    if (sidecar && lives(*each) && !each->shares_config) sight.older_sidecar = each->id;
+    if (out || sidecar) continue;
+    sight.peers.push_back({each->id, each->member, lives(*each), each->shares_config});
+  }
+  return sight;
 }
 
 PeerFacts peer_facts(const NodeRecord& record) {

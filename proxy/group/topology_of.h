@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "conf/endpoint.h"
+#include "health/config/cluster_config.h"
 #include "health/gossip.h"
 #include "health/leadership.h"
 #include "health/local_redis.h"
@@ -52,6 +53,9 @@ std::uint32_t founded_anew(const std::vector<const NodeRecord*>& others,
 // epochs, and none before `first`: those of a group that was founded anew are called as the old
 // one's.
 void follow_history(std::vector<Fork>& forks, const NodeRecord& leader, std::uint64_t first = 0);
+// All of it but the run id.
+config::Sight config_sight(const NodeRecord& self, const std::vector<const NodeRecord*>& others,
+                           const GroupView& view);
 PeerFacts peer_facts(const NodeRecord& record);
 // What a record says in `release`: kind, major and minor; 0: not known.
 std::uint32_t release_number(const ServerRelease& release);

@@ -339,6 +339,11 @@ class Painter {
         primary != nullptr && primary->write_delay_us > 0) {
       picture_.notes.emplace_back("writes are slowed");
     }
+    if (node_.cluster) {
+      for (const config::Note& note : node_.cluster->config) {
+        if (!note.is_limit()) picture_.notes.push_back(note.text);
+      }
+    }
     const bool well = picture_.notes.empty() && why.empty();
     conclude(well ? Tone::kGood : Tone::kWarning, *node_.primary + " is the primary", why);
   }

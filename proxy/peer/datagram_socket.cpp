@@ -67,12 +67,16 @@ std::string keys_envelope(std::string_view sender, std::string_view message) {
   return envelope_from(DatagramKind::kKeys, sender, message);
 }
 
+std::string config_envelope(std::string_view sender, std::string_view message) {
+  return envelope_from(DatagramKind::kConfig, sender, message);
+}
+
 std::optional<Envelope> open_envelope(std::string_view text) {
   if (text.empty()) return std::nullopt;
   const auto kind = static_cast<DatagramKind>(text.front());
   text.remove_prefix(1);
   if (kind == DatagramKind::kGossip) return Envelope{kind, {}, text};
-  const bool known = kind >= DatagramKind::kLeadership && kind <= DatagramKind::kKeys;
+  const bool known = kind >= DatagramKind::kLeadership && kind <= DatagramKind::kConfig;
   if (!known || text.empty()) return std::nullopt;
   const auto size = static_cast<unsigned char>(text.front());
   text.remove_prefix(1);

@@ -29,6 +29,7 @@ enum class DatagramKind : std::uint8_t {
   kJournal = 3,
   kMerge = 4,
   kKeys = 5,
+  kConfig = 6,
 };
 
 struct Envelope {
@@ -41,6 +42,7 @@ std::string leadership_envelope(std::string_view sender, std::string_view messag
 std::string journal_envelope(std::string_view sender, std::string_view message);
 std::string merge_envelope(std::string_view sender, std::string_view message);
 std::string keys_envelope(std::string_view sender, std::string_view message);
+std::string config_envelope(std::string_view sender, std::string_view message);
 // Points into `text`. Nothing for a kind that this release does not know.
 std::optional<Envelope> open_envelope(std::string_view text);
 

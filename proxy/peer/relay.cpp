@@ -90,7 +90,9 @@ class Relays::Relay final : public Pipe {
  private:
   // A replica may read on while the lease is being renewed: what it gets is of its own epoch.
   bool may_write() override {
-    if (kind == StreamKind::kReads) return owner_.reads_epoch_ == epoch;
+    if (kind == StreamKind::kReads) {
+      return owner_.reads_epoch_ == epoch && uv_now(owner_.loop_) < owner_.lease_.reads_until_ms;
+    }
     return kind == StreamKind::kTunnel || (!owner_.broken_off_ && owner_.lease_.holds(epoch));
   }
   // What is parked waits for the end of what blocks, which its Redis tells when it is demoted.

@@ -52,7 +52,7 @@ MUTABLE_GLOBAL = re.compile(
 
 FUNCTION_LINES_MAX = 70
 
-INVARIANTS_IN_FORCE = ["I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I9", "I10", "I11"]
+INVARIANTS_IN_FORCE = ["I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I9", "I10", "I11", "I12"]
 
 # Written in pieces, so that this file does not contain what it looks for.
 REGISTRY_HOSTS = [".".join(pieces) for pieces in (

@@ -1,0 +1,257 @@
+#include "health/config/change.h"
+
+#include <algorithm>
+#include <set>
+
+#include "conf/key_patterns.h"
+#include "conf/letters.h"
+#include "session/words.h"
+
+namespace azimuth::config {
+namespace {
+
+// What the pilot sets (health/redis_pilot.cpp), under all its names.
+constexpr std::string_view kManaged[] = {"min-replicas-*",     "min-slaves-*",
+                                         "masterauth",         "masteruser",
+                                         "primaryauth",        "primaryuser",
+                                         "replica-announce-*", "slave-announce-*",
+                                         "replica-read-only",  "slave-read-only",
+                                         "*-ignore-maxmemory", "repl-backlog-*",
+                                         "repl-diskless-sync", "repl-diskless-sync-delay",
+                                         "repl-rdb-channel",   "dual-channel-replication-enabled",
+                                         "rdb-del-sync-files", "shutdown-timeout",
+                                         "tls-replication"};
+// Where azimuth finds its Redis.
+constexpr std::string_view kAddresses[] = {"port", "tls-port", "bind"};
+// What describes one machine, or its place in replication. `requirepass` is shared as a user.
+constexpr std::string_view kLocal[] = {
+    "dir",        "*dirname",       "*file",          "*filename",      "unixsocket*",
+    "bind*",      "*-port",         "tls-*",          "rdma-*",         "repl-*",
+    "replica*",   "slave*",         "cluster-*",      "*cpulist",       "io-threads*",
+    "*-zone",     "socket-mark-id", "protected-mode", "oom-score-adj*", "proc-title-template",
+    "requirepass"};
+constexpr std::string_view kCompared[] = {"maxmemory",
+                                          "maxmemory-policy",
+                                          "maxmemory-clients",
+                                          "notify-keyspace-events",
+                                          "timeout",
+                                          "lua-time-limit",
+                                          "proto-max-bulk-len",
+                                          "appendonly",
+                                          "appendfsync",
+                                          "save",
+                                          "stop-writes-on-bgsave-error"};
+
+// What azimuth's own user cannot do without, and the ACL categories of each.
+struct Needed {
+  std::string_view command, categories;
+};
+constexpr std::string_view kAdminCategories = "all admin slow dangerous";
+constexpr Needed kNeeded[] = {
+    {"info", "all slow dangerous"},    {"role", "all admin fast dangerous"},
+    {"ping", "all fast connection"},   {"config|get", kAdminCategories},
+    {"config|set", kAdminCategories},  {"replicaof", kAdminCategories},
+    {"psync", kAdminCategories},       {"replconf", kAdminCategories},
+    {"acl|users", kAdminCategories},   {"acl|getuser", kAdminCategories},
+    {"acl|setuser", kAdminCategories}, {"acl|deluser", kAdminCategories}};
+
+bool is_among(std::span<const std::string_view> patterns, std::string_view name) {
+  return std::ranges::any_of(patterns, [&](auto each) { return matches_pattern(each, name); });
+}
+
+// Of a setting with two names, the one that every version knows.
+std::string setting_name(std::string_view word) {
+  std::string name = lower_case(until_nul(word));
+  if (name == "busy-reply-threshold") return "lua-time-limit";
+  const std::size_t at = name.find("-listpack-");
+  if (at != name.npos && !name.starts_with("set-")) name.replace(at, 10, "-ziplist-");
+  return name;
+}
+
+Change change_of_settings(std::span<const std::string_view> args) {
+  Change change;
+  for (std::size_t i = 2; i + 1 < args.size(); i += 2) {
+    const std::string name = setting_name(args[i]);
+    if (is_shared_setting(name)) change.names.push_back({Kind::kSetting, name});
+    if (name != "requirepass") continue;
+    change.names.push_back({Kind::kUser, "default"});
+    change.requirepass = true;
+    change.rules = {"resetpass", args[i + 1].empty() ? "nopass" : ">" + std::string(args[i + 1])};
+  }
+  return change;
+}
+
+// The rules of a selector only add rights, and may be spread over several arguments.
+std::vector<std::string> rules_that_matter(std::span<const std::string_view> words) {
+  std::vector<std::string> rules;
+  bool in_selector = false;
+  for (const std::string_view word : words) {
+    in_selector = in_selector || word.starts_with('(');
+    const bool pattern = word.starts_with('~') || word.starts_with('%') || word.starts_with('&');
+    if (!in_selector && !pattern && !word.empty()) rules.emplace_back(word);
+    in_selector = in_selector && !word.ends_with(')');
+  }
+  return rules;
+}
+
+// Whether a user can log in, and which of kNeeded it may run, after a list of rules.
+struct Access {
+  bool on = false, nopass = false;
+  std::set<std::string> hashes, commands;
+
+  void apply(const std::vector<std::string>& rules, const PasswordHash& hash) {
+    for (const std::string& rule : rules) apply(rule, hash);
+  }
+
+  void apply(const std::string& rule, const PasswordHash& hash) {
+    const std::string word = lower_case(rule), rest = rule.substr(1);
+    if (word == "reset") *this = {};
+    if (word == "on" || word == "off") on = word == "on";
+    if (word == "nopass" || word == "resetpass") hashes.clear();
+    if (word == "nopass" || word == "resetpass") nopass = word == "nopass";
+    if (word == "allcommands" || word == "nocommands") allow("@all", word == "allcommands");
+    if (rule[0] == '+' || rule[0] == '-') allow(word.substr(1), rule[0] == '+');
+    if (rule[0] == '<' || rule[0] == '!') hashes.erase(rule[0] == '<' ? hash(rest) : rest);
+    if (rule[0] != '>' && rule[0] != '#') return;
+    hashes.insert(rule[0] == '>' ? hash(rest) : rest);
+    nopass = false;
+  }
+
+  void allow(const std::string& what, bool allowed) {
+    for (const auto& [command, categories] : kNeeded) {
+      const bool named = what.starts_with('@')
+                             ? std::ranges::count(split(categories, ' '), what.substr(1)) != 0
+                             : command == what || command.starts_with(what + '|');
+      if (named && allowed) commands.emplace(command);
+      if (named && !allowed) commands.erase(std::string(command));
+    }
+  }
+
+  std::optional<std::string> password(const std::vector<std::string>& known,
+                                      const PasswordHash& hash) const {
+    if (nopass) return "";
+    for (const std::string& each : known) {
+      if (!each.empty() && hashes.contains(hash(each))) return each;
+    }
+    return std::nullopt;
+  }
+};
+
+Access access_of(const std::string& user, const PasswordHash& hash) {
+  Access access;
+  access.apply(split(user, '\n'), hash);
+  return access;
+}
+
+}  // namespace
+
+std::vector<std::string> split(std::string_view text, char separator) {
+  std::vector<std::string> parts;
+  while (!text.empty()) {
+    const std::size_t end = std::min(text.find(separator), text.size());
+    if (end != 0) parts.emplace_back(text.substr(0, end));
+    text.remove_prefix(std::min(end + 1, text.size()));
+  }
+  return parts;
+}
+
+bool is_shared_setting(std::string_view name) {
+  return !is_among(kManaged, name) && !is_among(kAddresses, name) && !is_among(kLocal, name);
+}
+
+bool is_compared_setting(std::string_view name) { return is_among(kCompared, name); }
+
+std::string why_managed(std::span<const std::string_view> args) {
+  for (std::size_t i = 2; i + 1 < args.size(); i += 2) {
+    const std::string name = setting_name(args[i]);
+    if (is_among(kAddresses, name)) {
+      return name + " is where azimuth reaches Redis. Change it in Redis's file, together with " +
+             "redis.address, and restart that member";
+    }
+    if (name == "repl-backlog-size") {
+      return name + " is managed by azimuth. Set cluster.backlog_bytes_min instead";
+    }
+    if (is_among(kManaged, name)) {
+      return name + " is managed by azimuth, which controls replication and fences writes by it";
+    }
+  }
+  return {};
+}
+
+std::optional<Change> change_of(std::string_view command, std::span<const std::string_view> args) {
+  Change change;
+  if (command == "config|set") {
+    change = change_of_settings(args);
+  } else if (command == "acl|setuser") {
+    change = {{{Kind::kUser, std::string(args[2])}}, rules_that_matter(args.subspan(3))};
+  } else if (command == "acl|deluser") {
+    for (const auto user : args.subspan(2))
+      change.names.push_back({Kind::kUser, std::string(user)});
+    change.rules = {"off"};
+  } else if (command == "acl|save") {
+    change.names = {{Kind::kCommand, std::string(kAclSave)}};
+  } else if (command == "config|rewrite") {
+    change.names = {{Kind::kCommand, std::string(kConfigRewrite)}};
+  }
+  change.all_users = command == "acl|load";
+  if (change.names.empty() && !change.all_users) return std::nullopt;
+  return change;
+}
+
+void write(WireWriter& out, const Change& change) {
+  out.number(change.names.size());
+  for (const Name& name : change.names) write(out, name);
+  out.number(change.rules.size());
+  for (const std::string& rule : change.rules) out.text(rule);
+  out.text(change.script);
+  out.boolean(change.requirepass);
+  out.boolean(change.all_users);
+  out.boolean(change.align);
+}
+
+Change read_change(WireReader& in) {
+  Change change;
+  for (auto count = in.number(); count > 0 && in.ok(); --count) {
+    change.names.push_back(read_name(in));
+  }
+  for (auto count = in.number(); count > 0 && in.ok(); --count) {
+    if (change.rules.emplace_back(in.text(kChangeBytesMax)).empty()) in.fail();
+  }
+  change.script = in.text(kChangeBytesMax);
+  change.requirepass = in.boolean();
+  change.all_users = in.boolean();
+  change.align = in.boolean();
+  return change;
+}
+
+std::vector<std::string> passwords_in(const std::vector<std::string>& rules) {
+  std::vector<std::string> passwords;
+  for (const std::string& rule : rules) {
+    if (rule.starts_with('>')) passwords.insert(passwords.begin(), rule.substr(1));
+  }
+  return passwords;
+}
+
+std::optional<std::string> password_for(const std::string& user,
+                                        const std::vector<std::string>& known,
+                                        const PasswordHash& hash) {
+  return access_of(user, hash).password(known, hash);
+}
+
+std::string why_locked_out(const std::string& user, const std::vector<std::string>& rules,
+                           const std::vector<std::string>& known, const PasswordHash& hash) {
+  const Access before = access_of(user, hash);
+  Access after = before;
+  after.apply(rules, hash);
+  if (!after.on) return "it would be deleted or switched off";
+  if (!after.password(known, hash)) {
+    return "azimuth would know none of its passwords. Give the new one in plain text (>password)";
+  }
+  std::string lost;
+  for (const std::string& command : before.commands) {
+    if (!after.commands.contains(command)) lost += " +" + command;
+  }
+  return lost.empty() ? lost : "it needs" + lost;
+}
+
+}  // namespace azimuth::config

@@ -1,0 +1,168 @@
+// The leader: it gathers the record, spreads it, permits reads, and compares the members.
+#include <algorithm>
+#include <utility>
+
+#include "conf/defects.h"
+#include "health/config/cluster_config.h"
+
+namespace azimuth::config {
+namespace {
+
+constexpr Duration kNoticeAgainAfter = milliseconds(50);
+constexpr Duration kCompareInterval = seconds(2);
+
+// As for a lease: a tenth longer than the follower counts, since clocks differ in speed.
+Instant with_margin(Instant from, Duration time) {
+  return from + time + milliseconds(time.ms / 10);
+}
+
+}  // namespace
+
+// An earlier leader, or an earlier life of this one, may have permitted it to read.
+ClusterConfig::Follower& ClusterConfig::follower(const std::string& id) {
+  const auto [found, added] = followers_.try_emplace(id);
+  if (added) found->second.reads_until = with_margin(leading_since_, read_lease());
+  return found->second;
+}
+
+void ClusterConfig::on_report(Instant now, const std::string& from, Report report) {
+  Follower& each = follower(from);
+  const std::uint64_t asked_ms = report.asked_ms;
+  const bool leased = sight_.view.leading && now < sight_.view.lease_until;
+  const bool may_read = gathered_ && leased && report.applied >= needed_;
+  if (may_read) each.reads_until = later_of(each.reads_until, with_margin(now, read_lease()));
+  each.report = std::move(report);
+  send_notice(now, from, asked_ms, may_read);
+}
+
+void ClusterConfig::send_notice(Instant now, const std::string& to, std::uint64_t asked_ms,
+                                bool may_read) {
+  follower(to).notice_at = now + kNoticeAgainAfter;
+  const bool ready = gathered_ && store_.saved() == record().version();
+  out_.datagrams.push_back(
+      {to, encode(Datagram(Notice{sight_.view.epoch, asked_ms, ready, record().version(),
+                                  record().digest(), may_read, group_notes(now)}))});
+}
+
+// Every change that was answered is on a majority's disks, and a voter that has reported in this
+// epoch takes nothing from an older leader. So the newest record of a majority holds them all.
+void ClusterConfig::gather(Instant now) {
+  const Electorate& electorate = sight_.view.electorate;
+  std::vector<std::pair<Stamp, std::string>> heard;
+  for (const std::string& voter : electorate.voters) {
+    const Sight::Peer* const peer = find_peer(voter);
+    const bool has_none = peer != nullptr && peer->alive && !peer->shares;
+    if (voter == settings_.node || has_none) {
+      heard.emplace_back();
+    } else if (const std::optional<Report>& report = follower(voter).report) {
+      heard.emplace_back(report->version, voter);
+    }
+  }
+  if (!defective(Defect::kConfigNotGathered)) {
+    if (heard.size() < electorate.majority()) return;
+    // Any majority will do, so one node that cannot be fetched from holds nothing up.
+    std::ranges::sort(heard);
+    const auto& [version, holder] = heard[electorate.majority() - 1];
+    if (version > record().version()) return fetch(now, holder, version);
+  }
+  gathered_ = true;
+  ordered_ = needed_ = record().version();
+}
+
+// A Redis that restarts or joins must not get back what an operator has since taken away directly.
+void ClusterConfig::follow_drift() {
+  if (!local_.settled(sight_.run_id) || defective(Defect::kDriftIgnored)) return;
+  for (const auto& [name, value] : std::map(local_.drift())) {
+    const Item* const item = record().find(name);
+    if (item == nullptr || in_flux_.contains(name)) continue;
+    if (name == local_.own_user() && !why_locked_out_by(item->value, value).empty()) continue;
+    store_.record.put(name, {value, item->ordered, record().next_stamp(sight_.view.epoch)});
+    local_.adopt(name);
+  }
+}
+
+void ClusterConfig::lead(Instant now) {
+  std::erase_if(jobs_, [&](const auto& each) { return each.second.expires <= now; });
+  std::erase_if(in_flux_, [&](const auto& each) { return each.second <= now; });
+  if (store_.saved() >= ordered_) needed_ = ordered_;
+  const bool news = gathered_ && announced_ != record().version();
+  if (news) announced_ = record().version();
+  for (const Sight::Peer& peer : sight_.peers) {
+    if (!peer.shares) continue;
+    Follower& each = follower(peer.id);
+    const Stamp version = record().version();
+    const bool current =
+        each.report && each.report->saved == version && each.report->applied == version;
+    const bool awaited = gathered_ ? !current && !jobs_.empty() : !each.report;
+    if (news || (awaited && now >= each.notice_at)) send_notice(now, peer.id, 0, false);
+    if (!current || !gathered_ || !peer.member) continue;
+    const std::pair digests(each.report->present, local_.digest());
+    if (digests.first == 0 || digests.second == 0 || digests == each.compared) continue;
+    if (digests.first == digests.second) {
+      each.compared = digests;
+      each.differences.clear();
+    } else if (now >= each.compare_at) {
+      each.compare_at = now + kCompareInterval;
+      ask(peer.id, {Question::Kind::kSurvey});
+    }
+  }
+}
+
+bool ClusterConfig::has_spread(Instant now, const Job& job) {
+  const Stamp stamp = job.stamp;
+  if (store_.saved() < stamp || applied_ < stamp) return false;
+  const Electorate& electorate = sight_.view.electorate;
+  const auto may_read_without = [&](const std::string& id) {
+    const Follower& each = follower(id);
+    const Stamp applied = each.report ? each.report->applied : Stamp{};
+    // A member may go on reading without a script or a save, so those wait for a limited time.
+    const bool awaited = applied < needed_ || now < job.captured + read_lease();
+    return now < each.reads_until && applied < stamp && awaited;
+  };
+  std::size_t copies = 0;
+  for (const std::string& voter : electorate.voters) {
+    if (voter == settings_.node) {
+      ++copies;
+      continue;
+    }
+    if (const auto& report = follower(voter).report; report && report->saved >= stamp) ++copies;
+    if (find_peer(voter) == nullptr && may_read_without(voter)) return false;
+  }
+  if (copies < electorate.majority() && !defective(Defect::kConfigAnsweredEarly)) return false;
+  return std::ranges::none_of(sight_.peers, [&](const Sight::Peer& peer) {
+    return peer.member && may_read_without(peer.id);
+  });
+}
+
+// Versions of Redis describe the same user in different words, so between those only its existence
+// is compared.
+void ClusterConfig::compare(Instant now, const std::string& node, const Survey& survey) {
+  if (!leads() || survey.applied != record().version() || local_.digest() == 0) return;
+  Follower& each = follower(node);
+  each.differences.clear();
+  bool final = each.report.has_value();
+  const auto check = [&](const Name& name, bool both, bool equal) {
+    const bool differs =
+        name.kind == Kind::kUser
+            ? survey.has_users && local_.why_no_users().empty() &&
+                  (!both || (!equal && survey.version == local_.version()))
+            : both && !equal && (is_compared_setting(name.text) || record().find(name) != nullptr);
+    if (differs && in_flux_.contains(name)) {
+      final = false;
+    } else if (differs) {
+      each.differences.insert(name);
+    }
+  };
+  for (const auto& [name, hash] : local_.present()) {
+    const auto there = survey.present.find(name);
+    check(name, there != survey.present.end(),
+          there != survey.present.end() && there->second == hash);
+  }
+  for (const auto& there : survey.present) {
+    if (!local_.present().contains(there.first)) check(there.first, false, false);
+  }
+  if (final) each.compared = {each.report->present, local_.digest()};
+  each.compare_at = now + kCompareInterval;
+}
+
+}  // namespace azimuth::config

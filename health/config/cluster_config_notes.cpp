@@ -1,0 +1,127 @@
+// What operators are told: where members differ, and what is not shared.
+#include <algorithm>
+#include <utility>
+
+#include "conf/quoted.h"
+#include "health/config/cluster_config.h"
+
+namespace azimuth::config {
+namespace {
+
+constexpr std::size_t kNamesShownMax = 4;
+constexpr std::size_t kNameShownBytesMax = 40;
+
+// "the users a, b, c, d and 7 more", or "maxmemory". Empty if `names` has none of that kind.
+std::string listed(const std::set<Name>& names, Kind kind) {
+  std::string text;
+  std::size_t count = 0;
+  for (auto each = names.lower_bound({kind, {}}); each != names.end() && each->kind == kind;
+       ++each) {
+    if (++count > kNamesShownMax) continue;
+    text += (count > 1 ? ", " : "") + printable(each->text.substr(0, kNameShownBytesMax));
+  }
+  if (count > kNamesShownMax) text += " and " + std::to_string(count - kNamesShownMax) + " more";
+  if (kind != Kind::kUser || count == 0) return text;
+  return (count == 1 ? "the user " : "the users ") + text;
+}
+
+Note note_of_refusal(const std::string& node, const Name& name, const std::string& error) {
+  const std::string refuses = "the Redis of " + node + " refuses ";
+  const std::string what = listed({name}, name.kind), why = " (" + printable(error) + ")";
+  if (name.kind == Kind::kUser) {
+    return {Note::Kind::kUsers, refuses + what + why + ", and answers no reads"};
+  }
+  if (name.kind != Kind::kScript) return {Note::Kind::kSettings, refuses + what + why};
+  if (!error.starts_with("NOPERM")) return {Note::Kind::kLimit, refuses + "a script" + why};
+  return {Note::Kind::kLimit, node + " cannot share scripts: azimuth's login lacks +script"};
+}
+
+}  // namespace
+
+std::string ClusterConfig::why_alone() const {
+  const auto older = std::ranges::find(sight_.peers, false, &Sight::Peer::shares);
+  if (older == sight_.peers.end()) return {};
+  return older->id + " runs an older release, so ACL and CONFIG SET change only the primary";
+}
+
+std::vector<Note> ClusterConfig::own_notes() const {
+  std::vector<Note> notes;
+  const std::string& node = settings_.node;
+  if (!local_.why_no_users().empty()) {
+    notes.push_back({Note::Kind::kLimit, node + " cannot share users: " + local_.why_no_users()});
+  }
+  for (const Kind kind : {Kind::kUser, Kind::kSetting, Kind::kScript, Kind::kCommand}) {
+    const auto first = local_.refused().lower_bound({kind, {}});
+    if (first == local_.refused().end() || first->first.kind != kind) continue;
+    notes.push_back(note_of_refusal(node, first->first, first->second));
+  }
+  if (!local_.doubted().empty()) {
+    notes.push_back({Note::Kind::kUsers, node + " answers no reads: its files differ in " +
+                                             listed(local_.doubted(), Kind::kUser)});
+  }
+  if (local_.unsaved({Kind::kSetting, "appendonly"})) {
+    notes.push_back({Note::Kind::kSettings,
+                     "the file of " + node + " has another appendonly: run CONFIG REWRITE"});
+  }
+  if (!disk_trouble_.empty()) notes.push_back({Note::Kind::kLimit, node + ": " + disk_trouble_});
+  return notes;
+}
+
+std::vector<Note> ClusterConfig::group_notes(Instant now) const {
+  std::vector<Note> notes = own_notes();
+  for (const Sight::Peer& peer : sight_.peers) {
+    const auto found = followers_.find(peer.id);
+    if (found == followers_.end()) continue;
+    const Follower& each = found->second;
+    if (each.report) std::ranges::copy(each.report->notes, std::back_inserter(notes));
+    for (const Kind kind : {Kind::kUser, Kind::kSetting}) {
+      const std::string names = listed(each.differences, kind);
+      if (names.empty()) continue;
+      notes.push_back({kind == Kind::kUser ? Note::Kind::kUsers : Note::Kind::kSettings,
+                       peer.id + " differs from the primary in " + names});
+    }
+    const Stamp applied = each.report ? each.report->applied : Stamp{};
+    if (peer.member && applied != record().version() && now >= each.reads_until) {
+      notes.push_back({Note::Kind::kLimit,
+                       peer.id + " has not confirmed the latest users and settings, and answers " +
+                           "reads only if it is cut off"});
+    }
+  }
+  std::ranges::stable_sort(notes, {}, &Note::kind);
+  return notes;
+}
+
+bool ClusterConfig::members_differ() const {
+  const auto any_in = [](const std::vector<Note>& notes) {
+    return !std::ranges::all_of(notes, &Note::is_limit);
+  };
+  const auto differs = [&](const Sight::Peer& peer) {
+    const auto found = followers_.find(peer.id);
+    if (found == followers_.end()) return false;
+    const Follower& each = found->second;
+    return !each.differences.empty() || (each.report && any_in(each.report->notes));
+  };
+  return leads() && (any_in(own_notes()) || std::ranges::any_of(sight_.peers, differs));
+}
+
+std::vector<Note> ClusterConfig::notes(Instant now) const {
+  std::vector<Note> notes = leads() ? group_notes(now) : notice_ ? notice_->notes : own_notes();
+  if (!settings_.keeps_record && sight_.members_differ) {
+    notes.push_back({Note::Kind::kSettings,
+                     "members differ in users or settings; a member's status says in what"});
+  }
+  if (!sight_.older_sidecar.empty()) {
+    notes.push_back({Note::Kind::kLimit, "ACL and CONFIG SET at " + sight_.older_sidecar +
+                                             " change only the primary: it runs an older release"});
+  }
+  if (std::string why = why_alone(); !why.empty()) {
+    notes.push_back({Note::Kind::kLimit, std::move(why)});
+  } else if (settings_.has_redis && !shared() && record().version() != Stamp{}) {
+    notes.push_back({Note::Kind::kLimit, settings_.node +
+                                             " hears no primary with a majority, and " +
+                                             "goes by the last users and settings that it knows"});
+  }
+  return notes;
+}
+
+}  // namespace azimuth::config

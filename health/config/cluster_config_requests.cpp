@@ -1,0 +1,247 @@
+// A client's change: its node asks the leader until that has a verdict, and the leader works on it.
+#include <algorithm>
+#include <utility>
+
+#include "conf/split_epoch.h"
+#include "health/config/cluster_config.h"
+
+namespace azimuth::config {
+namespace {
+
+using Step = Request::Step;
+
+constexpr Duration kAskAgainMax = milliseconds(50);
+// A job is forgotten when its node has stopped asking for this long.
+constexpr Duration kJobTimeout = seconds(5);
+constexpr std::size_t kJobsMax = 4096;
+constexpr Duration kInFluxFor = seconds(2);
+constexpr std::size_t kOfferedMax = 4;
+// Nodes without a Redis cache for a second whether clients need AUTH (proxy/data/login_rule.h).
+constexpr Duration kLoginRuleExpires = milliseconds(1100);
+
+bool is_user(const Name& name) { return name.kind == Kind::kUser; }
+
+}  // namespace
+
+// --- at the client's node
+
+void ClusterConfig::request(Instant now, std::uint64_t id, Request request, Duration within) {
+  pending_.emplace(id, Pending{std::move(request), now, now + within, now});
+}
+
+// What is known without asking the leader.
+std::optional<Verdict> ClusterConfig::verdict_here(const Request& request) const {
+  const GroupView& view = sight_.view;
+  if (!request.leader.empty()) {
+    if (view.leader.empty() || view.leader == request.leader) return std::nullopt;
+    return Verdict{Verdict::Kind::kUncertain, "the primary has moved"};
+  }
+  if (std::string why = why_alone(); !why.empty()) {
+    return Verdict{Verdict::Kind::kAlone, std::move(why)};
+  }
+  if (!is_split_epoch(view.epoch) || view.leader.empty()) return std::nullopt;
+  return Verdict{Verdict::Kind::kDown, "this side of a split has no majority"};
+}
+
+void ClusterConfig::advance_requests(Instant now) {
+  std::vector<std::uint64_t> ids;
+  for (const auto& each : pending_) ids.push_back(each.first);
+  for (const std::uint64_t id : ids) {
+    Pending& each = pending_.at(id);
+    std::optional<Verdict> verdict = verdict_here(each.request);
+    if (!verdict && leads()) verdict = serve(now, id, each.request);
+    if (verdict || now >= each.deadline || (sight_.view.leader.empty() && now >= each.ask_at)) {
+      on_verdict(now, id, verdict);
+    } else if (each.question == 0 && now >= each.ask_at) {
+      each.question = ask(sight_.view.leader, {Question::Kind::kRequest, 0, {}, id, each.request});
+    }
+  }
+}
+
+// The leader never keeps a question open, since a node answers one at a time. So it is asked again,
+// soon at first.
+void ClusterConfig::on_verdict(Instant now, std::uint64_t id,
+                               const std::optional<Verdict>& verdict) {
+  const auto found = pending_.find(id);
+  if (found == pending_.end()) return;
+  Pending& each = found->second;
+  const bool waits = !verdict || verdict->kind == Verdict::Kind::kWait;
+  each.why = verdict ? verdict->why : sight_.view.leader + " does not answer";
+  if (waits && now < each.deadline) {
+    each.question = 0;
+    each.ask_at = now + std::min(milliseconds(1 + (now - each.began).ms / 8), kAskAgainMax);
+    return;
+  }
+  const bool ran = !each.request.leader.empty();
+  const Verdict late{ran ? Verdict::Kind::kUncertain : Verdict::Kind::kDown,
+                     sight_.view.leader.empty() ? "there is no primary" : each.why};
+  out_.verdicts.emplace_back(id, waits ? late : *verdict);
+  pending_.erase(found);
+}
+
+// --- at the leader
+
+std::string ClusterConfig::why_not_ready() const {
+  const GroupView& view = sight_.view;
+  if (!leads() || !view.leading || !view.leader_ready || !may_lead() || !gathered_) {
+    return "there is no primary";
+  }
+  if (!disk_trouble_.empty()) return settings_.node + ": " + disk_trouble_;
+  return {};
+}
+
+Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& request) {
+  auto found = jobs_.find(id);
+  // The connection to Redis was lost before the values were read.
+  if (found != jobs_.end() && found->second.stamp == Stamp{} &&
+      found->second.losses != local_.losses()) {
+    jobs_.erase(std::exchange(found, jobs_.end()));
+  }
+  if (found == jobs_.end()) {
+    std::string why = why_not_ready();
+    if (request.step == Step::kPrepare && sight_.view.handing_over) why = "the primary is moving";
+    if (jobs_.size() >= kJobsMax) why = "too many changes are under way";
+    if (!why.empty()) return {Verdict::Kind::kWait, why};
+    begin_job(now, id, request);
+    found = jobs_.find(id);
+  }
+  Job& job = found->second;
+  job.expires = now + kJobTimeout;
+  if (job.stamp != Stamp{} && (now < job.not_before || !has_spread(now, job))) {
+    return {Verdict::Kind::kWait, "no majority was seen to have it on disk"};
+  }
+  Verdict verdict = job.verdict;
+  if (verdict.kind != Verdict::Kind::kWait) jobs_.erase(found);
+  return verdict;
+}
+
+void ClusterConfig::begin_job(Instant now, std::uint64_t id, Request request) {
+  Change& change = request.change;
+  if (change.align) {
+    for (const auto& [name, hash] : local_.present()) {
+      if (is_user(name) || is_compared_setting(name.text)) change.names.push_back(name);
+    }
+    for (const auto& each : followers_) {
+      std::ranges::copy(each.second.differences, std::back_inserter(change.names));
+    }
+  }
+  const bool prepares = request.step == Step::kPrepare;
+  if (prepares) {
+    for (const Name& name : change.names) in_flux_[name] = now + kInFluxFor;
+  }
+  local_.read(change, !prepares, [this, id, prepares](const LocalConfig::Values& values) {
+    const auto found = jobs_.find(id);
+    if (found == jobs_.end() || found->second.stamp != Stamp{}) return;
+    Job& job = found->second;
+    if (prepares) {
+      job.verdict = judge(job.request.change, values);
+    } else {
+      capture(job, values);
+    }
+  });
+  jobs_.emplace(id, Job{std::move(request),
+                        now + kJobTimeout,
+                        local_.losses(),
+                        {Verdict::Kind::kWait, "the primary's Redis does not answer"}});
+}
+
+Verdict ClusterConfig::judge(const Change& change, const LocalConfig::Values& values) {
+  const bool only_users = std::ranges::all_of(
+      change.names, [](const Name& name) { return is_user(name) || name.text == kAclSave; });
+  if (only_users && !local_.why_no_users().empty()) {
+    return {Verdict::Kind::kAlone, local_.why_no_users()};
+  }
+  const bool adds = std::ranges::any_of(
+      change.names, [&](const Name& name) { return is_user(name) && !record().find(name); });
+  if (adds && record().bytes() > kRecordBytesMax) {
+    return {Verdict::Kind::kRefused,
+            "16 MiB of users and settings were set through azimuth already"};
+  }
+  if (const auto own = values.find(local_.own_user()); own != values.end() && own->second) {
+    own_user_ = own->second;
+    const std::vector<std::string> known = known_passwords(change);
+    const std::string why = why_locked_out(*own->second, change.rules, known, settings_.hash);
+    if (!why.empty()) {
+      return {Verdict::Kind::kRefused, "this would lock out " + own->first.text +
+                                           ", the user that azimuth logs in as: " + why};
+    }
+    // If the client's node dies after the command, this node must still be able to log in.
+    const std::vector<std::string> given = passwords_in(change.rules);
+    offered_.insert(offered_.begin(), given.begin(), given.end());
+    offered_.resize(std::min(offered_.size(), kOfferedMax));
+  }
+  return {Verdict::Kind::kDone,  {}, settings_.node, sight_.view.epoch, local_.generation(),
+          local_.own_user().text};
+}
+
+void ClusterConfig::order(const Name& name, Value value, bool in_redis) {
+  const Stamp stamp = record().next_stamp(sight_.view.epoch);
+  store_.record.put(name, {std::move(value), stamp, stamp});
+  in_redis ? local_.adopt(name) : local_.on_item(name);
+  if (name.kind == Kind::kUser || name.kind == Kind::kSetting) ordered_ = stamp;
+  in_flux_.erase(name);
+  for (auto& each : followers_) each.second.differences.erase(name);
+}
+
+// Records what the primary's Redis has after the client's command.
+void ClusterConfig::capture(Job& job, const LocalConfig::Values& values) {
+  const Change& change = job.request.change;
+  if (job.request.generation != 0 && job.request.generation != local_.generation()) {
+    job.verdict = {Verdict::Kind::kUncertain, "the primary's Redis has restarted or moved"};
+    return;
+  }
+  job.verdict = {Verdict::Kind::kDone};
+  for (const auto& [name, value] : values) {
+    if (is_user(name) ? !local_.why_no_users().empty() : !value) continue;
+    name == local_.own_user() ? capture_own_user(job, value) : order(name, value, true);
+    if (is_user(name) && name.text == "default" && sight_.has_outsiders) {
+      job.not_before = now_ + kLoginRuleExpires;
+    }
+  }
+  for (const Name& name : change.names) {
+    if (name.kind == Kind::kCommand && name.text == kScriptFlush && record().script_bytes() != 0) {
+      store_.record.erase_if(
+          [](const Name& each, const Item&) { return each.kind == Kind::kScript; });
+      store_.rewrite();
+    }
+    // This Redis saves once more, so that its file gets the fence and the save is noticed.
+    if (name.kind == Kind::kCommand) order(name, "", name.text == kScriptFlush);
+    const bool fits = record().script_bytes() + change.script.size() <= kScriptsBytesMax;
+    if (name.kind == Kind::kScript && fits && !record().find(name))
+      order(name, change.script, false);
+  }
+  job.stamp = record().version();
+  job.captured = now_;
+}
+
+// Empty unless azimuth could work as `before`, and could not as `after`.
+std::string ClusterConfig::why_locked_out_by(const Value& before, const Value& after) const {
+  if (!before) return {};
+  return why_locked_out(*before, split("reset\n" + after.value_or(""), '\n'), known_passwords({}),
+                        settings_.hash);
+}
+
+// Nobody can tell before an ACL LOAD what the file says of azimuth's own user.
+void ClusterConfig::capture_own_user(Job& job, const Value& value) {
+  const Name name = local_.own_user();
+  const Change& change = job.request.change;
+  const std::string why = change.all_users ? why_locked_out_by(own_user_, value) : std::string();
+  if (!why.empty()) {
+    job.verdict = {Verdict::Kind::kRefused, "the file was loaded except for " + name.text +
+                                                ", the user that azimuth logs " + "in as: " + why +
+                                                ". Mend the file before Redis restarts"};
+    return order(name, own_user_, false);
+  }
+  order(name, value, true);
+  const auto password = password_for(value.value_or(""), known_passwords(change), settings_.hash);
+  // A named user without a password takes any, and AUTH needs one.
+  if (!password || (password->empty() && !user_.empty())) return;
+  const Item* const recorded = record().find({Kind::kPassword, {}});
+  if (recorded != nullptr ? recorded->value != password
+                          : !password->empty() || !password_.empty()) {
+    order({Kind::kPassword, {}}, password, true);
+  }
+  std::erase(offered_, *password);
+}
+
+}  // namespace azimuth::config

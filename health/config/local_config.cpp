@@ -1,0 +1,364 @@
+// The connection, the login, and applying the record. local_config_survey.cpp reads Redis.
+#include "health/config/local_config.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "health/redis_state.h"
+
+namespace azimuth::config {
+namespace {
+
+constexpr Duration kBusyPause = milliseconds(100);
+constexpr std::size_t kApplyBatchMax = 200;
+constexpr std::size_t kErrorBytesMax = 160;
+
+// An error that says nothing about the command.
+bool passes(const Reply& reply) {
+  if (!reply.error) return false;
+  const RedisRefusal refusal = refusal_of(reply.text);
+  return refusal == RedisRefusal::kLoading || refusal == RedisRefusal::kBusy ||
+         refusal == RedisRefusal::kNoAuth ||
+         reply.text.starts_with("ERR Only CONFIG GET is allowed during loading");
+}
+
+// Empty for an item that is not applied.
+Command command_for(const Name& name, const Value& value, std::string_view version) {
+  switch (name.kind) {
+    case Kind::kUser: {
+      if (!value) return {"ACL", "DELUSER", name.text};
+      Command command = split(*value, '\n');
+      // Redis 6.0 has no rules for channels, and allows all.
+      if (version == "6.0" && std::erase(command, "&*") != 0) std::erase(command, "resetchannels");
+      command.insert(command.begin(), {"ACL", "SETUSER", name.text, "reset"});
+      return command;
+    }
+    case Kind::kSetting:
+      return {"CONFIG", "SET", name.text, value.value_or("")};
+    case Kind::kScript:
+      return {"SCRIPT", "LOAD", value.value_or("")};
+    case Kind::kCommand:
+      if (name.text == kAclSave || name.text == kConfigRewrite || name.text == kScriptFlush) {
+        return split(name.text, ' ');
+      }
+      break;
+    case Kind::kPassword:
+      break;
+  }
+  return {};
+}
+
+}  // namespace
+
+LocalConfig::LocalConfig(const Record& record, Memory& memory, std::vector<Event>& events)
+    : record_(record), memory_(memory), events_(events) {
+  for (const auto& each : record_.items()) on_item(each.first);
+}
+
+// --- the connection
+
+void LocalConfig::on_connected() {
+  connected_ = login_due_ = true;
+  retry_at_ = survey_at_ = {};
+}
+
+void LocalConfig::on_disconnected() {
+  connected_ = busy_ = surveyed_ = surveying_ = files_checked_ = false;
+  ++losses_;
+  commands_.clear();
+  handlers_.clear();
+  readings_.clear();
+  run_id_.clear();
+  password_.reset();
+}
+
+void LocalConfig::send(Command command, Handler handler) {
+  commands_.push_back(std::move(command));
+  handlers_.push_back(std::move(handler));
+}
+
+// After an error that passes, the rest of the batch is ignored and the work is planned anew.
+void LocalConfig::on_reply(Instant now, const Reply& reply) {
+  if (handlers_.empty()) return;
+  const Handler handler = std::move(handlers_.front());
+  handlers_.pop_front();
+  busy_ = busy_ || passes(reply);
+  if (!busy_) return handler(reply);
+  retry_at_ = survey_at_ = now + kBusyPause;
+  surveying_ = files_checked_ = false;
+  login_due_ = login_due_ || reply.text.starts_with("NOAUTH");
+  if (login_due_) retry_at_ = now + seconds(1);
+}
+
+std::vector<Command> LocalConfig::take_commands(Instant now) {
+  if (connected_ && handlers_.empty() && now >= retry_at_) {
+    busy_ = false;
+    advance(now);
+  }
+  return std::exchange(commands_, {});
+}
+
+Instant LocalConfig::next_wakeup() const {
+  if (!connected_ || !handlers_.empty()) return kNever;
+  return busy_ ? retry_at_ : survey_at_;
+}
+
+// Sends the next batch, if there is work. The files are checked before each, so that a save is
+// noticed while Redis still has what was saved.
+void LocalConfig::advance(Instant now) {
+  if (surveying_ && unread_users_.empty()) finish_survey(now);
+  if (std::exchange(login_due_, false)) log_in(0);
+  if (!handlers_.empty()) return;
+  if (run_id_.empty()) return identify();
+  const bool must_survey = !surveyed_ || !to_refile_.empty();
+  if (!must_survey) take_missed();
+  const bool applies =
+      std::ranges::any_of(due_, [&](auto& each) { return may_apply(each.second); });
+  const bool work = !must_survey && (applies || !readings_.empty());
+  if (!work && surveying_) return survey(now);
+  if (!work && !must_survey && now < survey_at_) return;
+  if (!std::exchange(files_checked_, false)) return check_files();
+  if (!work) return survey(now);
+  applies ? apply_some() : read_some();
+  if (handlers_.empty()) advance(now);
+}
+
+void LocalConfig::identify() {
+  send({"CONFIG", "GET", "aclfile"},
+       [this](const Reply& reply) { has_acl_file_ = !setting_of(reply).value_or("").empty(); });
+  send({"INFO", "server"}, [this](const Reply& reply) {
+    run_id_ = info_field(reply.text, "run_id");
+    const std::string valkey = info_field(reply.text, "valkey_version");
+    version_ = valkey.empty() ? info_field(reply.text, "redis_version") : "Valkey " + valkey;
+    version_ = version_.substr(0, version_.rfind('.'));
+    if (run_id_.empty()) run_id_ = "unknown";  // the pilot reports a refused INFO
+  });
+}
+
+// --- azimuth's own login
+
+void LocalConfig::set_login(std::string user, std::vector<std::string> passwords) {
+  if (user == user_ && passwords == passwords_) return;
+  user_ = std::move(user);
+  passwords_ = std::move(passwords);
+  login_due_ = true;
+}
+
+// A refused AUTH leaves the connection as it was. The form of AUTH is that of the node's other
+// connections: with one argument it fails for a user without a password.
+void LocalConfig::log_in(std::size_t index) {
+  password_.reset();
+  if (index >= passwords_.size()) return;
+  const std::string password = passwords_[index];
+  if (password.empty() && passwords_.size() == 1) {
+    password_ = password;
+    return;
+  }
+  Command command = {"AUTH", password};
+  if (!user_.empty() || password.empty()) command.insert(command.begin() + 1, own_user().text);
+  send(std::move(command), [this, index, password](const Reply& reply) {
+    if (reply.error) return log_in(index + 1);
+    password_ = password;
+  });
+}
+
+std::optional<std::string> LocalConfig::password() const {
+  const Item* const own = record_.find(own_user());
+  const bool due = own != nullptr && due_.contains({own->ordered, own_user()});
+  return surveyed_ && !due && !login_due_ ? password_ : std::nullopt;
+}
+
+// --- the record
+
+void LocalConfig::on_item(const Name& name) {
+  const Item* const item = record_.find(name);
+  Memory::Entry entry = memory_.get(name);
+  refused_.erase(name);
+  if (item == nullptr) {
+    entry = {.applied = {}, .filed = entry.filed};
+    drift_.erase(name);
+  } else if (item->ordered != entry.applied) {
+    due_.emplace(item->ordered, name);
+    drift_.erase(name);
+  } else if (surveyed_ && present_hash(name) == hash_of(item->value)) {
+    entry.doubted = false;
+  }
+  memory_.set(name, entry);
+  if (entry.doubted) {
+    doubted_.insert(name);
+  } else {
+    doubted_.erase(name);
+  }
+}
+
+void LocalConfig::adopt(const Name& name) {
+  const Item* const item = record_.find(name);
+  if (item == nullptr) return;
+  Memory::Entry entry = memory_.get(name);
+  // A revision follows an operator's change, so it leaves the operator's file in charge.
+  entry.kept = entry.kept && entry.applied == item->ordered;
+  entry.applied = item->ordered;
+  entry.seen = present_hash(name);
+  entry.doubted = false;
+  memory_.set(name, entry);
+  due_.erase({item->ordered, name});
+  drift_.erase(name);
+  on_item(name);
+}
+
+bool LocalConfig::settled(std::string_view run_id) const {
+  if (record_.items().empty()) return true;
+  return memory_.run_id() == run_id && due_.empty() && missed_.empty();
+}
+
+bool LocalConfig::lacks_users() const {
+  return !doubted_.empty() || (!refused_.empty() && refused_.begin()->first.kind == Kind::kUser);
+}
+
+bool LocalConfig::unsaved(const Name& name) const {
+  const Memory::Entry entry = memory_.get(name);
+  return entry.applied != Stamp{} && !entry.kept && entry.filed != entry.seen;
+}
+
+bool LocalConfig::may_apply(const Name& name) const {
+  const bool early = name.kind == Kind::kUser || name.kind == Kind::kPassword;
+  return allowed_ >= (early ? Allowed::kUsers : Allowed::kAll);
+}
+
+void LocalConfig::take_missed() {
+  for (const Name& name : std::exchange(missed_, {})) {
+    Memory::Entry entry = memory_.get(name);
+    if (entry.kept || drift_.contains(name)) continue;
+    entry.applied = {};
+    memory_.set(name, entry);
+    on_item(name);
+  }
+}
+
+// In the order of their stamps. A command goes alone, since it may write a file.
+void LocalConfig::apply_some() {
+  std::size_t count = 0;
+  for (auto each = due_.begin(); each != due_.end() && count < kApplyBatchMax;) {
+    const auto& [ordered, name] = *each;
+    const Item* const item = record_.find(name);
+    if (item == nullptr || item->ordered != ordered ||
+        command_for(name, item->value, version_).empty()) {
+      each = due_.erase(each);
+      continue;
+    }
+    ++each;
+    if (!may_apply(name)) continue;
+    if (name.kind == Kind::kCommand && count != 0) return;
+    apply(name, *item);
+    count += name.kind == Kind::kCommand ? kApplyBatchMax : 1;
+  }
+}
+
+void LocalConfig::apply(const Name& name, const Item& item) {
+  if (name.kind == Kind::kUser || name.kind == Kind::kSetting) ++applied_count_;
+  send(command_for(name, item.value, version_),
+       [this, name, ordered = item.ordered](const Reply& reply) {
+         on_applied(name, ordered, reply);
+       });
+}
+
+void LocalConfig::on_applied(const Name& name, Stamp ordered, const Reply& reply) {
+  const auto finish = [this, name, ordered] {
+    due_.erase({ordered, name});
+    const Item* const item = record_.find(name);
+    if (item == nullptr || item->ordered != ordered) return;
+    Memory::Entry entry = memory_.get(name);
+    entry.kept = false;
+    memory_.set(name, entry);
+    adopt(name);
+  };
+  if (name.kind == Kind::kCommand) {
+    finish();  // it is not repeated if it fails
+    if (reply.error) return refuse(name, reply);
+    if (name.text == kConfigRewrite) to_refile_.insert(Kind::kSetting);
+    if (name.text == (has_acl_file_ ? kAclSave : kConfigRewrite)) to_refile_.insert(Kind::kUser);
+    surveying_ = surveying_ && to_refile_.empty();
+  } else if (reply.error) {
+    refuse(name, reply);
+    // It stays due until an older form of the user can do no more harm.
+    const bool shut = name.kind == Kind::kUser && name != own_user();
+    send(shut ? Command{"ACL", "SETUSER", name.text, "reset"} : Command{"PING"},
+         [this, name, ordered](const Reply&) {
+           due_.erase({ordered, name});
+         });
+  } else if (name.kind == Kind::kScript) {
+    finish();
+  } else {
+    ask_value(name, [finish](const Value&) { finish(); });
+  }
+}
+
+// Redis's error may quote a rule, and a rule may be a password's hash.
+void LocalConfig::refuse(const Name& name, const Reply& reply) {
+  std::string error = reply.text.substr(0, std::min(reply.text.find('#'), kErrorBytesMax));
+  error = error.substr(0, error.find(", with args"));
+  if (refused_.insert_or_assign(name, error).second) {
+    events_.push_back({"config_refused", "Redis refuses " + name.text + ": " + error, true});
+  }
+}
+
+// --- reading for a client's change
+
+void LocalConfig::read(const Change& change, bool has_run,
+                       std::function<void(const Values&)> done) {
+  std::vector<Name> names = change.names;
+  if (change.all_users) names.push_back(own_user());
+  const bool all_users = change.all_users && has_run;
+  // Redis skips a CONFIG SET of the value that it has, and `requirepass` does not follow ACL
+  // SETUSER.
+  Command first;
+  if (change.requirepass && has_run) {
+    first = change.rules;
+    first.insert(first.begin(), {"ACL", "SETUSER", "default"});
+  }
+  if (all_users) {
+    // A user that the file has dropped was in the last survey, or in the last file.
+    for (const auto& each : present_) {
+      if (each.first.kind == Kind::kUser) names.push_back(each.first);
+    }
+    for (const auto& each : memory_.entries()) {
+      if (each.first.kind == Kind::kUser) names.push_back(each.first);
+    }
+    to_refile_.insert(Kind::kUser);
+    surveying_ = false;
+  }
+  if (!why_no_users_.empty() && std::ranges::count(names, Kind::kUser, &Name::kind) != 0) {
+    surveyed_ = surveying_ = false;  // the right may have been granted
+  }
+  readings_.push_back({std::move(names), all_users, std::move(first), std::move(done)});
+}
+
+void LocalConfig::read_some() {
+  Reading& reading = readings_.front();
+  if (!reading.first.empty())
+    send(reading.first, [&reading](const Reply&) { reading.first.clear(); });
+  if (std::exchange(reading.all_users, false)) {
+    for (const auto& each : present_) {
+      if (each.first.kind == Kind::kUser) reading.names.push_back(each.first);
+    }
+  }
+  std::erase_if(reading.names, [&](const Name& name) {
+    return name.kind != Kind::kSetting && (name.kind != Kind::kUser || !why_no_users_.empty());
+  });
+  const std::size_t count = std::min(reading.names.size(), kApplyBatchMax);
+  for (std::size_t i = 1; i <= count; ++i) {
+    const Name& name = reading.names[reading.names.size() - i];
+    ask_value(name, [&reading, name](const Value& value) {
+      reading.values[name] = value;
+      reading.names.pop_back();
+    });
+  }
+  if (count != reading.names.size()) return;
+  send({"PING"}, [this](const Reply&) {
+    const Reading done = std::move(readings_.front());
+    readings_.pop_front();
+    done.done(done.values);
+  });
+}
+
+}  // namespace azimuth::config

@@ -1,0 +1,204 @@
+// Reading all of Redis's users and settings, and what follows from a restart or a save.
+#include <algorithm>
+#include <utility>
+
+#include "conf/defects.h"
+#include "health/config/local_config.h"
+
+namespace azimuth::config {
+namespace {
+
+// Users are read in small batches, and many of them less often, so that Redis hardly notices.
+constexpr std::size_t kSurveyBatchMax = 100;
+constexpr Duration kSurveyInterval = seconds(2);
+constexpr Duration kSurveyIntervalPerUser = milliseconds(1);
+// Each refusal is an entry in Redis's ACL LOG.
+constexpr Duration kRefusedInterval = seconds(15);
+
+std::uint64_t digest_part(const Name& name, std::uint64_t hash) {
+  return hash == 0 ? 0 : hash_of(name.text + ' ' + std::to_string(hash));
+}
+
+std::string described(const Name& name) {
+  return name.kind == Kind::kUser ? "the user " + name.text : name.text;
+}
+
+}  // namespace
+
+std::uint64_t LocalConfig::present_hash(const Name& name) const {
+  const auto found = present_.find(name);
+  return found == present_.end() ? 0 : found->second;
+}
+
+// If the right was taken away meanwhile, `take` gets nothing and why_no_users() says so.
+void LocalConfig::ask_value(const Name& name, std::function<void(const Value&)> take) {
+  const bool user = name.kind == Kind::kUser;
+  send(user ? Command{"ACL", "GETUSER", name.text} : Command{"CONFIG", "GET", name.text},
+       [this, name, user, take = std::move(take)](const Reply& reply) {
+         const Value value = user ? user_of(reply) : setting_of(reply);
+         if (!reply.error) note(name, value);
+         if (reply.error && user) on_user_names(reply);
+         if (take) take(value);
+       });
+}
+
+void LocalConfig::note(const Name& name, const Value& value) {
+  const std::uint64_t before = present_hash(name), hash = hash_of(value);
+  digest_ ^= digest_part(name, before) ^ digest_part(name, hash);
+  if (value) {
+    present_[name] = hash;
+  } else {
+    present_.erase(name);
+  }
+  if (hash != before && name == own_user()) on_own_user();
+  const Item* const item = record_.find(name);
+  Memory::Entry entry = memory_.get(name);
+  if (item == nullptr || item->ordered != entry.applied) return;
+  if (hash == entry.seen) {
+    drift_.erase(name);
+  } else {
+    drift_[name] = value;
+  }
+  const bool agrees = hash == hash_of(item->value) && run_id_ == memory_.run_id();
+  if (!entry.doubted || !(agrees || (surveyed_ && hash != before))) return;
+  entry.doubted = false;
+  memory_.set(name, entry);
+  doubted_.erase(name);
+}
+
+// Azimuth's own user may have another password now, or a right that was missing.
+void LocalConfig::on_own_user() {
+  login_due_ = login_due_ || passwords_.size() > 1;
+  retry_refused("NOPERM");
+}
+
+void LocalConfig::retry_refused(std::string_view error) {
+  for (const auto& [name, text] : refused_) {
+    const Item* const item = record_.find(name);
+    if (item == nullptr || name.kind == Kind::kCommand || !text.starts_with(error)) continue;
+    due_.emplace(item->ordered, name);
+  }
+}
+
+void LocalConfig::check_files() {
+  send({"INFO", "commandstats"}, [this](const Reply& reply) {
+    files_checked_ = true;
+    const Memory::Saves before = memory_.saves(), saves = saves_of(reply.text, has_acl_file_);
+    // A count that falls is CONFIG RESETSTAT's doing.
+    if (saves.users > before.users) to_refile_.insert(Kind::kUser);
+    if (saves.settings > before.settings) to_refile_.insert(Kind::kSetting);
+    if (saves.users > before.users || saves.settings > before.settings) surveying_ = false;
+    memory_.set_saves(saves);
+  });
+}
+
+void LocalConfig::survey(Instant now) {
+  if (!std::exchange(surveying_, true)) {
+    survey_at_ = now;
+    unread_users_.clear();
+    send({"CONFIG", "GET", "*"}, [this](const Reply& reply) {
+      for (std::size_t i = 0; i + 1 < reply.elements.size(); i += 2) {
+        const Name name{Kind::kSetting, reply.elements[i].text};
+        if (present_.contains(name) || is_shared_setting(name.text)) {
+          note(name, reply.elements[i + 1].text);
+        }
+      }
+    });
+    if (surveyed_ && !why_no_users_.empty() && now < ask_users_at_) return;
+    ask_users_at_ = now + kRefusedInterval;
+    return send({"ACL", "USERS"}, [this](const Reply& reply) { on_user_names(reply); });
+  }
+  for (std::size_t i = 0; i < kSurveyBatchMax && !unread_users_.empty(); ++i) {
+    ask_value({Kind::kUser, unread_users_.back()});
+    unread_users_.pop_back();
+  }
+}
+
+void LocalConfig::on_user_names(const Reply& reply) {
+  unread_users_.clear();
+  if (!reply.error && !std::exchange(why_no_users_, {}).empty()) on_own_user();
+  if (reply.error) {
+    why_no_users_ = reply.text.starts_with("NOPERM") ? "azimuth's login lacks +acl"
+                                                     : "Redis has no ACL command by that name";
+    return;
+  }
+  for (const Reply& each : reply.elements) unread_users_.push_back(each.text);
+  std::ranges::sort(unread_users_);
+  std::vector<Name> gone;
+  const auto check = [&](const Name& name) {
+    if (name.kind == Kind::kUser && !std::ranges::binary_search(unread_users_, name.text)) {
+      gone.push_back(name);
+    }
+  };
+  for (const auto& each : present_) check(each.first);
+  if (!surveyed_) {
+    for (const auto& each : record_.items()) check(each.first);
+  }
+  for (const Name& name : gone) note(name, std::nullopt);
+}
+
+void LocalConfig::finish_survey(Instant now) {
+  const auto users = static_cast<std::int64_t>(present_.size());
+  survey_at_ = now + kSurveyInterval + milliseconds(users * kSurveyIntervalPerUser.ms);
+  surveying_ = false;
+  surveyed_ = true;
+  if (run_id_ != memory_.run_id()) begin_process();
+  for (const Kind kind : std::exchange(to_refile_, {})) refile(kind);
+  retry_refused("MASTERDOWN");  // a replica without its link may refuse scripts
+}
+
+void LocalConfig::begin_process() {
+  refused_.clear();
+  for (const auto& [name, item] : record_.items()) judge_restart(name, item);
+  if (!due_.empty()) {
+    events_.push_back({"config_restoring", std::to_string(due_.size()) +
+                                               " of the cluster's users, settings and scripts"});
+  }
+  to_refile_ = {Kind::kUser, Kind::kSetting};
+  memory_.set_process(run_id_, version_);
+}
+
+void LocalConfig::judge_restart(const Name& name, const Item& item) {
+  Memory::Entry entry = memory_.get(name);
+  const std::uint64_t hash = present_hash(name);
+  const bool read = name.kind == Kind::kSetting || name.kind == Kind::kUser;
+  const bool unknown = name.kind == Kind::kUser && !why_no_users_.empty();
+  // Another version describes the same file in other words, and has other defaults.
+  const bool upgraded = read && !entry.kept && version_ != memory_.version();
+  const bool unsaved = entry.filed != entry.seen || item.revised != item.ordered;
+  if (name.kind == Kind::kScript || unknown || (upgraded && unsaved)) {
+    entry.applied = {};
+  } else if (upgraded && entry.applied == item.ordered) {
+    entry.seen = hash;
+    drift_.erase(name);
+  } else if (read && entry.applied == item.ordered) {
+    const bool has_it = hash == entry.seen && item.revised == item.ordered;
+    if (hash == entry.filed && !entry.kept) {
+      if (!has_it && !defective(Defect::kConfigNotRestored)) entry.applied = {};
+    } else if (hash != entry.filed && hash != entry.seen && hash != hash_of(item.value)) {
+      entry.doubted = name.kind == Kind::kUser;
+      events_.push_back({"config_kept",
+                         described(name) + " was changed in Redis's files, and stays as they say",
+                         true});
+    }
+  }
+  memory_.set(name, entry);
+  on_item(name);
+}
+
+// Redis's file for this kind holds what Redis has now.
+void LocalConfig::refile(Kind kind) {
+  if (kind == Kind::kUser && !why_no_users_.empty()) return;
+  std::vector<Name> names;
+  for (const auto& each : present_) names.push_back(each.first);
+  for (const auto& each : memory_.entries()) names.push_back(each.first);
+  for (const Name& name : names) {
+    if (name.kind != kind) continue;
+    Memory::Entry entry = memory_.get(name);
+    entry.filed = present_hash(name);
+    entry.kept = entry.applied != Stamp{} && entry.filed != entry.seen;
+    memory_.set(name, entry);
+  }
+}
+
+}  // namespace azimuth::config

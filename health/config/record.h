@@ -1,0 +1,111 @@
+// The users, settings and scripts that were set through azimuth: the record that a cluster
+// replicates.
+//
+// Invariants: no two items have the same `revised` stamp, and version() is at least the highest.
+// Two records with the same version and digest hold the same items. Pure.
+#pragma once
+
+#include <compare>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "conf/limits.h"
+#include "health/wire.h"
+
+namespace azimuth::config {
+
+// Of names and values together. A whole record has to fit into one answer between nodes.
+inline constexpr std::size_t kRecordBytesMax = 16 * kMiB;
+inline constexpr std::size_t kScriptsBytesMax = 4 * kMiB;
+
+// Stored and sent as a number: add at the end only.
+enum class Kind : std::uint8_t {
+  kUser,      // value: its ACL rules, one a line
+  kSetting,   // value: as CONFIG GET gives it
+  kScript,    // named by its SHA1; value: its text
+  kCommand,   // what each member runs once, such as "ACL SAVE"
+  kPassword,  // of azimuth's own user; it has no name
+};
+
+struct Name {
+  Kind kind = Kind::kUser;
+  std::string text;
+
+  friend auto operator<=>(const Name&, const Name&) = default;
+};
+
+// Nothing: Redis has no such user or setting.
+using Value = std::optional<std::string>;
+// 0 for nothing, and for nothing else. Stored, so it must stay the same function.
+std::uint64_t hash_of(const Value& value);
+
+// Orders all changes of a cluster: the epoch of the leader that made one, and a running number.
+struct Stamp {
+  std::uint64_t epoch = 0;
+  std::uint64_t number = 0;
+
+  friend auto operator<=>(const Stamp&, const Stamp&) = default;
+};
+
+struct Item {
+  Value value;
+  Stamp ordered;  // when a client last set it. Each member applies each such stamp once
+  Stamp revised;  // when the value last changed, perhaps by a direct change at the primary's Redis
+};
+
+// What turns an older record into the one with this version and digest.
+struct Delta {
+  Stamp version;
+  std::uint64_t digest = 0;
+  bool whole = false;  // it replaces the older record
+  std::vector<std::pair<Name, Item>> items = {};
+};
+
+class Record {
+ public:
+  // Null if there is none.
+  const Item* find(const Name& name) const;
+  const std::map<Name, Item>& items() const { return items_; }
+  Stamp version() const { return version_; }
+  // Covers names and stamps, and so gives away no value.
+  std::uint64_t digest() const { return digest_; }
+  std::size_t bytes() const { return bytes_; }
+  std::size_t script_bytes() const { return script_bytes_; }
+
+  // The stamp for the next change by the leader of `epoch`.
+  Stamp next_stamp(std::uint64_t epoch) const;
+  void put(const Name& name, Item item);
+  // A delta does not carry removals, so the other nodes then need the whole record.
+  void erase_if(const std::function<bool(const Name&, const Item&)>& matches);
+
+  Delta since(Stamp version) const;
+  Delta whole() const;
+  // Returns false, and changes nothing, if the delta is for another record.
+  bool take(const Delta& delta);
+
+ private:
+  void count(const Name& name, const Item& item, bool added);
+
+  std::map<Name, Item> items_;
+  std::map<Stamp, Name> by_revision_;
+  Stamp version_;
+  std::uint64_t digest_ = 0;
+  std::size_t bytes_ = 0, script_bytes_ = 0;
+};
+
+// The encoding on disk and between nodes. A reader fails where the bytes do not fit.
+void write(WireWriter& out, const Name& name);
+void write(WireWriter& out, Stamp stamp);
+void write(WireWriter& out, const Delta& delta);
+Name read_name(WireReader& in);
+Stamp read_stamp(WireReader& in);
+Delta read_delta(WireReader& in);
+
+}  // namespace azimuth::config

@@ -1,0 +1,91 @@
+#include "health/config/redis_replies.h"
+
+#include <algorithm>
+
+#include "health/config/change.h"
+#include "health/numbers.h"
+
+namespace azimuth::config {
+namespace {
+
+using Rules = std::vector<std::string>;
+
+std::string joined(const Rules& rules, char separator) {
+  std::string text;
+  for (const std::string& rule : rules)
+    text += (text.empty() ? "" : std::string(1, separator)) + rule;
+  return text;
+}
+
+// Redis 6 lists bare patterns, and later versions give rules. Neither has spaces in a pattern.
+void add_patterns(Rules& rules, const Reply& field, char sign) {
+  for (const Reply& each : field.elements) rules.push_back(sign + each.text);
+  for (std::string& each : split(field.text, ' ')) rules.push_back(std::move(each));
+}
+
+// Of a user or of one of its selectors.
+Rules rules_of(const Reply& fields) {
+  Rules rules;
+  for (std::size_t i = 0; i + 1 < fields.elements.size(); i += 2) {
+    const std::string& name = fields.elements[i].text;
+    const Reply& field = fields.elements[i + 1];
+    if (name == "flags") {
+      // Redis 6 repeats its other fields here. `reset` implies sanitize-payload.
+      for (const Reply& flag : field.elements) {
+        if (!flag.text.starts_with("all") && flag.text != "sanitize-payload") {
+          rules.push_back(flag.text);
+        }
+      }
+    } else if (name == "passwords") {
+      add_patterns(rules, field, '#');
+      std::sort(rules.end() - std::ssize(field.elements), rules.end());
+    } else if (name == "selectors") {
+      for (const Reply& each : field.elements) {
+        rules.push_back('(' + joined(rules_of(each), ' ') + ')');
+      }
+    } else {
+      if (name == "channels") rules.emplace_back("resetchannels");  // against acl-pubsub-default
+      add_patterns(rules, field, name == "channels" ? '&' : '~');
+    }
+  }
+  return rules;
+}
+
+// cmdstat_acl|save:calls=2,usec=90,usec_per_call=45.00,rejected_calls=0,failed_calls=1
+std::uint64_t successes(std::string_view info, const std::string& command) {
+  std::int64_t calls = 0, failed = 0;
+  for (const std::string& each : split(info_field(info, "cmdstat_" + command), ',')) {
+    const std::string_view number = std::string_view(each).substr(each.find('=') + 1);
+    if (each.starts_with("calls=")) read_number(number, calls);
+    if (each.starts_with("failed_calls=")) read_number(number, failed);
+  }
+  return static_cast<std::uint64_t>(std::max<std::int64_t>(calls - failed, 0));
+}
+
+}  // namespace
+
+Value user_of(const Reply& reply) {
+  if (reply.elements.empty()) return std::nullopt;
+  return joined(rules_of(reply), '\n');
+}
+
+Value setting_of(const Reply& reply) {
+  if (reply.elements.size() != 2) return std::nullopt;
+  return reply.elements[1].text;
+}
+
+std::string info_field(std::string_view info, std::string_view name) {
+  const std::string start = '\n' + std::string(name) + ':';
+  const std::size_t at = info.find(start);
+  if (at == info.npos) return {};
+  info.remove_prefix(at + start.size());
+  return std::string(info.substr(0, info.find('\r')));
+}
+
+Memory::Saves saves_of(std::string_view info, bool has_acl_file) {
+  const std::uint64_t rewrites = successes(info, "config|rewrite");
+  return {has_acl_file ? successes(info, "acl|save") + successes(info, "acl|load") : rewrites,
+          rewrites};
+}
+
+}  // namespace azimuth::config

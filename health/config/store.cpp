@@ -1,0 +1,81 @@
+#include "health/config/store.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "conf/defects.h"
+#include "health/config/change.h"
+
+namespace azimuth::config {
+namespace {
+
+constexpr std::string_view kHeader = "azimuth cluster.config 1\n";
+constexpr std::size_t kAppendedBytesMin = 256 * kKiB;
+
+}  // namespace
+
+Result<Store> Store::load(std::string_view bytes, const Cipher& cipher) {
+  Store store;
+  if (bytes.empty()) return store;
+  WireReader in(bytes.starts_with(kHeader) ? bytes.substr(kHeader.size()) : std::string_view());
+  std::size_t frames = 0;
+  for (; !in.at_end(); ++frames) {
+    const std::string_view payload = in.text(bytes.size());
+    if (in.number() != hash_of(std::string(payload)) || !store.read_frame(payload, cipher)) break;
+  }
+  if (frames == 0) {
+    return make_error(ErrorCode::kInvalid, Fault::kSelf, "it is damaged, or of a later release");
+  }
+  store.record.erase_if([](const Name& name, const Item& item) {
+    return name.kind == Kind::kPassword && !item.value;
+  });
+  store.saved_ = store.record.version();
+  return store;
+}
+
+bool Store::read_frame(std::string_view payload, const Cipher& cipher) {
+  WireReader in(payload);
+  Delta delta = read_delta(in);
+  for (auto& [name, item] : delta.items) {
+    if (name.kind == Kind::kPassword && item.value) item.value = cipher.open(*item.value);
+  }
+  if (!in.ok() || !record.take(delta)) return false;
+  memory.read(in);
+  passwords.clear();
+  for (std::uint64_t count = in.number(); count > 0 && in.ok(); --count) {
+    if (auto password = cipher.open(in.text(payload.size()))) passwords.push_back(*password);
+  }
+  return in.ok();
+}
+
+Outcome Store::save(const Disk& disk, const Cipher& cipher) {
+  const bool whole = rewrite_ || room_bytes_ == 0;
+  Delta delta = whole ? record.whole() : record.since(saved_);
+  for (auto& [name, item] : delta.items) {
+    if (name.kind == Kind::kPassword && item.value) item.value = cipher.seal(*item.value);
+  }
+  WireWriter payload;
+  write(payload, delta);
+  memory.write(payload, whole);
+  payload.number(passwords.size());
+  for (const std::string& each : passwords) payload.text(cipher.seal(each));
+  WireWriter frame;
+  if (whole) frame.raw(kHeader);
+  frame.text(payload.bytes());
+  frame.number(hash_of(payload.bytes()));
+  // What a power failure takes of the memory is about a Redis process that it has ended. Scripts
+  // come from applications, which must not make this thread wait for the disk.
+  const bool durable = whole || std::ranges::any_of(delta.items, [](const auto& each) {
+                         return each.first.kind != Kind::kScript && each.first.text != kScriptFlush;
+                       });
+  const Save save{frame.take(), whole, durable};
+  Outcome written = defective(Defect::kConfigNotSaved) ? Outcome(Done{}) : disk(save);
+  rewrite_ = !written.ok();
+  if (!written.ok()) return written;
+  saved_ = record.version();
+  room_bytes_ = whole ? std::max(save.bytes.size(), kAppendedBytesMin)
+                      : room_bytes_ - std::min(room_bytes_, save.bytes.size());
+  return written;
+}
+
+}  // namespace azimuth::config

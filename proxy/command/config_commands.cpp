@@ -1,0 +1,280 @@
+// ACL and CONFIG commands that change the whole cluster (I12). The command itself runs at the
+// primary's Redis as the client's user. The leader is asked before it, and spreads the result after
+// it (health/config/README.md).
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "health/config/messages.h"
+#include "proxy/command/ask_all.h"
+#include "proxy/command/handlers.h"
+#include "proxy/command/permission.h"
+#include "session/reply_writer.h"
+
+namespace azimuth {
+
+struct PreparedChange {
+  std::string request;  // the client's, as RESP
+  config::Verdict verdict;
+};
+
+// Pipelined ACL SETUSER and DELUSER of one client, which share one prepare and few commits. The
+// client's replies are held back until all of them are spread.
+struct UserBatch {
+  ClientRef client;
+  config::Verdict prepared;
+  std::vector<config::Name> names = {};  // changed at the primary, and not committed yet
+  size_t names_bytes = 0;
+  size_t commands = 0;
+  bool running = false, committing = false;
+  bool awaited = false;  // the client waits until the batch has ended
+};
+
+namespace {
+
+using config::Verdict;
+using ConfigStep = config::Request::Step;
+using OnVerdict = std::function<void(Worker& worker, const Verdict& verdict)>;
+
+// A script's client is answered in any case, and its own node can load the script again.
+constexpr Duration kScriptSharedWithin = seconds(1);
+constexpr size_t kSharedScriptBytesMax = 60 * kKiB;
+constexpr size_t kBatchCommandsMax = 1000;
+
+// A commit may have to wait until a silent member's permission to read has run out.
+Duration patience(Worker& worker, ConfigStep step) {
+  const Settings& settings = worker.settings();
+  const uint32_t leases_ms = step == ConfigStep::kCommit ? 3 * settings.cluster->lease_ms : 0;
+  return milliseconds(settings.hold.timeout_ms + leases_ms);
+}
+
+void ask_leader(Worker& worker, config::Request request, Duration within, OnVerdict then) {
+  worker.process().ask_config(std::move(request), within,
+                              [&worker, then = std::move(then)](const Verdict& verdict) {
+                                worker.post([=](Worker& home) { then(home, verdict); });
+                              });
+}
+
+void answer_later(Worker& worker, ClientRef ref, const std::string& reply) {
+  end_wait(worker, ref, [&](Client& client) { answer(worker, client, reply); });
+}
+
+void finish_refusal(Worker& worker, Client& client, const std::string& reply) {
+  const std::string why = std::exchange(client.extra().deferred, {});
+  worker.metrics().count_error(ErrorKind::kRefused);
+  answer(worker, client, reply.starts_with("-ERR ") ? error_line("azimuth: " + why) : reply);
+}
+
+// The reason may name azimuth's user, so it is only for those whom Redis allows the command (I9).
+// Redis is asked a form of it that it rejects after it has checked the right.
+Step refuse_change(Worker& worker, Client& client, const Request& request, const CommandRow& row,
+                   const std::string& why) {
+  if (client.session.in_multi) return poison(client);
+  std::vector<std::string_view> question = {request.args()[0], request.args()[1], "default"};
+  if (!is(row, CommandId::kAclDeluser)) question.emplace_back("?");
+  client.extra().deferred = why;
+  return ask_redis(worker, client, &row, encode_request(question), finish_refusal);
+}
+
+// Runs when Redis has answered the command, whether or not its client is still there.
+void commit(Worker& worker, ClientRef ref, const config::Change& change, const Verdict& prepared,
+            const std::string& reply) {
+  if (reply.starts_with('-')) return;
+  const OnVerdict finish = [ref, reply](Worker& home, const Verdict& verdict) {
+    if (verdict.kind == Verdict::Kind::kDone) return answer_later(home, ref, reply);
+    if (verdict.kind == Verdict::Kind::kRefused) {
+      return answer_later(home, ref, error_line("azimuth: " + verdict.why));
+    }
+    home.metrics().count_error(ErrorKind::kUncertain);
+    answer_later(home, ref,
+                 error_line("-UNCERTAIN azimuth: the command ran, but not all members may have the "
+                            "change: " +
+                            verdict.why + ". Repeat it"));
+  };
+  if (worker.backend().topology().epoch == prepared.epoch) {
+    return ask_leader(worker, {ConfigStep::kCommit, change, prepared.leader, prepared.generation},
+                      patience(worker, ConfigStep::kCommit), finish);
+  }
+  worker.post([finish](Worker& home) {
+    finish(home, {Verdict::Kind::kUncertain, "the primary has moved"});
+  });
+}
+
+void finish_change(Worker& worker, Client& client, const std::string& reply) {
+  if (reply.starts_with('-')) return answer(worker, client, reply);
+  client.wait = Wait::kAnswer;  // for commit()
+}
+
+Step run_change(Worker& worker, Client& client, const Request& request, const CommandRow& row,
+                const config::Change& change, const Verdict& prepared) {
+  SentChanges& sent = worker.backend().changes();
+  sent.expect(client.self, worker.now_ms(),
+              [&worker, ref = client.self, change, prepared](const std::string& reply) {
+                commit(worker, ref, change, prepared, reply);
+              });
+  const Step step = ask_redis(worker, client, &row, request.bytes, finish_change);
+  if (step == Step::kWait) sent.expect(client.self, worker.now_ms(), nullptr);
+  return step;
+}
+
+// --- pipelines
+
+bool fits_batch(const UserBatch& batch, const CommandRow& row, const config::Change& change,
+                size_t bytes) {
+  const auto special = [&](const config::Name& name) {
+    return name.text == batch.prepared.own_user || name.text == "default";
+  };
+  return (is(row, CommandId::kAclSetuser) || is(row, CommandId::kAclDeluser)) &&
+         std::ranges::none_of(change.names, special) && batch.commands < kBatchCommandsMax &&
+         batch.names_bytes + bytes <= config::kChangeBytesMax / 2;
+}
+
+// Commits what has gathered during the last commit, or ends the batch. Its replies say OK already,
+// so if a commit fails the client is disconnected without them, as after any uncertain write.
+void advance_batch(Worker& worker, const std::shared_ptr<UserBatch>& batch) {
+  if (batch->committing) return;
+  if (!batch->names.empty()) {
+    batch->committing = true;
+    batch->names_bytes = 0;
+    const Verdict& prepared = batch->prepared;
+    return ask_leader(worker,
+                      {ConfigStep::kCommit,
+                       {std::exchange(batch->names, {})},
+                       prepared.leader,
+                       prepared.generation},
+                      patience(worker, ConfigStep::kCommit),
+                      [batch](Worker& home, const Verdict& verdict) {
+                        batch->committing = false;
+                        Client* const client = home.client(batch->client);
+                        if (client != nullptr && verdict.kind != Verdict::Kind::kDone) {
+                          home.clients().cut(*client, CutReason::kUpstream);
+                        }
+                        advance_batch(home, batch);
+                      });
+  }
+  Client* const client = worker.client(batch->client);
+  if (client == nullptr || batch->running) return;
+  client->extra().batch.reset();
+  worker.clients().uncork(*client);
+  if (batch->awaited) worker.clients().resume(*client);
+}
+
+void finish_in_batch(Worker& worker, Client& client, const std::string& reply) {
+  answer(worker, client, reply);
+}
+
+Step run_in_batch(Worker& worker, Client& client, const Request& request, const CommandRow& row,
+                  const config::Change& change) {
+  const std::shared_ptr<UserBatch> batch = client.extra().batch;
+  SentChanges& sent = worker.backend().changes();
+  sent.expect(client.self, worker.now_ms(),
+              [&worker, batch, change, bytes = request.bytes.size()](const std::string& reply) {
+                batch->running = false;
+                Client* const asking = worker.client(batch->client);
+                if (!reply.starts_with('-')) {
+                  batch->names.insert(batch->names.end(), change.names.begin(), change.names.end());
+                  batch->names_bytes += bytes;
+                  const bool moved = worker.backend().topology().epoch != batch->prepared.epoch;
+                  if (moved && asking != nullptr)
+                    worker.clients().cut(*asking, CutReason::kUpstream);
+                }
+                advance_batch(worker, batch);
+              });
+  ++batch->commands;
+  batch->running = client.corked = true;
+  const Step step = ask_redis(worker, client, &row, request.bytes, finish_in_batch);
+  if (step == Step::kDone) return step;
+  sent.expect(client.self, worker.now_ms(), nullptr);
+  batch->running = false;
+  advance_batch(worker, batch);
+  return step;
+}
+
+// The command is dispatched again when the leader has answered.
+Step prepare(Worker& worker, Client& client, const Request& request, config::Change change) {
+  client.wait = Wait::kAnswer;
+  ask_leader(
+      worker, {ConfigStep::kPrepare, std::move(change)}, patience(worker, ConfigStep::kPrepare),
+      [ref = client.self, bytes = std::string(request.bytes)](Worker& home,
+                                                              const Verdict& verdict) {
+        Client* const asking = home.client(ref);
+        if (asking == nullptr) return;
+        asking->extra().prepared = std::make_shared<PreparedChange>(PreparedChange{bytes, verdict});
+        home.clients().resume(*asking);
+      });
+  return Step::kWait;
+}
+
+bool is_too_large(const config::Change& change) {
+  WireWriter out;
+  write(out, change);
+  return out.size() > config::kChangeBytesMax;
+}
+
+}  // namespace
+
+std::optional<Step> change_cluster(Worker& worker, Client& client, const Request& request,
+                                   const CommandRow& row) {
+  if (!worker.process().ask_config) return std::nullopt;
+  if (!drained_or_wait(client)) return Step::kWait;
+  worker.backend().changes().expect(client.self, worker.now_ms(), nullptr);
+  const std::vector<std::string_view> args = all_args(request);
+  if (is(row, CommandId::kConfigSet)) {
+    const std::string why = config::why_managed(args);
+    if (!why.empty()) return refuse_change(worker, client, request, row, why);
+  }
+  std::optional<config::Change> change = config::change_of(row.name, args);
+  if (!change) return std::nullopt;
+  if (is_too_large(*change)) {
+    return refuse_change(worker, client, request, row,
+                         "in a cluster, one command may name up to 60 KiB of users and rules");
+  }
+  if (const std::shared_ptr<UserBatch>& batch = client.extra().batch) {
+    if (!client.session.in_multi && fits_batch(*batch, row, *change, request.bytes.size())) {
+      return run_in_batch(worker, client, request, row, *change);
+    }
+    batch->awaited = true;
+    client.wait = Wait::kAnswer;
+    return Step::kWait;
+  }
+  std::shared_ptr<PreparedChange> prepared = std::move(client.extra().prepared);
+  if (!prepared || prepared->request != request.bytes) {
+    return prepare(worker, client, request, std::move(*change));
+  }
+  const Verdict& verdict = prepared->verdict;
+  if (verdict.kind == Verdict::Kind::kAlone) return std::nullopt;
+  if (client.session.in_multi) return poison(client, row.id);
+  if (verdict.kind == Verdict::Kind::kRefused) {
+    return refuse_change(worker, client, request, row, verdict.why);
+  }
+  if (verdict.kind == Verdict::Kind::kDone) {
+    auto batch = std::make_shared<UserBatch>(UserBatch{client.self, verdict});
+    if (!request.more || client.translated ||
+        !fits_batch(*batch, row, *change, request.bytes.size())) {
+      return run_change(worker, client, request, row, *change, verdict);
+    }
+    client.extra().batch = std::move(batch);
+    return run_in_batch(worker, client, request, row, *change);
+  }
+  worker.metrics().count_error(ErrorKind::kClusterDown);
+  answer(worker, client, error_line("-CLUSTERDOWN azimuth: nothing was changed: " + verdict.why));
+  return Step::kDone;
+}
+
+void share_script(Worker& worker, Client& client, const std::string& name, std::string body,
+                  const std::string& reply) {
+  const bool flush = name.empty();
+  const bool shares = worker.process().ask_config && body.size() <= kSharedScriptBytesMax &&
+                      (flush || worker.backend().changes().share_script(name, worker.now_ms()));
+  if (!shares) return answer(worker, client, reply);
+  config::Change change;
+  change.names = {flush ? config::Name{config::Kind::kCommand, std::string(config::kScriptFlush)}
+                        : config::Name{config::Kind::kScript, name}};
+  change.script = std::move(body);
+  client.wait = Wait::kAnswer;
+  ask_leader(
+      worker, {ConfigStep::kCommit, std::move(change)}, kScriptSharedWithin,
+      [ref = client.self, reply](Worker& home, const Verdict&) { answer_later(home, ref, reply); });
+}
+
+}  // namespace azimuth

@@ -1,0 +1,62 @@
+// The control thread between the cluster's users and settings (group/config_keeper.h) and the
+// workers, who have the clients and the links.
+#include <utility>
+
+#include "proxy/base/log.h"
+#include "proxy/control/control.h"
+#include "proxy/data/worker.h"
+
+namespace azimuth {
+
+ConfigKeeper::Hooks Control::config_hooks() {
+  process_.ask_config = [this](config::Request request, Duration within,
+                               ConfigKeeper::TakeVerdict take) {
+    post([this, request = std::move(request), within, take = std::move(take)] {
+      group_->config().request(request, within, take);
+    });
+  };
+  process_.answer_config = [this](std::string question, ConfigKeeper::TakeAnswer take) {
+    post([this, question = std::move(question), take = std::move(take)] {
+      take(group_->config().answer(question));
+    });
+  };
+  ConfigKeeper::Hooks hooks;
+  hooks.ask = [this](PeerNode node, std::string question, ConfigKeeper::TakeAnswer take) {
+    const auto finished = [this, take = std::move(take)](NodeAnswers answers) {
+      post([take, text = answers.given.empty() ? "" : std::move(answers.given[0].text)] {
+        take(text);
+      });
+    };
+    if (pulses_.ended(0)) return;
+    process_.workers[0]->post(
+        [node = std::move(node), question = std::move(question), finished](Worker& worker) {
+          worker.peers().links()->asker().ask({node}, question, finished);
+        });
+  };
+  hooks.on_applied = [] { LoginRule::on_change(); };
+  hooks.on_password = [this](const std::string& password) {
+    post([this, password] { use_password(password); });
+  };
+  return hooks;
+}
+
+void Control::use_password(const std::string& password) {
+  if (password == settings_->redis->password) return;
+  Settings wanted = *settings_;
+  wanted.redis->password = password;
+  put_in_force(wanted);
+}
+
+void Control::align(const Wishes::Answer& answer) {
+  if (!group_) return answer("this node is in no cluster");
+  log_info("align", {});
+  config::Request request{config::Request::Step::kCommit, {}};
+  request.change.align = true;
+  const Duration within =
+      milliseconds(settings_->hold.timeout_ms + 3 * settings_->cluster->lease_ms);
+  group_->config().request(std::move(request), within, [answer](const config::Verdict& verdict) {
+    answer(verdict.kind == config::Verdict::Kind::kDone ? "" : verdict.why);
+  });
+}
+
+}  // namespace azimuth

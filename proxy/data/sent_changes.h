@@ -1,0 +1,61 @@
+// Changes of users and settings that are on their way to the primary's Redis. Once Redis has made
+// one, the cluster must hear of it (I12), even if its client has gone. Owned by one worker.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <functional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "proxy/redis/entry.h"
+
+namespace azimuth {
+
+class SentChanges {
+ public:
+  using OnReply = std::function<void(const std::string& reply)>;
+
+  // Expects the reply to this client's next change. That of a lost connection never comes.
+  void expect(ClientRef client, uint64_t now_ms, OnReply on_reply) {
+    std::erase_if(sent_, [&](const Sent& each) {
+      return each.client == client || now_ms - each.at_ms > kReplyMsMax;
+    });
+    if (on_reply) sent_.push_back({client, now_ms, std::move(on_reply)});
+  }
+  void on_reply(ClientRef client, const std::string& reply) {
+    const auto found = std::ranges::find(sent_, client, &Sent::client);
+    if (found == sent_.end()) return;
+    const OnReply on_reply = std::move(found->on_reply);
+    sent_.erase(found);
+    on_reply(reply);
+  }
+
+  // Whether a script is to be shared now. Libraries load theirs on each new connection, so one that
+  // was shared in the last seconds is not.
+  bool share_script(const std::string& name, uint64_t now_ms) {
+    if (now_ms - scripts_since_ms_ > kScriptsRememberedMs) forget_scripts(now_ms);
+    return scripts_.insert(name).second;
+  }
+  void forget_scripts(uint64_t now_ms) {
+    scripts_.clear();
+    scripts_since_ms_ = now_ms;
+  }
+
+ private:
+  static constexpr uint64_t kReplyMsMax = 600'000;
+  static constexpr uint64_t kScriptsRememberedMs = 10'000;
+  struct Sent {
+    ClientRef client;
+    uint64_t at_ms;
+    OnReply on_reply;
+  };
+
+  std::vector<Sent> sent_;
+  std::set<std::string> scripts_;
+  uint64_t scripts_since_ms_ = 0;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,254 @@
+#include "proxy/group/config_keeper.h"
+
+#include <utility>
+
+#include "proxy/base/clock.h"
+#include "proxy/base/log.h"
+#include "proxy/base/script_name.h"
+#include "proxy/group/membership.h"
+#include "proxy/group/topology_of.h"
+#include "session/own_command.h"
+
+namespace azimuth {
+namespace {
+
+constexpr const char* kConfigName = "cluster.config";
+// The record, as much again that was appended, and what is remembered of each user.
+constexpr std::size_t kConfigFileBytesMax = 16 * config::kRecordBytesMax;
+constexpr std::size_t kUsersMax = 4'000'000;
+constexpr Duration kConfigReconnectAfter = milliseconds(100);
+constexpr Duration kConfigConnectTimeout = seconds(2);
+
+SealedDatagrams password_seal(const ClusterKeys& key) {
+  return {derive_key(key.root, "azimuth redis password v1"), kConfigName,
+          random_bytes(SealedDatagrams::kRandomBytes)};
+}
+
+config::Reply config_reply(const ParsedReply& reply) {
+  config::Reply converted{reply.text, {}, reply.kind == ParsedReply::Kind::kError};
+  for (const ParsedReply& each : reply.elements) converted.elements.push_back(config_reply(each));
+  return converted;
+}
+
+}  // namespace
+
+ConfigKeeper::ConfigKeeper(uv_loop_t* loop, const Settings& settings, const StateFile& file,
+                           KeyChange& keys, Messenger& messenger, MemberRedis& redis, Lease& lease,
+                           Hooks hooks)
+    : settings_{settings.node.id,
+                settings.redis.has_value(),
+                settings.redis.has_value() || votes(settings),
+                milliseconds(settings.cluster->lease_ms),
+                password_hash,
+                cipher()},
+      file_(file),
+      keys_(keys),
+      messenger_(messenger),
+      redis_(redis),
+      lease_(lease),
+      hooks_(std::move(hooks)),
+      turns_(loop),
+      socket_(loop, {.on_open =
+                         [this] {
+                           parser_.emplace(kUsersMax);
+                           machine_->redis().on_connected();
+                           turns_.run();
+                         },
+                     .on_bytes = [this](std::string_view bytes) { on_bytes(bytes); },
+                     .on_lost =
+                         [this](std::string_view) {
+                           disconnect();
+                           turns_.run();
+                         }}) {}
+
+config::Cipher ConfigKeeper::cipher() const {
+  return {[this](std::string_view text) {
+            return password_seal(keys_.in_force()->accepted.front()).seal(text);
+          },
+          [this](std::string_view sealed) -> std::optional<std::string> {
+            for (const ClusterKeys& key : keys_.in_force()->accepted) {
+              SealedDatagrams::Opened opened = password_seal(key).open({}, sealed);
+              if (opened.fault == DatagramFault::kNone) return std::move(opened.text);
+            }
+            return std::nullopt;
+          }};
+}
+
+Outcome ConfigKeeper::open() {
+  const Result<std::string> bytes = settings_.keeps_record
+                                        ? file_.load_bytes(kConfigName, kConfigFileBytesMax)
+                                        : Result<std::string>(std::string());
+  if (!bytes.ok()) return bytes.error();
+  Result<config::Store> store = config::Store::load(*bytes, settings_.cipher);
+  if (!store.ok()) {
+    return system_fault(std::string(kConfigName) + " in node.data_dir: " + store.error().message +
+                        ". Move it away: the node then fetches the cluster's users and settings "
+                        "from the primary");
+  }
+  if (!store->passwords.empty()) store->rewrite();  // the key may have changed meanwhile
+  machine_ = std::make_unique<config::ClusterConfig>(settings_, std::move(*store));
+  key_id_ = keys_.in_force()->accepted.front().id;
+  keys_.watch([this](const std::shared_ptr<const KeysInForce>& keys) {
+    if (std::exchange(key_id_, keys->accepted.front().id) == keys->accepted.front().id) return;
+    machine_->reseal();
+    turns_.run();
+  });
+  return Done{};
+}
+
+void ConfigKeeper::start() {
+  turns_.start({.round = [this](Instant now) { run_round(now); },
+                .next_wakeup =
+                    [this](Instant now) {
+                      const bool dials = settings_.has_redis && !parser_;
+                      return earlier_of(machine_->next_wakeup(now), dials ? connect_at_ : kNever);
+                    },
+                .on_timer = [this] { turns_.run(); }});
+  turns_.run();
+}
+
+void ConfigKeeper::close() {
+  turns_.close();
+  socket_.close();
+  parser_.reset();
+  requests_.clear();
+}
+
+// --- inputs
+
+void ConfigKeeper::on_group(const GroupView& view, bool adopted, bool peers_changed) {
+  const std::string& run_id = redis_.reported_facts().run_id;
+  if (!peers_changed && view == sight_.view && run_id == sight_.run_id && adopted == sight_.adopted)
+    return;
+  if (peers_changed || view.electorate != sight_.view.electorate ||
+      view.leader != sight_.view.leader) {
+    sight_ = config_sight(messenger_.gossip().self(), messenger_.gossip().nodes(), view);
+  }
+  sight_.view = view;
+  sight_.run_id = run_id;
+  sight_.adopted = adopted;
+  // The former process may have vanished with its machine, which ends no connection.
+  if (run_id != connected_to_ && !connected_to_.empty()) disconnect();
+  if (run_id != std::exchange(connected_to_, run_id) && socket_.closed()) connect_at_ = {};
+  machine_->on_group(clock_now(), sight_);
+  turns_.run();
+}
+
+void ConfigKeeper::on_datagram(Instant now, const Envelope& envelope) {
+  machine_->on_datagram(now, std::string(envelope.sender), envelope.body);
+  turns_.run();
+}
+
+std::string ConfigKeeper::answer(std::string_view question) {
+  std::string bytes = machine_->answer(clock_now(), question);
+  turns_.run();
+  return bytes;
+}
+
+void ConfigKeeper::request(config::Request request, Duration within, TakeVerdict take) {
+  const std::uint64_t id = random_();
+  requests_.emplace(id, std::move(take));
+  machine_->request(clock_now(), id, std::move(request), within);
+  turns_.run();
+}
+
+std::string ConfigKeeper::set_login(const RedisSettings& redis) {
+  machine_->set_login(redis.username, redis.password);
+  password_ = machine_->password();
+  turns_.run();
+  return password_;
+}
+
+std::vector<config::Note> ConfigKeeper::notes() const {
+  return machine_ ? machine_->notes(clock_now()) : std::vector<config::Note>();
+}
+
+// --- the turn
+
+void ConfigKeeper::run_round(Instant now) {
+  if (settings_.has_redis && !parser_ && now >= connect_at_) connect(now);
+  config::Outbox outbox = machine_->turn(now, [this](const config::Save& save) {
+    return save.replaces ? file_.replace(kConfigName, save.bytes)
+                         : file_.append(kConfigName, save.bytes, save.durable);
+  });
+  publish(now);
+  carry_out(std::move(outbox));
+}
+
+void ConfigKeeper::publish(Instant now) {
+  const Instant until = machine_->reads_until();
+  const std::uint64_t left_ms = ms_until(until, clock_now());
+  lease_.reads_until_ms = until == kNever ? UINT64_MAX
+                          : left_ms == 0  ? 0
+                                          : uv_now(turns_.loop()) + left_ms;
+  if (machine_->password() != password_) hooks_.on_password(password_ = machine_->password());
+  const bool replica = settings_.has_redis && sight_.view.leader != settings_.node;
+  const Standing standing{machine_->may_lead(), replica && now >= until, machine_->reluctant(),
+                          machine_->members_differ()};
+  if (std::exchange(standing_, standing) != standing) hooks_.on_news();
+}
+
+void ConfigKeeper::carry_out(config::Outbox outbox) {
+  if (turns_.closing()) return;
+  for (const config::Event& event : outbox.events) {
+    log_event(event.warning ? LogLevel::kWarn : LogLevel::kInfo, event.name,
+              {{"text", event.text}});
+  }
+  send(outbox.commands);
+  if (outbox.applied) hooks_.on_applied();
+  for (const config::Outbox::Send& each : outbox.datagrams) {
+    messenger_.send_config(each.to, each.bytes);
+  }
+  for (config::Outbox::Send& each : outbox.questions) {
+    const NodeRecord* const record = messenger_.gossip().find(each.to);
+    hooks_.ask({each.to, messenger_.address_of(each.to), record != nullptr ? record->boot : 0},
+               std::move(each.bytes), [this, number = each.number](const std::string& bytes) {
+                 machine_->on_answer(clock_now(), number, bytes);
+                 turns_.run();
+               });
+  }
+  for (const auto& [id, verdict] : outbox.verdicts) {
+    if (const auto request = requests_.extract(id)) request.mapped()(verdict);
+  }
+}
+
+// --- the connection to Redis
+
+void ConfigKeeper::connect(Instant now) {
+  const bool opening = redis_.control().opener()(socket_) == 0;
+  connect_at_ = now + (opening ? kConfigConnectTimeout : kConfigReconnectAfter);
+}
+
+void ConfigKeeper::disconnect() {
+  socket_.close();
+  if (parser_) machine_->redis().on_disconnected();
+  parser_.reset();
+  ++connections_;
+  connect_at_ = clock_now() + kConfigReconnectAfter;
+}
+
+void ConfigKeeper::send(const std::vector<config::Command>& commands) {
+  if (!parser_ || commands.empty()) return;
+  if (commands.front() == config::Command{"CONFIG", "REWRITE"}) {
+    return redis_.control().rewrite_config([this, of = connections_](const std::string& error) {
+      if (of == connections_) machine_->redis().on_reply(clock_now(), {error, {}, !error.empty()});
+      turns_.run();
+    });
+  }
+  std::string bytes;
+  for (const config::Command& command : commands) {
+    append_own_request(bytes, std::vector<std::string_view>(command.begin(), command.end()));
+  }
+  socket_.send(bytes);
+}
+
+void ConfigKeeper::on_bytes(std::string_view bytes) {
+  parser_->feed(bytes);
+  while (const std::optional<ParsedReply> reply = parser_->next()) {
+    machine_->redis().on_reply(clock_now(), config_reply(*reply));
+  }
+  if (!parser_->error().empty()) disconnect();
+  turns_.run();
+}
+
+}  // namespace azimuth

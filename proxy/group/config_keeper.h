@@ -1,0 +1,115 @@
+// Carries out what health/config decides about the cluster's users and settings: a connection to
+// the local Redis, the file `cluster.config`, datagrams and questions.
+//
+// Invariants: a change is on the disk, and the permission to read is published, before a datagram
+// that reports either leaves (I12). Owned by the control thread; destroy it only once closed().
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <random>
+#include <string>
+
+#include "conf/settings.h"
+#include "health/config/cluster_config.h"
+#include "proxy/base/lease.h"
+#include "proxy/base/reply_parser.h"
+#include "proxy/group/key_change.h"
+#include "proxy/group/member_redis.h"
+#include "proxy/group/messenger.h"
+#include "proxy/group/redis_socket.h"
+#include "proxy/group/state_file.h"
+#include "proxy/group/turn_runner.h"
+#include "proxy/peer/peer_node.h"
+
+namespace azimuth {
+
+class ConfigKeeper {
+ public:
+  using TakeAnswer = std::function<void(const std::string& bytes)>;
+  using TakeVerdict = std::function<void(const config::Verdict&)>;
+  struct Hooks {
+    // Asks over a link. `take` runs later on this thread, with nothing if that has failed.
+    std::function<void(PeerNode node, std::string question, TakeAnswer take)> ask;
+    // Redis has other users or settings now.
+    std::function<void()> on_applied;
+    // Azimuth's own login has another password now.
+    std::function<void(const std::string& password)> on_password;
+    // may_lead(), outdated(), reluctant() or members_differ() has changed.
+    std::function<void()> on_news = {};
+  };
+
+  // All references must outlive this object.
+  ConfigKeeper(uv_loop_t* loop, const Settings& settings, const StateFile& file, KeyChange& keys,
+               Messenger& messenger, MemberRedis& redis, Lease& lease, Hooks hooks);
+
+  // Reads the file. An error means that the node cannot start; all else requires success.
+  Outcome open();
+  // After the local Redis's control has started.
+  void start();
+  void close();
+  bool closed() const { return turns_.closed(); }
+
+  // Call in each round of the group. `adopted`: as in GroupState. `peers_changed`: gossip has had
+  // news since the last call.
+  void on_group(const GroupView& view, bool adopted, bool peers_changed);
+  void on_datagram(Instant now, const Envelope& envelope);
+  std::string answer(std::string_view question);
+  // `take` is called once, within `within`, unless the node stops first.
+  void request(config::Request request, Duration within, TakeVerdict take);
+  // Takes the login of the settings, and returns the password to use for it.
+  std::string set_login(const RedisSettings& redis);
+
+  // The local Redis has the cluster's users and settings, and may be promoted.
+  bool may_lead() const { return standing_.may_lead; }
+  // As a replica it must not answer reads.
+  bool outdated() const { return standing_.outdated; }
+  bool reluctant() const { return standing_.reluctant; }
+  bool members_differ() const { return standing_.members_differ; }
+  std::vector<config::Note> notes() const;
+
+ private:
+  struct Standing {
+    bool may_lead = false, outdated = false, reluctant = false, members_differ = false;
+    friend bool operator==(const Standing&, const Standing&) = default;
+  };
+
+  config::Cipher cipher() const;
+  void run_round(Instant now);
+  void publish(Instant now);
+  void carry_out(config::Outbox outbox);
+  void connect(Instant now);
+  void send(const std::vector<config::Command>& commands);
+  void on_bytes(std::string_view bytes);
+  void disconnect();
+
+  config::Settings settings_;
+  const StateFile& file_;
+  KeyChange& keys_;
+  Messenger& messenger_;
+  MemberRedis& redis_;
+  Lease& lease_;
+  Hooks hooks_;
+  TurnRunner turns_;
+  std::mt19937_64 random_{std::random_device{}()};
+
+  std::unique_ptr<config::ClusterConfig> machine_;
+  config::Sight sight_;
+  Standing standing_;
+  std::string password_;
+  std::string key_id_;  // under which the file's passwords are encrypted
+  std::map<std::uint64_t, TakeVerdict> requests_;
+
+  RedisSocket socket_;
+  std::optional<ReplyParser> parser_;  // set while connected
+  Instant connect_at_{};               // of the next attempt, which ends one that hangs
+  std::string connected_to_;           // the run id that the pilot knew when this one was made
+  std::uint64_t connections_ = 0;
+};
+
+}  // namespace azimuth
