@@ -10,10 +10,10 @@
 namespace azimuth {
 namespace {
 
-constexpr std::array<std::string_view, 11> kReasonNames = {
+constexpr std::array<std::string_view, 12> kReasonNames = {
     "only-node",   "primary-only",     "read-local",      "read-region",
     "not-ready",   "in-transaction",   "write-in-flight", "behind-floor",
-    "stale-bound", "not-replica-safe", "vacant"};
+    "stale-bound", "not-replica-safe", "no-permission",   "vacant"};
 static_assert(name_of(kReasonNames, Reason::kVacant) == "vacant");
 
 constexpr std::array<std::string_view, 3> kChannelNames = {"reads", "writes", "dedicated"};
@@ -62,6 +62,7 @@ bool needs_own_connection(const SessionView& session, const CommandRow& row, boo
 // The gate for one replica: which check failed, or nothing when it may answer.
 std::optional<Reason> gate(const Topology& topology, const SessionView& session,
                            const ReplicaSight& replica) noexcept {
+  if (replica.member >= 0 && replica.denied) return Reason::kNoPermission;
   if (replica.member < 0 || !replica.reachable) return Reason::kNotReady;
   const Member& member = topology.members[static_cast<std::size_t>(replica.member)];
   if (session.consistency == Consistency::kEventual) return std::nullopt;

@@ -12,6 +12,7 @@
 //   not a read                               the primary        primary-only
 //   consistency `strong`                     the primary        primary-only
 //   the local member is the primary          the primary        read-local
+//   a right is missing for reading there     the primary        no-permission
 //   there is no replica to read at           the primary        not-ready
 //   the gate lets that replica answer        that replica       read-local, or read-region
 //   else                                     the primary        the gate's check that failed
@@ -61,6 +62,7 @@ enum class Reason : std::uint8_t {
   kBehindFloor,     // gate 3: the session has seen more than was applied there
   kStaleBound,      // the staleness bound cannot be shown to hold there
   kNotReplicaSafe,  // a read that a replica may answer otherwise (SCAN, EVAL_RO, XPENDING...)
+  kNoPermission,    // the replica refuses the user, or nobody may ask for the user's positions
   kVacant,          // no primary: held
 };
 
@@ -82,6 +84,7 @@ struct ReplicaSight {
   std::optional<std::uint64_t> current;  // the offset without which it is not nearly current
   // bounded-staleness: the offset that the session's bound asks for; none: nothing shows it.
   std::optional<std::uint64_t> bound;
+  bool denied = false;  // it is not `reachable` for want of a right
 };
 
 struct Route {

@@ -1,5 +1,5 @@
 // How many replicas must hold a `quorum` write before it is acknowledged. Used where Redis does the
-// counting, with WAIT: for nodes of an older release, and for users who may not run ROLE. All other
+// counting, with WAIT: for nodes of an older release, and where nobody may run ROLE. All other
 // writes use health/safe_offset.h. The primary's control thread sets the count.
 //
 // WAIT returns how many replicas have acknowledged. Only replicas that count towards the quorum are

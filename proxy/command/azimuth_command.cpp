@@ -146,20 +146,19 @@ void append_route(std::string& out, Worker& worker, Client& client,
                 .route;
   const Topology& topology = worker.backend().topology();
   std::string node = route.member < 0 ? "" : topology.members[static_cast<size_t>(route.member)].id;
-  std::string_view reason = to_string(route.reason);
+  std::string_view reason =
+      to_string(own && route.reason == Reason::kNotReady ? Reason::kPrimaryOnly : route.reason);
   std::optional<SlotRoute> by_slot;
   if (topology.shards) {
     by_slot = route_by_slot(*topology.shards, row, command);
     reason = by_slot->reason;
     if (by_slot->slot >= 0) node = by_slot->primary;
-    const std::string replica =
+    const ShardPath::NearbyRoute nearby =
         by_slot->one_key && !blocks
             ? worker.shards()->nearby_replica(client, *row, static_cast<uint16_t>(by_slot->slot))
-            : "";
-    if (!replica.empty()) {
-      node = replica;
-      reason = to_string(Reason::kReadRegion);
-    }
+            : ShardPath::NearbyRoute();
+    if (!nearby.replica.empty()) node = nearby.replica;
+    if (nearby.reason) reason = to_string(*nearby.reason);
   }
   append_map(out, client.session.protocol, by_slot ? 6 : 4);
   append_bulk(out, "node");
@@ -438,9 +437,8 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
     }
     // The primary's own offset is at or beyond all that this session has done and seen.
     const CommandRow* const role = &command_row(CommandId::kRole);
-    const std::string_view question =
-        worker.backend().topology().followed ? kAskReplication : kAskRole;
-    return ask_redis(worker, client, role, question, finish_token, Topic::kToken);
+    // The connection words the question, for its user and its kind of group.
+    return ask_redis(worker, client, role, kAskRole, finish_token, Topic::kToken);
   } else if (same_word(sub, "token") && args.size() == 3) {
     const Result<Position> position = worker.peers().tokens().read(args[2]);
     const Topology& topology = worker.backend().topology();

@@ -125,6 +125,7 @@ void Control::want_tunnel(std::uint64_t epoch) {
       log_error("sync_refused", {{"epoch", of}, {"reason", why}});
     };
     hooks.on_sync = [this](const SyncNews& news) { on_sync(news); };
+    hooks.on_accepted = [this] { ++process_.syncs_begun; };
     auto tunnel = std::make_unique<TunnelListener>(*worker.peers().links(), epoch, announced,
                                                    std::move(hooks));
     tunnel->set_release(release);

@@ -105,6 +105,22 @@ void Floors::on_tag_lost(const BatchTag& tag) {
   }
 }
 
+void Floors::tag_again(const BatchTag& tag, PositionTags& tags) {
+  for (const ScopePart& part : tag.parts) tags.add_scope(part.scope, part.scope->last());
+  for (const ClientRef ref : tag.clients) {
+    Client* const client = worker_.client(ref);
+    if (client != nullptr && client->batch == tag.batch) join_batch(tags.open(), *client);
+  }
+}
+
+void Floors::on_tag_denied(const BatchTag& tag) {
+  for (const ClientRef ref : tag.clients) {
+    Client* const client = worker_.client(ref);
+    if (client == nullptr || client->session.floor.offset != kUnplaced) continue;
+    client->session.floor.offset = 0;
+  }
+}
+
 // --- reads -------------------------------------------------------------------------------------
 
 Scope::Sight Floors::shared_sight(const Client& client) {

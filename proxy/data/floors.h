@@ -35,6 +35,11 @@ class Floors {
   void on_untaggable(Client& client);
   // Replies to the batch were shown, and its position is lost with the connection.
   void on_tag_lost(const BatchTag& tag);
+  // Enters the clients of such a batch into the open one of `tags`, which leads to the same
+  // primary.
+  void tag_again(const BatchTag& tag, PositionTags& tags);
+  // The batch's user gets no positions, so no failover can be measured against its floors.
+  void on_tag_denied(const BatchTag& tag);
 
   // --- reads
   // What the client's read must reach for the sake of its session's other connections.

@@ -46,14 +46,14 @@ struct Identity {
   uint32_t clients = 0;
   uint64_t unused_since_ms = 0;
 
-  // A user who may not ask ROLE has no positions and reads at the primary. The question is repeated
-  // after a while, because the right may have been granted.
+  // The user may not ask ROLE, so azimuth's own login does (redis/position_stamps.h).
+  bool needs_stamps = false;
+  // If that fails, too, the user has no positions and reads at the primary. The question is
+  // repeated after a while, because the right may have been granted.
   uint64_t role_denied_until_ms = 0;
   bool denies_role(uint64_t now_ms) const { return now_ms < role_denied_until_ms; }
-  // Returns true the first time.
-  bool deny_role(uint64_t now_ms) {
-    return std::exchange(role_denied_until_ms, now_ms + kRoleDeniedMs) == 0;
-  }
+  void deny_role(uint64_t now_ms) { role_denied_until_ms = now_ms + kRoleDeniedMs; }
+  bool denial_logged = false;
   // Likewise for TOUCH, by which reads at replicas count at the primary.
   uint64_t touch_denied_until_ms = 0;
   uint64_t existed_ms = 0;  // when user_exists_or_wait() last heard that Redis knows the user

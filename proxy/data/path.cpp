@@ -25,13 +25,13 @@ void Path::on_full() {
 void Path::close() {
   socket_.close();
   if (stream_ != nullptr) std::exchange(stream_, nullptr)->close();
-  full_ = paused_ = awaits_lease_ = false;
+  full_ = paused_ = awaits_lease_ = awaits_stamp_ = false;
 }
 
 void Path::pause(bool paused) {
   if (paused_ == paused || (!socket_.is_open() && stream_ == nullptr)) return;
   paused_ = paused;
-  if (stream_ != nullptr) stream_->pause_reading(paused);
+  if (stream_ != nullptr) stream_->pause_reading(paused_ || awaits_stamp_);
   update_watch();
 }
 
@@ -40,8 +40,15 @@ void Path::await_lease(bool awaits) {
   update_watch();
 }
 
+void Path::await_stamp(bool awaits) {
+  if (std::exchange(awaits_stamp_, awaits) == awaits) return;
+  if (stream_ != nullptr) stream_->pause_reading(paused_ || awaits_stamp_);
+  update_watch();
+}
+
 void Path::update_watch() {
-  const int events = (paused_ || awaits_lease_ ? 0 : UV_READABLE) | (full_ ? UV_WRITABLE : 0);
+  const bool reads = !paused_ && !awaits_lease_ && !awaits_stamp_;
+  const int events = (reads ? UV_READABLE : 0) | (full_ ? UV_WRITABLE : 0);
   socket_.watch(events, on_event_);
 }
 

@@ -43,11 +43,13 @@ class Path {
   void on_writable() { full_ = false; }
   void update_watch();
 
-  // The path is not read while a client is too slow for its replies, or while the lease is missing.
+  // The path is not read while a client is too slow for its replies, while the lease is missing, or
+  // while too much waits for a stamp.
   void pause(bool paused);
   bool paused() const { return paused_; }
   void await_lease(bool awaits);
   bool awaits_lease() const { return awaits_lease_; }
+  void await_stamp(bool awaits);
 
   // The handshake took `bytes`; requests follow from `place` of the queue on.
   void begin_requests(uint64_t bytes, uint64_t place) {
@@ -69,6 +71,7 @@ class Path {
   bool full_ = false;
   bool paused_ = false;
   bool awaits_lease_ = false;
+  bool awaits_stamp_ = false;
   uint64_t handshake_bytes_ = 0;
   uint64_t first_place_ = 0;
 };

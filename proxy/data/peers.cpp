@@ -15,6 +15,9 @@ Peers::Peers(Worker& worker) : worker_(worker) {
   if (worker.settings().redis) {
     relays_.emplace(worker.loop(), metrics_, process.lease, backend.redis_address());
     relays_->set_on_copy([&](const CopyNews& news) { process.on_copy(worker.index(), news); });
+    relays_->set_askers([this](const SocketAddress& redis) {
+      return asker(redis, worker_.settings().redis->address);
+    });
     apply_settings();
   }
   links_.emplace(worker.loop(), *process.link, relays(), metrics_, [&] { return worker.random(); });
@@ -31,6 +34,22 @@ Peers::Peers(Worker& worker) : worker_(worker) {
     worker.wake();
   });
   links_->news().on_safe_changed([&] { worker.wake(); });
+}
+
+std::shared_ptr<PositionAsker> Peers::asker(const SocketAddress& address,
+                                            const Endpoint& endpoint) {
+  for (const auto& each : askers_) {
+    if (each->address() == address) return each;
+  }
+  const auto access = [this, endpoint] {
+    const auto& redis = *worker_.settings().redis;
+    return PositionAsker::Access{worker_.process().tls.target(endpoint), redis.username,
+                                 redis.password, redis.connect_timeout_ms};
+  };
+  const bool followed = worker_.backend().topology().followed;
+  return askers_.emplace_back(std::make_shared<PositionAsker>(
+      worker_.loop(), address, followed ? kAskReplication : kAskRole, worker_.process().syncs_begun,
+      access));
 }
 
 void Peers::apply_settings() {
@@ -68,6 +87,9 @@ void Peers::set_topology(const Topology& topology, const Target& before, const T
 void Peers::on_tick() {
   if (relays_) relays_->on_tick();
   if (tunnel_) tunnel_->accept_again();
+  std::erase_if(askers_, [](const auto& each) { return each.use_count() == 1; });
+  // By index, because a listener may connect to another server.
+  for (size_t i = 0; i < askers_.size(); ++i) askers_[i]->on_tick();
 }
 
 void Peers::close() {
@@ -75,6 +97,7 @@ void Peers::close() {
   command_pipes_.close();
   if (links_) links_->close();
   if (relays_) relays_->close();
+  for (const auto& each : askers_) each->close();
 }
 
 }  // namespace azimuth

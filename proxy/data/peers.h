@@ -5,6 +5,7 @@
 
 #include <memory>
 #include <optional>
+#include <vector>
 
 #include "proxy/data/target.h"
 #include "proxy/data/token.h"
@@ -30,6 +31,9 @@ class Peers {
   std::unique_ptr<TunnelListener>& tunnel() { return tunnel_; }
   CommandPipes& command_pipes() { return command_pipes_; }
   const Tokens& tokens() const { return tokens_; }
+  // Azimuth's own connection to that server, for stamps. It closes when nobody holds it any more.
+  // `endpoint`: what `address` was resolved from.
+  std::shared_ptr<PositionAsker> asker(const SocketAddress& address, const Endpoint& endpoint);
   // Any thread.
   const LinkMetrics& metrics() const { return metrics_; }
 
@@ -46,6 +50,7 @@ class Peers {
   Worker& worker_;
   LinkMetrics metrics_;
   Tokens tokens_;
+  std::vector<std::shared_ptr<PositionAsker>> askers_;
   std::optional<Relays> relays_;
   std::optional<Links> links_;
   std::unique_ptr<TunnelListener> tunnel_;

@@ -35,6 +35,8 @@ struct Process {
   std::atomic<uint64_t> slowlog_ids{0};
   Lease lease;
   Applied applied;
+  // The local Redis's connections to its tunnel. Only a new one can replace its data.
+  std::atomic<uint64_t> syncs_begun{0};
   DirectoryBoard directory;
   Scopes scopes;
   ShardCounts shard_counts;

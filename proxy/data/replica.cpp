@@ -134,8 +134,9 @@ ReplicaSight Replica::sight(const Client& client, uint8_t seat, const Scope::Sig
   const uint64_t now = worker_.now_ms();
   ReplicaSight sight;
   sight.member = places_[seat].member;
+  sight.denied = client.identity->denies_role(now) || (upstream != nullptr && upstream->denied());
   sight.reachable = there(seat) && upstream != nullptr && upstream->ready() &&
-                    !upstream->retired() && !client.identity->denies_role(worker_.now_ms());
+                    !upstream->retired() && !sight.denied;
   if (places_[seat].near && now >= worker_.process().lease.reads_until_ms) [[unlikely]]
     sight.reachable = sight.reachable && backend_.topology().vacant();
   // A read must be retained, to be repeated at the primary if the replica fails.
@@ -143,6 +144,7 @@ ReplicaSight Replica::sight(const Client& client, uint8_t seat, const Scope::Sig
   if (!sight.too_long && sight.reachable) sight.reachable = upstream->can_retain(bytes);
   sight.applied = applied(seat);
   if (shared.replica == places_[seat].key) sight.applied = std::max(sight.applied, shared.applied);
+  if (upstream != nullptr && !upstream->vouched()) return sight;
   sight.current = freshness_.needed(epoch_, now, settings.reads.lag_ms_max);
   if (sight.current) *sight.current -= std::min(*sight.current, settings.reads.lag_bytes_max);
   // A bound in writes cannot be checked here: only the primary knows its current count.

@@ -1,9 +1,18 @@
 #include "proxy/data/replica_upstream.h"
 
+#include <algorithm>
+#include <utility>
+
 #include "proxy/base/log.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {
+namespace {
+
+// Less than a redis-server takes to connect to another primary and load a copy from it.
+constexpr uint32_t kUngatedUsMax = 2000;
+
+}  // namespace
 
 void ReplicaUpstream::dial() {
   place_ = backend_.replica().place(seat_);
@@ -15,12 +24,18 @@ void ReplicaUpstream::dial() {
 // A replica has its own ACL. A user whom it refuses reads at the primary.
 void ReplicaUpstream::on_greeting(Greeting greeting, const std::string& reply) {
   greeting == Greeting::kAccepted ? become_ready() : lost(error_text(reply), false);
+  denied_ = greeting == Greeting::kWrongPassword || greeting == Greeting::kNeedsLogin;
 }
 
 // --- gates and positions -----------------------------------------------------------------------
 
 void ReplicaUpstream::require(uint64_t offset, bool any) {
-  gates_.require(offset, any, worker_.now_us());
+  if (needs_gate()) {
+    gates_.require(offset, any, worker_.now_us());
+  } else if (!any) {
+    ungated_series_ = vouched_series_;
+    ungated_end_ = RequestQueue::kNoFence;  // until the batch ends
+  }
   mark_dirty();
 }
 
@@ -30,22 +45,28 @@ void ReplicaUpstream::note_sent(const Entry& entry) {
 
 void ReplicaUpstream::flush() {
   gates_.end_batch();
+  ungated_end_ = std::min(ungated_end_, queue_.end());
+  if (queue_.has_stand_in()) sample_reads();
   SharedUpstream::flush();
 }
 
 void ReplicaUpstream::take_answer(const Entry& question, const std::string& text) {
-  question.topic == Topic::kGate ? check_gate(text) : place_reads(text);
+  if (question.topic != Topic::kGate) return place_reads(text);
+  const std::optional<uint64_t> applied = check_gate(text);
+  if (ready() && queue_.has_stand_in()) applied ? vouch(*applied, question.start_us) : doubt();
 }
 
-void ReplicaUpstream::check_gate(std::string_view role) {
+std::optional<uint64_t> ReplicaUpstream::check_gate(std::string_view role) {
   const GateVerdict verdict =
       queue_.followed() ? gates_.check(role, place_.replid) : gates_.check(role, place_.port);
   if (verdict.applied && !retired()) backend_.replica().on_offset(seat_, *verdict.applied);
-  if (verdict.open) return sample_reads();
-  const bool denied = role.starts_with("-NOPERM");  // not the replica's fault
-  if (denied) identity_->deny_role(worker_.now_ms());
+  if (verdict.open) {
+    sample_reads();
+    return verdict.applied;
+  }
   worker_.metrics().gates_closed.add();
-  lost("its gate is closed", denied);
+  lost("its gate is closed", role.starts_with("-NOPERM"));  // which is not the replica's fault
+  return std::nullopt;
 }
 
 // The ROLE behind a batch says how much its readers can have seen at most.
@@ -62,19 +83,86 @@ void ReplicaUpstream::place_reads(std::string_view role) {
   }
 }
 
-// Draws from the batch whose gate has just opened the reads that are to count at the primary.
+// Draws the reads that are to count at the primary from those that no gate holds back any more.
 // A monitor is shown all of them.
 void ReplicaUpstream::sample_reads() {
   ReadSample& sample = backend_.replica().sample();
   const bool monitored = worker_.monitors().recording();
   if (!sample.counts() && !monitored) return;
-  bool next_batch = false;
+  bool gated = false;
+  uint64_t end = queue_.begin();
   queue_.for_each([&](const Entry& entry, std::string_view request) {
-    next_batch = next_batch || entry.topic == Topic::kGate;
-    if (next_batch || entry.injected) return;
+    gated = gated || entry.topic == Topic::kGate;
+    end += entry.size;
+    if (gated || entry.injected || end <= sampled_end_) return;
+    sampled_end_ = end;
     if (monitored) worker_.monitors().record(entry.client, request);
     if (sample.counts() && sample.draws()) sample.add(identity_, request);
   });
+}
+
+// --- with stamps -------------------------------------------------------------------------------
+
+void ReplicaUpstream::take_unstamped(const Entry& question, PositionStamps::Verdict verdict,
+                                     const std::string& text) {
+  doubt();
+  if (verdict == PositionStamps::Verdict::kDenied) {
+    lost(error_text(text), true);
+    denied_ = true;
+    connector_.retry_at(worker_.now_ms() + kRoleDeniedMs);
+  } else if (question.topic == Topic::kGate) {
+    check_gate(text);
+  } else if (std::optional<BatchTag> tag = tags_.take()) {
+    tag->lose();
+  }
+}
+
+// Reads are sent on a report of how far the replica is, which may stem from an earlier process, or
+// from before a full copy. No such report exceeds what the primary had written when this series
+// had begun. So once the replica has applied that much, every report is true of it.
+void ReplicaUpstream::vouch(uint64_t applied, uint32_t asked_us) {
+  gate_asked_us_ = asked_us;
+  if (following_since_ms_ == 0) following_since_ms_ = worker_.now_ms() + 1;
+  if (vouched()) return;
+  const auto written = backend_.replica().freshness().needed(place_.epoch, following_since_ms_, 0);
+  if (written && applied >= *written) vouched_series_ = stamps_.series();
+}
+
+void ReplicaUpstream::doubt() {
+  gates_.doubt();
+  following_since_ms_ = vouched_series_ = 0;
+}
+
+void ReplicaUpstream::seek_vouching(uint64_t now_ms) {
+  Replica& replica = backend_.replica();
+  if (vouched() || !ready() || retired() || !replica.awake()) return;
+  if (gates_.owed() == 0) require(0, true);
+  if (following_since_ms_ == 0 || now_ms < primary_asked_ms_ + kProofEveryMsLeast ||
+      replica.freshness().needed(place_.epoch, following_since_ms_, 0)) {
+    return;
+  }
+  primary_asked_ms_ = now_ms;
+  Upstream& primary = backend_.pool().shared(*identity_, Role::kReads);
+  if (primary.ready()) primary.ask_offset();
+}
+
+// A stamp costs a second round trip. Next door most batches can do without, because this node sees
+// every new sync begin at its tunnel. A gate every few milliseconds catches a Redis that somebody
+// has pointed elsewhere by hand.
+bool ReplicaUpstream::needs_gate() {
+  if (vouched_series_ == 0 || !place_.near || gates_.batch_open()) return true;
+  const bool idle = worker_.now_ms() - heard_ms_ > kReplicaSilenceMsMax;  // now_us() wraps
+  return idle || worker_.now_us() - gate_asked_us_ > kUngatedUsMax ||
+         asker_->series() != vouched_series_;
+}
+
+const char* ReplicaUpstream::consume_next(const BlockRef& block, const char* p, const char* end) {
+  if (queue_.begin() >= ungated_end_ || in_reply() || asker_->series() == ungated_series_) {
+    return SharedUpstream::consume_next(block, p, end);
+  }
+  worker_.metrics().gates_closed.add();
+  lost("it has begun to sync", false);
+  return end;
 }
 
 // --- falling back on the primary ---------------------------------------------------------------
@@ -121,6 +209,9 @@ void ReplicaUpstream::lost(std::string_view why, bool planned) {
   disconnect();
   connector_.back_off(worker_.now_ms(), worker_.random());
   gates_.clear();
+  doubt();
+  denied_ = false;
+  sampled_end_ = ungated_end_ = 0;
   backend_.replica().on_lost(seat_, was_ready && !planned);
   Upstream& primary = backend_.pool().shared(*identity_, Role::kReads);
   for (const Salvaged& each : salvage_outstanding(false)) {
@@ -143,7 +234,8 @@ void ReplicaUpstream::tend() {
   // Leaving in the middle of a reply would cut its client, so that gets more time.
   const uint64_t silence_ms = in_reply() ? kLinkSilentMsMax : kReplicaSilenceMsMax;
   const bool owes = !paused() && front_age_us() > silence_ms * 1000;
-  if (owes && now_ms - heard_ms_ > silence_ms) lost("it is silent", false);
+  if (owes && now_ms - heard_ms_ > silence_ms) return lost("it is silent", false);
+  seek_vouching(now_ms);
 }
 
 void ReplicaUpstream::on_tick(uint64_t now_ms) {

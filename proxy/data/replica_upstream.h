@@ -2,11 +2,13 @@
 //
 // Invariants: no reply reaches a client before the gate in front of it has opened (I4). Whenever
 // the replica fails, the primary is asked for what is outstanding, and clients notice nothing.
+// With stamps, a gate is asked after its reads have run; replicas.md says what is known before.
 // Owned by one worker.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -25,6 +27,10 @@ class ReplicaUpstream final : public SharedUpstream {
   const ReadGates& gates() const { return gates_; }
   // See ReadGates::require.
   void require(uint64_t offset, bool any);
+  // False while stamps have not shown that what is known of the replica holds for this process.
+  bool vouched() const { return !queue_.has_stand_in() || vouched_series_ != 0; }
+  // The replica refuses the user's login, or nobody may ask it for its position.
+  bool denied() const { return denied_; }
   // Only a read of which a copy is kept may come here.
   bool can_retain(size_t bytes) const { return queue_.has_room_for_copy(bytes); }
   // Gives up a replica that is silent, and connects again when that is due.
@@ -43,11 +49,19 @@ class ReplicaUpstream final : public SharedUpstream {
   void note_sent(const Entry& entry) override;
   Moment moment_for(const Entry&) override { return {.from_replica = true}; }
   void take_answer(const Entry& question, const std::string& text) override;
+  void take_unstamped(const Entry& question, PositionStamps::Verdict verdict,
+                      const std::string& text) override;
+  const char* consume_next(const BlockRef& block, const char* p, const char* end) override;
   void judge_error(const std::string& error) override;
   void move_others(const Client& staying) override;
   void lost(std::string_view why, bool planned) override;
 
-  void check_gate(std::string_view role);
+  // Returns what the replica has applied, if it follows the epoch's primary.
+  std::optional<uint64_t> check_gate(std::string_view role);
+  bool needs_gate();
+  void vouch(uint64_t applied, uint32_t asked_us);
+  void doubt();
+  void seek_vouching(uint64_t now_ms);
   void place_reads(std::string_view role);
   void sample_reads();
   void move_to_primary(Client& client);
@@ -57,6 +71,16 @@ class ReplicaUpstream final : public SharedUpstream {
   // The replica that was dialed. Its answers are judged by this even if the seat has changed hands.
   Replica::Place place_;
   ReadGates gates_{queue_};
+  bool denied_ = false;
+  uint64_t sampled_end_ = 0;  // the place in the queue up to which reads have been sampled
+
+  // With stamps.
+  uint64_t following_since_ms_ = 0;  // when one first showed this epoch's port; 0: not yet
+  uint64_t primary_asked_ms_ = 0;
+  uint64_t vouched_series_ = 0;  // 0: not vouched()
+  uint32_t gate_asked_us_ = 0;   // of the last gate that opened
+  uint64_t ungated_series_ = 0;  // the series that must still last when ungated reads are answered
+  uint64_t ungated_end_ = 0;     // the place in the queue up to which there may be such reads
 };
 
 }  // namespace azimuth

@@ -40,8 +40,12 @@ class ShardPath {
   virtual std::string begin_unblock(Client& blocked, bool with_error) = 0;
   virtual void finish_unblock(Client& asker, std::span<const std::string_view> command,
                               std::string_view lines) = 0;
-  // AZIMUTH ROUTE: the replica that would answer for one key of the slot; empty for the primary.
-  virtual std::string nearby_replica(Client& client, const CommandRow& row, uint16_t slot) = 0;
+  // AZIMUTH ROUTE, for one key of the slot.
+  struct NearbyRoute {
+    std::string replica;           // that would answer; empty for the primary
+    std::optional<Reason> reason;  // nothing: a replica is no choice for this read
+  };
+  virtual NearbyRoute nearby_replica(Client& client, const CommandRow& row, uint16_t slot) = 0;
 
   virtual void set_topology(const Topology& topology) = 0;
   // Before the loop sleeps: passes replies on, and writes requests.

@@ -36,7 +36,9 @@ Upstream::Upstream(Backend& backend, Identity* identity, Role role)
       needs_lease_(traits_of(role).leased),
       queue_(backend.topology().followed),
       role_(role),
-      traits_(traits_of(role)) {}
+      traits_(traits_of(role)) {
+  choose_question();
+}
 
 uint32_t Upstream::front_age_us() {
   if (queue_.empty() || !ready() || quorum_.stalled()) return 0;
@@ -62,6 +64,7 @@ void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::
         traits_.shared && queue_.unsent_bytes() > worker_.settings().hold.bytes_max;
     if (overflows || connector_.failing_fast()) return answer_in_turn(entry, Canned::kClusterDown);
   }
+  if (entry.topic == Topic::kToken) bytes = queue_.position_question();
   const bool streams = bytes.empty();
   if (entry.evalsha && !streams) load_lost_script(bytes);
   send(entry, block, bytes);
@@ -139,8 +142,10 @@ bool Upstream::may_ask_role() const {
 
 void Upstream::end_batch() {
   if (unfinished().transaction) return;  // Redis would queue the ROLE
-  if (!may_ask_role()) return backend_.floors().on_untagged(tags_.skip());
-  tags_.ask(backend_.target().epoch, worker_.now_ms(), worker_.now_us());
+  if (may_ask_role()) return tags_.ask(backend_.target().epoch, worker_.now_ms(), worker_.now_us());
+  const BatchTag skipped = tags_.skip();
+  backend_.floors().on_untagged(skipped);
+  if (identity_->denies_role(worker_.now_ms())) backend_.floors().on_tag_denied(skipped);
 }
 
 void Upstream::ask_offset() {

@@ -9,7 +9,7 @@
 //
 //   upstream.cpp          requests out        upstream_connect.cpp  handshake, retries, hand-over
 //   upstream_replies.cpp  replies in          upstream_loss.cpp     a lost connection
-//   upstream_quorum.cpp   waiting for voters
+//   upstream_quorum.cpp   waiting for voters  upstream_stamps.cpp   users who may not ask ROLE
 //
 // Owned by one worker, through its Pool.
 #pragma once
@@ -17,6 +17,7 @@
 #include <uv.h>
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -27,6 +28,7 @@
 #include "proxy/data/path.h"
 #include "proxy/data/role.h"
 #include "proxy/net/socket.h"
+#include "proxy/peer/position_asker.h"
 #include "proxy/redis/connector.h"
 #include "proxy/redis/hand_over_hold.h"
 #include "proxy/redis/position_tags.h"
@@ -41,7 +43,7 @@ class Backend;
 class Worker;
 struct Client;
 
-class Upstream : private StreamUser {
+class Upstream : private StreamUser, private StampListener {
  public:
   Upstream(const Upstream&) = delete;
   Upstream& operator=(const Upstream&) = delete;
@@ -166,6 +168,11 @@ class Upstream : private StreamUser {
   virtual void flush_replies();
   void after_replies();
 
+  // --- upstream_stamps.cpp
+  // A question for a position has left the queue without one. `text` is the best that is known.
+  virtual void take_unstamped(const Entry& question, PositionStamps::Verdict verdict,
+                              const std::string& text);
+
   // --- upstream_connect.cpp
   virtual void dial();
   void dial_near();
@@ -225,6 +232,8 @@ class Upstream : private StreamUser {
   QuorumHold quorum_{queue_};
   HandOverHold hand_over_{queue_};
   PositionTags tags_{queue_};
+  PositionStamps stamps_;
+  std::shared_ptr<PositionAsker> asker_;  // of the stamps, unless a far node asks for them
 
  private:
   // A copy is kept of requests that may have to be sent again, after a loss or a refusal.
@@ -239,17 +248,30 @@ class Upstream : private StreamUser {
   void on_writable();
 
   void on_readable();
-  void on_stream_data(const BlockRef& block, std::string_view bytes) override;
+  void receive(const BlockRef& block, std::string_view bytes);
   void consume(const BlockRef& block, const char* p, const char* end);
   const char* consume_run(const BlockRef& block, const char* p, const char* end);
   bool take_piece(const BlockRef& block, std::string_view bytes);
   bool pass_on_long_reply();
   bool splice_reply();
+  void take_reply(Reply reply, Fate fate, char type, size_t size);
   void note_served(const Entry& entry);
   void offer(Reply reply);
   void deliver_canned_front();
   void take_tag(std::string_view role);
-  void note_role_denied(std::string_view role);
+
+  void choose_question();
+  void want_stamps();
+  void end_stamps();
+  void on_stream_data(const BlockRef& block, std::string_view bytes) override;
+  void on_stamp(Stamp stamp) override;
+  // Consumes the bytes that have their stamp, or all `anyway`. False: that has ended the path.
+  bool receive_kept(bool anyway);
+  // Turns the reply to the question at the queue's front into what the server says of its position.
+  // kStamped also stands for a reply that needs no stamp.
+  PositionStamps::Verdict stamp(std::string& reply);
+  void note_stamps_denied(std::string_view why);
+  void settle_unstamped(BatchTag& tag, PositionStamps::Verdict verdict);
 
   bool ask_quorum();
   std::optional<Position> safe_position();
@@ -286,6 +308,8 @@ class Upstream : private StreamUser {
   bool bulky_ = false;        // a large body has just passed, so the next reply may be large, too
   bool loss_logged_ = false;  // the log has warned of this outage, and is to report its end
   bool limit_noted_ = false;  // the far node has announced that it has no connection left
+  SocketAddress dialed_address_;
+  Endpoint dialed_endpoint_;
   std::vector<ClientRef> waiting_;                     // for room in the queue
   std::set<std::string, std::less<>> loaded_scripts_;  // on this socket, by SHA1
 };

@@ -66,6 +66,8 @@ void Upstream::dial_server(const SocketAddress& address, const Endpoint& endpoin
   tune(fd, worker_.settings().limits.tcp_keepalive_s);
   const TlsTarget tls = worker_.process().tls.target(endpoint);
   connector_.on_dialed(dial_deadline_ms(worker_));
+  dialed_address_ = address;
+  dialed_endpoint_ = endpoint;
   path_.open(worker_.loop(), fd, tls, on_poll, this);
 }
 
@@ -97,7 +99,8 @@ void Upstream::on_poll(uv_poll_t* handle, int status, int events) {
 void Upstream::on_socket_error(ssize_t error) {
   const Wire* const wire = path_.wire();
   if (connector_.state() == Connector::State::kHandshake && wire->has_input()) on_readable();
-  if (path_.wire() == wire) lost(wire->describe(error), false);
+  if (path_.wire() != wire || (ready() && !receive_kept(true))) return;
+  lost(wire->describe(error), false);
 }
 
 void Upstream::on_machine_gone() {
@@ -114,17 +117,20 @@ void Upstream::on_stream_writable() {
 }
 
 void Upstream::on_stream_note(std::string_view payload) {
+  if (std::optional<Stamp> stamp = decode_stamp(payload)) return on_stamp(std::move(*stamp));
+  if (payload == kStampsFollowNote && stamps_.wanted()) return stamps_.begin();
   limit_noted_ = payload == kTooManyNote;
   if (!payload.starts_with(kRedisSaysNote)) return;
   connector_.set_refusal(error_line("-" + blame_own_login(payload.substr(kRedisSaysNote.size()))));
 }
 
 void Upstream::on_stream_end(StreamEnd end, uint64_t delivered) {
-  path_.on_stream_end();
   const bool refused = end == StreamEnd::kRefused;
   connector_.set_over_limit(std::exchange(limit_noted_, false) && refused);
   // The far node knows how much Redis was given. The rest cannot have run.
   if (end != StreamEnd::kLost) queue_.sent_only_to(path_.place_after(delivered));
+  if (ready() && !receive_kept(true)) return;
+  path_.on_stream_end();
   std::string_view why = "closed by redis";
   if (end == StreamEnd::kLost) {
     why = "the link to the primary's node is lost";
@@ -159,6 +165,7 @@ void Upstream::start_handshake() {
   }
   Handshake handshake(terms, std::move(proof));
   std::string request = handshake.request();
+  want_stamps();
   if (stream != nullptr && stream->room() < request.size()) return stream->await_room();
   const size_t size = request.size() + handshake.after_proof().size();
   connector_.on_connected(std::move(handshake));
@@ -360,6 +367,7 @@ void Upstream::retire() {
 
 void Upstream::disconnect() {
   path_.close();
+  end_stamps();
   connector_.on_disconnected();
   may_load_ = true;
 }

@@ -80,7 +80,6 @@ void Upstream::take_quorum_answer(const Entry& question, std::string_view answer
     quorum_.on_offset(question, {backend_.target().epoch, *offset});
     return check_voters();
   } else {
-    note_role_denied(answer);
     verdict = quorum_.on_no_offset(question, quorum_count());
   }
   mark_dirty();

@@ -1,5 +1,4 @@
 // Replies: read from Redis, and taken where their fate says (redis/fate.h).
-#include "proxy/base/log.h"
 #include "proxy/data/replies.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
@@ -12,6 +11,12 @@ namespace {
 bool is_replicas_tag(const Entry& question, std::string_view answer) {
   return question.injected && (question.topic == Topic::kTag || question.tags) &&
          info_value(answer, "role") == "slave";
+}
+
+bool asks_position(const Entry& entry) {
+  if (entry.topic == Topic::kQuorum) return QuorumHold::asks_offset(entry);
+  return entry.topic == Topic::kTag || entry.topic == Topic::kGate ||
+         entry.topic == Topic::kToken || entry.topic == Topic::kCopies;
 }
 
 bool is_unrepeatable_request(const Entry& entry, uint64_t) {
@@ -35,7 +40,10 @@ void Upstream::on_readable() {
   const ReceiveBuffer::Space space = worker_.receive_buffer().space();
   const ssize_t n = path_.wire()->read(space.data, head_only ? kSmallReceiveBytes : space.size);
   if (n == -EAGAIN) return;
-  if (n <= 0) return lost(n == 0 ? "closed by redis" : path_.wire()->describe(n), false);
+  if (n <= 0) {
+    if (ready() && !receive_kept(true)) return;
+    return lost(n == 0 ? "closed by redis" : path_.wire()->describe(n), false);
+  }
   worker_.receive_buffer().received(static_cast<size_t>(n));
   // The count must be looked up after WAIT's answer was read (base/quorum_count.h).
   if (quorum_.asking()) backend_.voters().count();
@@ -43,7 +51,7 @@ void Upstream::on_readable() {
   if (head_only && intake_.partly_delivered()) splice_reply();
 }
 
-void Upstream::on_stream_data(const BlockRef& block, std::string_view bytes) {
+void Upstream::receive(const BlockRef& block, std::string_view bytes) {
   worker_.metrics().upstream_bytes_in.add(bytes.size());
   heard_ms_ = worker_.now_ms();
   if (intake_.has_undecided()) [[unlikely]] {
@@ -196,7 +204,7 @@ bool Upstream::pass_on_long_reply() {
 // Moves the rest of a large body to its client without a copy. False: it has to be read as usual.
 bool Upstream::splice_reply() {
   const uint64_t left = intake_.body_left();
-  if (path_.splice_fd() < 0 || left < kSpliceLeftMin) return false;
+  if (path_.splice_fd() < 0 || left < kSpliceLeftMin || stamps_.kept_bytes() != 0) return false;
   Client* const client = worker_.client(queue_.front().client);
   const size_t taken =
       client != nullptr ? worker_.clients().splice(*client, path_.splice_fd(), left) : 0;
@@ -218,9 +226,25 @@ void Upstream::finish_reply() {
   if (size > kStreamThresholdBytes && !entry.injected) [[unlikely]]
     worker_.sampler().on_large_reply(entry.client, entry.row(), queue_.copy_of_front(), size);
   std::string request(plan.keeps_request ? queue_.copy_of_front() : std::string_view());
+  using Verdict = PositionStamps::Verdict;
+  const Verdict verdict = asks_position(entry) ? stamp(text) : Verdict::kStamped;
   const bool astray = queue_.followed() && role_ != Role::kReplica && is_replicas_tag(entry, text);
   queue_.pop();
-  switch (plan.fate) {
+  if (entry.injected ? verdict != Verdict::kStamped : verdict == Verdict::kAskAgain) {
+    take_unstamped(entry, verdict, text);
+  } else {
+    take_reply({entry, std::move(text), std::move(request)}, plan.fate, type, size);
+  }
+  after_replies();
+  // Writes under way get their -READONLY first, or their outcome would be unknown.
+  if (astray && ready() && queue_.find(is_unrepeatable_request).index == queue_.size()) {
+    lost("it is a replica", false);
+  }
+}
+
+void Upstream::take_reply(Reply reply, Fate fate, char type, size_t size) {
+  const Entry entry = reply.entry;
+  switch (fate) {
     case Fate::kPass:
     case Fate::kDrop:
     case Fate::kJudge:
@@ -228,17 +252,11 @@ void Upstream::finish_reply() {
       break;
     case Fate::kCollect:
     case Fate::kInspect:
-      entry.injected ? take_answer(entry, text)
-                     : offer({entry, std::move(text), std::move(request)});
+      entry.injected ? take_answer(entry, reply.text) : offer(std::move(reply));
       break;
     case Fate::kWithhold:
-      quorum_.keep({entry, std::move(text), std::move(request)});
+      quorum_.keep(std::move(reply));
       break;
-  }
-  after_replies();
-  // Writes under way get their -READONLY first, or their outcome would be unknown.
-  if (astray && ready() && queue_.find(is_unrepeatable_request).index == queue_.size()) {
-    lost("it is a replica", false);
   }
 }
 
@@ -298,15 +316,6 @@ void Upstream::take_tag(std::string_view role) {
   if (!tag) return;
   if (const auto offset = primary_offset(role)) return backend_.floors().on_tag(*tag, *offset);
   tag->lose();
-  note_role_denied(role);
-}
-
-void Upstream::note_role_denied(std::string_view role) {
-  if (!role.starts_with("-NOPERM") || !identity_->deny_role(worker_.now_ms())) return;
-  log_warning("role_denied", {{"user", identity_->user},
-                              {"effect", "its reads go to the primary"},
-                              {"advice", "ACL SETUSER " + identity_->user +
-                                             (queue_.followed() ? " +info" : " +role")}});
 }
 
 }  // namespace azimuth

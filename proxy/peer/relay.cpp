@@ -14,7 +14,7 @@ constexpr std::uint64_t kFullToldEveryMs = 60'000;
 
 }  // namespace
 
-class Relays::Relay final : public Pipe {
+class Relays::Relay final : public Pipe, private StampListener {
  public:
   Relay(Relays& owner, Stream& stream)
       : Pipe(owner.loop_, owner.scratch_),
@@ -22,7 +22,8 @@ class Relays::Relay final : public Pipe {
         epoch(stream.epoch()),
         node(stream.peer_node()),
         shared(stream.shared()),
-        owner_(owner) {
+        owner_(owner),
+        redis_(owner.redis_) {
     stream.set_user(*this);
     join(stream);
     if (kind != StreamKind::kTunnel) return;
@@ -44,6 +45,12 @@ class Relays::Relay final : public Pipe {
   void on_stream_hold() override {
     if (kind != StreamKind::kCommands || std::exchange(parked, true)) return;
     --owner_.commands_;
+  }
+
+  void on_stream_note(std::string_view payload) override {
+    if (payload != kStampsWantedNote || sync_ || asker_ || !owner_.find_asker_) return;
+    asker_ = owner_.find_asker_(redis_);
+    stream()->note(kStampsFollowNote);
   }
 
   // Until PSYNC everything passes; that waits for the judgement, and for its turn.
@@ -138,6 +145,10 @@ class Relays::Relay final : public Pipe {
   void on_socket_bytes(std::string_view bytes) override {
     if (sync_) sync_->on_primary(uv_now(owner_.loop_), bytes);
   }
+  void on_passed(std::string_view bytes) override {
+    if (asker_ && hellos_.feed(bytes)) asker_->ask(*this, hellos_.count());
+  }
+  void on_stamp(Stamp stamp) override { stream()->note(encode(stamp)); }
   void open() {
     if (stream() != nullptr) stream()->opened();
   }
@@ -154,11 +165,16 @@ class Relays::Relay final : public Pipe {
   }
   void on_finished() override {
     if (sync_) sync_->on_end();
+    if (asker_) asker_->forget(*this);
     owner_.bury(*this);
   }
 
   Relays& owner_;
+  const SocketAddress redis_;
   std::unique_ptr<RedisProof> proof_;
+  // Of a stream that wants stamps.
+  std::shared_ptr<PositionAsker> asker_;
+  HelloCount hellos_;
   // Of a tunnel.
   std::unique_ptr<RelaySync> sync_;
   AckFilter acks_;

@@ -33,6 +33,7 @@
 #include "proxy/base/lease.h"
 #include "proxy/net/socket.h"
 #include "proxy/peer/links.h"
+#include "proxy/peer/position_asker.h"
 #include "proxy/peer/relay_pipe.h"
 #include "proxy/peer/relay_sync.h"
 
@@ -53,6 +54,9 @@ class Relays final : public StreamHost {
   void set_tls(TlsTarget tls) { tls_ = std::move(tls); }
   // This node's own, for the question who it is.
   void set_login(std::string_view username, std::string_view password);
+  // Finds the asker for a stream that wants stamps (redis/position_stamps.h). Unset: none gets any.
+  using FindAsker = std::function<std::shared_ptr<PositionAsker>(const SocketAddress& redis)>;
+  void set_askers(FindAsker find) { find_asker_ = std::move(find); }
   // The epoch that this node leads or led last: tunnels of no other are let in. 0: none.
   void set_tunnel_epoch(std::uint64_t epoch) { tunnel_epoch_ = epoch; }
   // The epoch that the local Redis follows, and may hand on; 0: none. A tunnel is let in only while
@@ -111,6 +115,7 @@ class Relays final : public StreamHost {
   SocketAddress redis_;
   TlsTarget tls_;
   std::string username_, password_;
+  FindAsker find_asker_;
   std::vector<char> scratch_;
   std::uint64_t tunnel_epoch_ = 0;
   std::uint64_t reads_epoch_ = 0;

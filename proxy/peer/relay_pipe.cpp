@@ -156,6 +156,7 @@ void Pipe::on_readable() {
   on_socket_bytes(bytes);
   if (finished_) return;
   pass_on(bytes);
+  if (!finished_) on_passed(bytes);
 }
 
 // All of it, since what is not taken is kept by nobody; a reply with a hole in it would be worse

@@ -59,6 +59,8 @@ class Pipe : public StreamUser {
   void look_again();
   // Bytes from the socket, on their way into the stream.
   virtual void on_socket_bytes(std::string_view) {}
+  // The stream has taken them, so a NOTE no longer takes the room that they were read for.
+  virtual void on_passed(std::string_view) {}
   virtual void on_connected() {}
   virtual void on_not_connected(const Wire&) {}
   // A question of our own, in front of all that passes; its answer goes to on_answer() instead of

@@ -207,6 +207,7 @@ void TunnelListener::on_accept(uv_poll_t* handle, int, int) {
   // Out of descriptors: accept_again() instead of a busy loop.
   if (fd < 0 && !passes) self->socket_.watch(0, on_accept);
   if (fd < 0) return;
+  if (self->hooks_.on_accepted) self->hooks_.on_accepted();
   // Redis has one; an older one that is still here is one that Redis has given up.
   self->buried_.clear();
   if (self->tunnels_.size() >= kTunnelConnectionsMax) {

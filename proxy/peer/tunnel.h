@@ -37,6 +37,8 @@ class TunnelListener {
     std::function<void(std::uint64_t epoch, const std::string& why)> on_refused;
     // How the replica catches up; now and then while it does.
     std::function<void(const SyncNews&)> on_sync = {};
+    // The replica has connected, and has been sent nothing yet.
+    std::function<void()> on_accepted = {};
   };
 
   // `links` outlives it. `announced`: see SyncGate; empty lets any replica in.

@@ -148,6 +148,12 @@ void QuorumHold::stop_awaiting() {
   asking_ = false;
 }
 
+QuorumHold::Verdict QuorumHold::ask_offset_again(const Entry& question) {
+  asking_ = false;
+  const bool asked = put(0, kAsksOffset, question.start_us, queue_.position_question());
+  return asked ? Verdict::kAskedAgain : Verdict::kTooFew;
+}
+
 QuorumHold::Verdict QuorumHold::on_no_offset(const Entry& question,
                                              std::optional<unsigned> replicas) {
   asking_ = false;

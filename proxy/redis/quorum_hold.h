@@ -64,6 +64,8 @@ class QuorumHold {
   }
   // The awaited position is reached, or the time is up.
   void stop_awaiting();
+  // The answer named no position, and the next one will.
+  Verdict ask_offset_again(const Entry& question);
   // ROLE was refused, so WAIT is asked instead, if the primary has said for how many `replicas`.
   Verdict on_no_offset(const Entry& question, std::optional<unsigned> replicas);
   // WAIT has answered. If it counted too few it is asked again for `again` replicas; pass nothing

@@ -42,6 +42,11 @@ class ReadGates {
     return verdict;
   }
 
+  // Of the batches that are owed, only those that accept every state will be believed.
+  void doubt() {
+    for (ReadGate& each : gates_) each.require(each.any ? 0 : UINT64_MAX, true);
+  }
+
   // The queue has been emptied, or is about to be.
   void clear() {
     gates_.clear();

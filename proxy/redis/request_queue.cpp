@@ -96,6 +96,12 @@ void RequestQueue::rebuild(const Change& change) {
   }
 }
 
+void RequestQueue::clear() {
+  RequestQueue fresh(followed_);
+  fresh.stand_in_ = stand_in_;
+  *this = std::move(fresh);
+}
+
 std::vector<RequestQueue::Outstanding> RequestQueue::take_all() {
   std::vector<Outstanding> all(entries_.size());
   uint64_t end = begin_;
@@ -111,14 +117,14 @@ std::vector<RequestQueue::Outstanding> RequestQueue::take_all() {
     each.bytes = each.entry.retained ? std::string(copies_.front(size)) : unsent;
     if (each.entry.retained) copies_.pop(size);
   }
-  *this = RequestQueue(followed_);
+  clear();
   return all;
 }
 
 std::vector<Entry> RequestQueue::take_entries() {
   std::vector<Entry> all(entries_.size());
   for (size_t i = 0; i < all.size(); ++i) all[i] = entries_[i];
-  *this = RequestQueue(followed_);
+  clear();
   return all;
 }
 

@@ -50,7 +50,12 @@ class RequestQueue {
   // `followed`: it is for a followed group, where INFO replication stands in for every ROLE.
   explicit RequestQueue(bool followed) : followed_(followed) {}
   bool followed() const { return followed_; }
-  std::string_view position_question() const { return followed_ ? kAskReplication : kAskRole; }
+  std::string_view position_question() const {
+    return has_stand_in() ? stand_in_ : followed_ ? kAskReplication : kAskRole;
+  }
+  // A constant request that is sent in place of that question (position_stamps.h); empty: none.
+  void set_stand_in(std::string_view request) { stand_in_ = request; }
+  bool has_stand_in() const { return !stand_in_.empty(); }
 
   // --- entries
   bool empty() const { return entries_.empty(); }
@@ -142,6 +147,7 @@ class RequestQueue {
   std::vector<Entry> take_entries();
 
  private:
+  void clear();
   void append(const BlockRef& block, std::string_view bytes) {
     end_ += bytes.size();
     if (block) {
@@ -161,6 +167,7 @@ class RequestQueue {
   uint64_t end_ = 0;
   uint64_t fence_ = kNoFence;
   bool followed_ = false;
+  std::string_view stand_in_;
 };
 
 }  // namespace azimuth

@@ -18,12 +18,14 @@ Lane* replica_lane(Account& account, const Server& replica) {
   return account.at(replica).shared[static_cast<size_t>(Via::kReplica)];
 }
 
-void note_denied(Account& account) {
+constexpr std::string_view kInfoAdvice = "give azimuth's own login, or this user, +info";
+
+void note_denied(Account& account, std::string_view advice) {
   if (std::exchange(account.denial_logged, true)) return;
   log_warning("role_denied",
               {{"user", account.user},
                {"effect", "its reads go to the primaries; without INFO, quorum and strong fail"},
-               {"advice", "ACL SETUSER " + account.user + " +info +readonly"}});
+               {"advice", advice}});
 }
 
 }  // namespace
@@ -61,6 +63,7 @@ Lane* Copies::lane_to(Server& replica) {
     lane->replica->primary = &primary_;
     lane->replica->since_ns = uv_hrtime();
     lane->replica->proof = {};
+    lane->replica->asking = false;
     want(lane->replica->since_ns);
   }
   return lane;
@@ -86,14 +89,30 @@ void Copies::await(uint64_t moment_ns, ClientRef client) {
   shards_.copies().hurry();
 }
 
+Account& Copies::asker() {
+  if (!account_.lacks_info) return account_;
+  const auto& redis = *shards_.worker().settings().redis;
+  const bool logs_in = !redis.password.empty();
+  const std::string user = logs_in && !redis.username.empty() ? redis.username : "default";
+  Identity& own = shards_.worker().backend().pool().identity(logs_in, user, redis.password, 2, 0);
+  own.unused_since_ms = 0;
+  return *Account::of(own);
+}
+
+// For a callback on another account's lane, which may outlive this one's.
+std::shared_ptr<Copies> Copies::shared() { return {account_.shared_from_this(), this}; }
+
 void Copies::tend() {
   const uint64_t now_ns = uv_hrtime();
   if (!asking_ && wanted_ns_ > latest_.asked_ns && now_ns >= failed_ns_ + kAskAgainMs * kNsPerMs &&
       !denied()) {
-    Lane* const lane = shards_.lanes().shared(account_, primary_, Via::kQuestions);
+    Lane* const lane = shards_.lanes().shared(asker(), primary_, Via::kQuestions);
     if (lane == nullptr) return;
     asking_ = true;
-    lane->say(kAskReplication, [this, now_ns](std::string_view info) { on_primary(info, now_ns); });
+    lane->say(kAskReplication,
+              [self = shared(), now_ns, as_user = !account_.lacks_info](std::string_view info) {
+                self->on_primary(info, now_ns, as_user);
+              });
   }
   for (const Server* each : primary_.replicas) {
     Lane* const lane = replica_lane(account_, *each);
@@ -103,7 +122,7 @@ void Copies::tend() {
 }
 
 // `info` is empty if the lane has ended.
-void Copies::on_primary(std::string_view info, uint64_t asked_ns) {
+void Copies::on_primary(std::string_view info, uint64_t asked_ns, bool as_user) {
   asking_ = false;
   const uint64_t now_ns = uv_hrtime();
   std::optional<Mark> mark = Mark::of(info, asked_ns, now_ns);
@@ -113,10 +132,16 @@ void Copies::on_primary(std::string_view info, uint64_t asked_ns) {
     if (fewer_replicas) tell_waiting();
     return tend();
   }
+  const bool refused = info.starts_with("-NOPERM");
+  if (refused && as_user) {
+    account_.lacks_info = true;
+    return tend();
+  }
   failed_ns_ = now_ns;
-  if (info.starts_with("-NOPERM")) {
+  if (refused) {
+    account_.lacks_info = false;  // the user may have been given the right by the next try
     denied_until_ms_ = shards_.worker().now_ms() + kRoleDeniedMs;
-    note_denied(account_);
+    note_denied(account_, kInfoAdvice);
   } else if (!info.starts_with('-')) {  // it is gone, or a replica by now
     account_.at(primary_).lost_ns = now_ns;
   }
@@ -125,23 +150,54 @@ void Copies::on_primary(std::string_view info, uint64_t asked_ns) {
 
 void Copies::ask_replica(Lane& lane) {
   lane.replica->asking = true;
+  const bool as_user = !account_.lacks_info;
   if (!lane.replica->readable) {
-    const auto on_reply = [this, &lane](std::string_view reply) {
+    const auto on_reply = [this, &lane, as_user](std::string_view reply) {
       lane.replica->readable = reply.starts_with('+');
-      if (reply.starts_with("-NOPERM")) note_denied(account_);
+      lane.replica->denied = reply.starts_with("-NOPERM");
+      if (lane.replica->denied) note_denied(account_, "give this user +readonly");
+      if (!as_user) reply.empty() ? on_replica(lane, {}, false) : ask_replica_as_azimuth(lane);
     };
     lane.say(own_request(std::array<std::string_view, 1>{"READONLY"}), on_reply);
+  } else if (!as_user) {
+    ask_replica_as_azimuth(lane);
   }
-  lane.say(kAskReplication, [this, &lane](std::string_view info) {
-    lane.replica->asking = false;
-    Worker& worker = shards_.worker();
-    if (info.empty()) account_.at(lane.server()).failed_ms = worker.now_ms();
-    if (info.empty() || lane.replica->primary != &primary_) return;
-    const uint64_t patience_ns = worker.settings().reads.wait_ms * kNsPerMs;
-    if (!lane.replica->proof.take(info, latest_, uv_hrtime(), patience_ns)) return;
-    tell_waiting();
-    tend();
-  });
+  if (!as_user) return;
+  lane.say(kAskReplication, [this, &lane](std::string_view info) { on_replica(lane, info, true); });
+}
+
+// The user's lane has answered before this question leaves. So the answer is of that lane's
+// process, or that process has ended and will answer no read.
+void Copies::ask_replica_as_azimuth(Lane& lane) {
+  Server& replica = lane.server();
+  Lane* const own = shards_.lanes().shared(asker(), replica, Via::kQuestions);
+  if (own == nullptr) return on_replica(lane, {}, false);
+  const auto on_reply = [self = shared(), &replica,
+                         since_ns = lane.replica->since_ns](std::string_view info) {
+    Lane* const still = replica_lane(self->account_, replica);
+    if (still == nullptr || still->replica->since_ns != since_ns) return;
+    self->on_replica(*still, info, false);
+  };
+  own->say(kAskReplication, on_reply);
+}
+
+// `info` is empty if a lane has ended.
+void Copies::on_replica(Lane& lane, std::string_view info, bool as_user) {
+  lane.replica->asking = false;
+  Worker& worker = shards_.worker();
+  if (info.empty()) account_.at(lane.server()).failed_ms = worker.now_ms();
+  if (lane.closed() || lane.replica->primary != &primary_) return;
+  const bool refused = info.starts_with("-NOPERM");
+  if (refused && as_user) {
+    account_.lacks_info = true;
+    return tend();
+  }
+  if (refused) note_denied(account_, kInfoAdvice);
+  if (lane.replica->readable) lane.replica->denied = refused;
+  const uint64_t patience_ns = worker.settings().reads.wait_ms * kNsPerMs;
+  if (!lane.replica->proof.take(info, latest_, uv_hrtime(), patience_ns)) return;
+  tell_waiting();
+  tend();
 }
 
 void Copies::tell_waiting() {

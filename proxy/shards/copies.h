@@ -2,8 +2,8 @@
 // thing: which replicas have everything that the primary had at some moment?
 //
 // Copies asks the primary and then the replicas for INFO replication (proof.h), as the user of its
-// account and only while somebody wants to know. Times are nanoseconds of uv_hrtime(). Owned by one
-// worker, through an Account.
+// account, or by azimuth's own login if that user may not, and only while somebody wants to know.
+// Times are nanoseconds of uv_hrtime(). Owned by one worker, through an Account.
 #pragma once
 
 #include <uv.h>
@@ -35,7 +35,7 @@ class Copies {
   size_t count(uint64_t moment_ns) const;
   // Every replica that is connected to the primary has it, and at least one.
   bool all_have(uint64_t moment_ns) const;
-  // The user may not ask INFO. It is tried again after a while.
+  // Neither the user nor azimuth's own login may ask INFO. It is tried again after a while.
   bool denied() const;
 
   // --- asking
@@ -54,8 +54,12 @@ class Copies {
   friend class CopiesInUse;
 
   void tend();
-  void on_primary(std::string_view info, uint64_t asked_ns);
+  Account& asker();
+  std::shared_ptr<Copies> shared();
+  void on_primary(std::string_view info, uint64_t asked_ns, bool as_user);
   void ask_replica(Lane& lane);
+  void ask_replica_as_azimuth(Lane& lane);
+  void on_replica(Lane& lane, std::string_view info, bool as_user);
   void tell_waiting();
 
   Shards& shards_;

@@ -87,6 +87,7 @@ class Lane {
     uint64_t since_ns = 0;            // when that began
     Proof proof;
     bool readable = false;  // READONLY is in force
+    bool denied = false;    // the last READONLY or INFO was refused
     bool asking = false;
   };
   std::unique_ptr<Replica> replica;

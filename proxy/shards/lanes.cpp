@@ -24,6 +24,11 @@ Account::Account(const Identity& identity)
       secret(identity.secret),
       db(identity.db) {}
 
+const std::shared_ptr<Account>& Account::of(Identity& identity) {
+  if (!identity.account) identity.account = std::make_shared<Account>(identity);
+  return identity.account;
+}
+
 Lane* Lanes::make(Account& account, Server& server, Via via) {
   if (shards_.worker().now_ms() < server.retry_at_ms) return nullptr;
   auto fresh = std::make_unique<Lane>(shards_, account.shared_from_this(), server, via);

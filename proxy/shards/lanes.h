@@ -21,6 +21,8 @@ namespace azimuth::shards {
 // The login, protocol and database of an Identity, and its lanes. Two users never share one (I9).
 struct Account : std::enable_shared_from_this<Account> {
   explicit Account(const Identity& identity);
+  // The identity's account, which is made when it is first needed.
+  static const std::shared_ptr<Account>& of(Identity& identity);
   Handshake::Terms terms() const { return {protocol, logged_in, user, secret, db}; }
 
   struct AtServer {
@@ -48,6 +50,7 @@ struct Account : std::enable_shared_from_this<Account> {
   // When Redis last let the user run MULTI, and LoginRule::changes() at that time.
   uint64_t multi_ms = 0, multi_changes = 0;
   uint64_t touch_denied_until_ms = 0;
+  bool lacks_info = false;      // so azimuth's own login asks for it
   bool denial_logged = false;   // of INFO or READONLY
   bool refusal_logged = false;  // of the login
 };

@@ -48,9 +48,11 @@ Nearby::Verdict Nearby::judge(Guest& guest, uint16_t slot) {
   Account& account = guest.pipeline.account();
   if (worker.now_ms() < account.at(*primary->nearby).failed_ms + kReplicaRestMs) return {};
   Copies& copies = shards_.copies().of(account, *primary);
-  Lane* const lane = copies.denied() ? nullptr : copies.lane_to(*primary->nearby);
+  if (copies.denied()) return {nullptr, Reason::kNoPermission};
+  Lane* const lane = copies.lane_to(*primary->nearby);
   if (lane == nullptr) return {};
   const Lane::Replica& replica = *lane->replica;
+  if (replica.denied) return {lane, Reason::kNoPermission};
   if (!replica.readable) return {lane};
   const bool in_flight =
       !guest.pipeline.empty() && (underway(guest.client, slot).at_primary != 0 ||
@@ -72,9 +74,11 @@ Nearby::Verdict Nearby::judge(Guest& guest, uint16_t slot) {
   return {lane, Reason::kReadRegion, proved_ns < renewal_ns ? renewal_ns : 0};
 }
 
-const Server* Nearby::foresee(Guest& guest, uint16_t slot) {
+ShardPath::NearbyRoute Nearby::foresee(Guest& guest, uint16_t slot) {
   const Verdict verdict = judge(guest, slot);
-  return verdict.passes() ? &verdict.lane->server() : nullptr;
+  if (verdict.passes()) return {to_string(verdict.lane->server().endpoint), verdict.reason};
+  if (verdict.reason == Reason::kNoPermission) return {{}, verdict.reason};
+  return {};
 }
 
 // Each read at the primary raises the floor again, so a slot that is read without pause would never

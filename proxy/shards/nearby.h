@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "proxy/data/client.h"
+#include "proxy/data/shard_path.h"
 #include "proxy/shards/call.h"
 #include "proxy/shards/shown.h"
 #include "router/route.h"
@@ -43,8 +44,8 @@ class Nearby {
   bool proved_or_wait(Guest& guest, std::span<const std::string_view> keys);
   // Addresses the call to the replica, or leaves it for the primary.
   void route(Guest& guest, Call& call, std::string_view key);
-  // The replica that route() would choose now; else null.
-  const Server* foresee(Guest& guest, uint16_t slot);
+  // What route() would choose now.
+  ShardPath::NearbyRoute foresee(Guest& guest, uint16_t slot);
 
   // --- only while on()
   void note_shown(uint16_t slot, Shown::Moment moment) { shown_->note(slot, moment); }

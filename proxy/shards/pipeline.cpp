@@ -72,8 +72,7 @@ bool Pipeline::room_or_wait() {
 
 void Pipeline::follow_login() {
   Identity& identity = *client_.identity;
-  if (!identity.account) identity.account = std::make_shared<Account>(identity);
-  if (account_ == identity.account) return;
+  if (account_ == Account::of(identity)) return;
   close_own_lanes();
   account_ = identity.account;
 }

@@ -13,10 +13,10 @@ constexpr std::string_view kReadUncopied =
     "lost: read again\r\n";
 
 constexpr std::string_view kWriteUnproved =
-    "-UNCERTAIN azimuth: the command ran, but its user needs +info for its copies to be "
-    "counted\r\n";
+    "-UNCERTAIN azimuth: the command ran, but to count its copies azimuth's own login needs "
+    "+info\r\n";
 constexpr std::string_view kReadUnproved =
-    "-NOPERM azimuth: a strong read needs +info, by which its copies are counted\r\n";
+    "-NOPERM azimuth: to count the copies of a strong read its own login needs +info\r\n";
 
 bool is_exec(const Call& call) { return call.row->handling == Handling::kExec; }
 

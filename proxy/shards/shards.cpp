@@ -107,12 +107,12 @@ void Shards::forget(Client& client) {
   gone_.push_back(std::move(guests_[client.self.index]));
 }
 
-std::string Shards::nearby_replica(Client& client, const CommandRow& row, uint16_t slot) {
+ShardPath::NearbyRoute Shards::nearby_replica(Client& client, const CommandRow& row,
+                                              uint16_t slot) {
   Guest& guest = guest_of(client);
   if (!nearby_.may_serve(guest, row)) return {};
   guest.pipeline.follow_login();
-  const Server* const replica = nearby_.foresee(guest, slot);
-  return replica != nullptr ? to_string(replica->endpoint) : std::string();
+  return nearby_.foresee(guest, slot);
 }
 
 size_t Shards::bytes_held(const Client& client) const {

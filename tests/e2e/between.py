@@ -11,7 +11,7 @@ from harness import free_port
 
 HOST = "127.0.0.1"
 PLAIN = 'plaintext = true\ncompression = "off"\n'
-QUORUM, SAFE = 13, 15  # types of frames
+NOTE, QUORUM, SAFE = 12, 13, 15  # types of frames
 GREETING_BYTES = 16 + 32 + 32  # what an acceptor says before the first frame: a line, a number, a MAC
 HEADER_BYTES = 8
 

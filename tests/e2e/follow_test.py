@@ -10,7 +10,6 @@ import pki
 from followed import (NAME, QUICK_SYNC, Follower, MockSentinel, Sentinel, ServiceEndpoint, ask, group, info, replicate,
                       wait_in_sync)
 from harness import only_azimuth, wait_until
-from reading import route
 
 LOST = "TRYAGAIN azimuth: something"
 
@@ -54,8 +53,7 @@ def sentinels_with_passwords_are_followed_through_a_failover(stage):
     reads_at(node.session("admin"), b)
     app = node.session("app", "theirs")
     assert app.cmd("SET", "k", "v") == "OK" and app.cmd("GET", "k") == b"v"
-    assert "+info" in wait_until(lambda: node.events("role_denied"))[0]
-    assert route(app, "GET", "k")[0] == a.endpoint
+    reads_at(app, b)
     assert node.events("follow_hold_short")
 
     discovered = f'azimuth_sentinel_up{{sentinel="{sentinels[1].endpoint}"}} 1'

@@ -4,6 +4,9 @@ import signal
 
 from harness import Late, wait_until
 
+# Options of redis-server: an application's usual rights, which include neither ROLE nor INFO.
+USUAL_USERS = ("--user app on >secret ~* +@all -@dangerous", "--user narrow on >secret ~* +@read +@write +@connection")
+
 
 def words(reply):
     return [each.decode() if isinstance(each, bytes) else each for each in reply]
@@ -11,7 +14,8 @@ def words(reply):
 
 def route(client, *command):
     """(node, reason) of AZIMUTH ROUTE."""
-    told = words(client.cmd("AZIMUTH", "ROUTE", *command))
+    told = client.cmd("AZIMUTH", "ROUTE", *command)
+    told = words([each for pair in told.items() for each in pair] if isinstance(told, dict) else told)
     told = dict(zip(told[::2], told[1::2]))
     return told["node"], told["reason"]
 

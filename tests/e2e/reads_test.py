@@ -475,28 +475,6 @@ def i4_where_the_one_next_door_does_not_follow_another_is_read(stage):
 
 
 @only_azimuth
-def a_user_who_may_not_ask_role_reads_at_the_primary(stage):
-    with Cluster(stage) as cluster:
-        primary = cluster.wait_whole()
-        near = replicas_of(cluster, primary)[0]
-        for node in cluster.nodes:
-            with node.redis.connect() as direct:
-                direct.cmd("ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", "-@dangerous")
-        with near.client() as client:
-            assert client.cmd("AUTH", "app", "secret") == "OK"
-            for i in range(50):
-                assert client.cmd("SET", "k", str(i)) == "OK"
-                assert client.cmd("GET", "k") == str(i).encode()
-            assert route(client, "GET", "k")[0] == primary.id
-            wait_until(lambda: near.events("role_denied"), what="told")
-            # Who follows the advice that the log gives is helped by it.
-            for node in cluster.nodes:
-                with node.redis.connect() as direct:
-                    assert direct.cmd("ACL", "SETUSER", "app", "+role") == "OK"
-            wait_until(lambda: client.cmd("GET", "k") == b"49" and route(client, "GET", "k")[0] == near.id, 30, "a read next door")
-
-
-@only_azimuth
 def i4_a_lost_write_is_told_behind_the_transaction_not_inside(stage):
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()

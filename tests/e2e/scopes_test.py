@@ -349,7 +349,6 @@ def i4_a_user_who_may_not_ask_role_leaves_nobody_of_its_session_with_the_past(st
         with pool(near, 2) as others, pool(near, 2, "AUTH", "app", "secret") as denied:
             others[0].cmd("SET", "k", "0")
             denied[0].cmd("GET", "k")
-            wait_until(lambda: near.events("role_denied"), what="told")
             with stutter(near):
                 for i in range(1000):
                     assert denied[i % 2].cmd("SET", "k", str(i)) == "OK"

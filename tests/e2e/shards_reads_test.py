@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import harness
 from harness import only_azimuth, wait_until
+from reading import route
 from redis_cluster import RedisCluster, slot_of
 from sharded import MIB, Sharded, add_user, expect, expect_error
 
@@ -278,15 +279,37 @@ def keys_that_are_read_at_a_replica_count_at_the_primary(stage):
 
 
 @only_azimuth
-def a_user_without_the_rights_for_proofs_reads_at_primaries(stage):
+def i4_azimuth_asks_for_a_user_who_may_not(stage):
     site = beside_replicas(stage)
     key = site.keys[0]
+    for name, *rules in (("usual", "-@dangerous"), ("narrow", "-@all", "+@read", "+@write", "+@connection")):
+        client = site.connect(*add_user(site, name, *rules), errors=True)
+        fill(client, [key], "old")
+        wait_for_local_reads(site, client, [key])
+        with lagging(site.cluster):
+            expect(client.pipeline(["SET", key, "new"], ["WAIT", 1, 50]), ["OK", 0])
+            expect(client.cmd("GET", key), b"new")
+        expect(client.cmd("WAIT", 1, 0), 1)
+        expect(client.pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["AZIMUTH", "CONSISTENCY", "strong"],
+                               ["SET", key, "copied"], ["GET", key]), ["OK", "OK", "OK", b"copied"])
+        expect_error(client.cmd("INFO"), "NOPERM")
+    assert b"role_denied" not in site.front.log()
+
+
+@only_azimuth
+def without_the_rights_for_proofs_reads_go_to_primaries(stage):
+    cluster = RedisCluster.shared(replicas=1)
+    cluster.everywhere("ACL", "SETUSER", "watcher", "reset", "on", ">own", "+@all")
+    site = Sharded(stage, cluster, near=[shard.replicas[0] for shard in cluster.shards],
+                   settings=['redis.username="watcher"', 'redis.password="own"'])
+    key = site.keys[0]
     fill(site.connect(), [key], "v")
-    for right in ("info", "readonly"):
+    for right in ("readonly", "info"):
+        cluster.everywhere("ACL", "SETUSER", "watcher", f"-{right}")
         client = site.connect(*add_user(site, right, f"-{right}"))
         wait_until(lambda: harness.held(client.cmd("GET", key) == b"v", "a wrong reply")
-                   or f"role_denied user={right}".encode() in site.front.log(), what="the log names the right")
-    client = site.connect("info", "secret")
+                   or route(client, "GET", key)[1] == "no-permission", what="the reason")
+        assert f"role_denied user={right}".encode() in site.front.log()
     expect(client.pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["WAIT", 1, 0]), ["OK", 0])
     expect_error(client.cmd("SET", key, "w"), "UNCERTAIN azimuth", "+info")
 

@@ -36,9 +36,11 @@ class Token:
 class Session:
     """One connection at one azimuth, at a level, and what went over it."""
 
+    login: tuple[str, ...] = ()  # user and password; without them, the default user
+
     def __init__(self, name, node, level, durability):
         self.name, self.node, self.level, self.durability = name, node, level, durability
-        self.client = node.client(timeout=PATIENCE_S)
+        self.client = self.connect()
         replies = self.client.pipeline(["AZIMUTH", "CONSISTENCY", *level.split()], ["AZIMUTH", "DURABILITY", durability])
         if any(str(reply).startswith("CLUSTERDOWN") for reply in replies):  # no primary for hold_timeout_ms
             self.client.close()
@@ -47,6 +49,14 @@ class Session:
         self.history = []
         self.refusals = []  # what was said of the operations that failed
         self.tokens = 0
+
+    def connect(self):
+        client = self.node.client(timeout=PATIENCE_S)
+        if self.login and (reply := client.cmd("AUTH", *self.login)) != "OK":
+            client.close()
+            assert reply.startswith(("CLUSTERDOWN", "UNCERTAIN")), reply
+            raise Closed(f"not admitted: {reply}")
+        return client
 
     def op(self, kind, key="", version=0, token=None):
         return Op(kind, self.name, key, version, node=self.node.name, token=token, level=self.level,
@@ -117,7 +127,7 @@ class PooledSession(Session):
 
     def __init__(self, *arguments):
         super().__init__(*arguments)
-        self.pool = [self.client] + [self.node.client(timeout=PATIENCE_S) for _ in range(3)]
+        self.pool = [self.client] + [self.connect() for _ in range(3)]
         for client in self.pool:
             replies = client.pipeline(["AZIMUTH", "CONSISTENCY", *self.level.split()],
                                       ["AZIMUTH", "DURABILITY", self.durability],

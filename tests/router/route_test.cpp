@@ -171,6 +171,12 @@ TEST_CASE("I4: the gate") {
     SECTION("nothing shows how far behind") { replica.current.reset(); }
     expect(0, Reason::kNotReady);
   }
+  SECTION("a missing right is named as the reason") {
+    replica.reachable = false;
+    replica.denied = true;
+    expect(0, Reason::kNoPermission);
+    CHECK(to_string(Reason::kNoPermission) == "no-permission");
+  }
   SECTION("eventual minds only that it can be reached") {
     s.consistency = Consistency::kEventual;
     t.members[1].readiness = Readiness::kNotReady;

@@ -1,0 +1,180 @@
+#include "proxy/peer/position_asker.h"
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstring>
+
+#include "conf/limits.h"
+#include "session/words.h"
+
+namespace azimuth {
+namespace {
+
+// After a failure, whoever asks gets that error for so long.
+constexpr uint64_t kAskerRestMs = 20;
+
+}  // namespace
+
+PositionAsker::PositionAsker(uv_loop_t* loop, const SocketAddress& address,
+                             std::string_view question, const std::atomic<uint64_t>& syncs,
+                             std::function<Access()> access)
+    : loop_(loop),
+      address_(address),
+      question_(question),
+      syncs_(syncs),
+      access_(std::move(access)) {}
+
+void PositionAsker::ask(StampListener& listener, uint64_t hellos) {
+  if (waiting_.empty() || waiting_.back().listener != &listener) {
+    waiting_.push_back({&listener, hellos});
+  }
+  waiting_.back().hellos = hellos;
+  go_on();
+  tell();
+}
+
+void PositionAsker::forget(StampListener& listener) {
+  const auto its = [&](const Asking& each) { return each.listener == &listener; };
+  std::erase_if(waiting_, its);
+  std::erase_if(asked_, its);
+  std::erase_if(answered_, [&](const auto& each) { return each.first == &listener; });
+}
+
+void PositionAsker::go_on() {
+  if (waiting_.empty() || asked_ms_ != 0) return;
+  if (connector_.state() == Connector::State::kReady) {
+    asked_.swap(waiting_);
+    asked_ms_ = uv_now(loop_);
+    send(question_);
+  } else if (connector_.may_retry(uv_now(loop_))) {
+    dial();
+  } else if (connector_.idle()) {
+    answer(waiting_, 0, connector_.refusal());
+  }
+}
+
+void PositionAsker::dial() {
+  const int fd = connect_to(address_);
+  if (fd < 0) return fail(std::strerror(-fd));
+  const Access access = access_();
+  ++dials_;
+  connector_.on_dialed(uv_now(loop_) + access.timeout_ms);
+  socket_.open(loop_, fd, this);
+  socket_->connect_tls(access.tls);
+  socket_.watch(UV_WRITABLE, on_poll);
+}
+
+// The socket is idle, so it takes a few hundred bytes at once.
+void PositionAsker::send(std::string_view request) {
+  if (socket_->write(request) != static_cast<ssize_t>(request.size()) || socket_->backlog() != 0) {
+    fail("a request was not sent");
+  }
+}
+
+void PositionAsker::on_poll(uv_poll_t* handle, int status, int) {
+  auto& self = *static_cast<PositionAsker*>(handle->data);
+  if (status >= 0 && self.connector_.state() != Connector::State::kConnecting) {
+    self.on_readable();
+  } else if (const int error = self.socket_->take_error(status); error != 0 || status < 0) {
+    self.fail(self.socket_->describe(error));
+  } else {
+    const Access access = self.access_();
+    const std::string user = access.username.empty() ? "default" : access.username;
+    self.connector_.on_connected(
+        Handshake({2, !access.password.empty(), user, access.password, 0}, std::nullopt));
+    self.socket_.watch(UV_READABLE, on_poll);
+    self.send(self.connector_.handshake().request());
+  }
+  self.tell();
+}
+
+void PositionAsker::on_readable() {
+  std::array<char, 4 * kKiB> bytes;
+  const ssize_t n = socket_->read(bytes.data(), bytes.size());
+  if (n == -EAGAIN) return;
+  if (n <= 0) return fail(n == 0 ? "closed by redis" : socket_->describe(n));
+  const auto size = static_cast<size_t>(n);
+  if (connector_.state() == Connector::State::kHandshake) {
+    const char* p = bytes.data();
+    const Handshake::Progress progress = connector_.handshake().feed(p, p + size);
+    if (progress == Handshake::Progress::kGarbage) fail("the peer does not speak RESP");
+    if (progress != Handshake::Progress::kAnswered) return;
+    return on_greeting(std::string(connector_.handshake().reply()));  // outlives the handshake
+  }
+  bool whole = false;
+  const size_t used = cursor_.feed(bytes.data(), size, whole);
+  reply_.append(bytes.data(), used);
+  if (asked_ms_ == 0 || used != size || cursor_.failed() || reply_.size() > kCollectedBytesMax) {
+    return fail("the peer does not speak RESP");
+  }
+  if (!whole) return;
+  asked_ms_ = 0;
+  cursor_.reset();
+  answer(asked_, series(), reply_);
+  reply_.clear();
+  go_on();
+}
+
+void PositionAsker::on_greeting(const std::string& reply) {
+  const Greeting greeting = greeting_of(reply);
+  if (greeting != Greeting::kAccepted) {
+    return fail(error_text(reply), greeting != Greeting::kUnavailable);
+  }
+  connector_.on_ready();
+  go_on();
+}
+
+// A connection that had worked is replaced at once, and nobody hears of it.
+void PositionAsker::fail(std::string_view why, bool denied) {
+  const bool was_ready = connector_.state() == Connector::State::kReady;
+  const std::string error = error_line((denied ? "-NOPERM" : "-TRYAGAIN") +
+                                       (" azimuth: its own login failed: " + std::string(why)));
+  const uint64_t now_ms = uv_now(loop_);
+  socket_.close();
+  connector_.on_disconnected();
+  connector_.set_refusal(error);
+  connector_.retry_at(was_ready && now_ms >= replaced_ms_ + kAskerRestMs ? now_ms
+                                                                         : now_ms + kAskerRestMs);
+  replaced_ms_ = now_ms;
+  asked_ms_ = 0;
+  cursor_.reset();
+  reply_.clear();
+  waiting_.insert(waiting_.begin(), asked_.begin(), asked_.end());
+  asked_.clear();
+  go_on();
+}
+
+void PositionAsker::answer(std::vector<Asking>& all, uint64_t series, const std::string& text) {
+  for (const Asking& each : all) {
+    answered_.emplace_back(each.listener, Stamp{each.hellos, series, text});
+  }
+  all.clear();
+}
+
+void PositionAsker::tell() {
+  if (std::exchange(telling_, true)) return;
+  while (!answered_.empty()) {
+    auto [listener, stamp] = std::move(answered_.front());
+    answered_.pop_front();
+    listener->on_stamp(std::move(stamp));
+  }
+  telling_ = false;
+}
+
+void PositionAsker::on_tick() {
+  const uint64_t now_ms = uv_now(loop_);
+  if (connector_.timed_out(now_ms)) {
+    fail("connect timed out");
+  } else if (asked_ms_ != 0 && now_ms - asked_ms_ > kLinkSilentMsMax && !socket_->has_input()) {
+    fail("it is silent");
+  }
+  tell();
+}
+
+void PositionAsker::close() {
+  socket_.close();
+  connector_.close();
+}
+
+}  // namespace azimuth

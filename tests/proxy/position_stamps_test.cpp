@@ -1,0 +1,97 @@
+// Stamps: which answer may stand in for which HELLO.
+#include "proxy/redis/position_stamps.h"
+
+#include <string>
+
+#include "conf/limits.h"
+#include "session/role_reply.h"
+#include "tests/catch.h"
+
+namespace azimuth::position_stamps_test {
+namespace {
+
+using Intake = PositionStamps::Intake;
+using Verdict = PositionStamps::Verdict;
+
+const std::string kHelloReply = "*2\r\n$5\r\nproto\r\n:2\r\n";
+const std::string kAt70 = "*3\r\n$6\r\nmaster\r\n:70\r\n*0\r\n";
+
+std::string released(PositionStamps& stamps, bool anyway = false) {
+  std::string all;
+  while (const BlockRef block = stamps.release(anyway)) all.append(block->data(), block->capacity);
+  return all;
+}
+
+TEST_CASE("HelloCount counts alike wherever the bytes are cut") {
+  const std::string bytes = "$5\r\npro$5\r\nproto\r\n$5\r\nproto\r\n$$5\r\nproto\r\n$5\r\nproto\r";
+  for (size_t first = 0; first <= bytes.size(); ++first) {
+    for (size_t second = first; second <= bytes.size(); ++second) {
+      HelloCount hellos;
+      hellos.feed(bytes.substr(0, first));
+      hellos.feed(bytes.substr(first, second - first));
+      hellos.feed(bytes.substr(second));
+      REQUIRE(hellos.count() == 3);
+    }
+  }
+}
+
+TEST_CASE("I4: a stamp stands in only for a HELLO that it was asked after, at the same process") {
+  PositionStamps stamps;
+  stamps.want(0);
+  stamps.begin();
+  CHECK(stamps.take("+OK\r\n") == Intake::kPass);
+  CHECK(stamps.take(kHelloReply) == Intake::kKeptAsk);
+  CHECK(stamps.take(":1\r\n") == Intake::kKept);
+  CHECK(stamps.take(kHelloReply) == Intake::kKeptAsk);
+  CHECK(released(stamps).empty());
+  stamps.on_stamp({1, 7, kAt70}, 100);
+  CHECK(released(stamps) == kHelloReply + ":1\r\n");
+  CHECK(stamps.answer(99).verdict == Verdict::kAskAgain);
+
+  SECTION("the same series") {
+    stamps.on_stamp({2, 7, kAt70}, 200);
+    CHECK(released(stamps) == kHelloReply);
+    CHECK(stamps.answer(100).verdict == Verdict::kStamped);
+    CHECK(stamps.answer(100).text == kAt70);
+  }
+  SECTION("another series") {
+    stamps.on_stamp({2, 8, kAt70}, 200);
+    CHECK(released(stamps) == kHelloReply);
+    CHECK(stamps.answer(100).verdict == Verdict::kAskAgain);
+  }
+  SECTION("the connection ends first") {
+    CHECK(released(stamps, true) == kHelloReply);
+    CHECK(stamps.answer(100).verdict == Verdict::kMissing);
+    CHECK_FALSE(primary_offset(stamps.answer(100).text));
+  }
+  SECTION("azimuth's own login may not ask") {
+    stamps.on_stamp({2, 7, "-NOPERM\r\n"}, 200);
+    CHECK(released(stamps) == kHelloReply);
+    CHECK(stamps.answer(100).verdict == Verdict::kDenied);
+  }
+  CHECK(stamps.kept_bytes() == 0);
+}
+
+TEST_CASE("a far node that does not confirm stamps holds up no reply") {
+  PositionStamps stamps;
+  stamps.want(50);
+  CHECK(stamps.take(kHelloReply) == Intake::kPass);
+  CHECK(stamps.answer(49).verdict == Verdict::kAskAgain);
+  CHECK(stamps.answer(50).verdict == Verdict::kDenied);
+}
+
+TEST_CASE("a stamp fits into a NOTE, and other notes are no stamps") {
+  const std::string note = encode(Stamp{3, 9, kAt70 + std::string(5000, 'x')});
+  CHECK(note.size() == kLinkControlFrameBytesMax);
+  const Stamp stamp = decode_stamp(note).value_or(Stamp());
+  CHECK(stamp.hellos == 3);
+  CHECK(stamp.series == 9);
+  CHECK(primary_offset(stamp.text) == 70);
+  for (const char* bad :
+       {"", "stamps follow", "stamp 1", "stamp 1 2 ", "stamp -1 2 x", "stamp a b c"}) {
+    CHECK_FALSE(decode_stamp(bad));
+  }
+}
+
+}  // namespace
+}  // namespace azimuth::position_stamps_test
