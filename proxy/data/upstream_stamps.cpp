@@ -80,12 +80,17 @@ PositionStamps::Verdict Upstream::stamp(std::string& reply) {
     return Verdict::kAskAgain;
   }
   if (!HelloCount::is_hello(reply)) return Verdict::kStamped;
+  // A service's address may lead two connections to different servers. HELLO tells this one's role.
+  const bool at_replica = reply.find("$7\r\nreplica\r\n") != std::string::npos;
+  if (at_replica != (role_ == Role::kReplica)) {
+    reply = at_replica ? "\nrole:slave" : "\nrole:master";  // as much of INFO as is known
+    return Verdict::kMissing;
+  }
   const PositionStamps::Answer answer = stamps_.answer(queue_.begin());
   reply = answer.text;
   if (answer.verdict == Verdict::kAskAgain) want_stamps();
   if (answer.verdict == Verdict::kDenied) note_stamps_denied(reply);
   if (answer.verdict != Verdict::kStamped || role_ == Role::kReplica) return answer.verdict;
-  // A service's address may have come to lead to its next primary, for new connections only.
   const std::string_view replid = info_value(reply, "master_replid");
   if (queue_.followed() && replid != backend_.topology().lineage.replid()) {
     reply = "-TRYAGAIN azimuth: the primary has moved\r\n";
