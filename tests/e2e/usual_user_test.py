@@ -1,6 +1,6 @@
 """Users who may not ask ROLE or INFO read next door, and get `quorum`, `strong` and tokens (I3, I4, I9).
 
-Under load: faults/usual_user_test.py. `--previous` is the binary of a release that cannot ask in their place.
+Under load: faults/consistency_test.py. `--previous` is the binary of a release that cannot ask in their place.
 """
 # load: 25 s, 40 % of a core
 # run: dev

@@ -2,7 +2,7 @@
 
 At each level the judges of consistency.py find nothing; where nothing is promised the same judges do.
 """
-# load: 80 s, 50 % of a core
+# load: 100 s, 50 % of a core
 # run: release
 import itertools
 import signal
@@ -13,11 +13,13 @@ import netns
 from consistency import (GUARANTEES, LINEARIZABLE, MONOTONIC_READS, READ_YOUR_WRITES, REAL_READS, Failover,
                          check_linearizable, check_sessions, check_staleness_ms, check_staleness_writes)
 from netns import PlacedCluster
-from sessions import CarelessSession, Load, PooledSession, ScatteredSession, UngatedSession, summary
+from sessions import (CarelessSession, Load, PooledSession, ScatteredSession, Session, UngatedSession, UsualPool,
+                      UsualSession, summary)
 
 import harness
 from cluster import Cluster
-from harness import held, in_time, only_azimuth
+from harness import Stage, held, in_time, only_azimuth
+from reading import USUAL_USERS
 
 BOUND_MS, BOUND_WRITES = 150, 20
 BOUNDED_MS, BOUNDED_WRITES = f"bounded-staleness {BOUND_MS}", f"bounded-staleness {BOUND_WRITES} writes"
@@ -288,11 +290,33 @@ def bounded_staleness_holds_while_replicas_lag(stage):
 
 
 @only_azimuth
+def causal_sessions_of_a_usual_user_hold(stage: Stage) -> None:
+    """It may not ask ROLE. Sessions of one connection and of several, at members and at a sidecar."""
+    for kind in (UsualSession, UsualPool):
+        with Cluster(stage, workers=2, sidecars=1, redis=USUAL_USERS) as cluster:
+            cluster.wait_whole()
+            with Load(stage, cluster.nodes, kind=kind) as load:
+                lag(stage, cluster, load, reads_at_each=51)
+                failovers = [fail_over(cluster, load, *each) for each in ((kill_redis, restart_redis), (freeze, thaw))]
+                history = load.stop()
+            check_causal(load, history, failovers)
+
+
+@only_azimuth
 def strong_sessions_are_linearizable_across_failovers(stage):
+    check_strong(stage, Session)
+
+
+@only_azimuth
+def strong_sessions_of_a_usual_user_are_linearizable(stage: Stage) -> None:
+    check_strong(stage, UsualSession)
+
+
+def check_strong(stage: Stage, kind: type[Session]) -> None:
     """Every client writes to every key, durably. A primary is killed, and one is frozen beyond its lease."""
-    with Cluster(stage) as cluster:
+    with Cluster(stage, redis=[each + " -wait" for each in USUAL_USERS]) as cluster:
         cluster.wait_whole()
-        with Load(stage, cluster.nodes, levels=("strong",), durability="quorum", shared=True) as load:
+        with Load(stage, cluster.nodes, levels=("strong",), durability="quorum", kind=kind, shared=True) as load:
             fail_over_and_again(stage, cluster, load,
                                 ((kill_redis, restart_redis), (freeze, thaw), (kill_node, restart_node)))
             history = load.stop()

@@ -146,6 +146,16 @@ class PooledSession(Session):
             client.close()
 
 
+class UsualSession(Session):
+    """Of a user who may ask neither ROLE nor INFO (reading.USUAL_USERS)."""
+
+    login = ("app", "secret")
+
+
+class UsualPool(PooledSession):
+    login = UsualSession.login
+
+
 class ScatteredSession(PooledSession):
     """The same of connections that share nothing."""
 
