@@ -6,9 +6,11 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <memory>
 
 #include "proxy/net/polled_socket.h"
 #include "proxy/peer/link.h"
+#include "proxy/peer/position_asker.h"
 
 namespace azimuth {
 
@@ -61,6 +63,13 @@ class Path {
   uint64_t place_after(uint64_t bytes) const {
     return first_place_ + bytes - std::min(bytes, handshake_bytes_);
   }
+
+  // The server that an upstream's socket leads to.
+  struct Server {
+    SocketAddress address;
+    Endpoint endpoint;                     // what `address` was resolved from
+    std::shared_ptr<PositionAsker> asker;  // while the upstream wants stamps
+  } server;
 
  private:
   void on_full();

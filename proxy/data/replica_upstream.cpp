@@ -153,11 +153,12 @@ bool ReplicaUpstream::needs_gate() {
   if (vouched_series_ == 0 || !place_.near || gates_.batch_open()) return true;
   const bool idle = worker_.now_ms() - heard_ms_ > kReplicaSilenceMsMax;  // now_us() wraps
   return idle || worker_.now_us() - gate_asked_us_ > kUngatedUsMax ||
-         asker_->series() != vouched_series_;
+         path_.server.asker->series() != vouched_series_;
 }
 
 const char* ReplicaUpstream::consume_next(const BlockRef& block, const char* p, const char* end) {
-  if (queue_.begin() >= ungated_end_ || in_reply() || asker_->series() == ungated_series_) {
+  if (queue_.begin() >= ungated_end_ || in_reply() ||
+      path_.server.asker->series() == ungated_series_) {
     return SharedUpstream::consume_next(block, p, end);
   }
   worker_.metrics().gates_closed.add();

@@ -17,7 +17,6 @@
 #include <uv.h>
 
 #include <cstdint>
-#include <memory>
 #include <optional>
 #include <set>
 #include <string>
@@ -233,7 +232,6 @@ class Upstream : private StreamUser, private StampListener {
   HandOverHold hand_over_{queue_};
   PositionTags tags_{queue_};
   PositionStamps stamps_;
-  std::shared_ptr<PositionAsker> asker_;  // of the stamps, unless a far node asks for them
 
  private:
   // A copy is kept of requests that may have to be sent again, after a loss or a refusal.
@@ -308,8 +306,6 @@ class Upstream : private StreamUser, private StampListener {
   bool bulky_ = false;        // a large body has just passed, so the next reply may be large, too
   bool loss_logged_ = false;  // the log has warned of this outage, and is to report its end
   bool limit_noted_ = false;  // the far node has announced that it has no connection left
-  SocketAddress dialed_address_;
-  Endpoint dialed_endpoint_;
   std::vector<ClientRef> waiting_;                     // for room in the queue
   std::set<std::string, std::less<>> loaded_scripts_;  // on this socket, by SHA1
 };

@@ -66,8 +66,7 @@ void Upstream::dial_server(const SocketAddress& address, const Endpoint& endpoin
   tune(fd, worker_.settings().limits.tcp_keepalive_s);
   const TlsTarget tls = worker_.process().tls.target(endpoint);
   connector_.on_dialed(dial_deadline_ms(worker_));
-  dialed_address_ = address;
-  dialed_endpoint_ = endpoint;
+  path_.server = {address, endpoint, nullptr};
   path_.open(worker_.loop(), fd, tls, on_poll, this);
 }
 

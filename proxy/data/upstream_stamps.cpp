@@ -34,12 +34,12 @@ void Upstream::want_stamps() {
   if (!queue_.has_stand_in() || stamps_.wanted()) return;
   stamps_.want(queue_.sent());
   if (path_.stream() != nullptr) return path_.stream()->note(kStampsWantedNote);
-  asker_ = worker_.peers().asker(dialed_address_, dialed_endpoint_);
+  path_.server.asker = worker_.peers().asker(path_.server.address, path_.server.endpoint);
   stamps_.begin();
 }
 
 void Upstream::end_stamps() {
-  if (asker_) std::exchange(asker_, nullptr)->forget(*this);
+  if (path_.server.asker) std::exchange(path_.server.asker, nullptr)->forget(*this);
   if (stamps_.wanted()) stamps_ = PositionStamps();
 }
 
@@ -50,7 +50,8 @@ void Upstream::on_stream_data(const BlockRef& block, std::string_view bytes) {
   if (intake == PositionStamps::Intake::kPass) [[likely]]
     return receive(block, bytes);
   path_.await_stamp(stamps_.kept_bytes() > kUnstampedBytesMax);
-  if (intake == PositionStamps::Intake::kKeptAsk && asker_) asker_->ask(*this, stamps_.hellos());
+  if (intake == PositionStamps::Intake::kKeptAsk && path_.server.asker)
+    path_.server.asker->ask(*this, stamps_.hellos());
 }
 
 void Upstream::on_stamp(Stamp stamp) {

@@ -27,7 +27,7 @@ class Relays::Relay final : public Pipe, private StampListener {
     stream.set_user(*this);
     join(stream);
     if (kind != StreamKind::kTunnel) return;
-    sync_ = std::make_unique<RelaySync>(++owner_.last_relay_, node, owner_.on_copy_);
+    sync_ = std::make_unique<RelaySync>(++owner_.last_relay_, node, owner_.hooks_.on_copy);
     sync_->set_follows(epoch == owner_.fed_epoch_);
   }
 
@@ -48,8 +48,8 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
 
   void on_stream_note(std::string_view payload) override {
-    if (payload != kStampsWantedNote || sync_ || asker_ || !owner_.find_asker_) return;
-    asker_ = owner_.find_asker_(redis_);
+    if (payload != kStampsWantedNote || sync_ || asker_ || !owner_.hooks_.find_asker) return;
+    asker_ = owner_.hooks_.find_asker(redis_);
     stream()->note(kStampsFollowNote);
   }
 

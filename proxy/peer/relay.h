@@ -56,7 +56,7 @@ class Relays final : public StreamHost {
   void set_login(std::string_view username, std::string_view password);
   // Finds the asker for a stream that wants stamps (redis/position_stamps.h). Unset: none gets any.
   using FindAsker = std::function<std::shared_ptr<PositionAsker>(const SocketAddress& redis)>;
-  void set_askers(FindAsker find) { find_asker_ = std::move(find); }
+  void set_askers(FindAsker find) { hooks_.find_asker = std::move(find); }
   // The epoch that this node leads or led last: tunnels of no other are let in. 0: none.
   void set_tunnel_epoch(std::uint64_t epoch) { tunnel_epoch_ = epoch; }
   // The epoch that the local Redis follows, and may hand on; 0: none. A tunnel is let in only while
@@ -79,7 +79,9 @@ class Relays final : public StreamHost {
   // (Stream::hold by the opener): they stay until Redis ends what blocks, or their user leaves.
   std::size_t open_commands() const { return commands_; }
   // What becomes of tunnels; a full copy waits for let_copy(). Unset: it does not wait.
-  void set_on_copy(std::function<void(const CopyNews&)> on_copy) { on_copy_ = std::move(on_copy); }
+  void set_on_copy(std::function<void(const CopyNews&)> on_copy) {
+    hooks_.on_copy = std::move(on_copy);
+  }
   void let_copy(std::uint64_t relay);
   // To the other side of that tunnel; one that waits also hears an empty line, so that its Redis
   // does not give up.
@@ -115,7 +117,6 @@ class Relays final : public StreamHost {
   SocketAddress redis_;
   TlsTarget tls_;
   std::string username_, password_;
-  FindAsker find_asker_;
   std::vector<char> scratch_;
   std::uint64_t tunnel_epoch_ = 0;
   std::uint64_t reads_epoch_ = 0;
@@ -123,7 +124,10 @@ class Relays final : public StreamHost {
   std::vector<std::string> removed_;
   std::size_t commands_ = 0;
   std::uint64_t last_relay_ = 0;
-  std::function<void(const CopyNews&)> on_copy_;
+  struct Hooks {
+    std::function<void(const CopyNews&)> on_copy;
+    FindAsker find_asker;
+  } hooks_;
   std::size_t tunnels_ = 0;
   std::size_t most_ = kRelaysMax;
   std::uint64_t full_told_ms_ = 0;

@@ -8,7 +8,6 @@ Under load: faults/consistency_test.py. `--previous` is the binary of a release 
 # full: release --server valkey-9
 import argparse
 import contextlib
-import os
 from typing import Iterator
 
 import harness
@@ -205,7 +204,7 @@ def i4_they_read_next_door_in_a_followed_group(stage: Stage) -> None:
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--previous", type=os.path.abspath, help="an earlier release's binary")
+    parser.add_argument("--previous", help="an earlier release's binary")
 
 
 if __name__ == "__main__":
