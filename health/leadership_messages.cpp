@@ -152,7 +152,7 @@ void fields(Codec& codec, M& m) {
     codec(m.epoch), codec.name(m.winner, kNameBytesMax), codec(m.forced);
     electorate_fields(codec, m.electorate), removed_fields(codec, m.electorate);
     if (codec.more()) codec(m.founding);
-    if (codec.more(m.by_hand)) codec(m.by_hand);
+    if (codec.more()) codec(m.by_hand);
   } else if constexpr (kIs<M, Wish>) {
     codec.choice(m.kind, Wish::Kind::kAdd), codec(m.id), codec.name(m.node, kNameBytesMax);
   } else if constexpr (kIs<M, BallotOver>) {

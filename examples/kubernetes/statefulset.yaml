@@ -163,33 +163,6 @@ spec:
         - mountPath: /var/lib/azimuth
           name: azimuth-data
       initContainers:
-      - command:
-        - install
-        - -m
-        - "0600"
-        - /secret/cluster.key
-        - /run/azimuth/cluster.key
-        image: azimuth:latest
-        imagePullPolicy: IfNotPresent
-        name: key
-        resources:
-          limits:
-            memory: 64Mi
-          requests:
-            cpu: 10m
-            memory: 16Mi
-        securityContext:
-          allowPrivilegeEscalation: false
-          capabilities:
-            drop:
-            - ALL
-          readOnlyRootFilesystem: true
-        volumeMounts:
-        - mountPath: /secret
-          name: secret
-          readOnly: true
-        - mountPath: /run/azimuth
-          name: key
       - args:
         - --bind
         - 127.0.0.1
@@ -236,13 +209,9 @@ spec:
       - configMap:
           name: orders-cluster-h9f556hb74
         name: settings
-      - name: secret
+      - name: key
         secret:
           secretName: orders-cluster-key
-      - emptyDir:
-          medium: Memory
-          sizeLimit: 1Mi
-        name: key
   volumeClaimTemplates:
   - metadata:
       name: azimuth-data

@@ -48,22 +48,6 @@ spec:
     seccompProfile:
       type: RuntimeDefault
   initContainers:
-    # azimuth takes no key that others may read, and a Secret's files are readable by the group.
-    - name: key
-      image: azimuth:latest
-      imagePullPolicy: IfNotPresent
-      command: ["install", "-m", "0600", "/secret/cluster.key", "/run/azimuth/cluster.key"]
-      securityContext: &restricted
-        allowPrivilegeEscalation: false
-        readOnlyRootFilesystem: true
-        capabilities:
-          drop: ["ALL"]
-      volumeMounts:
-        - name: secret
-          mountPath: /secret
-          readOnly: true
-        - name: key
-          mountPath: /run/azimuth
     - name: azimuth
       image: azimuth:latest
       imagePullPolicy: IfNotPresent
@@ -130,7 +114,11 @@ spec:
           memory: 32Mi
         limits:
           memory: 128Mi
-      securityContext: *restricted
+      securityContext: &restricted
+        allowPrivilegeEscalation: false
+        readOnlyRootFilesystem: true
+        capabilities:
+          drop: ["ALL"]
       volumeMounts:
         - name: settings
           mountPath: /etc/azimuth
@@ -155,14 +143,10 @@ spec:
     - name: settings
       configMap:
         name: shop-azimuth
-    - name: secret
+    - name: key
       secret:
         secretName: orders-cluster-key
         defaultMode: 0440
-    - name: key
-      emptyDir:
-        medium: Memory
-        sizeLimit: 1Mi
     - name: data
       emptyDir:
         sizeLimit: 16Mi

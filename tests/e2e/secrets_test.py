@@ -1,7 +1,7 @@
 """The cluster key, certificates and the password file change while azimuth runs, without a signal."""
 # load: 50 s, 35 % of a core
 # run: dev --only a_new_cluster_key renewed_certificates a_new_password
-# run: release --only a_node_that_keeps an_expired
+# run: release --only a_node_that_keeps an_expired mounted
 # full: tsan
 import json
 import os
@@ -81,7 +81,8 @@ def a_new_cluster_key_is_taken_up_in_any_order_and_the_old_one_ends(stage: Stage
             early.start()  # it alone has the new key, and has to remember the old one
             cluster.wait_whole()
             cluster.write(early, "k", "v")
-            assert bytes.fromhex(old) not in open(os.path.join(early.data_dir, "former.keys"), "rb").read()
+            with open(os.path.join(early.data_dir, "former.keys"), "rb") as file:
+                assert bytes.fromhex(old) not in file.read()
 
             give_key(primary, new)
             give_key(sidecar, new, old)
@@ -216,6 +217,24 @@ def a_new_password_waits_for_redis_and_reaches_replication(stage: Stage) -> None
         with Traffic(survivors):
             pass
         assert all("second" not in line for node in cluster.nodes for line in node.events("setting_changed"))
+
+
+@only_azimuth
+def a_key_that_is_mounted_as_a_secret_may_be_readable(stage: Stage) -> None:
+    if subprocess.run(["unshare", "--mount", "true"], capture_output=True).returncode != 0:
+        return print("       no mount namespace: nothing was tried")
+    with Cluster(stage, members=1, start=False) as cluster:
+        node = cluster.nodes[0]
+        folder = os.path.join(node.dir, "secret")
+        os.mkdir(folder)
+        node.key = os.path.join(folder, "key")
+        node.write()
+        script = ('mount -t tmpfs none "$1" && install -m 0644 "$2" "$1/key" && mount -o remount,bind,"$3" "$1" && '
+                  'exec "$4" check --config "$5"')
+        for access, code in (("ro", 0), ("rw", 2)):
+            done = subprocess.run(["unshare", "--mount", "sh", "-c", script, "-", folder, cluster.key_file, access,
+                                   stage.binary, node.file], capture_output=True, timeout=30)
+            assert done.returncode == code, done
 
 
 if __name__ == "__main__":

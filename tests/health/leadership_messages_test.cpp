@@ -20,8 +20,9 @@ Electorate largest_electorate() {
 // By kind, how many bytes shorter what an older release writes may be: before each field that was
 // appended.
 const std::map<std::size_t, std::set<std::size_t>> kAppended{
-    {0, {4, 3, 1}}, {1, {8, 7, 3, 1}}, {4, {7, 5, 4, 3, 2, 1}}, {5, {2, 1}}, {6, {1, 4, 7, 6, 5}},
-    {8, {2, 1}},    {10, {1}},         {15, {4, 3, 1}}};
+    {0, {4, 3, 1}}, {1, {10, 9, 5, 3, 2}}, {4, {7, 5, 4, 3, 2, 1}},
+    {5, {2, 1}},    {6, {1, 4, 7, 6, 5}},  {8, {3, 2, 1}},
+    {10, {1}},      {15, {4, 3, 1}}};
 
 std::vector<GroupMessage> one_of_each() {
   Renew renew{UINT64_MAX, UINT64_MAX, UINT64_MAX, UINT64_MAX, true, UINT64_MAX,

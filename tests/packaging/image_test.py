@@ -196,7 +196,7 @@ def run_image(buildah, config):
     check(buildah.in_container(container, "id", "-u").stdout.strip() == "65532", "it runs as user 65532")
     tools = "install -m 0600 /etc/ssl/certs/ca-certificates.crt /var/lib/azimuth/copy && sleep 0"
     check(buildah.in_container(container, "sh", "-c", tools, check=False).returncode == 0,
-          "it has CAs, a folder for its state, and the commands that the Kubernetes samples run")
+          "it has CAs, a folder for its state, and the sleep that the Kubernetes samples run")
     check(buildah.in_container(container, "azimuth", "check", "--config", "/etc/azimuth/azimuth.toml",
                                check=False).returncode == 0, "the binary loads, and the image's settings are right")
 

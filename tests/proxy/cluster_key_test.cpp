@@ -139,6 +139,18 @@ TEST_CASE("a key file that others may read is refused with the command that mend
   }
 }
 
+TEST_CASE("a key file may hold a second key on a second line, and no third") {
+  const Directory directory;
+  const std::string second(64, '2'), third(64, '3');
+  const auto two = read_cluster_key(directory.write(kText + "\r\n\r\n" + second + "\r\n", 0600));
+  REQUIRE(two.ok());
+  CHECK(*two == KeyList{*parse_cluster_key(kText), *parse_cluster_key(second)});
+  CHECK_FALSE(read_cluster_key(directory.write(kText + "\n" + second.substr(9), 0600)).ok());
+  const auto three = read_cluster_key(directory.write(kText + "\n" + second + "\n" + third, 0600));
+  REQUIRE_FALSE(three.ok());
+  CHECK(mentions(three.error().message, "more than two keys"));
+}
+
 TEST_CASE("a key file that is not there, is no file, or is too long says so and names itself") {
   const Directory directory;
   const auto missing = read_cluster_key(directory.file());

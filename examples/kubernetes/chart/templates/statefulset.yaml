@@ -37,27 +37,6 @@ spec:
             matchLabels:
               app: {{ quote .Release.Name }}
       initContainers:
-        - name: key
-          image: {{ quote .Values.image }}
-          imagePullPolicy: IfNotPresent
-          command: ["install", "-m", "0600", "/secret/cluster.key", "/run/azimuth/cluster.key"]
-          resources:
-            requests:
-              cpu: 10m
-              memory: 16Mi
-            limits:
-              memory: 64Mi
-          securityContext: &restricted
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: ["ALL"]
-          volumeMounts:
-            - name: secret
-              mountPath: /secret
-              readOnly: true
-            - name: key
-              mountPath: /run/azimuth
         - name: redis
           image: {{ quote .Values.redis.image }}
           restartPolicy: Always
@@ -74,7 +53,11 @@ spec:
             - {{ quote . }}
             {{- end }}
           resources: {{ toJson .Values.redis.resources }}
-          securityContext: *restricted
+          securityContext: &restricted
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: ["ALL"]
           volumeMounts:
             - name: redis-data
               mountPath: /data
@@ -157,13 +140,9 @@ spec:
         - name: settings
           configMap:
             name: {{ .Release.Name }}-cluster
-        - name: secret
+        - name: key
           secret:
             secretName: {{ .Values.keySecret | default (print .Release.Name "-cluster-key") | quote }}
-        - name: key
-          emptyDir:
-            medium: Memory
-            sizeLimit: 1Mi
   volumeClaimTemplates:
     - metadata:
         name: azimuth-data

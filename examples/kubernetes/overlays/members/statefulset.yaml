@@ -36,28 +36,6 @@ spec:
             matchLabels:
               app: orders
       initContainers:
-        # azimuth takes no key that others may read, and a Secret's files are readable by the group.
-        - name: key
-          image: azimuth:latest
-          imagePullPolicy: IfNotPresent
-          command: ["install", "-m", "0600", "/secret/cluster.key", "/run/azimuth/cluster.key"]
-          resources:
-            requests:
-              cpu: 10m
-              memory: 16Mi
-            limits:
-              memory: 64Mi
-          securityContext: &restricted
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: ["ALL"]
-          volumeMounts:
-            - name: secret
-              mountPath: /secret
-              readOnly: true
-            - name: key
-              mountPath: /run/azimuth
         # A native sidecar: it is there before azimuth and stops after it, so that a primary can
         # hand over first. It has no probe: loading may take long, and azimuth watches it.
         - name: redis
@@ -79,7 +57,11 @@ spec:
               memory: 256Mi
             limits:
               memory: 1Gi
-          securityContext: *restricted
+          securityContext: &restricted
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: ["ALL"]
           volumeMounts:
             - name: redis-data
               mountPath: /data
@@ -165,13 +147,9 @@ spec:
         - name: settings
           configMap:
             name: orders-cluster
-        - name: secret
+        - name: key
           secret:
             secretName: orders-cluster-key
-        - name: key
-          emptyDir:
-            medium: Memory
-            sizeLimit: 1Mi
   volumeClaimTemplates:
     - metadata:
         name: azimuth-data

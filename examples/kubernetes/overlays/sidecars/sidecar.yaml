@@ -8,22 +8,6 @@ spec:
     spec:
       terminationGracePeriodSeconds: 45
       initContainers:
-        # azimuth takes no key that others may read, and a Secret's files are readable by all.
-        - name: azimuth-key
-          image: azimuth:latest
-          imagePullPolicy: IfNotPresent
-          command: ["install", "-m", "0600", "/secret/cluster.key", "/run/azimuth/cluster.key"]
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: ["ALL"]
-          volumeMounts:
-            - name: azimuth-secret
-              mountPath: /secret
-              readOnly: true
-            - name: azimuth-key
-              mountPath: /run/azimuth
         - name: azimuth
           image: azimuth:latest
           imagePullPolicy: IfNotPresent
@@ -113,13 +97,9 @@ spec:
         - name: azimuth-settings
           configMap:
             name: orders-cluster
-        - name: azimuth-secret
+        - name: azimuth-key
           secret:
             secretName: orders-cluster-key
-        - name: azimuth-key
-          emptyDir:
-            medium: Memory
-            sizeLimit: 1Mi
         - name: azimuth-data
           emptyDir:
             sizeLimit: 16Mi
