@@ -28,7 +28,8 @@ def the_primary_returns_to_its_zone_and_a_switchover_by_hand_holds(stage: Stage)
             wait_until(lambda: "by hand" in placing(a1), what="a1 stays")
             before = cluster.agreed()
             for node, place in ((a1, "a1"), (b1, "z-a1"), (sidecar, "r1")):
-                done = subprocess.run([stage.binary, "switchover", "--to", place, "--addr", f"127.0.0.1:{node.admin_port}"],
+                address = f"127.0.0.1:{node.admin_port}"
+                done = subprocess.run([stage.binary, "switchover", "--to", place, "--addr", address],
                                       capture_output=True, text=True, timeout=60)
                 assert (done.returncode, done.stdout) == (0, f"a1 is the primary, epoch {before[0]}\n"), done
             with b1.client() as client:

@@ -1,7 +1,7 @@
 """The cluster key, certificates and the password file change while azimuth runs, without a signal."""
 # load: 50 s, 35 % of a core
-# run: dev --only a_new_cluster_key renewed_certificates a_new_password
-# run: release --only a_node_that_keeps an_expired mounted
+# run: dev --only a_new_cluster_key renewed_certificates a_new_password_waits
+# run: release --only a_node_that_keeps an_expired mounted over_shards
 # full: tsan
 import json
 import os
@@ -9,6 +9,7 @@ import secrets
 import socket
 import ssl
 import subprocess
+import tempfile
 import time
 from typing import Any
 
@@ -17,8 +18,10 @@ import pki
 from cluster import Cluster, ClusterNode
 from harness import RedisServer, Stage, only_azimuth, wait_until
 from node import Node
+from redis_cluster import RedisCluster
 from resp import Client
 from rotation import Traffic, give_key, mount, why
+from sharded import Sharded
 
 
 def keys_of(node: ClusterNode) -> tuple[list[str], list[str]]:
@@ -217,6 +220,22 @@ def a_new_password_waits_for_redis_and_reaches_replication(stage: Stage) -> None
         with Traffic(survivors):
             pass
         assert all("second" not in line for node in cluster.nodes for line in node.events("setting_changed"))
+
+
+@only_azimuth
+def over_shards_a_new_password_is_taken_up(stage: Stage) -> None:
+    servers = RedisCluster.shared(replicas=1)
+    servers.everywhere("ACL", "SETUSER", "own", "reset", "on", ">first", "~*", "+@all")
+    folder = tempfile.mkdtemp(dir=harness.directory())
+    mount(folder, {"password": "first"})
+    site = Sharded(stage, servers, settings=['redis.username="own"', f'redis.password_file="{folder}/password"'])
+    mount(folder, {"password": "second"})
+    wait_until(lambda: "does not accept the password" in why(site), what="a try")
+    servers.everywhere("ACL", "SETUSER", "own", "resetpass", ">second")
+    wait_until(lambda: b"event=password_read" in site.front.log(), what="the new password")
+    servers.everywhere("CLIENT", "KILL", "USER", "own")
+    wait_until(lambda: b" user=own " in servers.primaries[0].do("CLIENT", "LIST") and why(site) == "", what="a login")
+    assert [site.connect().cmd("SET", key, "v") for key in site.keys] == ["OK"] * len(site.keys)
 
 
 @only_azimuth

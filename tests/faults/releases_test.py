@@ -3,6 +3,7 @@
 `--previous` is the earlier release's binary. Without it, this is a rolling restart.
 """
 # run: release
+import argparse
 import itertools
 import os
 import secrets
@@ -16,10 +17,11 @@ from rotation import Traffic, give_key, why  # noqa: E402
 
 
 @harness.only_azimuth
-def no_quorum_write_is_lost_in_a_rolling_upgrade(stage):
-    keys, numbers = [], itertools.count()
+def no_quorum_write_is_lost_in_a_rolling_upgrade(stage: harness.Stage) -> None:
+    keys: list[str] = []
+    numbers = itertools.count()
 
-    def write_and_read_everywhere():
+    def write_and_read_everywhere() -> None:
         for node in cluster.nodes:
             keys.append(f"key{next(numbers)}")
             cluster.write(node, keys[-1], "kept")
@@ -72,7 +74,7 @@ def a_node_of_the_earlier_release_stays_while_the_others_have_a_new_key(stage: h
         cluster.write(earlier, "k", "v")
 
 
-def add_options(parser):
+def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--previous", type=os.path.abspath, help="an earlier release's binary")
 
 
