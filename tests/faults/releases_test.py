@@ -75,7 +75,7 @@ def a_node_of_the_earlier_release_stays_while_the_others_have_a_new_key(stage: h
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--previous", type=os.path.abspath, help="an earlier release's binary")
+    parser.add_argument("--previous", type=lambda path: os.path.abspath(path), help="an earlier release's binary")
 
 
 if __name__ == "__main__":
