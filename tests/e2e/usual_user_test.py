@@ -177,6 +177,7 @@ def a_node_that_cannot_ask_for_them_is_named_as_the_reason(stage: Stage) -> None
 
 
 @only_azimuth
+@harness.only_plain
 def i4_they_read_next_door_in_a_followed_group(stage: Stage) -> None:
     primary, replica = group(stage, 2, *USUAL_USERS, "--user azimuth on >own -@all +info")
     node = Follower(stage, [primary, replica], near=[replica], redis='username = "azimuth"\npassword = "own"')
