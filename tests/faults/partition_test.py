@@ -6,7 +6,9 @@ import time
 from writers import Writers, check_takers
 
 import netns
-from harness import in_time, only_azimuth, wait_until
+from cluster_config import (SALARY, change, local_reader, never_reads_the_salary, reads_locally, user_everywhere,
+                            wait_reported)
+from harness import held, in_time, only_azimuth, wait_until
 from netns import PlacedCluster
 
 HOLD = "hold_timeout_ms = 500\n"
@@ -203,6 +205,23 @@ def a_cable_that_flaps_leaves_one_primary(stage):
             cluster.wait_same_data()
             lost = writers.audit(primary.redis, spans)
             print(f"       epoch {primary.status()['epoch']}; {lost} async writes lost; {writers.summary()}", flush=True)
+
+
+@only_azimuth
+def a_member_that_is_cut_off_does_not_read_by_a_right_that_is_gone(stage):
+    with PlacedCluster(stage, text=HOLD) as cluster:
+        primary = cluster.wait_whole()
+        node, login = others_of(cluster, primary)[0], ["clerk", "clerk"]
+        cluster.write(primary, "salary", SALARY)
+        change(primary, "ACL SETUSER clerk on >clerk ~* +@all")
+        with local_reader(node, login) as reader:
+            cluster.unplug(node)
+            change(primary, "ACL SETUSER clerk resetkeys")
+            held(reader.cmd("GET", "salary") != SALARY, "I12: read by the old right")
+        wait_reported(primary, "limits", node.id)
+        cluster.plug_in(node)
+        never_reads_the_salary(node, login, until=lambda: reads_locally(node))
+        assert "~*" not in user_everywhere(cluster.nodes, "clerk")
 
 
 if __name__ == "__main__":

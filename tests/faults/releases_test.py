@@ -7,12 +7,16 @@ import argparse
 import itertools
 import os
 import secrets
+import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
 
 import harness  # noqa: E402
 from cluster import Cluster  # noqa: E402
+from cluster_config import (change, command_line, reads_locally, reported, user_everywhere, users_at,  # noqa: E402
+                            wait_reported)
+from reading import replicas_of  # noqa: E402
 from rotation import Traffic, give_key, why  # noqa: E402
 
 
@@ -72,6 +76,36 @@ def a_node_of_the_earlier_release_stays_while_the_others_have_a_new_key(stage: h
         earlier.start()
         cluster.wait_whole()
         cluster.write(earlier, "k", "v")
+
+
+@harness.only_azimuth
+def users_are_shared_once_the_last_node_is_upgraded(stage: harness.Stage) -> None:
+    previous = stage.options.previous
+    if not previous or b"\n  align " in subprocess.run([previous, "--help"], capture_output=True, check=True).stdout:
+        print("       nothing to see without a --previous that does not share users", flush=True)
+        return
+    with Cluster(stage, start=False) as cluster:
+        old, new = cluster.by_id("c1"), cluster.by_id("a1")
+        old.binary = previous
+        for node in cluster.nodes:
+            node.start()
+        for leader in (old, new):
+            cluster.lead_by(leader.id)
+            wait_reported(new, "limits", old.id)
+            assert old.id in command_line(new, "status").stdout.partition("release")[0].splitlines()[-1]
+            for node in cluster.nodes:
+                name = f"at-{node.id}-under-{leader.id}"
+                change(node, f"ACL SETUSER {name} on")
+                assert [each for each in cluster.nodes if name in users_at(each)] == [leader], name
+            for node in replicas_of(cluster, leader):
+                harness.wait_until(lambda: reads_locally(node), what=f"local reads at {node.id}")
+        old.end()
+        old.binary = stage.binary
+        old.start()
+        cluster.wait_whole()
+        harness.wait_until(lambda: not any(reported(node, "limits") for node in cluster.nodes), what="no limits")
+        change(old, "ACL SETUSER shared on")
+        assert user_everywhere(cluster.nodes, "shared")
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:

@@ -1,0 +1,245 @@
+"""What tests of a cluster's users and settings share: changes at a node, what each Redis has, and Redis's own files."""
+import contextlib
+import hashlib
+import pathlib
+import subprocess
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any
+
+import sanitizer
+from cluster import PASSING, Cluster, ClusterNode
+from harness import RedisServer, Stage, held, in_time, wait_until
+from reading import reads_next_door, replicas_of, route
+from resp import Client, Closed, RespError
+
+Login = Sequence[str]  # the arguments of AUTH; empty for none
+
+FENCE_LINE = "min-replicas-to-write 999999"
+RIGHTS_TO_LEAD = "-@all +info +role +config +replicaof +psync +replconf +ping +command"
+OWN_RIGHTS = RIGHTS_TO_LEAD + " +acl +script ~* +@read +@write +@transaction +select +eval +wait +time"
+SALARY = b"42"  # the value of the key "salary", which users lose the right to read
+
+
+def sha256(password: str) -> str:
+    return hashlib.sha256(password.encode()).hexdigest()
+
+
+def refused(reply: Any, *prefixes: str) -> bool:
+    return isinstance(reply, RespError) and reply.startswith(prefixes)
+
+
+def logged_in(client: Client, login: Login) -> Client:
+    reply = client.cmd("AUTH", *login) if login else "OK"
+    in_time(not refused(reply, "CLUSTERDOWN"), reply)
+    assert reply == "OK", (login, reply)
+    return client
+
+
+def play(client: Client, command: str | Sequence[str], login: Login) -> Any:
+    with client:
+        return logged_in(client, login).cmd(*(command.split() if isinstance(command, str) else command))
+
+
+def ask(node: ClusterNode, command: str | Sequence[str], login: Login = ()) -> Any:
+    """The reply to one command, a text or a list of words, on a new connection to the node."""
+    return play(node.client(timeout=40), command, login)
+
+
+def change(node: ClusterNode, command: str | Sequence[str], login: Login = ()) -> Any:
+    """As ask(), but the command must succeed. A machine that stalls costs the primary its lease: that is only late."""
+    reply = ask(node, command, login)
+    in_time(not refused(reply, "CLUSTERDOWN", "UNCERTAIN"), f"{command} at {node.id}: {reply}")
+    assert not isinstance(reply, RespError), f"{command} at {node.id}: {reply}"
+    return reply
+
+
+def direct(node: ClusterNode, command: str | Sequence[str], login: Login = ()) -> Any:
+    """A command that must succeed at the node's Redis itself."""
+    reply = play(node.redis.connect(), command, login)
+    assert not isinstance(reply, RespError), f"{command} at the Redis of {node.id}: {reply}"
+    return reply
+
+
+def users_in(acl_list: list[bytes]) -> dict[str, list[str]]:
+    """Each user's rules, sorted, since two processes list them in different orders. A selector's parentheses are left
+    out, and so is the flag that `reset` adds, which is the default anyway."""
+    lines = [[word.strip("()") for word in line.decode().split()] for line in acl_list]
+    return {words[1]: sorted(word for word in words[2:] if word != "sanitize-payload") for words in lines}
+
+
+def users_at(node: ClusterNode, login: Login = ()) -> dict[str, list[str]]:
+    return users_in(direct(node, "ACL LIST", login))
+
+
+def setting_at(node: ClusterNode, name: str) -> str:
+    return direct(node, f"CONFIG GET {name}")[1].decode()
+
+
+def user_everywhere(nodes: Sequence[ClusterNode], name: str, login: Login = ()) -> list[str]:
+    """The user's rules, which must be the same at all these members now; empty if none has the user."""
+    found = {node.id: users_at(node, login).get(name, []) for node in nodes}
+    held(all(rules == found[nodes[0].id] for rules in found.values()), f"I12: the user {name} differs: {found}")
+    return found[nodes[0].id]
+
+
+def setting_everywhere(nodes: Sequence[ClusterNode], name: str) -> str:
+    found = {node.id: setting_at(node, name) for node in nodes}
+    held(len(set(found.values())) == 1, f"I12: {name} differs: {found}")
+    return found[nodes[0].id]
+
+
+def local_reader(node: ClusterNode, login: Login) -> Client:
+    """A client that has read the salary at the node's own replica."""
+    client = logged_in(node.client(timeout=40), login)
+    reads_next_door(client, "salary")
+    wait_until(lambda: client.cmd("GET", "salary") == SALARY, what="the salary at the replica")
+    return client
+
+
+def never_reads_the_salary(node: ClusterNode, login: Login, until: Callable[[], Any]) -> None:
+    """Tries on ever new connections, until the condition has been true before a try."""
+    def tried() -> bool:
+        done = bool(until())
+        with contextlib.suppress(Closed, ConnectionError), node.client(timeout=40) as client:
+            replies = client.pipeline(["AUTH", *login]) + [client.cmd("GET", "salary") for _ in range(3)]
+            held(replies[0] != "OK" or SALARY not in replies, f"I12: {login[0]} has read the salary at {node.id}")
+        return done
+    wait_until(tried, 40, "the end of the tries")
+
+
+def reads_locally(node: ClusterNode, login: Login = ()) -> bool:
+    """Whether a new session's reads go to the node's own replica."""
+    with contextlib.suppress(Closed, ConnectionError), logged_in(node.client(timeout=40), login) as client:
+        if not any(isinstance(client.cmd("GET", "k"), RespError) for _ in range(3)):
+            return route(client, "GET", "k") == (node.id, "read-local")
+    return False
+
+
+def reported(node: ClusterNode, field: str) -> str:
+    """A list under `cluster.config` in /status, as one text."""
+    return "\n".join(map(str, (node.status() or {}).get("cluster", {}).get("config", {}).get(field, [])))
+
+
+def wait_reported(node: ClusterNode, field: str, *words: str) -> None:
+    wait_until(lambda: all(word in reported(node, field) for word in words), 30, f"{words} in {field} at {node.id}")
+
+
+def wait_alike(cluster: Cluster) -> None:
+    wait_until(lambda: not any(reported(node, "differences") for node in cluster.nodes), 30, "no differences")
+
+
+def command_line(node: ClusterNode, *words: str) -> subprocess.CompletedProcess[str]:
+    """`azimuth WORDS` against the node. Errors are in `stdout`, too, in the order in which they were written."""
+    return subprocess.run([node.cluster.stage.binary, *words, "--addr", f"127.0.0.1:{node.admin_port}"],
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60)
+
+
+def switch_over(cluster: Cluster, successor: ClusterNode) -> str:
+    """By the command line, which needs no login at Redis. Returns what it has printed."""
+    def done() -> str:
+        result = command_line(successor, "switchover", "--to", successor.id)
+        passing = any(each in result.stdout for each in (*PASSING, "has become the primary instead"))
+        assert result.returncode == 0 or passing, result.stdout
+        return result.stdout if result.returncode == 0 else ""
+    printed = wait_until(done, 30, "switched over")
+    wait_until(lambda: cluster.wait_whole() is successor, 30, f"{successor.id} leads")
+    return printed
+
+
+def restart_redis(cluster: Cluster, node: ClusterNode) -> ClusterNode:
+    """Kills and starts the node's Redis. Returns the primary, once azimuth has taken the new process into the group."""
+    node.redis.kill()
+    wait_until(lambda: not is_ready(node), what="its Redis is missed")
+    node.redis.restart()
+    wait_until(lambda: is_ready(node), 40, f"{node.id} is back")
+    return cluster.wait_whole()
+
+
+def wait_serving(cluster: Cluster) -> ClusterNode:
+    """Until every replica answers reads, which it may do only with the cluster's users. Returns the primary."""
+    primary = cluster.wait_whole()
+    for node in replicas_of(cluster, primary):
+        wait_until(lambda: reads_locally(node), 40, f"local reads at {node.id}")
+    return primary
+
+
+def is_ready(node: ClusterNode) -> bool:
+    """Whether the node itself says that its Redis is in sync."""
+    return any(each["id"] == node.id and each["ready"] for each in (node.status() or {}).get("members", []))
+
+
+def restart_all(cluster: Cluster) -> ClusterNode:
+    """Kills every process and starts them again. Returns the primary."""
+    for node in cluster.nodes:
+        node.kill()
+    for node in cluster.members():
+        node.redis.kill()
+        node.redis.restart()
+    for node in cluster.nodes:
+        node.start()
+    return cluster.wait_whole()
+
+
+def assert_secret(cluster: Cluster, *passwords: str) -> None:
+    """No node has written one of them in plain text, or shows its hash."""
+    for node in cluster.nodes:
+        shown = {"the log": node.log(), "azimuth status": command_line(node, "status").stdout,
+                 **{page: node.get(page)[1] for page in ("/status", "/metrics")}}
+        files = [path for path in pathlib.Path(node.data_dir).rglob("*") if path.is_file()]
+        for password in passwords:
+            for place, text in shown.items():
+                held(password not in text and sha256(password) not in text, f"{password} in {place} of {node.id}")
+            for path in files:
+                with contextlib.suppress(FileNotFoundError):
+                    held(password.encode() not in path.read_bytes(), f"{password} in {path}")
+
+
+class FiledRedis(RedisServer):
+    """A redis-server with a redis.conf, which has the fence, and with an ACL file unless `users` is None."""
+
+    def __init__(self, users: str | None) -> None:
+        super().__init__(start=False)
+        self.conf, self.acl = pathlib.Path(self.dir, "redis.conf"), pathlib.Path(self.dir, "users.acl")
+        self.conf.write_text(f"{FENCE_LINE}\n" + ("" if users is None else f"aclfile {self.acl}\n"))
+        self.acl.write_text(users or "")
+        self.start()
+
+    def argv(self) -> list[str]:
+        program, *options = super().argv()
+        return [program, str(self.conf), *options]
+
+
+def cluster_with_files(stage: Stage, users: str | None = "", redis_text: str = "") -> Cluster:
+    """Three members with a FiledRedis each. `users`: the lines of the ACL files; `redis_text`: those of [redis]."""
+    cluster = Cluster(stage, members=0, start=False)
+    cluster.bootstrap = 3
+    for name in ("a1", "b1", "c1"):
+        cluster.add(name, redis=FiledRedis(users)).redis_text = redis_text
+    for node in cluster.nodes:
+        node.start()
+    return cluster
+
+
+class Reused:
+    """One cluster for several tests, each of which uses names of its own and leaves it whole. A failure ends it."""
+
+    def __init__(self, make: Callable[[Stage], Cluster]) -> None:
+        self.make = make
+        self.cluster: Cluster | None = None
+
+    @contextlib.contextmanager
+    def __call__(self, stage: Stage) -> Iterator[tuple[Cluster, ClusterNode, list[ClusterNode]]]:
+        """Gives the cluster, which holds the salary, its primary and the other members."""
+        cluster, self.cluster = self.cluster or self.make(stage), None
+        try:
+            primary = cluster.wait_whole()
+            cluster.write(primary, "salary", SALARY)
+            yield cluster, primary, [node for node in cluster.members() if node is not primary]
+            for node in cluster.nodes:
+                sanitizer.check(node.log())
+        except BaseException:
+            for node in cluster.nodes:
+                print(f"--- {node.id}: {reported(node, 'differences')}\n{node.log()[-1500:]}", flush=True)
+            cluster.stop()
+            raise
+        self.cluster = cluster

@@ -1,0 +1,304 @@
+"""A cluster's users and settings outlive failovers and restarts, and no right is given back (I12)."""
+# load: 45 s, 20 % of a core
+import itertools
+import os
+import pathlib
+import signal
+import sys
+import threading
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+
+import harness  # noqa: E402
+from cluster import Cluster, ClusterNode  # noqa: E402
+from cluster_config import (FENCE_LINE, SALARY, Reused, ask, change, cluster_with_files, direct,  # noqa: E402
+                            local_reader, never_reads_the_salary, reads_locally, refused, restart_all, restart_redis,
+                            setting_at, setting_everywhere, switch_over, user_everywhere, users_at, wait_alike,
+                            wait_reported, wait_serving)
+from harness import Stage, freeze, held, only_azimuth, wait_until  # noqa: E402
+from reading import replicas_of  # noqa: E402
+from resp import Closed  # noqa: E402
+
+FILED_USERS = "user founder on >founder ~* +@all\nuser veteran on >veteran ~* +@all\n"
+reused = Reused(lambda stage: cluster_with_files(stage, FILED_USERS))
+
+
+def drop_lines(path: pathlib.Path, beginning: str, instead: str = "") -> None:
+    lines = path.read_text().splitlines(keepends=True)
+    path.write_text("".join(line for line in lines if not line.startswith(beginning)) + instead)
+
+
+@only_azimuth
+def changes_outlive_a_switchover_a_kill_and_restarts(stage: Stage) -> None:
+    with reused(stage) as (cluster, primary, (one, other)):
+        change(one, "ACL SETUSER lasting on >lasting ~* +@all")
+        change(one, "ACL DELUSER founder")  # whom the files still have
+        change(one, "CONFIG SET maxmemory 1gb")
+        rules = users_at(primary)["lasting"]
+
+        def check() -> None:
+            running = [node for node in cluster.members() if node.runs()]
+            assert user_everywhere(running, "lasting") == rules and not user_everywhere(running, "founder")
+            assert setting_everywhere(running, "maxmemory") == str(1 << 30)
+            assert all(ask(node, "PING", ["lasting", "lasting"]) == "PONG" for node in running)
+
+        switch_over(cluster, one)
+        check()
+        for _ in range(2):
+            other.redis.kill()
+            other.redis.restart()
+            never_reads_the_salary(other, ["founder", "founder"],
+                                   until=lambda: direct(other, "GET salary") and reads_locally(other))
+            check()
+        one.kill(redis=True)
+        cluster.wait_primary(but=one)
+        check()
+        one.redis.restart()
+        one.start()
+        wait_serving(cluster)
+        check()
+        restart_all(cluster)
+        wait_serving(cluster)
+        check()
+
+
+@only_azimuth
+def a_member_that_was_away_gets_the_change_before_it_reads(stage: Stage) -> None:
+    with reused(stage) as (cluster, primary, (away, _)):
+        change(primary, "ACL SETUSER absent on >absent ~* +@all")
+        local_reader(away, ["absent", "absent"]).close()
+        away.kill()
+        change(primary, "ACL SETUSER absent resetkeys")
+        change(primary, "CONFIG SET timeout 600")
+        away.start()
+        never_reads_the_salary(away, ["absent", "absent"], until=lambda: reads_locally(away))
+        assert "~*" not in user_everywhere(cluster.members(), "absent")
+        assert setting_everywhere(cluster.members(), "timeout") == "600"
+
+
+@only_azimuth
+def a_frozen_member_does_not_read_by_a_right_that_is_gone(stage: Stage) -> None:
+    for frozen in ("azimuth", "Redis"):
+        with reused(stage) as (cluster, primary, (node, _)):
+            process = node.process if frozen == "azimuth" else node.redis.process
+            change(primary, "ACL SETUSER sleeper on >sleeper ~* +@all")
+            with local_reader(node, ["sleeper", "sleeper"]) as reader:
+                freeze(process)
+                change(primary, "ACL SETUSER sleeper resetkeys")
+                reader.send("GET", "salary")
+                wait_reported(primary, "limits", node.id)
+                process.send_signal(signal.SIGCONT)
+                held(reader.reply() != SALARY, f"I12: read by the old right behind a frozen {frozen}")
+            never_reads_the_salary(node, ["sleeper", "sleeper"], until=lambda: reads_locally(node))
+            assert "~*" not in user_everywhere(cluster.members(), "sleeper")
+
+
+class Operator(threading.Thread):
+    """Makes one user after the other at a node, and keeps the replies: None where the connection was lost."""
+
+    def __init__(self, node: ClusterNode) -> None:
+        super().__init__(daemon=True)
+        self.node = node
+        self.over = threading.Event()
+        self.replies: dict[str, Any] = {}
+        self.made = 0
+        self.start()
+
+    def run(self) -> None:
+        for number in itertools.count():
+            name = f"made-{self.node.id}-{number}"
+            try:
+                self.replies[name] = ask(self.node, f"ACL SETUSER {name} on")
+            except (Closed, OSError):
+                self.replies[name] = None
+            self.made += self.replies[name] == "OK"
+            if self.over.wait(0.002):
+                return
+
+    def progress(self) -> None:
+        goal = self.made + 5
+        wait_until(lambda: self.made >= goal, 40, f"changes at {self.node.id}")
+
+
+@only_azimuth
+def a_change_during_a_failover_holds_or_is_an_error(stage: Stage) -> None:
+    with reused(stage) as (cluster, primary, (one, other)):
+        operators = [Operator(primary), Operator(other)]
+        try:
+            operators[0].progress()
+            switch_over(cluster, one)
+            operators[0].progress()
+            one.kill(redis=True)
+            cluster.wait_primary(but=one)
+            one.redis.restart()
+            one.start()
+            for operator in operators:
+                operator.progress()
+        finally:
+            for operator in operators:
+                operator.over.set()
+                operator.join(60)
+        wait_serving(cluster)
+        users = [users_at(node) for node in cluster.members()]
+        for name, reply in (operators[0].replies | operators[1].replies).items():
+            found = [name in each for each in users]
+            if reply == "OK":
+                held(all(found), f"I12: {name} was answered OK, and the members have it: {found}")
+            elif refused(reply, "CLUSTERDOWN"):
+                held(not any(found), f"{name} was answered {reply}, and the members have it: {found}")
+            else:
+                assert reply is None or refused(reply, "UNCERTAIN"), (name, reply)
+        change(one, ["ACL", "DELUSER", *{name for each in users for name in each if name.startswith("made-")}])
+
+
+@only_azimuth
+def an_edited_file_wins(stage: Stage) -> None:
+    with reused(stage) as (cluster, primary, (one, other)):
+        for name in ("removed", "edited"):
+            change(primary, f"ACL SETUSER {name} on >{name} ~* +@all")
+        change(primary, "ACL SAVE")
+        change(primary, "ACL SETUSER unsaved on")
+        change(primary, "CONFIG SET maxmemory-samples 7")
+        for node in cluster.members():
+            drop_lines(node.redis.acl, "user removed ")
+            drop_lines(node.redis.acl, "user edited ", "user edited on >edited ~public:* +@all\n")
+            drop_lines(node.redis.conf, "maxmemory-samples", "maxmemory-samples 9\n")
+
+        def check(node: ClusterNode) -> None:
+            wait_until(lambda: "unsaved" in users_at(node), what=f"{node.id} gets what no file has")
+            users = users_at(node)
+            held("removed" not in users and "~*" not in users["edited"], f"I12: a right is back at {node.id}: {users}")
+            assert setting_at(node, "maxmemory-samples") == "9", node.id
+
+        for _ in range(2):
+            restart_redis(cluster, one)
+            check(one)
+            wait_reported(primary, "differences", one.id, "removed", "edited", "maxmemory-samples")
+            assert not reads_locally(one)
+        assert any("removed" in line for line in one.events("config_kept")), one.log()
+        restart_redis(cluster, other)
+        restart_redis(cluster, primary)
+        for node in cluster.members():
+            check(node)
+        wait_serving(cluster)  # now that all are alike
+        restart_all(cluster)
+        for node in cluster.members():
+            check(node)
+        wait_alike(cluster)
+
+
+@only_azimuth
+def acl_load_gives_every_member_the_primarys_file(stage: Stage) -> None:
+    with reused(stage) as (cluster, primary, (one, _)):
+        change(one, "ACL SAVE")
+        change(one, "ACL SETUSER fleeting on")
+        drop_lines(primary.redis.acl, "user veteran ", "user loaded on >loaded ~loaded:* +get\n")
+        assert change(one, "ACL LOAD") == "OK"
+        for restarted in (False, True):
+            if restarted:
+                restart_redis(cluster, one)  # whose own file still has the veteran
+                wait_serving(cluster)
+            assert "~loaded:*" in user_everywhere(cluster.members(), "loaded")
+            assert not user_everywhere(cluster.members(), "veteran") + user_everywhere(cluster.members(), "fleeting")
+        drop_lines(primary.redis.acl, "user loaded ", "user loaded on +nosuchcommand\n")
+        assert refused(ask(one, "ACL LOAD"), "ERR")
+        assert "~loaded:*" in user_everywhere(cluster.members(), "loaded")
+        change(one, "ACL SAVE")
+
+
+@only_azimuth
+def every_member_writes_its_files_with_the_fence(stage: Stage) -> None:
+    with reused(stage) as (cluster, primary, (one, _)):
+        change(one, "ACL SETUSER saved on >saved ~saved:* +get")
+        change(one, "CONFIG SET maxmemory-policy volatile-ttl")
+        assert [change(one, "ACL SAVE"), change(one, "CONFIG REWRITE")] == ["OK", "OK"]
+        for node in cluster.members():
+            lines = node.redis.conf.read_text().splitlines()
+            held([line for line in lines if line.startswith("min-replicas-to")] == [FENCE_LINE], f"{node.id}: {lines}")
+            assert "maxmemory-policy volatile-ttl" in lines and "user saved on " in node.redis.acl.read_text()
+        assert ask(primary, "SET k unfenced") == "OK"
+        for node in cluster.nodes:
+            node.kill(redis=True)
+        for node in cluster.nodes:
+            node.redis.restart()
+            with node.redis.connect() as client:
+                held(refused(client.cmd("SET", "k", "v"), "NOREPLICAS", "READONLY"), f"I1: {node.id} takes writes")
+        for node in cluster.nodes:
+            node.start()
+        cluster.write(cluster.wait_whole(), "k", "again")
+        for node in cluster.members():
+            wait_until(lambda: direct(node, "GET k") == b"again", what=f"the stream at {node.id}")
+        assert "~saved:*" in user_everywhere(cluster.members(), "saved")
+        assert setting_everywhere(cluster.members(), "maxmemory-policy") == "volatile-ttl"
+
+
+@only_azimuth
+def without_an_acl_file_config_rewrite_saves_the_users(stage: Stage) -> None:
+    with cluster_with_files(stage, users=None) as cluster:
+        node, login = replicas_of(cluster, cluster.wait_whole())[0], ["sesame"]
+        change(node, "ACL SETUSER saved on >saved ~saved:* +get")
+        change(node, "CONFIG SET appendonly yes")
+        wait_reported(node, "differences", "appendonly", "CONFIG REWRITE")
+        change(node, "CONFIG SET requirepass sesame")
+        change(node, "CONFIG REWRITE", login)
+        wait_alike(cluster)
+        for each in cluster.nodes:
+            each.kill(redis=True)
+        for each in cluster.nodes:
+            each.redis.restart()
+            assert direct(each, "CONFIG GET appendonly", login)[1] == b"yes"
+        assert "~saved:*" in user_everywhere(cluster.members(), "saved", login)
+
+
+@only_azimuth
+def a_witness_hands_a_change_on_and_a_new_member_gets_it(stage: Stage) -> None:
+    founder = ("--user", "founder", "on", ">founder", "~*", "+@all")
+    with Cluster(stage, members=2, witnesses=1, redis=founder) as cluster:
+        first = cluster.wait_whole()
+        second, witness = replicas_of(cluster, first)[0], cluster.by_id("w1")
+        wait_until(lambda: all(len(node.status()["cluster"]["voters"]) == 3 for node in cluster.nodes), what="3 voters")
+        cluster.write(first, "salary", SALARY)
+        cluster.wait_same_data()
+        second.kill()
+        for command in ("ACL SETUSER witnessed on", "ACL SETUSER founder resetkeys", "CONFIG SET maxmemory 1gb"):
+            change(witness, command)
+        first.kill(redis=True)
+        witness.kill()  # only its disk has the changes now
+        witness.start()
+        second.start()
+        never_reads_the_salary(second, ["founder", "founder"], until=cluster.agreed)
+        assert cluster.wait_primary() is second
+
+        joiner = cluster.add("c1").start()
+        never_reads_the_salary(joiner, ["founder", "founder"], until=lambda: reads_locally(joiner))
+        assert user_everywhere([second, joiner], "witnessed")
+        assert "~*" not in user_everywhere([second, joiner], "founder")
+        assert setting_everywhere([second, joiner], "maxmemory") == str(1 << 30)
+
+
+@only_azimuth
+def nothing_is_changed_without_a_majority(stage: Stage) -> None:
+    with Cluster(stage, text="hold_timeout_ms = 1000") as cluster:
+        primary = cluster.wait_whole()
+        replicas = replicas_of(cluster, primary)
+        with primary.client() as client:
+            assert client.cmd("PING") == "PONG"
+            for node in replicas:
+                node.kill()
+            reply = client.cmd("ACL", "SETUSER", "early", "on")  # the lease has not run out yet
+            held(refused(reply, "UNCERTAIN", "CLUSTERDOWN"), f"I12: answered {reply} by one of three")
+            wait_until(lambda: primary.status()["primary"] is None, what="no primary")
+            for command in ("ACL SETUSER late on", "CONFIG SET maxmemory 1gb"):
+                assert refused(client.cmd(*command.split()), "CLUSTERDOWN"), command
+        for node in replicas:
+            node.start()
+        cluster.wait_whole()
+        assert not user_everywhere(cluster.members(), "late")
+        assert setting_everywhere(cluster.members(), "maxmemory") == "0"
+        change(primary, "ACL SETUSER early on")
+        assert user_everywhere(cluster.members(), "early")
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
