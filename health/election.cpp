@@ -169,6 +169,8 @@ void Leadership::Machine::ballot_progress(Instant now) {
   const bool waits = !choice.whole && !others_to_hear().empty();
   const Instant latest = ballot->since + (waits ? times.hearing : times.grace);
   if (!choice.winner.empty()) {
+    if (ballot->restores && !ballot->promises.at(choice.winner).restored)
+      return fail_ballot(now, choice.winner + " no longer holds the backup");
     if (rival_may_know(choice.whole)) return try_again_or_yield(now);
     if ((all_heard() && !waits) || now >= latest) return announce(now, choice.winner);
   } else if (hopeless()) {
@@ -267,6 +269,7 @@ void Leadership::Machine::try_again_or_yield(Instant now) {
   if (again.bootstrap) again.electorate = ballot->electorate;
   again.preferred = ballot->preferred;
   again.forced = ballot->forced;
+  again.restores = ballot->restores;
   again.expected = ballot->expected;
   again.attempt = ballot->attempt + 1;
   start_ballot(now, std::move(again));

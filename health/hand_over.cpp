@@ -169,7 +169,8 @@ void Leadership::Machine::hand_over_progress(Instant now) {
   }
   const bool standing = redis.done == OrderKind::kStand && redis.done_epoch == lead->epoch;
   if (plan.stage == HandOver::Stage::kStanding && standing) plan.target = redis.offset;
-  const bool caught_up = defective(Defect::kHandOverWithoutTarget) ||
+  const bool needs_nothing = plan.restores && (standing || !redis.master);
+  const bool caught_up = defective(Defect::kHandOverWithoutTarget) || needs_nothing ||
                          (successor.grant && successor.heard >= plan.stage_since &&
                           successor.grant->in_sync && successor.grant->offset >= plan.target);
   if (plan.stage == HandOver::Stage::kStanding) {
@@ -188,6 +189,8 @@ void Leadership::Machine::hand_over_progress(Instant now) {
     Ballot asked;
     if (plan.named || redis.disk_trouble.empty()) asked.preferred = plan.to;
     asked.by_hand = plan.by_hand;
+    if (plan.restores) asked.forced = plan.to;
+    asked.restores = plan.restores;
     start_ballot(now, std::move(asked));
   }
 }
@@ -274,6 +277,8 @@ void Leadership::Machine::on_wish(Instant now, std::string_view from, const Wish
     outcome = refused(not_the_primary());
   else if (wish.kind == Wish::Kind::kForce)
     outcome = begin_force(now, wish.node);
+  else if (wish.kind == Wish::Kind::kRestore)
+    outcome = make_way_for_restore(now, std::string(from));
   else
     outcome = switch_by_hand(now, wish.node);
   result.accepted = outcome.ok();

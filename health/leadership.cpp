@@ -128,6 +128,7 @@ void Leadership::Machine::settle(Instant now) {
   lead_progress(now);
   placing_progress(now);
   hand_over_progress(now);
+  restore_progress(now);
   membership_progress(now);
   ballot_progress(now);
   search_progress(now);
@@ -154,6 +155,8 @@ RedisOrder Leadership::Machine::wanted_order(Instant now) {
   if (!settings.has_redis) return {};
   stays_out.clear();
   if (removed()) return {OrderKind::kFence, std::max(state.promised, state.accepted), {}, {}};
+  if (is_restoring() && !(lead && !restore->replid.empty()))
+    return {OrderKind::kFence, std::max(state.promised, state.accepted), {}, {}};
   if (lead) {
     if (hand_over && hand_over->stage == Stage::kStanding)
       return {OrderKind::kStand, lead->epoch, {}, {}};
@@ -385,6 +388,8 @@ void Leadership::on_message(Instant now, std::string_view from, const GroupMessa
     void operator()(const WishResult& got) {
       if (got.standing != WishStanding::kTaken)
         m.results.push_back(got);
+      else if (m.restore && got.id == m.restore->wish)
+        m.restore->on_answer(got);
       else
         m.event(got.accepted ? "wish_accepted" : "wish_refused", got.text);
     }

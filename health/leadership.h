@@ -23,6 +23,7 @@
 #include "health/leadership_messages.h"
 #include "health/local_redis.h"
 #include "health/placement.h"
+#include "health/restore.h"
 
 namespace azimuth {
 
@@ -158,6 +159,14 @@ class Leadership {
   // with the same id until the answer comes by the outbox, from whoever leads by then: that it is
   // done, or why not.
   void change_members(Instant now, Wish::Kind kind, std::string_view node, std::uint64_t id);
+
+  // A restore (restore.h). Only a replica that votes and is in sync can begin one.
+  Outcome begin_restore(Instant now);
+  // The local Redis has loaded the backup under the replication id `replid`, and is to be elected.
+  void commit_restore(Instant now, std::string_view replid);
+  // Must follow each begin_restore(). A Redis that was not elected follows the primary again.
+  void end_restore(Instant now);
+  RestoreProgress restore_progress(Instant now) const;
 
   Instant next_wakeup() const;
   [[nodiscard]] LeadershipOutbox take_outbox();

@@ -8,6 +8,7 @@
 //   members.cpp     members that an operator takes out, and lets in again
 //   hand_over.cpp   planned hand-overs, and an operator's word
 //   placing.cpp     the primary moves to where it is preferred (placement.h)
+//   restore.cpp     a replica that loads a backup, and is elected with it
 //   sources.cpp     from whom each replica takes the stream (tunnel_tree.h)
 //   splits.cpp      a side without a majority that goes on
 //
@@ -218,6 +219,7 @@ struct Leadership::Machine {
     bool bootstrap = false;
     std::string preferred, forced;
     bool by_hand = false;  // an operator has asked for the hand-over to `preferred`
+    bool restores = false;  // `forced` wins only if it still holds the backup
     Electorate electorate;
     Instant since{};
     Instant next_send{};
@@ -249,10 +251,29 @@ struct Leadership::Machine {
     Instant next_ask{};
     bool named = false;            // by an operator: nobody else will do
     bool by_hand = false;          // the successor is to stay, whatever cluster.prefer says
+    bool restores = false;         // `to` holds a backup, not this node's data
     std::optional<Wished> wished;  // what it is a part of: the leader is to be taken out
   };
   std::optional<HandOver> hand_over;
   Placement placement;
+
+  // --- a replica that is given a backup ---
+
+  struct Restore {
+    std::string run_id;
+    std::string replid;  // of the backup; empty until it is loaded
+    std::uint64_t wish = 0;
+    Instant next_ask{}, ask_until{};
+    bool agreed = false;      // a primary has begun to step down
+    std::string refusal;      // the primary's last answer; empty if it agreed
+    std::uint64_t epoch = 0;  // that this node was elected for; 0: not yet
+
+    void on_answer(const WishResult& answer) {
+      agreed = agreed || answer.accepted;
+      refusal = answer.text;
+    }
+  };
+  std::optional<Restore> restore;
 
   // --- a node on a side without a majority ---
 
@@ -342,6 +363,15 @@ struct Leadership::Machine {
   void re_elect(Instant now, std::string_view reason);
   // Not again and again.
   Instant may_re_elect_at() const { return last_re_election + times.lease + times.lease; }
+
+  // --- restore.cpp ---
+
+  bool is_restoring() const { return restore && restore->epoch == 0; }
+  bool holds_backup() const;
+  void restore_progress(Instant now);
+  Outcome make_way_for_restore(Instant now, const std::string& node);
+  RestoreProgress restore_asking(Instant now) const;
+  RestoreProgress restore_spreading(Instant now) const;
 
   // --- sources.cpp ---
 

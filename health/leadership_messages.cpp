@@ -143,7 +143,8 @@ void fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.copy_format);
     if (codec.more()) codec(m.restarted);
     if (codec.more()) codec(m.marked), codec(m.appended.epoch), codec(m.appended.offset);
-    if (codec.more(m.apart != 0)) codec(m.apart);
+    if (codec.more(m.apart != 0 || m.restored)) codec(m.apart);
+    if (codec.more(m.restored)) codec(m.restored);
   } else if constexpr (kIs<M, Reject>) {
     codec(m.epoch), codec(m.promised), codec.name(m.promised_to, kNameBytesMax);
     codec.choice(m.reason, RejectReason::kNotReady);
@@ -154,7 +155,7 @@ void fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.founding);
     if (codec.more()) codec(m.by_hand);
   } else if constexpr (kIs<M, Wish>) {
-    codec.choice(m.kind, Wish::Kind::kAdd), codec(m.id), codec.name(m.node, kNameBytesMax);
+    codec.choice(m.kind, Wish::Kind::kRestore), codec(m.id), codec.name(m.node, kNameBytesMax);
   } else if constexpr (kIs<M, BallotOver>) {
     codec(m.epoch), codec.name(m.why, kReasonBytesMax);
   } else if constexpr (kIs<M, TellApplied>) {

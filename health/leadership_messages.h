@@ -134,6 +134,7 @@ struct Promise {
   Position appended;
   // 1 + the bytes that a split wrote behind `position`; 0: its history does not end in a split.
   std::uint64_t apart = 0;
+  bool restored = false;  // its Redis holds a backup that an operator is restoring
 
   friend bool operator==(const Promise&, const Promise&) = default;
 };
@@ -179,7 +180,8 @@ struct BallotOver {
 // An operator's wish, passed on to whom it concerns.
 struct Wish {
   // kRemove, kAdd: take a node out of the group for good; let it in again.
-  enum class Kind : std::uint8_t { kSwitchOver, kForce, kRemove, kAdd };
+  // kRestore: the sender has loaded a backup, and is to be elected with it (restore.h).
+  enum class Kind : std::uint8_t { kSwitchOver, kForce, kRemove, kAdd, kRestore };
   Kind kind = Kind::kSwitchOver;
   std::uint64_t id = 0;  // of a change of members: the same when it is asked again
   std::string node;      // empty: the best one

@@ -249,6 +249,8 @@ Promise Leadership::Machine::stated(bool shown) const {
   promise.copy_format = copy_format(redis.release);
   promise.trouble = redis.trouble.substr(0, kReasonBytesMax);
   promise.reluctant = leaving || last_now < reluctant_until || redis.refuses_users;
+  promise.restored = holds_backup();
+  if (is_restoring() && !promise.restored) promise.trouble = "it is loading a backup";
   promise.leader_at = leader_at;
   if (!state.electorate.newer_than(pending->electorate)) return promise;
   promise.electorate = state.electorate;

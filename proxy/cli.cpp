@@ -21,6 +21,7 @@
 #include "conf/settings_assign.h"
 #include "conf/settings_table.h"
 #include "conf/url.h"
+#include "proxy/control/backup_client.h"
 #include "proxy/control/dev.h"
 #include "proxy/control/places.h"
 #include "proxy/control/reload.h"
@@ -180,6 +181,15 @@ void add_settings_options(CLI::App& command, SettingsArguments& arguments, bool 
       ->allow_extra_args(false);
 }
 
+struct BackupCommands {
+  CLI::App& app;
+  BackupOptions options = {};
+  CLI::App* backup =
+      app.add_subcommand("backup", "Write all data to an RDB file, taken from a replica");
+  CLI::App* restore =
+      app.add_subcommand("restore", "Replace all data of the running cluster by an RDB file");
+};
+
 // What was written, and the commands that may have been written. CLI11 keeps pointers to all of it.
 struct CommandLine {
   CLI::App app{"A RESP proxy that gives stock Redis what it lacks across availability zones.",
@@ -210,6 +220,7 @@ struct CommandLine {
       "add", "Let one that was taken out in again; a new one joins by itself");
   CLI::App* align_command =
       app.add_subcommand("align", "Give all members the primary's users and Redis settings");
+  BackupCommands data{app};
   CLI::App* losers_command =
       app.add_subcommand("losers", "List or restore the values that merges on this node gave up");
   CLI::App* keygen_command =
@@ -262,9 +273,9 @@ void add_dev_options(CommandLine& line) {
 }
 
 void add_asking_options(CommandLine& line) {
-  for (CLI::App* command :
-       {line.status_command, line.top_command, line.switchover_command, line.elect_command,
-        line.remove_command, line.add_command, line.align_command}) {
+  for (CLI::App* command : {line.status_command, line.top_command, line.switchover_command,
+                            line.elect_command, line.remove_command, line.add_command,
+                            line.align_command, line.data.backup, line.data.restore}) {
     command->add_option("--addr", line.address, "The node's admin address")
         ->type_name("ADDR:PORT|unix:PATH")
         ->capture_default_str();
@@ -282,6 +293,21 @@ void add_asking_options(CommandLine& line) {
   line.elect_command->add_option("--force", line.forced, "Which member")
       ->type_name("NODE")
       ->required();
+}
+
+void add_backup_options(CommandLine& line) {
+  for (CLI::App* command : {line.data.backup, line.data.restore}) {
+    command->add_option("file", line.data.options.file, "The RDB file; - is a pipe")
+        ->type_name("FILE")
+        ->required()
+        ->check([](const std::string& file) { return file.empty() ? "the name is empty" : ""; });
+    command->add_option("--user", line.data.options.user, "The user at Redis; without it, default")
+        ->type_name("NAME");
+    command->footer("That user's password is read from the environment variable REDISCLI_AUTH.");
+  }
+  line.data.backup->add_flag("--from-primary", line.data.options.from_primary,
+                             "Take it from the primary, which then forks");
+  line.data.restore->add_flag("--yes", line.data.options.yes, "Do not ask first");
 }
 
 // Overwrites passwords in the arguments themselves, which is what `ps` shows to every user.
@@ -335,6 +361,7 @@ int parse_and_run(int argc, char** argv) {
   add_node_options(line);
   add_dev_options(line);
   add_asking_options(line);
+  add_backup_options(line);
   add_losers_options(line);
   try {
     app.parse(argc, argv);
@@ -353,6 +380,8 @@ int parse_and_run(int argc, char** argv) {
   if (line.remove_command->parsed()) return run_member_change(line.address, false, line.member);
   if (line.add_command->parsed()) return run_member_change(line.address, true, line.member);
   if (line.align_command->parsed()) return run_align(line.address);
+  if (line.data.backup->parsed()) return run_backup(line.address, line.data.options);
+  if (line.data.restore->parsed()) return run_restore(line.address, line.data.options);
   if (line.losers_command->parsed()) return losers(line.settings, line.losers);
   if (line.keygen_command->parsed()) return keygen();
   return kExitMistake;

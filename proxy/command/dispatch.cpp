@@ -249,6 +249,11 @@ Step refuse_as(Worker& worker, Client& client, std::string_view command, const c
 }
 
 Step refuse(Worker& worker, Client& client, const CommandRow& row) {
+  if (row.handling == Handling::kSync && !worker.settings().shards) {
+    return refuse_as(worker, client, row.name,
+                     " is refused: set listen.allow_sync = true to allow it, or take a copy with "
+                     "azimuth backup FILE");
+  }
   return refuse_as(worker, client, row.name, " is refused: replication is azimuth's to control");
 }
 

@@ -62,12 +62,36 @@ HttpResponse perform(const AdminServer::Action& action, const HttpRequest& reque
   return response;
 }
 
+HttpResponse begin_transfer(AdminServer::Transfers& transfers, const HttpRequest& request,
+                            bool has_password) {
+  HttpResponse response;
+  if (!has_password && !is_local_request(request.peer, request.host)) {
+    response.status = 403;
+    response.body =
+        "this node has no admin.password, so it takes this only on its own machine, by a loopback "
+        "address or a UNIX socket\n";
+  } else if (!transfers.jobs.has_room()) {
+    response.status = 503;
+    response.body = "too many backups and restores are under way at this node\n";
+  } else {
+    response.take_over = [&transfers, peer = request.peer](int fd) {
+      transfers.jobs.start(fd, peer, transfers.surroundings());
+    };
+  }
+  return response;
+}
+
 HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Action& action,
-                    const HttpRequest& request, std::string_view password) {
+                    AdminServer::Transfers& transfers, const HttpRequest& request,
+                    std::string_view password) {
   if (!may_enter(request, password)) {
     // A browser tries without a password first.
     if (!request.authorization.empty()) log_warning("admin_login_failed", {{"addr", request.peer}});
     return ask_for_password();
+  }
+  if (request.method == rest::Method::kPost && request.path == "/transfer" &&
+      transfers.surroundings && !request.from_page) {
+    return begin_transfer(transfers, request, !password.empty());
   }
   if (request.method != rest::Method::kGet && request.method != rest::Method::kHead) {
     return perform(action, request, !password.empty());
@@ -111,7 +135,7 @@ AdminServer::AdminServer(uv_loop_t* loop, Handler handler, HttpLimits limits, Ac
           [this, handler = std::move(handler),
            action = std::move(action)](const HttpRequest& request) {
             asked_locally_ = is_local_request(request.peer, request.host);
-            return answer(handler, action, request, password_);
+            return answer(handler, action, transfers_, request, password_);
           },
           limits) {}
 

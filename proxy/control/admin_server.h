@@ -3,7 +3,8 @@
 //
 // Invariants: with a password, only /healthz and /readyz answer without it. Without one, who
 // reaches the address is an operator. Nothing is done for a web page, except a switchover that the
-// status page asks for with the password. Owned by the thread of its loop.
+// status page asks for with the password. Data passes only with the password, or on this machine.
+// Owned by the thread of its loop.
 #pragma once
 
 #include <functional>
@@ -11,6 +12,7 @@
 #include <string>
 #include <string_view>
 
+#include "proxy/backup/jobs.h"
 #include "proxy/control/http_server.h"
 #include "proxy/control/status.h"
 
@@ -30,8 +32,15 @@ class AdminServer {
   using Action =
       std::function<std::optional<AdminResponse>(std::string_view path, std::string_view query)>;
 
+  // POST /transfer hands its connection to a backup or a restore (proxy/backup).
+  struct Transfers {
+    std::function<backup::Surroundings()> surroundings;  // unset: there is no such path
+    backup::Jobs jobs;
+  };
+
   AdminServer(uv_loop_t* loop, Handler handler, HttpLimits limits = {}, Action action = {});
 
+  Transfers& transfers() { return transfers_; }
   // Applies from the next request on. Empty: there is no login.
   void set_password(std::string_view password) { password_ = password; }
   bool has_password() const { return !password_.empty(); }
@@ -41,12 +50,16 @@ class AdminServer {
   Outcome listen(const Endpoint& endpoint) { return server_.listen(endpoint); }
   const Endpoint& bound() const { return server_.bound(); }
   // Idempotent; the loop must run until closed(), and only then may this be destroyed.
-  void close() { server_.close(); }
+  void close() {
+    transfers_.jobs.close();
+    server_.close();
+  }
   bool closed() const { return server_.closed(); }
 
  private:
   std::string password_;
   bool asked_locally_ = false;
+  Transfers transfers_;
   HttpServer server_;
 };
 

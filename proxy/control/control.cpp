@@ -102,6 +102,7 @@ Outcome Control::open() {
       &loop_, [this](std::string_view path) { return admin_response(path); }, HttpLimits{},
       [this](std::string_view path, std::string_view query) { return admin_action(path, query); });
   admin_->set_password(settings_->admin->password);
+  admin_->transfers().surroundings = [this] { return surroundings(); };
   Outcome opened = admin_->listen(settings_->admin->address);
   if (opened.ok()) log_info("admin_open", {{"addr", to_string(admin_->bound())}});
   return opened;
@@ -371,6 +372,7 @@ void Control::check_drain() {
 
 // Runs once the workers have ended: restores Redis's settings and says goodbye to the group.
 void Control::depart() {
+  if (admin_) admin_->transfers().jobs.close();
   if (!group_) return finish();
   read_key_file();  // a key that was replaced just before a restart must be remembered too
   site_->leave();

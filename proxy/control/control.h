@@ -21,6 +21,7 @@
 
 #include "conf/result.h"
 #include "conf/settings.h"
+#include "proxy/backup/job.h"
 #include "proxy/base/mailbox.h"
 #include "proxy/control/admin_server.h"
 #include "proxy/control/certificate_watch.h"
@@ -123,6 +124,10 @@ class Control {
   void read_key_file();
   void read_password();
   void try_password();
+
+  // control_backup.cpp
+  std::optional<backup::Way> way_to(const Member* member);
+  backup::Surroundings surroundings();
 
   // control_syncs.cpp
   void make_syncs();

@@ -29,6 +29,8 @@ const char* name_of(Wish::Kind kind) {
       return "member_remove";
     case Wish::Kind::kAdd:
       return "member_add";
+    case Wish::Kind::kRestore:
+      break;
   }
   return "wish";
 }
@@ -205,6 +207,8 @@ void Control::ask_group(Wish::Kind kind, const std::string& node, const Wishes::
     case Wish::Kind::kRemove:
     case Wish::Kind::kAdd:
       return group_->change_members(kind, node, told);
+    case Wish::Kind::kRestore:
+      return told("a restore needs a file");
   }
 }
 

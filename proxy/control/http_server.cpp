@@ -1,5 +1,6 @@
 #include "proxy/control/http_server.h"
 
+#include <fcntl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -100,6 +101,12 @@ class HttpServer::Connection {
   uint64_t waiting_since() const { return waiting_since_; }
 
  private:
+  int fd() const {
+    int fd = -1;
+    uv_fileno(&stream_.handle, &fd);
+    return fd;
+  }
+
   void restart_timer() {
     waiting_since_ = uv_now(server_.loop_);
     const uv_timer_cb expired = [](uv_timer_t* timer) {
@@ -137,8 +144,7 @@ class HttpServer::Connection {
           return;
         case Event::kHead:
           request_ = request_of(reader_.head());
-          if (uv_os_fd_t fd = -1; uv_fileno(&stream_.handle, &fd) == 0)
-            request_.peer = peer_text(fd);
+          request_.peer = peer_text(fd());
           break;
         case Event::kBody:
           if (request_.body.size() + reader_.body().size() > server_.limits_.body_bytes_max) {
@@ -175,6 +181,7 @@ class HttpServer::Connection {
   void send(const HttpResponse& response, bool with_body) {
     restart_timer();
     output_ = serialise(response, keep_alive_, with_body);
+    take_over_ = response.take_over;
     const uv_buf_t buffer = uv_buf_init(output_.data(), static_cast<unsigned>(output_.size()));
     write_.data = this;
     const uv_write_cb written = [](uv_write_t* request, int status) {
@@ -186,6 +193,10 @@ class HttpServer::Connection {
   void on_written(int status) {
     output_ = {};
     if (closing_) return;
+    if (status == 0 && take_over_) {
+      if (const int own = ::fcntl(fd(), F_DUPFD_CLOEXEC, 0); own >= 0) take_over_(own);
+      return close();
+    }
     if (status != 0 || !keep_alive_) return finish();
     restart_timer();
     parse();
@@ -234,6 +245,7 @@ class HttpServer::Connection {
   rest::HttpReader reader_;
   HttpRequest request_;
   std::string output_;
+  std::function<void(int fd)> take_over_;
   std::string_view unread_;  // the end of input_
   std::array<char, kRequestPieceBytes> input_{};
 };

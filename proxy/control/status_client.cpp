@@ -13,6 +13,7 @@
 #include <cstring>
 #include <functional>
 #include <optional>
+#include <utility>
 
 #include "conf/limits.h"
 #include "conf/settings_url.h"
@@ -40,7 +41,9 @@ class Exchange {
  public:
   Exchange(int fd, uint32_t timeout_ms)
       : fd_(fd), deadline_(Clock::now() + std::chrono::milliseconds(timeout_ms)) {}
-  ~Exchange() { ::close(fd_); }
+  ~Exchange() {
+    if (fd_ >= 0) ::close(fd_);
+  }
   Exchange(const Exchange&) = delete;
   Exchange& operator=(const Exchange&) = delete;
 
@@ -70,8 +73,11 @@ class Exchange {
     return 0;
   }
 
-  int receive_all(std::string& bytes) {
+  int release() { return std::exchange(fd_, -1); }
+
+  int receive_until(const std::function<bool()>& enough, std::string& bytes) {
     while (bytes.size() < kReplyBytesMax) {
+      if (enough()) return 0;
       if (const int rc = wait(POLLIN); rc != 0) return rc;
       char block[16384];
       const ssize_t n = ::recv(fd_, block, sizeof block, MSG_DONTWAIT);
@@ -90,7 +96,7 @@ class Exchange {
 }  // namespace
 
 Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method,
-                               std::string_view target, uint32_t timeout_ms) {
+                               std::string_view target, uint32_t timeout_ms, int* kept) {
   const auto failed = [](int code) {
     return make_error(ErrorCode::kUnavailable, Fault::kPeer, std::strerror(-code));
   };
@@ -110,7 +116,11 @@ Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method
   request.append("\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
   if (const int rc = exchange.send(request); rc != 0) return failed(rc);
   std::string bytes;
-  if (const int rc = exchange.receive_all(bytes); rc != 0) return failed(rc);
+  const auto is_handed_over = [&] {
+    return kept != nullptr && bytes.starts_with("HTTP/1.1 200 ") && bytes.ends_with("\r\n\r\n");
+  };
+  if (const int rc = exchange.receive_until(is_handed_over, bytes); rc != 0) return failed(rc);
+  if (is_handed_over()) *kept = exchange.release();
 
   const size_t header_end = bytes.find("\r\n\r\n");
   HttpReply reply;
@@ -250,6 +260,18 @@ int run_align(const std::string& address) {
   return run_wish("align", address, "/align", [](const Json&) {
     std::puts("all members have the primary's users and settings");
   });
+}
+
+int open_transfer(const char* command, const std::string& address) {
+  const auto node = asking(command, address);
+  if (!node) return -2;
+  int fd = -1;
+  const auto reply = http_request(node->endpoint, "POST", "/transfer", kTimeoutMs, &fd);
+  if (fd >= 0) return fd;
+  if (!reply.ok()) return -node->no_answer(reply.error().message);
+  if (reply->status == 401) return -node->no(why_unauthorized());
+  if (reply->status == 405) return -node->no("that node runs an older azimuth, which cannot do it");
+  return -node->no(reply->body.substr(0, reply->body.find('\n')));
 }
 
 int run_status(const std::string& address, bool as_json) {

@@ -23,10 +23,15 @@ struct HttpReply {
 
 // One request over a connection of its own. Bounded in time (for the whole exchange) and size.
 // It carries the password in the environment variable AZIMUTH_ADMIN_PASSWORD, if that is set.
+// With `kept`, an empty reply of status 200 leaves the connection open, and its socket there.
 Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method,
-                               std::string_view target, uint32_t timeout_ms);
+                               std::string_view target, uint32_t timeout_ms, int* kept = nullptr);
 // What to tell the user when the status is 401.
 std::string why_unauthorized();
+
+// Opens a connection for a backup or a restore (proxy/backup/conversation.h), and returns its
+// socket. Otherwise it tells the user why not, and returns the exit code, negated.
+int open_transfer(const char* command, const std::string& address);
 
 // The command. Exit code 0; 1 if the node cannot be asked; 2 for an address that is none.
 int run_status(const std::string& address, bool as_json);

@@ -10,14 +10,14 @@ namespace azimuth {
 namespace {
 
 constexpr std::uint64_t kStopCheckMs = 20;
-constexpr Duration kBlockedMax = seconds(15);
 
 }  // namespace
 
 BlockingSocket::BlockingSocket(std::string peer, std::stop_token stop,
-                               const std::function<int(RedisSocket&)>& open)
+                               const std::function<int(RedisSocket&)>& open, Duration patience)
     : peer_(std::move(peer)),
       stop_(std::move(stop)),
+      patience_(patience),
       socket_(&loop_, {.on_open = [this] { connected_ = true; },
                        .on_bytes = [this](std::string_view bytes) { received_ += bytes; },
                        .on_lost = [this](std::string_view reason) { error_ = reason; }}) {
@@ -45,8 +45,13 @@ std::string BlockingSocket::receive() {
   return std::exchange(received_, {});
 }
 
+void BlockingSocket::flush() {
+  uv_run(&loop_, UV_RUN_NOWAIT);
+  wait_until([this] { return has_received() || (error_.empty() && !socket_.has_unsent()); });
+}
+
 void BlockingSocket::wait_until(const std::function<bool()>& ready) {
-  const Instant deadline = clock_now() + kBlockedMax;
+  const Instant deadline = clock_now() + patience_;
   while (!stop_.stop_requested()) {
     if (ready()) return;
     if (!error_.empty()) throw merge::Failure("no connection to " + peer_ + ": " + error_);

@@ -111,6 +111,12 @@ class Group {
   void force(const std::string& node, Wishes::Answer answer);
   // Removes a node from the group or readmits it. It has succeeded once a majority knows.
   void change_members(Wish::Kind kind, const std::string& node, MemberWishes::Answer answer);
+  // The steps of a restore, as in health/leadership.h.
+  Outcome begin_restore();
+  void commit_restore(const std::string& replid);
+  void end_restore();
+  RestoreProgress restore_progress() const;
+  bool is_voter() const { return published_.electorate.has(gossip_.self().id); }
   // This node's Redis takes the writes, or is about to.
   bool leading() const { return published_.leading; }
 

@@ -45,6 +45,27 @@ void Group::change_members(Wish::Kind kind, const std::string& node, MemberWishe
   turns_.run();
 }
 
+Outcome Group::begin_restore() {
+  if (!has_say()) return system_fault(participation_.why_no_say());
+  Outcome begun = leadership_.begin_restore(clock_now());
+  turns_.run();
+  return begun;
+}
+
+void Group::commit_restore(const std::string& replid) {
+  leadership_.commit_restore(clock_now(), replid);
+  turns_.run();
+}
+
+void Group::end_restore() {
+  leadership_.end_restore(clock_now());
+  turns_.run();
+}
+
+RestoreProgress Group::restore_progress() const {
+  return leadership_.restore_progress(clock_now());
+}
+
 void Group::ask(Wish::Kind kind, const std::string& node, Wishes::Answer answer, Duration within) {
   const Instant now = clock_now();
   wishes_.add(now, kind, node, std::move(answer), within);

@@ -3,8 +3,9 @@
 //
 // Invariants: it never blocks; commands and replies keep their order; a reply is bounded; a command
 // that was not answered when its connection was lost is forgotten, and the pilot asks anew. Nothing
-// else in this process sends the local Redis REPLICAOF or CONFIG SET. Owned by the control thread;
-// freed after the loop has run until closed().
+// else in this process sends the local Redis REPLICAOF or CONFIG SET, except a restore while the
+// order is a fence (proxy/backup/load.h). Owned by the control thread; freed after
+// the loop has run until closed().
 #pragma once
 
 #include <uv.h>

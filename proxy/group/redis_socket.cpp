@@ -28,9 +28,10 @@ int RedisSocket::open(const SocketAddress& address, const TlsTarget& tls) {
   return 0;
 }
 
-void RedisSocket::adopt(int fd) {
+void RedisSocket::adopt(int fd, std::shared_ptr<const TlsContext> tls) {
   close();
   socket_.open(loop_, fd, this);
+  socket_->accept_tls(std::move(tls), nullptr);
   update_poll();
 }
 

@@ -8,6 +8,7 @@
 #include <uv.h>
 
 #include <functional>
+#include <memory>
 #include <string>
 #include <string_view>
 
@@ -31,13 +32,16 @@ class RedisSocket {
 
   // Closes what was open. The negative errno of a connect that fails at once; 0 otherwise.
   int open(const SocketAddress& address, const TlsTarget& tls = {});
-  // As open(), for a plain socket that is connected already. Takes over `fd`.
-  void adopt(int fd);
+  // As open(), for a socket that is connected already. Takes over `fd`. With `tls`, this side is
+  // the server of a TLS session.
+  void adopt(int fd, std::shared_ptr<const TlsContext> tls = {});
   // Written at once as far as the socket takes it, the rest when it does.
   void send(std::string_view bytes);
   void close();
   bool closed() const { return !socket_.is_open(); }
   bool connected() const { return connected_; }
+  // Whether the kernel has yet to take bytes that were sent.
+  bool has_unsent() const { return connected_ && (!out_.empty() || socket_->backlog() != 0); }
   // TCP has connected, and the TLS handshake has not ended.
   bool handshaking() const;
   // For socket options only; -1 while closed.

@@ -1,73 +1,33 @@
 #include "proxy/merge/snapshot.h"
 
-#include <algorithm>
-#include <cstdint>
 #include <memory>
 #include <string_view>
 #include <system_error>
 #include <utility>
 #include <vector>
 
-#include "health/numbers.h"
 #include "proxy/base/log.h"
+#include "proxy/merge/full_copy.h"
 #include "proxy/merge/output_file.h"
 #include "proxy/merge/tail_file.h"
 
 namespace azimuth::merge {
 namespace {
 
-// Takes a full copy as a replica does, which needs no access to Redis's own folder.
-class FullCopy {
- public:
-  explicit FullCopy(const FormerPrimary& loser) {
-    Redis redis(loser.server);
-    loser.verified_info(redis);
-    redis.ask({"REPLCONF", "capa", "eof"});
-    channel_ = std::move(redis).release();
-    channel_->send(encode({"PSYNC", "?", "-1"}));
-    line_behind("+FULLRESYNC");
+void copy_to(const FormerPrimary& loser, OutputFile& file) {
+  Redis redis(loser.server);
+  loser.verified_info(redis);
+  redis.ask({"REPLCONF", "capa", "eof"});
+  const std::unique_ptr<Channel> channel = std::move(redis).release();
+  FullCopy copy(*channel);
+  if (const std::string error = copy.ask({"PSYNC", "?", "-1"}); !error.empty()) {
+    throw Failure("Redis refuses a full copy: " + error);
   }
-
-  void write_to(OutputFile& file) {
-    const std::string size = line_behind("$");
-    if (size.starts_with("EOF:")) return write_until(size.substr(4), file);
-    for (std::uint64_t left = leading_number(size); left != 0;) {
-      if (buffer_.empty()) buffer_ = channel_->receive();
-      left -= write(std::min<std::uint64_t>(left, buffer_.size()), file);
-    }
-  }
-
- private:
-  // The rest of the next line, which must begin with `start`. Empty ones are signs of life.
-  std::string line_behind(std::string_view start) {
-    std::string line;
-    while (line.empty()) {
-      while (buffer_.find('\n') == std::string::npos) buffer_ += channel_->receive();
-      line = buffer_.substr(0, buffer_.find_first_of("\r\n"));
-      buffer_.erase(0, buffer_.find('\n') + 1);
-    }
-    if (!line.starts_with(start)) throw Failure("Redis refuses a full copy: " + line);
-    return line.substr(start.size());
-  }
-
-  // Nothing follows the mark, since this replica never acknowledges the copy.
-  void write_until(const std::string& mark, OutputFile& file) {
-    for (;; buffer_ += channel_->receive()) {
-      write(buffer_.size() - std::min(buffer_.size(), mark.size()), file);
-      if (buffer_ == mark) return;
-    }
-  }
-
-  std::size_t write(std::size_t count, OutputFile& file) {
-    file.append(std::string_view(buffer_).substr(0, count));
+  copy.read([&](std::string_view bytes) {
+    file.append(bytes);
     file.check_room();
-    buffer_.erase(0, count);
-    return count;
-  }
-
-  std::unique_ptr<Channel> channel_;
-  std::string buffer_;
-};
+  });
+}
 
 void write_snapshot(const FormerPrimary& loser, const std::filesystem::path& path) {
   const std::filesystem::path draft = path.parent_path() / "merge.rdb.draft";
@@ -75,7 +35,7 @@ void write_snapshot(const FormerPrimary& loser, const std::filesystem::path& pat
   std::filesystem::remove(draft, ignored);
   try {
     OutputFile file(draft);
-    FullCopy(loser).write_to(file);
+    copy_to(loser, file);
     file.rename(path);
   } catch (...) {
     std::filesystem::remove(draft, ignored);

@@ -28,7 +28,7 @@ CommandPipes::CommandPipes() = default;
 CommandPipes::~CommandPipes() = default;
 
 void CommandPipes::open(Links& links, int fd, const SocketAddress& address, std::string_view node,
-                        std::uint64_t epoch) {
+                        std::uint64_t epoch, StreamKind kind) {
   if (closed_) {
     ::close(fd);
     return;
@@ -37,7 +37,7 @@ void CommandPipes::open(Links& links, int fd, const SocketAddress& address, std:
   scratch_.resize(kStreamTurnBytes);
   CommandPipe& pipe =
       *pipes_.emplace_back(std::make_unique<CommandPipe>(links.loop(), scratch_, fd));
-  pipe.join(*links.open(address, node, StreamKind::kCommands, epoch, pipe));
+  pipe.join(*links.open(address, node, kind, epoch, pipe));
 }
 
 void CommandPipes::close() {

@@ -19,9 +19,10 @@ class CommandPipes {
   CommandPipes();
   ~CommandPipes();
 
-  // Takes over `fd`, which must not block. `node` at `address` leads `epoch`.
+  // Takes over `fd`, which must not block. `node` at `address` leads `epoch`; with kReads it is a
+  // replica in that epoch.
   void open(Links& links, int fd, const SocketAddress& address, std::string_view node,
-            std::uint64_t epoch);
+            std::uint64_t epoch, StreamKind kind = StreamKind::kCommands);
   // Ends all pipes, and opens no more. Call before the links close.
   void close();
 

@@ -20,8 +20,8 @@ Electorate largest_electorate() {
 // By kind, how many bytes shorter what an older release writes may be: before each field that was
 // appended.
 const std::map<std::size_t, std::set<std::size_t>> kAppended{
-    {0, {4, 3, 1}}, {1, {10, 9, 5, 3, 2}}, {4, {7, 5, 4, 3, 2, 1}},
-    {5, {2, 1}},    {6, {1, 4, 7, 6, 5}},  {8, {3, 2, 1}},
+    {0, {4, 3, 1}}, {1, {10, 9, 5, 3, 2}},   {4, {7, 5, 4, 3, 2, 1}},
+    {5, {2, 1}},    {6, {1, 2, 5, 8, 7, 6}}, {8, {3, 2, 1}},
     {10, {1}},      {15, {4, 3, 1}}};
 
 std::vector<GroupMessage> one_of_each() {
@@ -37,6 +37,7 @@ std::vector<GroupMessage> one_of_each() {
   promise.marked = true;
   promise.appended = {2, 55};
   promise.apart = 12;
+  promise.restored = true;
   promise.electorate = largest_electorate();
   return {renew,
           Grant{3, 4, 5,  true,  false, 6,    true, true, false, 7,

@@ -1,0 +1,90 @@
+#include "proxy/backup/conversation.h"
+
+#include <algorithm>
+#include <array>
+#include <cstdio>
+#include <utility>
+
+#include "proxy/base/clock.h"
+#include "proxy/group/membership.h"
+
+namespace azimuth::backup {
+namespace {
+
+constexpr std::size_t kMessageBytesMax = 4 * kPieceBytes;
+constexpr std::size_t kWordsMin = 4;
+constexpr Duration kReportEvery = milliseconds(200);
+
+}  // namespace
+
+Conversation::Conversation(BlockingSocket& socket, std::string lost)
+    : socket_(socket), lost_(std::move(lost)) {}
+
+void Conversation::say(const Command& message) {
+  try {
+    socket_.send(merge::encode(message));
+    socket_.flush();
+  } catch (const Failure&) {
+    throw Failure(lost_);
+  }
+}
+
+Command Conversation::hear() {
+  for (merge::Words words;;) {
+    const std::size_t size = merge::parse_command(unread_, words);
+    if (size == merge::kMalformed || (size == 0 && unread_.size() > kMessageBytesMax)) {
+      throw Failure("the other side sent a malformed message");
+    }
+    if (size != 0) {
+      Command message(words.begin(), words.end());
+      message.resize(std::max(message.size(), kWordsMin));
+      unread_.erase(0, size);
+      return message;
+    }
+    try {
+      unread_ += socket_.receive();
+    } catch (const Failure&) {
+      throw Failure(lost_);
+    }
+  }
+}
+
+void Conversation::send_file(std::string_view bytes) {
+  for (std::size_t at = 0; at < bytes.size(); at += kPieceBytes) {
+    say_alone({"data", std::string(bytes.substr(at, kPieceBytes))});
+  }
+}
+
+void Conversation::report(std::string_view step, std::uint64_t percent) {
+  if (step == step_ && !is_report_due()) return;
+  step_ = step;
+  reported_ = clock_now();
+  say_alone({"progress", step_, std::to_string(percent)});
+}
+
+bool Conversation::is_report_due() const { return clock_now() - reported_ >= kReportEvery; }
+
+// A client that speaks out of turn would end each wait for it, and fill this side's memory.
+void Conversation::say_alone(const Command& message) {
+  say(message);
+  if (is_spoken_to()) throw Failure("the client spoke out of turn");
+}
+
+std::string size_text(std::uint64_t bytes) {
+  if (bytes < kKiB) return std::to_string(bytes) + " bytes";
+  constexpr std::array<const char*, 4> kUnits = {"KiB", "MiB", "GiB", "TiB"};
+  double size = static_cast<double>(bytes) / 1024;
+  std::size_t unit = 0;
+  for (; size >= 1024 && unit + 1 < kUnits.size(); ++unit) size /= 1024;
+  std::array<char, 32> text{};
+  std::snprintf(text.data(), text.size(), "%.1f %s", size, kUnits[unit]);
+  return text.data();
+}
+
+std::string random_hex(std::size_t bytes) {
+  std::string text = random_bytes(2 * bytes);
+  for (char& digit : text) digit = "0123456789abcdef"[static_cast<unsigned char>(digit) % 16U];
+  return text;
+}
+
+}  // namespace azimuth::backup

@@ -1,0 +1,87 @@
+#include "proxy/backup/draft_file.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <system_error>
+#include <utility>
+
+#include "proxy/backup/conversation.h"
+
+namespace azimuth::backup {
+namespace {
+
+constexpr const char* kOwnFiles = "/proc/self/fd/";
+
+[[noreturn]] void cannot_write(const std::string& name) {
+  throw Failure("cannot write " + name + ": " + std::generic_category().message(errno));
+}
+
+}  // namespace
+
+void write_all(int fd, std::string_view bytes, const std::string& name) {
+  while (!bytes.empty()) {
+    const ssize_t written = ::write(fd, bytes.data(), bytes.size());
+    if (written >= 0) {
+      bytes.remove_prefix(static_cast<std::size_t>(written));
+    } else if (errno == EAGAIN) {
+      pollfd room{fd, POLLOUT, 0};
+      ::poll(&room, 1, -1);
+    } else if (errno != EINTR) {
+      cannot_write(name);
+    }
+  }
+}
+
+DraftFile::DraftFile(std::filesystem::path path)
+    : path_(std::move(path)),
+      hidden_(path_.parent_path() / (".azimuth-draft-" + random_hex(6))),
+      file_(create()) {}
+
+DraftFile::~DraftFile() {
+  if (has_hidden_name_) ::unlink(hidden_.c_str());
+}
+
+int DraftFile::create() {
+  if (::access(kOwnFiles, X_OK) == 0) {
+    const int fd = ::open(path_.parent_path().c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+    if (fd >= 0) return fd;
+  }
+  const int fd = ::open(hidden_.c_str(), O_CREAT | O_EXCL | O_RDWR | O_CLOEXEC, 0600);
+  check(fd >= 0);
+  has_hidden_name_ = true;
+  return fd;
+}
+
+void DraftFile::append(std::string_view bytes) { write_all(file_.fd, bytes, path_.string()); }
+
+std::string DraftFile::read(std::uint64_t offset, std::size_t most) const {
+  std::string bytes(most, '\0');
+  const ssize_t count = ::pread(file_.fd, bytes.data(), most, static_cast<off_t>(offset));
+  if (count <= 0) throw Failure("cannot read " + path_.string());
+  bytes.resize(static_cast<std::size_t>(count));
+  return bytes;
+}
+
+// A link cannot replace a file, so the draft passes through its hidden name.
+void DraftFile::publish() {
+  check(::fsync(file_.fd) == 0);
+  if (!has_hidden_name_) {
+    const std::string own = kOwnFiles + std::to_string(file_.fd);
+    check(::linkat(AT_FDCWD, own.c_str(), AT_FDCWD, hidden_.c_str(), AT_SYMLINK_FOLLOW) == 0);
+    has_hidden_name_ = true;
+  }
+  check(std::rename(hidden_.c_str(), path_.c_str()) == 0);
+  has_hidden_name_ = false;
+  const OwnedFd folder(::open(path_.parent_path().c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (folder.fd >= 0) check(::fsync(folder.fd) == 0 || errno == EINVAL);
+}
+
+void DraftFile::check(bool succeeded) const {
+  if (!succeeded) cannot_write(path_.string());
+}
+
+}  // namespace azimuth::backup

@@ -1,0 +1,44 @@
+// A file that has no name until it is whole, so that a failure or a kill leaves nothing behind.
+// Only its owner can read it. Errors are thrown as a merge::Failure.
+//
+// A file system without O_TMPFILE, such as NFS, gets a hidden name instead, which a kill can leave.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <filesystem>
+#include <string>
+#include <string_view>
+
+#include "proxy/net/owned_fd.h"
+
+namespace azimuth::backup {
+
+// Writes all of `bytes`, waiting if need be. `name` stands for `fd` in the error.
+void write_all(int fd, std::string_view bytes, const std::string& name);
+
+class DraftFile {
+ public:
+  // The draft lies in the folder of `path`, which must be absolute.
+  explicit DraftFile(std::filesystem::path path);
+  ~DraftFile();
+  DraftFile(const DraftFile&) = delete;
+  DraftFile& operator=(const DraftFile&) = delete;
+
+  void append(std::string_view bytes);
+  // At most `most` bytes, and at least one. Any thread may call it.
+  std::string read(std::uint64_t offset, std::size_t most) const;
+  // Replaces the file at `path`, atomically and durably.
+  void publish();
+
+ private:
+  int create();
+  void check(bool succeeded) const;
+
+  const std::filesystem::path path_;
+  const std::filesystem::path hidden_;
+  bool has_hidden_name_ = false;
+  const OwnedFd file_;
+};
+
+}  // namespace azimuth::backup

@@ -1,0 +1,69 @@
+// One backup or restore at the node that was asked, on a thread of its own. Whatever goes wrong is
+// thrown, and its text is shown to the operator.
+#pragma once
+
+#include <filesystem>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <stop_token>
+#include <string>
+
+#include "proxy/backup/conversation.h"
+#include "proxy/group/redis_socket.h"
+#include "proxy/merge/redis.h"
+#include "proxy/net/tls_context.h"
+
+namespace azimuth {
+class Group;
+}
+
+namespace azimuth::backup {
+
+// The way to one Redis.
+struct Way {
+  std::string name;                       // of its node, or its address
+  std::function<int(RedisSocket&)> open;  // on any thread; returns 0 or -errno
+};
+
+// What the control thread knew when the request came.
+struct Surroundings {
+  std::string node, cluster;
+  // Why this kind of node takes no backups, or no restores; empty if it does.
+  std::string why_no_backup, why_no_restore;
+  std::optional<Way> replica;  // the nearest one that is in sync
+  std::optional<Way> primary;
+  std::optional<Way> local;
+  bool single = false;             // there is one Redis and no group
+  std::string username, password;  // azimuth's own login; a sidecar has none
+
+  // For a restore.
+  std::filesystem::path data_dir;
+  std::string announced;                     // as Group::announced()
+  std::shared_ptr<const TlsContext> tunnel;  // for a port that the local Redis replicates from
+  // Runs a task on the control thread, or drops it if the node is stopping.
+  std::function<void(std::function<void(Group&)>)> post;
+};
+
+struct Job {
+  const Surroundings& around;
+  Conversation& client;
+  std::stop_token stop;
+  std::string username, password;  // the operator's login at Redis
+
+  // `patience`: how long that Redis may be silent.
+  merge::Redis connect_as_operator(const Way& way, Duration patience) const;
+  merge::Redis connect_as_azimuth(const Way& way, Duration patience) const;
+  // Sleeps for a few milliseconds, between two looks at something. Throws if the node is stopping.
+  void pause() const;
+};
+
+// Throws if `error`, a reply of Redis, says that the operator's login may not do `what`. `right`
+// is the ACL rule that allows it.
+void check_permission(const std::string& error, const char* what, const char* right);
+
+// Each returns the line that tells the operator what was done.
+std::string send_backup(const Job& job, bool from_primary);
+std::string take_restore(const Job& job);
+
+}  // namespace azimuth::backup

@@ -1,0 +1,123 @@
+#include "proxy/backup/jobs.h"
+
+#include <unistd.h>
+
+#include <chrono>
+#include <system_error>
+#include <thread>
+#include <utility>
+
+#include "proxy/base/log.h"
+#include "proxy/group/blocking_socket.h"
+
+namespace azimuth::backup {
+namespace {
+
+constexpr const char* kLoginAdvice =
+    "put a password in the environment variable REDISCLI_AUTH, and name its user by --user";
+
+merge::Server server_by(const Way& way, const std::stop_token& stop, Duration patience) {
+  const auto connect = [=] {
+    return std::make_unique<BlockingSocket>("the Redis of " + way.name, stop, way.open, patience);
+  };
+  return {connect, {}, {}};
+}
+
+// Returns the last message for the client.
+Command run_job(Conversation& client, const std::string& peer, const Surroundings& around,
+                const std::stop_token& stop) {
+  const Command request = client.hear();
+  const bool restores = request[0] == "restore";
+  const Job job{around, client, stop, request[1], request[2]};
+  const std::string user = job.username.empty() ? "default" : job.username;
+  try {
+    if (!restores && request[0] != "backup") throw Failure("this node knows no such request");
+    const std::string done =
+        restores ? take_restore(job) : send_backup(job, request[3] == "from-primary");
+    log_info(restores ? "restore_done" : "backup_done",
+             {{"client", peer}, {"user", user}, {"text", done}});
+    return {"done", done};
+  } catch (const std::exception& failure) {
+    const std::string why = stop.stop_requested() ? "the node is stopping" : failure.what();
+    log_warning(restores ? "restore_failed" : "backup_failed",
+                {{"client", peer}, {"user", user}, {"reason", why}});
+    return {"failed", why};
+  }
+}
+
+void serve_client(int fd, const std::string& peer, const Surroundings& around,
+                  const std::stop_token& stop) {
+  try {
+    const auto adopt = [fd](RedisSocket& socket) {
+      socket.adopt(fd);
+      return 0;
+    };
+    BlockingSocket socket("the client", stop, adopt, kLongPatience);
+    Conversation client(socket, "the client has left");
+    client.say(run_job(client, peer, around, stop));
+    // Closing with unread input would reset the connection, and the last message could be lost.
+    for (;;) socket.receive();
+  } catch (const std::exception&) {
+    return;  // the client has closed the connection, or the node is stopping
+  }
+}
+
+}  // namespace
+
+merge::Redis Job::connect_as_operator(const Way& way, Duration patience) const {
+  merge::Redis redis(server_by(way, stop, patience));
+  if (username.empty() && password.empty()) return redis;
+  redis.send(username.empty() ? Command{"AUTH", password} : Command{"AUTH", username, password});
+  if (const merge::Reply reply = redis.read(); reply.error) {
+    throw Failure("Redis refuses the login in --user and REDISCLI_AUTH: " +
+                  reply.text.value_or(""));
+  }
+  return redis;
+}
+
+merge::Redis Job::connect_as_azimuth(const Way& way, Duration patience) const {
+  merge::Server server = server_by(way, stop, patience);
+  server.username = around.username;
+  server.password = around.password;
+  return merge::Redis(server);
+}
+
+void Job::pause() const {
+  if (stop.stop_requested()) throw Failure("the node is stopping");
+  std::this_thread::sleep_for(std::chrono::milliseconds(10));
+}
+
+void check_permission(const std::string& error, const char* what, const char* right) {
+  if (error.find("NOAUTH") != std::string::npos) {
+    throw Failure(std::string("Redis asks for a login: ") + kLoginAdvice);
+  }
+  if (error.find("NOPERM") == std::string::npos) return;
+  throw Failure(std::string("Redis does not let this user ") + what + ", which takes " + right +
+                ". For another user, " + kLoginAdvice);
+}
+
+bool Jobs::has_room() {
+  std::erase_if(threads_, [](const std::future<void>& thread) {
+    return thread.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
+  });
+  return threads_.size() < kJobsMax && !closed();
+}
+
+void Jobs::start(int fd, std::string peer, Surroundings around) {
+  try {
+    if (has_room()) {
+      return threads_.push_back(std::async(std::launch::async, serve_client, fd, std::move(peer),
+                                           std::move(around), stop_.get_token()));
+    }
+  } catch (const std::system_error& no_thread) {
+    log_warning("backup_failed", {{"reason", no_thread.what()}});
+  }
+  ::close(fd);
+}
+
+void Jobs::close() {
+  stop_.request_stop();
+  threads_.clear();
+}
+
+}  // namespace azimuth::backup

@@ -1,0 +1,101 @@
+#include "proxy/backup/rdb_check.h"
+
+#include <endian.h>
+
+#include <algorithm>
+#include <array>
+#include <cstring>
+
+#include "health/numbers.h"
+
+namespace azimuth::backup {
+namespace {
+
+constexpr std::size_t kHeaderBytes = 9, kChecksumBytes = 8, kMarkBytes = 40;
+constexpr std::size_t kTailBytes = 1 + kChecksumBytes + kMarkBytes;
+constexpr char kEndOfFile = '\xff';
+constexpr unsigned kFirstFormatWithChecksum = 5;
+
+// For eight bytes at a time ("slicing-by-8"), with Jones's polynomial, reflected.
+constexpr auto kCrcTables = [] {
+  std::array<std::array<std::uint64_t, 256>, 8> tables{};
+  for (std::size_t byte = 0; byte < 256; ++byte) {
+    std::uint64_t crc = byte;
+    for (std::array<std::uint64_t, 256>& table : tables) {
+      for (int bit = 0; bit < 8; ++bit) crc = (crc >> 1U) ^ ((crc & 1U) * 0x95AC9329AC4BC9B5U);
+      table[byte] = crc;
+    }
+  }
+  return tables;
+}();
+
+std::uint64_t little_endian(const char* bytes) {
+  std::uint64_t number = 0;
+  std::memcpy(&number, bytes, sizeof number);
+  return le64toh(number);
+}
+
+std::uint64_t crc64(std::uint64_t crc, std::string_view bytes) {
+  for (; bytes.size() >= 8; bytes.remove_prefix(8)) {
+    std::uint64_t word = crc ^ little_endian(bytes.data());
+    crc = 0;
+    for (std::size_t i = 8; i-- > 0; word >>= 8U) crc ^= kCrcTables[i][word & 0xFFU];
+  }
+  for (const char byte : bytes) {
+    crc = kCrcTables[0][(crc ^ static_cast<unsigned char>(byte)) & 0xFFU] ^ (crc >> 8U);
+  }
+  return crc;
+}
+
+// 0 if `header` is not that of an RDB file.
+unsigned format_of(std::string_view header) {
+  for (const std::string_view name : {"REDIS", "VALKEY"}) {
+    unsigned format = 0;
+    if (header.starts_with(name) && read_number(header.substr(name.size()), format)) return format;
+  }
+  return 0;
+}
+
+std::string why_no_rdb(std::string_view header) {
+  if (header.empty()) return "the file is empty";
+  if (header.starts_with("\x1f\x8b") || header.starts_with("\x28\xb5\x2f\xfd")) {
+    return "the file is compressed: unpack it into a pipe, and restore from -";
+  }
+  return "the file is not an RDB file: it does not begin with REDIS or VALKEY and a version";
+}
+
+}  // namespace
+
+std::string RdbCheck::feed(std::string_view bytes) {
+  size_ += bytes.size();
+  header_ += bytes.substr(0, kHeaderBytes - header_.size());
+  tail_ += bytes;
+  const std::size_t settled = tail_.size() - std::min(tail_.size(), kTailBytes);
+  crc_ = crc64(crc_, std::string_view(tail_).substr(0, settled));
+  tail_.erase(0, settled);
+  if (header_.size() < kHeaderBytes) return {};
+  format_ = format_of(header_);
+  return format_ == 0 ? why_no_rdb(header_) : std::string();
+}
+
+std::string RdbCheck::finish() {
+  if (format_ == 0) return why_no_rdb(header_);
+  if (ends_at(tail_.size())) return {};
+  if (tail_.size() == kTailBytes && ends_at(kTailBytes - kMarkBytes)) {
+    size_ -= kMarkBytes;
+    return {};
+  }
+  return "the file is cut short or damaged: its " + std::to_string(size_) +
+         " bytes do not end with their checksum";
+}
+
+// Whether the file ends properly at this place in `tail_`. `rdbchecksum no` writes a checksum of 0.
+bool RdbCheck::ends_at(std::size_t end) const {
+  if (format_ < kFirstFormatWithChecksum) return tail_[end - 1] == kEndOfFile;
+  if (end <= kChecksumBytes) return false;
+  const std::string_view body = std::string_view(tail_).substr(0, end - kChecksumBytes);
+  const std::uint64_t checksum = little_endian(tail_.data() + body.size());
+  return body.back() == kEndOfFile && (checksum == 0 || checksum == crc64(crc_, body));
+}
+
+}  // namespace azimuth::backup

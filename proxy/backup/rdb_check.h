@@ -1,0 +1,36 @@
+// Checks an RDB file as it streams by: its header, its end and its CRC-64. Only Redis can tell
+// whether the keys in between load. Pure. Sources: rdb.c and crc64.c of Redis.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+namespace azimuth::backup {
+
+// An RDB file without keys, which every supported server loads.
+inline constexpr std::string_view kEmptyRdb{"REDIS0009\xff\0\0\0\0\0\0\0\0", 18};
+
+class RdbCheck {
+ public:
+  // Returns why the bytes so far are not the beginning of an RDB file; empty if they may be.
+  std::string feed(std::string_view bytes);
+  // After the last byte. Returns why the file is not whole; empty if it is.
+  std::string finish();
+
+  // The number in the header; 0 until the header has come.
+  unsigned format() const { return format_; }
+  // Bytes so far. After finish(), without the mark that `redis-cli --rdb -` leaves at the end.
+  std::uint64_t size() const { return size_; }
+
+ private:
+  bool ends_at(std::size_t end) const;
+
+  std::string header_;
+  std::string tail_;       // the last bytes, which may hold the checksum
+  std::uint64_t crc_ = 0;  // of all bytes before `tail_`
+  std::uint64_t size_ = 0;
+  unsigned format_ = 0;
+};
+
+}  // namespace azimuth::backup

@@ -1,0 +1,20 @@
+// `azimuth backup` and `azimuth restore`: the client's side of proxy/backup. They block.
+#pragma once
+
+#include <string>
+
+namespace azimuth {
+
+struct BackupOptions {
+  std::string file;           // "-": standard output, or standard input
+  std::string user;           // at Redis; the password is in the environment variable REDISCLI_AUTH
+  bool from_primary = false;  // backup
+  bool yes = false;           // restore: without a question
+};
+
+// `address` is a node's admin address. Exit code 0; 1 with the reason on standard error; 2 for an
+// address that is none.
+int run_backup(const std::string& address, const BackupOptions& options);
+int run_restore(const std::string& address, const BackupOptions& options);
+
+}  // namespace azimuth

@@ -1,0 +1,112 @@
+// What the control thread tells a backup or a restore about its surroundings (proxy/backup).
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <array>
+#include <cerrno>
+#include <tuple>
+#include <utility>
+
+#include "health/choice.h"
+#include "proxy/control/control.h"
+#include "proxy/data/worker.h"
+
+namespace azimuth {
+namespace {
+
+// The replica that is in sync and nearest to this node; null if there is none.
+const Member* nearest_replica(const Topology& topology, const NodeSettings& node) {
+  const auto rank = [&](const Member& member) {
+    return std::tuple(member.id == node.id, member.zone == node.zone, member.region == node.region);
+  };
+  const Member* best = nullptr;
+  for (const Member& member : topology.members) {
+    const bool fit = member.alive && member.readiness == Readiness::kReady;
+    if (!fit || &member == topology.primary_member()) continue;
+    if (best == nullptr || rank(member) > rank(*best)) best = &member;
+  }
+  return best;
+}
+
+std::string why_no_restore(const Settings& settings, const Topology& topology, const Group* group) {
+  if (group == nullptr) {
+    return "this node is in no cluster, so azimuth does not control its Redis. Stop that Redis, "
+           "put the file in place of its dump.rdb, and start it with appendonly no";
+  }
+  if (settings.redis && group->is_voter()) return {};
+  std::vector<std::string> members;
+  for (const Member& member : topology.members) {
+    if (member.id != settings.node.id) members.push_back(member.id);
+  }
+  return settings.node.id + (settings.redis ? " does not vote" : " has no Redis") +
+         ": give --addr the admin address of a member that votes" +
+         (members.empty() ? "" : ", among " + listed(members));
+}
+
+}  // namespace
+
+// Another member's Redis is reached through worker 0's link, like that of a merge.
+std::optional<backup::Way> Control::way_to(const Member* member) {
+  if (member == nullptr) return std::nullopt;
+  const bool is_own = !following_ && member->id == settings_->node.id;
+  const Result<Endpoint> peer = parse_endpoint(member->peer);
+  std::optional<SocketAddress> address = peer.ok() ? numeric_address(*peer) : std::nullopt;
+  if (is_own) address = redis_address_;
+  if (!address) return std::nullopt;
+  if (is_own || following_) {
+    const auto open = [to = *address, tls = process_.tls.target(member->redis)](
+                          RedisSocket& socket) { return socket.open(to, tls); };
+    return backup::Way{group_ ? member->id : to_string(member->redis), open};
+  }
+  const StreamKind kind =
+      member == topology_->primary_member() ? StreamKind::kCommands : StreamKind::kReads;
+  const auto open = [this, to = *address, node = member->id, epoch = topology_->epoch,
+                     kind](RedisSocket& socket) {
+    std::array<int, 2> ends{};
+    if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends.data()) != 0) {
+      return -errno;
+    }
+    const bool posted = process_.workers[0]->post([=, fd = ends[0]](Worker& worker) {
+      worker.peers().command_pipes().open(*worker.peers().links(), fd, to, node, epoch, kind);
+    });
+    if (!posted) ::close(ends[0]);
+    socket.adopt(ends[1]);
+    return 0;
+  };
+  return backup::Way{member->id, open};
+}
+
+backup::Surroundings Control::surroundings() {
+  backup::Surroundings around;
+  around.node = settings_->node.id;
+  around.single = !group_ && !following_;
+  around.why_no_restore = why_no_restore(*settings_, *topology_, group_.get());
+  if (settings_->shards) {
+    around.why_no_backup = around.why_no_restore =
+        "a Redis Cluster has one RDB file for each shard: use redis-cli --cluster backup, and put "
+        "each file back at its shard";
+  }
+  around.replica = way_to(nearest_replica(*topology_, settings_->node));
+  around.primary = way_to(topology_->primary_member());
+  if (topology_->local >= 0 && !following_) {
+    around.local = way_to(&topology_->members[static_cast<std::size_t>(topology_->local)]);
+  }
+  if (settings_->redis) {
+    around.username = settings_->redis->username;
+    around.password = settings_->redis->password;
+  }
+  if (group_) {
+    around.cluster = settings_->cluster->name;
+    around.data_dir = settings_->node.data_dir;
+    around.announced = group_->announced();
+    around.tunnel = process_.tls.tunnel;
+    around.post = [this](std::function<void(Group&)> task) {
+      post([this, task = std::move(task)] {
+        if (!admin_->transfers().jobs.closed()) task(*group_);
+      });
+    };
+  }
+  return around;
+}
+
+}  // namespace azimuth

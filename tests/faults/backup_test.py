@@ -1,0 +1,197 @@
+"""`azimuth backup`: a whole, checked file from a replica or no file, and only for those whom Redis lets copy (I9)."""
+# load: 20 s, 40 % of a core
+# run: dev
+# run: tsan --only every_node
+# full: release --server redis-8.0
+# full: release --server valkey-9
+# full: release --megabytes 1024 --only little_memory
+import argparse
+import os
+import pty
+import resource
+import subprocess
+
+import netns
+from backups import (DEBUG, azimuth, command_line, digest, digest_of_file, fails, fill, folder, succeeds,
+                     wait_seen_whole)
+from splits import BASIC_RIGHTS, ask, at_redis, cluster_with_login
+
+import harness
+from cluster import Cluster
+from followed import Follower, group
+from harness import Stage, memory_kib, only_azimuth, only_plain, wait_until
+from node import Node
+
+QUICK = ("--repl-diskless-sync-delay", "0")
+
+
+def options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--megabytes", type=int, default=64, help="the data set whose backup's memory is measured")
+
+
+@only_azimuth
+def every_node_takes_it_from_a_replica_with_the_last_write(stage: Stage) -> None:
+    with Cluster(stage, sidecars=1) as cluster:
+        primary = wait_seen_whole(cluster)
+        copies = primary.redis_info("sync_full")
+        with primary.client() as client:
+            fill(client, "key", 5000)
+        file = folder() / "backup.rdb"
+        for node in cluster.nodes:
+            ask(primary, f"SET last {node.id}")
+            succeeds(azimuth(stage, node, "backup", file), "from the replica", "checked")
+            assert digest_of_file(file.read_bytes()) == digest(primary.redis)
+        assert os.listdir(file.parent) == [file.name] and file.stat().st_mode & 0o077 == 0
+        piped = azimuth(stage, primary, "backup", "-")
+        assert digest_of_file(piped.stdout) == digest(primary.redis)
+        assert primary.redis_info("sync_full") == copies, "the primary has forked"
+
+        for node in cluster.members():
+            if node is not primary:
+                node.redis.kill()
+        wait_until(lambda: sum(each["ready"] for each in primary.status()["members"]) == 1, what="no replica")
+        fails(azimuth(stage, primary, "backup", file), "no replica is in sync", "--from-primary")
+        succeeds(azimuth(stage, primary, "backup", file, "--from-primary"), f"from the primary {primary.id}")
+
+
+@only_azimuth
+def a_failure_leaves_the_last_backup_and_nothing_else(stage: Stage) -> None:
+    redis = stage.redis(*DEBUG, *QUICK)
+    node = Node(stage, redis)
+    node.wait_ready()
+    with node.client() as client:
+        fill(client, "key", 3000, 1000)
+    file = folder() / "backup.rdb"
+    succeeds(azimuth(stage, node, "backup", file), redis.endpoint)
+    whole = file.read_bytes()
+    assert digest_of_file(whole) == digest(redis)
+
+    def small_disk() -> None:
+        resource.setrlimit(resource.RLIMIT_FSIZE, (100_000, 100_000))
+    fails(azimuth(stage, node, "backup", file, preexec_fn=small_disk), f"cannot write {file}")
+    fails(azimuth(stage, node, "backup", "/dev/full"), "No space left on device")
+    fails(azimuth(stage, node, "backup", file.parent / "no" / "folder"), "No such file or directory")
+    fails(azimuth(stage, node, "backup", file.parent), "Is a directory")
+    fails(azimuth(stage, node, "restore", file, "--yes"), "in no cluster")
+
+    with redis.connect() as client:
+        client.cmd("CONFIG", "SET", "rdb-key-save-delay", "10000")
+    for victim in ("command", "redis"):
+        screen, terminal = pty.openpty()
+        with subprocess.Popen(command_line(stage, node, "backup", file), stderr=terminal) as process:
+            os.close(terminal)
+            shown = b""
+            while b"KiB" not in shown:
+                shown += os.read(screen, 4096)
+            assert b"\r[" in shown and b"%  copying from" in shown, shown
+            if victim == "command":
+                process.kill()
+            else:
+                with redis.connect() as client:
+                    client.cmd("CLIENT", "KILL", "TYPE", "replica")
+            assert process.wait(60) != 0
+        os.close(screen)
+        assert os.listdir(file.parent) == [file.name] and file.read_bytes() == whole
+    node.stop()
+
+
+@only_azimuth
+@only_plain
+def a_followed_group_gives_it_from_a_replica(stage: Stage) -> None:
+    primary, replica = group(stage, 2, *DEBUG)
+    node = Follower(stage, [primary, replica])
+    node.wait_primary(primary)
+    with node.client() as client:
+        fill(client, "key", 100)
+    wait_until(lambda: all(each["ready"] for each in node.status()["members"]), what="a replica")
+    done = azimuth(stage, node, "backup", "-")
+    succeeds(done, f"the replica {replica.endpoint}")
+    assert digest_of_file(done.stdout) == digest(primary)
+
+
+@only_azimuth
+def it_takes_little_memory(stage: Stage) -> None:
+    redis = stage.redis(*DEBUG, *QUICK, "--rdbcompression", "no")
+    node = Node(stage, redis)
+    node.wait_ready()
+    with redis.connect(timeout=120) as client:
+        client.cmd("DEBUG", "POPULATE", 16 * stage.options.megabytes, "key", 65536)
+    before = memory_kib(node.process.pid, "VmHWM")
+    with subprocess.Popen(command_line(stage, node, "backup", "-"), stdout=subprocess.PIPE) as process:
+        assert process.stdout
+        size = peak = 0
+        while size < stage.options.megabytes << 20:
+            piece = os.read(process.stdout.fileno(), 65536)
+            assert piece, "the backup is short"
+            size += len(piece)
+            if size < (stage.options.megabytes - 1) << 20:
+                peak = memory_kib(process.pid, "VmHWM")
+        process.stdout.read()
+    grown = memory_kib(node.process.pid, "VmHWM") - before
+    print(f"       {size >> 20} MiB: the node grew by {grown} KiB from {before}, the command took {peak} KiB")
+    assert process.returncode == 0 and (stage.slow or grown + peak < 40_000)
+    node.stop()
+
+
+@only_azimuth
+def i9_redis_decides_who_may_back_up_and_restore(stage: Stage) -> None:
+    with cluster_with_login(stage, BASIC_RIGHTS) as cluster:
+        primary = wait_seen_whole(cluster)
+        ask(primary, "SET key value")
+        for node in cluster.nodes:
+            at_redis(node, "ACL SETUSER app on >pw ~* +@all -@dangerous", "ACL SETUSER copier on >pw +sync",
+                     "ACL SETUSER restorer on >pw +replicaof", "ACL SETUSER default resetpass >root")
+        file, login = folder() / "backup.rdb", {"REDISCLI_AUTH": "pw"}
+        fails(azimuth(stage, primary, "backup", file), "REDISCLI_AUTH")
+        fails(azimuth(stage, primary, "backup", file, env=login), "WRONGPASS")
+        fails(azimuth(stage, primary, "backup", file, "--user", "app", env=login), "+sync or +psync")
+        assert not file.exists()
+        succeeds(azimuth(stage, primary, "backup", file, "--user", "copier", env=login))
+        fails(azimuth(stage, primary, "restore", file, "--yes"), "REDISCLI_AUTH")
+        for user in ("app", "copier"):
+            fails(azimuth(stage, primary, "restore", file, "--yes", "--user", user, env=login), "+replicaof")
+        succeeds(azimuth(stage, primary, "restore", file, "--yes", "--user", "restorer", env=login), "1 key")
+        assert primary.get("/transfer", "POST", {"Origin": "http://page"})[0] == 403
+
+
+@only_azimuth
+@only_plain
+def i9_another_machine_needs_the_admin_password(stage: Stage) -> None:
+    if why_not := netns.available():
+        return print(f"       left out: {why_not}")
+    hub = netns.new_hub()
+    here, there = netns.Place(hub, 0), netns.Place(hub, 1)
+    file, address = folder() / "backup.rdb", f"{here.address}:9380"
+    for password in ("", "secret"):
+        with here.net.inside():
+            node = Node(stage, stage.redis(*QUICK), '[admin]\naddress = "0.0.0.0:9380"\n'
+                        + (f'password = "{password}"' if password else ""), admin=False)
+            login = {"AZIMUTH_ADMIN_PASSWORD": password}
+            succeeds(azimuth(stage, "127.0.0.1:9380", "backup", file, env=login))
+        with there.net.inside():
+            for words in (("backup", file), ("restore", file, "--yes")):
+                fails(azimuth(stage, address, *words), "admin.password")
+            if password:
+                succeeds(azimuth(stage, address, "backup", file, env=login))
+        node.stop()
+
+
+@only_azimuth
+@only_plain
+def redis_cli_names_the_setting_and_works_with_it(stage: Stage) -> None:
+    for listen in ("", "allow_sync = true"):
+        with Cluster(stage, members=1, sidecars=1, listen=listen) as cluster:
+            primary = cluster.wait_whole()
+            ask(primary, "SET key value")
+            for node in cluster.nodes:
+                file = folder() / "dump.rdb"
+                done = subprocess.run(["redis-cli", "-p", str(node.listen_port), "--rdb", file], capture_output=True,
+                                      timeout=60)
+                if listen:
+                    assert digest_of_file(file.read_bytes()) == digest(primary.redis), done
+                else:
+                    fails(done, "listen.allow_sync", "azimuth backup")
+
+
+if __name__ == "__main__":
+    harness.run(__doc__, options)

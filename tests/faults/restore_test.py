@@ -1,0 +1,198 @@
+"""`azimuth restore`: all members end with the file's data or all keep their own, whatever fails (I5)."""
+# load: 40 s, 50 % of a core
+# run: dev
+# run: tsan --only after_flushall
+# full: release --all-kills
+# full: release --server redis-8.0
+# full: release --server valkey-9
+# full: release --tls --only after_flushall
+import argparse
+import gzip
+import itertools
+import os
+import subprocess
+import threading
+
+from backups import (azimuth, command_line, digest, fails, fill, folder, replica_of, saved_file, succeeds, wait_alike,
+                     wait_seen_whole)
+from splits import Split, ask, at_redis
+
+import harness
+from cluster import Cluster, ClusterNode
+from harness import Stage, only_azimuth, wait_until
+
+# The event in the loading node's log, and who is killed when it appears.
+KILLS = list(itertools.product(("restore_loading", "restore_loaded", "leads"),
+                               ("command", "its Redis", "its azimuth", "both", "the primary")))
+
+
+def options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--all-kills", action="store_true", help="kill each process at each step, not three by --seed")
+
+
+@only_azimuth
+def after_flushall_all_keys_are_back_also_after_a_kill(stage: Stage) -> None:
+    with Cluster(stage, sidecars=1) as cluster:
+        primary, sidecar = wait_seen_whole(cluster), cluster.nodes[-1]
+        with primary.client() as client:
+            fill(client, "key", 3000)
+        ask(primary, "SELECT 5", "HSET hash field value", "EXPIRE hash 9000")
+        file, wanted = folder() / "backup.rdb", digest(primary.redis)
+        succeeds(azimuth(stage, primary, "backup", file))
+        ask(primary, "FLUSHALL", "SET later 1")
+
+        fails(azimuth(stage, sidecar, "restore", file, "--yes"), "has no Redis", "a1, b1 and c1")
+        fails(azimuth(stage, primary, "restore", file), "--yes")
+        fails(azimuth(stage, primary, "restore", "-", given=file.read_bytes()), "--yes")
+        fails(azimuth(stage, primary, "restore", file, given=b"n\n"), "Replace ALL data", "cancelled")
+        assert ask(primary, "DBSIZE") == [1]
+
+        sessions = [node.client() for node in cluster.nodes]
+        assert all(session.cmd("SET", "mine", "1") == "OK" for session in sessions)
+        succeeds(azimuth(stage, primary, "restore", file, given=b"y\n"), "3001 keys are on a1, b1 and c1")
+        assert {digest(node.redis) for node in cluster.members()} == {wanted}
+        assert cluster.wait_primary() is primary
+        for session in sessions:
+            assert session.cmd("GET", "mine").startswith("TRYAGAIN"), "the session is not told"
+            assert session.cmd("GET", "mine") is None
+            session.close()
+        assert at_redis(primary, "CONFIG GET repl-diskless-load")[0][1] == b"disabled"
+
+        primary.kill(redis=True)
+        assert digest(cluster.wait_primary(but=primary).redis) == wanted
+        primary.redis.restart()
+        primary.start()
+        assert wait_alike(cluster) == wanted
+
+
+@only_azimuth
+def writes_wait_and_go_on_in_the_restored_data(stage: Stage) -> None:
+    file, _ = saved_file(1000)
+    with Cluster(stage) as cluster:
+        wait_seen_whole(cluster)
+        replies: list[object] = []
+        done = threading.Event()
+
+        def write(node: ClusterNode) -> None:
+            while not done.is_set():
+                with node.client() as client:  # a new session has nothing to be told
+                    replies.append(client.cmd("INCR", "count"))
+
+        writers = [threading.Thread(target=write, args=(node,)) for node in cluster.nodes]
+        for writer in writers:
+            writer.start()
+        try:
+            succeeds(azimuth(stage, replica_of(cluster), "restore", "-", "--yes", given=file.read_bytes()))
+            count = len(replies)
+            wait_until(lambda: len(replies) > count + 10, what="more writes")
+        finally:
+            done.set()
+            for writer in writers:
+                writer.join()
+        assert [reply for reply in replies if not isinstance(reply, int)] == []
+        assert replies.count(1) == 2, "the count begins once in the old data, and once in the new"
+        wait_alike(cluster)
+        assert ask(cluster.nodes[0], "DBSIZE") == [1001]
+
+
+@only_azimuth
+def a_file_that_does_not_load_changes_nothing(stage: Stage) -> None:
+    whole = saved_file(3000)[0].read_bytes()
+    unchecked = whole[:-8] + bytes(8)  # as with `rdbchecksum no`
+    with Cluster(stage, redis=("--maxmemory", "20mb")) as cluster:
+        primary, replica = wait_seen_whole(cluster), replica_of(cluster)
+        ask(primary, "SET old 1")
+        old, epoch = wait_alike(cluster), primary.status()["epoch"]
+
+        def refused(data: bytes, *said: str) -> None:
+            fails(azimuth(stage, replica, "restore", "-", "--yes", given=data), *said)
+
+        fails(azimuth(stage, replica, "restore", folder() / "none", "--yes"), "No such file")
+        refused(b"", "empty")
+        refused(b"*1\r\n$4\r\nPING\r\n", "not an RDB file")
+        refused(gzip.compress(whole), "compressed")
+        refused(whole[:len(whole) // 2], "cut short")
+        refused(whole[:-1], "cut short")
+        refused(whole[:5000] + bytes([whole[5000] ^ 1]) + whole[5001:], "damaged")
+        refused(b"REDIS0079" + whole[9:], "newer", "version 79")
+        refused(whole + bytes(30 << 20), "maxmemory")
+        assert not replica.events("restore_loading"), "Redis was given one of these"
+
+        refused(saved_file(1, "DEBUG POPULATE 400 zeros 100000")[0].read_bytes(), "needs more than the maxmemory")
+        wait_seen_whole(cluster)
+        refused(unchecked[:len(whole) // 2] + unchecked[-9:], "its log says why", "keeps its old data")
+        if replica.redis_role() == "down":
+            replica.redis.restart()
+        wait_seen_whole(cluster)
+        # Redis exits on a database that it does not have, and must start again.
+        far = saved_file(1, "SELECT 20", "SET key 1", options=("--databases", "32"))[0]
+        refused(far.read_bytes(), "its log says why", "keeps its old data")
+        replica.redis.kill()
+        replica.redis.restart()
+        assert wait_alike(cluster) == old and primary.status()["epoch"] == epoch
+        assert not [name for name in os.listdir(replica.data_dir) if "rdb" in name or "draft" in name]
+
+
+@only_azimuth
+def a_former_primary_that_was_away_merges_nothing_and_a_power_cut_keeps_the_file(stage: Stage) -> None:
+    file, wanted = saved_file(500)
+    with Cluster(stage, redis=("--appendonly", "yes")) as cluster:
+        ask(cluster.wait_whole(), "SET old 1")
+        split = Split(cluster).write(loser=["SET tail 1"], winner=["SET later 1"])
+        winner = split.winner
+        wait_until(lambda: sum(each["ready"] for each in winner.status()["members"]) == 2, what="a replica")
+        marked = file.read_bytes() + b"0123456789" * 4  # as `redis-cli --rdb -` writes it
+        succeeds(azimuth(stage, winner, "restore", "-", "--yes", given=marked), f"still to copy them: {split.loser.id}")
+        split.loser.start()
+        assert wait_alike(cluster) == wanted
+
+        file, wanted = saved_file(400)
+        succeeds(azimuth(stage, replica_of(cluster), "restore", file, "--yes"))
+        for node in cluster.nodes:
+            node.kill(redis=True)
+        for node in cluster.nodes:
+            node.redis.restart()
+            node.start()
+        assert wait_alike(cluster) == wanted
+
+
+def kill_during_restore(stage: Stage, cluster: Cluster, step: str, victim: str) -> None:
+    file, new = saved_file(300)
+    primary, loader = wait_seen_whole(cluster), replica_of(cluster)
+    old, seen = wait_alike(cluster), len(loader.events(step))
+    at_redis(loader, "CONFIG SET key-load-delay 500", "CONFIG SET rdb-key-save-delay 500")
+    with subprocess.Popen(command_line(stage, loader, "restore", file, "--yes"), stdout=subprocess.PIPE,
+                          stderr=subprocess.STDOUT) as command:
+        wait_until(lambda: len(loader.events(step)) > seen, 60, step)
+        node = primary if victim == "the primary" else loader
+        if victim == "command":
+            command.kill()
+        elif victim == "its Redis":
+            node.redis.kill()
+        else:
+            node.kill(redis=victim != "its azimuth")
+        if node.redis_role() == "down":
+            node.redis.restart()
+        if not node.runs():
+            node.start()
+        said = command.communicate(timeout=120)[0]
+    wait_until(lambda: len(loader.events("restore_failed") + loader.events("restore_done")) > 0 or victim != "command",
+               60, "the node has noticed")
+    ended = wait_alike(cluster)
+    print(f"       {victim} at {step}: {'new' if ended == new else 'old'} data; {said.decode().strip()}", flush=True)
+    assert ended in (old, new), "neither the old data nor the file's"
+    assert ended == new or command.returncode != 0, said
+    assert ended == old or b"keeps its old data" not in said, said
+
+
+@only_azimuth
+def a_kill_at_any_step_leaves_the_old_data_or_the_new(stage: Stage) -> None:
+    for step, victim in KILLS if stage.options.all_kills else stage.random.sample(KILLS, 3):
+        with Cluster(stage) as cluster:
+            with cluster.wait_whole().client() as client:
+                fill(client, "old", 300)
+            kill_during_restore(stage, cluster, step, victim)
+
+
+if __name__ == "__main__":
+    harness.run(__doc__, options)
