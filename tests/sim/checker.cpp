@@ -75,6 +75,7 @@ void Checker::on_disk_lost(std::size_t loser) {
   }
   if (remember >= newest.majority()) return;
   majority_forgot_ = true;
+  world_.user_checker.give_up();
   history_.give_up();
   for (Write& write : writes_) {
     if (write.quorum_acked && !write.forgiven) ++quorum_forgiven_;

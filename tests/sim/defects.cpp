@@ -22,7 +22,7 @@ struct Row {
   std::uint64_t first;  // the seed that last caught it, so that there is nothing to look for
 };
 
-constexpr std::array<Row, 32> kRows = {{
+constexpr std::array<Row, 38> kRows = {{
     {Defect::kPromiseNotSaved, "promise_not_saved", "leader_dies", 1},
     {Defect::kLineagesCompared, "lineages_compared", "longer_history_of_an_old_epoch", 1},
     {Defect::kLeaseFromReply, "lease_from_reply", "grants_wait_in_the_socket", 1},
@@ -55,6 +55,12 @@ constexpr std::array<Row, 32> kRows = {{
     {Defect::kSidesShareEpoch, "sides_share_epoch", "three_sides", 1},
     {Defect::kSplitOverwrites, "split_overwrites", "one_changes_sides", 1},
     {Defect::kQuorumInSplit, "quorum_in_split", "two_against_two", 1},
+    {Defect::kConfigNotSaved, "config_not_saved", "users_and_restarts", 5},
+    {Defect::kConfigAnsweredEarly, "config_answered_early", "user_is_on_one_disk", 1},
+    {Defect::kConfigNotGathered, "config_not_gathered", "one_lacks_a_user", 1},
+    {Defect::kConfigNotRestored, "config_not_restored", "users_and_restarts", 1},
+    {Defect::kReadsWithOldUsers, "reads_with_old_users", "one_lacks_a_user", 1},
+    {Defect::kDriftIgnored, "drift_ignored", "user_is_changed_directly", 2},
 }};
 
 // A group that only hangs has not shown what the defect does.

@@ -32,6 +32,7 @@ void Faults::crash_node(std::size_t machine, Time down) {
 
 void Faults::crash_machine(std::size_t machine, Time down, bool lose_disk) {
   world_.node(machine).crash(Node::Crash::kMachine);
+  world_.node(machine).lose_unsynced_config();
   if (world_.member(machine)) world_.server(machine).kill();
   world_.node(machine).restart_clock(
       {world_.random.between(1'000, 1'000'000'000), world_.random.between(-10'000, 10'000)});
@@ -39,6 +40,7 @@ void Faults::crash_machine(std::size_t machine, Time down, bool lose_disk) {
     world_.trace(machine, "loses its disk");
     world_.node(machine).lose_disk();
     world_.server(machine).lose_disk();
+    world_.server(machine).users.lose_files();
     world_.checker.on_disk_lost(machine);
   }
   mend_after(down, [this, machine] { restart(machine); });
@@ -74,6 +76,12 @@ void Faults::cut_one_way(std::size_t from, std::size_t to, Time how_long) {
   world_.trace(from, "cannot reach " + world_.node(to).setup().id);
   world_.network.cut(from, to, true);
   mend_after(how_long, [this, from, to] { world_.network.cut(from, to, false); });
+}
+
+void Faults::cut_links(std::size_t machine, Time how_long) {
+  world_.trace(machine, "has no links");
+  world_.node(machine).cut_links(true);
+  mend_after(how_long, [this, machine] { world_.node(machine).cut_links(false); });
 }
 
 void Faults::split(Time how_long) {
@@ -180,6 +188,7 @@ void Faults::heal() {
   world_.network.weather.straggle = 0;
   for (std::size_t i = 0; i < world_.size(); ++i) {
     world_.node(i).fill_disk(false);
+    world_.node(i).cut_links(false);
     world_.node(i).crash_at_save(Node::CrashAtSave::kNo);
     restart(i);
   }

@@ -24,6 +24,8 @@ class Faults {
   void pause_redis(std::size_t machine, Time how_long);
   void isolate(std::size_t machine, Time how_long);
   void cut_one_way(std::size_t from, std::size_t to, Time how_long);
+  // Questions to and from it are lost. Datagrams and replication go on.
+  void cut_links(std::size_t machine, Time how_long);
   void split(Time how_long);
   void fill_disk(std::size_t machine, Time how_long);
   void crash_at_save(std::size_t machine, Time down);

@@ -1,5 +1,5 @@
 // The process: its start and end, and how what the machines say is carried out. Its Redis is in
-// node_redis.cpp, the data path in node_writes.cpp.
+// node_redis.cpp, the data path in node_writes.cpp, users and settings in node_config.cpp.
 #include "tests/sim/node.h"
 
 #include "proxy/group/topology_of.h"
@@ -56,6 +56,7 @@ void Node::start() {
   record.boot = world_.random.next() | 1;
   record.member = setup_.member;
   record.wants_vote = setup_.votes;
+  record.shares_config = world_.plan.changes_users;
   record.bootstrap_expect = setup_.bootstrap_expect;
 
   std::optional<GroupState> saved;
@@ -83,6 +84,7 @@ void Node::start() {
     process_->pilot = std::make_unique<RedisPilot>("10.0.0." + std::to_string(index_), 6379, now());
     process_->pilot->set_aof_mark(aof_mark_);
   }
+  if (world_.plan.changes_users) start_config();
   world_.trace(index_, saved ? "starts" : "starts, without state");
   turn(generation_, [] {});
 }
@@ -148,11 +150,14 @@ void Node::pump() {
     bool moved = feed_leadership();
     moved |= carry_out_leadership();
     if (!process_) return;  // crashed at a save
+    if (process_->keeper) moved |= carry_out_config();
+    if (!process_) return;
     moved |= carry_out_pilot();
     feed_record();
     moved |= carry_out_gossip();
     if (!moved) {
       publish();
+      if (process_->keeper && setup_.sidecar() && view() != process_->keeper->sight.view) continue;
       process_->data.flush();
       mind_drain();
       world_.on_turn(index_);
@@ -223,6 +228,7 @@ void Node::feed_record() {
   if (process_->pilot) {
     const bool intact = state.intact_run_id == redis.run_id;
     record.readable = intact && is_readable(redis, seen);
+    record.outdated = process_->keeper && process_->keeper->outdated;
   }
   record.replica_port = !seen.leading && process_->tunnel_epoch == seen.epoch
                             ? process_->tunnel_port
@@ -230,7 +236,8 @@ void Node::feed_record() {
   if (record == process_->told_record) return;
   const NodeRecord& told = process_->told_record;
   process_->topology_stale |= record.readable != told.readable || record.epoch != told.epoch ||
-                              record.replica_port != told.replica_port;
+                              record.replica_port != told.replica_port ||
+                              record.outdated != told.outdated;
   process_->told_record = record;
   process_->gossip.update_self(record);
 }
@@ -293,6 +300,14 @@ bool Node::carry_out_leadership() {
   }
   // A node that cannot save has no say: nothing leaves it, and its Redis takes no writes.
   RedisOrder order = process_->unsaved ? RedisOrder{} : out.order;
+  if (process_->keeper) {
+    share_view();
+    // An elected node fences its Redis until that has the cluster's users and settings (I12).
+    if (order.kind == OrderKind::kLead && !process_->keeper->machine.may_lead()) {
+      order = {};
+      order.epoch = out.order.epoch;
+    }
+  }
   if (world_.plan.splits) order = world_.merges.on_round(index_, order, process_->gossip);
   if (process_->pilot && order != process_->told_order) {
     process_->told_order = order;
@@ -321,6 +336,7 @@ bool Node::carry_out_gossip() {
     });
   }
   process_->topology_stale |= !out.events.empty();
+  if (process_->keeper) process_->keeper->peers_changed |= !out.events.empty();
   for (const auto& event : out.events) {
     if (event.news != GossipOutbox::News::kUpdated) {
       world_.trace(index_, "gossip " + std::to_string(static_cast<int>(event.news)) + " " +
@@ -381,6 +397,7 @@ void Node::on_group_message(const std::string& from, const std::string& bytes) {
 void Node::arm() {
   Instant wake = earlier_of(process_->gossip.next_wakeup(), process_->leadership.next_wakeup());
   if (process_->pilot) wake = earlier_of(wake, process_->pilot->next_wakeup());
+  if (process_->keeper) wake = earlier_of(wake, process_->keeper->wakeup);
   if (wake == kNever) return;
   // A timer of the loop: whole milliseconds, and a little late.
   const Time least = world_.scheduler.now() + ms(1);
@@ -404,6 +421,8 @@ void Node::tick() {
     process_->pilot->on_tick(at, world_.random.next());
   }
   if (process_->gossip.next_wakeup() <= at) process_->gossip.on_tick(at, world_.random.next());
+  const bool config_due = process_->keeper && process_->keeper->wakeup <= at;
+  if (config_due) process_->keeper->due = true;
   if (world_.scheduler.now() - process_->ticks_since > seconds_of(1)) {
     process_->ticks = 0;
     process_->ticks_since = world_.scheduler.now();
@@ -414,6 +433,7 @@ void Node::tick() {
   world_.fail(index_, "restless",
               group <= at   ? "leadership's wake-up comes at once again"
               : peers <= at ? "gossip's wake-up comes at once again"
+              : config_due  ? "the wake-up for users and settings comes at once again"
                             : "the pilot's wake-up comes at once again");
 }
 

@@ -2,7 +2,7 @@
 // of sockets, timers and files. What proxy/group does, it does, in the same order: save, send,
 // order.
 //
-// Invariants: nothing happens in it while it is paused or gone; its state file is all that survives
+// Invariants: nothing happens in it while it is paused or gone; its files are all that survives
 // its end; a crash may fall between saving and sending. Owned by one simulation.
 #pragma once
 
@@ -15,6 +15,7 @@
 #include <string_view>
 #include <vector>
 
+#include "health/config/cluster_config.h"
 #include "health/gossip.h"
 #include "health/leadership.h"
 #include "health/redis_pilot.h"
@@ -63,11 +64,16 @@ class Node {
   enum class CrashAtSave : std::uint8_t { kNo, kBefore, kAfter };
   void crash_at_save(CrashAtSave when) { crash_at_save_ = when; }
   void fill_disk(bool full) { disk_full_ = full; }
+  void cut_links(bool down) { links_down_ = down; }
   void lose_disk() {
     disk_.clear();
+    config_file_.clear();
+    config_synced_bytes_ = 0;
     aof_mark_.reset();
     saved_.reset();
   }
+  // A power failure takes some of what was appended to the file of users and not synced.
+  void lose_unsynced_config();
   void restart_clock(NodeClock clock) { clock_ = clock; }
 
   bool running() const { return process_ != nullptr; }
@@ -111,8 +117,16 @@ class Node {
   void write(const WriteRequest& request);
   void on_forwarded(const WriteRequest& request, std::uint64_t epoch);
 
+  // Users and settings, where the plan changes them. `take` is not called if the process ends.
+  using TakeVerdict = std::function<void(const config::Verdict&)>;
+  void ask_config(config::Request request, Duration within, TakeVerdict take);
+  const config::ClusterConfig* cluster_config() const;  // null: not running
+  // As its workers were last told: the local Redis may answer reads before this instant.
+  Instant reads_until() const;
+
  private:
   struct Process;
+  struct Keeper;
 
   void later(Time delay, std::function<void()> happen);
   void turn(std::uint64_t generation, const std::function<void()>& happen);
@@ -136,6 +150,16 @@ class Node {
   void ack_tap();
   void mind_tunnel();
   void mind_source();
+
+  void start_config();
+  void tell_config(std::function<void(Keeper&)> happen);
+  void share_view();
+  bool carry_out_config();
+  Outcome save_config(const config::Save& save);
+  void ask_node(const config::Outbox::Send& question);
+  void connect_config();
+  void disconnect_config();
+  void send_to_redis(const std::vector<config::Command>& commands);
 
   std::string wish(const std::function<Outcome(Leadership&, Instant)>& ask);
 
@@ -168,7 +192,10 @@ class Node {
   std::string disk_;                 // the state file
   std::optional<GroupState> saved_;  // the same, read
   std::optional<AofMark> aof_mark_;  // its file
+  std::string config_file_;          // users and settings
+  std::size_t config_synced_bytes_ = 0;
   bool disk_full_ = false;
+  bool links_down_ = false;
   CrashAtSave crash_at_save_ = CrashAtSave::kNo;
 };
 

@@ -77,6 +77,10 @@ void Node::on_redis_gone() {
     // Control may be busy: it writes the state file.
     const Time late = world_.random.between(0, world_.random.chance(0.2) ? ms(60) : ms(3));
     later(late, [this, number] {
+      const Keeper* const keeper = process_->keeper.get();
+      if (keeper != nullptr && keeper->redis != world_.server(index_).generation()) {
+        disconnect_config();
+      }
       if (process_->connection != number || !process_->connected) return;
       process_->connected = false;
       ++process_->connection;

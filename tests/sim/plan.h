@@ -38,10 +38,11 @@ struct Plan {
   NetworkWeather weather;
   std::uint64_t write_bytes_most = 200;
   Time write_every = ms(25);
-  Time copies_take = 0;  // at least; full ones, on their way
+  Time copies_take = 0;      // at least; full ones, on their way
   std::size_t sessions = 4;  // that read as well
   Time trouble_for = seconds_of(30);
   bool changes_members = false;  // operators take nodes out and let them in again
+  bool changes_users = false;    // nodes share users and settings, and operators change them
   double disk_loss = 0;          // of the crashes of a machine
   bool splits = false;           // partition = "merge"
   const Scenario* scenario = nullptr;

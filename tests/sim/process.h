@@ -12,6 +12,27 @@
 
 namespace azimuth::sim {
 
+// The stand-in for proxy/group/config_keeper.h.
+struct Node::Keeper {
+  Keeper(config::Settings settings, config::Store store)
+      : machine(std::move(settings), std::move(store)) {}
+
+  config::ClusterConfig machine;
+  config::Sight sight;
+  std::map<std::uint64_t, TakeVerdict> requests;
+  bool peers_changed = true;
+  bool due = true;       // the machine has had an input, or its wake-up has come
+  bool crashed = false;  // at a save of this turn
+  Instant wakeup = kNever;
+  // What the last turn has published.
+  Instant reads_until{};
+  bool outdated = false;
+  // The connection to Redis.
+  std::uint64_t redis = 0;       // the generation of the process; 0: not connected
+  std::uint64_t connection = 0;  // counts; replies of an older one are void
+  Instant connect_at{};
+};
+
 struct Node::Process {
   Process(World& world, Node& node, std::size_t index, const NodeRecord& record,
           const LeadershipSettings& settings, std::optional<GroupState> saved, Instant now)
@@ -25,6 +46,7 @@ struct Node::Process {
   Gossip gossip;
   Leadership leadership;
   std::unique_ptr<RedisPilot> pilot;  // of a member
+  std::unique_ptr<Keeper> keeper;     // where the plan changes users
   DataPath data;                      // of its worker
   Applied safe;
   Copies copies;

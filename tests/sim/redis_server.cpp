@@ -5,7 +5,11 @@
 namespace azimuth::sim {
 
 RedisServer::RedisServer(World& world, std::size_t machine, RedisSetup setup)
-    : world_(world), machine_(machine), setup_(setup), standstill_(world.scheduler) {}
+    : users(setup.has_acl_file),
+      world_(world),
+      machine_(machine),
+      setup_(setup),
+      standstill_(world.scheduler) {}
 
 RedisServer::~RedisServer() = default;
 
@@ -37,6 +41,7 @@ void RedisServer::start() {
   redis_ = std::make_unique<FakeRedis>(*this, world_.scheduler, world_.random, std::move(config),
                                        disk_ ? &*disk_ : nullptr,
                                        setup_.persistence == Persistence::kAof);
+  users.start(redis_->run_id());
   world_.trace(machine_, "redis up, " + std::to_string(redis_->data().count) + " writes");
   run_at(world_.scheduler.now() + ms(100), [this] { cron(); });
 }

@@ -11,6 +11,7 @@
 #include <string>
 
 #include "tests/sim/fake_redis.h"
+#include "tests/sim/fake_users.h"
 #include "tests/sim/standstill.h"
 
 namespace azimuth::sim {
@@ -22,6 +23,7 @@ enum class Persistence : std::uint8_t { kNone, kRdb, kAof };
 struct RedisSetup {
   Persistence persistence = Persistence::kNone;
   bool boots_fenced = true;
+  bool has_acl_file = true;
   std::uint64_t backlog_bytes = 1 << 20;
 };
 
@@ -45,6 +47,7 @@ class RedisServer final : public RedisHost {
   void post(Time delay, std::function<void(FakeRedis&)> happen);
   // Whether it has lost memory since its node last found it whole.
   bool forgot = false;
+  FakeUsers users;
 
   std::shared_ptr<Wire> dial(std::uint16_t port) override;
   void run_at(Time when, std::function<void()> happen) override;

@@ -4,6 +4,7 @@
 #include <cstdio>
 
 #include "tests/sim/scenarios.h"
+#include "tests/sim/user_scenarios.h"
 
 namespace azimuth::sim {
 
@@ -233,6 +234,7 @@ class Run {
       return world_.fail(0, "liveness", "whole, and no write is acknowledged");
     }
     if (!expect_whole("in peace")) return;
+    if (plan_.changes_users) expect_alike(stage_);
     if (!wait_same() || !plan_.splits || forced_ || world_.checker.quorum_forgiven() > 0) return;
     if (const auto leader = world_.leader()) world_.merges.audit(*leader);
   }

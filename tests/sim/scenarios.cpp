@@ -5,6 +5,7 @@
 #include "tests/sim/member_scenarios.h"
 #include "tests/sim/split_scenarios.h"
 #include "tests/sim/tree_scenarios.h"
+#include "tests/sim/user_scenarios.h"
 
 namespace azimuth::sim {
 
@@ -370,6 +371,11 @@ const std::vector<Scenario>& scenarios() {
       {"side_fails_over", 5, with_splits, side_fails_over},
       {"cut_again_while_healing", 5, with_splits, cut_again_while_healing},
       {"chaos_with_splits", 0, chaos_with_splits, nullptr},
+      {"users_and_restarts", 4, with_users, users_and_restarts},
+      {"one_lacks_a_user", 4, with_users, one_lacks_a_user},
+      {"user_is_on_one_disk", 4, with_users, user_is_on_one_disk},
+      {"user_is_changed_directly", 4, with_users, user_is_changed_directly},
+      {"chaos_with_users", 0, any_world_with_users, chaos_with_users},
   };
   return all;
 }

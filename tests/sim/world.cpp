@@ -180,6 +180,7 @@ void World::on_fence_lifted(std::size_t machine) { checker.on_fence_lifted(machi
 
 void World::on_turn(std::size_t machine) {
   checker.on_turn(machine);
+  user_checker.check(machine);
   for (const auto& tunnel : tunnels_) tunnel->on_turn(machine);
 }
 

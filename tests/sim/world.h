@@ -16,11 +16,13 @@
 #include "tests/sim/merges.h"
 #include "tests/sim/network.h"
 #include "tests/sim/node.h"
+#include "tests/sim/operators.h"
 #include "tests/sim/plan.h"
 #include "tests/sim/redis_server.h"
 #include "tests/sim/scheduler.h"
 #include "tests/sim/sessions.h"
 #include "tests/sim/tunnel.h"
+#include "tests/sim/user_checker.h"
 
 namespace azimuth::sim {
 
@@ -42,6 +44,8 @@ class World {
   const Plan& plan;
   Members members{*this};
   Merges merges{*this};
+  Operators operators{*this};
+  UserChecker user_checker{*this};
 
   std::size_t size() const { return nodes_.size(); }
   Node& node(std::size_t index) { return *nodes_[index]; }

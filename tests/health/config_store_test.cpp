@@ -1,0 +1,261 @@
+// The record of users and settings, and its file.
+#include <algorithm>
+#include <random>
+
+#include "health/config/store.h"
+#include "tests/catch.h"
+#include "tests/health/effort.h"
+
+namespace azimuth::config_store_test {
+
+namespace {
+
+using config::Kind;
+using config::Name;
+using config::Record;
+using config::Stamp;
+using config::Store;
+
+Name user(std::string name) { return {Kind::kUser, std::move(name)}; }
+
+void put(Record& record, const Name& name, config::Value value, std::uint64_t epoch = 1) {
+  const Stamp stamp = record.next_stamp(epoch);
+  record.put(name, {std::move(value), stamp, stamp});
+}
+
+std::string bytes_of(const Record& record) {
+  WireWriter out;
+  write(out, record.whole());
+  return out.take();
+}
+
+// Turns each byte by the key, and opens only what begins with the key.
+config::Cipher cipher(char key) {
+  const auto turned = [key](std::string_view text) {
+    std::string bytes(text);
+    for (char& each : bytes) each = static_cast<char>(each ^ key);
+    return bytes;
+  };
+  return {[=](std::string_view text) { return key + turned(text); },
+          [=](std::string_view sealed) {
+            return sealed.starts_with(key) ? std::optional(turned(sealed.substr(1))) : std::nullopt;
+          }};
+}
+
+struct File {
+  std::string bytes;
+  config::Save last;
+  bool full = false;
+
+  bool save(Store& store, char key = 'k') {
+    const auto disk = [this](const config::Save& save) -> Outcome {
+      last = save;
+      if (full) return system_fault("no space left");
+      bytes = save.replaces ? save.bytes : bytes + save.bytes;
+      return Done{};
+    };
+    return store.save(disk, cipher(key)).ok();
+  }
+};
+
+Store loaded(std::string_view bytes, char key = 'k') {
+  Result<Store> store = Store::load(bytes, cipher(key));
+  REQUIRE(store.ok());
+  return std::move(*store);
+}
+
+}  // namespace
+
+TEST_CASE("a delta brings an older record up to date with what has changed since") {
+  Record leader, follower;
+  put(leader, user("ann"), "on");
+  put(leader, user("bob"), "on");
+  REQUIRE(follower.take(leader.since({})));
+  put(leader, user("bob"), std::nullopt);
+  put(leader, {Kind::kSetting, "maxmemory"}, "100", 2);
+  const config::Delta delta = leader.since(follower.version());
+  CHECK(delta.items.size() == 2);
+  REQUIRE(follower.take(delta));
+  CHECK(bytes_of(follower) == bytes_of(leader));
+  CHECK(follower.bytes() == leader.bytes());
+  CHECK_FALSE(follower.find(user("bob"))->value);
+  CHECK(leader.since(leader.version()).items.empty());
+}
+
+TEST_CASE("a record with a change that the leader lacks takes only the whole record") {
+  Record leader;
+  put(leader, user("ann"), "on");
+  Record former = leader;
+  put(former, user("eve"), "on");
+  put(leader, user("bob"), "on", 2);
+  const std::string before = bytes_of(former);
+  CHECK_FALSE(former.take(leader.since(former.version())));
+  CHECK(bytes_of(former) == before);
+  REQUIRE(former.take(leader.whole()));
+  CHECK(bytes_of(former) == bytes_of(leader));
+}
+
+TEST_CASE("stamps grow, also in a group that was founded anew at a lower epoch") {
+  Record record;
+  put(record, user("ann"), "on", 7);
+  CHECK(record.next_stamp(1) > record.version());
+  CHECK(record.next_stamp(8).epoch == 8);
+}
+
+TEST_CASE("a record counts scripts apart, and forgets what is replaced or erased") {
+  Record record;
+  put(record, user("ann"), "on");
+  const std::size_t bytes = record.bytes();
+  put(record, user("ann"), "on");
+  const std::uint64_t digest = record.digest();
+  put(record, {Kind::kScript, "sha"}, std::string(1000, 'x'));
+  CHECK(record.bytes() == bytes);
+  CHECK(record.script_bytes() > 1000);
+  record.erase_if([](const Name& name, const config::Item&) { return name.kind == Kind::kScript; });
+  CHECK(record.script_bytes() == 0);
+  CHECK(record.digest() == digest);
+  CHECK(record.since({}).items.size() == 1);
+}
+
+TEST_CASE("the hash of a value is stored, so it stays the same function") {
+  CHECK(config::hash_of(std::nullopt) == 0);
+  CHECK(config::hash_of("") == 0xf52a15e9a9b5e89bU);
+  CHECK(config::hash_of("on") == 0x4e31eb77fb0b22adU);
+}
+
+TEST_CASE("the store comes back as it was saved, and a change is appended") {
+  Store store = loaded({});
+  File file;
+  for (int i = 0; i < 100; ++i) put(store.record, user("u" + std::to_string(i)), "on");
+  REQUIRE(file.save(store));
+  CHECK((file.last.replaces && file.last.durable));
+  put(store.record, user("u7"), "off");
+  CHECK(store.changed());
+  REQUIRE(file.save(store));
+  CHECK((!file.last.replaces && file.last.durable && file.last.bytes.size() < 100));
+  const config::Memory::Entry entry{{1, 101}, 5, 6, true, true};
+  store.memory.set(user("u7"), entry);
+  store.memory.set_process("run", {2, 3});
+  REQUIRE(file.save(store));
+  CHECK_FALSE(store.changed());
+
+  const Store again = loaded(file.bytes);
+  CHECK(bytes_of(again.record) == bytes_of(store.record));
+  CHECK(again.saved() == store.record.version());
+  CHECK(again.memory.get(user("u7")) == entry);
+  CHECK(again.memory.run_id() == "run");
+  CHECK(again.memory.saves() == config::Memory::Saves{2, 3});
+  CHECK_FALSE(again.changed());
+}
+
+TEST_CASE("a torn frame ends the file, and the next save does not append behind it") {
+  Store store;
+  File file;
+  put(store.record, user("ann"), "on");
+  REQUIRE(file.save(store));
+  const std::size_t first = file.bytes.size();
+  const std::string before = bytes_of(store.record);
+  put(store.record, user("bob"), "on");
+  REQUIRE(file.save(store));
+  for (std::size_t size = first; size < file.bytes.size(); ++size) {
+    // A file system may also have made room for the frame and written only a part.
+    for (const std::size_t zeros : {std::size_t{0}, file.bytes.size() - size}) {
+      File torn{file.bytes.substr(0, size) + std::string(zeros, '\0'), {}};
+      Store again = loaded(torn.bytes);
+      CHECK(bytes_of(again.record) == before);
+      put(again.record, user("eve"), "on");
+      REQUIRE(torn.save(again));
+      CHECK(loaded(torn.bytes).record.find(user("eve")) != nullptr);
+    }
+  }
+}
+
+TEST_CASE("a file whose first frame is cut or altered is refused") {
+  Store store;
+  File file;
+  put(store.record, user("ann"), "on");
+  REQUIRE(file.save(store));
+  for (std::size_t at = 1; at < file.bytes.size(); ++at) {
+    CHECK_FALSE(Store::load(file.bytes.substr(0, at), cipher('k')).ok());
+    std::string altered = file.bytes;
+    altered[at] = static_cast<char>(altered[at] ^ 1);
+    CHECK_FALSE(Store::load(altered, cipher('k')).ok());
+  }
+}
+
+TEST_CASE("after a failed save nothing counts as saved, and everything is written again") {
+  Store store;
+  File file;
+  put(store.record, user("ann"), "on");
+  REQUIRE(file.save(store));
+  const Stamp saved = store.saved();
+  put(store.record, user("bob"), "on");
+  store.memory.set(user("bob"), {.applied = {1, 2}});
+  file.full = true;
+  CHECK_FALSE(file.save(store));
+  CHECK(store.saved() == saved);
+  CHECK(store.changed());
+  file.full = false;
+  REQUIRE(file.save(store));
+  CHECK(file.last.replaces);
+  CHECK(loaded(file.bytes).memory.get(user("bob")).applied == Stamp{1, 2});
+}
+
+TEST_CASE("the file stays bounded however often a user changes") {
+  Store store;
+  File file;
+  std::size_t most = 0;
+  for (int i = 0; i < 300; ++i) {
+    put(store.record, user("ann"), std::string(4 * kKiB, 'x'));
+    REQUIRE(file.save(store));
+    most = std::max(most, file.bytes.size());
+  }
+  CHECK(most < 300 * kKiB);
+  CHECK(bytes_of(loaded(file.bytes).record) == bytes_of(store.record));
+}
+
+TEST_CASE("azimuth's passwords are sealed in the file, and left out under another key") {
+  const Name password{Kind::kPassword, {}};
+  Store store;
+  File file;
+  for (const char* each : {"first-secret", "second-secret"}) {
+    put(store.record, password, each);
+    put(store.record, user("ann"), "on");
+    store.passwords.insert(store.passwords.begin(), each);
+    REQUIRE(file.save(store));
+  }
+  CHECK(file.bytes.find("secret") == std::string::npos);
+  CHECK(loaded(file.bytes).record.find(password)->value == "second-secret");
+  CHECK(loaded(file.bytes).passwords == store.passwords);
+
+  const Store other = loaded(file.bytes, 'x');
+  CHECK(other.record.find(password) == nullptr);
+  CHECK(other.passwords.empty());
+  CHECK(other.record.find(user("ann")) != nullptr);
+  CHECK(other.record.version() == store.record.version());
+  CHECK(other.record.digest() != store.record.digest());  // so the node fetches the record again
+
+  store.rewrite();
+  REQUIRE(file.save(store, 'x'));
+  CHECK(loaded(file.bytes, 'x').passwords == store.passwords);
+}
+
+TEST_CASE("a file with altered bytes opens as one of its saved states, or not at all") {
+  Store store;
+  File file;
+  std::vector<std::string> states;
+  for (int i = 0; i < 6; ++i) {
+    put(store.record, user("u" + std::to_string(i % 4)), "on " + std::to_string(i));
+    REQUIRE(file.save(store));
+    states.push_back(bytes_of(store.record));
+  }
+  std::mt19937 random(1);
+  for (unsigned i = 0; i < cases(2000); ++i) {
+    std::string bytes = file.bytes;
+    bytes[random() % bytes.size()] = static_cast<char>(random());
+    const Result<Store> opened = Store::load(bytes, cipher('k'));
+    if (opened.ok()) REQUIRE(std::ranges::count(states, bytes_of(opened->record)) == 1);
+  }
+}
+
+}  // namespace azimuth::config_store_test
