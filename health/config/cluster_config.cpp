@@ -19,7 +19,10 @@ constexpr std::size_t kPasswordsMax = 8;
 ClusterConfig::ClusterConfig(Settings settings, Store store)
     : settings_(std::move(settings)),
       store_(std::move(store)),
-      local_(store_.record, store_.memory, out_.events) {}
+      local_(store_.record, store_.memory, out_.events, [this](const Name& name) {
+        const auto found = in_flux_.find(name);
+        return found != in_flux_.end() && now_ < found->second.until;
+      }) {}
 
 // Whether the present epoch has a leader that replicates the record.
 bool ClusterConfig::shared() const {
@@ -47,6 +50,8 @@ void ClusterConfig::on_group(Instant now, Sight sight) {
   const bool ours = view.leader == settings_.node || (sight_.adopted && !view.removed);
   using Allowed = LocalConfig::Allowed;
   local_.allow(!ours ? Allowed::kNothing : view.leader.empty() ? Allowed::kUsers : Allowed::kAll);
+  const Sight::Peer* const leader = find_peer(view.leader);
+  if (leader != nullptr && !leader->shares) rightly_empty_ = true;
   if (same) return;
   // Nothing that was asked of another leader counts any more.
   asked_.clear();
@@ -152,6 +157,7 @@ void ClusterConfig::on_notice(Instant now, const Notice& notice) {
     report_at_ = now;
   }
   if (!late) notice_ = notice;
+  if (notice.ready) rightly_empty_ = notice_->version == Stamp{};
 }
 
 // Reports at once what has changed, and otherwise often enough to keep the permission to read.
@@ -167,6 +173,7 @@ void ClusterConfig::report(Instant now) {
   report_at_ = now + milliseconds(settings_.lease.ms / (urgent ? 10 : 2));
   reported_ = report;
   report.notes = own_notes();
+  report.informed = informed();
   out_.datagrams.push_back({sight_.view.leader, encode(Datagram(std::move(report)))});
 }
 

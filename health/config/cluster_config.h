@@ -130,6 +130,11 @@ class ClusterConfig {
     std::uint64_t question = 0;  // the number of the open one
     std::string why = {};        // the leader's last reason to wait
   };
+  // A name that clients may be changing.
+  struct Flux {
+    Instant until;
+    std::size_t changes = 0;  // that were prepared and not committed
+  };
   struct Asked {
     Question::Kind kind;
     std::string node;
@@ -140,6 +145,7 @@ class ClusterConfig {
   bool shared() const;
   bool leads() const { return shared() && sight_.view.leader == settings_.node; }
   bool follows() const;
+  bool informed() const { return rightly_empty_ || record().version() != Stamp{}; }
   const Sight::Peer* find_peer(std::string_view id) const;
   std::uint64_t ask(const std::string& node, Question question);
   void fetch(Instant now, const std::string& node, Stamp version);
@@ -193,6 +199,7 @@ class ClusterConfig {
   std::string applied_run_id_;    // ... and that process
   std::string caught_up_run_id_;  // the last process that has had a leader's whole record
   bool ever_applied_ = false;     // in this epoch, since the record was gathered
+  bool rightly_empty_ = false;    // this process has seen that the cluster has no record
 
   std::string user_, password_;
   std::optional<std::string> configured_;
@@ -219,7 +226,7 @@ class ClusterConfig {
   Value own_user_;  // before the last change that was prepared
   std::map<std::string, Follower> followers_;
   std::map<std::uint64_t, Job> jobs_;
-  std::map<Name, Instant> in_flux_;  // names that a client may be changing, and until when
+  std::map<Name, Flux> in_flux_;
 
   std::map<std::uint64_t, Pending> pending_;
 };

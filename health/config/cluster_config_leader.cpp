@@ -49,23 +49,31 @@ void ClusterConfig::send_notice(Instant now, const std::string& to, std::uint64_
 void ClusterConfig::gather(Instant now) {
   const Electorate& electorate = sight_.view.electorate;
   std::vector<std::pair<Stamp, std::string>> heard;
+  std::size_t silent = 0;
   for (const std::string& voter : electorate.voters) {
     const Sight::Peer* const peer = find_peer(voter);
     const bool has_none = peer != nullptr && peer->alive && !peer->shares;
     if (voter == settings_.node || has_none) {
-      heard.emplace_back();
+      if (has_none || informed()) heard.emplace_back();
     } else if (const std::optional<Report>& report = follower(voter).report) {
-      heard.emplace_back(report->version, voter);
+      if (report->informed) heard.emplace_back(report->version, voter);
+    } else {
+      ++silent;
     }
   }
   if (!defective(Defect::kConfigNotGathered)) {
-    if (heard.size() < electorate.majority()) return;
+    const std::size_t majority = electorate.majority();
+    if (electorate.voters.size() - silent < majority) return;
+    // A voter that may have lost its disk proves nothing. It counts only when the silent ones have
+    // had a lease's time, since the election or since a fetch has failed.
+    if (heard.size() < majority && silent != 0 && now < fetch_at_ + settings_.lease) return;
     // Any majority will do, so one node that cannot be fetched from holds nothing up.
     std::ranges::sort(heard);
-    const auto& [version, holder] = heard[electorate.majority() - 1];
+    heard.resize(std::clamp<std::size_t>(heard.size(), 1, majority));
+    const auto& [version, holder] = heard.back();
     if (version > record().version()) return fetch(now, holder, version);
   }
-  gathered_ = true;
+  gathered_ = rightly_empty_ = true;
   ordered_ = needed_ = record().version();
 }
 
@@ -83,7 +91,7 @@ void ClusterConfig::follow_drift() {
 
 void ClusterConfig::lead(Instant now) {
   std::erase_if(jobs_, [&](const auto& each) { return each.second.expires <= now; });
-  std::erase_if(in_flux_, [&](const auto& each) { return each.second <= now; });
+  std::erase_if(in_flux_, [&](const auto& each) { return each.second.until <= now; });
   if (store_.saved() >= ordered_) needed_ = ordered_;
   const bool news = gathered_ && announced_ != record().version();
   if (news) announced_ = record().version();
@@ -112,8 +120,9 @@ bool ClusterConfig::has_spread(Instant now, const Job& job) {
   const Stamp stamp = job.stamp;
   if (store_.saved() < stamp || applied_ < stamp) return false;
   const Electorate& electorate = sight_.view.electorate;
-  const auto may_read_without = [&](const std::string& id) {
-    const Follower& each = follower(id);
+  const auto may_read_without = [&](const std::pair<const std::string, Follower>& entry) {
+    const auto& [id, each] = entry;
+    if (const Sight::Peer* peer = find_peer(id); peer != nullptr && !peer->member) return false;
     const Stamp applied = each.report ? each.report->applied : Stamp{};
     // A member may go on reading without a script or a save, so those wait for a limited time.
     const bool awaited = applied < needed_ || now < job.captured + read_lease();
@@ -126,12 +135,12 @@ bool ClusterConfig::has_spread(Instant now, const Job& job) {
       continue;
     }
     if (const auto& report = follower(voter).report; report && report->saved >= stamp) ++copies;
-    if (find_peer(voter) == nullptr && may_read_without(voter)) return false;
   }
   if (copies < electorate.majority() && !defective(Defect::kConfigAnsweredEarly)) return false;
-  return std::ranges::none_of(sight_.peers, [&](const Sight::Peer& peer) {
-    return peer.member && may_read_without(peer.id);
-  });
+  // A member keeps its permission to read when it is taken out, or gossip does not know it.
+  for (const Sight::Peer& peer : sight_.peers) follower(peer.id);
+  for (const std::string& id : electorate.removed) follower(id);
+  return std::ranges::none_of(followers_, may_read_without);
 }
 
 // Versions of Redis describe the same user in different words, so between those only its existence

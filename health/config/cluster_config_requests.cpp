@@ -127,7 +127,10 @@ void ClusterConfig::begin_job(Instant now, std::uint64_t id, Request request) {
   }
   const bool prepares = request.step == Step::kPrepare;
   if (prepares) {
-    for (const Name& name : change.names) in_flux_[name] = now + kInFluxFor;
+    for (const Name& name : change.names) {
+      Flux& flux = in_flux_[name];
+      flux = {now + kInFluxFor, flux.changes + 1};
+    }
   }
   local_.read(change, !prepares, [this, id, prepares](const LocalConfig::Values& values) {
     const auto found = jobs_.find(id);
@@ -179,7 +182,8 @@ void ClusterConfig::order(const Name& name, Value value, bool in_redis) {
   store_.record.put(name, {std::move(value), stamp, stamp});
   in_redis ? local_.adopt(name) : local_.on_item(name);
   if (name.kind == Kind::kUser || name.kind == Kind::kSetting) ordered_ = stamp;
-  in_flux_.erase(name);
+  const auto flux = in_flux_.find(name);
+  if (flux != in_flux_.end() && --flux->second.changes == 0) in_flux_.erase(flux);
   for (auto& each : followers_) each.second.differences.erase(name);
 }
 

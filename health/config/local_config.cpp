@@ -50,8 +50,9 @@ Command command_for(const Name& name, const Value& value, std::string_view versi
 
 }  // namespace
 
-LocalConfig::LocalConfig(const Record& record, Memory& memory, std::vector<Event>& events)
-    : record_(record), memory_(memory), events_(events) {
+LocalConfig::LocalConfig(const Record& record, Memory& memory, std::vector<Event>& events,
+                         InFlux in_flux)
+    : record_(record), memory_(memory), events_(events), in_flux_(std::move(in_flux)) {
   for (const auto& each : record_.items()) on_item(each.first);
 }
 

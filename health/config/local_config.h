@@ -34,8 +34,10 @@ struct Event {
 
 class LocalConfig {
  public:
-  // All three must outlive this object.
-  LocalConfig(const Record& record, Memory& memory, std::vector<Event>& events);
+  // Whether a client may be changing a name at this Redis right now.
+  using InFlux = std::function<bool(const Name&)>;
+  // The first three must outlive this object.
+  LocalConfig(const Record& record, Memory& memory, std::vector<Event>& events, InFlux in_flux);
 
   // --- the connection
   void on_connected();
@@ -129,12 +131,13 @@ class LocalConfig {
   void finish_survey(Instant now);
   void begin_process();
   void judge_restart(const Name& name, const Item& item);
-  void refile(Kind kind);
+  void refile(Kind kind, bool restarted);
   std::uint64_t present_hash(const Name& name) const;
 
   const Record& record_;
   Memory& memory_;
   std::vector<Event>& events_;
+  InFlux in_flux_;
 
   std::vector<Command> commands_;
   std::deque<Handler> handlers_;  // of the commands that are not answered

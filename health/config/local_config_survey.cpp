@@ -142,8 +142,9 @@ void LocalConfig::finish_survey(Instant now) {
   survey_at_ = now + kSurveyInterval + milliseconds(users * kSurveyIntervalPerUser.ms);
   surveying_ = false;
   surveyed_ = true;
-  if (run_id_ != memory_.run_id()) begin_process();
-  for (const Kind kind : std::exchange(to_refile_, {})) refile(kind);
+  const bool restarted = run_id_ != memory_.run_id();
+  if (restarted) begin_process();
+  for (const Kind kind : std::exchange(to_refile_, {})) refile(kind, restarted);
   retry_refused("MASTERDOWN");  // a replica without its link may refuse scripts
 }
 
@@ -173,7 +174,7 @@ void LocalConfig::judge_restart(const Name& name, const Item& item) {
     drift_.erase(name);
   } else if (read && entry.applied == item.ordered) {
     const bool has_it = hash == entry.seen && item.revised == item.ordered;
-    if (hash == entry.filed && !entry.kept) {
+    if ((hash == entry.filed || entry.filed == Memory::kUnknown) && !entry.kept) {
       if (!has_it && !defective(Defect::kConfigNotRestored)) entry.applied = {};
     } else if (hash != entry.filed && hash != entry.seen && hash != hash_of(item.value)) {
       entry.doubted = name.kind == Kind::kUser;
@@ -187,16 +188,19 @@ void LocalConfig::judge_restart(const Name& name, const Item& item) {
 }
 
 // Redis's file for this kind holds what Redis has now.
-void LocalConfig::refile(Kind kind) {
+void LocalConfig::refile(Kind kind, bool restarted) {
   if (kind == Kind::kUser && !why_no_users_.empty()) return;
-  std::vector<Name> names;
-  for (const auto& each : present_) names.push_back(each.first);
-  for (const auto& each : memory_.entries()) names.push_back(each.first);
+  std::set<Name> names;
+  for (const auto& each : present_) names.insert(each.first);
+  for (const auto& each : memory_.entries()) names.insert(each.first);
   for (const Name& name : names) {
     if (name.kind != kind) continue;
     Memory::Entry entry = memory_.get(name);
-    entry.filed = present_hash(name);
-    entry.kept = entry.applied != Stamp{} && entry.filed != entry.seen;
+    const bool applied = entry.applied != Stamp{};
+    const bool moved = present_hash(name) != (applied ? entry.seen : entry.filed);
+    const bool raced = moved && !restarted && in_flux_(name);
+    entry.filed = raced ? Memory::kUnknown : present_hash(name);
+    entry.kept = applied && moved && !raced;
     memory_.set(name, entry);
   }
 }

@@ -13,6 +13,10 @@ namespace azimuth::config {
 
 class Memory {
  public:
+  // For `filed`: Redis has saved while a client was changing the value, so the file may have
+  // either.
+  static constexpr std::uint64_t kUnknown = 1;
+
   struct Entry {
     Stamp applied;            // the item's ordered stamp, once Redis has it
     std::uint64_t seen = 0;   // Redis's value right after that

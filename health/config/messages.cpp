@@ -58,6 +58,7 @@ std::string encode(const Datagram& datagram) {
     write(out, report->applied);
     out.number(report->present);
     write_notes(out, report->notes);
+    out.boolean(report->informed);
   } else if (const auto* const notice = std::get_if<Notice>(&datagram)) {
     out.number(notice->epoch);
     out.number(notice->asked_ms);
@@ -75,7 +76,7 @@ std::optional<Datagram> decode_datagram(std::string_view bytes) {
   if (in.number(1) == 0) {
     return if_read<Datagram>(
         in, Report{in.number(), in.number(), read_stamp(in), in.number(), read_stamp(in),
-                   read_stamp(in), in.number(), read_notes(in)});
+                   read_stamp(in), in.number(), read_notes(in), in.boolean()});
   }
   return if_read<Datagram>(in, Notice{in.number(), in.number(), in.boolean(), read_stamp(in),
                                       in.number(), in.boolean(), read_notes(in)});

@@ -40,6 +40,7 @@ struct Report {
   Stamp saved, applied;       // the versions on its disk and in its Redis
   std::uint64_t present = 0;  // LocalConfig::digest()
   std::vector<Note> notes;
+  bool informed = false;  // else its record may be empty because it has lost its disk
 };
 
 // The leader answers a Report, or asks for one.
