@@ -59,7 +59,8 @@ TEST_CASE("CONFIG SET requirepass is a change of the default user") {
   const auto set = change("config|set", {"CONFIG", "SET", "requirepass", "pw"});
   CHECK(set.value().names == Names{{Kind::kUser, "default"}});
   CHECK(config::passwords_in(set.value().rules) == Words{"pw"});
-  CHECK(change("config|set", {"CONFIG", "SET", "requirepass", ""}).value().rules.back() == "nopass");
+  CHECK(change("config|set", {"CONFIG", "SET", "requirepass", ""}).value().rules.back() ==
+        "nopass");
 }
 
 TEST_CASE("a setting of one machine is neither shared nor refused") {
@@ -113,9 +114,9 @@ TEST_CASE("rules that would lock azimuth out are refused with the reason") {
 }
 
 TEST_CASE("rules that leave azimuth its login and its commands are allowed") {
-  for (const char* rules : {">new", "resetpass >new", ">new <old", "nopass", "#h-other", "off on",
-                            "-flushall", "-@write", "-@all +@all", "(-@all ~x)", "resetkeys",
-                            "reset on >new allcommands"}) {
+  for (const char* rules :
+       {">new", "resetpass >new", ">new <old", "nopass", "#h-other", "off on", "-flushall",
+        "-@write", "-@all +@all", "(-@all ~x)", "resetkeys", "reset on >new allcommands"}) {
     INFO(rules);
     CHECK(locked_out(rules).empty());
   }

@@ -1,4 +1,5 @@
 // What nodes say to each other about users and settings.
+#include <algorithm>
 #include <random>
 
 #include "health/config/messages.h"
@@ -15,13 +16,13 @@ using config::Note;
 using config::Stamp;
 
 config::Report report() {
-  return {3, 4000, {5, 6}, 7, {8, 9}, {10, 11}, 12, {{Note::Kind::kSettings, "differs"}}};
+  return {3, 4000, {5, 6}, 7, {8, 9}, {10, 11}, 12, {{Note::Kind::kSettings, "differs"}}, true};
 }
 
 config::Notice notice() { return {3, 4000, true, {5, 6}, 7, false, {{Note::Kind::kUsers, "a"}}}; }
 
 config::Question question() {
-  const config::Change change{{{Kind::kUser, "ann"}}, {"on", ">pw"}, "return 1", true, false};
+  const config::Change change{{{Kind::kUser, "ann"}}, {"on", ">pw"}, "return 1", true, true, false};
   return {config::Question::Kind::kRequest,
           3,
           {4, 5},
@@ -39,10 +40,14 @@ config::Delta delta() {
 
 config::Survey survey() { return {"7.0", true, {1, 2}, {{{Kind::kUser, "ann"}, 99}}}; }
 
-config::Verdict verdict() { return {config::Verdict::Kind::kRefused, "why", "a1", 3, 4}; }
+config::Verdict verdict() { return {config::Verdict::Kind::kRefused, "why", "a1", 3, 4, "own"}; }
 
-// No prefix is taken for the message, appended fields are skipped, and whatever is read from altered
-// bytes can be written and read again.
+bool same(const Note& one, const Note& other) {
+  return one.kind == other.kind && one.text == other.text;
+}
+
+// No prefix is taken for the message, appended fields are skipped, and whatever is read from
+// altered bytes can be written and read again.
 template <class Decode>
 void try_bytes(const std::string& bytes, Decode decode) {
   for (std::size_t size = 0; size < bytes.size(); ++size) CHECK(!decode(bytes.substr(0, size)));
@@ -71,10 +76,11 @@ TEST_CASE("a report and a notice about users come back as they were sent") {
   const auto got = std::get<config::Report>(config::decode_datagram(encode(report())).value());
   CHECK((got.epoch == 3 && got.asked_ms == 4000 && got.digest == 7 && got.present == 12));
   CHECK((got.version == Stamp{5, 6} && got.saved == Stamp{8, 9} && got.applied == Stamp{10, 11}));
-  CHECK(got.notes == report().notes);
+  CHECK((std::ranges::equal(got.notes, report().notes, same) && got.informed));
   const auto told = std::get<config::Notice>(config::decode_datagram(encode(notice())).value());
   CHECK((told.epoch == 3 && told.asked_ms == 4000 && told.ready && !told.may_read));
-  CHECK((told.version == Stamp{5, 6} && told.digest == 7 && told.notes == notice().notes));
+  CHECK((told.version == Stamp{5, 6} && told.digest == 7 &&
+         same(told.notes.at(0), notice().notes[0])));
 }
 
 TEST_CASE("a datagram about users leaves out the notes that do not fit") {
@@ -85,8 +91,8 @@ TEST_CASE("a datagram about users leaves out the notes that do not fit") {
   const std::string bytes = encode(large);
   CHECK(bytes.size() <= kGroupMessageBytesMax);
   const auto got = std::get<config::Report>(config::decode_datagram(bytes).value());
-  CHECK(got.notes.front() == large.notes.front());
-  CHECK(got.notes.back() == large.notes.back());
+  CHECK(same(got.notes.front(), large.notes.front()));
+  CHECK(same(got.notes.back(), large.notes.back()));
 }
 
 TEST_CASE("a question about users and its answers come back as they were sent") {
@@ -99,7 +105,7 @@ TEST_CASE("a question about users and its answers come back as they were sent") 
   const config::Change& change = asked.request.change;
   CHECK(change.names == question().request.change.names);
   CHECK(change.rules == question().request.change.rules);
-  CHECK((change.script == "return 1" && change.all_users && !change.align));
+  CHECK((change.script == "return 1" && change.requirepass && change.all_users && !change.align));
 
   config::Record record;
   REQUIRE(record.take(config::decode_delta(encode(delta())).value()));
@@ -113,7 +119,7 @@ TEST_CASE("a question about users and its answers come back as they were sent") 
 
   const config::Verdict said = config::decode_verdict(encode(verdict())).value();
   CHECK((said.kind == verdict().kind && said.why == "why" && said.leader == "a1"));
-  CHECK((said.epoch == 3 && said.generation == 4));
+  CHECK((said.epoch == 3 && said.generation == 4 && said.own_user == "own"));
 }
 
 TEST_CASE("a question with an empty rule is refused") {

@@ -20,7 +20,8 @@ Reply text(std::string words) { return {std::move(words)}; }
 
 Reply fields(const std::vector<std::pair<std::string, Reply>>& named) {
   Reply reply;
-  for (const auto& [name, field] : named) reply.elements.insert(reply.elements.end(), {{name}, field});
+  for (const auto& [name, field] : named)
+    reply.elements.insert(reply.elements.end(), {{name}, field});
   return reply;
 }
 

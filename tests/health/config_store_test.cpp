@@ -135,7 +135,8 @@ TEST_CASE("the store comes back as it was saved, and a change is appended") {
   CHECK((!file.last.replaces && file.last.durable && file.last.bytes.size() < 100));
   const config::Memory::Entry entry{{1, 101}, 5, 6, true, true};
   store.memory.set(user("u7"), entry);
-  store.memory.set_process("run", {2, 3});
+  store.memory.set_process("run", "7.0");
+  store.memory.set_saves({2, 3});
   REQUIRE(file.save(store));
   CHECK_FALSE(store.changed());
 
@@ -144,6 +145,7 @@ TEST_CASE("the store comes back as it was saved, and a change is appended") {
   CHECK(again.saved() == store.record.version());
   CHECK(again.memory.get(user("u7")) == entry);
   CHECK(again.memory.run_id() == "run");
+  CHECK(again.memory.version() == "7.0");
   CHECK(again.memory.saves() == config::Memory::Saves{2, 3});
   CHECK_FALSE(again.changed());
 }
@@ -183,7 +185,7 @@ TEST_CASE("a file whose first frame is cut or altered is refused") {
   }
 }
 
-TEST_CASE("after a failed save nothing counts as saved, and everything is written again") {
+TEST_CASE("I12: after a failed save nothing counts as saved, and all is written again") {
   Store store;
   File file;
   put(store.record, user("ann"), "on");
