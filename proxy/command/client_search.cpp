@@ -230,7 +230,7 @@ void share_clients_with_cluster(Process& process) {
         [&worker](std::string_view question, Answerer::Respond respond) {
           if (worker.monitors().answer(question, respond)) return true;
           if (config::is_question(question)) {
-            worker.process().answer_config(
+            worker.process().shared_config.answer(
                 std::string(question), [&worker, respond](const std::string& bytes) {
                   worker.post([respond, bytes](Worker&) { respond(bytes); });
                 });

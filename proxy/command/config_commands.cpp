@@ -49,10 +49,10 @@ Duration patience(Worker& worker, ConfigStep step) {
 }
 
 void ask_leader(Worker& worker, config::Request request, Duration within, OnVerdict then) {
-  worker.process().ask_config(std::move(request), within,
-                              [&worker, then = std::move(then)](const Verdict& verdict) {
-                                worker.post([=](Worker& home) { then(home, verdict); });
-                              });
+  worker.process().shared_config.ask(std::move(request), within,
+                                     [&worker, then = std::move(then)](const Verdict& verdict) {
+                                       worker.post([=](Worker& home) { then(home, verdict); });
+                                     });
 }
 
 void answer_later(Worker& worker, ClientRef ref, const std::string& reply) {
@@ -215,7 +215,7 @@ bool is_too_large(const config::Change& change) {
 
 std::optional<Step> change_cluster(Worker& worker, Client& client, const Request& request,
                                    const CommandRow& row) {
-  if (!worker.process().ask_config) return std::nullopt;
+  if (!worker.process().shared_config.ask) return std::nullopt;
   if (!drained_or_wait(client)) return Step::kWait;
   worker.backend().changes().expect(client.self, worker.now_ms(), nullptr);
   const std::vector<std::string_view> args = all_args(request);
@@ -264,7 +264,7 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
 void share_script(Worker& worker, Client& client, const std::string& name, std::string body,
                   const std::string& reply) {
   const bool flush = name.empty();
-  const bool shares = worker.process().ask_config && body.size() <= kSharedScriptBytesMax &&
+  const bool shares = worker.process().shared_config.ask && body.size() <= kSharedScriptBytesMax &&
                       (flush || worker.backend().changes().share_script(name, worker.now_ms()));
   if (!shares) return answer(worker, client, reply);
   config::Change change;

@@ -9,13 +9,13 @@
 namespace azimuth {
 
 ConfigKeeper::Hooks Control::config_hooks() {
-  process_.ask_config = [this](config::Request request, Duration within,
-                               ConfigKeeper::TakeVerdict take) {
+  process_.shared_config.ask = [this](config::Request request, Duration within,
+                                      ConfigKeeper::TakeVerdict take) {
     post([this, request = std::move(request), within, take = std::move(take)] {
       group_->config().request(request, within, take);
     });
   };
-  process_.answer_config = [this](std::string question, ConfigKeeper::TakeAnswer take) {
+  process_.shared_config.answer = [this](std::string question, ConfigKeeper::TakeAnswer take) {
     post([this, question = std::move(question), take = std::move(take)] {
       take(group_->config().answer(question));
     });

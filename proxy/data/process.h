@@ -70,11 +70,12 @@ struct Process {
       ask_group;
   // A step of a change of users or settings, and another node's question about them
   // (health/config). `take` runs on the control thread.
-  std::function<void(config::Request request, Duration within,
-                     std::function<void(const config::Verdict&)> take)>
-      ask_config;
-  std::function<void(std::string question, std::function<void(const std::string&)> take)>
-      answer_config;
+  struct {
+    std::function<void(config::Request request, Duration within,
+                       std::function<void(const config::Verdict&)> take)>
+        ask;
+    std::function<void(std::string question, std::function<void(const std::string&)> take)> answer;
+  } shared_config;
   // Gives `take` the other living nodes, sidecars included. It runs on the control thread.
   std::function<void(std::function<void(std::vector<PeerNode>)> take)> list_peers;
 };

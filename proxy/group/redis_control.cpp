@@ -139,7 +139,7 @@ void RedisControl::set_settings(const RedisSettings& settings) {
 }
 
 void RedisControl::rewrite_config(std::function<void(const std::string& error)> done) {
-  on_rewritten_ = std::move(done);
+  hooks_.on_rewritten = std::move(done);
   pilot_.rewrite_config(clock_now());
   carry_out();
 }
@@ -222,7 +222,8 @@ void RedisControl::carry_out() {
     for (const PilotOutbox::Event& event : outbox.events) {
       if (hooks_.on_event) hooks_.on_event(event);
     }
-    if (outbox.rewritten && on_rewritten_) std::exchange(on_rewritten_, {})(*outbox.rewritten);
+    if (outbox.rewritten && hooks_.on_rewritten)
+      std::exchange(hooks_.on_rewritten, {})(*outbox.rewritten);
     if (outbox.facts_changed && hooks_.on_facts) hooks_.on_facts();
   }
   carrying_out_ = false;

@@ -49,6 +49,8 @@ class RedisControl {
     // The dead man's switch, asked before each ACK of the tap: a leader says whether its lease
     // holds, anybody else yes. Unset: yes.
     std::function<bool()> may_ack;
+    // Set by rewrite_config(), and called once.
+    std::function<void(const std::string& error)> on_rewritten;
   };
 
   // `announce_*`: how this node's replica is listed by the primary.
@@ -134,7 +136,6 @@ class RedisControl {
   bool login_pending_ = false;   // the next reply is AUTH's
   std::string login_error_;      // the last one told
   std::uint64_t wanted_tunnel_ = 0;
-  std::function<void(const std::string&)> on_rewritten_;
 
   RedisProcess process_;
   Duration silence_ = seconds(1);
