@@ -197,7 +197,10 @@ void DedicatedUpstream::flush() {
 // --- replies -----------------------------------------------------------------------------------
 
 const char* DedicatedUpstream::consume_next(const BlockRef& block, const char* p, const char* end) {
-  if (opaque_ && queue_.empty()) return consume_opaque(block, p, end);
+  // A message that is half read ends first: its payload could pass for MONITOR's +OK (I9).
+  if (opaque_ && queue_.empty() && intake_.frame() == ReplyIntake::Frame::kNone) {
+    return consume_opaque(block, p, end);
+  }
   return subscribed_ ? consume_frame(block, p, end, true) : Upstream::consume_next(block, p, end);
 }
 

@@ -33,6 +33,12 @@ Monitors::Shown show_on_own_connection(Worker& worker, Client& client, std::stri
   const MonitorFilter* const stream =
       client.dedicated != nullptr ? client.dedicated->monitor() : nullptr;
   if (stream == nullptr || stream->accepted() == false) return Shown::kEnded;
+  if (client.close_after_flush) return Shown::kEnded;
+  // A connection that is not read does not show that Redis has closed it for a deleted user.
+  if (client.dedicated->paused()) {
+    if (!lines.empty()) log_incomplete(worker.settings().node.id, "a monitor reads too slowly");
+    return Shown::kYes;
+  }
   if (!stream->accepted().has_value() || !stream->between_replies()) return Shown::kLater;
   if (!lines.empty()) worker.clients().reply(client, lines);
   return Shown::kYes;

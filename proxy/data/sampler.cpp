@@ -74,7 +74,9 @@ LoadSample& Sampler::add_sample(const Client& client, const CommandRow* row, uin
   // An unknown name may be a password that was typed in the wrong place, or a secret alias.
   sample.command = row != nullptr ? sampled_text(row->name) : "(unknown)";
   sample.db = client.session.db;
-  sample.logged_in = client.identity->logged_in || client.nameless;
+  // A client that came before Redis had a password counts, too.
+  sample.logged_in =
+      client.identity->logged_in || client.nameless || !worker_.backend().login().seemed_open();
   return sample;
 }
 
