@@ -1,5 +1,7 @@
 // What the workers of a process share with each other and with the control thread. It is set up
 // before the workers run; after that every member may be used on any thread.
+//
+// Large because it is the one list of what threads share; each member is a type of its own.
 #pragma once
 
 #include <atomic>

@@ -52,6 +52,7 @@ void ReplicaUpstream::flush() {
 
 void ReplicaUpstream::take_answer(const Entry& question, const std::string& text) {
   if (question.topic != Topic::kGate) return place_reads(text);
+  if (vouched_series_ != 0 && vouched_series_ != stamps_.series()) doubt();
   const std::optional<uint64_t> applied = check_gate(text);
   if (ready() && queue_.has_stand_in()) applied ? vouch(*applied, question.start_us) : doubt();
 }
@@ -114,6 +115,12 @@ void ReplicaUpstream::take_unstamped(const Entry& question, PositionStamps::Verd
     check_gate(text);
   } else if (std::optional<BatchTag> tag = tags_.take()) {
     tag->lose();
+    if (!queue_.followed()) return;
+    // What was shown may be ahead of the next primary, and no floor says so.
+    for (const ClientRef ref : tag->clients) {
+      if (Client* const client = worker_.client(ref)) backend_.floors().on_untaggable(*client);
+    }
+    backend_.floors().on_tag_lost(*tag);
   }
 }
 

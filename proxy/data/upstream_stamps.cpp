@@ -143,7 +143,9 @@ void Upstream::settle_unstamped(BatchTag& tag, PositionStamps::Verdict verdict) 
   Floors& floors = backend_.floors();
   tag.lose();
   if (verdict == PositionStamps::Verdict::kDenied) return floors.on_tag_denied(tag);
-  if (!hand_over_.held() || queue_.followed()) floors.on_tag_lost(tag);
+  // A hand-over loses nothing, unless Redis dies in it; and then the stamp is missing.
+  const bool missing = verdict == PositionStamps::Verdict::kMissing;
+  if (missing || !hand_over_.held() || queue_.followed()) floors.on_tag_lost(tag);
   if (verdict != PositionStamps::Verdict::kAskAgain) return;
   Upstream& shared = backend_.pool().shared(*identity_, Role::kReads);
   shared.ready() ? shared.want_stamps() : shared.choose_question();

@@ -119,7 +119,9 @@ void PositionAsker::on_readable() {
 void PositionAsker::on_greeting(const std::string& reply) {
   const Greeting greeting = greeting_of(reply);
   if (greeting != Greeting::kAccepted) {
-    return fail(error_text(reply), greeting != Greeting::kUnavailable);
+    // A wrong password may be one that is just being changed, and must not weaken `quorum`.
+    const bool denied = greeting == Greeting::kForbidden || greeting == Greeting::kNeedsLogin;
+    return fail(error_text(reply), denied);
   }
   connector_.on_ready();
   go_on();
