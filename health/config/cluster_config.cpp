@@ -255,8 +255,10 @@ void ClusterConfig::take_delta(const Delta& delta) {
   if (!settings_.has_redis) return;
   for (const Name& name : names) local_.on_item(name);
   // A Redis that has restarted meanwhile was given the older value.
-  if (caught_up_run_id_ == sight_.run_id && !sight_.run_id.empty()) return;
-  for (const Name& name : revised) local_.on_missed_revision(name);
+  const bool was_away = caught_up_run_id_ != sight_.run_id || sight_.run_id.empty();
+  for (const Name& name : revised) {
+    if (was_away || local_.restored(name)) local_.on_missed_revision(name);
+  }
 }
 
 // --- azimuth's own login

@@ -10,7 +10,10 @@ namespace azimuth::config {
 namespace {
 
 constexpr Duration kBusyPause = milliseconds(100);
-constexpr std::size_t kApplyBatchMax = 200;
+// A survey that nothing waits for takes at most a tenth of Redis's time.
+constexpr std::int64_t kSurveyPauseFactor = 9;
+// Redis 7.0 takes up to a millisecond to describe a user.
+constexpr std::size_t kApplyBatchMax = 20;
 constexpr std::size_t kErrorBytesMax = 160;
 
 // An error that says nothing about the command.
@@ -18,7 +21,7 @@ bool passes(const Reply& reply) {
   if (!reply.error) return false;
   const RedisRefusal refusal = refusal_of(reply.text);
   return refusal == RedisRefusal::kLoading || refusal == RedisRefusal::kBusy ||
-         refusal == RedisRefusal::kNoAuth ||
+         reply.text.starts_with("NOAUTH") ||
          reply.text.starts_with("ERR Only CONFIG GET is allowed during loading");
 }
 
@@ -87,6 +90,7 @@ void LocalConfig::on_reply(Instant now, const Reply& reply) {
   if (!busy_) return handler(reply);
   retry_at_ = survey_at_ = now + kBusyPause;
   surveying_ = files_checked_ = false;
+  known_changes_ = 0;
   login_due_ = login_due_ || reply.text.starts_with("NOAUTH");
   if (login_due_) retry_at_ = now + seconds(1);
 }
@@ -116,9 +120,16 @@ void LocalConfig::advance(Instant now) {
   const bool applies =
       std::ranges::any_of(due_, [&](auto& each) { return may_apply(each.second); });
   const bool work = !must_survey && (applies || !readings_.empty());
-  if (!work && surveying_) return survey(now);
+  if (const Instant sent = std::exchange(batch_sent_, kNever); sent != kNever && surveying_) {
+    survey_at_ = now + milliseconds((now - sent).ms * kSurveyPauseFactor);
+  }
   if (!work && !must_survey && now < survey_at_) return;
+  if (!work && surveying_) return survey(now);
   if (!std::exchange(files_checked_, false)) return check_files();
+  if (!work && !must_survey && changes_ != 0 && changes_ == known_changes_) {
+    survey_at_ = now + kCheckInterval;
+    return;
+  }
   if (!work) return survey(now);
   applies ? apply_some() : read_some();
   if (handlers_.empty()) advance(now);
@@ -179,6 +190,7 @@ void LocalConfig::on_item(const Name& name) {
     entry = {.applied = {}, .filed = entry.filed};
     drift_.erase(name);
   } else if (item->ordered != entry.applied) {
+    if (entry.applied != Stamp{}) restored_.erase(name);
     due_.emplace(item->ordered, name);
     drift_.erase(name);
   } else if (surveyed_ && present_hash(name) == hash_of(item->value)) {
@@ -290,6 +302,7 @@ void LocalConfig::on_applied(const Name& name, Stamp ordered, const Reply& reply
   } else if (name.kind == Kind::kScript) {
     finish();
   } else {
+    ++known_changes_;
     ask_value(name, [finish](const Value&) { finish(); });
   }
 }
@@ -308,6 +321,7 @@ void LocalConfig::refuse(const Name& name, const Reply& reply) {
 void LocalConfig::read(const Change& change, bool has_run,
                        std::function<void(const Values&)> done) {
   std::vector<Name> names = change.names;
+  if (has_run && names.size() == 1 && names[0].kind <= Kind::kSetting) ++known_changes_;
   if (change.all_users) names.push_back(own_user());
   const bool all_users = change.all_users && has_run;
   // Redis skips a CONFIG SET of the value that it has, and `requirepass` does not follow ACL

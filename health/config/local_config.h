@@ -62,6 +62,8 @@ class LocalConfig {
   void adopt(const Name& name);
   // This item was revised while the member was away. Redis gets it unless it was changed directly.
   void on_missed_revision(const Name& name) { missed_.insert(name); }
+  // Redis has its value from a restart, and not from a client's change since.
+  bool restored(const Name& name) const { return restored_.contains(name); }
   // Nothing is applied to a Redis that is not the group's. All but users also waits for an
   // election, since `appendonly` changes what a restarted Redis says of its data.
   enum class Allowed : std::uint8_t { kNothing, kUsers, kAll };
@@ -98,6 +100,7 @@ class LocalConfig {
   std::uint64_t losses() const { return losses_; }
 
  private:
+  static constexpr Duration kCheckInterval = milliseconds(500);  // of Redis's count of changes
   using Handler = std::function<void(const Reply&)>;
   struct Reading {
     std::vector<Name> names;
@@ -162,12 +165,16 @@ class LocalConfig {
   bool surveying_ = false;  // `unread_users_` is what remains
   std::vector<std::string> unread_users_;
   Instant survey_at_{};
+  Instant batch_sent_ = kNever;  // of the survey's last batch, until it is answered
+  // Redis's count of changes, and what it would be if nobody had made one directly.
+  std::uint64_t changes_ = 0, known_changes_ = 0;
   Instant ask_users_at_{};      // while they cannot be read
   bool files_checked_ = false;  // since the last batch of work
   std::set<Kind> to_refile_;    // kinds whose file now holds what Redis has
 
   Allowed allowed_ = Allowed::kNothing;
   std::set<Name> missed_;
+  std::set<Name> restored_;
   std::set<std::pair<Stamp, Name>> due_;  // may hold stamps that have been replaced
   std::uint64_t applied_count_ = 0;
   std::map<Name, std::string> refused_;

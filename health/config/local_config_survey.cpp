@@ -8,10 +8,9 @@
 namespace azimuth::config {
 namespace {
 
-// Users are read in small batches, and many of them less often, so that Redis hardly notices.
-constexpr std::size_t kSurveyBatchMax = 100;
+constexpr std::size_t kSurveyBatchMax = 10;
+// For a Redis that does not count changes.
 constexpr Duration kSurveyInterval = seconds(2);
-constexpr Duration kSurveyIntervalPerUser = milliseconds(1);
 // Each refusal is an entry in Redis's ACL LOG.
 constexpr Duration kRefusedInterval = seconds(15);
 
@@ -83,6 +82,7 @@ void LocalConfig::retry_refused(std::string_view error) {
 void LocalConfig::check_files() {
   send({"INFO", "commandstats"}, [this](const Reply& reply) {
     files_checked_ = true;
+    changes_ = changes_of(reply.text);
     const Memory::Saves before = memory_.saves(), saves = saves_of(reply.text, has_acl_file_);
     // A count that falls is CONFIG RESETSTAT's doing.
     if (saves.users > before.users) to_refile_.insert(Kind::kUser);
@@ -93,8 +93,9 @@ void LocalConfig::check_files() {
 }
 
 void LocalConfig::survey(Instant now) {
+  batch_sent_ = now;
   if (!std::exchange(surveying_, true)) {
-    survey_at_ = now;
+    known_changes_ = changes_;
     unread_users_.clear();
     send({"CONFIG", "GET", "*"}, [this](const Reply& reply) {
       for (std::size_t i = 0; i + 1 < reply.elements.size(); i += 2) {
@@ -104,7 +105,7 @@ void LocalConfig::survey(Instant now) {
         }
       }
     });
-    if (surveyed_ && !why_no_users_.empty() && now < ask_users_at_) return;
+    if (surveyed_ && changes_ == 0 && !why_no_users_.empty() && now < ask_users_at_) return;
     ask_users_at_ = now + kRefusedInterval;
     return send({"ACL", "USERS"}, [this](const Reply& reply) { on_user_names(reply); });
   }
@@ -138,8 +139,7 @@ void LocalConfig::on_user_names(const Reply& reply) {
 }
 
 void LocalConfig::finish_survey(Instant now) {
-  const auto users = static_cast<std::int64_t>(present_.size());
-  survey_at_ = now + kSurveyInterval + milliseconds(users * kSurveyIntervalPerUser.ms);
+  survey_at_ = now + (changes_ == 0 ? kSurveyInterval : kCheckInterval);
   surveying_ = false;
   surveyed_ = true;
   const bool restarted = run_id_ != memory_.run_id();
@@ -150,6 +150,7 @@ void LocalConfig::finish_survey(Instant now) {
 
 void LocalConfig::begin_process() {
   refused_.clear();
+  restored_.clear();
   for (const auto& [name, item] : record_.items()) judge_restart(name, item);
   if (!due_.empty()) {
     events_.push_back({"config_restoring", std::to_string(due_.size()) +
@@ -185,6 +186,7 @@ void LocalConfig::judge_restart(const Name& name, const Item& item) {
   }
   memory_.set(name, entry);
   on_item(name);
+  if (read && entry.applied == Stamp{}) restored_.insert(name);
 }
 
 // Redis's file for this kind holds what Redis has now.

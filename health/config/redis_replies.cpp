@@ -23,6 +23,18 @@ void add_patterns(Rules& rules, const Reply& field, char sign) {
   for (std::string& each : split(field.text, ' ')) rules.push_back(std::move(each));
 }
 
+// Before 7.2, single commands follow the categories in an order that differs between processes.
+// Sorted by name, a command still stands in front of its subcommands.
+void sort_commands(Rules& rules) {
+  const auto is_command = [](const std::string& rule) {
+    return (rule.starts_with('+') || rule.starts_with('-')) && !rule.substr(1).starts_with('@');
+  };
+  const auto first = std::find_if_not(rules.rbegin(), rules.rend(), is_command).base();
+  std::stable_sort(first, rules.end(), [](std::string_view a, std::string_view b) {
+    return a.substr(1) < b.substr(1);
+  });
+}
+
 // Of a user or of one of its selectors.
 Rules rules_of(const Reply& fields) {
   Rules rules;
@@ -46,6 +58,7 @@ Rules rules_of(const Reply& fields) {
     } else {
       if (name == "channels") rules.emplace_back("resetchannels");  // against acl-pubsub-default
       add_patterns(rules, field, name == "channels" ? '&' : '~');
+      if (name == "commands") sort_commands(rules);
     }
   }
   return rules;
@@ -86,6 +99,14 @@ Memory::Saves saves_of(std::string_view info, bool has_acl_file) {
   const std::uint64_t rewrites = successes(info, "config|rewrite");
   return {has_acl_file ? successes(info, "acl|save") + successes(info, "acl|load") : rewrites,
           rewrites};
+}
+
+std::uint64_t changes_of(std::string_view info) {
+  std::uint64_t count = 0;
+  for (const char* const command : {"acl|setuser", "acl|deluser", "acl|load", "config|set"}) {
+    count += successes(info, command);
+  }
+  return count;
 }
 
 }  // namespace azimuth::config

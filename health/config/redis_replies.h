@@ -27,5 +27,7 @@ std::string info_field(std::string_view info, std::string_view name);
 // From INFO commandstats. Redis 6 does not count subcommands, so there it is always zero. Without
 // an ACL file, CONFIG REWRITE saves the users, too.
 Memory::Saves saves_of(std::string_view info, bool has_acl_file);
+// From the same: how often users or settings were changed. Zero if Redis does not count that.
+std::uint64_t changes_of(std::string_view info);
 
 }  // namespace azimuth::config

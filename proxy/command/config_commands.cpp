@@ -119,13 +119,22 @@ Step run_change(Worker& worker, Client& client, const Request& request, const Co
 
 // --- pipelines
 
+bool changes_users(const CommandRow& row) {
+  return is(row, CommandId::kAclSetuser) || is(row, CommandId::kAclDeluser);
+}
+
+void wait_for_batch(Client& client) {
+  client.extra().batch->awaited = true;
+  client.wait = Wait::kAnswer;
+}
+
 bool fits_batch(const UserBatch& batch, const CommandRow& row, const config::Change& change,
                 size_t bytes) {
   const auto special = [&](const config::Name& name) {
     return name.text == batch.prepared.own_user || name.text == "default";
   };
-  return (is(row, CommandId::kAclSetuser) || is(row, CommandId::kAclDeluser)) &&
-         std::ranges::none_of(change.names, special) && batch.commands < kBatchCommandsMax &&
+  return changes_users(row) && std::ranges::none_of(change.names, special) &&
+         batch.commands < kBatchCommandsMax &&
          batch.names_bytes + bytes <= config::kChangeBytesMax / 2;
 }
 
@@ -213,6 +222,12 @@ bool is_too_large(const config::Change& change) {
 
 }  // namespace
 
+bool joins_batch_or_wait(Client& client, const CommandRow* row) {
+  if (row != nullptr && changes_users(*row)) return true;
+  wait_for_batch(client);
+  return false;
+}
+
 std::optional<Step> change_cluster(Worker& worker, Client& client, const Request& request,
                                    const CommandRow& row) {
   if (!worker.process().shared_config.ask) return std::nullopt;
@@ -230,11 +245,10 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
                          "in a cluster, one command may name up to 60 KiB of users and rules");
   }
   if (const std::shared_ptr<UserBatch>& batch = client.extra().batch) {
-    if (!client.session.in_multi && fits_batch(*batch, row, *change, request.bytes.size())) {
+    if (fits_batch(*batch, row, *change, request.bytes.size())) {
       return run_in_batch(worker, client, request, row, *change);
     }
-    batch->awaited = true;
-    client.wait = Wait::kAnswer;
+    wait_for_batch(client);
     return Step::kWait;
   }
   std::shared_ptr<PreparedChange> prepared = std::move(client.extra().prepared);

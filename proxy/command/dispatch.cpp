@@ -408,6 +408,8 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
   client.last_command = row != nullptr ? row->id : kExtraCommandId;
   if (client.opaque) [[unlikely]]
     return pass_on(worker, client, request, row);
+  if (client.corked && !joins_batch_or_wait(client, row)) [[unlikely]]
+    return Step::kWait;
   if (!client.session.authenticated) [[unlikely]] {
     LoginRule& login = worker.backend().login();
     // The login rule resumes the clients that wait for it, so they must wait for nothing else.

@@ -58,6 +58,9 @@ void perform_azimuth(Worker& worker, Client& client, std::span<const std::string
 // A command with Handling::kAclChange. Nothing: it concerns the primary's Redis alone.
 std::optional<Step> change_cluster(Worker& worker, Client& client, const Request& request,
                                    const CommandRow& row);
+// For a corked client, which has pipelined changes of users: any other command must meet their
+// effect, and waits. True: it may go on.
+bool joins_batch_or_wait(Client& client, const CommandRow* row);
 // Gives the client `reply` once all members have the script, or after a second. An empty `name`
 // stands for SCRIPT FLUSH.
 void share_script(Worker& worker, Client& client, const std::string& name, std::string body,
