@@ -1,5 +1,5 @@
 """Users, settings and scripts that are changed at any node belong to the whole cluster (I12), and what is refused."""
-# load: 35 s, 25 % of a core
+# load: 30 s, 25 % of a core
 # run: dev
 # run: tsan --only any_node two_operators
 # full: release --users 10000 --only many_users
@@ -106,7 +106,7 @@ def every_member_gets_the_whole_user(stage: Stage) -> None:
                 assert plain.cmd("ACL", "SETUSER", "whole", *rules) == "OK"
                 assert user_everywhere(cluster.members(), "whole") == users_in(plain.cmd("ACL", "LIST"))["whole"], rules
         assert_secret(cluster, "first-password", "second password")
-        change(replicas[0], "ACL DELUSER whole")
+        change(replicas[0], "ACL SETUSER whole reset +@read -keys -type +set +del +info +time +client|id")
 
 
 @only_azimuth
@@ -164,6 +164,18 @@ def a_change_inside_multi_is_refused(stage: Stage) -> None:
                     assert refused(replies[3], "EXECABORT") and client.cmd("GET", "queued") is None, replies
         assert not user_everywhere(cluster.members(), "queued")
         assert setting_everywhere(cluster.members(), "hz") != "66"
+
+
+@only_azimuth
+def a_pipeline_keeps_its_order_around_a_change(stage: Stage) -> None:
+    with reused(stage) as (cluster, _, replicas):
+        for node in (replicas[0], cluster.by_id("s1")):
+            commands = ["ECHO before", "ACL SETUSER piped reset on >piped ~* +@all", "AUTH piped piped", "GET salary",
+                        "ACL SETUSER piped resetkeys", "GET salary", "ECHO after"]
+            with node.client() as client:
+                *first, denied, last = client.pipeline(*(each.split() for each in commands))
+            assert first == [b"before", "OK", "OK", SALARY, "OK"] and last == b"after", (first, last)
+            assert refused(denied, "NOPERM"), denied
 
 
 @only_azimuth

@@ -1,5 +1,5 @@
 """A cluster's users and settings outlive failovers and restarts, and no right is given back (I12)."""
-# load: 45 s, 20 % of a core
+# load: 50 s, 20 % of a core
 import itertools
 import os
 import pathlib
@@ -27,6 +27,14 @@ reused = Reused(lambda stage: cluster_with_files(stage, FILED_USERS))
 def drop_lines(path: pathlib.Path, beginning: str, instead: str = "") -> None:
     lines = path.read_text().splitlines(keepends=True)
     path.write_text("".join(line for line in lines if not line.startswith(beginning)) + instead)
+
+
+def wait_noticed(cluster: Cluster, primary: ClusterNode) -> None:
+    """Until azimuth has read the primary's users anew: it then knows of a user that is made last."""
+    direct(primary, "ACL SETUSER marker")
+    wait_reported(primary, "differences", "marker")
+    direct(primary, "ACL DELUSER marker")
+    wait_alike(cluster)
 
 
 @only_azimuth
@@ -150,6 +158,34 @@ def a_change_during_a_failover_holds_or_is_an_error(stage: Stage) -> None:
             else:
                 assert reply is None or refused(reply, "UNCERTAIN"), (name, reply)
         change(one, ["ACL", "DELUSER", *{name for each in users for name in each if name.startswith("made-")}])
+
+
+@only_azimuth
+def a_direct_change_at_each_redis_is_not_undone(stage: Stage) -> None:
+    with reused(stage) as (cluster, primary, (one, other)):
+        change(primary, "ACL SETUSER narrowed on >narrowed ~* +@all")
+        change(primary, "ACL SETUSER dismissed on >dismissed ~* +@all")
+        change(primary, "CONFIG SET maxmemory 2gb")
+        for node in cluster.members():
+            direct(node, "ACL SETUSER narrowed resetkeys ~public:*")
+            direct(node, "ACL DELUSER dismissed")
+            direct(node, "CONFIG SET maxmemory 3gb")
+
+        def check() -> None:
+            wait_serving(cluster)
+            assert "~public:*" in user_everywhere(cluster.members(), "narrowed")
+            assert not user_everywhere(cluster.members(), "dismissed")
+            assert setting_everywhere(cluster.members(), "maxmemory") == str(3 << 30)
+
+        restart_redis(cluster, one)  # before azimuth has seen the change, most likely
+        check()
+        other.kill()
+        other.start()
+        change(other, "ACL SETUSER unrelated on")
+        check()
+        wait_noticed(cluster, primary)
+        restart_all(cluster)
+        check()
 
 
 @only_azimuth

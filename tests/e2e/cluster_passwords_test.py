@@ -1,0 +1,231 @@
+"""The password that azimuth itself logs in with is changed through azimuth, under clients that notice nothing."""
+# load: 25 s, 40 % of a core
+import contextlib
+import os
+import sys
+import threading
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "faults"))
+
+import harness  # noqa: E402
+from cluster import Cluster, ClusterNode  # noqa: E402
+from cluster_config import (OWN_RIGHTS, SALARY, Login, ask, assert_secret, change, cluster_with_files,  # noqa: E402
+                            direct, logged_in, reads_locally, refused, restart_all, restart_redis, sha256, switch_over,
+                            user_everywhere, wait_alike)
+from harness import Stage, in_time, only_azimuth, wait_until  # noqa: E402
+from reading import replicas_of  # noqa: E402
+from resp import Client, Closed  # noqa: E402
+from writers import Writers  # noqa: E402
+
+APP = ("app", "password-of-the-app")
+
+
+class Door:
+    """A node for Writers, whose clients have logged in as the application."""
+
+    def __init__(self, node: ClusterNode) -> None:
+        self.node = node
+
+    def client(self, **options: Any) -> Client:
+        return logged_in(self.node.client(**options), APP)
+
+
+class Reader(threading.Thread):
+    """Reads the salary at each node in turn: on a connection that stays, and on a new one."""
+
+    def __init__(self, nodes: Sequence[ClusterNode]) -> None:
+        super().__init__(daemon=True)
+        self.nodes = nodes
+        self.over = threading.Event()
+        self.rounds = 0
+        self.trouble: Exception | None = None
+
+    def run(self) -> None:
+        try:
+            with contextlib.ExitStack() as stack:
+                staying = [stack.enter_context(Door(node).client()) for node in self.nodes]
+                while not self.over.wait(0.005):
+                    for node, client in zip(self.nodes, staying):
+                        replies = client.cmd("GET", "salary"), ask(node, "GET salary", APP)
+                        assert replies == (SALARY, SALARY), (node.id, replies)
+                    self.rounds += 1
+        except Exception as error:  # the test's own thread raises it
+            self.trouble = error
+
+    def progress(self) -> None:
+        goal = self.rounds + 3
+        wait_until(lambda: self.trouble or self.rounds >= goal, 40, "the reader gets on")
+        if self.trouble:
+            raise self.trouble
+
+
+@contextlib.contextmanager
+def undisturbed_clients(stage: Stage, cluster: Cluster) -> Iterator[None]:
+    """Writers and a reader, none of which may see an error, while no member is elected or loses its stream."""
+    before = cluster.agreed()
+    reader = Reader(cluster.nodes)
+    with Writers(stage, [Door(node) for node in cluster.nodes], count=2) as writers:
+        reader.start()
+        try:
+            writers.progress()
+            reader.progress()
+            yield
+            writers.progress()
+            reader.progress()
+        finally:
+            reader.over.set()
+        writers.stop()
+        in_time(not any(each.errors or each.uncertain for each in writers.clients), writers.summary())
+        in_time(cluster.agreed() == before, "the same primary")
+        for writer in writers.clients:
+            kept = ask(cluster.wait_whole(), f"LRANGE {writer.key} 0 -1", APP)
+            assert [token.decode() for token in kept] == [write.token for write in writer.acknowledged]
+            change(cluster.nodes[0], f"DEL {writer.key}", APP)
+
+
+def prepare(cluster: Cluster, login: Login = ()) -> ClusterNode:
+    """Makes the application's user and the salary. Returns a member that is not the primary."""
+    primary = cluster.wait_whole()
+    change(primary, f"ACL SETUSER {APP[0]} on >{APP[1]} ~* +@all", login)
+    change(primary, f"SET salary {SALARY.decode()}", APP)
+    for node in cluster.nodes:
+        wait_until(lambda: ask(node, "GET salary", APP) == SALARY, what="the salary")
+    return replicas_of(cluster, primary)[0]
+
+
+def assert_works(cluster: Cluster, login: Login) -> ClusterNode:
+    """Every node takes the login, replicas get the stream and read locally. Returns the primary."""
+    primary = cluster.wait_whole()
+    for node in cluster.nodes:
+        with logged_in(node.client(), login) as client:
+            assert client.pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["SET", "k", node.id]) == ["OK", "OK"]
+    for node in replicas_of(cluster, primary):
+        wait_until(lambda: direct(node, "GET k", login) == cluster.nodes[-1].id.encode(), what="the stream")
+        wait_until(lambda: reads_locally(node, login), what=f"local reads at {node.id}")
+    return primary
+
+
+def fail_over(cluster: Cluster) -> None:
+    """The primary's machine dies, and returns with the files that it had."""
+    dead = cluster.wait_whole()
+    dead.kill(redis=True)
+    cluster.wait_primary(but=dead)
+    dead.redis.restart()
+    dead.start()
+
+
+@only_azimuth
+def requirepass_is_set_changed_and_removed(stage: Stage) -> None:
+    first, second = "the-first-password", "the second 'password\""
+    with Cluster(stage, sidecars=1) as cluster:
+        node = prepare(cluster)
+        with undisturbed_clients(stage, cluster):
+            assert change(node, f"CONFIG SET requirepass {first}") == "OK"
+            assert f"#{sha256(first)}" in user_everywhere(cluster.members(), "default", [first])
+            assert_works(cluster, [first])
+            for each in cluster.nodes:
+                wait_until(lambda: refused(ask(each, "GET salary"), "NOAUTH"), what=f"{each.id} wants a password")
+            change(cluster.by_id("s1"), ["CONFIG", "SET", "requirepass", second], [first])
+            assert_works(cluster, [second])
+            assert all(refused(ask(each, f"AUTH {first}"), "WRONGPASS") for each in cluster.nodes)
+        fail_over(cluster)
+        node = replicas_of(cluster, assert_works(cluster, [second]))[0]
+        node.kill()
+        node.start()
+        assert_works(cluster, [second])
+        assert_secret(cluster, first, second, APP[1])
+
+        with undisturbed_clients(stage, cluster):
+            change(node, ["CONFIG", "SET", "requirepass", ""], [second])
+            assert "nopass" in user_everywhere(cluster.members(), "default")
+            assert_works(cluster, [])
+        switch_over(cluster, node)
+        assert_works(cluster, [])
+
+
+@only_azimuth
+def clients_that_are_logged_in_stay_so_when_requirepass_changes(stage: Stage) -> None:
+    """As at one redis-server. Each Redis starts with the old password, also after the change."""
+    old, new = "the-old-password", "the-new-password"
+    with Cluster(stage, sidecars=1, redis=("--requirepass", old), start=False) as cluster:
+        for node in cluster.nodes:
+            node.redis_text = f'password = "{old}"'
+            node.start()
+        node = prepare(cluster, [old])
+        assert_works(cluster, [old])
+        with contextlib.ExitStack() as stack:
+            clients = [stack.enter_context(logged_in(each.client(), [old])) for each in cluster.nodes]
+            for changed in (False, True):
+                if changed:
+                    change(node, f"CONFIG SET requirepass {new}", [old])
+                    assert_works(cluster, [new])
+                for client in clients:
+                    replies = [client.cmd("GET", "salary"), client.cmd("SET", "k", "v"), client.cmd("GET", "k")]
+                    assert replies == [SALARY, "OK", b"v"], (changed, replies)
+        restart_redis(cluster, node)
+        assert_works(cluster, [new])
+        restart_all(cluster)
+        assert_works(cluster, [new])
+        assert f"#{sha256(old)}" not in user_everywhere(cluster.members(), "default", [new])
+        assert_secret(cluster, old, new)
+
+        change(node, f"CONFIG SET requirepass {old}", [new])  # which the primary's Redis has started with
+        assert f"#{sha256(new)}" not in user_everywhere(cluster.members(), "default", [old])
+
+
+@only_azimuth
+def azimuths_own_user_gets_a_new_password(stage: Stage) -> None:
+    old, new, newest = "own-old-password", "own-new-password", "own-newest-password"
+    users = f"user azimuth on >{old} {OWN_RIGHTS}\n"
+    with cluster_with_files(stage, users, f'username = "azimuth"\npassword = "{old}"') as cluster:
+        node = prepare(cluster)
+        for command in ("DELUSER azimuth", "DELUSER app azimuth", "SETUSER azimuth off", "SETUSER azimuth -@all",
+                        "SETUSER azimuth -psync", f"SETUSER azimuth <{old}",
+                        f"SETUSER azimuth resetpass #{sha256(new)}"):
+            reply = ask(node, f"ACL {command}")
+            assert refused(reply, "ERR azimuth: ") and old not in reply, (command, reply)
+        with undisturbed_clients(stage, cluster):
+            change(node, f"ACL SETUSER azimuth resetpass >{new}")
+            rules = user_everywhere(cluster.members(), "azimuth")
+            assert [each for each in rules if each.startswith("#")] == [f"#{sha256(new)}"]
+            assert_works(cluster, APP)
+        fail_over(cluster)  # its Redis returns with the old password
+        node = replicas_of(cluster, assert_works(cluster, APP))[0]
+        assert user_everywhere(cluster.members(), "azimuth") == rules
+
+        # In two steps, while a member is away. Then the files have a password that no azimuth.toml has.
+        node.kill()
+        change(cluster.wait_primary(), f"ACL SETUSER azimuth >{newest}")
+        change(cluster.wait_primary(), f"ACL SETUSER azimuth <{new}")
+        node.start()
+        assert_works(cluster, APP)
+        change(node, "ACL SAVE")
+        restart_all(cluster)
+        assert_works(cluster, APP)
+        rules = user_everywhere(cluster.members(), "azimuth")
+        assert [each for each in rules if each.startswith("#")] == [f"#{sha256(newest)}"]
+        wait_alike(cluster)
+        assert_secret(cluster, old, new, newest)
+
+
+@only_azimuth
+def acl_load_does_not_lock_azimuth_out(stage: Stage) -> None:
+    own = f"user azimuth on >own-password {OWN_RIGHTS}\n"
+    with cluster_with_files(stage, own, 'username = "azimuth"\npassword = "own-password"') as cluster:
+        for users in ("user other on\n", own.replace("own-password", "unknown")):
+            primary = cluster.wait_whole()
+            replicas = replicas_of(cluster, primary)
+            primary.redis.acl.write_text(users)
+            with contextlib.suppress(Closed):  # newer servers disconnect clients whose user is loaded anew
+                reply = ask(replicas[0], "ACL LOAD")
+                assert refused(reply, "ERR azimuth: ", "UNCERTAIN"), reply
+            assert f"#{sha256('own-password')}" in user_everywhere(replicas, "azimuth")
+            cluster.write(replicas[0], "k", "v")
+            direct(primary, ["ACL", "SETUSER", *own.split()[1:]])
+            assert_works(cluster, [])
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
