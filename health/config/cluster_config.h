@@ -98,6 +98,8 @@ class ClusterConfig {
   bool reluctant() const { return local_.lacks_users(); }
   // With which azimuth logs in at Redis.
   const std::string& password() const { return password_; }
+  // Redis has been seen to accept it.
+  bool login_works() const { return local_.password().has_value(); }
   // The whole group's, as far as they are known here.
   std::vector<Note> notes(Instant now) const;
   // This node leads, and its notes name a difference.

@@ -182,6 +182,9 @@ void ConfigKeeper::publish(Instant now) {
                           : left_ms == 0  ? 0
                                           : uv_now(turns_.loop()) + left_ms;
   if (machine_->password() != password_) hooks_.on_password(password_ = machine_->password());
+  // A Redis that has restarted with an older password has refused the pilot until now.
+  const bool worked = std::exchange(login_works_, machine_->login_works());
+  if (login_works_ && !worked) redis_.control().on_login_works();
   const bool replica = settings_.has_redis && sight_.view.leader != settings_.node;
   const Standing standing{machine_->may_lead(), replica && now >= until, machine_->reluctant(),
                           machine_->members_differ()};

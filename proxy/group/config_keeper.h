@@ -102,6 +102,7 @@ class ConfigKeeper {
   config::Sight sight_;
   Standing standing_;
   std::string password_;
+  bool login_works_ = false;
   std::string key_id_;  // under which the file's passwords are encrypted
   std::map<std::uint64_t, TakeVerdict> requests_;
 

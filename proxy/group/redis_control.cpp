@@ -138,6 +138,12 @@ void RedisControl::set_settings(const RedisSettings& settings) {
   if (!facts.alive || !facts.trouble.empty()) lost("the settings have a new login");
 }
 
+void RedisControl::on_login_works() {
+  const LocalRedis& facts = pilot_.facts();
+  const bool refused = parser_ && !login_error_.empty() && (!facts.alive || !facts.trouble.empty());
+  if (refused) lost("Redis has azimuth's password again");
+}
+
 void RedisControl::rewrite_config(std::function<void(const std::string& error)> done) {
   hooks_.on_rewritten = std::move(done);
   pilot_.rewrite_config(clock_now());

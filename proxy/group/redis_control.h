@@ -80,6 +80,8 @@ class RedisControl {
   // After a reload. A new login is for the next connection; that is now where the old one is of no
   // use.
   void set_settings(const RedisSettings& settings);
+  // Redis accepts the login now. A connection on which it was refused is made anew.
+  void on_login_works();
   // Runs CONFIG REWRITE with the fence up. `done` gets Redis's error, or an empty text.
   void rewrite_config(std::function<void(const std::string& error)> done);
   // Puts back what was changed; pilot().left() says when that is done (at most a second or so).
