@@ -147,6 +147,8 @@ bool read_line(std::string_view line, GroupState& state) {
     state.forgetful = true;
   } else if (what == "adopted" && count == 1) {
     state.adopted = true;
+  } else if (what == "restoring" && count == 1) {
+    state.restoring = true;
   } else {
     return read_split(words, state.split);
   }
@@ -209,6 +211,7 @@ std::string encode(const GroupState& state) {
   if (state.founding != 0) append_line(out, "founding", {std::to_string(state.founding)});
   if (state.adopted) append_line(out, "adopted", {});
   if (state.forgetful) append_line(out, "forgetful", {});
+  if (state.restoring) append_line(out, "restoring", {});
   append_line(out, "checksum", {hexadecimal(checksum(out))});
   return out;
 }

@@ -56,6 +56,7 @@ struct SplitState {
   std::uint64_t accepted = 0;
   bool led = false;
   // The table of its Redis's data, from learning another table until that Redis is in sync.
+  // Also after a restore, which parts the histories as a split does.
   std::vector<Fork> kept;
   bool wrote = false;  // its Redis has been a primary, and may hold writes to merge
 
@@ -86,6 +87,8 @@ struct GroupState {
   // name are told apart by it. 0: not known (yet).
   std::uint32_t founding = 0;
   SplitState split = {};
+  // Its Redis, or that Redis's disk, may hold a backup that the group has not taken (restore.h).
+  bool restoring = false;
 
   friend bool operator==(const GroupState&, const GroupState&) = default;
 };

@@ -144,6 +144,7 @@ struct Leadership::Machine {
     Instant since{};
     Electorate electorate;  // the coordinator's
     std::optional<Promise> answer;
+    bool forced = false;
     bool shown = false;  // what it says was measured behind the fence
     std::string run_id;  // of the Redis that the answer is about
   };
@@ -368,6 +369,7 @@ struct Leadership::Machine {
 
   bool is_restoring() const { return restore && restore->epoch == 0; }
   bool holds_backup() const;
+  bool holds_untaken() const { return state.restoring && !own_position(); }
   void restore_progress(Instant now);
   Outcome make_way_for_restore(Instant now, const std::string& node);
   RestoreProgress restore_asking(Instant now) const;
@@ -397,7 +399,7 @@ struct Leadership::Machine {
   void on_split_renew(Instant now, std::string_view from, const Renew& renew);
   bool may_follow_split();
   void accept(std::uint64_t epoch, std::string_view leader);
-  void take_forks(const std::vector<Fork>& forks);
+  void take_forks(const std::vector<Fork>& forks, bool restored);
   void add_fork(std::vector<Fork> forks, const std::optional<Position>& from);
   void note_rejoined();
 

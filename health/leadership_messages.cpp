@@ -104,6 +104,7 @@ void fields(Codec& codec, M& m) {
     codec(m.quorum_copies), removed_fields(codec, m.electorate);
     if (codec.more()) codec(m.source_version), codec.name(m.source, kNameBytesMax);
     if (codec.more()) codec(m.founding);
+    if (codec.more(m.restored)) codec(m.restored);
   } else if constexpr (kIs<M, Grant>) {
     codec(m.epoch), codec(m.leader_boot), codec(m.asked_ms), codec(m.granted), codec(m.forgetful);
     codec(m.boot), codec(m.has_redis), codec(m.in_sync), codec(m.intact), codec(m.offset);

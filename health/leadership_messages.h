@@ -35,6 +35,7 @@ struct Renew {
   std::uint64_t source_version = 0;
   std::string source;
   std::uint32_t founding = 0;  // of the group; here and below: GroupState::founding
+  bool restored = false;       // `forks` begins with a backup that an operator is restoring
 
   friend bool operator==(const Renew&, const Renew&) = default;
 };

@@ -227,6 +227,7 @@ void Leadership::Machine::send_renew(Instant now, const std::string& node) {
   // A table that does not end in this epoch is this node's alone.
   if (fork_of(lead->epoch) && (!last || last->forks_digest != digest(state.forks))) {
     renew.forks = state.forks;
+    renew.restored = restore && !restore->replid.empty();
     // With all names as long as they may be there is no room for both: the next one brings them.
     if (!fits(renew)) renew.forks.clear();
   }
@@ -329,7 +330,7 @@ bool Leadership::Machine::learn(Instant now, std::string_view from, const Renew&
     event("follows", std::string(from) + " in epoch " + std::to_string(renew.epoch));
   }
   adopt(renew.electorate);
-  if (!renew.forks.empty() && renew.forks != state.forks) take_forks(renew.forks);
+  if (!renew.forks.empty() && renew.forks != state.forks) take_forks(renew.forks, renew.restored);
   if (state.forgetful && renew.readmitted == boot) {
     state.forgetful = false;
     dirty = true;

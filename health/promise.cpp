@@ -17,7 +17,7 @@ std::optional<Position> Leadership::Machine::own_position() const {
 bool Leadership::Machine::holds_unplaced() const {
   if (!settings.has_redis || !state.adopted) return false;
   if (!redis.alive || redis.copying) return true;
-  return !redis.loading && !redis.empty && !own_position();
+  return !redis.loading && !redis.empty && !own_position() && !state.restoring;
 }
 
 // The very process that was last known to hold all that it ever acknowledged.
@@ -200,6 +200,7 @@ void Leadership::Machine::promise(Instant now, std::string_view coordinator,
   pending->epoch = prepare.epoch;
   pending->coordinator = coordinator;
   pending->since = now;
+  pending->forced = prepare.forced;
   pending->electorate = prepare.electorate;
 }
 
@@ -231,14 +232,14 @@ Promise Leadership::Machine::stated(bool shown) const {
   promise.epoch = pending->epoch;
   promise.has_redis = settings.has_redis;
   promise.alive = ready_redis();
-  promise.empty = redis.empty;
+  promise.empty = redis.empty || holds_untaken();
   const std::optional<Position> at = own_position();
   promise.known = at.has_value();
   if (at) promise.position = base_of(history(), *at);
   if (at && *at != promise.position) promise.apart = 1 + at->offset - promise.position.offset;
   promise.intact = shown && intact();
   promise.restarted = shown && restarted();
-  if (const auto& mark = redis.aof_mark; mark && !at && restarted()) {
+  if (const auto& mark = redis.aof_mark; mark && !at && restarted() && !state.restoring) {
     promise.marked = true;
     promise.appended = base_of(
         history(), position_of(history(), mark->replid, mark->offset, {}, -1).value_or(Position{}));
@@ -250,6 +251,8 @@ Promise Leadership::Machine::stated(bool shown) const {
   promise.trouble = redis.trouble.substr(0, kReasonBytesMax);
   promise.reluctant = leaving || last_now < reluctant_until || redis.refuses_users;
   promise.restored = holds_backup();
+  if (holds_untaken() && !redis.empty && !pending->forced)
+    promise.trouble = "it holds the file of a restore that has not completed";
   if (is_restoring() && !promise.restored) promise.trouble = "it is loading a backup";
   promise.leader_at = leader_at;
   if (!state.electorate.newer_than(pending->electorate)) return promise;

@@ -395,6 +395,7 @@ void RedisPilot::Machine::update_facts(Instant now) {
   judge_done(next);
   aof.observe(now, next, aof_state());
   next.aof_mark = aof.mark();
+  next.aof_uncertain = aof_state() == AofState::kUncertain;
   tell_persistence();
   if (std::exchange(told_down, false) || !facts.alive) {
     emit("redis_up", "it answers, " + known.version_text());

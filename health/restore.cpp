@@ -23,6 +23,11 @@ bool Leadership::Machine::holds_backup() const {
 }
 
 void Leadership::Machine::restore_progress(Instant now) {
+  // The append-only file has the backup until the rewrite that follows a full copy has ended.
+  if (state.restoring && !is_restoring() && in_sync() && !redis.aof_uncertain) {
+    state.restoring = false;
+    dirty = true;
+  }
   if (!is_restoring() || restore->replid.empty()) return;
   if (lead && lead->ready) restore->epoch = lead->epoch;
   if (lead || !follows(now) || !holds_backup()) return;
@@ -124,6 +129,7 @@ Outcome Leadership::begin_restore(Instant now) {
   m.restore = Machine::Restore{};
   m.restore->run_id = m.redis.run_id;
   m.restore->wish = ++m.next_wish;
+  m.state.restoring = m.dirty = true;
   m.settle(now);
   return Done{};
 }

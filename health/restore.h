@@ -5,8 +5,9 @@
 //
 //   kFencing -> kFenced -> (the caller loads the file) -> kAsking -> kSpreading -> kDone
 //
-// Invariants: from begin_restore() until it leads, this Redis follows nobody. It wins no ballot
-// before it holds the file, and a restore's ballot elects no Redis that has lost the file. Pure.
+// Invariants: from begin_restore() until it leads, this Redis follows nobody. Only a forced ballot
+// elects the file, also after a failure or a restart (GroupState::restoring), and a restore's
+// ballot elects no Redis that has lost the file. Pure.
 #pragma once
 
 #include <cstdint>

@@ -134,9 +134,11 @@ void Leadership::Machine::accept(std::uint64_t epoch, std::string_view leader) {
   dirty = true;
 }
 
-void Leadership::Machine::take_forks(const std::vector<Fork>& forks) {
+// After a restore the old data keeps its position until it is replaced, so that an election still
+// finds the most current copy if the backup is lost first.
+void Leadership::Machine::take_forks(const std::vector<Fork>& forks, bool restored) {
   const bool parts =
-      state.split != SplitState{} || ends_in_split(state.forks) || ends_in_split(forks);
+      restored || state.split != SplitState{} || ends_in_split(state.forks) || ends_in_split(forks);
   if (parts && settings.has_redis) state.split.kept = history();
   state.forks = forks;
   dirty = true;
@@ -149,6 +151,7 @@ void Leadership::Machine::add_fork(std::vector<Fork> forks, const std::optional<
   state.forks = forked(std::move(forks), from, fork);
   state.split.kept.clear();
   state.split.wrote = in_split();
+  state.restoring = false;
   dirty = true;
 }
 

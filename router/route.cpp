@@ -142,7 +142,10 @@ std::vector<int> replicas_for(const Topology& topology, std::string_view zone,
   };
   // (While there is no primary nobody follows, and the one next door may still be asked.)
   const bool next_door = topology.local >= 0 && topology.local != topology.primary;
-  if (next_door && (topology.vacant() || follows(topology.local))) return {topology.local};
+  if (next_door &&
+      (topology.vacant() ? member(topology.local).answers_alike : follows(topology.local))) {
+    return {topology.local};
+  }
   if (topology.vacant()) return {};
   if (topology.local == topology.primary) return {};  // it answers all reads itself
   std::vector<int> best;

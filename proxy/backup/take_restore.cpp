@@ -1,5 +1,6 @@
 // A restore: the file is received and checked, loaded into the local Redis as a replica, and only
 // then is this node elected (health/restore.h).
+#include <algorithm>
 #include <future>
 #include <memory>
 #include <system_error>
@@ -25,6 +26,9 @@ constexpr Duration kReadyWithin = seconds(15);
 // A member that answers, and has not been copying for so long, is left to catch up by itself.
 constexpr Duration kIdleMemberWait = seconds(15);
 constexpr const char* kKeepsOldData = ". The cluster keeps its old data";
+constexpr const char* kNoSpareCopy =
+    "only the primary has the old data while this node loads the file. If the primary loses it "
+    "meanwhile, it is gone: take a backup first. `quorum` writes wait or fail until the end";
 
 template <class T>
 T await_answer(const Job& job, std::future<T> answer) {
@@ -44,6 +48,23 @@ auto ask_group(const Job& job, Task task) {
 
 RestoreProgress look_at_group(const Job& job) {
   return ask_group(job, [](Group& group) { return group.restore_progress(); });
+}
+
+// Whether the old data is on two members besides this one.
+bool has_spare_copy(const Job& job) {
+  return ask_group(job, [node = job.around.node](Group& group) {
+    return std::ranges::count_if(group.topology()->members, [&](const Member& member) {
+             return member.id != node && member.alive && member.readiness == Readiness::kReady;
+           }) >= 2;
+  });
+}
+
+// A hand-over takes members out of sync for a moment.
+void await_spare_copy(const Job& job) {
+  for (const Instant deadline = clock_now() + kReadyWithin; !has_spare_copy(job); job.pause()) {
+    if (clock_now() < deadline) continue;
+    throw Failure("a member has fallen out of sync since the command began: run it again");
+  }
 }
 
 // REPLICAOF replaces all data. Redis checks the right before the port, which is none.
@@ -158,17 +179,21 @@ RestoreProgress await_copies(const Job& job) {
 }
 
 // Returns the number of keys once this node leads with them. `reservation` is set on the way.
-std::uint64_t replace_data(const Job& job, const merge::Info& info,
+// The question, the upload and the load can each take long, so what was checked is checked again.
+std::uint64_t replace_data(const Job& job, const merge::Info& info, bool had_spare_copy,
                            std::optional<Reservation>& reservation) {
   DraftFile file(std::filesystem::absolute(job.around.data_dir) / "restore.rdb");
   const std::uint64_t size = receive_file(job, info, file);
   job.client.report("loading into " + job.around.node, 0);
+  check_operator(job);
   step_down(job);
+  if (had_spare_copy) await_spare_copy(job);
   reservation.emplace(job);
   await_fence(job);
   log_info("restore_loading", {{"bytes", size}});
   const Loaded loaded = load_into_local_redis(job, file, size);
   log_info("restore_loaded", {{"keys", loaded.keys}});
+  check_operator(job);
   await_election(job, loaded.replid);
   return loaded.keys;
 }
@@ -189,12 +214,14 @@ std::string take_restore(const Job& job) {
         "old data until the file has been loaded");
   }
   const merge::Info info = job.connect_as_azimuth(*around.local, kReadyWithin).info();
-  job.client.say({"ready", around.cluster, std::to_string(count_keys(info))});
+  const bool spare = has_spare_copy(job);
+  job.client.say(
+      {"ready", around.cluster, std::to_string(count_keys(info)), spare ? "" : kNoSpareCopy});
 
   std::optional<Reservation> reservation;
   std::uint64_t keys = 0;
   try {
-    keys = replace_data(job, info, reservation);
+    keys = replace_data(job, info, spare, reservation);
   } catch (const Failure& failure) {
     throw Failure(failure.what() + std::string(kKeepsOldData));
   }

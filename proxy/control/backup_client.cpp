@@ -213,6 +213,7 @@ int run_restore(const std::string& address, const BackupOptions& options) {
                  "all of the file's: run the restore again");
     node.ask("restore", options);
     const Command ready = node.hear();
+    if (!ready[3].empty()) std::fprintf(stderr, "Warning: %s.\n", printable(ready[3]).c_str());
     if (!options.yes) confirm_restore(file, ready);
     const std::string done = send_restore(node, input.fd, file, first);
     std::printf("restored: %s\n", printable(done).c_str());

@@ -301,6 +301,10 @@ void Group::publish(Instant now) {
   // Other replicas may replicate from this Redis only while it follows the current primary.
   topology.fed_epoch = has_say() && redis_.follows(published_.epoch) ? published_.epoch : 0;
   topology.merged = merges_.news().tails();
+  // Without a primary, `eventual` reads would go to a Redis that may hold an untaken backup.
+  if (leadership_.state().restoring && topology.vacant() && topology.local >= 0) {
+    topology.members[static_cast<std::size_t>(topology.local)].answers_alike = false;
+  }
   if (topology != *topology_) {
     topology_ = std::make_shared<const Topology>(std::move(topology));
     hooks_.on_topology(topology_);

@@ -63,7 +63,10 @@ void Group::end_restore() {
 }
 
 RestoreProgress Group::restore_progress() const {
-  return leadership_.restore_progress(clock_now());
+  RestoreProgress progress = leadership_.restore_progress(clock_now());
+  // Redis is given no file before GroupState::restoring is on the disk.
+  if (progress.stage != RestoreProgress::Stage::kFenced || has_say()) return progress;
+  return {RestoreProgress::Stage::kFailed, participation_.why_no_say()};
 }
 
 void Group::ask(Wish::Kind kind, const std::string& node, Wishes::Answer answer, Duration within) {

@@ -1,5 +1,5 @@
 """`azimuth restore`: all members end with the file's data or all keep their own, whatever fails (I5)."""
-# load: 40 s, 50 % of a core
+# load: 60 s, 50 % of a core
 # run: dev
 # run: tsan --only after_flushall
 # full: release --all-kills
@@ -153,6 +153,48 @@ def a_former_primary_that_was_away_merges_nothing_and_a_power_cut_keeps_the_file
         for node in cluster.nodes:
             node.redis.restart()
             node.start()
+        assert wait_alike(cluster) == wanted
+
+
+@only_azimuth
+def i9_a_right_that_is_taken_after_the_question_stops_the_restore(stage: Stage) -> None:
+    file, _ = saved_file(10)
+    with Cluster(stage) as cluster:
+        primary, loader = wait_seen_whole(cluster), replica_of(cluster)
+        ask(primary, "SET old 1")
+        old = wait_alike(cluster)
+        at_redis(loader, "ACL SETUSER restorer on >pw +replicaof")
+        with subprocess.Popen(command_line(stage, loader, "restore", file, "--user", "restorer"), stdin=subprocess.PIPE,
+                              stderr=subprocess.PIPE, env={**os.environ, "REDISCLI_AUTH": "pw"}) as command:
+            assert command.stderr and command.stderr.read(7) == b"Replace", "three members need no warning"
+            at_redis(loader, "ACL SETUSER restorer -replicaof")
+            command.communicate(b"y\n", timeout=120)
+        assert command.returncode == 1 and "+replicaof" in str(loader.events("restore_failed"))
+        assert wait_alike(cluster) == old and not loader.events("restore_loading")
+
+
+@only_azimuth
+def two_members_are_warned_and_a_failed_restore_is_neither_read_nor_elected(stage: Stage) -> None:
+    file, wanted = saved_file(300)
+    with Cluster(stage, members=2, witnesses=1, text="hold_timeout_ms = 2000\n") as cluster:
+        wait_until(lambda: len(cluster.wait_whole().status()["cluster"]["voters"]) == 3, what="the witness votes")
+        primary, loader = wait_seen_whole(cluster), replica_of(cluster)
+        ask(primary, "SET old 1")
+        old = wait_alike(cluster)
+        at_redis(loader, "CONFIG SET key-load-delay 3000")
+        with subprocess.Popen(command_line(stage, loader, "restore", file, "--yes"), stderr=subprocess.PIPE) as command:
+            wait_until(lambda: loader.events("restore_loading"), what="the load")
+            primary.kill()
+            said = command.communicate(timeout=120)[1]
+        assert b"Warning: only the primary has the old data" in said and b"keeps its old data" in said, said
+        assert digest(loader.redis) == wanted
+        with loader.client(timeout=60) as client:
+            client.cmd("AZIMUTH", "CONSISTENCY", "eventual")
+            assert not any(isinstance(client.cmd("GET", "new0"), bytes) for _ in range(2)), "the file is read"
+        primary.start()
+        assert wait_alike(cluster) == old
+        wait_seen_whole(cluster)
+        succeeds(azimuth(stage, loader, "restore", file, "--yes"), "Warning")
         assert wait_alike(cluster) == wanted
 
 

@@ -13,12 +13,20 @@ using Stage = RestoreProgress::Stage;
 namespace {
 
 struct Restoring {
-  Restoring() {
-    three(world);
+  // Ties go to the lowest id, so the loader has that one and the primary the highest.
+  explicit Restoring(bool witness = false) {
+    for (const std::string id : {"a1", "b2", "c3"}) {
+      world.add(id, !witness || id != "b2", witness ? 2 : 3).settings.force_after = seconds(5);
+      world.start(id);
+    }
+    REQUIRE(world.run_until_settled());
+    REQUIRE(world.run_until([&] { return world.machine("a1").state().electorate.has("b2"); }));
+    REQUIRE(world.run_until_settled());
+    world.run(500);
+    if (world.leader() != primary) REQUIRE(world.switch_over(world.leader(), primary).ok());
+    REQUIRE(world.run_until([&] { return world.leader() == primary; }));
     REQUIRE(world.write("old"));
     REQUIRE(world.run_until_settled());
-    primary = world.leader();
-    loader = primary == "a1" ? "b2" : "a1";
     REQUIRE(machine().begin_restore(now()).ok());
     REQUIRE(reaches(Stage::kFenced));
   }
@@ -29,13 +37,16 @@ struct Restoring {
     return world.run_until([&] { return machine().restore_progress(now()).stage == stage; },
                            30'000);
   }
-  void load_and_commit() {
+  void load() {
     FakeRedis& redis = world.node(loader).redis;
     redis.replid = "backup";
     redis.replid2.clear();
     redis.second_offset = -1;
     redis.words = {"new"};
     world.run(100);
+  }
+  void load_and_commit() {
+    load();
     machine().commit_restore(now(), "backup");
   }
   void check_all_hold(const Words& words) {
@@ -45,7 +56,11 @@ struct Restoring {
   }
 
   World world;
-  std::string primary, loader;
+  const std::string primary = "c3", loader = "a1";
+};
+
+struct RestoringBesideWitness : Restoring {
+  RestoringBesideWitness() : Restoring(true) {}
 };
 
 }  // namespace
@@ -91,6 +106,51 @@ TEST_CASE_METHOD(Restoring, "a primary that knows no restores keeps its data, an
   CHECK(machine().restore_progress(now()).why ==
         primary + " does not answer; it may run an older azimuth");
   check_all_hold({"old"});
+}
+
+TEST_CASE_METHOD(RestoringBesideWitness, "I5: only an operator elects a failed restore's file") {
+  load();
+  world.kill(primary);
+  SECTION("the restore ends") { machine().end_restore(now()); }
+  SECTION("the node restarts") {
+    world.kill(loader);
+    world.start(loader);
+  }
+  REQUIRE_FALSE(world.run_until([&] { return !world.leader().empty(); }, 20'000));
+  CHECK(machine().view().why.find("FORCE " + loader) == std::string::npos);
+  world.forgive();
+  REQUIRE(world.force(loader, loader).ok());
+  REQUIRE(world.run_until([&] { return world.leader() == loader; }));
+  CHECK(encode(machine().state()).find("restoring") == std::string::npos);
+}
+
+TEST_CASE_METHOD(RestoringBesideWitness, "I5: a failed restore's file loses against any Redis") {
+  const Words kept = GENERATE(Words{}, Words{"old"});
+  load();
+  world.kill_redis(primary);
+  machine().end_restore(now());
+  world.start_redis(primary, kept);
+  world.run(100);
+  REQUIRE(world.run_until_settled());
+  CHECK(world.node(loader).redis.words == kept);
+  CHECK(encode(machine().state()).find("restoring") == std::string::npos);
+}
+
+TEST_CASE_METHOD(Restoring, "I5: if the file is lost after the switch, the newest old data wins") {
+  constexpr std::int64_t kStalled = 1'000'000;
+  world.slow_orders["b2"] = kStalled;
+  REQUIRE(world.write("late"));
+  world.forgive();
+  load_and_commit();
+  REQUIRE(world.run_until([&] { return world.leader() == loader; }));
+  world.slow_orders[primary] = kStalled;
+  world.run(100);
+  REQUIRE(world.machine(primary).state().forks.size() == 1);
+  world.kill_redis(loader);
+  world.start_redis(loader);
+  world.slow_orders.clear();
+  world.run(100);
+  check_all_hold({"old", "late"});
 }
 
 }  // namespace azimuth::restore_test

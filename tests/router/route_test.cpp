@@ -292,6 +292,8 @@ TEST_CASE("the replica to read at: next door, else in the zone, else in the regi
   CHECK(chosen("z7", "r2") == -1);
   t.local = 1;
   CHECK(chosen("z2") == 1);
+  t.members[1].answers_alike = false;
+  CHECK(chosen("z2") == -1);
 }
 
 TEST_CASE("reasons and channels have names") {
