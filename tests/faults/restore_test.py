@@ -190,7 +190,8 @@ def two_members_are_warned_and_a_failed_restore_is_neither_read_nor_elected(stag
         assert digest(loader.redis) == wanted
         with loader.client(timeout=60) as client:
             client.cmd("AZIMUTH", "CONSISTENCY", "eventual")
-            assert not any(isinstance(client.cmd("GET", "new0"), bytes) for _ in range(2)), "the file is read"
+            # The first reads only make the node connect to its Redis.
+            assert not any(isinstance(client.cmd("GET", "new0"), bytes) for _ in range(2000)), "the file is read"
         primary.start()
         assert wait_alike(cluster) == old
         wait_seen_whole(cluster)

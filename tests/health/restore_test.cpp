@@ -38,7 +38,7 @@ struct Restoring {
                            30'000);
   }
   void load() {
-    FakeRedis& redis = world.node(loader).redis;
+    test::FakeRedis& redis = world.node(loader).redis;
     redis.replid = "backup";
     redis.replid2.clear();
     redis.second_offset = -1;
