@@ -270,6 +270,7 @@ void Leadership::Machine::try_again_or_yield(Instant now) {
   again.preferred = ballot->preferred;
   again.forced = ballot->forced;
   again.restores = ballot->restores;
+  again.by_hand = ballot->by_hand;
   again.expected = ballot->expected;
   again.attempt = ballot->attempt + 1;
   start_ballot(now, std::move(again));

@@ -279,7 +279,7 @@ void Leadership::Machine::send_grant(std::string_view leader, std::uint64_t epoc
     grant.copies_broken = redis.copies_broken;
     grant.copy_format = copy_format(redis.release);
     grant.prefer_digest = settings.prefer.digest();
-    grant.reluctant = last_now < reluctant_until;
+    grant.reluctant = last_now < reluctant_until || redis.refuses_users;
     news.told_source = carried_source();
     grant.source_version = news.told_source.version;
     grant.source = news.told_source.source;

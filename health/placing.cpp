@@ -22,7 +22,8 @@ std::map<std::string, std::size_t> Leadership::Machine::place_ranks(
 
 void Leadership::Machine::placing_progress(Instant now) {
   if (follows(now) && !lead) placement.release();
-  const bool free = leading(now) && lead->ready && !hand_over && !change && !wished && !leaving;
+  const bool free =
+      leading(now) && lead->ready && !hand_over && !change && !wished && !leaving && !restore;
   if (!free || in_split() || settings.prefer.names.empty()) return placement.on_rest();
   const std::size_t own_rank = place_rank(settings.node);
   std::vector<Placement::Candidate> better;
@@ -33,8 +34,9 @@ void Leadership::Machine::placing_progress(Instant now) {
     Placement::Candidate each{node, rank, unfit(now, node), 0};
     if (each.obstacle.empty() && known != nullptr && known->grant) {
       each.digest = known->grant->prefer_digest;
-      each.obstacle = known->grant->reluctant ? node + " has failed to lead, or its disk fails"
-                                              : why_too_old(too_old_for(node), node);
+      each.obstacle = known->grant->reluctant
+                          ? node + " has failed to lead, lacks users, or its disk fails"
+                          : why_too_old(too_old_for(node), node);
     }
     better.push_back(std::move(each));
   }

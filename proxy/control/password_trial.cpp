@@ -25,7 +25,9 @@ PasswordTrial::Verdict PasswordTrial::poll(const RedisSettings& redis) {
       verdict_ = Verdict::kTake;
     };
     hooks.on_trouble = [this](const PolledServer&, Contact contact, const std::string& why) {
-      if (contact == Contact::kSilent) return;
+      // A Redis that has refused it and restarts has not changed its mind.
+      const bool undecided = contact != Contact::kRefuses && verdict_ == Verdict::kRefused;
+      if (contact == Contact::kSilent || undecided) return;
       verdict_ = why.starts_with("WRONGPASS") ? Verdict::kRefused : Verdict::kTake;
     };
     server_ = std::make_unique<PolledServer>(loop_, redis.address, access_, std::move(hooks));

@@ -145,6 +145,8 @@ void KeyChange::describe(NodeReport& report) const {
     why = "the old cluster key is still accepted: waiting for the new one at " + listed(lacking);
   } else if (!report.primary && messenger_.hears_other_key()) {
     why = "datagrams arrive under another cluster key: every node needs the same key_file";
+  } else if (report.cluster->keys.size() > 1) {
+    why = "key_file holds two keys: take the old one out when all nodes have the new one";
   }
   if (!why.empty()) report.why += (report.why.empty() ? "" : "; ") + why;
 }

@@ -112,7 +112,8 @@ void KeyRing::forget_stale(Instant now, const std::vector<Node>& nodes) {
     Peer& peer = at->second;
     const auto living = boots.find(at->first);
     const bool alive = living != boots.end();
-    if (alive && peer.notice && peer.notice->boot != living->second) peer.notice.reset();
+    // A node that has stopped may come back with another file before gossip sees it alive.
+    if (peer.notice && (!alive || peer.notice->boot != living->second)) peer.notice.reset();
     at = !alive && now - peer.heard > kForgetKeysAfter ? peers_.erase(at) : std::next(at);
   }
 }
