@@ -172,6 +172,14 @@ void RedisWatch::connect_next_address() {
   if (rc != 0) probe_.on_disconnected(now(), std::strerror(-rc), random_());
 }
 
+void RedisWatch::log_in() {
+  if (settings_.password.empty()) return;
+  std::vector<std::string_view> login = {"AUTH", settings_.password};
+  if (!settings_.username.empty()) login.insert(login.begin() + 1, settings_.username);
+  send(login, Question::kLogin);
+  log_in_again_at_ = now() + seconds(2);
+}
+
 void RedisWatch::on_connected() {
   machine_.on_connected(socket_.fd(), address_);
   candidates_.on_connected();
@@ -181,15 +189,7 @@ void RedisWatch::on_connected() {
     found_ = address_;
     hooks_.on_address(found_);
   }
-  if (!settings_.password.empty()) {
-    if (settings_.username.empty()) {
-      const std::string_view login[] = {"AUTH", settings_.password};
-      send(login, Question::kLogin);
-    } else {
-      const std::string_view login[] = {"AUTH", settings_.username, settings_.password};
-      send(login, Question::kLogin);
-    }
-  }
+  log_in();
   probe_.on_connected(now());
   carry_out();
 }
@@ -297,6 +297,8 @@ void RedisWatch::on_reply(const ParsedReply& reply) {
   if (!round_over || !socket_.connected()) return;
   judge_release();
   hooks_.on_news();
+  // Redis may have been given the password since.
+  if (!login_error_.empty() && now() >= log_in_again_at_) log_in();
   ask_commands();
   const std::string_view info[] = {"INFO"};
   if (probe_.state().refusal == RedisRefusal::kNone) send(info, Question::kUsage);

@@ -91,6 +91,7 @@ class RedisWatch {
   void on_socket_lost(std::string_view reason);
   void on_bytes(std::string_view bytes);
   void on_reply(const ParsedReply& reply);
+  void log_in();
   void on_login_reply(const ParsedReply& reply);
   void on_commands_reply(const ParsedReply& reply);
   void judge_release();
@@ -126,6 +127,7 @@ class RedisWatch {
   std::deque<Question> questions_;
   std::string commands_of_;  // the run_id whose commands are known, or were asked for
   std::string login_error_;  // the last one told
+  Instant log_in_again_at_{};
 };
 
 }  // namespace azimuth

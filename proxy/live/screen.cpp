@@ -335,7 +335,10 @@ std::vector<Line> lay_out(const Snapshot& snapshot, const Screen& screen,
   }
   lines.emplace_back();
   lines.push_back({{"EVENTS", kFaint}});
+  constexpr size_t kEventRowsMax = 20;  // or the tables scroll away where the height is unknown
+  const size_t rows_max = lines.size() + kEventRowsMax;
   for (const json& each : json::parse(snapshot.events)) {
+    if (lines.size() == rows_max) break;
     lines.push_back({{time_of_day(taken + each.value("at", 0.0) - now.value("now", 0.0)), kFaint},
                      {"  " + text_at(each, "title"), style_of(each)},
                      {"  " + text_at(each, "detail"), kFaint}});

@@ -194,6 +194,8 @@ def azimuths_own_user_gets_a_new_password(stage: Stage) -> None:
         fail_over(cluster)  # its Redis returns with the old password
         node = replicas_of(cluster, assert_works(cluster, APP))[0]
         assert user_everywhere(cluster.members(), "azimuth") == rules
+        wait_until(lambda: not any("WRONGPASS" in str(each.status()) for each in cluster.members()), 20,
+                   "no node still says that its login is refused")
 
         # In two steps, while a member is away. Then the files have a password that no azimuth.toml has.
         node.kill()

@@ -325,6 +325,8 @@ def who_has_lost_its_data_is_copied_to_from_within_its_region(stage):
         cluster.wait_same_data()
         # (Straight from the primary are as many as `quorum` needs, and whoever feeds the others.)
         wait_sources(a1, {"b1": "a1", "c1": "b1", "d1": "a1"})
+        cluster.write(a1, "moved", "v")  # c1's Redis has connected through b1 once it has this
+        cluster.wait_same_data()
         copies = cluster.full_syncs()["a1"]
         for name in ("b1", "d1", "c1"):
             lost = cluster.by_id(name)
