@@ -168,8 +168,8 @@ constexpr SettingRow kRows[] = {
     {.section = "node",
      .key = "data_dir",
      .field = field<&Settings::node, &NodeSettings::data_dir>,
-     .doc = "Where a cluster's node keeps its promises, its membership and what lost in merges. "
-            "Not used without a cluster.",
+     .doc = "Where a cluster's node keeps its promises, its membership, the cluster's users and "
+            "what lost in merges. Not used without a cluster.",
      .text = TextRule::kFolder,
      .needs_restart = true},
     {.section = "node",

@@ -21,6 +21,11 @@ _azimuth() {
     return
   fi
 
+  if [[ $current != -* && $help =~ Positionals:[[:space:]]+[A-Za-z]+\ FILE ]]; then
+    compopt -o default
+    return
+  fi
+
   words=$(sed -n "$subcommands" <<<"$help")
   [[ -n $words && $current != -* ]] || words=$(sed -nE 's/^  (-.,)?(--[a-z0-9-]+).*/\2/p' <<<"$help")
   mapfile -t COMPREPLY < <(compgen -W "$words" -- "$current")

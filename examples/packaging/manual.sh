@@ -61,7 +61,7 @@ cat <<'TEXT'
 Answer outstanding requests and exit. A primary hands over first. A second signal does not wait.
 .TP
 .B SIGHUP
-Read the settings and certificates again. A file with a mistake is refused as a whole.
+Read the settings and secrets again. Changed secrets are also read without a signal. A file with a mistake is refused as a whole.
 .SH EXIT STATUS
 .TP
 .B 0
