@@ -127,13 +127,15 @@ for (const RESP of [2, 3]) {
     },
     async users() {
       note('setuser', await redis.aclSetUser('node', ['on', '>secret', '~node:*', '+@all', '-flushall']));
-      const user = await open({ RESP, username: 'node', password: 'secret', database: 3, name: 'as-user' });
+      // A client that is destroyed while it reconnects keeps its socket, and with it the process.
+      const once = { ...socket, reconnectStrategy: false };
+      const user = await open({ RESP, username: 'node', password: 'secret', database: 3, name: 'as-user', socket: once });
       note('whoami', [await user.aclWhoAmI(), await user.clientGetName(), await user.set('node:k', '1')]);
       note('refused', [await settle(user.get('other')), await settle(user.flushAll())]);
-      note('wrong', await settle(open({ RESP, username: 'node', password: 'bad', socket: { ...socket, reconnectStrategy: false } })));
+      note('wrong', await settle(open({ RESP, username: 'node', password: 'bad', socket: once })));
       note('deluser', await redis.aclDelUser('node'));
       await until(async () => (await settle(user.ping())) !== 'PONG' || !user.isReady, 'the user is cut');
-      user.destroy();
+      if (user.isOpen) user.destroy();
     },
     async caching() {
       if (RESP === 2) return;

@@ -48,7 +48,8 @@ def bash_completes_commands_options_and_files(stage):
     for typed, offered in {"swi": "switchover", "--vers": "--version", "member rem": "remove",
                            "member remove --add": "--addr", "run --workers 2 --print": "--print-defaults",
                            "status --json --add": "--addr", "run --config ": "default", "dev --dir ": "dirnames",
-                           "run --config = /e": "default", "run --workers ": "", "nonsense": ""}.items():
+                           "run --config = /e": "default", "restore ": "default", "run --workers ": "",
+                           "nonsense": ""}.items():
         said = run("bash", "-c", script, prefix / "share/bash-completion/completions/azimuth", prefix / "bin/azimuth",
                    *typed.split(" "))
         assert said.strip() == offered, (typed, said)
