@@ -4,7 +4,7 @@
 // elsewhere, or that azimuth answers itself, waits until nothing is outstanding. A waiting client
 // is not read, so TCP passes the pressure on to it.
 //
-// Large because it is one packed record: an idle client may take 0.40 KiB and no allocation, and
+// Large because it is one packed record: an idle client takes about 0.4 KiB and no allocation, and
 // parts of their own would cost padding and pointers. Owned by one worker, through Clients.
 #pragma once
 
