@@ -20,9 +20,9 @@ Electorate largest_electorate() {
 // By kind, how many bytes shorter what an older release writes may be: before each field that was
 // appended.
 const std::map<std::size_t, std::set<std::size_t>> kAppended{
-    {0, {4, 3, 1}}, {1, {10, 9, 5, 3, 2}},   {4, {7, 5, 4, 3, 2, 1}},
-    {5, {2, 1}},    {6, {1, 2, 5, 8, 7, 6}}, {8, {3, 2, 1}},
-    {10, {1}},      {15, {4, 3, 1}}};
+    {0, {5, 4, 2, 1}}, {1, {10, 9, 5, 3, 2}},   {4, {7, 5, 4, 3, 2, 1}},
+    {5, {2, 1}},       {6, {1, 2, 5, 8, 7, 6}}, {8, {3, 2, 1}},
+    {10, {1}},         {15, {5, 4, 2, 1}}};
 
 std::vector<GroupMessage> one_of_each() {
   Renew renew{UINT64_MAX, UINT64_MAX, UINT64_MAX, UINT64_MAX, true, UINT64_MAX,
@@ -30,6 +30,7 @@ std::vector<GroupMessage> one_of_each() {
   renew.electorate = largest_electorate();
   for (std::size_t i = 0; i < kForksMax; ++i)
     renew.forks.push_back({UINT64_MAX - i, std::string(kReplidBytesMax, 'f'), UINT64_MAX});
+  renew.restored = true;
   Promise promise;
   promise.epoch = 9;
   promise.known = promise.alive = true;
