@@ -145,6 +145,7 @@ class LocalConfig {
   std::vector<Command> commands_;
   std::deque<Handler> handlers_;  // of the commands that are not answered
   bool connected_ = false;
+  bool login_due_ = false;
   bool busy_ = false;  // Redis has given an error that passes, such as BUSY
   Instant retry_at_{};
   std::uint64_t losses_ = 0;
@@ -152,25 +153,24 @@ class LocalConfig {
   std::string user_;
   std::vector<std::string> passwords_;
   std::optional<std::string> password_;
-  bool login_due_ = false;
 
   // Of this connection's Redis.
   std::string run_id_, version_;
-  bool has_acl_file_ = false;
   std::string why_no_users_;
   std::map<Name, std::uint64_t> present_;
   std::uint64_t digest_ = 0;
+  bool has_acl_file_ = false;
 
-  bool surveyed_ = false;   // once on this connection
-  bool surveying_ = false;  // `unread_users_` is what remains
+  bool files_checked_ = false;  // since the last batch of work
+  bool surveyed_ = false;       // once on this connection
+  bool surveying_ = false;      // `unread_users_` is what remains
   std::vector<std::string> unread_users_;
   Instant survey_at_{};
   Instant batch_sent_ = kNever;  // of the survey's last batch, until it is answered
   // Redis's count of changes, and what it would be if nobody had made one directly.
   std::uint64_t changes_ = 0, known_changes_ = 0;
-  Instant ask_users_at_{};      // while they cannot be read
-  bool files_checked_ = false;  // since the last batch of work
-  std::set<Kind> to_refile_;    // kinds whose file now holds what Redis has
+  Instant ask_users_at_{};    // while they cannot be read
+  std::set<Kind> to_refile_;  // kinds whose file now holds what Redis has
 
   Allowed allowed_ = Allowed::kNothing;
   std::set<Name> missed_;

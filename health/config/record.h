@@ -38,6 +38,7 @@ struct Name {
   Kind kind = Kind::kUser;
   std::string text;
 
+  // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the 0 of the comparison
   friend auto operator<=>(const Name&, const Name&) = default;
 };
 
@@ -51,6 +52,7 @@ struct Stamp {
   std::uint64_t epoch = 0;
   std::uint64_t number = 0;
 
+  // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the 0 of the comparison
   friend auto operator<=>(const Stamp&, const Stamp&) = default;
 };
 

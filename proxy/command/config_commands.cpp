@@ -32,9 +32,9 @@ struct UserBatch {
 
 namespace {
 
-using config::Verdict;
+using ChangeVerdict = config::Verdict;
 using ConfigStep = config::Request::Step;
-using OnVerdict = std::function<void(Worker& worker, const Verdict& verdict)>;
+using OnVerdict = std::function<void(Worker& worker, const ChangeVerdict& verdict)>;
 
 // A script's client is answered in any case, and its own node can load the script again.
 constexpr Duration kScriptSharedWithin = seconds(1);
@@ -49,10 +49,10 @@ Duration patience(Worker& worker, ConfigStep step) {
 }
 
 void ask_leader(Worker& worker, config::Request request, Duration within, OnVerdict then) {
-  worker.process().shared_config.ask(std::move(request), within,
-                                     [&worker, then = std::move(then)](const Verdict& verdict) {
-                                       worker.post([=](Worker& home) { then(home, verdict); });
-                                     });
+  worker.process().shared_config.ask(
+      std::move(request), within, [&worker, then = std::move(then)](const ChangeVerdict& verdict) {
+        worker.post([=](Worker& home) { then(home, verdict); });
+      });
 }
 
 void answer_later(Worker& worker, ClientRef ref, const std::string& reply) {
@@ -77,12 +77,12 @@ Step refuse_change(Worker& worker, Client& client, const Request& request, const
 }
 
 // Runs when Redis has answered the command, whether or not its client is still there.
-void commit(Worker& worker, ClientRef ref, const config::Change& change, const Verdict& prepared,
-            const std::string& reply) {
+void commit(Worker& worker, ClientRef ref, const config::Change& change,
+            const ChangeVerdict& prepared, const std::string& reply) {
   if (reply.starts_with('-')) return;
-  const OnVerdict finish = [ref, reply](Worker& home, const Verdict& verdict) {
-    if (verdict.kind == Verdict::Kind::kDone) return answer_later(home, ref, reply);
-    if (verdict.kind == Verdict::Kind::kRefused) {
+  const OnVerdict finish = [ref, reply](Worker& home, const ChangeVerdict& verdict) {
+    if (verdict.kind == ChangeVerdict::Kind::kDone) return answer_later(home, ref, reply);
+    if (verdict.kind == ChangeVerdict::Kind::kRefused) {
       return answer_later(home, ref, error_line("azimuth: " + verdict.why));
     }
     home.metrics().count_error(ErrorKind::kUncertain);
@@ -96,7 +96,7 @@ void commit(Worker& worker, ClientRef ref, const config::Change& change, const V
                       patience(worker, ConfigStep::kCommit), finish);
   }
   worker.post([finish](Worker& home) {
-    finish(home, {Verdict::Kind::kUncertain, "the primary has moved"});
+    finish(home, {ChangeVerdict::Kind::kUncertain, "the primary has moved"});
   });
 }
 
@@ -106,7 +106,7 @@ void finish_change(Worker& worker, Client& client, const std::string& reply) {
 }
 
 Step run_change(Worker& worker, Client& client, const Request& request, const CommandRow& row,
-                const config::Change& change, const Verdict& prepared) {
+                const config::Change& change, const ChangeVerdict& prepared) {
   SentChanges& sent = worker.backend().changes();
   sent.expect(client.self, worker.now_ms(),
               [&worker, ref = client.self, change, prepared](const std::string& reply) {
@@ -145,17 +145,17 @@ void advance_batch(Worker& worker, const std::shared_ptr<UserBatch>& batch) {
   if (!batch->names.empty()) {
     batch->committing = true;
     batch->names_bytes = 0;
-    const Verdict& prepared = batch->prepared;
+    const ChangeVerdict& prepared = batch->prepared;
     return ask_leader(worker,
                       {ConfigStep::kCommit,
                        {std::exchange(batch->names, {})},
                        prepared.leader,
                        prepared.generation},
                       patience(worker, ConfigStep::kCommit),
-                      [batch](Worker& home, const Verdict& verdict) {
+                      [batch](Worker& home, const ChangeVerdict& verdict) {
                         batch->committing = false;
                         Client* const client = home.client(batch->client);
-                        if (client != nullptr && verdict.kind != Verdict::Kind::kDone) {
+                        if (client != nullptr && verdict.kind != ChangeVerdict::Kind::kDone) {
                           home.clients().cut(*client, CutReason::kUpstream);
                         }
                         advance_batch(home, batch);
@@ -205,7 +205,7 @@ Step prepare(Worker& worker, Client& client, const Request& request, config::Cha
   ask_leader(
       worker, {ConfigStep::kPrepare, std::move(change)}, patience(worker, ConfigStep::kPrepare),
       [ref = client.self, bytes = std::string(request.bytes)](Worker& home,
-                                                              const Verdict& verdict) {
+                                                              const ChangeVerdict& verdict) {
         Client* const asking = home.client(ref);
         if (asking == nullptr) return;
         asking->extra().prepared = std::make_shared<PreparedChange>(PreparedChange{bytes, verdict});
@@ -255,13 +255,13 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
   if (!prepared || prepared->request != request.bytes) {
     return prepare(worker, client, request, std::move(*change));
   }
-  const Verdict& verdict = prepared->verdict;
-  if (verdict.kind == Verdict::Kind::kAlone) return std::nullopt;
+  const ChangeVerdict& verdict = prepared->verdict;
+  if (verdict.kind == ChangeVerdict::Kind::kAlone) return std::nullopt;
   if (client.session.in_multi) return poison(client, row.id);
-  if (verdict.kind == Verdict::Kind::kRefused) {
+  if (verdict.kind == ChangeVerdict::Kind::kRefused) {
     return refuse_change(worker, client, request, row, verdict.why);
   }
-  if (verdict.kind == Verdict::Kind::kDone) {
+  if (verdict.kind == ChangeVerdict::Kind::kDone) {
     auto batch = std::make_shared<UserBatch>(UserBatch{client.self, verdict});
     if (!request.more || client.translated ||
         !fits_batch(*batch, row, *change, request.bytes.size())) {
@@ -286,9 +286,10 @@ void share_script(Worker& worker, Client& client, const std::string& name, std::
                         : config::Name{config::Kind::kScript, name}};
   change.script = std::move(body);
   client.wait = Wait::kAnswer;
-  ask_leader(
-      worker, {ConfigStep::kCommit, std::move(change)}, kScriptSharedWithin,
-      [ref = client.self, reply](Worker& home, const Verdict&) { answer_later(home, ref, reply); });
+  ask_leader(worker, {ConfigStep::kCommit, std::move(change)}, kScriptSharedWithin,
+             [ref = client.self, reply](Worker& home, const ChangeVerdict&) {
+               answer_later(home, ref, reply);
+             });
 }
 
 }  // namespace azimuth

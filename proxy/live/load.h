@@ -55,6 +55,7 @@ struct Pause {
   uint64_t epoch = 0;  // 0: the primary has never changed
   uint64_t ms = 0;
 
+  // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the 0 of the comparison
   friend auto operator<=>(const Pause&, const Pause&) = default;
 };
 
