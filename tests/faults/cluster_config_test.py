@@ -178,6 +178,8 @@ def a_direct_change_at_each_redis_is_not_undone(stage: Stage) -> None:
             assert setting_everywhere(cluster.members(), "maxmemory") == str(3 << 30)
 
         restart_redis(cluster, one)  # before azimuth has seen the change, most likely
+        wait_until(lambda: "~public:*" in users_at(one).get("narrowed", []) and "dismissed" not in users_at(one)
+                   and setting_at(one, "maxmemory") == str(3 << 30), 20, "the direct change follows the older values")
         check()
         other.kill()
         other.start()
