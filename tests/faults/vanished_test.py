@@ -95,13 +95,14 @@ def a_busy_redis_is_waited_for_and_a_vanished_machine_is_not(stage):
 
 @only_azimuth
 def a_machine_is_not_gone_for_one_connection_that_is_cut(stage):
-    """That of the watch over Redis, which is known by its last question."""
+    """That of the watch over Redis, which is known by its questions."""
     with apart() as redis:
         azimuth = stage.azimuth(redis, settings=[f"cluster.hold_timeout_ms={HOLD}"])
         with azimuth.connect() as blocked, azimuth.connect() as client, redis.connect() as admin:
             blocked.send("BLPOP", "q", "0")
-            watch = re.compile(r" addr=[\d.]+:(\d+) .* cmd=role ")
-            port = wait_until(lambda: watch.search(admin.cmd("CLIENT", "LIST").decode()), what="the watch has asked")[1]
+            assert admin.cmd("MONITOR") == "OK"
+            watch = re.compile(r':(\d+)] "infO" "persistence"')
+            port = wait_until(lambda: watch.search(admin.read()), what="the watch has asked")[1]
             with redis.place.net.inside():
                 netns.ip("rule", "add", "ipproto", "tcp", "dport", port, "blackhole")
             wait_until(lambda: b"its machine has not answered" in azimuth.log(), what="a connection that is cut")
