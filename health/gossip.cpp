@@ -175,10 +175,12 @@ void Gossip::Machine::on_packet(Instant now, std::string_view from, std::string_
   if (!packet) return;
   random.stir(bits);
   if (packet->sender.id == self.id) return on_namesake(now, from, *packet);
-  if (first_contact == kNever) first_contact = now;
+  // A node that has left is no company. Probes speak as one, too.
+  const bool stays = packet->sender.status != NodeStatus::kLeft;
+  if (first_contact == kNever && stays) first_contact = now;
 
   const GossipNode* before = nodes.find(packet->sender.id);
-  const bool stranger = before == nullptr || before->record.status == NodeStatus::kDead;
+  const bool stranger = stays && (before == nullptr || before->record.status == NodeStatus::kDead);
   learn(now, {packet->sender, {}}, true, true);
   if (GossipNode* sender = nodes.find(packet->sender.id)) sender->heard = now;
   const bool page = packet->head.kind == GossipKind::kPage;

@@ -127,7 +127,9 @@ void Links::on_link_up(Link& link) {
 
 void Links::on_link_dead(Link& link, bool was_up, LinkFault fault, std::string_view why) {
   count_fault(fault, was_up);
-  const bool quiet = fault == LinkFault::kIdle || (was_up && fault == LinkFault::kClosed);
+  // An accepted link that is closed before it is up was a probe.
+  const bool quiet =
+      fault == LinkFault::kIdle || ((was_up || !link.opener()) && fault == LinkFault::kClosed);
   // A stranger at the door is news, once in a while; a peer that is away is told of by those who
   // watch it.
   const bool wrong = fault == LinkFault::kUnsafe || fault == LinkFault::kForeign ||
