@@ -107,7 +107,7 @@ endif()
 # ASan finds most such faults too, in half the compile time.
 function(azimuth_folder_options folder result)
   set(options "")
-  if(folder MATCHES "^(conf|health.*|proxy|proxy/(control|live|merge)|tests/.*)$")
+  if(folder MATCHES "^(conf|health.*|proxy|proxy/(cli|control|live|merge)|tests/.*)$")
     list(APPEND options $<$<CONFIG:Release>:-O1>)
   endif()
   if(AZIMUTH_SANITIZE MATCHES "undefined" AND NOT folder MATCHES "^(session|proxy/rest)$")

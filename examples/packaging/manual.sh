@@ -8,15 +8,16 @@ emulator=$*
 azimuth() { $emulator "$binary" "$@"; }
 version=$(azimuth --version)
 
-# One --help text as a subsection. CLI11 starts descriptions in column 31, on the next line after a long option.
+# One --help text as a subsection. Descriptions start in column 31, on the next line after a long option.
 to_roff() {
   awk '
-    /^Usage: / { print ".SS " substr($0, 8); print summary; body = 1; next }
-    !body { summary = summary $0; next }
-    /^  -h,--help/ || /^[A-Za-z]+:$/ || /^$/ { next }
+    NR == 1 { summary = $0 "."; next }
+    /^  \$ / { examples = examples substr($0, 3) "\n"; next }
+    /^Usage: / { print ".SS " substr($0, 8) "\n" summary "\n.PP\n.nf\n" examples ".fi"; next }
+    /^  --help/ || /^[A-Za-z]+:$/ || /^$/ { next }
     /^   / { sub(/^ +/, ""); print; next }
     /^  / {
-      inline = substr($0, 30, 2) ~ /^ [A-Z]/ && substr($0, 31) ~ /[a-z]/
+      inline = substr($0, 29, 2) == "  "
       name = inline ? substr($0, 3, 28) : substr($0, 3)
       sub(/ +$/, "", name)
       print ".TP\n.B " name
@@ -29,8 +30,8 @@ to_roff() {
 # describe [WORD...]: that command, and each command below it.
 describe() (
   help=$(azimuth "$@" --help)
-  commands=$(printf '%s\n' "$help" | sed -n '/^Subcommands:/,/^$/s/^  \([a-z][a-z-]*\).*/\1/p')
-  if [ $# -gt 0 ]; then printf '%s\n' "$help" | sed '/^Subcommands:/,/^$/d' | to_roff; fi
+  commands=$(printf '%s\n' "$help" | sed -n '/^Commands:/,/^$/s/^  \([a-z][a-z-]*\).*/\1/p')
+  if [ $# -gt 0 ]; then printf '%s\n' "$help" | sed '/^Commands:/,/^$/d' | to_roff; fi
   for command in $commands; do describe "$@" "$command"; done
 )
 
@@ -51,8 +52,11 @@ In a cluster the nodes elect a primary, fail over when it dies, and answer reads
 .PP
 .B azimuth run \-\-print\-defaults
 explains every setting.
-.SH COMMANDS
+.SH EXAMPLES
+.nf
 TEXT
+azimuth --help | sed -n 's/-/\\-/g; s/^  \$/$/p'
+printf '.fi\n.SH COMMANDS\n'
 describe
 cat <<'TEXT'
 .SH SIGNALS
@@ -76,17 +80,18 @@ A mistake in the settings or on the command line.
 .TP
 .I /etc/azimuth/azimuth.toml
 The settings of
-.BR azimuth.service .
+.BR azimuth.service ,
+and of a command without \-\-config or \-\-addr.
 .TP
 .I /var/lib/azimuth
 What a node of a cluster remembers across restarts.
-.SH EXAMPLES
+.SH ENVIRONMENT
 .TP
-.B azimuth run \-\-listen 127.0.0.1:6380 \-\-redis 127.0.0.1:6379
-Serve clients in front of one redis\-server.
+.B AZIMUTH_CONFIG
+The settings file to read instead of /etc/azimuth/azimuth.toml.
 .TP
-.B azimuth dev \-\-zones 3
-Try a cluster of three on this machine.
+.B AZIMUTH_ADMIN_PASSWORD
+The admin.password of the node that a command asks.
 .SH SEE ALSO
 .BR redis\-server (1),
 .BR redis\-cli (1),

@@ -30,7 +30,6 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-constexpr const char* kPasswordVariable = "AZIMUTH_ADMIN_PASSWORD";
 constexpr size_t kReplyBytesMax = 16 * kMiB;
 constexpr uint32_t kTimeoutMs = 5000;
 constexpr uint32_t kWishTimeoutMs = 15'000;  // longer than the node itself waits
@@ -110,7 +109,7 @@ Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method
   std::string request(method);
   request.append(" ").append(target).append(" HTTP/1.1\r\nHost: ");
   request.append(endpoint.kind == Endpoint::Kind::kTcp ? to_string(endpoint) : "localhost");
-  if (const char* const password = std::getenv(kPasswordVariable)) {
+  if (const char* const password = std::getenv(kAdminPasswordVariable)) {
     request.append("\r\nAuthorization: ").append(basic_authorization(password));
   }
   request.append("\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
@@ -138,8 +137,8 @@ Result<Endpoint> admin_endpoint(const std::string& address) {
 }
 
 std::string why_unauthorized() {
-  const std::string name = kPasswordVariable;
-  return std::getenv(kPasswordVariable) != nullptr
+  const std::string name = kAdminPasswordVariable;
+  return std::getenv(kAdminPasswordVariable) != nullptr
              ? name + " is not this node's admin.password"
              : "this node has an admin.password: put it in the environment variable " + name;
 }

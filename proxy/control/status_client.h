@@ -12,6 +12,7 @@
 namespace azimuth {
 
 inline constexpr std::uint16_t kUsualAdminPort = 9380;
+inline constexpr const char* kAdminPasswordVariable = "AZIMUTH_ADMIN_PASSWORD";
 
 // Parses the value of --addr.
 Result<Endpoint> admin_endpoint(const std::string& address);

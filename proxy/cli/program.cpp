@@ -1,0 +1,35 @@
+// The program itself: the top of `azimuth --help`, and words that people try as commands.
+#include "proxy/cli/families.h"
+#include "proxy/cli/settings_options.h"
+
+namespace azimuth::cli {
+
+void add_program(Commands& commands) {
+  Command& program = commands.add(
+      "", "Azimuth gives stock Redis and Valkey automatic failover, and reads in the local zone.");
+  program.examples = {
+      "dev --zones 3  # try a cluster on this machine",
+      "run --redis 127.0.0.1:6379  # serve clients in front of one Redis",
+      "status  # see how the node and its cluster are",
+      "switchover b1  # make b1 the primary",
+  };
+  program.notes = std::string("A command without --config or --addr reads ") + kUsualSettingsFile +
+                  ", if it can;\n" + kSettingsVariable + " names another file.\n" +
+                  "azimuth help COMMAND says more. The manual is examples/manual/README.md; "
+                  "see also man azimuth.";
+  program.advice = {
+      {{"start", "serve", "server", "up", "proxy"}, "To start a node: azimuth run"},
+      {{"stop", "down", "shutdown", "restart"},
+       "SIGTERM stops a node, and a primary hands over first: systemctl stop azimuth"},
+      {{"reload"}, "SIGHUP makes a node read its settings again: systemctl reload azimuth"},
+      {{"log", "logs"}, "A node logs to standard error: journalctl -u azimuth"},
+      {{"failover", "promote"}, "To change the primary: azimuth switchover NODE"},
+      {{"info", "ping", "health", "list", "ls", "ps", "nodes", "members", "cluster"},
+       "To see the node and its cluster: azimuth status"},
+      {{"validate", "test", "verify", "configtest"}, "To check settings: azimuth check FILE"},
+      {{"config", "settings", "defaults"}, "To see all settings: azimuth run --print-defaults"},
+      {{"get", "set", "cli"}, "Send Redis commands with any client: redis-cli -p 6380"},
+  };
+}
+
+}  // namespace azimuth::cli

@@ -1,0 +1,122 @@
+// `azimuth run` and `azimuth check`.
+#include <cstdio>
+#include <string>
+
+#include "conf/quoted.h"
+#include "conf/settings.h"
+#include "proxy/cli/families.h"
+#include "proxy/cli/settings_options.h"
+#include "proxy/control/run.h"
+
+namespace azimuth::cli {
+namespace {
+
+struct RunArguments {
+  SettingsArguments settings;
+  std::string redis, listen, rest, admin, password, workers;
+  bool print_defaults = false;
+};
+
+std::vector<Shorthand> shorthands_of(const RunArguments& given) {
+  const std::string password = given.password.empty() ? "" : azimuth::quoted(given.password);
+  std::vector<Shorthand> all = {
+      {"--listen", "listen.0.address", given.listen},
+      {"--rest", "listen.+.address", given.rest},
+      {"--rest", "listen.+.protocol", given.rest.empty() ? "" : "rest"},
+      {"--redis", "redis.address", given.redis},
+      {"--password", "redis.password", password},
+      {"--admin", "admin.address", given.admin},
+      {"--workers", "node.workers", given.workers},
+  };
+  std::erase_if(all, [](const Shorthand& each) { return each.value.empty(); });
+  return all;
+}
+
+int run_node(const Command& command, const RunArguments& given) {
+  if (given.print_defaults) {
+    std::fputs(annotated_defaults().c_str(), stdout);
+    return 0;
+  }
+  SettingsArguments settings = given.settings;
+  settings.shorthands = shorthands_of(given);
+  if (settings.config_file.empty() && settings.shorthands.empty() && settings.overrides.empty()) {
+    settings.config_file = usual_settings_file();
+    if (settings.config_file.empty()) {
+      return mistake(
+          command,
+          "say where Redis is, or name a settings file:\n"
+          "  azimuth run --redis 127.0.0.1:6379\n"
+          "  azimuth run --config FILE    (azimuth run --print-defaults writes a sample)");
+    }
+  }
+  RunOptions options;
+  const int wrong = load_settings(settings, false, options);
+  return wrong != 0 ? wrong : run_proxy(options);
+}
+
+int check_file(const Command& command, SettingsArguments arguments) {
+  if (arguments.config_file.empty()) arguments.config_file = usual_settings_file();
+  if (arguments.config_file.empty()) {
+    return mistake(command, std::string(kUsualSettingsFile) +
+                                " cannot be read. Name the settings file: azimuth check FILE");
+  }
+  RunOptions options;
+  if (load_settings(arguments, true, options) != 0) return kExitMistake;
+  const auto& cluster = options.settings.cluster;
+  const std::string missing = cluster && !options.keys
+                                  ? ", but there is no " + printable(cluster->key_file) +
+                                        " (cluster.key_file) on this machine"
+                                  : "";
+  std::printf("%s: ok%s\n", printable(arguments.config_file).c_str(), missing.c_str());
+  return 0;
+}
+
+void add_run(Commands& commands) {
+  Command& run = commands.add("run", "Start a node, and serve clients until SIGTERM");
+  run.examples = {"run --redis 127.0.0.1:6379  # clients connect to 127.0.0.1:6380",
+                  "run --config azimuth.toml", "run --print-defaults > azimuth.toml"};
+  auto& given = run.keep<RunArguments>();
+  add_settings_options(run, given.settings).bare();
+  run.text("--redis", "ADDRESS",
+           "The redis-server: HOST:PORT, unix:PATH, env:NAME, or a URL with redis://, rediss://, "
+           "cluster:// or sentinel:// (redis.address)",
+           given.redis);
+  run.text("--password", "PASSWORD",
+           "Azimuth's own password at Redis; env:NAME keeps it off the command line "
+           "(redis.password)",
+           given.password)
+      .secret();
+  run.text("--listen", "ADDRESS",
+           "Where clients connect: HOST:PORT or unix:PATH (listen.0.address)", given.listen);
+  run.text("--rest", "ADDRESS",
+           "Where HTTP clients connect; adds a listener with protocol = \"rest\"", given.rest);
+  run.text("--admin", "ADDRESS", "Where azimuth status and a browser ask (admin.address)",
+           given.admin);
+  run.text("--workers", "N", "Worker threads (node.workers)", given.workers);
+  run.flag("--print-defaults", "Print every setting with its meaning and default, and exit",
+           given.print_defaults);
+  run.advice.insert(
+      run.advice.end(),
+      {{{"--port", "-p", "--bind", "--host", "--addr"},
+        "Clients connect to --listen HOST:PORT, and Redis is at --redis HOST:PORT."},
+       {{"--daemon", "--daemonize", "--detach", "-d"},
+        "Azimuth stays in the foreground; the package's systemd unit runs it as a service."},
+       {{"--verbose", "-v", "--debug", "--log-level", "--loglevel"},
+        "For a longer log: --set log.level=debug"},
+       {{"-a", "--auth", "--requirepass"}, "Did you mean: --password"}});
+  run.action = [&] { return run_node(run, given); };
+}
+
+}  // namespace
+
+void add_run_commands(Commands& commands) {
+  add_run(commands);
+
+  Command& check = commands.add("check", "Check a settings file, and list all its errors");
+  check.examples = {"check azimuth.toml"};
+  auto& settings = check.keep<SettingsArguments>();
+  add_settings_options(check, settings).bare().not_empty();
+  check.action = [&] { return check_file(check, settings); };
+}
+
+}  // namespace azimuth::cli

@@ -1,0 +1,194 @@
+#include "proxy/cli/settings_options.h"
+
+#include <unistd.h>
+
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <utility>
+
+#include "conf/quoted.h"
+#include "conf/settings.h"
+#include "conf/settings_assign.h"
+#include "conf/settings_table.h"
+#include "conf/url.h"
+#include "proxy/control/places.h"
+#include "proxy/control/reload.h"
+#include "proxy/control/status_client.h"
+#include "proxy/peer/cluster_key.h"
+
+namespace azimuth::cli {
+namespace {
+
+int complain(const std::vector<SettingsError>& errors, int exit_code) {
+  for (const SettingsError& error : errors) {
+    std::fprintf(stderr, "%s\n", to_string(error).c_str());
+  }
+  return errors.empty() ? 0 : exit_code;
+}
+
+// False after it has printed why the file cannot be read. No name stands for an empty text.
+bool read_text(const std::string& name, std::string& text) {
+  if (name.empty()) return true;
+  auto file = read_settings_file(name);
+  if (file.ok()) {
+    text = std::move(*file);
+  } else if (is_url(name) || may_hold_password(name)) {
+    std::fputs("azimuth: a URL is no settings file: write --redis URL\n", stderr);
+  } else {
+    std::fprintf(stderr, "azimuth: %s\n", file.error().message.c_str());
+  }
+  return file.ok();
+}
+
+// The command line as overrides of the settings in `text`. A key that begins with "listen.+" is of
+// one more listener.
+std::vector<std::string> overrides_of(std::vector<Shorthand>& shorthands, std::string_view text) {
+  std::vector<std::string> overrides;
+  std::string added;
+  for (Shorthand& each : shorthands) {
+    if (const size_t plus = each.key.find('+'); plus != std::string::npos) {
+      if (added.empty()) {
+        added = std::to_string(parse_settings(text, {}, overrides).settings.listen.size());
+      }
+      each.key.replace(plus, 1, added);
+    }
+    overrides.push_back(each.key + "=" + each.value);
+  }
+  return overrides;
+}
+
+// Errors name the option that the user typed, and not the --set that it stands for.
+void name_as_typed(const SettingsArguments& arguments, std::vector<SettingsError>& errors) {
+  for (const Shorthand& each : arguments.shorthands) {
+    const std::string as_set = "--set " + each.key + "=";
+    bool is_overridden = false;
+    for (const std::string& later : arguments.overrides) {
+      is_overridden = is_overridden || later.starts_with(each.key + "=");
+    }
+    for (SettingsError& error : errors) {
+      if (is_overridden || !error.position.starts_with(as_set)) continue;
+      error.position.replace(0, as_set.size(), each.option + " ");
+    }
+  }
+}
+
+Option& add_config_option(Command& command, std::string help, std::string& into) {
+  command.advice.push_back({{"-f", "--file", "--settings"}, "Did you mean: --config"});
+  return command.text("--config,-c", "FILE", std::move(help), into);
+}
+
+}  // namespace
+
+std::string usual_settings_file() {
+  const char* const named = std::getenv(kSettingsVariable);
+  if (named != nullptr) return named;
+  return ::access(kUsualSettingsFile, R_OK) == 0 ? kUsualSettingsFile : "";
+}
+
+std::string usual_data_dir() {
+  const auto text = read_settings_file(usual_settings_file());
+  return parse_settings(text.ok() ? *text : "", {}).settings.node.data_dir;
+}
+
+Option& add_settings_options(Command& command, SettingsArguments& arguments) {
+  Option& config = add_config_option(command, "The settings file (TOML)", arguments.config_file);
+  command.list("--set", "SECTION.KEY=VALUE",
+               "Override one setting; may be repeated, and wins over the file",
+               arguments.overrides);
+  return config;
+}
+
+int load_settings(const SettingsArguments& arguments, bool key_may_lack, RunOptions& options) {
+  options.config_file = arguments.config_file;
+  std::string text;
+  if (!read_text(options.config_file, text)) return kExitMistake;
+  SettingsArguments typed = arguments;
+  options.overrides = overrides_of(typed.shorthands, text);
+  options.overrides.insert(options.overrides.end(), typed.overrides.begin(), typed.overrides.end());
+  SettingsResult result =
+      parse_settings(text, options.config_file, options.overrides, host_name(), std::getenv);
+  name_as_typed(typed, result.errors);
+  if (const int wrong = complain(result.errors, kExitMistake); wrong != 0) return wrong;
+  for (const SettingRow& row : setting_rows()) {
+    if (row.text != TextRule::kFolder) continue;
+    // Releases that took any name have made folders called `~`: one that is there goes on.
+    const std::string& folder = result.settings.node.data_dir;
+    const std::string odd = std::filesystem::exists(folder) ? "" : odd_path(row, folder);
+    const std::vector<SettingsError> error = {{result.file_positions["node.data_dir"], odd}};
+    if (!odd.empty()) return complain(error, kExitMistake);
+  }
+  read_places(result);
+  options.stamps = stamp_files(result.settings);
+  read_password_file(result);
+  if (const int wrong = complain(result.errors, kExitFault); wrong != 0) return wrong;
+  CertificatesResult certificates = read_certificates(result);
+  options.tls = read_tls_contexts(result, certificates.errors);
+  if (const int wrong = complain(certificates.errors, kExitFault); wrong != 0) return wrong;
+  options.certificates = std::move(certificates.certificates);
+  options.settings = std::move(result.settings);
+  if (!options.settings.cluster) return 0;
+  Result<KeyList> keys = read_cluster_key(options.settings.cluster->key_file);
+  if (keys.ok()) {
+    options.keys = std::move(*keys);
+    return 0;
+  }
+  if (keys.error().code == ErrorCode::kUnavailable && key_may_lack) return 0;
+  return complain({{result.file_positions["cluster.key_file"], keys.error().message}}, kExitFault);
+}
+
+Option& add_node_options(Command& command, NodeArguments& arguments) {
+  Option& address = command.text(
+      "--addr,--admin", "ADDRESS",
+      "The node's admin address: HOST:PORT, unix:PATH or a URL. Without it, the one in the "
+      "settings, or 127.0.0.1:" +
+          std::to_string(kUsualAdminPort),
+      arguments.address);
+  add_config_option(command, "Take the admin address and password from this settings file",
+                    arguments.config_file)
+      .not_empty();
+  command.advice.push_back({{"--host", "--port", "-p", "-H", "--url", "--node"},
+                            "Name the node by its admin address: --addr HOST:PORT"});
+  command.advice.push_back({{"--password", "--pass", "--auth", "-a"},
+                            std::string("The admin password is read from the settings file, or "
+                                        "from the environment variable ") +
+                                kAdminPasswordVariable + "."});
+  return address.not_empty();
+}
+
+std::string node_address(const Command& command, const NodeArguments& arguments) {
+  const bool is_named = !arguments.config_file.empty();
+  if (!is_named && !arguments.address.empty()) return arguments.address;
+  const std::string file = is_named ? arguments.config_file : usual_settings_file();
+  std::string text;
+  if (!read_text(file, text)) return "";
+  // Errors elsewhere in the file do not matter: the node may have been started with --set, or with
+  // variables that this shell lacks.
+  const SettingsResult result = parse_settings(text, file, {}, host_name(), std::getenv);
+  const AdminSettings admin = result.settings.admin.value_or(AdminSettings{});
+  if (!admin.password.empty()) ::setenv(kAdminPasswordVariable, admin.password.c_str(), 0);
+  if (!arguments.address.empty()) return arguments.address;
+  Endpoint address = admin.address;
+  if (address.port != 0 || !address.path.empty()) {
+    if (is_wildcard(address)) address.host = is_ipv6(address) ? "::1" : "127.0.0.1";
+    return to_string(address);
+  }
+  if (!is_named) return "127.0.0.1:" + std::to_string(kUsualAdminPort);
+  if (complain(result.errors, kExitMistake) == 0) {
+    mistake(command, printable(file) + " names no admin port: write address = \"127.0.0.1:" +
+                         std::to_string(kUsualAdminPort) +
+                         "\" under [admin], and restart the node");
+  }
+  return "";
+}
+
+Option& ask_node(Command& command, std::function<int(const std::string& address)> ask) {
+  auto& arguments = command.keep<NodeArguments>();
+  command.action = [&command, &arguments, ask = std::move(ask)] {
+    const std::string address = node_address(command, arguments);
+    return address.empty() ? kExitMistake : ask(address);
+  };
+  return add_node_options(command, arguments);
+}
+
+}  // namespace azimuth::cli

@@ -1,0 +1,57 @@
+// What commands share: finding and loading the settings, and finding the node to ask.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "proxy/cli/command.h"
+#include "proxy/control/run.h"
+
+namespace azimuth::cli {
+
+inline constexpr const char* kUsualSettingsFile = "/etc/azimuth/azimuth.toml";
+inline constexpr const char* kSettingsVariable = "AZIMUTH_CONFIG";  // names another usual file
+
+// The file for a command that names none: that of kSettingsVariable, or kUsualSettingsFile if it
+// can be read. Otherwise "".
+std::string usual_settings_file();
+
+// node.data_dir of that file, or its default.
+std::string usual_data_dir();
+
+// An option that stands for one setting, such as --redis for redis.address.
+struct Shorthand {
+  std::string option, key, value;
+};
+
+struct SettingsArguments {
+  std::string config_file;             // empty: none
+  std::vector<Shorthand> shorthands;   // they win over the file
+  std::vector<std::string> overrides;  // of --set; they win over both
+};
+
+// Adds --config and --set. Returns --config, for `.bare()`.
+Option& add_settings_options(Command& command, SettingsArguments& arguments);
+
+// Puts the settings, and what the files hold that they name, into `options`. Returns 0, or the exit
+// code after it has printed the errors. `key_may_lack`: a missing cluster.key_file is no error.
+int load_settings(const SettingsArguments& arguments, bool key_may_lack, RunOptions& options);
+
+struct NodeArguments {
+  std::string address, config_file;  // each may be empty
+};
+
+// Adds --addr and --config. Returns --addr, for `.bare()`.
+Option& add_node_options(Command& command, NodeArguments& arguments);
+
+// The admin address to ask: --addr; else admin.address of --config or of the usual file; else
+// 127.0.0.1 with the usual port. That file's admin.password becomes the one that requests carry,
+// unless the environment has one. Returns "" after it has printed why there is no address.
+std::string node_address(const Command& command, const NodeArguments& arguments);
+
+// For a command that asks a running node: add_node_options, and an action that calls `ask` with
+// node_address.
+Option& ask_node(Command& command, std::function<int(const std::string& address)> ask);
+
+}  // namespace azimuth::cli
