@@ -164,7 +164,7 @@ void ask_other_nodes(Worker& home, const ClientQuery& query, const Asker::Finish
 }
 
 FoundClients merge_answers(std::string lines, NodeAnswers answers) {
-  for (NodeAnswer& each : answers.given) lines += std::exchange(each.text, {});
+  for (GivenAnswer& each : answers.given) lines += std::exchange(each.text, {});
   return {std::move(lines), std::string(answers.over_limit ? kSearchOverLimit : "")};
 }
 
@@ -188,7 +188,7 @@ void kill_by_address(Worker& home, const ClientQuery& kill, const OnFound& done)
   const auto kill_elsewhere = [&home, kill, done](const NodeAnswers& located) {
     if (located.over_limit) return done({{}, std::string(kSearchOverLimit)});
     std::vector<PeerNode> nodes;
-    for (const NodeAnswer& each : located.given) {
+    for (const GivenAnswer& each : located.given) {
       if (!each.text.empty()) nodes.push_back(each.node);
     }
     if (nodes.size() > 1) return done({{}, std::string(kAmbiguousAddress)});

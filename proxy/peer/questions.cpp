@@ -64,7 +64,7 @@ class Asker::Call final : public StreamUser {
     }
     asker.started_.erase(self_);
     if (--round->open_calls != 0) return;
-    for (const NodeAnswer& each : round->answers.given) asker.answer_bytes_ -= each.text.size();
+    for (const GivenAnswer& each : round->answers.given) asker.answer_bytes_ -= each.text.size();
     round->finished(std::move(round->answers));
   }
 

@@ -39,13 +39,13 @@ inline constexpr std::uint32_t kQuestionWaitMsMax = 3000;
 static_assert(kGossipNodesMax <= kOpenQuestionsMax, "all nodes can be asked");
 static_assert(kOpenQuestionsMax < kStreamsPerLinkMax, "questions leave room for commands");
 
-struct NodeAnswer {
+struct GivenAnswer {
   PeerNode node;
   std::string text;
 };
 
 struct NodeAnswers {
-  std::vector<NodeAnswer> given;
+  std::vector<GivenAnswer> given;
   std::vector<std::string> missing;  // ids of the nodes without an answer
   bool over_limit = false;           // some are missing because a limit of this node was reached
 };
