@@ -174,6 +174,9 @@ class Parser {
     }
     if (settings_.node.id.empty()) settings_.node.id = node_id_for(host_name);
     if ((settings_.follow || settings_.shards) && !settings_.redis) settings_.redis.emplace();
+    if (runs_redis(settings_) && !origins_.given("redis", 0, "address")) {
+      settings_.redis->address = unix_endpoint(redis_directory(settings_) + "/redis.sock");
+    }
     if (settings_.shards && !origins_.given("cluster", 0, "hold_timeout_ms")) {
       settings_.hold.timeout_ms = ShardSettings::kHoldTimeoutMs;
     }
@@ -404,6 +407,12 @@ class Parser {
 bool has_own_redis(const Settings& settings) noexcept {
   return settings.redis && !settings.follow && !settings.shards;
 }
+
+bool runs_redis(const Settings& settings) noexcept {
+  return has_own_redis(settings) && !settings.redis->command.empty();
+}
+
+std::string redis_directory(const Settings& settings) { return settings.node.data_dir + "/redis"; }
 
 bool allows_sync(const Settings& settings, const ListenSettings& listener) noexcept {
   return listener.allow_sync.value_or(has_own_redis(settings) && !settings.cluster);

@@ -34,6 +34,7 @@ struct NodeSettings {
 
 struct RedisSettings {
   Endpoint address;  // empty with [follow] or [shards]
+  std::vector<std::string> command;  // empty: somebody else runs Redis
   std::string username;
   std::string password;
   std::string password_file;  // read into `password` before the settings are used
@@ -293,6 +294,9 @@ constexpr std::string_view to_string(LogLevel value) noexcept {
 
 // Whether redis.address names one server, which this node stands in front of.
 bool has_own_redis(const Settings& settings) noexcept;
+// Whether this node starts that server itself (redis.command), and where its files are by default.
+bool runs_redis(const Settings& settings) noexcept;
+std::string redis_directory(const Settings& settings);
 // What an unset switch means: SYNC and PSYNC are served in front of a single Redis only, where no
 // cluster owns the replication; a member votes and a sidecar does not.
 bool allows_sync(const Settings& settings, const ListenSettings& listener) noexcept;

@@ -63,7 +63,7 @@ std::string check_text(const SettingRow& row, std::string_view text) {
   if (text.size() > kSettingTextBytesMax) {
     return key + " is longer than " + std::to_string(kSettingTextBytesMax) + " bytes" + instead;
   }
-  if (row.text == TextRule::kSecret) return {};
+  if (is_secret(row)) return {};
   if (row.text == TextRule::kPattern) return check_pattern(key, text);
   if (std::any_of(text.begin(), text.end(), is_control)) {
     return key + " holds a control character" + instead;
@@ -216,7 +216,8 @@ std::optional<DocumentError> assign_list(const SettingRow& row, const TomlValue&
     return at(value, key + " takes a list of " + elements + ", not " +
                          std::string(value.type_name) + ": " + write_instead(row, value.text));
   }
-  if (value.list.size() > kSeedsMax) {
+  const bool arguments = row.text == TextRule::kArgument;
+  if (value.list.size() > kSeedsMax && !arguments) {
     return at(value, key + " holds more than " + std::to_string(kSeedsMax) + " " + elements +
                          ": a few are enough");
   }
@@ -226,7 +227,7 @@ std::optional<DocumentError> assign_list(const SettingRow& row, const TomlValue&
     Element element;
     if (auto wrong = read_into(element, row, name, written)) return wrong;
     for (const Element& earlier : list) {
-      if (identity_of(earlier) != identity_of(element)) continue;
+      if (arguments || identity_of(earlier) != identity_of(element)) continue;
       return at(written,
                 name + " is there twice: write each " + (kTexts ? "" : "address ") + "once");
     }

@@ -24,6 +24,7 @@ class Checker {
     check_listeners();
     for (std::size_t i = 0; i < settings_.listen.size(); ++i) check_listener(i);
     check_redis();
+    check_command();
     check_follow();
     check_shards();
     check_peer();
@@ -66,8 +67,10 @@ class Checker {
   }
 
   void check_required() {
+    const bool needs_address = has_own_redis(settings_) && !runs_redis(settings_) &&
+                               origins_.sound("redis", 0, "command");
     for (const SettingRow& row : setting_rows()) {
-      if (!row.required || (!has_own_redis(settings_) && row.section == "redis")) continue;
+      if (!row.required || (!needs_address && row.section == "redis")) continue;
       const std::size_t count = find_section(row.section)->count(settings_);
       for (std::size_t index = 0; index < count; ++index) {
         if (origins_.given(row.section, index, row.key)) continue;
@@ -184,6 +187,22 @@ class Checker {
       if (!origins_.given("redis", 0, key)) continue;
       say("redis", key, std::string(key) + " does not turn TLS on: write tls = true too");
       return;
+    }
+  }
+
+  void check_command() {
+    if (!settings_.redis || settings_.redis->command.empty()) return;
+    const RedisSettings& redis = *settings_.redis;
+    if (!has_own_redis(settings_)) {
+      say("redis", "command",
+          "command runs one Redis here, and [follow] or [shards] names servers that somebody else "
+          "runs: write one of them");
+    } else if (redis.address != Endpoint{} && !is_loopback(redis.address)) {
+      say("redis", "address",
+          "a Redis that azimuth runs is reached from this machine alone: write no address, or one "
+          "such as \"127.0.0.1:6379\"");
+    } else if (redis.tls && redis.address.kind == Endpoint::Kind::kTcp) {
+      say("redis", "tls", "a Redis that azimuth runs does not speak TLS: write tls = false");
     }
   }
 

@@ -169,7 +169,7 @@ constexpr SettingRow kRows[] = {
      .key = "data_dir",
      .field = field<&Settings::node, &NodeSettings::data_dir>,
      .doc = "Where a cluster's node keeps its promises, its membership, the cluster's users and "
-            "what lost in merges. Not used without a cluster.",
+            "what lost in merges; and where the Redis of redis.command keeps its data.",
      .text = TextRule::kFolder,
      .needs_restart = true},
     {.section = "node",
@@ -191,6 +191,14 @@ constexpr SettingRow kRows[] = {
      .sample = "\"127.0.0.1:6379\"",
      .endpoint = EndpointRule::kConnect,
      .required = true,
+     .needs_restart = true},
+    {.section = "redis",
+     .key = "command",
+     .field = field<&Settings::redis, &RedisSettings::command>,
+     .doc = "A redis-server for azimuth to run, then perhaps its redis.conf and options. Its files "
+            "are in node.data_dir, and address may be left out. Unset: somebody else runs Redis.",
+     .sample = "[\"redis-server\"]",
+     .text = TextRule::kArgument,
      .needs_restart = true},
     {.section = "redis",
      .key = "username",

@@ -42,6 +42,7 @@ enum class TextRule : std::uint8_t {
   kSecret,     // any bytes; never shown
   kOrigin,     // of a web page, or "*"
   kDomain,     // a DNS name
+  kArgument,   // of a program: may be empty or repeated; never shown, as it may be a password
   kPattern,    // of keys: any bytes, but neither none nor "!" alone
 };
 
@@ -109,6 +110,8 @@ struct Overloaded : Cases... {
 template <class... Cases>
 Overloaded(Cases...) -> Overloaded<Cases...>;
 
-inline bool is_secret(const SettingRow& row) { return row.text == TextRule::kSecret; }
+inline bool is_secret(const SettingRow& row) {
+  return row.text == TextRule::kSecret || row.text == TextRule::kArgument;
+}
 
 }  // namespace azimuth

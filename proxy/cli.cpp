@@ -215,10 +215,6 @@ int parse_and_run(std::span<char*> arguments) {
 namespace azimuth {
 
 int run_cli(int argc, char** argv) {
-  // How `azimuth dev` starts its children; not for people, so not in the help.
-  if (argc >= 2 && std::string_view(argv[1]) == kDevChildCommand) {
-    return run_dev_child(argc - 2, argv + 2);
-  }
   try {
     return cli::parse_and_run({argv + std::min(argc, 1), argv + argc});
   } catch (const std::exception& fault) {

@@ -191,7 +191,8 @@ class EventLog::Sink {
       bucket.start = now;
       bucket.lines = 0;
     }
-    if (bucket.lines >= kLogLinesPerEventAndSecondMax) {
+    if (bucket.lines >=
+        (event == kRedisLogEvent ? kRedisLogLinesPerSecondMax : kLogLinesPerEventAndSecondMax)) {
       ++bucket.suppressed;
       return false;
     }
@@ -236,7 +237,8 @@ EventLog::~EventLog() = default;
 
 void EventLog::write(LogLevel level, std::string_view event, LogFields fields) {
   if (enabled(level)) sink_->write(level, event, fields);
-  if (level > LogLevel::kDebug && keeps_recent_.load(std::memory_order_relaxed)) {
+  if (level > LogLevel::kDebug && event != kRedisLogEvent &&
+      keeps_recent_.load(std::memory_order_relaxed)) {
     sink_->keep(level, event, fields);
   }
 }

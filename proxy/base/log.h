@@ -34,6 +34,9 @@ namespace azimuth {
 inline constexpr size_t kLogLineBytesMax = 4000;  // pipe writes are atomic up to 4096 bytes
 inline constexpr size_t kLogEventNamesMax = 256;  // event names with their own rate limit
 inline constexpr size_t kLogRecentMax = 256;      // events that wait for take_recent()
+// The event that carries a line of a supervised Redis, whose crash report has hundreds of them.
+inline constexpr std::string_view kRedisLogEvent = "redis_log";
+inline constexpr unsigned kRedisLogLinesPerSecondMax = 2000;
 
 // A field's value: text (borrowed for the duration of the call), an integer or a bool.
 class LogValue {

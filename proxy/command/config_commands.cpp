@@ -1,11 +1,12 @@
 // ACL and CONFIG commands that change the whole cluster (I12). The command itself runs at the
 // primary's Redis as the client's user. The leader is asked before it, and spreads the result after
-// it (health/config/README.md).
+// it (health/config/README.md). Outside a cluster, the supervisor of redis.command plays the leader.
 #include <algorithm>
 #include <memory>
 #include <utility>
 
 #include "health/config/messages.h"
+#include "health/redis_conf.h"
 #include "proxy/command/ask_all.h"
 #include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
@@ -44,7 +45,8 @@ constexpr size_t kBatchCommandsMax = 1000;
 // A commit may have to wait until a silent member's permission to read has run out.
 Duration patience(Worker& worker, ConfigStep step) {
   const Settings& settings = worker.settings();
-  const uint32_t leases_ms = step == ConfigStep::kCommit ? 3 * settings.cluster->lease_ms : 0;
+  const bool spreads = step == ConfigStep::kCommit && settings.cluster;
+  const uint32_t leases_ms = spreads ? 3 * settings.cluster->lease_ms : 0;
   return milliseconds(settings.hold.timeout_ms + leases_ms);
 }
 
@@ -86,10 +88,11 @@ void commit(Worker& worker, ClientRef ref, const config::Change& change,
       return answer_later(home, ref, error_line("azimuth: " + verdict.why));
     }
     home.metrics().count_error(ErrorKind::kUncertain);
+    const std::string doubt = home.settings().cluster ? "not all members may have the change: "
+                                                      : "the change may not outlive a restart: ";
     answer_later(home, ref,
-                 error_line("-UNCERTAIN azimuth: the command ran, but not all members may have the "
-                            "change: " +
-                            verdict.why + ". Repeat it"));
+                 error_line("-UNCERTAIN azimuth: the command ran, but " + doubt + verdict.why +
+                            ". Repeat it"));
   };
   if (worker.backend().topology().epoch == prepared.epoch) {
     return ask_leader(worker, {ConfigStep::kCommit, change, prepared.leader, prepared.generation},
@@ -235,14 +238,15 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
   worker.backend().changes().expect(client.self, worker.now_ms(), nullptr);
   const std::vector<std::string_view> args = all_args(request);
   if (is(row, CommandId::kConfigSet)) {
-    const std::string why = config::why_managed(args);
+    const std::string why =
+        worker.settings().cluster ? config::why_managed(args) : why_supervised(args);
     if (!why.empty()) return refuse_change(worker, client, request, row, why);
   }
   std::optional<config::Change> change = config::change_of(row.name, args);
   if (!change) return std::nullopt;
   if (is_too_large(*change)) {
     return refuse_change(worker, client, request, row,
-                         "in a cluster, one command may name up to 60 KiB of users and rules");
+                         "one command may name up to 60 KiB of users and rules");
   }
   if (const std::shared_ptr<UserBatch>& batch = client.extra().batch) {
     if (fits_batch(*batch, row, *change, request.bytes.size())) {
@@ -278,7 +282,7 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
 void share_script(Worker& worker, Client& client, const std::string& name, std::string body,
                   const std::string& reply) {
   const bool flush = name.empty();
-  const bool shares = worker.process().shared_config.ask && body.size() <= kSharedScriptBytesMax &&
+  const bool shares = worker.settings().cluster && body.size() <= kSharedScriptBytesMax &&
                       (flush || worker.backend().changes().share_script(name, worker.now_ms()));
   if (!shares) return answer(worker, client, reply);
   config::Change change;

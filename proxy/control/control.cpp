@@ -133,6 +133,7 @@ void Control::post(std::function<void()> task) { mailbox_.post(std::move(task));
 void Control::on_tick() {
   event_log().on_tick();
   free_memory_.on_tick(uv_now(&loop_));
+  reap_orphans(supervised_ != nullptr ? supervised_->pid() : 0);
   take_pulses();
   if (group_) {
     syncs_->on_tick(clock_now(), group_->pilot());
@@ -275,9 +276,10 @@ void Control::reload() {
 std::pair<size_t, size_t> Control::apply(const Settings& wanted) {
   if (wanted.redis) file_password_ = wanted.redis->password;
   password_trial_.reset();
-  if (!group_ || !settings_->redis || !wanted.redis) return put_in_force(wanted);
-  Settings with_login = wanted;
-  with_login.redis->password = group_->config().set_login(*wanted.redis);
+  Settings with_login = with_supervised_login(wanted);
+  if (group_ && settings_->redis && wanted.redis) {
+    with_login.redis->password = group_->config().set_login(*with_login.redis);
+  }
   return put_in_force(with_login);
 }
 
@@ -292,6 +294,7 @@ std::pair<size_t, size_t> Control::put_in_force(const Settings& wanted) {
     worker.post([applied](Worker& each) { each.apply_settings(applied); });
   });
   if (watch_) watch_->set_settings(*watched_redis());
+  if (supervision_) supervision_->set_login(*settings_->redis);
   if (following_) following_->set_settings(*settings_);
   if (group_ && settings_->redis) group_->set_redis_settings(*settings_->redis);
   if (group_) group_->set_back_pressure(settings_->back_pressure);
@@ -394,6 +397,7 @@ void Control::finish() {
   if (group_) group_->close();
   if (following_) following_->close();
   if (watch_) watch_->close();
+  if (supervision_) supervision_->close();
   password_trial_.reset();
   if (admin_) admin_->close();
   front_door_.close();

@@ -35,6 +35,7 @@
 #include "proxy/control/shutdown.h"
 #include "proxy/control/status.h"
 #include "proxy/control/status_board.h"
+#include "proxy/control/supervision.h"
 #include "proxy/control/wish_log.h"
 #include "proxy/control/worker_pulses.h"
 #include "proxy/group/followed.h"
@@ -63,6 +64,9 @@ class Control {
   const std::shared_ptr<const Topology>& topology() const { return topology_; }
   // Starts handling signals and opens the admin address. An error means that the node cannot start.
   Outcome open();
+  // Takes charge of a Redis that has started, and must outlive this object. Call before the
+  // workers start.
+  void supervise(SupervisedRedis& redis);
   // Returns when every worker has ended. `redis`: the address that the workers were given.
   void run(const SocketAddress& redis);
   // Reports that a worker's loop has ended. Thread-safe.
@@ -106,6 +110,7 @@ class Control {
 
   // control_config.cpp
   ConfigKeeper::Hooks config_hooks();
+  Settings with_supervised_login(Settings wanted);
   void use_password(const std::string& password);
   void align(const Wishes::Answer& answer);
 
@@ -161,6 +166,8 @@ class Control {
   std::unique_ptr<Group> group_;  // null in front of a single Redis
   std::unique_ptr<Syncs> syncs_;  // null if group_ is
   std::unique_ptr<Followed> following_;  // null without [follow] or [shards]
+  SupervisedRedis* supervised_ = nullptr;     // null without redis.command
+  std::unique_ptr<Supervision> supervision_;  // null if supervised_ is
   QuietWorkers quiet_;
   std::uint64_t tunnel_wanted_ = 0;    // the epoch of the last tunnel requested
   std::uint64_t tunnel_to_retry_ = 0;  // that epoch if its port failed to open, else 0

@@ -40,6 +40,29 @@ ConfigKeeper::Hooks Control::config_hooks() {
   return hooks;
 }
 
+void Control::supervise(SupervisedRedis& redis) {
+  supervised_ = &redis;
+  supervision_ = std::make_unique<Supervision>(&loop_, redis, *settings_->redis);
+  if (group_) return;
+  process_.shared_config.ask = [this](config::Request request, Duration within,
+                                      ConfigKeeper::TakeVerdict take) {
+    post([this, request = std::move(request), within, take = std::move(take)] {
+      supervision_->request(request, within, topology_->epoch, take);
+    });
+  };
+}
+
+// Outside a cluster, a new redis.password is for the clients, and is in force at once.
+Settings Control::with_supervised_login(Settings wanted) {
+  if (supervised_ == nullptr || !wanted.redis) return wanted;
+  const std::string& password = wanted.redis->password;
+  if (!group_ && !password.empty() && password != supervised_->configured().password) {
+    supervision_->require_password(password);
+  }
+  wanted.redis = supervised_->adopt(*wanted.redis);
+  return wanted;
+}
+
 void Control::use_password(const std::string& password) {
   if (password == settings_->redis->password) return;
   Settings wanted = *settings_;

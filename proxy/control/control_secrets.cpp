@@ -88,7 +88,8 @@ void Control::try_password() {
   if (!password_trial_) return;
   using Verdict = PasswordTrial::Verdict;
   const std::optional<RedisSettings> redis = watched_redis();
-  const Verdict verdict = redis ? password_trial_->poll(*redis) : Verdict::kTake;
+  const bool sets_it = supervised_ != nullptr && !group_;
+  const Verdict verdict = redis && !sets_it ? password_trial_->poll(*redis) : Verdict::kTake;
   if (verdict == Verdict::kRefused) {
     files_.set_fault(kPasswordSecret, "Redis at " + to_string(redis->address) +
                                           " does not accept the password in " +
@@ -96,6 +97,7 @@ void Control::try_password() {
   }
   if (verdict != Verdict::kTake) return;
   Settings wanted = *settings_;
+  if (supervised_ != nullptr) wanted.redis->username = supervised_->configured().username;
   wanted.redis->password = password_trial_->password();
   files_.set_fault(kPasswordSecret, "");
   log_info("password_read", {{"file", wanted.redis->password_file}});

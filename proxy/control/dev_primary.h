@@ -1,5 +1,5 @@
 // Follows the primary of `azimuth dev`'s cluster, to tell who took over and how long that took.
-// Owned by the thread of the loop.
+// Owned by the main thread.
 #pragma once
 
 #include <cstdint>

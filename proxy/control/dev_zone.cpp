@@ -13,7 +13,10 @@
 #include <random>
 #include <utility>
 
+#include "conf/quoted.h"
+#include "proxy/control/brief_question.h"
 #include "proxy/control/dev.h"
+#include "proxy/control/dev_process.h"
 #include "proxy/control/status_client.h"
 #include "session/request_framer.h"
 
@@ -24,6 +27,7 @@ constexpr unsigned kAdminPortDistance = 3000;  // 6380 -> 9380, where `azimuth s
 constexpr unsigned kPeerPortDistance = 1000;   // 6380 -> 7380
 constexpr unsigned kRestPortDistance = 2000;   // 6380 -> 8380
 constexpr uint32_t kAskMsMax = 300;
+constexpr uint32_t kAddUserMsMax = 5000;
 const std::string kRestUser = "rest";
 const std::string kHost = "127.0.0.1:";
 
@@ -31,7 +35,7 @@ std::string at(uint16_t port) { return kHost + std::to_string(port); }
 
 std::string zone_name(unsigned number) { return "zone-" + std::to_string(number); }
 
-// Where the azimuth of a cluster's zone keeps its state.
+// Where a zone's azimuth keeps its state.
 std::string state_directory(const std::string& zone_directory) {
   return zone_directory + "/azimuth";
 }
@@ -79,12 +83,12 @@ Result<std::string> rest_password_in(const std::string& directory) {
 }
 
 std::string settings_text(const DevZone& zone, const std::string& seeds, size_t members,
-                          const std::string& key_file) {
+                          const std::string& key_file, bool keeps_data) {
   std::string text;
   const auto line = [&text](std::string_view key, const std::string& value) {
     text.append(key).append(" = ").append(value).append("\n");
   };
-  const auto quoted = [](const std::string& value) { return "\"" + value + "\""; };
+  const auto quoted = [](std::string_view value) { return azimuth::quoted(value); };
   text += "# Written by azimuth dev at each start.\n[node]\n";
   line("id", quoted(zone.name));
   line("zone", quoted(zone.name));
@@ -92,15 +96,18 @@ std::string settings_text(const DevZone& zone, const std::string& seeds, size_t 
   line("data_dir", quoted(state_directory(zone.directory)));
   text += "\n[redis]\n";
   line("address", quoted(at(zone.redis_port)));
+  line("command", R"(["redis-server", "--dir", )" + quoted(zone.directory) +
+                      (keeps_data ? "]" : R"(, "--save", ""])"));
   text += "\n[[listen]]\n";
   line("address", quoted(at(zone.listen_port)));
   text += "\n[[listen]]\n";
   line("address", quoted(at(zone.rest_port)));
   line("protocol", quoted("rest"));
-  text += "\n[peer]\n";
-  line("address", quoted(at(zone.peer_port)));
   text += "\n[admin]\n";
   line("address", quoted(at(zone.admin_port)));
+  if (members == 1) return text;
+  text += "\n[peer]\n";
+  line("address", quoted(at(zone.peer_port)));
   text += "\n[cluster]\n";
   line("name", quoted("dev"));
   line("seeds", "[" + seeds + "]");
@@ -111,7 +118,7 @@ std::string settings_text(const DevZone& zone, const std::string& seeds, size_t 
 
 // An empty object if its azimuth does not answer.
 nlohmann::json status_of_zone(const DevZone& zone) {
-  if (!zone.azimuth_runs()) return nlohmann::json::object();
+  if (!zone.azimuth.running()) return nlohmann::json::object();
   const Endpoint admin = tcp_endpoint("127.0.0.1", zone.admin_port);
   const auto reply = http_request(admin, "GET", "/status", kAskMsMax);
   const auto status = nlohmann::json::parse(reply.ok() ? reply->body : "", nullptr, false);
@@ -148,7 +155,9 @@ Result<DevZones> plan_zones(unsigned count, uint16_t base_port, const std::strin
     const auto admin = port_beside(zone->listen_port, kAdminPortDistance);
     const auto peer = port_beside(zone->listen_port, kPeerPortDistance);
     const auto http = port_beside(zone->listen_port, kRestPortDistance);
-    if (!admin || !peer || !http) return system_fault("no port is free");
+    const auto redis = any_free_port();
+    if (!admin || !peer || !http || !redis) return system_fault("no port is free");
+    zone->redis_port = *redis;
     zone->rest_port = *http;
     zone->admin_port = *admin;
     zone->peer_port = *peer;
@@ -163,9 +172,9 @@ Result<DevZones> plan_zones(unsigned count, uint16_t base_port, const std::strin
   return zones;
 }
 
-Outcome write_cluster(const DevZones& zones, const std::string& directory) {
+Outcome write_settings(const DevZones& zones, const std::string& directory, bool keeps_data) {
   const std::string key_file = directory + "/cluster.key";
-  if (!std::filesystem::exists(key_file)) {
+  if (zones.size() > 1 && !std::filesystem::exists(key_file)) {
     if (const Outcome written = write_file(key_file, new_key()); !written.ok()) return written;
   }
   std::string seeds;
@@ -174,60 +183,42 @@ Outcome write_cluster(const DevZones& zones, const std::string& directory) {
   }
   for (const auto& zone : zones) {
     const Outcome written =
-        write_file(zone->settings_file(), settings_text(*zone, seeds, zones.size(), key_file));
+        write_file(zone->settings_file(), settings_text(*zone, seeds, zones.size(), key_file, keeps_data));
     if (!written.ok()) return written;
   }
   return Done{};
 }
 
-std::vector<std::string> redis_command(const DevZone& zone, bool keeps_data, bool in_cluster) {
-  std::vector<std::string> command = {"redis-server", "--port",    std::to_string(zone.redis_port),
-                                      "--bind",       "127.0.0.1", "--dir",
-                                      zone.directory, "--logfile", zone.log_file(),
-                                      "--daemonize",  "no"};
-  if (!keeps_data) command.insert(command.end(), {"--save", ""});
-  // One that comes back takes no writes until its azimuth knows that it may.
-  if (in_cluster) command.insert(command.end(), {"--min-replicas-to-write", "999999"});
-  if (!zone.rest_user.empty()) command.emplace_back("--user");
-  command.insert(command.end(), zone.rest_user.begin(), zone.rest_user.end());
-  return command;
+// proc(5): "4711 (redis-server) S 4710 ...". The file may still name a process of the past.
+int redis_process_of(const DevZone& zone) {
+  int pid = 0;
+  std::ifstream(state_directory(zone.directory) + "/redis/redis.pid") >> pid;
+  std::string stat;
+  std::getline(std::ifstream("/proc/" + std::to_string(pid) + "/stat"), stat);
+  const size_t state = stat.rfind(") ");
+  const std::string parent = " " + std::to_string(zone.azimuth.pid()) + " ";
+  if (state == stat.npos || stat.compare(state + 3, parent.size(), parent) != 0) return 0;
+  return stat[state + 2] == 'Z' ? 0 : pid;
 }
 
-std::vector<std::string> azimuth_command(const DevZone& zone, bool in_cluster) {
-  if (in_cluster) return {kOwnProgram, "run", "--config", zone.settings_file()};
-  return {kOwnProgram, "run",
-          "--listen",  at(zone.listen_port),
-          "--rest",    at(zone.rest_port),
-          "--redis",   at(zone.redis_port),
-          "--set",     "admin.address=" + at(zone.admin_port),
-          "--set",     "node.id=" + zone.name,
-          "--set",     "node.zone=" + zone.name,
-          "--set",     "node.region=local",
-          "--set",     "node.data_dir=" + zone.directory};
+bool azimuth_answers(const DevZone& zone) {
+  const Endpoint admin = tcp_endpoint("127.0.0.1", zone.admin_port);
+  const auto reply = http_request(admin, "GET", "/readyz", kAskMsMax);
+  return reply.ok() && reply->status == 200;
 }
 
-bool redis_answers(const DevZone& zone) {
-  if (!zone.redis_runs()) return false;
-  const std::string wanted = "process_id:" + std::to_string(zone.redis()->pid()) + "\r\n";
-  return answers(zone.redis_port, "INFO server\r\n", wanted);
-}
-
-bool azimuth_answers(const DevZone& zone, bool in_cluster) {
-  if (!in_cluster) return answers(zone.listen_port, "PING\r\n", "+PONG\r\n");
-  return answers(zone.admin_port, "GET /readyz HTTP/1.0\r\n\r\n", "HTTP/1.1 200");
-}
-
-bool add_rest_user(DevZone& zone) {
-  if (!zone.rest_user.empty()) return true;
-  std::vector<std::string> user = {kRestUser, "on", ">" + zone.rest_password, "~*", "+@all"};
-  // Redis 6.0 has no rules for channels.
-  if (!answers(zone.redis_port, "INFO server\r\nQUIT\r\n", "redis_version:6.0.")) {
-    user.emplace_back("&*");
-  }
-  std::vector<std::string_view> words = {"ACL", "SETUSER"};
-  words.insert(words.end(), user.begin(), user.end());
-  if (answers(zone.redis_port, encode_request(words), "+OK\r\n")) zone.rest_user = user;
-  return !zone.rest_user.empty();
+// Data that asks for a password was kept from an earlier run, and the user with it.
+bool add_rest_user(const DevZone& zone) {
+  const std::string password = ">" + zone.rest_password;
+  std::vector<std::string_view> words = {"ACL", "SETUSER", kRestUser, "on", password, "~*", "+@all", "&*"};
+  const auto ask = [&] {
+    const Endpoint clients = tcp_endpoint("127.0.0.1", zone.listen_port);
+    return ask_briefly(clients, encode_request(words), "\n", kAddUserMsMax).value_or("");
+  };
+  std::string reply = ask();
+  words.pop_back();  // Redis 6.0 has no rules for channels
+  if (reply.starts_with("-ERR")) reply = ask();
+  return reply.starts_with("+OK") || reply.starts_with("-NO");
 }
 
 std::string rest_token(const DevZone& zone) { return kRestUser + ":" + zone.rest_password; }

@@ -1,8 +1,7 @@
-// One zone of `azimuth dev`: its ports, its directory, its redis-server and its azimuth.
+// One zone of `azimuth dev`: its ports, its directory, its azimuth and that one's redis-server.
 //
 // Invariants: a zone keeps its ports and its directory over restarts of its processes. More than
-// one zone are a cluster: each azimuth has a settings file then, and all share a key that was made
-// here. Owned by the thread of the loop.
+// one zone are a cluster, and share a key that was made here. Owned by the main thread.
 #pragma once
 
 #include <cstdint>
@@ -10,8 +9,9 @@
 #include <string>
 #include <vector>
 
+#include "conf/instant.h"
 #include "conf/result.h"
-#include "proxy/control/dev_process.h"
+#include "proxy/control/child.h"
 
 namespace azimuth {
 
@@ -20,30 +20,13 @@ struct DevZone {
   std::string directory;
   uint16_t listen_port = 0, admin_port = 0, peer_port = 0, rest_port = 0, redis_port = 0;
   std::string rest_password;
-  std::vector<std::string> rest_user;  // its name and ACL rules, once Redis has accepted them
-  int redis_tries = 0;
-  // One that has ended keeps its handle until the loop has closed it.
-  std::vector<std::unique_ptr<DevProcess>> redis_processes, azimuth_processes;
-  uint64_t redis_again_ms = 0, azimuth_again_ms = 0;  // when to start it again; 0: not to be
+  Child azimuth;
+  int starts = 0;
+  Instant again_at = kNever;  // when to start its azimuth again
+  int redis_pid = 0;          // as last reported; 0 after its end
 
-  DevProcess* redis() const { return newest(redis_processes); }
-  DevProcess* azimuth() const { return newest(azimuth_processes); }
-  bool redis_runs() const { return redis() != nullptr && redis()->running(); }
-  bool azimuth_runs() const { return azimuth() != nullptr && azimuth()->running(); }
-  void signal_redis(int number) const {
-    if (redis_runs()) redis()->signal(number);
-  }
-  void signal_azimuth(int number) const {
-    if (azimuth_runs()) azimuth()->signal(number);
-  }
-  std::string log_file() const { return directory + "/redis.log"; }
-  std::string azimuth_log_file() const { return directory + "/azimuth.log"; }
+  std::string log_file() const { return directory + "/azimuth.log"; }
   std::string settings_file() const { return directory + "/azimuth.toml"; }
-
- private:
-  static DevProcess* newest(const std::vector<std::unique_ptr<DevProcess>>& processes) {
-    return processes.empty() ? nullptr : processes.back().get();
-  }
 };
 
 using DevZones = std::vector<std::unique_ptr<DevZone>>;
@@ -53,18 +36,15 @@ using DevZones = std::vector<std::unique_ptr<DevZone>>;
 unsigned zones_kept_in(const std::string& directory);
 // Chooses ports and makes directories. The error says which of the options cannot be had.
 Result<DevZones> plan_zones(unsigned count, uint16_t base_port, const std::string& directory);
-// What a cluster's nodes need on the disk: the key and their settings files.
-Outcome write_cluster(const DevZones& zones, const std::string& directory);
+// What the nodes need on the disk: their settings files, and a cluster's key.
+Outcome write_settings(const DevZones& zones, const std::string& directory, bool keeps_data);
 
-std::vector<std::string> redis_command(const DevZone& zone, bool keeps_data, bool in_cluster);
-std::vector<std::string> azimuth_command(const DevZone& zone, bool in_cluster);
-
-// Whether its redis-server answers: by its process id, since a port that was free may have become
-// somebody else's. Waits a fraction of a second at most, as do the next two.
-bool redis_answers(const DevZone& zone);
-bool azimuth_answers(const DevZone& zone, bool in_cluster);
-// Gives its redis-server the ACL user of rest_token(). Later starts have it from redis_command().
-bool add_rest_user(DevZone& zone);
+// The process of the redis-server that its azimuth runs; 0 if there is none at the moment.
+int redis_process_of(const DevZone& zone);
+// Waits a fraction of a second at most.
+bool azimuth_answers(const DevZone& zone);
+// Makes the ACL user of rest_token() through that zone. Azimuth gives it to the others and keeps it.
+bool add_rest_user(const DevZone& zone);
 std::string rest_token(const DevZone& zone);
 // All members are in sync, as the first zone says: any one may be killed without a loss.
 bool is_whole(const DevZones& zones);

@@ -122,15 +122,9 @@ std::vector<std::thread> start_workers(Process& process, Control& control) {
   return threads;
 }
 
-}  // namespace
-
-int run_proxy(const RunOptions& options) {
-  const auto settings = std::make_shared<const Settings>(options.settings);
-  set_log_level(settings->log.level);
-  ::signal(SIGPIPE, SIG_IGN);
-  tune_memory(settings->node.workers);
-  raise_open_files(*settings);
-
+// `supervised` is null without redis.command.
+int run_node(const RunOptions& options, const std::shared_ptr<const Settings>& settings,
+             SupervisedRedis* supervised) {
   Process process;
   process.tls = options.tls;
   std::optional<Membership> membership;
@@ -153,6 +147,14 @@ int run_proxy(const RunOptions& options) {
   if (const Outcome control_opened = control.open(); !control_opened.ok()) {
     close_all(listening);
     return fail_start(control_opened.error().message);
+  }
+  if (supervised != nullptr) {
+    const Result<bool> started = supervised->start();
+    if (!started.ok() || !*started) {
+      close_all(listening);
+      return started.ok() ? 0 : fail_start(started.error().message);
+    }
+    control.supervise(*supervised);
   }
   const bool has_redis = has_own_redis(*settings);
   const SocketAddress redis = has_redis ? redis_address(*settings->redis) : SocketAddress{};
@@ -188,9 +190,29 @@ int run_proxy(const RunOptions& options) {
   control.run(redis);
   for (std::thread& thread : threads) thread.join();
   remove_socket_files(listening);
-  log_info("stopped", {{"node", settings->node.id}});
-  event_log().flush();
   return 0;
+}
+
+}  // namespace
+
+int run_proxy(const RunOptions& options) {
+  Settings settings = options.settings;
+  set_log_level(settings.log.level);
+  ::signal(SIGPIPE, SIG_IGN);
+  tune_memory(settings.node.workers);
+  raise_open_files(settings);
+  std::unique_ptr<SupervisedRedis> redis;
+  if (runs_redis(settings)) {
+    Result<std::unique_ptr<SupervisedRedis>> opened = SupervisedRedis::open(settings);
+    if (!opened.ok()) return fail_start(opened.error().message);
+    redis = std::move(*opened);
+    settings.redis = redis->adopt(*settings.redis);
+  }
+  const int exit_code = run_node(options, std::make_shared<const Settings>(settings), redis.get());
+  if (redis && !redis->stop()) return kExitFault;
+  if (exit_code == 0) log_info("stopped", {{"node", settings.node.id}});
+  event_log().flush();
+  return exit_code;
 }
 
 }  // namespace azimuth

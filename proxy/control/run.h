@@ -31,7 +31,8 @@ struct RunOptions {
   FileStamps stamps;  // of all these files, before they were read
 };
 
-// Runs the node until SIGTERM or SIGINT has drained it, and returns 0. If start-up fails, prints
+// Runs the node until SIGTERM or SIGINT has drained it and ended its Redis, if it runs one, and
+// returns 0. If start-up fails, prints
 // the reason on standard error and returns kExitFault.
 int run_proxy(const RunOptions& options);
 

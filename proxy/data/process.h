@@ -71,7 +71,7 @@ struct Process {
                      std::function<void(const std::string&)> answer)>
       ask_group;
   // A step of a change of users or settings, and another node's question about them
-  // (health/config). `take` runs on the control thread.
+  // (health/config). `take` runs on the control thread. With redis.command `ask` is always set.
   struct {
     std::function<void(config::Request request, Duration within,
                        std::function<void(const config::Verdict&)> take)>

@@ -63,7 +63,8 @@ std::string without(std::string text, const std::string& first, const std::strin
 }
 
 TEST_CASE("every line of the sample can be in force, in a cluster, when following or with shards") {
-  const std::string all = uncommented(annotated_defaults());
+  // redis.command excludes TLS, [follow] and [shards].
+  const std::string all = without(uncommented(annotated_defaults()), "\ncommand =", "\n");
   const std::vector<std::string> switches = {"redis.tls=true", "listen.0.protocol=rest"};
 
   const std::string member = without(without(all, "\n[follow]", "\n["), "\npassword_file", "\n");

@@ -30,7 +30,6 @@ def help_and_version(stage):
     for command in ("run", "check", "dev", "status", "keygen"):
         assert re.search(rf"^ +{command} ", done.stdout, re.M), done.stdout
         assert azimuth(stage, command, "--help").returncode == 0
-    assert "dev-child" not in done.stdout
 
 
 @only_azimuth
@@ -38,7 +37,7 @@ def mistakes_are_exit_code_2_with_a_reason(stage):
     for arguments in ([], ["fly"], ["run"], ["run", "--listen"], ["run", "--no-such"], ["check"],
                       ["run", "--workers", "many"], ["dev", "--base-port", "0"],
                       ["dev", "--base-port", "70000"], ["dev", "--zones", "-1"], ["dev", "--dir=~/azimuth"],
-                      ["status", "--addr", "nonsense"], ["dev-child"],
+                      ["status", "--addr", "nonsense"],
                       ["run", "--listen", "127.0.0.1:1"],
                       ["run", "--listen", "127.0.0.1:0", "--redis", "127.0.0.1:1",
                        "--set", "limits.no_such=1"]):

@@ -9,31 +9,14 @@ import subprocess
 import tempfile
 
 import harness
-from harness import free_ports, only_azimuth, spawn, wait_until
+from harness import children, free_ports, only_azimuth, running, spawn, wait_until
 from node import get_page
 from resp import Client
 from rest import Rest
 
 
-def running(pid):
-    try:
-        with open(f"/proc/{pid}/stat") as stat:
-            return stat.read().rsplit(")", 1)[1].split()[0] not in "ZX"
-    except OSError:
-        return False
-
-
-def children(pid):
-    found = []
-    for entry in os.listdir("/proc"):
-        if entry.isdigit():
-            try:
-                with open(f"/proc/{entry}/stat") as stat:
-                    if int(stat.read().rsplit(")", 1)[1].split()[1]) == pid:
-                        found.append(int(entry))
-            except OSError:
-                pass
-    return found
+def descendants(pid: int) -> list[int]:
+    return [each for child in children(pid) for each in (child, *descendants(child))]
 
 
 def named(pids, name):
@@ -65,9 +48,9 @@ class Dev:
                 if line.startswith(b"azimuth dev ready "):
                     break
             assert f"azimuth dev ready listen=127.0.0.1:{self.port}\n" in self.output, self.log()
-            self.children = children(self.process.pid)
-            self.redis = named(self.children, b"redis-server ")
+            self.children = descendants(self.process.pid)
             self.azimuth = named(self.children, b"azimuth run ")
+            self.redis = named(children(self.azimuth), b"redis-server ")
             self.admin = re.search(r"status +http://(\S+)/", self.output)[1]
 
     def rest(self, zone=0):
@@ -137,13 +120,15 @@ def killed_it_leaves_nothing_either(stage):
 
 
 @only_azimuth
-def a_child_that_dies_is_told_and_not_replaced(stage):
+def a_redis_that_dies_is_started_again_and_a_lone_azimuth_is_not(stage):
     dev = Dev(stage)
     os.kill(dev.redis, signal.SIGKILL)
-    wait_until(lambda: "redis-server of zone-1 was ended by signal 9" in dev.log(), what="told")
+    wait_until(lambda: "redis-server of zone-1 has started again" in dev.log(), what="told")
+    assert "redis-server of zone-1 has ended" in dev.log()
+    wait_until(lambda: dev.rest().get("/ping") == (200, {"result": "PONG"}), what="the REST user is back")
     assert running(dev.azimuth) and dev.process.poll() is None
     assert named(children(dev.process.pid), b"azimuth run ") == dev.azimuth
-    assert not [pid for pid in children(dev.process.pid) if pid not in dev.children]
+    dev.children = descendants(dev.process.pid)
     os.kill(dev.azimuth, signal.SIGKILL)
     assert dev.end() == 1
     assert "azimuth of zone-1 was ended by signal 9; nothing is left" in dev.log()
@@ -236,8 +221,7 @@ def three_zones_are_a_cluster_that_survives_kills(stage):
     first = primary_of(dev, range(3))
     os.kill(redis[first], signal.SIGKILL)
     second = primary_of(dev, range(3), but=f"zone-{first + 1}")
-    wait_until(lambda: f"redis-server of zone-{first + 1} was ended by signal 9; it starts again" in dev.log(),
-               what="told")
+    wait_until(lambda: f"redis-server of zone-{first + 1} has ended" in dev.log(), what="told")
     wait_until(lambda: f"redis-server of zone-{first + 1} has started again" in dev.log(), what="started again")
     took_over = rf"zone-\d took over from zone-{first + 1} (after|within) \d+ ms"
     wait_until(lambda: re.search(took_over, dev.log()), what="who took over")
@@ -253,8 +237,8 @@ def three_zones_are_a_cluster_that_survives_kills(stage):
         assert reply == b"hello", reply
     assert dev.rest(first).get("/get/greeting") == (200, {"result": "hello"})
     with Client(("127.0.0.1", int(re.findall(r"its Redis +127.0.0.1:(\d+)", dev.output)[first]))) as restarted:
-        assert restarted.cmd("AUTH", *dev.rest().token.split(":")) == "OK"
-    dev.children = children(dev.process.pid)
+        wait_until(lambda: restarted.cmd("AUTH", *dev.rest().token.split(":")) == "OK", what="the REST user")
+    dev.children = descendants(dev.process.pid)
     assert dev.end(signal.SIGINT) == 0, dev.log()
     dev.assert_nothing_left()
 
