@@ -20,8 +20,8 @@ constexpr std::string_view kSupervisorsDirectives[] = {
     "port",      "tls-port",   "bind",    "unixsocket",     "unixsocketperm",
     "daemonize", "supervised", "pidfile", "cluster-enabled"};
 constexpr std::string_view kMembersDirectives[] = {
-    "replicaof",      "slaveof",      "masterauth",         "masteruser",
-    "primaryauth",    "primaryuser",  "min-replicas-*",     "min-slaves-*",
+    "replicaof",       "slaveof",          "masterauth",          "masteruser",
+    "primaryauth",     "primaryuser",      "min-replicas-*",      "min-slaves-*",
     "tls-replication", "slave-announce-*", "replica-announce-ip", "replica-announce-port"};
 constexpr const char* kFenceDirective = "min-replicas-to-write";
 constexpr const char* kFenceReplicas = "999999";
@@ -84,7 +84,8 @@ Outcome flatten(const RedisConf& conf, const ReadFiles& read, int depth, RedisCo
       continue;
     }
     if (line[1].empty()) continue;
-    if (depth > kIncludeDepthMax) return system_fault(azimuth::printable(line[1]) + " includes itself");
+    if (depth > kIncludeDepthMax)
+      return system_fault(azimuth::printable(line[1]) + " includes itself");
     const Result<std::string> text = read(line[1]);
     if (!text.ok()) return text.error();
     const Result<RedisConf> inner = parse_lines(*text, line[1], line[0] == "aclfile");

@@ -53,7 +53,8 @@ std::vector<std::string> ignored_directives(const RedisConf& users, const RedisP
 RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
                             const RedisConf& left);
 
-// Why this CONFIG SET, given as the whole command, is refused outside a cluster; empty if it is not.
+// Why this CONFIG SET, given as the whole command, is refused outside a cluster; empty if it is
+// not.
 std::string why_supervised(std::span<const std::string_view> args);
 
 // The last value of a directive with one value.

@@ -1,6 +1,7 @@
 // ACL and CONFIG commands that change the whole cluster (I12). The command itself runs at the
 // primary's Redis as the client's user. The leader is asked before it, and spreads the result after
-// it (health/config/README.md). Outside a cluster, the supervisor of redis.command plays the leader.
+// it (health/config/README.md). Outside a cluster, the supervisor of redis.command plays the
+// leader.
 #include <algorithm>
 #include <memory>
 #include <utility>

@@ -179,7 +179,8 @@ class Dev {
     for (Instant deadline = clock_now() + kDevStopsWithin; std::ranges::any_of(zones_, runs);) {
       const bool insists = signals_.take(kTurnMs) != 0, late = clock_now() > deadline;
       if (insists) say("ending everything at once");
-      if (late && keeps_data()) say("redis-server is still saving its data; Ctrl-C ends it at once");
+      if (late && keeps_data())
+        say("redis-server is still saving its data; Ctrl-C ends it at once");
       if (late) deadline = clock_now() + kDevStopsWithin;
       for (const auto& zone : zones_) {
         if (runs(zone) && (insists || (late && !keeps_data()))) {

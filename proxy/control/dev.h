@@ -1,5 +1,6 @@
 // `azimuth dev`: a local playground. For each zone an azimuth as a child process, which runs a
-// redis-server (redis.command); endpoints on standard output; Ctrl-C, SIGTERM or SIGHUP ends it all.
+// redis-server (redis.command); endpoints on standard output; Ctrl-C, SIGTERM or SIGHUP ends it
+// all.
 //
 // Invariants: no process and no file is left behind, however this process ends:
 //  - each child gets a signal at its parent's death (child.h);

@@ -182,8 +182,8 @@ Outcome write_settings(const DevZones& zones, const std::string& directory, bool
     seeds += (seeds.empty() ? "\"" : ", \"") + at(zone->peer_port) + "\"";
   }
   for (const auto& zone : zones) {
-    const Outcome written =
-        write_file(zone->settings_file(), settings_text(*zone, seeds, zones.size(), key_file, keeps_data));
+    const Outcome written = write_file(
+        zone->settings_file(), settings_text(*zone, seeds, zones.size(), key_file, keeps_data));
     if (!written.ok()) return written;
   }
   return Done{};
@@ -210,7 +210,8 @@ bool azimuth_answers(const DevZone& zone) {
 // Data that asks for a password was kept from an earlier run, and the user with it.
 bool add_rest_user(const DevZone& zone) {
   const std::string password = ">" + zone.rest_password;
-  std::vector<std::string_view> words = {"ACL", "SETUSER", kRestUser, "on", password, "~*", "+@all", "&*"};
+  std::vector<std::string_view> words = {"ACL",    "SETUSER", kRestUser, "on",
+                                         password, "~*",      "+@all",   "&*"};
   const auto ask = [&] {
     const Endpoint clients = tcp_endpoint("127.0.0.1", zone.listen_port);
     return ask_briefly(clients, encode_request(words), "\n", kAddUserMsMax).value_or("");

@@ -43,7 +43,8 @@ Outcome write_settings(const DevZones& zones, const std::string& directory, bool
 int redis_process_of(const DevZone& zone);
 // Waits a fraction of a second at most.
 bool azimuth_answers(const DevZone& zone);
-// Makes the ACL user of rest_token() through that zone. Azimuth gives it to the others and keeps it.
+// Makes the ACL user of rest_token() through that zone. Azimuth gives it to the others and keeps
+// it.
 bool add_rest_user(const DevZone& zone);
 std::string rest_token(const DevZone& zone);
 // All members are in sync, as the first zone says: any one may be killed without a loss.

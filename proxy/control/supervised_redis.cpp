@@ -271,7 +271,8 @@ void SupervisedRedis::pass_log_on() {
     if (n <= 0) return;
     for (const char c : std::string_view(block, static_cast<std::size_t>(n))) {
       if (c != '\n') partial_line_ += c;
-      if (partial_line_.empty() || (c != '\n' && partial_line_.size() < kLogValueBytesMax)) continue;
+      if (partial_line_.empty() || (c != '\n' && partial_line_.size() < kLogValueBytesMax))
+        continue;
       const bool warns = partial_line_.find(" # ") < 48;
       log_event(warns ? LogLevel::kWarn : LogLevel::kInfo, kRedisLogEvent,
                 {{"text", partial_line_}});

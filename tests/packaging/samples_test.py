@@ -173,8 +173,11 @@ def check_unit():
     for line, why in (("Type=notify", "systemctl start fails where azimuth does"),
                       ("Restart=on-failure", "a fault that passes is waited out"),
                       ("StartLimitIntervalSec=0", "... however long that takes"),
+                      ("KillMode=process", "azimuth ends its own Redis, after the hand-over"),
+                      ("OOMPolicy=continue", "... and starts it again"),
                       ("RestartPreventExitStatus=2", "... but wrong settings are not started again")):
         check(line in lines, f"{why}: {line}")
+    check(not any(line.startswith("ProtectProc") for line in lines), "azimuth can see that a Redis is frozen")
     if not shutil.which("systemd-analyze"):
         print("not checked: systemd-analyze is not installed")
         return
