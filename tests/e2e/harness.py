@@ -10,6 +10,7 @@ that is removed at the end. A sanitizer's report in azimuth's log fails the test
 """
 import argparse
 import atexit
+import contextlib
 import ctypes
 import functools
 import os
@@ -47,6 +48,15 @@ def directory():
     return _directory
 
 
+def _end_supervised() -> None:
+    """The Redis of a killed azimuth wants to save, and would wait for ever once its directory is gone."""
+    for folder, _, _ in os.walk(directory()):
+        with contextlib.suppress(OSError, ValueError):
+            pid = int(pathlib.Path(folder, "redis.pid").read_text())
+            if os.readlink(f"/proc/{pid}/cwd").startswith(os.path.realpath(directory())):
+                os.killpg(pid, signal.SIGKILL)
+
+
 def _clean_up():
     for process in reversed(_live):
         if process.poll() is None:
@@ -57,6 +67,7 @@ def _clean_up():
             except OSError:
                 pass
     if _directory:
+        _end_supervised()
         shutil.rmtree(_directory, ignore_errors=True)
 
 
