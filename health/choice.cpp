@@ -253,11 +253,22 @@ Choice await(const Question& q, const Names& missing, const Names& unseen) {
   return only_by_force(why + force, without);
 }
 
+// Its Redis is a replica from before the group, of which another voter's has all. Of equal replicas
+// the one with the lowest id is none.
+bool is_copy(const Question& q, const std::string& voter) {
+  const Provenance& own = promise_of(q, voter).provenance;
+  return q.bootstrap && std::ranges::any_of(q.promises, [&](const auto& other) {
+           const Provenance& its = other.second.provenance;
+           return is_copy_of(own, its) && (other.first < voter || !is_copy_of(its, own));
+         });
+}
+
 // No lineage to go by, and every member's Redis seen: the one that holds anything, or most.
 Choice choose_by_content(const Question& q) {
-  const Names full = voters_where(q, [](const Promise* promise) {
+  Names full = voters_where(q, [](const Promise* promise) {
     return promise != nullptr && promise->has_redis && promise->alive && !promise->empty;
   });
+  std::erase_if(full, [&](const std::string& voter) { return is_copy(q, voter); });
   if (full.size() > 1 && q.bootstrap) {
     return only_by_force("the Redis of " + listed(full) +
                          " hold data of unknown origin; the group takes one and the others "
@@ -287,9 +298,12 @@ Choice choose_by_content(const Question& q) {
     if (disobedient.empty()) return {{}, "no voter has a Redis that answers"};
     return {{}, "no Redis can be driven: " + with_troubles(q, disobedient)};
   }
-  // Who has just failed comes last, and in front of it whose copies others cannot load.
+  // Who has just failed comes last; then an application's Redis is preferred, and one whose copies
+  // others can load.
   const auto rank = [&](const std::string& member) {
-    return std::tuple(!promise_of(q, member).reluctant, copied_by(q, member), liking(q, member));
+    const Promise& promise = promise_of(q, member);
+    return std::tuple(!promise.reluctant, promise.provenance.use, copied_by(q, member),
+                      liking(q, member));
   };
   return {*std::max_element(members.begin(), members.end(),
                             [&](const auto& a, const auto& b) { return rank(a) < rank(b); }),
@@ -363,6 +377,17 @@ std::string with_most_writes(const Question& q, std::string best) {
   return best;
 }
 
+// To promote a replica whose primary lives elsewhere would make two primaries of one data set.
+Choice choose_first(const Question& q, const Names& missing) {
+  if (!missing.empty()) return {{}, "waiting for the promise of " + listed(missing)};
+  Choice choice = choose_by_content(q);
+  if (choice.winner.empty() || !promise_of(q, choice.winner).provenance.linked) return choice;
+  return {{},
+          "the Redis of " + choice.winner + " is a replica of " +
+              promise_of(q, choice.winner).provenance.primary +
+              ", which is no member: start azimuth beside that primary, too"};
+}
+
 Choice choose_forced(const Question& q) {
   const Names missing = silent(q);
   const std::size_t promised = q.electorate.voters.size() - missing.size();
@@ -395,10 +420,7 @@ std::size_t copies_for(const Electorate& electorate, std::size_t members) {
 Choice choose(const Question& q) {
   if (!q.forced.empty()) return choose_forced(q);
   Names missing = silent(q);
-  if (q.bootstrap) {
-    if (!missing.empty()) return {{}, "waiting for the promise of " + listed(missing)};
-    return choose_by_content(q);
-  }
+  if (q.bootstrap) return choose_first(q, missing);
 
   const bool promised = majority_promised(q);
   const bool whole = promised && has_all(q);

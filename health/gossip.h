@@ -52,6 +52,8 @@ struct NodeRecord {
   bool hasty = false;         // by its clock keys expire before they do at the primary's Redis
   bool shares_config = false;   // its release keeps users and settings alike (health/config)
   bool outdated = false;        // its Redis may lack the cluster's latest users, and is not read
+  bool direct_clients = false;  // are connected to its Redis (direct_clients.h)
+  bool sentinels = false;       // likewise
   bool members_differ = false;  // it leads, and has found members with other users or settings
   std::uint32_t bootstrap_expect = 1;
   std::uint64_t epoch = 0;   // that it follows, or leads

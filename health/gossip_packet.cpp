@@ -30,6 +30,8 @@ constexpr Flag kFlags[] = {
     {256, &NodeRecord::shares_config},
     {512, &NodeRecord::outdated},
     {1024, &NodeRecord::members_differ},
+    {2048, &NodeRecord::direct_clients},
+    {4096, &NodeRecord::sentinels},
 };
 
 std::string encode_record(const NodeRecord& record) {

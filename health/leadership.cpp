@@ -136,6 +136,8 @@ void Leadership::Machine::settle(Instant now) {
   answer_pending(now);  // one's own, if a ballot has just begun
   ballot_progress(now);
   order = wanted_order(now);
+  const bool may_spare = order.kind == OrderKind::kFence || order.kind == OrderKind::kLead;
+  order.spare = settings.has_redis && may_spare && spares_redis();
   if (stays_out != told_stays_out && !stays_out.empty()) event("stays_out", stays_out);
   told_stays_out = stays_out;
   std::vector<std::string> older;
@@ -456,7 +458,7 @@ void Leadership::on_leaving(Instant now) {
 
 void Leadership::on_rest(Instant now) {
   Machine& m = *machine_;
-  const bool whole = m.ready_redis() && m.redis.run_id == m.state.intact_run_id;
+  const bool whole = m.ready_redis() && m.redis.run_id == m.state.intact_run_id && !m.redis.spared;
   m.end_lead(now, "the node leaves");
   if (whole && m.is_self(m.state.leader) && m.state.rested != m.state.accepted) {
     m.state.rested = m.state.accepted;

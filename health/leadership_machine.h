@@ -412,6 +412,7 @@ struct Leadership::Machine {
   // A follower whose Redis has caught up holds all that it ever acknowledged.
   void watch_intactness();
   bool may_adopt();
+  bool spares_redis() const;
   void on_probe(Instant now, std::string_view from, const Probe& probe);
   void on_prepare(Instant now, std::string_view from, const Prepare& prepare);
   std::optional<Reject> objection(Instant now, std::string_view from, const Prepare& prepare) const;

@@ -97,6 +97,14 @@ void fork_fields(Codec& codec, M& forks) {
 }
 
 template <class Codec, class M>
+void provenance_fields(Codec& codec, M& from) {
+  codec.name(from.replid, kReplidBytesMax), codec(from.offset);
+  codec.check(!from.replid.empty());
+  codec.name(from.primary, kReasonBytesMax / 2), codec(from.linked);
+  codec.choice(from.use, Provenance::Use::kWritten);
+}
+
+template <class Codec, class M>
 void fields(Codec& codec, M& m) {
   if constexpr (kIs<M, Renew>) {
     codec(m.epoch), codec(m.boot), codec(m.asked_ms), codec(m.offset), codec(m.ready);
@@ -144,8 +152,10 @@ void fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.copy_format);
     if (codec.more()) codec(m.restarted);
     if (codec.more()) codec(m.marked), codec(m.appended.epoch), codec(m.appended.offset);
-    if (codec.more(m.apart != 0 || m.restored)) codec(m.apart);
-    if (codec.more(m.restored)) codec(m.restored);
+    const bool tells_provenance = !m.provenance.replid.empty();
+    if (codec.more(m.apart != 0 || m.restored || tells_provenance)) codec(m.apart);
+    if (codec.more(m.restored || tells_provenance)) codec(m.restored);
+    if (codec.more(tells_provenance)) provenance_fields(codec, m.provenance);
   } else if constexpr (kIs<M, Reject>) {
     codec(m.epoch), codec(m.promised), codec.name(m.promised_to, kNameBytesMax);
     codec.choice(m.reason, RejectReason::kNotReady);

@@ -15,6 +15,7 @@
 #include "conf/position.h"
 #include "conf/result.h"
 #include "health/group_state.h"
+#include "health/provenance.h"
 
 namespace azimuth {
 
@@ -136,6 +137,7 @@ struct Promise {
   // 1 + the bytes that a split wrote behind `position`; 0: its history does not end in a split.
   std::uint64_t apart = 0;
   bool restored = false;  // its Redis holds a backup that an operator is restoring
+  Provenance provenance = {};  // of a node that is in no group yet
 
   friend bool operator==(const Promise&, const Promise&) = default;
 };

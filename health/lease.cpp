@@ -72,7 +72,8 @@ void Leadership::Machine::lead_progress(Instant now) {
     if (!lead->ready && lead->claimed && done && !hand_over) become_ready(now);
     if (!lead) return;
     // It yields: another one is to have its turn.
-    const bool late = now >= lead->promote_by;
+    // The only Redis with data has no rival, and its tap may have to wait for a snapshot.
+    const bool late = now >= lead->promote_by && (state.adopted || !redis.spared || redis.empty);
     if (!lead->ready && !hand_over && (late || !redis.trouble.empty())) {
       reluctant_until = now + times.patience;
       return re_elect(now, late ? "its Redis was not promoted in time" : redis.trouble);
@@ -310,7 +311,10 @@ bool Leadership::Machine::learn(Instant now, std::string_view from, const Renew&
     const bool was = renew.electorate.has(settings.node) || renew.electorate.removes(settings.node);
     state.forgetful = state.promised == 0 && was && !defective(Defect::kAmnesiacVotes);
     // A voter took part in the first ballot and agreed to its outcome, or was the group's before.
-    state.adopted = renew.electorate.has(settings.node);
+    // But it agreed as an empty Redis, if somebody has written to it since.
+    const bool written = redis.spared && !redis.empty && pending && pending->answer &&
+                         pending->answer->empty && !pending->forced;
+    state.adopted = renew.electorate.has(settings.node) && !written;
   }
   if (renew.epoch > state.accepted) {
     end_lead(now, std::string(from) + " leads epoch " + std::to_string(renew.epoch));

@@ -13,6 +13,7 @@
 
 #include "conf/instant.h"
 #include "health/aof_mark.h"
+#include "health/provenance.h"
 #include "health/server_release.h"
 
 namespace azimuth {
@@ -32,7 +33,12 @@ struct RedisOrder {
   // kFollow: the epoch's replication id. Empty: not known yet, and then nothing is followed. A full
   // sync is taken from this lineage alone (I5).
   std::string replid;
+  // kFence, kLead: no other Redis can be the primary yet, so one that takes writes goes on taking
+  // them (I13). kFence then changes nothing; kLead sets the fence only once Redis counts the tap.
+  bool spare = false;
 
+  // What is ordered in its place while it must not be carried out.
+  RedisOrder withheld() const { return {OrderKind::kFence, epoch, {}, {}, spare}; }
   friend bool operator==(const RedisOrder&, const RedisOrder&) = default;
 };
 
@@ -50,7 +56,10 @@ struct LocalRedis {
   bool link_up = false;  // a replica that hears from its primary
   bool empty = true;     // no key in any database
   bool fenced = true;    // min-replicas-to-write keeps writes out
+  bool spared = false;   // RedisOrder::spare applies: it was found without a fence
   std::string run_id;    // another one: another process
+  std::string primary;   // "host:port" that a replica dials
+  Provenance::Use use = Provenance::Use::kNone;  // while it is `spared`
   std::string replid, replid2;
   std::int64_t second_offset = -1;  // the first offset that replid2 does not reach
   std::uint64_t offset = 0;         // applied
@@ -75,11 +84,13 @@ struct LocalRedis {
   // kLead{epoch} only when promoted, its tap attached and the fence lifted; kFollow{epoch} only
   // when synced through that epoch's tunnel; kFence{epoch} and kStand{epoch} only when fenced, the
   // tunnel cut and `link_up` false, so that `offset` grows no more: a voter's promise states it.
+  // (For one that is `spared`, kFence{epoch} says no more than when it was measured.)
   OrderKind done = OrderKind::kFence;
   std::uint64_t done_epoch = 0;
   // All that had been written by then is within `offset`.
   AskedAt asked;
 
+  Provenance provenance() const { return {replid, offset, primary, link_up, use}; }
   friend bool operator==(const LocalRedis&, const LocalRedis&) = default;
 };
 

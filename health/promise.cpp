@@ -75,6 +75,16 @@ bool Leadership::Machine::may_adopt() {
   return true;
 }
 
+// I13: no other Redis can be the primary of what this one holds. Either the group has not taken
+// it yet, or this node led last and is the only voter.
+bool Leadership::Machine::spares_redis() const {
+  if (removed()) return false;
+  if (!state.adopted) return !own_position();
+  const bool makes_way = hand_over || (ballot && !ballot->forced.empty()) || is_restoring();
+  const std::vector<std::string>& voters = state.electorate.voters;
+  return voters.size() == 1 && is_self(voters.front()) && is_self(state.leader) && !makes_way;
+}
+
 // For how long this voter will have no part in an election.
 Duration Leadership::Machine::busy(Instant now, std::string_view asker,
                                    std::uint64_t released) const {
@@ -206,8 +216,9 @@ void Leadership::Machine::promise(Instant now, std::string_view coordinator,
 
 void Leadership::Machine::answer_pending(Instant now) {
   if (!pending || pending->shown) return;
-  const bool shown = !settings.has_redis || (ready_redis() && redis.done == OrderKind::kFence &&
-                                             redis.done_epoch == pending->epoch && !redis.link_up);
+  const bool stands = redis.done == OrderKind::kFence && redis.done_epoch == pending->epoch &&
+                      (!redis.link_up || redis.spared);
+  const bool shown = !settings.has_redis || (ready_redis() && stands);
   const bool may_show = settings.has_redis && (ready_redis() || !redis_seen);
   if (pending->answer) {
     // A Redis under load may need longer, and the ballot may still be open: what it has shown now
@@ -255,6 +266,7 @@ Promise Leadership::Machine::stated(bool shown) const {
     promise.trouble = "it holds the file of a restore that has not completed";
   if (is_restoring() && !promise.restored) promise.trouble = "it is loading a backup";
   promise.leader_at = leader_at;
+  if (!in_group() && promise.alive) promise.provenance = redis.provenance();
   if (!state.electorate.newer_than(pending->electorate)) return promise;
   promise.electorate = state.electorate;
   if (!fits(promise)) promise.trouble.resize(kReasonBesideElectorateBytesMax);

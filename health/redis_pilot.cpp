@@ -80,7 +80,8 @@ void RedisPilot::on_connected(Instant now) {
   });
   // Whatever it is, it takes no writes until it is known to be what it should be. (What has never
   // said which server it is says so first: nothing is changed in one that azimuth does not know.)
-  if (!m.facts.run_id.empty() && m.is_supported()) m.set_fence(now, Machine::kFencedCount);
+  if (!m.facts.run_id.empty() && m.is_supported() && !m.spares())
+    m.set_fence(now, Machine::kFencedCount);
   m.ask_round(now, true);
 }
 
@@ -295,6 +296,7 @@ void RedisPilot::Machine::answer_info(const PilotReply& reply) {
   }
   settings.forget();
   has_served = copy_broken = lead_done = false;
+  fence_moved = fence_sent.has_value();
 }
 
 void RedisPilot::Machine::answer_role(const PilotReply& reply) {
@@ -312,6 +314,7 @@ void RedisPilot::Machine::answer_setting(std::string_view name, const PilotReply
     return static_cast<std::int64_t>(leading_number(*value));
   };
   if (name == kFenceName) min_replicas = number();
+  if (name == kFenceName && !fence_moved) found_fence = min_replicas;
   if (name == kLagName) max_lag = number();
   if (name == kSaveName && value) saves = !value->empty();
   if (name == kStopName) stops_unsaved = value == "yes";
@@ -340,6 +343,7 @@ void RedisPilot::Machine::finish_round(Instant now) {
   if (refusals.contains(kTapName) && !pending_refusal(now, kTapName)) refusals.erase(kTapName);
   tell_trouble(now);
   answered = round_orders;
+  notice_other_hands();
   update_facts(now);
   size_backlog(now);
   if (asked.empty()) decide(now);
@@ -382,6 +386,11 @@ void RedisPilot::Machine::update_facts(Instant now) {
   next.empty = extras.keys == 0 && extras.functions == 0;
   next.fenced = fenced();
   next.run_id = known.run_id;
+  if (replica) next.primary = known.master_host + ":" + std::to_string(known.master_port);
+  if (next.master && spares()) {
+    const bool written = extras.written || known.connected_replicas > 0;
+    next.use = written ? Provenance::Use::kWritten : Provenance::Use::kWritable;
+  }
   next.release = known.release();
   next.replid = known.replid;
   next.replid2 = known.replid2;
@@ -457,8 +466,11 @@ void RedisPilot::set_order(Instant now, const RedisOrder& order) {
     m.lead_epoch = order.epoch;
     m.lead_run_id = m.facts.run_id;
   }
+  // A Redis that leads goes on doing so when it is no longer spared.
+  const bool leads_on =
+      order.kind == OrderKind::kLead && m.order.kind == order.kind && m.order.epoch == order.epoch;
   m.order = order;
-  ++m.orders;
+  if (!leads_on) ++m.orders;
   m.on_news(now);
 }
 

@@ -4,10 +4,10 @@
 // tunnel port as asked.
 //
 // Invariants: a write fence is set before anything that could make the Redis a writable primary by
-// accident, and lifted last (I2); REPLICAOF names nothing but this node's own tunnel (I5); whatever
-// is not known to be so is asked for again. Every setting that is changed is remembered with its
-// former value. Pure; owned by the control thread. Sources: replication.c of Redis 7.0;
-// the facts are listed in health/README.md.
+// accident, and lifted last (I2), except that one which is spared refuses no write (I13); REPLICAOF
+// names nothing but this node's own tunnel (I5); whatever is not known to be so is asked for again.
+// Every setting that is changed is remembered with its former value. Pure; owned by the control
+// thread. Sources: replication.c of Redis 7.0; the facts are listed in health/README.md.
 #pragma once
 
 #include <cstdint>
@@ -37,6 +37,9 @@ struct PilotReply {
   std::int64_t integer = 0;
   std::vector<std::string> elements;  // kList, nested ones laid flat, integers as text
 };
+
+// The event by which the pilot says that somebody else has sent REPLICAOF.
+inline constexpr std::string_view kRepointedEvent = "redis_repointed";
 
 struct PilotOutbox {
   bool connect = false;  // (after a loss, backed off)

@@ -32,6 +32,7 @@ namespace azimuth {
 struct RedisExtras {
   std::uint64_t keys = 0;
   std::uint64_t functions = 0;
+  bool written = false;             // since it started
   std::uint32_t good_replicas = 0;  // that count for min-replicas-to-write
   // A replica's own count of its stream; goes on where slave_repl_offset has no master to read it
   // of.
@@ -95,6 +96,7 @@ struct RedisPilot::Machine {
   void answer_setting(std::string_view name, const PilotReply& reply);
   void finish_round(Instant now);
   void update_facts(Instant now);
+  void notice_other_hands();
   void size_backlog(Instant now);
   bool follows_steadily(Instant now) const;
   bool is_behind() const;  // as far as it is known
@@ -125,6 +127,9 @@ struct RedisPilot::Machine {
   bool promote(Instant now);
   void set_fence(Instant now, std::int64_t count);
   std::int64_t wanted_fence() const;
+  bool spares() const;
+  bool counts_tap() const;
+  bool may_attach_tap() const;
   bool fenced() const;
   bool lifted() const;
   bool dials_tunnel() const;
@@ -168,6 +173,10 @@ struct RedisPilot::Machine {
   bool told_down = false;
   std::map<std::string, Refusal> refusals;  // by what was refused
   std::optional<std::int64_t> fence_sent;   // the last value sent on this connection
+
+  // min-replicas-to-write as the operator has it: read until azimuth first sets another value.
+  std::optional<std::int64_t> found_fence;
+  bool fence_moved = false;
 
   RedisOrder order;
   std::uint64_t orders = 0;    // given so far

@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <string>
 #include <utility>
 
@@ -29,15 +30,34 @@ OrderKind RedisPilot::Machine::effective() const {
   return OrderKind::kFence;
 }
 
+bool RedisPilot::Machine::spares() const {
+  return order.spare && found_fence.value_or(0) < kFencedCount;
+}
+
 std::int64_t RedisPilot::Machine::wanted_fence() const {
-  if (effective() != OrderKind::kLead || known.role != RedisRole::kMaster) return kFencedCount;
-  // Without a backlog the offset stands still, and the first replica changes the replid.
-  const bool counts = tap_attached && known.backlog_active;
-  return counts || lead_done ? kLeadingCount : kFencedCount;
+  const bool leading = effective() == OrderKind::kLead;
+  if (leading && known.role != RedisRole::kMaster) return kFencedCount;
+  if (leading && (counts_tap() || lead_done)) return kLeadingCount;
+  // A fence that is up stays so until Redis leads.
+  const bool open = spares() && min_replicas.value_or(0) < kFencedCount;
+  return open ? found_fence.value_or(0) : kFencedCount;
+}
+
+// A tap that asks before Redis copies at once waits for repl-diskless-sync-delay, or for a whole
+// RDB file.
+bool RedisPilot::Machine::may_attach_tap() const {
+  return std::ranges::none_of(settings.due(), [&](const PilotSettings::Change& change) {
+    return change.name.starts_with("repl-diskless") && !refusals.contains(change.name);
+  });
 }
 
 bool RedisPilot::Machine::wants_tap() const {
-  if (leaving || !is_supported()) return false;
+  if (!is_supported()) return false;
+  // Without the tap Redis refuses writes until it has its own min-replicas-to-write back.
+  if (leaving) return spares() && tap_attached && !left;
+  if (spares() && effective() == OrderKind::kFence)
+    return tap_attached && min_replicas != wanted_fence();
+  if (spares() && !tap_attached && !may_attach_tap()) return false;
   // An unsteady connection says nothing about the tap's own.
   if (phase != Phase::kOpen || !facts.alive || facts.loading) return tap_attached;
   // A replica without its link refuses new ones and keeps those it has. A primary that does not
@@ -60,6 +80,13 @@ bool RedisPilot::Machine::lifted() const {
   return min_replicas == kLeadingCount && max_lag.value_or(0) > 0;
 }
 
+// Without a backlog the offset stands still, and the first replica changes the replid. ROLE lists
+// a replica once Redis counts it; the tap is the one without a port.
+bool RedisPilot::Machine::counts_tap() const {
+  const bool online = std::ranges::count(known.replicas, 0, &RedisReplica::port) != 0;
+  return tap_attached && known.backlog_active && (online || !spares());
+}
+
 bool RedisPilot::Machine::dials_tunnel() const {
   return tunnel.epoch == order.epoch && tunnel.port != 0 && known.role == RedisRole::kReplica &&
          known.master_host == kLoopback && known.master_port == tunnel.port;
@@ -76,11 +103,12 @@ bool RedisPilot::Machine::leads() const {
 void RedisPilot::Machine::judge_done(LocalRedis& now_known) const {
   now_known.done = OrderKind::kFence;
   now_known.done_epoch = 0;
+  now_known.spared = spares();
   bool done = now_known.alive && answered == orders;
   switch (order.kind) {
     case OrderKind::kFence:
       // Its link gone, a replica has applied all that it will.
-      done = done && now_known.fenced && !now_known.link_up;
+      done = done && (spares() || (now_known.fenced && !now_known.link_up));
       break;
     case OrderKind::kStand:
       done = done && now_known.fenced && now_known.master && !now_known.loading;
@@ -125,11 +153,13 @@ void RedisPilot::Machine::set_fence(Instant now, std::int64_t count) {
   const std::string from = min_replicas ? std::to_string(*min_replicas) : "?";
   const std::string to = std::to_string(count);
   fence_sent = count;
-  send(now, {"CONFIG", "SET", kFenceName, to},
-       {Question::kFence, kFenceName, std::string(kFenceName) + " " + from + " " + to, 0});
+  fence_moved |= count != found_fence;
+  const std::string text = from == to ? "" : std::string(kFenceName) + " " + from + " " + to;
+  send(now, {"CONFIG", "SET", kFenceName, to}, {Question::kFence, kFenceName, text, 0});
 }
 
 bool RedisPilot::Machine::hold_fence(Instant now) {
+  if (spares() && !min_replicas) return false;
   const std::int64_t wanted = wanted_fence();
   const std::int64_t is = min_replicas.value_or(0);
   const bool held = wanted == kFencedCount ? is >= kFencedCount : is == wanted;
@@ -137,15 +167,20 @@ bool RedisPilot::Machine::hold_fence(Instant now) {
   // if the fence is right already.
   const auto refusal = refusals.find(kFenceName);
   const bool in_trouble = refusal != refusals.end() && !refusal->second.text.empty();
-  if ((held && !in_trouble) || pending_refusal(now, kFenceName)) return false;
+  // Setting the value that it has shows whether a Redis that is spared would obey.
+  const bool untried = spares() && !fence_sent;
+  if ((held && !in_trouble && !untried) || pending_refusal(now, kFenceName)) return false;
   set_fence(now, wanted);
   return true;
 }
 
 bool RedisPilot::Machine::hold_settings(Instant now) {
+  if (spares() && effective() == OrderKind::kFence) return false;
+  // The operator's own min-replicas-to-write may rest on replicas that answer more slowly.
+  const bool keeps_lag = spares() && !counts_tap() && known.role == RedisRole::kMaster;
   bool acted = false;
   for (PilotSettings::Change& change : settings.due()) {
-    if (pending_refusal(now, change.name)) continue;
+    if (pending_refusal(now, change.name) || (keeps_lag && change.name == kLagName)) continue;
     if (change.name == kBacklogName) {
       const auto rate = static_cast<std::uint64_t>(writes.bytes_per_s());
       change.text += " for an outage of " + std::to_string(backlog.rules().outage.ms) + " ms at " +
@@ -210,14 +245,19 @@ void RedisPilot::leave(Instant now) {
   }
   // The fence stays: without its azimuth this Redis must not become a second primary.
   const bool fenced = m.fenced() && m.fence_sent != Machine::kLeadingCount;
-  if (!fenced && m.is_supported()) m.set_fence(now, Machine::kFencedCount);
+  const bool spared = m.spares();
+  if (spared && m.fence_moved && m.found_fence) m.set_fence(now, *m.found_fence);
+  if (!spared && !fenced && m.is_supported()) m.set_fence(now, Machine::kFencedCount);
   for (PilotSettings::Change& change : m.settings.former()) {
+    // min-replicas-max-lag 0 would switch the fence off.
+    if (!spared && change.name == Machine::kLagName && change.value == "0") continue;
     m.send(now, {"CONFIG", "SET", change.name, std::move(change.value)},
            {Machine::Question::kCommand, change.name, {}, 0});
   }
   m.emit("redis_left",
-         "its settings are put back; min-replicas-to-write stays 999999, so that it "
-         "takes no writes behind azimuth's back");
+         spared ? "its settings are as azimuth found them"
+                : "its settings are put back; min-replicas-to-write stays 999999, so that it "
+                  "takes no writes behind azimuth's back");
   m.left = m.asked.empty();
 }
 

@@ -110,13 +110,11 @@ std::vector<PilotSettings::Change> PilotSettings::due() const {
   return changes;
 }
 
-// min-replicas-max-lag 0 would switch the fence off, and a smaller backlog would drop what a
-// replica still needs to come back by a partial sync.
+// A smaller backlog would drop what a replica still needs to come back by a partial sync.
 std::vector<PilotSettings::Change> PilotSettings::former() const {
   std::vector<Change> changes;
   for (const Setting& setting : settings_) {
     if (!setting.former || setting.rule != Rule::kEqual) continue;
-    if (setting.name == "min-replicas-max-lag" && *setting.former == "0") continue;
     changes.push_back({setting.name, *setting.former, setting.name});
   }
   return changes;

@@ -65,6 +65,22 @@ void RedisPilot::Machine::tell_persistence() {
        "should that happen to all of the group's at once, everything is");
 }
 
+// An order that was carried out, and is undone in the same process, was undone by somebody else.
+void RedisPilot::Machine::notice_other_hands() {
+  if (facts.run_id != known.run_id || facts.done_epoch != order.epoch) return;
+  const bool replica = known.role == RedisRole::kReplica;
+  const bool undone = facts.done == OrderKind::kLead
+                          ? replica
+                          : facts.done == OrderKind::kFollow && !dials_tunnel();
+  if (!undone) return;
+  const std::string words =
+      replica ? known.master_host + " " + std::to_string(known.master_port) : "NO ONE";
+  emit(
+      std::string(kRepointedEvent),
+      "somebody else has sent REPLICAOF " + words +
+          ", and azimuth undoes it: stop any Sentinel, operator or script that manages this Redis");
+}
+
 // Redis holds a failed snapshot against writes only where it saves by itself and is set to.
 std::string RedisPilot::Machine::disk_trouble() const {
   const bool matters = known.append_failed || (saves.value_or(false) && stops_unsaved);

@@ -64,7 +64,7 @@ Control::Control(Process& process, const RunOptions& options,
   process_.status_json = [this](bool with_info) {
     NodeReport node = board_.read();
     if (!with_info) return status_json_without_info(node);
-    if (node.cluster) hide_user_names(*node.cluster);
+    if (node.cluster) hide_users_and_clients(*node.cluster);
     return status_json(node, metrics());
   };
   process_.info_section = [this] {
@@ -174,6 +174,11 @@ void Control::start_watch(const SocketAddress& redis) {
       worker.post([extra](Worker& each) { each.set_extra_commands(extra); });
     });
   };
+  if (settings_->cluster) {
+    hooks.on_direct_clients = [this](DirectClients found) {
+      if (group_) group_->on_direct_clients(std::move(found));
+    };
+  }
   watch_ = std::make_unique<RedisWatch>(&loop_, *watched, redis, std::move(hooks),
                                         process_.tls.target(watched->address));
   watch_->start();

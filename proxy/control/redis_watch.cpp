@@ -129,6 +129,7 @@ void RedisWatch::carry_out() {
     for (RedisEvent& event : outbox.events) {
       if (handshake_stalled) event.reason += "; it does not answer the TLS handshake";
       if (event.kind == RedisEventKind::kUp) trouble_.clear();
+      if (event.kind == RedisEventKind::kRestarted) list_clients_at_ = {};
       if (event.kind == RedisEventKind::kDown || event.kind == RedisEventKind::kStuck) {
         trouble_ = event.reason;
       }
@@ -270,6 +271,7 @@ void RedisWatch::on_reply(const ParsedReply& reply) {
   questions_.pop_front();
   if (question == Question::kLogin) return on_login_reply(reply);
   if (question == Question::kCommands) return on_commands_reply(reply);
+  if (question == Question::kClients) return on_clients_reply(reply);
   if (question == Question::kUsage) {
     usage_ = read_usage(reply.text);
     return;
@@ -300,6 +302,7 @@ void RedisWatch::on_reply(const ParsedReply& reply) {
   // Redis may have been given the password since.
   if (!login_error_.empty() && now() >= log_in_again_at_) log_in();
   ask_commands();
+  ask_clients();
   const std::string_view info[] = {"INFO"};
   if (probe_.state().refusal == RedisRefusal::kNone) send(info, Question::kUsage);
 }
@@ -331,6 +334,25 @@ void RedisWatch::ask_commands() {
   commands_of_ = name;
   const std::string_view command[] = {"COMMAND"};
   send(command, Question::kCommands);
+}
+
+void RedisWatch::ask_clients() {
+  if (!hooks_.on_direct_clients || now() < list_clients_at_) return;
+  if (probe_.loading() || probe_.state().refusal != RedisRefusal::kNone) return;
+  // This pause stays if Redis refuses the question, or answers with more than can be read.
+  list_clients_at_ = now() + pause_after_list(kReplyBytesMax);
+  std::optional<std::set<std::string>> own = own_connections_to(address_);
+  if (!own) return;
+  own_ = std::move(*own);
+  const std::string_view command[] = {"CLIENT", "LIST"};
+  send(command, Question::kClients);
+}
+
+void RedisWatch::on_clients_reply(const ParsedReply& reply) {
+  const std::set<std::string> own = std::exchange(own_, {});
+  if (reply.kind != ParsedReply::Kind::kText) return;
+  list_clients_at_ = now() + pause_after_list(reply.text.size());
+  hooks_.on_direct_clients(read_direct_clients(reply.text, own, address_.family() == AF_UNIX));
 }
 
 void RedisWatch::on_commands_reply(const ParsedReply& reply) {

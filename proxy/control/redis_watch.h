@@ -15,12 +15,14 @@
 #include <memory>
 #include <optional>
 #include <random>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "conf/settings.h"
+#include "health/direct_clients.h"
 #include "health/redis_probe.h"
 #include "proxy/base/reply_parser.h"
 #include "proxy/control/redis_machine.h"
@@ -46,6 +48,8 @@ class RedisWatch {
     std::function<void(std::shared_ptr<const ExtraCommands>)> on_commands;
     // Redis answers at another address than it did.
     std::function<void(const SocketAddress&)> on_address;
+    // Who is connected past azimuth. Without this hook Redis is not asked.
+    std::function<void(DirectClients)> on_direct_clients;
   };
 
   // `address`: where Redis was found at start-up; none if it was not.
@@ -78,7 +82,7 @@ class RedisWatch {
 
  private:
   // What the next reply answers.
-  enum class Question : uint8_t { kLogin, kProbe, kCommands, kUsage };
+  enum class Question : uint8_t { kLogin, kProbe, kCommands, kUsage, kClients };
 
   Instant now() const { return {static_cast<int64_t>(uv_now(loop_))}; }
   void on_timer();
@@ -96,6 +100,8 @@ class RedisWatch {
   void on_commands_reply(const ParsedReply& reply);
   void judge_release();
   void ask_commands();
+  void ask_clients();
+  void on_clients_reply(const ParsedReply& reply);
   void send(std::span<const std::string_view> command, Question question);
   void lost(std::string_view reason);
   void unreadable(const std::string& reason);
@@ -128,6 +134,8 @@ class RedisWatch {
   std::string commands_of_;  // the run_id whose commands are known, or were asked for
   std::string login_error_;  // the last one told
   Instant log_in_again_at_{};
+  Instant list_clients_at_{};
+  std::set<std::string> own_;  // azimuth's connections when CLIENT LIST was asked
 };
 
 }  // namespace azimuth

@@ -170,6 +170,8 @@ Json cluster_json(const ClusterReport& cluster) {
   for (const config::Note& note : cluster.config) {
     object["config"][note.is_limit() ? "limits" : "differences"].push_back(note.text);
   }
+  object["direct_clients"] = cluster.direct.clients;
+  object["bypass"] = cluster.bypass;
   object["sources"] = Json::object();
   for (const auto& [member, source] : cluster.sources) object["sources"][member] = source;
   if (cluster.syncs) add_syncs(object, *cluster.syncs);
@@ -370,7 +372,9 @@ uint64_t quantile_us(std::span<const uint64_t> buckets, double share) {
   return Histogram::upper_us(buckets.size() - 1);
 }
 
-void hide_user_names(ClusterReport& cluster) {
+void hide_users_and_clients(ClusterReport& cluster) {
+  cluster.direct = {};
+  cluster.bypass.clear();
   constexpr auto kUsers = config::Note::Kind::kUsers;
   if (std::erase_if(cluster.config, [](const auto& note) { return note.kind == kUsers; }) == 0)
     return;

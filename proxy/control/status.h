@@ -55,7 +55,7 @@ std::string status_json_without_info(const NodeReport& node);
 // The document of GET /status, whose fields scripts rely on; one line, no newline.
 std::string status_json(const NodeReport& node, WorkerMetricsView workers);
 
-// For AZIMUTH STATUS, whose user may not be allowed to list users.
-void hide_user_names(ClusterReport& cluster);
+// For AZIMUTH STATUS, whose user may not be allowed to list users or clients.
+void hide_users_and_clients(ClusterReport& cluster);
 
 }  // namespace azimuth

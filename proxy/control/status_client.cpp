@@ -225,10 +225,14 @@ void warn_of_differences(const std::string& address) {
   const auto reply = http_request(*endpoint, "GET", "/status", kTimeoutMs);
   if (!reply.ok()) return;
   const Json status = Json::parse(reply->body, nullptr, false);
-  for (const Json& each : member(member(member(status, "cluster"), "config"), "differences")) {
-    if (!each.is_string()) continue;
-    std::fprintf(stderr, "azimuth switchover: warning: %s\n",
-                 printable(each.get<std::string>()).c_str());
+  const Json& cluster = member(status, "cluster");
+  for (const Json* warnings :
+       {&member(member(cluster, "config"), "differences"), &member(cluster, "bypass")}) {
+    for (const Json& each : *warnings) {
+      if (!each.is_string()) continue;
+      std::fprintf(stderr, "azimuth switchover: warning: %s\n",
+                   printable(each.get<std::string>()).c_str());
+    }
   }
 }
 

@@ -266,6 +266,9 @@ Result<std::string> status_table(std::string_view document) {
         if (each.is_string()) rows.push_back({label, printable(each.get<std::string>())});
       }
     }
+    for (const Json& each : member(cluster, "bypass")) {
+      if (each.is_string()) rows.push_back({"bypass", printable(each.get<std::string>())});
+    }
     const std::string slowness = slowness_of(member(cluster, "back_pressure"));
     if (!slowness.empty()) rows.push_back({"writes", slowness});
     const std::string chains = chains_of(status);

@@ -154,6 +154,8 @@ void Group::share_facts(Instant now) {
     record.release = release_number(facts.release);
     record.counts_reads = facts.counts_reads;
     record.outdated = config_.outdated();
+    record.direct_clients = !redis_.bypass().found().clients.empty();
+    record.sentinels = !redis_.bypass().found().sentinels.empty();
     record.members_differ = config_.members_differ();
     // Only a Redis whose data is complete enough for it to be elected may be read.
     const bool intact = leadership_.state().intact_run_id == facts.run_id;
@@ -230,11 +232,8 @@ void Group::take_leadership(Instant now) {
 // one that has a tail to merge, or is elected and lacks the cluster's users and settings (I12).
 void Group::order(Instant now, const RedisOrder& wanted) {
   if (participation_.leaving()) return;
-  RedisOrder now_wanted = wanted;
-  if (!has_say() || (wanted.kind == OrderKind::kLead && !config_.may_lead())) {
-    now_wanted = {};
-    now_wanted.epoch = wanted.epoch;
-  }
+  const bool waits = !has_say() || (wanted.kind == OrderKind::kLead && !config_.may_lead());
+  RedisOrder now_wanted = waits ? wanted.withheld() : wanted;
   now_wanted = merges_.on_round(now_wanted, {now, redis_.control(), leadership_.view(),
                                              leadership_.state().forks, *topology_, gossip_});
   if (redis_.order(std::move(now_wanted))) topology_stale_ = true;

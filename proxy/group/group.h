@@ -97,6 +97,7 @@ class Group {
   void await_copies();
   // Call during a hand-over (the topology says `holding`) once no worker has a write in flight.
   void on_drained();
+  void on_direct_clients(DirectClients found);
   void set_redis_settings(const RedisSettings& settings);
   void set_back_pressure(const BackPressureSettings& settings);
   void set_tunnel_tree(bool wanted);

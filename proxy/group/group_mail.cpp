@@ -97,6 +97,10 @@ void Group::on_gossip_event(Instant now, const GossipOutbox::Event& event) {
 
 // --- what is shown -------------------------------------------------------------------------------
 
+void Group::on_direct_clients(DirectClients found) {
+  if (!turns_.closing() && redis_.bypass().set(gossip_.self().id, std::move(found))) turns_.run();
+}
+
 std::vector<DirectoryEntry> Group::exchange_listings(const DirectoryEntry& own) {
   NodeRecord record = gossip_.self();
   record.listing = encode_listing(own, kGossipAddressBytesMax - record.address.size());
@@ -111,6 +115,7 @@ void Group::describe(NodeReport& report) const {
   report.cluster->placing = leadership_.placing();
   report.cluster->change = member_wishes_.last();
   report.cluster->config = config_.notes();
+  redis_.bypass().describe(clock_now(), gossip_, *report.cluster);
   report.cluster->write_delay_us = back_pressure_.delay_us();
   if (const auto clock = gossip_.clock_of(published_.leader); clock && redis_.started()) {
     report.cluster->clock_ahead_ms = -clock->by.ms;

@@ -3,6 +3,7 @@
 #include <string_view>
 #include <utility>
 
+#include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/redis/redis_proof.h"
 
@@ -24,10 +25,12 @@ MemberRedis::MemberRedis(std::optional<RedisSettings> settings, const ClusterSet
 void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateFile& state,
                         const TlsContexts& tls, RedisControl::Hooks hooks) {
   if (!settings_) return;
-  hooks.on_event = [](const PilotOutbox::Event& event) {
-    const LogLevel level = event.error                        ? LogLevel::kError
-                           : event.name == kKeepsNothingEvent ? LogLevel::kWarn
-                                                              : LogLevel::kInfo;
+  hooks.on_event = [this](const PilotOutbox::Event& event) {
+    const bool warns = event.name == kKeepsNothingEvent || event.name == kRepointedEvent;
+    const LogLevel level = event.error ? LogLevel::kError
+                           : warns     ? LogLevel::kWarn
+                                       : LogLevel::kInfo;
+    if (event.name == kRepointedEvent) bypass_.on_repointed(clock_now(), event.text);
     log_event(level, event.name, {{"text", event.text}});
   };
   hooks.on_want_tunnel = [this,

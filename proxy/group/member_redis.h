@@ -19,6 +19,7 @@
 #include "health/leadership.h"
 #include "proxy/base/lease.h"
 #include "proxy/group/aof_mark_file.h"
+#include "proxy/group/bypass.h"
 #include "proxy/group/messenger.h"
 #include "proxy/group/redis_control.h"
 #include "proxy/net/socket.h"
@@ -78,6 +79,9 @@ class MemberRedis {
     return epoch == tunnel_epoch_ && node == source();
   }
 
+  Bypass& bypass() { return bypass_; }
+  const Bypass& bypass() const { return bypass_; }
+
  private:
   struct TunnelSource {
     std::uint64_t epoch = 0;
@@ -89,6 +93,7 @@ class MemberRedis {
   const Duration silence_;
   const BacklogRules backlog_;
   Lease& lease_;
+  Bypass bypass_;
   std::unique_ptr<AofMarkFile> aof_mark_;
   std::unique_ptr<RedisControl> control_;
 

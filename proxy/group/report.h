@@ -11,6 +11,7 @@
 
 #include "conf/position.h"
 #include "health/config/messages.h"
+#include "health/direct_clients.h"
 #include "proxy/group/peer_report.h"
 #include "proxy/group/redis_usage.h"
 #include "proxy/group/shard_report.h"
@@ -77,6 +78,8 @@ struct ClusterReport {
   std::vector<std::pair<std::string, std::string>> sources;
   uint64_t source_changes = 0;  // changes of source that this node ordered as the primary
   std::vector<config::Note> config;  // where members differ, and what is not shared
+  DirectClients direct;              // at this node's Redis
+  std::vector<std::string> bypass;   // warnings of who goes past azimuth, at any member
   std::vector<NamedCount> datagrams;
   std::vector<NamedCount> links;                   // three gauges, then totals since the start
   std::vector<PeerReport> peers;                   // link traffic by peer

@@ -10,7 +10,9 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <cstdlib>
 #include <cstring>
+#include <filesystem>
 
 namespace azimuth {
 namespace {
@@ -139,6 +141,18 @@ std::string peer_text(int fd) {
 }
 
 std::string local_text(int fd) { return fd_text(fd, ::getsockname); }
+
+std::optional<std::set<std::string>> own_connections_to(const SocketAddress& peer) {
+  const std::string wanted = address_text(peer, true);
+  std::set<std::string> own;
+  std::error_code error;
+  for (std::filesystem::directory_iterator each("/proc/self/fd", error), end; !error && each != end;
+       each.increment(error)) {
+    const auto fd = static_cast<int>(std::strtol(each->path().filename().c_str(), nullptr, 10));
+    if (peer_text(fd) == wanted) own.insert(local_text(fd));
+  }
+  return error ? std::nullopt : std::optional(std::move(own));
+}
 
 int listen_on(const SocketAddress& address, unsigned unix_mode) {
   const bool is_unix = address.family() == AF_UNIX;

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <cstring>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -39,6 +40,8 @@ std::string address_text(const SocketAddress& address, bool redis_style);
 // The remote and the local address of a connected socket, as redis-server prints them.
 std::string peer_text(int fd);
 std::string local_text(int fd);
+// The local addresses of this process's connections to `peer`, likewise. Nothing without /proc.
+std::optional<std::set<std::string>> own_connections_to(const SocketAddress& peer);
 
 // A listening socket (SO_REUSEPORT for TCP, so that each worker has its own), or -errno.
 // A stale UNIX socket file with no listener behind it is removed first.

@@ -303,10 +303,8 @@ bool Node::carry_out_leadership() {
   if (process_->keeper) {
     share_view();
     // An elected node fences its Redis until that has the cluster's users and settings (I12).
-    if (order.kind == OrderKind::kLead && !process_->keeper->machine.may_lead()) {
-      order = {};
-      order.epoch = out.order.epoch;
-    }
+    if (order.kind == OrderKind::kLead && !process_->keeper->machine.may_lead())
+      order = order.withheld();
   }
   if (world_.plan.splits) order = world_.merges.on_round(index_, order, process_->gossip);
   if (process_->pilot && order != process_->told_order) {
