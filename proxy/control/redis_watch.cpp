@@ -129,7 +129,7 @@ void RedisWatch::carry_out() {
     for (RedisEvent& event : outbox.events) {
       if (handshake_stalled) event.reason += "; it does not answer the TLS handshake";
       if (event.kind == RedisEventKind::kUp) trouble_.clear();
-      if (event.kind == RedisEventKind::kRestarted) list_clients_at_ = {};
+      if (event.kind == RedisEventKind::kRestarted) client_list_.again_at = {};
       if (event.kind == RedisEventKind::kDown || event.kind == RedisEventKind::kStuck) {
         trouble_ = event.reason;
       }
@@ -178,7 +178,7 @@ void RedisWatch::log_in() {
   std::vector<std::string_view> login = {"AUTH", settings_.password};
   if (!settings_.username.empty()) login.insert(login.begin() + 1, settings_.username);
   send(login, Question::kLogin);
-  log_in_again_at_ = now() + seconds(2);
+  login_.again_at = now() + seconds(2);
 }
 
 void RedisWatch::on_connected() {
@@ -300,7 +300,7 @@ void RedisWatch::on_reply(const ParsedReply& reply) {
   judge_release();
   hooks_.on_news();
   // Redis may have been given the password since.
-  if (!login_error_.empty() && now() >= log_in_again_at_) log_in();
+  if (!login_.error.empty() && now() >= login_.again_at) log_in();
   ask_commands();
   ask_clients();
   const std::string_view info[] = {"INFO"};
@@ -310,12 +310,12 @@ void RedisWatch::on_reply(const ParsedReply& reply) {
 void RedisWatch::on_login_reply(const ParsedReply& reply) {
   const bool refused = reply.kind == ParsedReply::Kind::kError;
   const std::string error(refused ? reply.text.substr(0, kTextOfErrorMax) : "");
-  if (refused && error != login_error_) {
+  if (refused && error != login_.error) {
     log_warning(
         "redis_login_refused",
         {{"user", settings_.username.empty() ? "default" : settings_.username}, {"reason", error}});
   }
-  login_error_ = error;
+  login_.error = error;
 }
 
 void RedisWatch::judge_release() {
@@ -337,21 +337,21 @@ void RedisWatch::ask_commands() {
 }
 
 void RedisWatch::ask_clients() {
-  if (!hooks_.on_direct_clients || now() < list_clients_at_) return;
+  if (!hooks_.on_direct_clients || now() < client_list_.again_at) return;
   if (probe_.loading() || probe_.state().refusal != RedisRefusal::kNone) return;
   // This pause stays if Redis refuses the question, or answers with more than can be read.
-  list_clients_at_ = now() + pause_after_list(kReplyBytesMax);
+  client_list_.again_at = now() + pause_after_list(kReplyBytesMax);
   std::optional<std::set<std::string>> own = own_connections_to(address_);
   if (!own) return;
-  own_ = std::move(*own);
+  client_list_.own = std::move(*own);
   const std::string_view command[] = {"CLIENT", "LIST"};
   send(command, Question::kClients);
 }
 
 void RedisWatch::on_clients_reply(const ParsedReply& reply) {
-  const std::set<std::string> own = std::exchange(own_, {});
+  const std::set<std::string> own = std::exchange(client_list_.own, {});
   if (reply.kind != ParsedReply::Kind::kText) return;
-  list_clients_at_ = now() + pause_after_list(reply.text.size());
+  client_list_.again_at = now() + pause_after_list(reply.text.size());
   hooks_.on_direct_clients(read_direct_clients(reply.text, own, address_.family() == AF_UNIX));
 }
 

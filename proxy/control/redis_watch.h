@@ -70,7 +70,7 @@ class RedisWatch {
   // As of the last round; nothing if Redis does not say.
   const std::optional<RedisUsage>& usage() const { return usage_; }
   // What Redis says to azimuth's own login, if it refuses that; else empty.
-  const std::string& login_error() const { return login_error_; }
+  const std::string& login_error() const { return login_.error; }
   // The machine that Redis runs on has answered nothing for so long, though it was asked, on this
   // connection and for another one; 0: it answers, or nobody knows. To be called about once a
   // second.
@@ -132,8 +132,15 @@ class RedisWatch {
   size_t reply_bytes_ = 0;  // received since the last whole reply
   std::deque<Question> questions_;
   std::string commands_of_;  // the run_id whose commands are known, or were asked for
-  std::string login_error_;  // the last one told
-  Instant log_in_again_at_{};
+  struct {
+    std::string error;  // the last one told
+    Instant again_at{};
+  } login_;
+  struct {
+    Instant again_at{};
+    std::set<std::string> own;  // azimuth's connections when it was asked
+  } client_list_;
+};
   Instant list_clients_at_{};
   std::set<std::string> own_;  // azimuth's connections when CLIENT LIST was asked
 };

@@ -11,7 +11,7 @@ import time
 from typing import Any, Callable
 
 import netns
-import redis.sentinel
+import redis.sentinel  # type: ignore[import]
 from cluster import ClusterNode
 from followed import NAME, Sentinel
 from harness import Stage, only_azimuth, wait_until
@@ -22,6 +22,9 @@ OPEN = ("--bind", "0.0.0.0", "--protected-mode", "no", "--enable-debug-command",
 
 class Machine(PlacedNode):
     """With a Redis as an operator has it: without a fence, and open to other machines."""
+
+    bootstrap: int | None
+    seeds: list[str] | None
 
     def __init__(self, cluster: PlacedCluster, name: str, *options: str) -> None:
         self.place = Place(cluster.hub, len(cluster.places))
