@@ -301,7 +301,7 @@ class Checker {
   void check_cluster() {
     if (!settings_.cluster) return;
     const ClusterSettings& cluster = *settings_.cluster;
-    const bool alone = settings_.redis && cluster.bootstrap_expect <= 1;
+    const bool alone = settings_.redis && cluster.bootstrap_expect == 1;
     const bool known = !unread_ && origins_.sound("cluster", 0, "bootstrap_expect");
     if (cluster.seeds.empty() && !alone && known && origins_.sound("cluster", 0, "seeds")) {
       say("cluster", "seeds",

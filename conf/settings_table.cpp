@@ -586,9 +586,9 @@ constexpr SettingRow kRows[] = {
      .field = field<&Settings::cluster, &ClusterSettings::bootstrap_expect>,
      .doc =
          "How many members a new cluster waits for before it elects its first primary; a witness "
-         "is none. The same on every node.",
+         "is none. The same on every node; or 0, on one that only joins a running cluster.",
      .sample = "3",
-     .least = 1,
+     .least = 0,
      .most = kMembersMax,
      .required = true,
      .needs_restart = true},

@@ -28,6 +28,7 @@ std::string Leadership::Machine::bootstrap_obstacle(std::vector<std::string>* vo
     if (!facts.alive || (!facts.member && !facts.wants_vote)) continue;
     if (facts.has_state)
       return "this node is new to the group (" + node + " is in it) and waits to hear its leader";
+    if (settings.bootstrap_expect == 0) continue;
     if (facts.member && facts.bootstrap_expect != settings.bootstrap_expect) {
       return "bootstrap_expect is " + std::to_string(settings.bootstrap_expect) + " here and " +
              std::to_string(facts.bootstrap_expect) + " on " + node +
@@ -35,6 +36,7 @@ std::string Leadership::Machine::bootstrap_obstacle(std::vector<std::string>* vo
     }
     consider(node, facts.member, facts.wants_vote, facts.redis_ready);
   }
+  if (settings.bootstrap_expect == 0) return "waiting to hear from a member of the cluster";
   if (count < settings.bootstrap_expect) {
     const std::size_t more = settings.bootstrap_expect - count;
     std::string text = "waiting for " + std::to_string(more) + " more member" +

@@ -1,0 +1,164 @@
+#include "proxy/setup/home.h"
+
+#include <fcntl.h>
+#include <pwd.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <cstdlib>
+#include <cstring>
+#include <filesystem>
+#include <memory>
+
+#include "conf/quoted.h"
+#include "proxy/control/reload.h"
+#include "proxy/net/owned_fd.h"
+#include "proxy/setup/refusal.h"
+
+namespace azimuth::setup {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr std::string_view kSampleHead = "# The settings of azimuth.service.";
+constexpr const char* kSampleSuffix = ".sample";
+
+// Read from the file, since the static binary has no name service switch.
+std::optional<Owner> service_user() {
+  const std::unique_ptr<FILE, int (*)(FILE*)> users(std::fopen("/etc/passwd", "re"), std::fclose);
+  while (const passwd* const user = users ? ::fgetpwent(users.get()) : nullptr) {
+    if (std::string_view(user->pw_name) == "azimuth") return Owner{user->pw_uid, user->pw_gid};
+  }
+  return std::nullopt;
+}
+
+bool is_there(const std::string& path) {
+  struct stat facts {};
+  return ::lstat(path.c_str(), &facts) == 0;
+}
+
+// What a node may have left in its data_dir. Not so a shell's dot files, or a disk's lost+found.
+std::vector<fs::path> data_in(const std::string& folder) {
+  std::vector<fs::path> found;
+  std::error_code error;
+  for (const fs::directory_entry& entry : fs::directory_iterator(folder, error)) {
+    const std::string name = entry.path().filename();
+    if (!name.starts_with('.') && name != "lost+found") found.push_back(entry.path());
+  }
+  return found;
+}
+
+// Whether these are the settings that the package ships: examples/packaging/azimuth.toml.
+bool is_sample(const std::string& text, const SettingsResult& parsed) {
+  Settings sample = standalone(tcp_endpoint("127.0.0.1", 6380), tcp_endpoint("127.0.0.1", 6379), 1);
+  sample.admin = AdminSettings{tcp_endpoint("127.0.0.1", 9380)};
+  return text.starts_with(kSampleHead) && parsed.ok() && parsed.settings == sample;
+}
+
+[[noreturn]] void cannot_make(const std::string& path) {
+  const std::string why = std::strerror(errno);
+  throw Refusal("cannot make " + azimuth::printable(path) + ": " + why +
+                "; --dir DIR names another place");
+}
+
+}  // namespace
+
+Home find_home(const std::string& folder) {
+  if (folder.empty() && ::geteuid() == 0) {
+    return {{"/etc/azimuth", NodeSettings().data_dir}, true, service_user()};
+  }
+  const char* const users = std::getenv("HOME");
+  if (folder.empty() && (users == nullptr || *users == '\0')) {
+    throw Mistake("HOME is not set: name a folder for the node's files with --dir DIR");
+  }
+  if (folder.starts_with('~')) throw Mistake("--dir: write the whole path, without ~");
+  std::string path =
+      fs::absolute(folder.empty() ? fs::path(users) / ".azimuth" : fs::path(folder)).lexically_normal();
+  if (path.ends_with('/')) path.pop_back();
+  return {{path, path + "/data"}, false, std::nullopt};
+}
+
+void check_vacant(const Home& home) {
+  const Paths& paths = home.paths;
+  const std::string file = azimuth::printable(paths.settings());
+  if (is_there(paths.settings())) {
+    const std::string text = must(read_settings_file(paths.settings()));
+    const SettingsResult parsed = parse_settings(text, file, {}, {}, std::getenv);
+    if (parsed.ok() && parsed.settings.cluster) {
+      throw Refusal("this machine is set up already, as a node of the cluster " +
+                    parsed.settings.cluster->name + " (" + file + ").\n`azimuth status` shows it, " +
+                    "and `azimuth token` prints the line for other machines. To start it: " +
+                    (home.is_system ? "systemctl start azimuth, or " : "") +
+                    "azimuth run --config " + file);
+    }
+    if (!is_sample(text, parsed)) {
+      throw Refusal(file + " holds settings of yours: move it away, and stop the azimuth that uses it");
+    }
+  }
+  for (const std::string& path : {paths.key(), paths.password()}) {
+    if (is_there(path)) throw Refusal(azimuth::printable(path) + " is there already: move it away");
+  }
+  if (!data_in(paths.data_dir).empty()) {
+    throw Refusal(azimuth::printable(paths.data_dir) +
+                  " is not empty, and may hold an earlier node's data: move its content away");
+  }
+}
+
+void Files::make_folder(const std::string& path, mode_t mode, bool is_nodes) {
+  if (is_there(path)) return;
+  make_folder(fs::path(path).parent_path(), 0755, false);
+  if (::mkdir(path.c_str(), mode) != 0) cannot_make(path);
+  made_.push_back(path);
+  if (::chmod(path.c_str(), mode) != 0) cannot_make(path);  // whatever the umask is
+  if (!is_nodes || !home_.owner) return;
+  if (::chown(path.c_str(), home_.owner->user, home_.owner->group) != 0) cannot_make(path);
+}
+
+// The node owns its secrets. It may read its settings, and not change them.
+void Files::make_file(const std::string& path, const std::string& text, bool is_secret) {
+  const OwnedFd file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+  if (file.fd < 0) cannot_make(path);
+  made_.push_back(path);
+  const auto& owner = home_.owner;
+  if ((owner && ::fchown(file.fd, is_secret ? owner->user : 0, owner->group) != 0) ||
+      ::fchmod(file.fd, is_secret ? 0600 : 0640) != 0) {
+    cannot_make(path);
+  }
+  errno = ENOSPC;  // a short write sets none
+  if (::write(file.fd, text.data(), text.size()) != std::ssize(text) || ::fsync(file.fd) != 0) {
+    cannot_make(path);
+  }
+}
+
+void Files::write(const Plan& plan) {
+  const Paths& paths = home_.paths;
+  make_folder(paths.folder, home_.is_system ? 0755 : 0700, false);
+  std::string key;
+  for (const unsigned char byte : plan.key.view()) {
+    key += {"0123456789abcdef"[byte / 16], "0123456789abcdef"[byte % 16]};
+  }
+  // The key comes first: of two commands at once, the second fails here.
+  make_file(paths.key(), key + "\n", true);
+  const std::string& password = plan.redis.login.password;
+  if (!password.empty()) make_file(paths.password(), password + "\n", true);
+  make_folder(paths.data_dir, 0750, true);
+  const std::string settings = paths.settings();
+  sample_moved_ = ::rename(settings.c_str(), (settings + kSampleSuffix).c_str()) == 0;
+  make_file(settings, settings_text(plan), false);
+  written_ = true;
+}
+
+Files::~Files() {
+  if (kept_) return;
+  std::error_code error;
+  if (written_) {  // data_dir was vacant, and the node has served nobody
+    for (const fs::path& path : data_in(home_.paths.data_dir)) fs::remove_all(path, error);
+  }
+  for (auto path = made_.rbegin(); path != made_.rend(); ++path) fs::remove(*path, error);
+  const std::string settings = home_.paths.settings();
+  if (sample_moved_) fs::rename(settings + kSampleSuffix, settings, error);
+}
+
+}  // namespace azimuth::setup

@@ -1,0 +1,65 @@
+#include "proxy/setup/plan.h"
+
+#include <algorithm>
+#include <string_view>
+
+#include "conf/quoted.h"
+
+namespace azimuth::setup {
+
+std::string settings_text(const Plan& plan) {
+  constexpr std::size_t kCommentColumn = 34;
+  const bool founds = plan.seeds.empty();
+  std::string text = std::string("# Written by `azimuth ") + (founds ? "init" : "join") +
+                     "`. `azimuth run --print-defaults` explains every setting.\n";
+  const auto table = [&](std::string_view head) { text.append("\n").append(head).append("\n"); };
+  const auto raw = [&](std::string_view key, const std::string& value, std::string_view note = {}) {
+    std::string line = std::string(key) + " = " + value;
+    if (!note.empty()) {
+      line.resize(std::max(line.size() + 2, kCommentColumn), ' ');
+      line.append("# ").append(note);
+    }
+    text += line + "\n";
+  };
+  const auto put = [&](std::string_view key, std::string_view value, std::string_view note = {}) {
+    if (!value.empty()) raw(key, azimuth::quoted(value), note);
+  };
+  table("[node]");
+  put("id", plan.id);
+  put("zone", plan.zone);
+  put("data_dir", plan.paths.data_dir);
+  table("[redis]");
+  if (plan.redis.address) {
+    put("address", to_string(*plan.redis.address));
+  } else {
+    raw("command", "[" + azimuth::quoted(plan.redis.program) + "]",
+        "azimuth runs it, and keeps its data below data_dir");
+  }
+  put("username", plan.redis.login.username);
+  if (!plan.redis.login.password.empty()) put("password_file", plan.paths.password());
+  table("[[listen]]");
+  put("address", to_string(plan.clients),
+      plan.redis.closed ? "clients; they log in as at Redis"
+                        : "clients; give Redis a password before you open this");
+  table("[admin]");
+  put("address", to_string(plan.admin), "the status page, and `azimuth status`");
+  table("[peer]");
+  put("address", to_string(plan.peer), "other nodes, by TCP and UDP");
+  put("advertise", to_string(plan.advertise), "where they reach this machine");
+  table("[cluster]");
+  put("name", plan.cluster);
+  put("key_file", plan.paths.key());
+  if (founds) {
+    raw("bootstrap_expect", "1", "this node founded the cluster; copy this file to no other");
+    return text;
+  }
+  std::string seeds;
+  for (const Endpoint& seed : plan.seeds) {
+    seeds += (seeds.empty() ? "" : ", ") + azimuth::quoted(to_string(seed));
+  }
+  raw("seeds", "[" + seeds + "]", "the nodes that were there before");
+  raw("bootstrap_expect", "0", "this node never founds a cluster");
+  return text + plan.shared;
+}
+
+}  // namespace azimuth::setup

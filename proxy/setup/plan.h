@@ -1,0 +1,44 @@
+// What `azimuth init` or `join` has decided for this machine, and the settings file that says so.
+// Pure.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "conf/endpoint.h"
+#include "proxy/setup/token.h"
+
+namespace azimuth::setup {
+
+// Where a node's files are.
+struct Paths {
+  std::string folder, data_dir;  // absolute
+
+  std::string settings() const { return folder + "/azimuth.toml"; }
+  std::string key() const { return folder + "/cluster.key"; }
+  std::string password() const { return folder + "/redis.password"; }
+};
+
+struct RedisChoice {
+  std::optional<Endpoint> address;  // of an existing Redis; none: azimuth runs `program`
+  std::string program;
+  Login login;
+  bool closed = false;  // it serves nobody who has not logged in
+};
+
+struct Plan {
+  Paths paths;
+  std::string id, zone;
+  RedisChoice redis;
+  Endpoint clients, peer, advertise, admin;
+  std::string cluster;
+  SecretKey key;
+  std::vector<Endpoint> seeds;  // none: this node founds the cluster
+  std::string shared;           // as in Token
+};
+
+// Holds no secret: it names the files of `plan.paths`.
+std::string settings_text(const Plan& plan);
+
+}  // namespace azimuth::setup

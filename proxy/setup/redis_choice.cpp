@@ -1,0 +1,244 @@
+#include "proxy/setup/redis_choice.h"
+
+#include <termios.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdio>
+#include <cstdlib>
+#include <cstring>
+#include <memory>
+#include <optional>
+#include <sstream>
+
+#include "conf/quoted.h"
+#include "conf/secret.h"
+#include "conf/url.h"
+#include "health/server_release.h"
+#include "proxy/base/base64.h"
+#include "proxy/control/reload.h"
+#include "proxy/group/blocking_socket.h"
+#include "proxy/group/membership.h"
+#include "proxy/merge/redis.h"
+#include "proxy/setup/addresses.h"
+#include "proxy/setup/refusal.h"
+
+namespace azimuth::setup {
+namespace {
+
+constexpr std::string_view kOrOwn = "; or pass --own-redis, and azimuth runs another beside it";
+
+// A Redis that answers, as far as it has been let in.
+struct Found {
+  Endpoint address;
+  bool closed = false;  // to those who have not logged in
+  Login login;
+  merge::Info info;
+
+  std::string name() const { return "the Redis at " + to_string(address); }
+  bool is_replica() const { return info.text("role") != "master"; }
+  bool is_unused() const {
+    return !closed && !is_replica() && info.keyspace().empty() &&
+           info.number("connected_clients") <= 1 && info.number("connected_slaves") == 0 &&
+           info.number("keyspace_hits") + info.number("keyspace_misses") == 0 &&
+           info.number("rdb_changes_since_last_save") + info.number("expired_keys") == 0;
+  }
+};
+
+// The first that the PATH has; empty if none.
+std::string installed_server() {
+  const char* const path = std::getenv("PATH");
+  for (const char* program : {"redis-server", "valkey-server"}) {
+    std::istringstream folders(path != nullptr ? path : "/usr/bin");
+    for (std::string folder; std::getline(folders, folder, ':');) {
+      if (::access(folder.append("/").append(program).c_str(), X_OK) == 0) return program;
+    }
+  }
+  return {};
+}
+
+// What the options say: the address to look at, and the login that the operator has given.
+Found wanted_by(const RedisOptions& options) {
+  Found wanted;
+  wanted.address = tcp_endpoint("127.0.0.1", 6379);
+  if (const char* const password = std::getenv("REDISCLI_AUTH")) wanted.login.password = password;
+  if (is_url(options.address)) {
+    const Url url = must<Mistake>(parse_url(options.address), "--redis ");
+    if (url.tls || url.names_group() || url.kind == Url::Kind::kHttp) {
+      throw Mistake("--redis names the one Redis on this machine, without TLS: write HOST:PORT");
+    }
+    wanted.address = url.addresses.front();
+    if (url.has_login()) wanted.login = {url.username, url.password};
+  } else if (!options.address.empty()) {
+    if (may_hold_password(options.address)) throw Mistake("--redis: write HOST:PORT, or a URL");
+    wanted.address = must<Mistake>(parse_endpoint(options.address), "--redis ");
+  }
+  if (!is_this_machine(wanted.address)) {
+    throw Mistake(wanted.name() + " is on another machine: run this command there");
+  }
+  if (!options.user.empty()) wanted.login.username = options.user;
+  if (!options.password_file.empty()) {
+    wanted.login.password = must(password_in_file(must(read_settings_file(options.password_file))),
+                                 azimuth::printable(options.password_file) + ": ");
+  }
+  return wanted;
+}
+
+// Redis's error; empty if there is none.
+std::string error_of(merge::Redis& redis, const merge::Command& command) {
+  redis.send(command);
+  const merge::Reply reply = redis.read();
+  return reply.error ? azimuth::printable(reply.text.value_or("ERR"), kQuotedInErrorBytesMax) : "";
+}
+
+// With the cluster's login, then with the operator's, then with what the operator types.
+void log_in(merge::Redis& redis, Found& found, const Login& clusters) {
+  const Login given = std::exchange(found.login, {});
+  const std::string user = given.username.empty() ? clusters.username : given.username;
+  if (!found.closed && user.empty()) return;
+  const auto accepts = [&](const Login& login) {
+    found.login = login;
+    return !login.password.empty() &&
+           error_of(redis, merge::login(login.username, login.password)).empty();
+  };
+  if (accepts(clusters) || accepts({user, given.password})) return;
+  const bool asks = clusters.password.empty() && given.password.empty() && ::isatty(0) != 0;
+  if (asks && accepts({user, read_secret("Password of " + found.name() + ": ")})) return;
+  if (!clusters.password.empty()) {
+    throw Refusal(found.name() + " refuses the cluster's login, which all members need alike: " +
+                  "give it that password" + std::string(kOrOwn) +
+                  ". If the cluster's has changed, name the new one with --password-file FILE");
+  }
+  throw Refusal(found.name() + (found.login.password.empty() ? " wants a" : " refuses that") +
+                " password: name the right one with --password-file FILE, or in REDISCLI_AUTH");
+}
+
+// None if nothing listens at the usual address.
+std::optional<Found> look_at_redis(const RedisOptions& options, Found found, const Login& clusters) {
+  std::string why;
+  const std::optional<SocketAddress> address = resolve_address(found.address, why);
+  if (!address) throw Refusal(found.name() + ": " + why);
+  const auto connect = [&] {
+    return std::make_unique<BlockingSocket>(
+        found.name(), std::stop_token(), [&](RedisSocket& socket) { return socket.open(*address); },
+        seconds(5));
+  };
+  try {
+    merge::Redis redis({connect, {}, {}});
+    found.closed = error_of(redis, {"PING"}).starts_with("NOAUTH");
+    log_in(redis, found, clusters);
+    why = error_of(redis, {"INFO", "server"});
+    if (!why.empty()) throw merge::Failure("it refuses INFO: " + why);
+    found.info = redis.info();
+    return found;
+  } catch (const merge::Failure& failure) {
+    why = failure.what();
+  }
+  const bool absent = why.ends_with("onnection refused");
+  if (absent && options.address.empty()) return std::nullopt;
+  if (!absent) why = found.name() + " cannot be used: " + why;
+  throw Refusal(why + "; start it, name another with --redis ADDR" + std::string(kOrOwn));
+}
+
+void check_fit(const Found& found) {
+  const merge::Info& info = found.info;
+  std::string why = why_unsupported(server_release(
+      info.text("redis_version"), info.text("server_name"), info.text("valkey_version")));
+  if (!why.empty()) throw Refusal(found.name() + ": " + why);
+  // A tap is the only replica that announces no port.
+  const bool tapped = std::ranges::any_of(info.fields, [](const auto& field) {
+    return field.first.starts_with("slave") && field.second.find(",port=0,") != std::string::npos;
+  });
+  if (info.number("loading") != 0) why = " is loading its data: wait until it has";
+  if (tapped) why = " belongs to another azimuth already: stop that one";
+  if (info.number("cluster_enabled") != 0 || info.text("role").empty()) {
+    why = " is a Sentinel or part of a Redis Cluster: name a plain one with --redis ADDR";
+  }
+  if (!why.empty()) throw Refusal(found.name() + why + std::string(kOrOwn));
+}
+
+// The existing Redis to stand beside, if there is to be one.
+std::optional<Found> existing_redis(const RedisOptions& options, const Found& wanted,
+                                    const Login& clusters) {
+  if (options.own) return std::nullopt;
+  std::optional<Found> found = look_at_redis(options, wanted, clusters);
+  if (!found) return found;
+  if (options.address.empty() && found->is_unused() && !installed_server().empty()) {
+    std::printf("Leaving %s alone: it is empty and unused, and you may switch it off.\n",
+                found->name().c_str());
+    return std::nullopt;
+  }
+  check_fit(*found);
+  return found;
+}
+
+RedisChoice own_redis(const Login& login) {
+  const std::string program = installed_server();
+  if (program.empty()) {
+    throw Refusal(
+        "there is no redis-server on the PATH: install it (apt install redis-server), or name a "
+        "running one with --redis ADDR");
+  }
+  return {std::nullopt, program, login, !login.password.empty()};
+}
+
+}  // namespace
+
+RedisChoice choose_first_redis(const RedisOptions& options) {
+  const Found wanted = wanted_by(options);
+  const std::optional<Found> found = existing_redis(options, wanted, {});
+  if (!found) {
+    if (!wanted.login.username.empty()) throw Mistake("--user is for an existing Redis");
+    if (!wanted.login.password.empty()) return own_redis(wanted.login);
+    std::string password = to_base64(random_bytes(18));
+    std::ranges::replace_if(password, [](char c) { return c == '+' || c == '/'; }, 'x');
+    return own_redis({{}, password});
+  }
+  if (found->is_replica()) {
+    throw Refusal(found->name() + " is a replica of " +
+                  azimuth::printable(found->info.text("master_host")) +
+                  ": run `azimuth init` beside its primary, and then `azimuth join` here");
+  }
+  return {found->address, {}, found->login, found->closed};
+}
+
+RedisChoice choose_next_redis(const RedisOptions& options, const Token& token,
+                              const std::vector<std::string>& replids) {
+  const std::optional<Found> found = existing_redis(options, wanted_by(options), token.login);
+  if (!found) return own_redis(token.login);
+  if (found->is_replica()) {
+    if (std::ranges::find(replids, found->info.text("master_replid")) == replids.end()) {
+      throw Refusal(found->name() + " is a replica of " +
+                    azimuth::printable(found->info.text("master_host")) +
+                    ", and has no copy of this cluster's data: start it empty, without replicaof" +
+                    std::string(kOrOwn));
+    }
+  } else if (!found->info.keyspace().empty()) {
+    throw Refusal(found->name() + " holds other data, which joining would erase: start it empty" +
+                  std::string(kOrOwn));
+  }
+  if (!found->closed && (token.open || found->login.password.empty()) &&
+      !token.login.password.empty()) {
+    throw Refusal(found->name() + " has no password, and the cluster has one: set the same " +
+                  "requirepass there" + std::string(kOrOwn));
+  }
+  return {found->address, {}, found->login, found->closed};
+}
+
+std::string read_secret(const std::string& prompt) {
+  termios before{};
+  const bool terminal = ::tcgetattr(STDIN_FILENO, &before) == 0;
+  if (terminal) {
+    termios quiet = before;
+    quiet.c_lflag = (quiet.c_lflag & ~static_cast<tcflag_t>(ECHO)) | ECHONL;
+    ::tcsetattr(STDIN_FILENO, TCSANOW, &quiet);
+    std::fputs(prompt.c_str(), stderr);
+  }
+  std::array<char, 32 * kKiB> line{};
+  const bool read = std::fgets(line.data(), line.size(), stdin) != nullptr;
+  if (terminal) ::tcsetattr(STDIN_FILENO, TCSANOW, &before);
+  return read ? std::string(line.data(), std::strcspn(line.data(), "\r\n")) : std::string();
+}
+
+}  // namespace azimuth::setup

@@ -1,0 +1,303 @@
+#include "proxy/setup/setup.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <cstdlib>
+#include <functional>
+
+#include "conf/limits.h"
+#include "conf/quoted.h"
+#include "conf/secret.h"
+#include "proxy/base/clock.h"
+#include "proxy/control/places.h"
+#include "proxy/control/reload.h"
+#include "proxy/control/run.h"
+#include "proxy/control/status_client.h"
+#include "proxy/control/status_fields.h"
+#include "proxy/group/membership.h"
+#include "proxy/setup/addresses.h"
+#include "proxy/setup/home.h"
+#include "proxy/setup/launch.h"
+#include "proxy/setup/refusal.h"
+#include "proxy/setup/survey.h"
+
+namespace azimuth::setup {
+namespace {
+
+constexpr Duration kPatience = seconds(30);  // for a node that is not copying
+constexpr Duration kStatusPoll = milliseconds(50);
+constexpr Duration kProgressEvery = seconds(3);
+
+void say(const std::string& text) {
+  std::puts(text.c_str());
+  std::fflush(stdout);
+}
+
+std::string shown(const std::string& path) { return azimuth::printable(std::string_view(path)); }
+
+// --- the plan ------------------------------------------------------------------------------------
+
+// What `init` and `join` decide alike. `host` is where others reach this machine, unless told.
+Plan plan_for(const Options& options, const Home& home, const std::string& host) {
+  Plan plan;
+  plan.paths = home.paths;
+  const std::string machine = host_name();
+  const std::string usual_id = standalone({}, {}, 1, machine.substr(0, machine.find('.'))).node.id;
+  plan.id = options.name.empty() ? usual_id.substr(usual_id.find('-') + 1) : options.name;
+  plan.zone = options.zone;
+  const auto port = [&](int above) { return static_cast<std::uint16_t>(options.base_port + above); };
+  plan.advertise = tcp_endpoint(host, port(1000));
+  if (const std::string& told = options.advertise; !told.empty()) {
+    const bool bare_ipv6 = !told.starts_with('[') && std::ranges::count(told, ':') > 1;
+    const std::string text = bare_ipv6 ? "[" + told + "]" : told;
+    const bool has_port = text.find(':') != std::string::npos && !text.ends_with(']');
+    plan.advertise = must<Mistake>(
+        parse_endpoint(has_port ? text : text + ":" + std::to_string(port(1000))), "--advertise ");
+    if (plan.advertise.kind != Endpoint::Kind::kTcp || is_wildcard(plan.advertise)) {
+      throw Mistake("--advertise: write the address at which other machines reach this one");
+    }
+  }
+  const std::string any = is_ipv6(plan.advertise) ? "::" : "0.0.0.0";
+  plan.peer = tcp_endpoint(is_loopback(plan.advertise) ? plan.advertise.host : any, port(1000));
+  plan.clients = tcp_endpoint(plan.peer.host, port(0));
+  plan.admin = tcp_endpoint("127.0.0.1", port(3000));
+  check_free(plan.clients, false);
+  check_free(plan.peer, true);
+  check_free(plan.admin, false);
+  return plan;
+}
+
+// Closes the clients' port if Redis would let strangers in, and reads the settings as the node will.
+Settings complete(Plan& plan) {
+  if (!plan.redis.closed) plan.clients.host = "127.0.0.1";
+  const std::string& password = plan.redis.login.password;
+  if (!password.empty() && password_in_file(password + "\n").value_or("") != password) {
+    throw Mistake("the password does not fit into a file of one line: choose another");
+  }
+  SettingsResult result = parse_settings(settings_text(plan), plan.paths.settings());
+  read_places(result);
+  if (!result.ok()) throw Mistake(result.errors.front().message);
+  result.settings.redis->password = password;
+  return result.settings;
+}
+
+// --- the node ------------------------------------------------------------------------------------
+
+bool is_member(const Json& status, const std::string& id) {
+  const Json& voters = member(member(status, "cluster"), "voters");
+  const bool votes = std::find(voters.begin(), voters.end(), id) != voters.end();
+  const Json& members = member(status, "members");
+  return is_true(status, "ready") && (votes || voters.size() >= kVotersMax) &&
+         std::any_of(members.begin(), members.end(), [&](const Json& each) {
+           return text_of(each, "id") == id && is_true(each, "ready");
+         });
+}
+
+// Empty unless the node is getting a full copy, or waits for its turn to.
+std::string copy_progress(const Json& status) {
+  const Json& sync = member(member(status, "cluster"), "sync");
+  const std::string state = text_of(sync, "state");
+  if (state == "waiting") return "Waiting for its turn to copy the data: " + text_of(sync, "reason");
+  if (state == "loading") return "Loading the data";
+  if (state != "copying") return {};
+  return "Copying the data: " + std::to_string(std::int64_t(number_of(sync, "bytes") / 1e6)) + " MB";
+}
+
+// Waits until the node is a member, and returns its status; or says why it is none. From the moment
+// that it is part of a cluster, its files are kept whatever happens.
+Result<Json> await_member(const Plan& plan, Launch& node, bool& in_cluster) {
+  std::string why = "it does not answer at " + to_string(plan.admin);
+  Instant deadline = clock_now() + kPatience, next_word = clock_now() + kProgressEvery;
+  while (clock_now() < deadline) {
+    if (node.wait(kStatusPoll)) return system_fault("the node has ended; its log is above");
+    const Result<HttpReply> reply = http_request(plan.admin, "GET", "/status", 1000);
+    if (!reply.ok()) continue;
+    const Json status = Json::parse(reply->body, nullptr, false);
+    in_cluster = in_cluster || number_of(status, "epoch") > 0;
+    if (is_member(status, plan.id)) return status;
+    why = text_of(status, member(status, "why").is_string() ? "why" : "not_ready_reason");
+    if (why == "-") why = "its Redis is not in sync with the primary";
+    const std::string progress = copy_progress(status);
+    if (progress.empty()) continue;
+    deadline = clock_now() + kPatience;
+    if (clock_now() < next_word) continue;
+    next_word = clock_now() + kProgressEvery;
+    say(progress);
+  }
+  return system_fault(plan.id + " has not become a member: " + why);
+}
+
+std::string how_to_connect(const Plan& plan, const Home& home) {
+  const std::string port = std::to_string(plan.clients.port);
+  if (!plan.redis.closed) {
+    return "Redis has no password, so only this machine's clients may connect, at port " + port +
+           ".\nTo serve others, set one and then change [[listen]] in " + shown(plan.paths.settings());
+  }
+  const std::string& user = plan.redis.login.username;
+  return "Clients connect to port " + port + " of any member, with Redis's password:\n\n" +
+         "    REDISCLI_AUTH=$(" + (home.is_system ? "sudo " : "") + "cat " +
+         shown(plan.paths.password()) + ") redis-cli -p " + port +
+         (user.empty() ? "" : " --user " + shown(user));
+}
+
+// Writes the files and runs the node. `done` gets the status, which is null with --no-start.
+int carry_out(const Options& options, const Home& home, const Plan& plan,
+              const std::function<void(const Json& status)>& done) {
+  ::unsetenv("REDISCLI_AUTH");  // the node and its Redis inherit no secret
+  ::unsetenv("AZIMUTH_TOKEN");
+  Files files(home);
+  files.write(plan);
+  const std::string file = shown(plan.paths.settings());
+  const std::string by_hand =
+      std::string(home.owner ? "runuser -u azimuth -- " : "") + "azimuth run --config " + file;
+  say(plan.redis.address ? "Using the Redis at " + to_string(*plan.redis.address) + "."
+                         : "Azimuth runs its own " + plan.redis.program + ", with the data in " +
+                               shown(plan.paths.data_dir) + ".");
+  if (options.no_start) {
+    files.keep();
+    say("Wrote " + file + ". Start the node with:\n\n    " +
+        (has_service(home) ? "sudo systemctl enable --now azimuth" : by_hand) + "\n");
+    done(nullptr);
+    return 0;
+  }
+  Launch node(home);
+  bool in_cluster = false;
+  const Result<Json> status = await_member(plan, node, in_cluster);
+  if (!status.ok() && !in_cluster) {
+    node.stop();
+    throw Refusal(status.error().message);
+  }
+  files.keep();
+  if (status.ok()) {
+    done(*status);
+    say(how_to_connect(plan, home) + "\n");
+  } else {
+    std::fprintf(stderr, "azimuth: %s\nIts files stay, and `azimuth doctor` looks for the cause.\n",
+                 status.error().message.c_str());
+  }
+  if (node.is_service()) {
+    say("The node runs as azimuth.service, with the settings in " + file + ".");
+    return status.ok() ? 0 : kExitFault;
+  }
+  say("The node runs here until Ctrl-C. To start it again: " + by_hand);
+  std::optional<int> exit_code;
+  while (!exit_code) exit_code = node.wait(seconds(60));
+  return *exit_code;
+}
+
+std::string join_line(const Token& token, bool as_root) {
+  return std::string(as_root ? "sudo " : "") + "azimuth join " + to_text(token);
+}
+
+// --- the commands --------------------------------------------------------------------------------
+
+int init(const Options& options) {
+  const Home home = find_home(options.folder);
+  check_vacant(home);
+  Plan plan = plan_for(options, home, likely_address());
+  plan.cluster = options.cluster;
+  std::ranges::copy(random_bytes(SecretKey::kBytes), plan.key.data());
+  plan.redis = choose_first_redis(options.redis);
+  const Token token = must(token_of(complete(plan), plan.key));
+  return carry_out(options, home, plan, [&](const Json& status) {
+    if (!status.is_null()) say(plan.id + " is the primary of the new cluster " + plan.cluster + ".");
+    say("Other machines must reach it at " + to_string(plan.advertise) +
+        ", by TCP and UDP. On each of them, run:\n\n    " + join_line(token, home.is_system) +
+        "\n\nKeep that line secret. `azimuth token` prints it again.");
+    if (!plan.redis.address) return;
+    say("When they have joined, `azimuth align` gives them this Redis's users and settings.");
+  });
+}
+
+Token given_token(const std::string& argument) {
+  const char* const variable = std::getenv("AZIMUTH_TOKEN");
+  std::string text = argument.empty() && variable != nullptr ? variable : argument;
+  if (text.empty() || text == "-") text = read_secret("Token: ");
+  if (text.empty()) {
+    throw Mistake("no token: run the line that `azimuth init` or `azimuth token` has printed");
+  }
+  return must<Mistake>(parse_token(text));
+}
+
+// A dead node's name may be taken over, which replaces that node; but only on purpose.
+void check_unique(const Plan& plan, const NodeRecord& other, bool named) {
+  const bool lives = other.status <= NodeStatus::kSuspect;
+  if (other.id == plan.id && (lives || !named)) {
+    throw Refusal("the cluster has a node called " + plan.id + " already, at " + other.address +
+                  ": choose another name with --name NAME" +
+                  (lives ? "" : ". That node is down; to replace it, say --name " + plan.id));
+  }
+  if (lives && other.address == to_string(plan.advertise)) {
+    throw Refusal(other.id + " has the address " + other.address +
+                  " already: name this machine's with --advertise HOST");
+  }
+}
+
+int join(const Options& options) {
+  const Token token = given_token(options.token);
+  const Home home = find_home(options.folder);
+  check_vacant(home);
+  const Survey survey = survey_cluster(token);
+  Plan plan = plan_for(options, home, address_towards(survey.answered));
+  plan.cluster = token.cluster;
+  plan.key = token.key;
+  plan.shared = token.shared;
+  plan.seeds = {survey.answered};
+  std::vector<std::string> replids;
+  for (const NodeRecord& node : survey.nodes) {
+    check_unique(plan, node, !options.name.empty());
+    if (!node.has_state || node.id == plan.id) continue;
+    replids.push_back(node.replid);
+    const Endpoint seed = parse_endpoint(node.address).value_or(survey.answered);
+    if (plan.seeds.size() < kSeedsMax && std::ranges::count(plan.seeds, seed) == 0) {
+      plan.seeds.push_back(seed);
+    }
+  }
+  plan.redis = choose_next_redis(options.redis, token, replids);
+  plan.redis.closed = plan.redis.closed && token.open;
+  complete(plan);
+  return carry_out(options, home, plan, [&](const Json& status) {
+    if (status.is_null()) return;
+    const Json& cluster = member(status, "cluster");
+    say(plan.id + " is a member of the cluster " + plan.cluster + ", in sync with the primary " +
+        text_of(status, "primary") + ". Voters: " + names_of(cluster, "voters") + ".");
+    if (member(cluster, "voters").size() < 3) say("It takes three to survive the loss of one.");
+  });
+}
+
+int print_token(const Options& options) {
+  const bool is_found = options.config_file.empty();
+  const std::string file = is_found ? find_home(options.folder).paths.settings() : options.config_file;
+  const Result<std::string> text = read_settings_file(file);
+  if (!text.ok()) {
+    throw Refusal(text.error().message + "; run this on a member, as the user who set it up " +
+                  "(with sudo?), or name its settings with --config FILE");
+  }
+  SettingsResult result = parse_settings(*text, file, {}, host_name(), std::getenv);
+  read_password_file(result);
+  if (!result.ok()) throw Mistake(to_string(result.errors.front()));
+  const auto& cluster = result.settings.cluster;
+  const SecretKey key = cluster ? must(read_cluster_key(cluster->key_file))[0].root : SecretKey();
+  say(join_line(must(token_of(result.settings, key)), file == "/etc/azimuth/azimuth.toml"));
+  return 0;
+}
+
+int guarded(const char* command, int (*run)(const Options&), const Options& options) {
+  try {
+    return run(options);
+  } catch (const Refusal& refusal) {
+    std::fflush(stdout);
+    std::fprintf(stderr, "azimuth %s: %s\n", command, refusal.what());
+    return dynamic_cast<const Mistake*>(&refusal) != nullptr ? kExitMistake : kExitFault;
+  }
+}
+
+}  // namespace
+
+int run_init(const Options& options) { return guarded("init", init, options); }
+int run_join(const Options& options) { return guarded("join", join, options); }
+int run_token(const Options& options) { return guarded("token", print_token, options); }
+
+}  // namespace azimuth::setup

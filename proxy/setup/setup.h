@@ -1,0 +1,33 @@
+// `azimuth init`, `azimuth join` and `azimuth token`.
+//
+// Invariants: everything that can be checked is checked before a file is written. If the node then
+// fails before it is part of a cluster, it is stopped and its files are removed. Owned by the main
+// thread.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "proxy/setup/redis_choice.h"
+
+namespace azimuth::setup {
+
+// An empty text means: find it out.
+struct Options {
+  std::string folder;  // --dir
+  std::string name, zone, advertise;
+  std::uint16_t base_port = 6380;  // of clients; nodes meet 1,000 above, the admin port is 3,000 above
+  RedisOptions redis;
+  bool no_start = false;
+  std::string cluster = "main";  // init
+  std::string token;             // join; empty or "-": AZIMUTH_TOKEN or standard input
+  std::string config_file;       // token
+};
+
+// Each returns the exit code: 0, kExitFault or kExitMistake. Without systemd, `init` and `join`
+// return when the node ends.
+int run_init(const Options& options);
+int run_join(const Options& options);
+int run_token(const Options& options);
+
+}  // namespace azimuth::setup

@@ -1,0 +1,54 @@
+#include "proxy/setup/survey.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "conf/quoted.h"
+#include "proxy/group/node_probe.h"
+#include "proxy/setup/refusal.h"
+
+namespace azimuth::setup {
+namespace {
+
+// Why one cannot join through this node, and what to do; empty if one can.
+std::string obstacle_at(const NodeAnswer& answer, const Token& token) {
+  using Tcp = NodeAnswer::Tcp;
+  const std::string detail = azimuth::printable(std::string_view(answer.detail));
+  const std::string anew = "run `azimuth token` on a member that is up, and use that line";
+  switch (answer.tcp) {
+    case Tcp::kUnreachable:
+    case Tcp::kSilent:
+      return "does not answer (" + detail +
+             "). Open that port for TCP and UDP; or, if that machine is down, " + anew;
+    case Tcp::kNotListening:
+      return "runs no azimuth (" + detail + "). Start it there, or " + anew;
+    case Tcp::kOtherKey:
+      return "has another cluster key, so the token is outdated or another cluster's: " + anew;
+    case Tcp::kRefuses:
+      return "refuses the connection (" + detail + "): " + anew;
+    case Tcp::kAnswers:
+      break;
+  }
+  if (answer.cluster != token.cluster) return "is a node of another cluster: " + anew;
+  if (!answer.udp) return "answers by TCP and not by UDP: open that port for both";
+  const bool led = std::ranges::any_of(answer.records, [](const NodeRecord& node) {
+    return node.leader == node.id && node.status <= NodeStatus::kSuspect;
+  });
+  return led ? "" : "knows no primary: `azimuth status` there says why. Join when there is one";
+}
+
+}  // namespace
+
+Survey survey_cluster(const Token& token) {
+  std::vector<NodeAnswer> answers = probe_nodes(token.nodes, {token.cluster, {keys_of(token.key)}});
+  std::string why;
+  for (std::size_t i = 0; i < answers.size(); ++i) {
+    const std::string obstacle = obstacle_at(answers[i], token);
+    if (obstacle.empty()) return {token.nodes[i], std::move(answers[i].records)};
+    why.append(why.empty() ? "" : "\n").append(to_string(token.nodes[i])).append(" " + obstacle);
+  }
+  throw Refusal(why);
+}
+
+}  // namespace azimuth::setup

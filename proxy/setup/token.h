@@ -1,0 +1,41 @@
+// What a machine needs to join a cluster, as one word:
+//
+//   azimuth1- | base64url of (fields as in health/wire.h | checksum 4)
+//
+// Invariants: a token holds the cluster key and Redis's password, so no error quotes any of it. One
+// that is cut or altered does not decode. A later release may append fields. Pure.
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "conf/endpoint.h"
+#include "conf/result.h"
+#include "conf/settings.h"
+#include "proxy/peer/cluster_key.h"
+
+namespace azimuth::setup {
+
+struct Login {
+  std::string username, password;  // both empty: none
+};
+
+struct Token {
+  std::string cluster;
+  SecretKey key;
+  std::vector<Endpoint> nodes;  // peer addresses, at least one
+  Login login;                  // azimuth's own, at every member's Redis
+  bool open = false;            // clients may come from the network: Redis asks them for a password
+  std::string shared;           // settings that all members need alike: TOML, within [cluster]
+};
+
+// The token that the member with these settings hands out. An error if it needs more than a token
+// can carry, such as certificates.
+Result<Token> token_of(const Settings& settings, const SecretKey& key);
+
+std::string to_text(const Token& token);
+// White space is skipped, since terminals and mail wrap long lines. The error says what to do.
+Result<Token> parse_token(std::string_view text);
+
+}  // namespace azimuth::setup
