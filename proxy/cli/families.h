@@ -10,6 +10,8 @@ namespace azimuth::cli {
 
 void add_program(Commands& commands);
 
+void add_setup_commands(Commands& commands);
+
 void add_run_commands(Commands& commands);
 
 void add_dev_command(Commands& commands);
@@ -25,6 +27,8 @@ void add_keygen_command(Commands& commands);
 // In the order of --help.
 inline constexpr std::array kFamilies = {
     add_program,
+
+    add_setup_commands,  // init, join, token
 
     add_run_commands,  // run, check
     add_dev_command,

@@ -9,6 +9,7 @@ void add_program(Commands& commands) {
       "", "Azimuth gives stock Redis and Valkey automatic failover, and reads in the local zone.");
   program.examples = {
       "dev --zones 3  # try a cluster on this machine",
+      "init  # found a cluster; it prints the line for the other machines",
       "run --redis 127.0.0.1:6379  # serve clients in front of one Redis",
       "status  # see how the node and its cluster are",
       "switchover b1  # make b1 the primary",

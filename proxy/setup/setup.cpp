@@ -174,8 +174,8 @@ int carry_out(const Options& options, const Home& home, const Plan& plan,
     done(*status);
     say(how_to_connect(plan, home) + "\n");
   } else {
-    std::fprintf(stderr, "azimuth: %s\nIts files stay, and `azimuth doctor` looks for the cause.\n",
-                 status.error().message.c_str());
+    std::fprintf(stderr, "azimuth: %s\nIts files stay. To find the cause: azimuth doctor --config %s\n",
+                 status.error().message.c_str(), file.c_str());
   }
   if (node.is_service()) {
     say("The node runs as azimuth.service, with the settings in " + file + ".");

@@ -6,7 +6,7 @@ import re
 
 # Each includes only from its left.
 FOLDERS = ["base", "rest", "net", "redis", "peer", "data", "command", "shards", "front", "merge",
-           "group", "backup", "live", "control", "cli"]
+           "group", "backup", "live", "control", "setup", "cli"]
 PROGRAM = ["main.cpp", "cli.h", "cli.cpp"]  # to the right of all folders
 
 # proxy/redis is tested and simulated without sockets. <sys/uio.h> is allowed: iovec only describes memory.

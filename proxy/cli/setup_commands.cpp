@@ -1,0 +1,70 @@
+// `azimuth init`, `azimuth join` and `azimuth token`.
+#include <cstdlib>
+
+#include "proxy/cli/families.h"
+#include "proxy/cli/settings_options.h"
+#include "proxy/setup/setup.h"
+
+namespace azimuth::cli {
+namespace {
+
+void add_new_node_options(Command& command, setup::Options& options) {
+  command.text("--redis", "ADDR", "A running Redis on this machine", options.redis.address)
+      .not_empty();
+  command.flag("--own-redis", "Run a redis-server, whatever runs already", options.redis.own);
+  command.text("--user", "NAME", "Azimuth's user at a running Redis", options.redis.user);
+  command.text("--password-file", "FILE", "Redis's password; or set REDISCLI_AUTH",
+               options.redis.password_file);
+  command.text("--name", "NAME", "This node's name; without it, the host's", options.name);
+  command.text("--zone", "NAME", "This node's zone", options.zone);
+  command.text("--advertise", "HOST", "Where other machines reach this one", options.advertise);
+  command.number("--base-port", "PORT", "For clients (6380); +1000 nodes, +3000 admin",
+                 options.base_port, 1, 65535 - 3000);
+  command.text("--dir", "DIR", "Keep the settings and the data there", options.folder).not_empty();
+  command.flag("--no-start", "Only write the files", options.no_start);
+  command.notes =
+      "A Redis at 127.0.0.1:6379 is used if it has data, clients or a password. Otherwise azimuth\n"
+      "runs its own. For root the files go to /etc/azimuth, and the node runs as azimuth.service.\n"
+      "For other users they go to ~/.azimuth. Without that service the node runs in the foreground.";
+}
+
+std::function<int()> new_node_action(const Command& command, const setup::Options& options,
+                                     int (*run)(const setup::Options&)) {
+  return [&command, &options, run] {
+    const bool both = options.redis.own && !options.redis.address.empty();
+    return both ? mistake(command, "--redis and --own-redis exclude each other.") : run(options);
+  };
+}
+
+}  // namespace
+
+void add_setup_commands(Commands& commands) {
+  Command& init = commands.add("init", "Found a cluster, and print the line that others join with");
+  init.examples = {"init", "init --redis 127.0.0.1:6379  # with the data of a running Redis"};
+  auto& first = init.keep<setup::Options>();
+  init.text("--cluster", "NAME", "The cluster's name; without it, main", first.cluster).not_empty();
+  add_new_node_options(init, first);
+  init.action = new_node_action(init, first, setup::run_init);
+
+  Command& join = commands.add("join", "Make this machine a member of a cluster");
+  join.examples = {"join TOKEN", "join < FILE  # keeps the token out of the shell's history"};
+  auto& next = join.keep<setup::Options>();
+  join.text("", "TOKEN", "Without it: AZIMUTH_TOKEN, or standard input", next.token).secret();
+  add_new_node_options(join, next);
+  join.action = new_node_action(join, next, setup::run_join);
+
+  Command& token = commands.add("token", "Print the line that other machines join with");
+  token.examples = {"token"};
+  auto& member = token.keep<setup::Options>();
+  token.text("--config,-c", "FILE", "This member's settings", member.config_file).bare();
+  token.text("--dir", "DIR", "As it was given to init or join", member.folder);
+  token.action = [&member] {
+    const char* const usual = std::getenv(kSettingsVariable);
+    if (usual != nullptr && member.config_file.empty() && member.folder.empty()) {
+      member.config_file = usual;
+    }
+    return setup::run_token(member);
+  };
+}
+
+}  // namespace azimuth::cli
