@@ -1,0 +1,175 @@
+"""`azimuth init`, `join` and `token` on bare machines: the way to a cluster, and each refusal (I13)."""
+# load: 30 s, 40 % of a core
+import pathlib
+import re
+import socket
+import stat
+from typing import Any
+
+import netns
+from harness import Stage, only_azimuth, wait_until
+from machines import ORDINARY_USER, SERVICE_USER, Machine, Machines, child_of
+
+TOKEN = r"azimuth join (azimuth1-\S+)\n"
+RUNS_HERE = "The node runs here"
+
+
+def token_in(output: str) -> str:
+    return re.findall(TOKEN, output)[0]
+
+
+def refuses(machine: Machine, *words: str, saying: str, code: int = 1, **named: Any) -> None:
+    """The command fails with that reason, shows no token, and leaves the machine's files as they were."""
+    before = machine.files()
+    program = machine.start("azimuth", *words, **named)
+    assert program.exit_code() == code and re.search(saying, program.output(), re.S), program.output()
+    assert not re.search(r"azimuth1-\S{8}", program.output()), program.output()
+    assert machine.files() == before
+
+
+def writes(machine: Machine, password: str) -> None:
+    wait_until(lambda: machine.ask("SET", "probe", 1, password=password) == "OK", 60, f"a write at {machine.name}")
+
+
+@only_azimuth
+def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: Stage) -> None:
+    with Machines(stage) as machines:
+        a, b, c = machines.add("a.example.com"), machines.add("b"), machines.add("c")
+        a.redis()
+        b.redis()
+        said = a.run("azimuth", "init")
+        assert "a is the primary" in said and "empty and unused" in said and f"{a.address}:7380" in said, said
+        token = token_in(said)
+        password = (a.root / "etc/azimuth/redis.password").read_text().strip()
+        assert len(password) >= 20 and password not in said
+        assert a.ask("SET", "k", "v", password=password) == "OK"
+        assert "b is a member" in b.run("azimuth", "join", token)
+        assert "Voters: a, b, c" in c.run("azimuth", "join", stdin=token[:50] + " " + token[50:] + "\r\n")
+        for machine in (a, b, c):
+            assert c.ask("GET", "k", host=machine.address).startswith("NOAUTH")
+            assert c.ask("GET", "k", host=machine.address, password=password) == b"v"
+            assert "enable azimuth.service" in (machine.root / "run/systemctl.log").read_text()
+            for name, owner, mode in (("cluster.key", SERVICE_USER, 0o600), ("redis.password", SERVICE_USER, 0o600),
+                                      ("azimuth.toml", 0, 0o640)):
+                facts = (machine.root / "etc/azimuth" / name).stat()
+                assert (facts.st_uid, facts.st_gid, stat.S_IMODE(facts.st_mode)) == (owner, SERVICE_USER, mode), name
+            assert all(secret not in machine.journal() + machine.settings.read_text() for secret in (token, password))
+        assert a.ask("DBSIZE", port=6379) == 0 and a.ask("SET", "k", 1, port=6379) == "OK"
+        assert token_in(a.run("azimuth", "token")) == token
+        for machine, words in ((a, ["init"]), (b, ["init"]), (b, ["join", token])):
+            settings, again = machine.settings.read_text(), machine.start("azimuth", *words)
+            assert again.exit_code() == 1 and "set up already" in again.output(), again.output()
+            assert machine.settings.read_text() == settings
+
+        wait_until(lambda: all(each.status()["cluster"]["voters"] == ["a", "b", "c"] for each in (b, c)), what="three vote")
+        a.power_off()
+        writes(b, password)
+        assert c.ask("GET", "k", password=password) == b"v"
+
+        # Without the first machine, the others find each other again, and let a new one in.
+        for machine in (b, c):
+            machine.power_off()
+        for machine in (b, c):
+            machine.boot()
+            machine.run("systemctl", "restart", "azimuth.service")
+        for machine in (b, c):
+            wait_until(lambda: {"b", "c"} <= {each["id"] for each in machine.status().get("members", []) if each["alive"]},
+                       60, "b and c meet")
+
+
+@only_azimuth
+def a_live_redis_and_its_replica_become_the_cluster(stage: Stage) -> None:
+    with Machines(stage) as machines:
+        a, b, c = machines.add("a"), machines.add("b"), machines.add("c")
+        a.redis("--requirepass", "s3cret", "--repl-diskless-sync-delay", "0")
+        b.redis("--requirepass", "s3cret", "--masterauth", "s3cret", "--replicaof", a.address, "6379")
+        assert a.ask("SET", "k", "v", port=6379, password="s3cret") == "OK"
+        wait_until(lambda: b.ask("GET", "k", port=6379, password="s3cret") == b"v", what="the replica has it")
+        refuses(a, "init", saying="wants a password.*--password-file")
+        refuses(a, "init", saying="refuses that password", REDISCLI_AUTH="wrong")
+        refuses(b, "init", saying="is a replica of.*beside its primary", REDISCLI_AUTH="s3cret")
+        said = a.run("azimuth", "init", REDISCLI_AUTH="s3cret")
+        assert "Using the Redis at 127.0.0.1:6379" in said, said
+        token = token_in(said)
+        second = a.start("azimuth", "init", "--dir", "/run/home/second", "--base-port", "6400", REDISCLI_AUTH="s3cret")
+        assert second.exit_code() == 1 and "belongs to another azimuth" in second.output(), second.output()
+        assert "Using the Redis" in b.run("azimuth", "join", AZIMUTH_TOKEN=token)
+
+        c.redis("--requirepass", "s3cret")
+        assert c.ask("SET", "mine", 1, port=6379, password="s3cret") == "OK"
+        refuses(c, "join", token, saying="holds other data.*--own-redis")
+        for port, options, saying in ((7001, ["--requirepass", "other"], "refuses the cluster's login"),
+                                      (7002, [], "has no password"),
+                                      (7003, ["--replicaof", "127.0.0.1", "7002"], "no copy of this cluster's data")):
+            c.redis(*options, port=port)
+            refuses(c, "join", token, "--redis", f"127.0.0.1:{port}", saying=saying)
+        refuses(c, "join", token, "--redis", "127.0.0.1:7004", saying="refused; start it")
+        refuses(c, "join", token, "--redis", f"{a.address}:6379", saying="another machine", code=2)
+        assert "Voters: a, b, c" in c.run("azimuth", "join", token, "--own-redis")
+        assert c.ask("GET", "k", password="s3cret") == b"v"
+        assert c.ask("INCR", "mine", port=6379, password="s3cret") == 2
+
+
+@only_azimuth
+def an_ordinary_user_gets_a_node_in_the_foreground_and_no_open_port_without_a_password(stage: Stage) -> None:
+    with Machines(stage) as machines:
+        a, b = machines.add("a", systemd=False), machines.add("b", systemd=False)
+        a.redis()
+        assert a.ask("SET", "k", "v", port=6379) == "OK"
+        first = a.start("azimuth", "init", user=ORDINARY_USER)
+        first.says("Redis has no password")
+        token = first.says(TOKEN)[1]
+        assert token_in(a.run("azimuth", "token", user=ORDINARY_USER)) == token
+        second = b.start("azimuth", "join", token)  # root, as in a container
+        second.says(RUNS_HERE)
+        joiner = child_of(second.process.pid)
+        assert token[12:].encode() not in pathlib.Path(f"/proc/{joiner}/cmdline").read_bytes()
+        assert pathlib.Path(f"/proc/{child_of(joiner)}").stat().st_uid == SERVICE_USER
+        assert b.ask("GET", "k") == b"v"
+        assert b.ask("PING", host=a.address) is None and a.ask("PING", host=b.address) is None
+        assert second.interrupt() == 0, second.output()
+        assert first.interrupt() == 0, first.output()
+        assert b.ask("PING") is None
+
+        # Even with its state lost, and alone, a node that has joined founds no cluster.
+        b.run("sh", "-c", "rm -r /var/lib/azimuth/*")
+        b.start("azimuth", "run", "--config", "/etc/azimuth/azimuth.toml", user=SERVICE_USER)
+        wait_until(lambda: "waiting to hear from a member" in b.status().get("why", ""), what="it waits")
+        a.start("azimuth", "run", "--config", "/run/home/.azimuth/azimuth.toml", user=ORDINARY_USER)
+        wait_until(lambda: {each["id"] for each in b.status()["members"]} == {"a", "b"}, what="it finds the first")
+
+
+@only_azimuth
+def bad_input_is_named_and_leaves_nothing_behind(stage: Stage) -> None:
+    with Machines(stage) as machines:
+        a, twin = machines.add("a"), machines.add("a", systemd=False)
+        foreign = token_in(a.run("azimuth", "init", "--dir", "/run/home/other", "--no-start"))
+        refuses(twin, "join", foreign, saying="runs no azimuth")
+        token = token_in(a.run("azimuth", "init"))
+        refuses(twin, "join", foreign, saying="outdated or another cluster's")
+        for cut in (token[:-1], token[:40], token[:30] + ("A" if token[30] != "A" else "B") + token[31:]):
+            refuses(twin, "join", cut, saying="cut short or mistyped.*azimuth token", code=2)
+        refuses(twin, "join", "K10abc::server:def", saying="no token of azimuth's", code=2)
+        refuses(twin, "join", saying="no token", code=2)
+        refuses(twin, "join", token, saying="called a already.*--name")
+        refuses(twin, "join", token, "--name", "b", "--advertise", a.address, saying="has the address")
+        refuses(twin, "init", "--name", "no good", saying="id", code=2)
+        refuses(twin, "token", saying="no member of a cluster")
+        refuses(twin, "init", saying="no redis-server on the PATH", PATH="/run/bin")
+        for kind, port in ((socket.SOCK_STREAM, 6380), (socket.SOCK_DGRAM, 7380), (socket.SOCK_STREAM, 9380)):
+            with twin.place.net.inside(), socket.socket(type=kind) as taken:
+                taken.bind(("127.0.0.1", port))
+                refuses(twin, "init", saying=f":{port}: Address already in use.*--base-port")
+        twin.script("redis-server", "#!/bin/sh\necho broken on purpose\nexit 3\n")
+        refuses(twin, "init", saying="broken on purpose.*the node has ended")
+        (twin.root / "lib/azimuth/group.state").touch()
+        refuses(twin, "init", saying="is not empty")
+        (twin.root / "lib/azimuth/group.state").unlink()
+        twin.settings.write_text(twin.settings.read_text().replace("6379", "6378"))
+        refuses(twin, "init", saying="settings of yours")
+        a.place.unplug()
+        refuses(twin, "join", token, "--dir", "/run/home/b", saying="does not answer.*machine is down")
+
+
+if __name__ == "__main__":
+    netns.run(__doc__)
