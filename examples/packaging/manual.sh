@@ -83,6 +83,14 @@ The settings of
 .BR azimuth.service ,
 and of a command without \-\-config or \-\-addr.
 .TP
+.IR /etc/azimuth/cluster.key ", " /etc/azimuth/redis.password
+The secrets that
+.BR init " and " join
+write.
+.TP
+.I ~/.azimuth
+Where they put all files for a user other than root.
+.TP
 .I /var/lib/azimuth
 What a node of a cluster remembers across restarts.
 .SH ENVIRONMENT
@@ -92,6 +100,13 @@ The settings file to read instead of /etc/azimuth/azimuth.toml.
 .TP
 .B AZIMUTH_ADMIN_PASSWORD
 The admin.password of the node that a command asks.
+.TP
+.B AZIMUTH_TOKEN
+The token for
+.BR join .
+.TP
+.B REDISCLI_AUTH
+The password of Redis.
 .SH SEE ALSO
 .BR redis\-server (1),
 .BR redis\-cli (1),

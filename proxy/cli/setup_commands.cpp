@@ -25,7 +25,8 @@ void add_new_node_options(Command& command, setup::Options& options) {
   command.notes =
       "A Redis at 127.0.0.1:6379 is used if it has data, clients or a password. Otherwise azimuth\n"
       "runs its own. For root the files go to /etc/azimuth, and the node runs as azimuth.service.\n"
-      "For other users they go to ~/.azimuth. Without that service the node runs in the foreground.";
+      "For other users they go to ~/.azimuth. Without that service the node runs in the "
+      "foreground.";
 }
 
 std::function<int()> new_node_action(const Command& command, const setup::Options& options,

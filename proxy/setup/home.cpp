@@ -74,8 +74,8 @@ Home find_home(const std::string& folder) {
     throw Mistake("HOME is not set: name a folder for the node's files with --dir DIR");
   }
   if (folder.starts_with('~')) throw Mistake("--dir: write the whole path, without ~");
-  std::string path =
-      fs::absolute(folder.empty() ? fs::path(users) / ".azimuth" : fs::path(folder)).lexically_normal();
+  std::string path = fs::absolute(folder.empty() ? fs::path(users) / ".azimuth" : fs::path(folder))
+                         .lexically_normal();
   if (path.ends_with('/')) path.pop_back();
   return {{path, path + "/data"}, false, std::nullopt};
 }
@@ -87,14 +87,15 @@ void check_vacant(const Home& home) {
     const std::string text = must(read_settings_file(paths.settings()));
     const SettingsResult parsed = parse_settings(text, file, {}, {}, std::getenv);
     if (parsed.ok() && parsed.settings.cluster) {
-      throw Refusal("this machine is set up already, as a node of the cluster " +
-                    parsed.settings.cluster->name + " (" + file + ").\n`azimuth status` shows it, " +
-                    "and `azimuth token` prints the line for other machines. To start it: " +
-                    (home.is_system ? "systemctl start azimuth, or " : "") +
-                    "azimuth run --config " + file);
+      throw Refusal(
+          "this machine is set up already, as a node of the cluster " +
+          parsed.settings.cluster->name + " (" + file + ").\n`azimuth status` shows it, " +
+          "and `azimuth token` prints the line for other machines. To start it: " +
+          (home.is_system ? "systemctl start azimuth, or " : "") + "azimuth run --config " + file);
     }
     if (!is_sample(text, parsed)) {
-      throw Refusal(file + " holds settings of yours: move it away, and stop the azimuth that uses it");
+      throw Refusal(file +
+                    " holds settings of yours: move it away, and stop the azimuth that uses it");
     }
   }
   for (const std::string& path : {paths.key(), paths.password()}) {

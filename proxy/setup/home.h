@@ -30,7 +30,8 @@ Home find_home(const std::string& folder);
 // Throws if a node has been set up there, or has left data.
 void check_vacant(const Home& home);
 
-// Writes the plan's files. The destructor puts back what was there before, unless keep() was called.
+// Writes the plan's files. The destructor puts back what was there before, unless keep() was
+// called.
 class Files {
  public:
   explicit Files(Home home) : home_(std::move(home)) {}

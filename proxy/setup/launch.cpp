@@ -71,7 +71,8 @@ Launch::Launch(const Home& home) {
                   ::setuid(owner->user) != 0 || ::chdir("/") != 0)) {
       return false;
     }
-    // In a session of its own, the node gets Ctrl-C once: a second signal would cut its drain short.
+    // In a session of its own, the node gets Ctrl-C once: a second signal would cut its drain
+    // short.
     return ::setsid() >= 0 && ::prctl(PR_SET_PDEATHSIG, SIGTERM) == 0 &&
            ::dup2(STDERR_FILENO, STDOUT_FILENO) >= 0 &&
            ::pthread_sigmask(SIG_SETMASK, &before, nullptr) == 0;

@@ -115,7 +115,8 @@ void log_in(merge::Redis& redis, Found& found, const Login& clusters) {
 }
 
 // None if nothing listens at the usual address.
-std::optional<Found> look_at_redis(const RedisOptions& options, Found found, const Login& clusters) {
+std::optional<Found> look_at_redis(const RedisOptions& options, Found found,
+                                   const Login& clusters) {
   std::string why;
   const std::optional<SocketAddress> address = resolve_address(found.address, why);
   if (!address) throw Refusal(found.name() + ": " + why);
@@ -192,7 +193,8 @@ RedisChoice choose_first_redis(const RedisOptions& options) {
     if (!wanted.login.username.empty()) throw Mistake("--user is for an existing Redis");
     if (!wanted.login.password.empty()) return own_redis(wanted.login);
     std::string password = to_base64(random_bytes(18));
-    std::ranges::replace_if(password, [](char c) { return c == '+' || c == '/'; }, 'x');
+    std::ranges::replace_if(
+        password, [](char c) { return c == '+' || c == '/'; }, 'x');
     return own_redis({{}, password});
   }
   if (found->is_replica()) {

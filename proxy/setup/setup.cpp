@@ -47,7 +47,9 @@ Plan plan_for(const Options& options, const Home& home, const std::string& host)
   const std::string usual_id = standalone({}, {}, 1, machine.substr(0, machine.find('.'))).node.id;
   plan.id = options.name.empty() ? usual_id.substr(usual_id.find('-') + 1) : options.name;
   plan.zone = options.zone;
-  const auto port = [&](int above) { return static_cast<std::uint16_t>(options.base_port + above); };
+  const auto port = [&](int above) {
+    return static_cast<std::uint16_t>(options.base_port + above);
+  };
   plan.advertise = tcp_endpoint(host, port(1000));
   if (const std::string& told = options.advertise; !told.empty()) {
     const bool bare_ipv6 = !told.starts_with('[') && std::ranges::count(told, ':') > 1;
@@ -69,7 +71,8 @@ Plan plan_for(const Options& options, const Home& home, const std::string& host)
   return plan;
 }
 
-// Closes the clients' port if Redis would let strangers in, and reads the settings as the node will.
+// Closes the clients' port if Redis would let strangers in, and reads the settings as the node
+// will.
 Settings complete(Plan& plan) {
   if (!plan.redis.closed) plan.clients.host = "127.0.0.1";
   const std::string& password = plan.redis.login.password;
@@ -99,10 +102,12 @@ bool is_member(const Json& status, const std::string& id) {
 std::string copy_progress(const Json& status) {
   const Json& sync = member(member(status, "cluster"), "sync");
   const std::string state = text_of(sync, "state");
-  if (state == "waiting") return "Waiting for its turn to copy the data: " + text_of(sync, "reason");
+  if (state == "waiting")
+    return "Waiting for its turn to copy the data: " + text_of(sync, "reason");
   if (state == "loading") return "Loading the data";
   if (state != "copying") return {};
-  return "Copying the data: " + std::to_string(std::int64_t(number_of(sync, "bytes") / 1e6)) + " MB";
+  return "Copying the data: " + std::to_string(std::int64_t(number_of(sync, "bytes") / 1e6)) +
+         " MB";
 }
 
 // Waits until the node is a member, and returns its status; or says why it is none. From the moment
@@ -133,7 +138,8 @@ std::string how_to_connect(const Plan& plan, const Home& home) {
   const std::string port = std::to_string(plan.clients.port);
   if (!plan.redis.closed) {
     return "Redis has no password, so only this machine's clients may connect, at port " + port +
-           ".\nTo serve others, set one and then change [[listen]] in " + shown(plan.paths.settings());
+           ".\nTo serve others, set one and then change [[listen]] in " +
+           shown(plan.paths.settings());
   }
   const std::string& user = plan.redis.login.username;
   return "Clients connect to port " + port + " of any member, with Redis's password:\n\n" +
@@ -174,7 +180,8 @@ int carry_out(const Options& options, const Home& home, const Plan& plan,
     done(*status);
     say(how_to_connect(plan, home) + "\n");
   } else {
-    std::fprintf(stderr, "azimuth: %s\nIts files stay. To find the cause: azimuth doctor --config %s\n",
+    std::fprintf(stderr,
+                 "azimuth: %s\nIts files stay. To find the cause: azimuth doctor --config %s\n",
                  status.error().message.c_str(), file.c_str());
   }
   if (node.is_service()) {
@@ -202,7 +209,8 @@ int init(const Options& options) {
   plan.redis = choose_first_redis(options.redis);
   const Token token = must(token_of(complete(plan), plan.key));
   return carry_out(options, home, plan, [&](const Json& status) {
-    if (!status.is_null()) say(plan.id + " is the primary of the new cluster " + plan.cluster + ".");
+    if (!status.is_null())
+      say(plan.id + " is the primary of the new cluster " + plan.cluster + ".");
     say("Other machines must reach it at " + to_string(plan.advertise) +
         ", by TCP and UDP. On each of them, run:\n\n    " + join_line(token, home.is_system) +
         "\n\nKeep that line secret. `azimuth token` prints it again.");
@@ -269,7 +277,8 @@ int join(const Options& options) {
 
 int print_token(const Options& options) {
   const bool is_found = options.config_file.empty();
-  const std::string file = is_found ? find_home(options.folder).paths.settings() : options.config_file;
+  const std::string file =
+      is_found ? find_home(options.folder).paths.settings() : options.config_file;
   const Result<std::string> text = read_settings_file(file);
   if (!text.ok()) {
     throw Refusal(text.error().message + "; run this on a member, as the user who set it up " +

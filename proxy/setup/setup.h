@@ -16,7 +16,8 @@ namespace azimuth::setup {
 struct Options {
   std::string folder;  // --dir
   std::string name, zone, advertise;
-  std::uint16_t base_port = 6380;  // of clients; nodes meet 1,000 above, the admin port is 3,000 above
+  std::uint16_t base_port =
+      6380;  // of clients; nodes meet 1,000 above, the admin port is 3,000 above
   RedisOptions redis;
   bool no_start = false;
   std::string cluster = "main";  // init

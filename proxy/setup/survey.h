@@ -1,5 +1,5 @@
-// What the cluster that a token names says of itself. Asking leaves no trace there. Blocks; owned by
-// the main thread.
+// What the cluster that a token names says of itself. Asking leaves no trace there. Blocks; owned
+// by the main thread.
 #pragma once
 
 #include <vector>

@@ -108,7 +108,8 @@ Result<Token> parse_token(std::string_view given) {
   std::ranges::replace(text, '_', '/');
   text.append((4 - text.size() % 4) % 4, '=');
   const std::string bytes = from_base64(text).value_or("");
-  const std::string_view fields(bytes.data(), bytes.size() - std::min(bytes.size(), kChecksumBytes));
+  const std::string_view fields(bytes.data(),
+                                bytes.size() - std::min(bytes.size(), kChecksumBytes));
   WireReader in(fields);
   if (!bytes.ends_with(checksum_of(fields))) in.fail();
   Token token;

@@ -1,0 +1,83 @@
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "proxy/setup/plan.h"
+#include "proxy/setup/token.h"
+#include "tests/catch.h"
+
+namespace azimuth::join_token_test {
+
+using namespace setup;
+
+Plan sample_plan() {
+  Plan plan;
+  plan.paths = {"/etc/a \"b\"", "/var/lib/azimuth"};
+  plan.id = "a";
+  plan.redis = {tcp_endpoint("127.0.0.1", 6379), "", {"operator", ""}, true};
+  plan.clients = tcp_endpoint("::", 6380);
+  plan.peer = tcp_endpoint("::", 7380);
+  plan.advertise = tcp_endpoint("fd00::1", 7380);
+  plan.admin = tcp_endpoint("127.0.0.1", 9380);
+  plan.cluster = "orders";
+  std::fill_n(plan.key.data(), SecretKey::kBytes, 0xFB);
+  plan.redis.login.password = "p@ss \"word\"";
+  plan.seeds = {tcp_endpoint("b.internal", 7380)};
+  return plan;
+}
+
+Settings settings_of(const Plan& plan) {
+  SettingsResult result = parse_settings(settings_text(plan), "f");
+  INFO((result.ok() ? "" : to_string(result.errors.front())));
+  REQUIRE(result.ok());
+  result.settings.redis->password = plan.redis.login.password;
+  return result.settings;
+}
+
+TEST_CASE("a token carries the key, the login, the addresses and the cluster's settings") {
+  Plan plan = sample_plan();
+  Settings first = settings_of(plan);
+  first.cluster->partition = Partition::kMerge;
+  first.cluster->prefer = {"a", "b"};
+
+  first.merge.keys = {"cache:*", "!\"x"};
+  const Token token =
+      *parse_token("sudo azimuth join " + to_text(*token_of(first, plan.key)) + "\n");
+  CHECK(token.cluster == "orders");
+  CHECK(token.key.view() == plan.key.view());
+  CHECK(token.nodes == std::vector{plan.advertise, plan.seeds[0]});
+  CHECK(token.login.username == "operator");
+  CHECK(token.login.password == plan.redis.login.password);
+  CHECK(token.open);
+  plan.shared = token.shared;
+  const Settings next = settings_of(plan);
+  CHECK(next.cluster == first.cluster);
+  CHECK(next.merge == first.merge);
+  CHECK(next.cluster->bootstrap_expect == 0);
+}
+
+TEST_CASE("a token that is cut anywhere, or has a wrong character, is refused") {
+  const Plan plan = sample_plan();
+  const std::string text = to_text(*token_of(settings_of(plan), plan.key));
+  for (std::size_t at = 0; at < text.size(); ++at) {
+    INFO(at);
+    CHECK_FALSE(parse_token(text.substr(0, at)).ok());
+    if (at + 1 == text.size()) break;  // the last character has bits to spare
+    for (const char other : {'A', '*', '\xFF'}) {
+      std::string wrong = text;
+      wrong[at] = other;
+      CHECK(parse_token(wrong).ok() == (wrong == text));
+    }
+  }
+}
+
+TEST_CASE("no token opens a port without a password, or stands in for certificates") {
+  const Plan plan = sample_plan();
+  Settings settings = settings_of(plan);
+  settings.redis->password.clear();
+  CHECK_FALSE(token_of(settings, plan.key)->open);
+  settings.peer->tls_cert_file = "node.crt";
+  CHECK_FALSE(token_of(settings, plan.key).ok());
+}
+
+}  // namespace azimuth::join_token_test
