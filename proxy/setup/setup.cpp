@@ -10,6 +10,7 @@
 #include "conf/limits.h"
 #include "conf/quoted.h"
 #include "conf/secret.h"
+#include "health/group_state.h"
 #include "proxy/base/clock.h"
 #include "proxy/control/places.h"
 #include "proxy/control/reload.h"
@@ -102,25 +103,30 @@ bool is_member(const Json& status, const std::string& id) {
 std::string copy_progress(const Json& status) {
   const Json& sync = member(member(status, "cluster"), "sync");
   const std::string state = text_of(sync, "state");
-  if (state == "waiting")
-    return "Waiting for its turn to copy the data: " + text_of(sync, "reason");
+  if (state == "waiting") return "Waiting to copy the data: " + text_of(sync, "reason");
   if (state == "loading") return "Loading the data";
   if (state != "copying") return {};
-  return "Copying the data: " + std::to_string(std::int64_t(number_of(sync, "bytes") / 1e6)) +
-         " MB";
+  return "Copying the data: " +
+         std::to_string(static_cast<std::int64_t>(number_of(sync, "bytes") / 1e6)) + " MB";
 }
 
-// Waits until the node is a member, and returns its status; or says why it is none. From the moment
-// that it is part of a cluster, its files are kept whatever happens.
-Result<Json> await_member(const Plan& plan, Launch& node, bool& in_cluster) {
+// Whether the node has heard of its cluster's voters, and so may hold promises and data.
+bool is_in_cluster(const Paths& paths) {
+  const Result<GroupState> state =
+      decode_group_state(read_settings_file(paths.data_dir + "/group.state").value_or(""));
+  return state.ok() && state->electorate.version > 0;
+}
+
+// Waits until the node is a member, and returns its status; or says why it is none.
+Result<Json> await_member(const Plan& plan, Launch& node) {
   std::string why = "it does not answer at " + to_string(plan.admin);
+  if (node.is_service()) why += "; `journalctl -u azimuth` says why";
   Instant deadline = clock_now() + kPatience, next_word = clock_now() + kProgressEvery;
   while (clock_now() < deadline) {
     if (node.wait(kStatusPoll)) return system_fault("the node has ended; its log is above");
     const Result<HttpReply> reply = http_request(plan.admin, "GET", "/status", 1000);
     if (!reply.ok()) continue;
     const Json status = Json::parse(reply->body, nullptr, false);
-    in_cluster = in_cluster || number_of(status, "epoch") > 0;
     if (is_member(status, plan.id)) return status;
     why = text_of(status, member(status, "why").is_string() ? "why" : "not_ready_reason");
     if (why == "-") why = "its Redis is not in sync with the primary";
@@ -169,10 +175,10 @@ int carry_out(const Options& options, const Home& home, const Plan& plan,
     return 0;
   }
   Launch node(home);
-  bool in_cluster = false;
-  const Result<Json> status = await_member(plan, node, in_cluster);
-  if (!status.ok() && !in_cluster) {
+  const Result<Json> status = await_member(plan, node);
+  if (!status.ok() && !is_in_cluster(plan.paths)) {
     node.stop();
+    if (is_in_cluster(plan.paths)) files.keep();  // at the last moment
     throw Refusal(status.error().message);
   }
   files.keep();

@@ -8,6 +8,7 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 import tempfile
 from typing import Any
 
@@ -109,10 +110,13 @@ class Machine:
     def boot(self) -> None:
         booted = self.root / "run/booted"
         booted.unlink(missing_ok=True)
-        with self.place.net.inside():
-            self.holder = harness.spawn(["unshare", "--mount", "--propagation", "private", "--uts", "--pid", "--kill-child",
-                                         "--mount-proc", "sh", "-ec", BOOT, "-", self.root, self.binary, self.name], None)
-        wait_until(booted.exists, what="the machine is up")
+        unshare = "unshare --mount --propagation private --uts --pid --kill-child --mount-proc".split()
+        with self.place.net.inside(), open(self.root / "console", "wb") as log:
+            self.holder = harness.spawn([*unshare, "sh", "-ec", BOOT, "-", self.root, self.binary, self.name], log)
+        wait_until(lambda: booted.exists() or self.holder.poll() is not None, what="the machine is up")
+        if not booted.exists():
+            print("skipped: no machine of namespaces here:", (self.root / "console").read_text())
+            sys.exit(harness.SKIP)
         self.first_pid = child_of(self.holder.pid)
 
     def power_off(self) -> None:
