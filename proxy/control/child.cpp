@@ -1,6 +1,7 @@
 #include "proxy/control/child.h"
 
 #include <fcntl.h>
+#include <grp.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -23,6 +24,10 @@ constexpr int kEndingSignals[] = {SIGTERM, SIGINT, SIGHUP};
 int become(const char* program, char* const* arguments, const Child::Options& options,
            pid_t parent) {
   ::setsid();
+  if (options.user != 0 && (::setgroups(0, nullptr) != 0 || ::setgid(options.group) != 0 ||
+                            ::setuid(options.user) != 0 || ::chdir("/") != 0)) {
+    return errno;
+  }
   // The parent may have died before the request was made.
   if (::prctl(PR_SET_PDEATHSIG, options.at_parent_death) != 0) return errno;
   if (::getppid() != parent) return ESRCH;

@@ -24,6 +24,7 @@ class Child {
     int at_parent_death = SIGKILL;
     int output = -1, errors = -1;  // its standard output and error; -1: /dev/null
     int inherited = -1;            // a further descriptor that it keeps open
+    unsigned user = 0, group = 0;  // that it runs as, in the root folder; 0: as this process
   };
   struct End {
     int exit_code = 0, signal = 0;

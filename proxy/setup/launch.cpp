@@ -1,15 +1,10 @@
 #include "proxy/setup/launch.h"
 
-#include <fcntl.h>
-#include <grp.h>
-#include <sys/prctl.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
-#include <cerrno>
-#include <cstdio>
-#include <cstring>
 #include <filesystem>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include "proxy/setup/refusal.h"
@@ -17,30 +12,15 @@
 namespace azimuth::setup {
 namespace {
 
-// Starts a program, found by the PATH. `prepare` runs in the child, and says whether to go on.
-template <class Prepare>
-pid_t spawn(std::vector<std::string> words, const Prepare& prepare) {
-  std::vector<char*> argv;
-  argv.reserve(words.size() + 1);
-  for (std::string& word : words) argv.push_back(word.data());
-  argv.push_back(nullptr);
-  std::fflush(nullptr);
-  const pid_t child = ::fork();
-  if (child < 0) throw Refusal("cannot start " + words[0] + ": " + std::strerror(errno));
-  if (child > 0) return child;
-  if (prepare()) ::execvp(argv[0], argv.data());
-  std::perror(argv[0]);
-  ::_exit(127);
-}
+constexpr std::uint32_t kMomentMs = 50;
 
-// Whether the program exits with 0. Without `shown`, its output goes nowhere.
+// Whether the program exits with 0. Without `shown`, its errors go nowhere.
 bool succeeds(std::vector<std::string> words, bool shown) {
-  const pid_t child = spawn(std::move(words), [shown] {
-    const int sink = shown ? STDERR_FILENO : ::open("/dev/null", O_WRONLY | O_CLOEXEC);
-    return ::dup2(sink, STDOUT_FILENO) >= 0 && ::dup2(sink, STDERR_FILENO) >= 0;
-  });
-  int status = 0;
-  return ::waitpid(child, &status, 0) == child && status == 0;
+  Child child;
+  if (!child.start(std::move(words), {.errors = shown ? STDERR_FILENO : -1}).ok()) return false;
+  for (;; ::usleep(10'000)) {
+    if (const auto end = child.take_end()) return end->exit_code == 0 && end->signal == 0;
+  }
 }
 
 }  // namespace
@@ -51,7 +31,6 @@ bool has_service(const Home& home) {
 }
 
 Launch::Launch(const Home& home) {
-  sigemptyset(&signals_);
   if (has_service(home)) {
     // A restart, since the unit may be retrying with the package's sample.
     if (succeeds({"systemctl", "--quiet", "enable", "azimuth.service"}, true) &&
@@ -61,35 +40,22 @@ Launch::Launch(const Home& home) {
     stop();
     throw Refusal("azimuth.service does not start: `journalctl -u azimuth` says why");
   }
-  for (const int each : {SIGINT, SIGTERM, SIGHUP, SIGCHLD}) sigaddset(&signals_, each);
-  sigset_t before;
-  ::pthread_sigmask(SIG_BLOCK, &signals_, &before);
-  const std::string program = std::filesystem::read_symlink("/proc/self/exe");
-  child_ = spawn({program, "run", "--config", home.paths.settings()}, [&] {
-    const auto& owner = home.owner;
-    if (owner && (::setgroups(0, nullptr) != 0 || ::setgid(owner->group) != 0 ||
-                  ::setuid(owner->user) != 0 || ::chdir("/") != 0)) {
-      return false;
-    }
-    // In a session of its own, the node gets Ctrl-C once: a second signal would cut its drain
-    // short.
-    return ::setsid() >= 0 && ::prctl(PR_SET_PDEATHSIG, SIGTERM) == 0 &&
-           ::dup2(STDERR_FILENO, STDOUT_FILENO) >= 0 &&
-           ::pthread_sigmask(SIG_SETMASK, &before, nullptr) == 0;
-  });
+  signals_.emplace();
+  const Owner owner = home.owner.value_or(Owner{0, 0});
+  const std::string program = std::filesystem::read_symlink(kOwnProgram);
+  must(
+      child_.start({program, "run", "--config", home.paths.settings()}, {.at_parent_death = SIGTERM,
+                                                                         .errors = STDERR_FILENO,
+                                                                         .user = owner.user,
+                                                                         .group = owner.group}));
 }
 
-std::optional<int> Launch::wait(Duration time) {
-  if (exit_code_) return exit_code_;
-  const timespec span{time.ms / 1000, time.ms % 1000 * 1'000'000};
-  const int signal = ::sigtimedwait(&signals_, nullptr, &span);
-  if (is_service()) return std::nullopt;
-  if (signal > 0 && signal != SIGCHLD) ::kill(child_, signal);
-  // Any child: as a container's process 1, this process inherits orphans.
-  int status = 0;
-  for (pid_t ended = 0; (ended = ::waitpid(-1, &status, WNOHANG)) > 0;) {
-    if (ended == child_) exit_code_ = WIFEXITED(status) ? WEXITSTATUS(status) : 1;
-  }
+std::optional<int> Launch::wait() {
+  if (is_service()) ::usleep(kMomentMs * 1000);
+  if (!signals_ || exit_code_) return exit_code_;
+  if (const int signal = signals_->take(kMomentMs); signal != 0) child_.signal(signal);
+  reap_orphans(child_.pid());
+  if (const auto end = child_.take_end()) exit_code_ = end->signal != 0 ? 1 : end->exit_code;
   return exit_code_;
 }
 
@@ -98,8 +64,8 @@ void Launch::stop() {
     succeeds({"systemctl", "--quiet", "disable", "--now", "azimuth.service"}, true);
     return;
   }
-  if (!exit_code_) ::kill(child_, SIGTERM);
-  while (!wait(seconds(1))) {
+  if (!exit_code_) child_.signal(SIGTERM);
+  while (!wait()) {
   }
 }
 

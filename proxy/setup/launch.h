@@ -4,13 +4,9 @@
 // Invariant: a child does not outlive this process. Owned by the main thread.
 #pragma once
 
-#include <signal.h>
-#include <sys/types.h>
-
 #include <optional>
-#include <string>
 
-#include "conf/instant.h"
+#include "proxy/control/child.h"
 #include "proxy/setup/home.h"
 
 namespace azimuth::setup {
@@ -23,16 +19,16 @@ class Launch {
   // Throws a Refusal if the service does not start.
   explicit Launch(const Home& home);
 
-  bool is_service() const { return child_ == 0; }
-  // Lets up to `time` pass. The exit code, once the child has ended.
-  std::optional<int> wait(Duration time);
+  bool is_service() const { return !signals_; }
+  // Lets a moment pass. The exit code, once the child has ended.
+  std::optional<int> wait();
   // Returns when the node has ended. A service is disabled, too.
   void stop();
 
  private:
-  pid_t child_ = 0;
+  std::optional<HeldSignals> signals_;  // of a child's parent
+  Child child_;
   std::optional<int> exit_code_;
-  sigset_t signals_{};
 };
 
 }  // namespace azimuth::setup

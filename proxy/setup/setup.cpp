@@ -28,7 +28,6 @@ namespace azimuth::setup {
 namespace {
 
 constexpr Duration kPatience = seconds(30);  // for a node that is not copying
-constexpr Duration kStatusPoll = milliseconds(50);
 constexpr Duration kProgressEvery = seconds(3);
 
 void say(const std::string& text) {
@@ -123,7 +122,7 @@ Result<Json> await_member(const Plan& plan, Launch& node) {
   if (node.is_service()) why += "; `journalctl -u azimuth` says why";
   Instant deadline = clock_now() + kPatience, next_word = clock_now() + kProgressEvery;
   while (clock_now() < deadline) {
-    if (node.wait(kStatusPoll)) return system_fault("the node has ended; its log is above");
+    if (node.wait()) return system_fault("the node has ended; its log is above");
     const Result<HttpReply> reply = http_request(plan.admin, "GET", "/status", 1000);
     if (!reply.ok()) continue;
     const Json status = Json::parse(reply->body, nullptr, false);
@@ -196,7 +195,7 @@ int carry_out(const Options& options, const Home& home, const Plan& plan,
   }
   say("The node runs here until Ctrl-C. To start it again: " + by_hand);
   std::optional<int> exit_code;
-  while (!exit_code) exit_code = node.wait(seconds(60));
+  while (!exit_code) exit_code = node.wait();
   return *exit_code;
 }
 
