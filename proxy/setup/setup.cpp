@@ -219,8 +219,6 @@ int init(const Options& options) {
     say("Other machines must reach it at " + to_string(plan.advertise) +
         ", by TCP and UDP. On each of them, run:\n\n    " + join_line(token, home.is_system) +
         "\n\nKeep that line secret. `azimuth token` prints it again.");
-    if (!plan.redis.address) return;
-    say("When they have joined, `azimuth align` gives them this Redis's users and settings.");
   });
 }
 
@@ -277,6 +275,7 @@ int join(const Options& options) {
     say(plan.id + " is a member of the cluster " + plan.cluster + ", in sync with the primary " +
         text_of(status, "primary") + ". Voters: " + names_of(cluster, "voters") + ".");
     if (member(cluster, "voters").size() < 3) say("It takes three to survive the loss of one.");
+    if (token.configured) say("To give its Redis the primary's users and settings: azimuth align");
   });
 }
 

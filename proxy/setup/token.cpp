@@ -73,6 +73,7 @@ Result<Token> token_of(const Settings& settings, const SecretKey& key) {
                std::ranges::any_of(settings.listen, [](const ListenSettings& each) {
                  return each.protocol == Protocol::kResp && !is_loopback(each.address);
                });
+  token.configured = settings.redis->command.size() != 1;
   token.shared = shared_settings(settings);
   return token;
 }
@@ -86,6 +87,7 @@ std::string to_text(const Token& token) {
   out.text(token.login.username);
   out.text(token.login.password);
   out.boolean(token.open);
+  out.boolean(token.configured);
   out.text(token.shared);
   std::string text = to_base64(out.bytes() + checksum_of(out.bytes()));
   std::erase(text, '=');
@@ -123,6 +125,7 @@ Result<Token> parse_token(std::string_view given) {
   token.login.username = in.text(kFieldBytesMax);
   token.login.password = in.text(kFieldBytesMax);
   token.open = in.boolean();
+  token.configured = in.boolean();
   token.shared = in.text(kFieldBytesMax);
   if (!in.ok() || key.size() != SecretKey::kBytes || token.nodes.empty()) {
     return unfit("the token is cut short or mistyped" + again);

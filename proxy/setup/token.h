@@ -27,7 +27,8 @@ struct Token {
   std::vector<Endpoint> nodes;  // peer addresses, at least one
   Login login;                  // azimuth's own, at every member's Redis
   bool open = false;            // clients may come from the network: Redis asks them for a password
-  std::string shared;           // settings that all members need alike: TOML, within [cluster]
+  bool configured = false;  // the inviting member's Redis has settings and users from its operator
+  std::string shared;       // settings that all members need alike: TOML, within [cluster]
 };
 
 // The token that the member with these settings hands out. An error if it needs more than a token
