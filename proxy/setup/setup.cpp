@@ -267,7 +267,7 @@ int join(const Options& options) {
     }
   }
   plan.redis = choose_next_redis(options.redis, token, replids);
-  plan.redis.closed = plan.redis.closed && token.open;
+  if (!token.open) plan.clients.host = "127.0.0.1";
   complete(plan);
   return carry_out(options, home, plan, [&](const Json& status) {
     if (status.is_null()) return;
