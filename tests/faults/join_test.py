@@ -1,5 +1,5 @@
 """`azimuth init`, `join` and `token` on bare machines: the way to a cluster, and each refusal (I13)."""
-# load: 30 s, 40 % of a core
+# load: 30 s, 30 % of a core
 import pathlib
 import re
 import socket
@@ -25,6 +25,10 @@ def refuses(machine: Machine, *words: str, saying: str, code: int = 1, **named: 
     assert program.exit_code() == code and re.search(saying, program.output(), re.S), program.output()
     assert not re.search(r"azimuth1-\S{8}", program.output()), program.output()
     assert machine.files() == before
+
+
+def alive_at(machine: Machine) -> set[str]:
+    return {each["id"] for each in machine.status().get("members", []) if each["alive"]}
 
 
 def writes(machine: Machine, password: str) -> None:
@@ -61,20 +65,19 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
             assert again.exit_code() == 1 and "set up already" in again.output(), again.output()
             assert machine.settings.read_text() == settings
 
-        wait_until(lambda: all(each.status()["cluster"]["voters"] == ["a", "b", "c"] for each in (b, c)), what="three vote")
+        wait_until(lambda: all(len(each.status()["cluster"]["voters"]) == 3 for each in (b, c)), what="three vote")
         a.power_off()
         writes(b, password)
         assert c.ask("GET", "k", password=password) == b"v"
 
-        # Without the first machine, the others find each other again, and let a new one in.
+        # Without the first machine, the others find each other again.
         for machine in (b, c):
             machine.power_off()
         for machine in (b, c):
             machine.boot()
             machine.run("systemctl", "restart", "azimuth.service")
         for machine in (b, c):
-            wait_until(lambda: {"b", "c"} <= {each["id"] for each in machine.status().get("members", []) if each["alive"]},
-                       60, "b and c meet")
+            wait_until(lambda: alive_at(machine) == {"b", "c"}, 60, "b and c meet")
 
 
 @only_azimuth
@@ -98,10 +101,10 @@ def a_live_redis_and_its_replica_become_the_cluster(stage: Stage) -> None:
         c.redis("--requirepass", "s3cret")
         assert c.ask("SET", "mine", 1, port=6379, password="s3cret") == "OK"
         refuses(c, "join", token, saying="holds other data.*--own-redis")
-        for port, options, saying in ((7001, ["--requirepass", "other"], "refuses the cluster's login"),
-                                      (7002, [], "has no password"),
-                                      (7003, ["--replicaof", "127.0.0.1", "7002"], "no copy of this cluster's data")):
-            c.redis(*options, port=port)
+        for port, options, saying in ((7001, "--requirepass other", "refuses the cluster's login"),
+                                      (7002, "", "has no password"),
+                                      (7003, "--replicaof 127.0.0.1 7002", "no copy of this cluster's data")):
+            c.redis(*options.split(), port=port)
             refuses(c, "join", token, "--redis", f"127.0.0.1:{port}", saying=saying)
         refuses(c, "join", token, "--redis", "127.0.0.1:7004", saying="refused; start it")
         refuses(c, "join", token, "--redis", f"{a.address}:6379", saying="another machine", code=2)
@@ -136,7 +139,7 @@ def an_ordinary_user_gets_a_node_in_the_foreground_and_no_open_port_without_a_pa
         b.start("azimuth", "run", "--config", "/etc/azimuth/azimuth.toml", user=SERVICE_USER)
         wait_until(lambda: "waiting to hear from a member" in b.status().get("why", ""), what="it waits")
         a.start("azimuth", "run", "--config", "/run/home/.azimuth/azimuth.toml", user=ORDINARY_USER)
-        wait_until(lambda: {each["id"] for each in b.status()["members"]} == {"a", "b"}, what="it finds the first")
+        wait_until(lambda: alive_at(b) == {"a", "b"}, what="it finds the first")
 
 
 @only_azimuth

@@ -7,7 +7,6 @@ import pathlib
 import re
 import shutil
 import signal
-import subprocess
 import sys
 import tempfile
 from typing import Any
@@ -162,7 +161,7 @@ class Machine:
 
     def redis(self, *options: str, port: int = 6379) -> Program:
         """Starts a Redis as Debian's package does."""
-        server = self.start("redis-server", "--port", str(port), "--dir", "/run", "--dbfilename", f"{port}.rdb", *options)
+        server = self.start("redis-server", "--port", str(port), "--dir", "/run", "--dbfilename", str(port), *options)
         server.says("Ready to accept")
         return server
 
