@@ -141,8 +141,5 @@ class RedisWatch {
     std::set<std::string> own;  // azimuth's connections when it was asked
   } client_list_;
 };
-  Instant list_clients_at_{};
-  std::set<std::string> own_;  // azimuth's connections when CLIENT LIST was asked
-};
 
 }  // namespace azimuth
