@@ -55,6 +55,8 @@ struct NodeRecord {
   bool direct_clients = false;  // are connected to its Redis (direct_clients.h)
   bool sentinels = false;       // likewise
   bool members_differ = false;  // it leads, and has found members with other users or settings
+  bool can_leave = false;       // its release knows `azimuth leave` (dissolution.h)
+  bool has_left = false;        // its cluster was dissolved
   std::uint32_t bootstrap_expect = 1;
   std::uint64_t epoch = 0;   // that it follows, or leads
   std::string leader;        // of that epoch, as it knows

@@ -32,6 +32,8 @@ constexpr Flag kFlags[] = {
     {1024, &NodeRecord::members_differ},
     {2048, &NodeRecord::direct_clients},
     {4096, &NodeRecord::sentinels},
+    {8192, &NodeRecord::can_leave},
+    {16384, &NodeRecord::has_left},
 };
 
 std::string encode_record(const NodeRecord& record) {

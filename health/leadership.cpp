@@ -120,6 +120,7 @@ Duration Leadership::Machine::jitter(Duration most) {
 // Whatever came in, everything that may follow from it follows now.
 void Leadership::Machine::settle(Instant now) {
   last_now = now;
+  if (is_pledged()) held.until = now + times.grant;
   watch_intactness();
   note_rejoined();
   tell_sync();
@@ -450,6 +451,8 @@ void Leadership::on_followed(Instant now, std::uint64_t epoch) {
   machine_->see(epoch);
   machine_->settle(now);
 }
+
+void Leadership::set_pledge(std::uint64_t epoch) { machine_->pledged_epoch = epoch; }
 
 void Leadership::on_leaving(Instant now) {
   machine_->leaving = true;

@@ -146,6 +146,10 @@ class Leadership {
   // founded anew: it goes on with a later one.
   void on_followed(Instant now, std::uint64_t epoch);
 
+  // While it follows `epoch`, this node treats its grant as one that never runs out: it elects
+  // nobody, unless the leader itself gives its lease up (dissolution.h). 0 ends that.
+  void set_pledge(std::uint64_t epoch);
+
   // This node is about to end: nobody is to hand over to it.
   void on_leaving(Instant now);
   // It ends now, and no write will reach its Redis any more: the last state to save.

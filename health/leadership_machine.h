@@ -110,6 +110,8 @@ struct Leadership::Machine {
     std::uint64_t epoch = 0;
     Instant until{};
   } held;            // the lease granted to state.leader
+  std::uint64_t pledged_epoch = 0;
+  bool is_pledged() const { return pledged_epoch != 0 && pledged_epoch == state.promised; }
   struct BootLeft {  // a former life of this epoch's leader
     std::uint64_t boot = 0;
     Instant until{};

@@ -92,6 +92,7 @@ Duration Leadership::Machine::busy(Instant now, std::string_view asker,
   const bool given_up = released != 0 && released == state.accepted && asker == state.leader;
   if (!given_up) {
     if (!defective(Defect::kVoteDuringLease)) until = later_of(until, held.until);
+    if (is_pledged()) until = later_of(until, now + times.grant);
     until = later_of(until, resting_until);
     if (lead && !is_self(asker) && !in_split()) until = later_of(until, lead->lease_until);
   }

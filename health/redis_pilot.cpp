@@ -309,6 +309,7 @@ void RedisPilot::Machine::answer_setting(std::string_view name, const PilotReply
   std::optional<std::string_view> value;
   if (reply.elements.size() == 2) value = reply.elements[1];
   settings.on_value(name, value);
+  if (value && name != kSaveName && name != kStopName) first_values.emplace(name, *value);
   const auto number = [&]() -> std::optional<std::int64_t> {
     if (!value) return std::nullopt;
     return static_cast<std::int64_t>(leading_number(*value));

@@ -11,6 +11,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -109,12 +110,16 @@ class RedisPilot {
   void rewrite_config(Instant now);
   // Puts back what was changed, as far as that is safe (the last commands; on_reply as before).
   void leave(Instant now);
+  // Changes nothing any more, and puts nothing back; the tap stays. left() once all is answered.
+  void release();
   bool left() const;
 
   Instant next_wakeup() const;
   [[nodiscard]] PilotOutbox take_outbox();
   const LocalRedis& facts() const;
   RedisNumbers numbers() const;
+  // The settings that it may change, each with the first value that it has read.
+  const std::map<std::string, std::string>& found() const;
   // A replica that is known to be about as far as its primary.
   bool abreast(Instant now) const;
   // Why it cannot be driven (an ACL, a renamed command, a protected setting), with what to do;

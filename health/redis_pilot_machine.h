@@ -139,6 +139,7 @@ struct RedisPilot::Machine {
   std::uint64_t wanted_tunnel() const;
 
   PilotSettings settings;
+  std::map<std::string, std::string> first_values;
   BacklogSizer backlog;
   WriteRate writes;
   AofTracker aof;
@@ -198,7 +199,7 @@ struct RedisPilot::Machine {
   std::string tap_replid;
   std::uint64_t tap_offset = 0;
 
-  bool leaving = false, left = false;
+  bool leaving = false, left = false, released = false;
   Instant leave_until = kNever;
 };
 

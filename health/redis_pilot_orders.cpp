@@ -53,6 +53,7 @@ bool RedisPilot::Machine::may_attach_tap() const {
 
 bool RedisPilot::Machine::wants_tap() const {
   if (!is_supported()) return false;
+  if (released) return tap_attached;
   // Without the tap Redis refuses writes until it has its own min-replicas-to-write back.
   if (leaving) return spares() && tap_attached && !left;
   if (spares() && effective() == OrderKind::kFence)
@@ -229,6 +230,18 @@ void RedisPilot::rewrite_config(Instant now) {
   if (lifted) set_fence(Machine::kFencedCount);
   m.send(now, {"CONFIG", "REWRITE"}, {Machine::Question::kRewrite, {}, {}, 0});
   if (lifted) set_fence(Machine::kLeadingCount);
+}
+
+const std::map<std::string, std::string>& RedisPilot::found() const {
+  return machine_->first_values;
+}
+
+void RedisPilot::release() {
+  Machine& m = *machine_;
+  if (std::exchange(m.leaving, true)) return;
+  m.released = true;
+  m.left = m.phase != Machine::Phase::kOpen || m.asked.empty();
+  if (m.phase == Machine::Phase::kConnecting) m.phase = Machine::Phase::kWaitToConnect;
 }
 
 void RedisPilot::leave(Instant now) {

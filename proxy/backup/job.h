@@ -29,8 +29,8 @@ struct Way {
 // What the control thread knew when the request came.
 struct Surroundings {
   std::string node, cluster;
-  // Why this kind of node takes no backups, or no restores; empty if it does.
-  std::string why_no_backup, why_no_restore;
+  // Why this kind of node takes no backups or no restores, or cannot leave; empty if it can.
+  std::string why_no_backup, why_no_restore, why_no_leave;
   std::optional<Way> replica;  // the nearest one that is in sync
   std::optional<Way> primary;
   std::optional<Way> local;
@@ -54,6 +54,8 @@ struct Job {
   // `patience`: how long that Redis may be silent.
   merge::Redis connect_as_operator(const Way& way, Duration patience) const;
   merge::Redis connect_as_azimuth(const Way& way, Duration patience) const;
+  // Throws unless the operator's login may run REPLICAOF at that Redis. `what`: the reason to.
+  void check_operator(const Way& way, const char* what) const;
   // Sleeps for a few milliseconds, between two looks at something. Throws if the node is stopping.
   void pause() const;
 };
@@ -65,5 +67,6 @@ void check_permission(const std::string& error, const char* what, const char* ri
 // Each returns the line that tells the operator what was done.
 std::string send_backup(const Job& job, bool from_primary);
 std::string take_restore(const Job& job);
+std::string leave_cluster(const Job& job);
 
 }  // namespace azimuth::backup

@@ -27,10 +27,14 @@ merge::Server server_by(const Way& way, const std::stop_token& stop, Duration pa
 Command run_job(Conversation& client, const std::string& peer, const Surroundings& around,
                 const std::stop_token& stop) {
   const Command request = client.hear();
-  const bool restores = request[0] == "restore";
+  const bool restores = request[0] == "restore", leaves = request[0] == "leave";
   const Job job{around, client, stop, request[1], request[2]};
   const std::string user = job.username.empty() ? "default" : job.username;
   try {
+    if (leaves) {
+      log_info("admin_command", {{"addr", peer}, {"command", "leave"}, {"subject", user}});
+      return {"done", leave_cluster(job)};
+    }
     if (!restores && request[0] != "backup") throw Failure("this node knows no such request");
     const std::string done =
         restores ? take_restore(job) : send_backup(job, request[3] == "from-primary");
@@ -39,7 +43,9 @@ Command run_job(Conversation& client, const std::string& peer, const Surrounding
     return {"done", done};
   } catch (const std::exception& failure) {
     const std::string why = stop.stop_requested() ? "the node is stopping" : failure.what();
-    log_warning(restores ? "restore_failed" : "backup_failed",
+    log_warning(leaves     ? "leave_failed"
+                : restores ? "restore_failed"
+                           : "backup_failed",
                 {{"client", peer}, {"user", user}, {"reason", why}});
     return {"failed", why};
   }
@@ -80,6 +86,16 @@ merge::Redis Job::connect_as_azimuth(const Way& way, Duration patience) const {
   server.username = around.username;
   server.password = around.password;
   return merge::Redis(server);
+}
+
+// Redis checks the right before the port, which is none.
+void Job::check_operator(const Way& way, const char* what) const {
+  merge::Redis redis = connect_as_operator(way, seconds(15));
+  redis.send({"REPLICAOF", "127.0.0.1", "no-port"});
+  const std::string error = redis.read().text.value_or("");
+  check_permission(error, what, "+replicaof");
+  if (error.starts_with("ERR Invalid master port") || error.starts_with("ERR value is not")) return;
+  throw Failure("the Redis of " + way.name + " says: " + error);
 }
 
 void Job::pause() const {

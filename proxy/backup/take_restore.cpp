@@ -67,15 +67,7 @@ void await_spare_copy(const Job& job) {
   }
 }
 
-// REPLICAOF replaces all data. Redis checks the right before the port, which is none.
-void check_operator(const Job& job) {
-  merge::Redis redis = job.connect_as_operator(*job.around.local, kReadyWithin);
-  redis.send({"REPLICAOF", "127.0.0.1", "no-port"});
-  const std::string error = redis.read().text.value_or("");
-  check_permission(error, "replace its data", "+replicaof");
-  if (error.starts_with("ERR Invalid master port") || error.starts_with("ERR value is not")) return;
-  throw Failure("the Redis of " + job.around.node + " says: " + error);
-}
+void check_restorer(const Job& job) { job.check_operator(*job.around.local, "replace its data"); }
 
 void check_fit(const Job& job, const merge::Info& info, const RdbCheck& check) {
   const ServerRelease release = server_release(info.text("redis_version"), info.text("server_name"),
@@ -185,7 +177,7 @@ std::uint64_t replace_data(const Job& job, const merge::Info& info, bool had_spa
   DraftFile file(std::filesystem::absolute(job.around.data_dir) / "restore.rdb");
   const std::uint64_t size = receive_file(job, info, file);
   job.client.report("loading into " + job.around.node, 0);
-  check_operator(job);
+  check_restorer(job);
   step_down(job);
   if (had_spare_copy) await_spare_copy(job);
   reservation.emplace(job);
@@ -193,7 +185,7 @@ std::uint64_t replace_data(const Job& job, const merge::Info& info, bool had_spa
   log_info("restore_loading", {{"bytes", size}});
   const Loaded loaded = load_into_local_redis(job, file, size);
   log_info("restore_loaded", {{"keys", loaded.keys}});
-  check_operator(job);
+  check_restorer(job);
   await_election(job, loaded.replid);
   return loaded.keys;
 }
@@ -203,7 +195,7 @@ std::uint64_t replace_data(const Job& job, const merge::Info& info, bool had_spa
 std::string take_restore(const Job& job) {
   const Surroundings& around = job.around;
   if (!around.why_no_restore.empty()) throw Failure(around.why_no_restore);
-  check_operator(job);
+  check_restorer(job);
   if (!around.primary) throw Failure("there is no primary; azimuth status says why");
   if (look_at_group(job).stage != Stage::kFailed) {
     throw Failure("a restore is under way at " + around.node);

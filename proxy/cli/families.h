@@ -22,6 +22,8 @@ void add_cluster_commands(Commands& commands);
 
 void add_data_commands(Commands& commands);
 
+void add_leave_command(Commands& commands);
+
 void add_keygen_command(Commands& commands);
 
 // In the order of --help.
@@ -37,7 +39,7 @@ inline constexpr std::array kFamilies = {
     add_cluster_commands,  // switchover, elect, member, align
 
     add_data_commands,  // backup, restore, losers
-    add_keygen_command,
+    add_leave_command,    add_keygen_command,
 };
 
 }  // namespace azimuth::cli

@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "health/dissolution.h"
 #include "proxy/base/log.h"
 #include "proxy/command/ask_all.h"
 #include "proxy/data/worker.h"
@@ -229,7 +230,7 @@ void share_clients_with_cluster(Process& process) {
     worker.peers().links()->answerer().set_handler(
         [&worker](std::string_view question, Answerer::Respond respond) {
           if (worker.monitors().answer(question, respond)) return true;
-          if (config::is_question(question)) {
+          if (config::is_question(question) || dissolution::is_question(question)) {
             worker.process().shared_config.answer(
                 std::string(question), [&worker, respond](const std::string& bytes) {
                   worker.post([respond, bytes](Worker&) { respond(bytes); });

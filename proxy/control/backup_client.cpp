@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <functional>
 #include <optional>
+#include <sstream>
 #include <system_error>
 
 #include "conf/letters.h"
@@ -129,20 +130,28 @@ std::string read_piece(int fd, const std::string& file, std::size_t most = backu
   return bytes;
 }
 
-// If the file comes through standard input, the answer comes from the terminal.
-void confirm_restore(const std::string& file, const Command& ready) {
-  const OwnedFd input(file == "-" ? ::open("/dev/tty", O_RDONLY | O_CLOEXEC) : ::dup(STDIN_FILENO));
+// Throws unless the answer is yes. If standard input is `taken`, the answer comes from the
+// terminal.
+void confirm(const std::string& command, const std::string& question, bool taken) {
+  const OwnedFd input(taken ? ::open("/dev/tty", O_RDONLY | O_CLOEXEC) : ::dup(STDIN_FILENO));
   std::string answer;
   if (input.fd >= 0) {
-    std::fprintf(stderr, "Replace ALL data of the cluster %s (%s keys) with %s? [y/N] ",
-                 printable(ready[1]).c_str(), printable(ready[2]).c_str(),
-                 file == "-" ? "the input" : printable(file).c_str());
+    std::fprintf(stderr, "%s [y/N] ", question.c_str());
     answer = read_piece(input.fd, "the answer", 64);
     if (::isatty(input.fd) != 1 || !answer.ends_with('\n')) std::fputc('\n', stderr);
   }
-  if (answer.empty()) throw Failure("nobody answers the question: add --yes to restore without it");
+  if (answer.empty()) {
+    throw Failure("nobody answers the question: add --yes to " + command + " without it");
+  }
   answer = lower_case(trimmed(answer.substr(0, answer.find_first_of("\r\n"))));
   if (answer != "y" && answer != "yes") throw Failure("cancelled; nothing was changed");
+}
+
+void confirm_restore(const std::string& file, const Command& ready) {
+  confirm("restore",
+          "Replace ALL data of the cluster " + printable(ready[1]) + " (" + printable(ready[2]) +
+              " keys) with " + (file == "-" ? "the input" : printable(file)) + "?",
+          file == "-");
 }
 
 // `piece` is the beginning of the file. Returns the node's last word.
@@ -217,6 +226,29 @@ int run_restore(const std::string& address, const BackupOptions& options) {
     if (!options.yes) confirm_restore(file, ready);
     const std::string done = send_restore(node, input.fd, file, first);
     std::printf("restored: %s\n", printable(done).c_str());
+    return 0;
+  });
+}
+
+int run_leave(const std::string& address, const BackupOptions& options) {
+  return run_transfer("leave", [&] {
+    const int fd = open_transfer("leave", address);
+    if (fd < 0) return -fd;
+    NodeJob node(fd, "the connection to the node ended. Run `azimuth leave` again, at any node");
+    node.ask("leave", options);
+    // Without a preview the cluster has ended already, and only the report is to come.
+    const Command ready = node.hear();
+    if (!options.yes && !ready[2].empty()) {
+      confirm("leave",
+              printable(ready[2]) + "\nThere will be no failover any more. Dissolve the cluster " +
+                  printable(ready[1]) + "?",
+              false);
+    }
+    node.send({"go"});
+    std::istringstream report(node.hear()[1]);
+    std::printf("the cluster %s is dissolved\n", printable(ready[1]).c_str());
+    for (std::string line; std::getline(report, line);) std::puts(printable(line).c_str());
+    std::puts("Move the clients to the primary's Redis. Then stop azimuth, the primary's last.");
     return 0;
   });
 }

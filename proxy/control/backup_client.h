@@ -1,4 +1,4 @@
-// `azimuth backup` and `azimuth restore`: the client's side of proxy/backup. They block.
+// `azimuth backup`, `restore` and `leave`: the client's side of proxy/backup. They block.
 #pragma once
 
 #include <string>
@@ -9,12 +9,13 @@ struct BackupOptions {
   std::string file;           // "-": standard output, or standard input
   std::string user;           // at Redis; the password is in the environment variable REDISCLI_AUTH
   bool from_primary = false;  // backup
-  bool yes = false;           // restore: without a question
+  bool yes = false;           // restore, leave: without a question
 };
 
 // `address` is a node's admin address. Exit code 0; 1 with the reason on standard error; 2 for an
 // address that is none.
 int run_backup(const std::string& address, const BackupOptions& options);
 int run_restore(const std::string& address, const BackupOptions& options);
+int run_leave(const std::string& address, const BackupOptions& options);
 
 }  // namespace azimuth

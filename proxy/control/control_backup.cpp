@@ -88,6 +88,11 @@ backup::Surroundings Control::surroundings() {
   }
   around.replica = way_to(nearest_replica(*topology_, settings_->node));
   around.primary = way_to(topology_->primary_member());
+  if (!group_) {
+    around.why_no_leave = "this node is in no cluster, and has changed nothing at any Redis";
+  } else if (!around.primary) {
+    around.why_no_leave = "there is no primary: " + topology_->why + ". Nothing was changed";
+  }
   if (topology_->local >= 0 && !following_) {
     around.local = way_to(&topology_->members[static_cast<std::size_t>(topology_->local)]);
   }

@@ -17,7 +17,7 @@ ConfigKeeper::Hooks Control::config_hooks() {
   };
   process_.shared_config.answer = [this](std::string question, ConfigKeeper::TakeAnswer take) {
     post([this, question = std::move(question), take = std::move(take)] {
-      take(group_->config().answer(question));
+      take(group_->answer(question));
     });
   };
   ConfigKeeper::Hooks hooks;
@@ -72,6 +72,7 @@ void Control::use_password(const std::string& password) {
 
 void Control::align(const Wishes::Answer& answer) {
   if (!group_) return answer("this node is in no cluster");
+  if (group_->dissolved()) return answer("the cluster was dissolved");
   log_info("align", {});
   config::Request request{config::Request::Step::kCommit, {}};
   request.change.align = true;

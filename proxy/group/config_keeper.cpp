@@ -100,6 +100,7 @@ void ConfigKeeper::start() {
   turns_.start({.round = [this](Instant now) { run_round(now); },
                 .next_wakeup =
                     [this](Instant now) {
+                      if (alone_) return kNever;
                       const bool dials = settings_.has_redis && !parser_;
                       return earlier_of(machine_->next_wakeup(now), dials ? connect_at_ : kNever);
                     },
@@ -135,17 +136,23 @@ void ConfigKeeper::on_group(const GroupView& view, bool adopted, bool peers_chan
 }
 
 void ConfigKeeper::on_datagram(Instant now, const Envelope& envelope) {
+  if (alone_) return;
   machine_->on_datagram(now, std::string(envelope.sender), envelope.body);
   turns_.run();
 }
 
 std::string ConfigKeeper::answer(std::string_view question) {
+  if (alone_) return {};
   std::string bytes = machine_->answer(clock_now(), question);
   turns_.run();
   return bytes;
 }
 
 void ConfigKeeper::request(config::Request request, Duration within, TakeVerdict take) {
+  if (alone_) {
+    using Kind = config::Verdict::Kind;
+    return take({request.step == config::Request::Step::kCommit ? Kind::kDone : Kind::kAlone});
+  }
   const std::uint64_t id = random_();
   requests_.emplace(id, std::move(take));
   machine_->request(clock_now(), id, std::move(request), within);
@@ -159,6 +166,15 @@ std::string ConfigKeeper::set_login(const RedisSettings& redis) {
   return password_;
 }
 
+void ConfigKeeper::set_alone(bool alone) {
+  alone_ = alone;
+  if (!alone) return turns_.run();
+  disconnect();
+  for (const auto& [id, take] : std::exchange(requests_, {})) {
+    take({config::Verdict::Kind::kUncertain, "the cluster was dissolved"});
+  }
+}
+
 std::vector<config::Note> ConfigKeeper::notes() const {
   return machine_ ? machine_->notes(clock_now()) : std::vector<config::Note>();
 }
@@ -166,6 +182,7 @@ std::vector<config::Note> ConfigKeeper::notes() const {
 // --- the turn
 
 void ConfigKeeper::run_round(Instant now) {
+  if (alone_) return;
   if (settings_.has_redis && !parser_ && now >= connect_at_) connect(now);
   config::Outbox outbox = machine_->turn(now, [this](const config::Save& save) {
     return save.replaces ? file_.replace(kConfigName, save.bytes)

@@ -64,6 +64,10 @@ class ConfigKeeper {
   void request(config::Request request, Duration within, TakeVerdict take);
   // Takes the login of the settings, and returns the password to use for it.
   std::string set_login(const RedisSettings& redis);
+  // Once the cluster is dissolved, nothing is shared, and a change concerns the primary alone.
+  void set_alone(bool alone);
+  // Seals secrets for the disk, by the cluster key.
+  config::Cipher cipher() const;
 
   // The local Redis has the cluster's users and settings, and may be promoted.
   bool may_lead() const { return standing_.may_lead; }
@@ -79,7 +83,6 @@ class ConfigKeeper {
     friend bool operator==(const Standing&, const Standing&) = default;
   };
 
-  config::Cipher cipher() const;
   void run_round(Instant now);
   void publish(Instant now);
   void carry_out(config::Outbox outbox);
@@ -103,6 +106,7 @@ class ConfigKeeper {
   Standing standing_;
   std::string password_;
   bool login_works_ = false;
+  bool alone_ = false;
   std::string key_id_;  // under which the file's passwords are encrypted
   std::map<std::uint64_t, TakeVerdict> requests_;
 

@@ -29,6 +29,7 @@ NodeRecord first_record(const Settings& settings, const Membership& membership) 
   self.member = settings.redis.has_value();
   self.wants_vote = votes(settings);
   self.shares_config = true;
+  self.can_leave = true;
   self.has_state = membership.saved && membership.saved->electorate.version > 0;
   self.founding = membership.saved ? membership.saved->founding : 0;
   self.bootstrap_expect = settings.cluster->bootstrap_expect;
@@ -87,10 +88,12 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       copies_(lease.safe, [this](const std::string& node,
                                  const GroupMessage& message) { messenger_.send(node, message); }),
       merges_(loop, settings, membership_, hooks_.pipe_to_primary),
-      config_(loop, settings, *membership_.file, keys_, messenger_, redis_, lease, [this] {
-        hooks_.config.on_news = [this] { turns_.run(); };
-        return hooks_.config;
-      }()) {
+      config_(loop, settings, *membership_.file, keys_, messenger_, redis_, lease,
+              [this] {
+                hooks_.config.on_news = [this] { turns_.run(); };
+                return hooks_.config;
+              }()),
+      dissolver_(settings, membership_, messenger_, config_.cipher(), hooks_.config.ask) {
   topology_ = std::make_shared<const Topology>(topology_of(sight()));
 }
 
@@ -108,7 +111,9 @@ void Group::start(const TlsContexts& tls) {
   messenger_.start([this](Instant now, std::string_view from, const Envelope& envelope) {
     on_envelope(now, from, envelope);
   });
-  start_redis(tls);
+  dissolver_.set_tls(tls);
+  follow_dissolution();
+  if (!has_left()) start_redis(tls);
   config_.start();
   gossip_.set_seeds(seeds_.addresses());
   turns_.run();
@@ -127,7 +132,8 @@ void Group::run_round(Instant now) {
   share_facts(now);
   take_gossip(now);
   participation_.watch_id(now, gossip_.self().id, gossip_.id_taken());
-  take_leadership(now);
+  if (!has_left()) take_leadership(now);
+  take_dissolution(now);
   messenger_.send_merge_news(merges_.news().on_tick(now));
   topology_stale_ |= merges_.news().tails() != topology_->merged;
   publish(now);
@@ -137,7 +143,7 @@ void Group::run_round(Instant now) {
 // Passes the state of the local Redis to leadership, and updates this node's gossip record.
 void Group::share_facts(Instant now) {
   NodeRecord record = gossip_.self();
-  if (redis_.started()) {
+  if (redis_.started() && !has_left()) {
     if (const NodeRecord* leader = gossip_.find(published_.leader)) {
       redis_.control().on_primary(leader->replid, leader->offset);
     }
@@ -179,6 +185,7 @@ void Group::share_facts(Instant now) {
   } else {
     sidecar_.choose_group(published_, record);
   }
+  if (has_left()) share_leaving(record);
   const NodeRecord& known = gossip_.self();
   topology_stale_ |= record.readable != known.readable || record.epoch != known.epoch ||
                      record.replica_port != known.replica_port || record.release != known.release ||
@@ -275,11 +282,12 @@ void Group::publish(Instant now) {
   GroupView fresh = is_sidecar()
                         ? view_by_gossip(gossip_.nodes(), published_.epoch, gossip_.self().founding)
                         : leadership_.view();
+  if (has_left() || (is_pledged() && !fresh.leader_ready)) fresh = view_after_leaving();
   if (is_sidecar()) {
     const NodeRecord* voter = sidecar_.explain_vacancy(now, fresh, has_say(), random_);
     if (voter != nullptr) messenger_.send(voter->id, Probe{fresh.epoch, 0});
   }
-  if (!has_say() && fresh.leader == gossip_.self().id) {
+  if (!has_say() && !has_left() && fresh.leader == gossip_.self().id) {
     fresh.leading = fresh.leader_ready = false;
     fresh.why = participation_.why_no_say();
   }
@@ -314,7 +322,7 @@ void Group::publish(Instant now) {
 // Turns the lag that replicas report in their grants into a delay for writes. There is no delay
 // during a hand-over, which holds writes anyway and should finish quickly.
 void Group::apply_back_pressure(Instant now) {
-  const bool leads = published_.leading && published_.leader_ready && !published_.handing_over;
+  const bool leads = leading() && published_.leader_ready && !published_.handing_over;
   if (leads && !back_pressure_.due(now)) return;
   if (leads) {
     back_pressure_.on_progress(now, redis_.control().pilot().facts().offset,
@@ -339,7 +347,7 @@ void Group::apply_back_pressure(Instant now) {
 void Group::on_tick() {
   const Instant now = clock_now();
   if (gossip_.next_wakeup() <= now) gossip_.on_tick(now, random());
-  if (leadership_.next_wakeup() <= now) leadership_.on_tick(now, random());
+  if (!has_left() && leadership_.next_wakeup() <= now) leadership_.on_tick(now, random());
   if (seeds_.on_tick(now, gossip_.nodes().empty())) gossip_.set_seeds(seeds_.addresses());
   gossip_log_.warn_if_alone(now, seeds_);
   offer_wishes(now);
@@ -349,9 +357,11 @@ void Group::on_tick() {
 Instant Group::next_wakeup(Instant now) const {
   constexpr Duration kSleepMax = seconds(1);
   Instant next = earlier_of(gossip_.next_wakeup(), now + kSleepMax);
-  next = earlier_of(next, leadership_.next_wakeup());
+  next = earlier_of(next, dissolver_.machine().next_wakeup());
   next = earlier_of(next, earlier_of(seeds_.next_wakeup(), wishes_.next_wakeup()));
   next = earlier_of(next, member_wishes_.next_wakeup());
+  if (has_left()) return next;
+  next = earlier_of(next, leadership_.next_wakeup());
   next = earlier_of(next, participation_.next_wakeup());
   next = earlier_of(next, merges_.next_wakeup(now));
   return earlier_of(next, back_pressure_.next_wakeup());
@@ -385,7 +395,7 @@ void Group::on_copy_wanted(const std::string& node) {
 }
 
 void Group::await_copies() {
-  if (turns_.closing() || !leadership_.view().leading) return;
+  if (turns_.closing() || has_left() || !leadership_.view().leading) return;
   const std::vector<std::string> silent = copies_.await();
   for (const std::string& voter : silent) leadership_.ask_again(clock_now(), voter);
   if (!silent.empty()) turns_.run();
@@ -397,6 +407,7 @@ void Group::on_drained() {
 }
 
 void Group::set_redis_settings(const RedisSettings& settings) {
+  dissolver_.set_redis_settings(settings);
   if (redis_.started()) redis_.control().set_settings(settings);
 }
 
@@ -435,7 +446,7 @@ void Group::leave() {
 }
 
 const RedisPilot* Group::pilot() const {
-  return redis_.started() ? &redis_.control().pilot() : nullptr;
+  return redis_.started() && !has_left() ? &redis_.control().pilot() : nullptr;
 }
 
 bool Group::left() const { return !redis_.started() || redis_.control().pilot().left(); }
@@ -447,6 +458,7 @@ void Group::close() {
   lease_.drop();
   wishes_.end("the node stops");
   member_wishes_.end("the node stops");
+  dissolver_.close();
   merges_.close();
   config_.close();
   messenger_.close();

@@ -31,6 +31,7 @@
 #include "proxy/base/lease.h"
 #include "proxy/group/config_keeper.h"
 #include "proxy/group/copies.h"
+#include "proxy/group/dissolver.h"
 #include "proxy/group/gossip_log.h"
 #include "proxy/group/key_change.h"
 #include "proxy/group/member_redis.h"
@@ -118,8 +119,14 @@ class Group {
   void end_restore();
   RestoreProgress restore_progress() const;
   bool is_voter() const { return published_.electorate.has(gossip_.self().id); }
-  // This node's Redis takes the writes, or is about to.
-  bool leading() const { return published_.leading; }
+  // This node's Redis takes the writes, or is about to, and could hand over.
+  bool leading() const { return published_.leading && !has_left(); }
+
+  // Passes a question of `azimuth leave` to the primary's node. `take` is called once.
+  void ask_to_leave(const dissolution::Question& wish, const Dissolver::TakeAnswer& take);
+  // Answers another node's question about users and settings, or of `azimuth leave`.
+  std::string answer(std::string_view question);
+  bool dissolved() const { return participation_.dissolved(); }
 
   // Announces that this node is shutting down, so that no leader hands over to it.
   void prepare_to_leave();
@@ -173,6 +180,18 @@ class Group {
            Duration within = Wishes::kOfferWithin);
   void offer_wishes(Instant now);
 
+  // group_leave.cpp
+  bool has_left() const { return dissolver_.machine().has_left(); }
+  bool is_pledged() const;
+  dissolution::Answer answer_leave(const dissolution::Question& question);
+  std::string why_not_leave() const;
+  dissolution::Sight leave_sight() const;
+  void take_dissolution(Instant now);
+  void follow_dissolution();
+  GroupView view_after_leaving() const;
+  void share_leaving(NodeRecord& record) const;
+  void describe_leaving(NodeReport& report) const;
+
   // group_mail.cpp
   void start_redis(const TlsContexts& tls);
   void on_envelope(Instant now, std::string_view from, const Envelope& envelope);
@@ -208,6 +227,7 @@ class Group {
   Copies copies_;
   Merges merges_;
   ConfigKeeper config_;
+  Dissolver dissolver_;
 
   // What was last published through the hooks, which are called only for changes.
   GroupView published_;  // leadership's view, except that a node without a say never leads

@@ -18,6 +18,7 @@ void Group::start_redis(const TlsContexts& tls) {
     on_applied(replid, offset);
   };
   hooks.on_want_tunnel = hooks_.want_tunnel;
+  hooks.before_commands = [this] { dissolver_.found().add(redis_.control().pilot().found()); };
   redis_.start(turns_.loop(), membership_.clients, *membership_.file, tls, std::move(hooks));
 }
 
@@ -25,6 +26,7 @@ void Group::start_redis(const TlsContexts& tls) {
 // reported for a quorum, the tap's own `replid` must match too, because the pilot's facts may still
 // describe a previous Redis process.
 void Group::on_applied(std::string_view replid, std::uint64_t offset) {
+  if (has_left()) return;
   merges_.on_written(offset);
   if (published_.leading) return copies_.on_written(offset);
   if (!is_readable(redis_.control().pilot().facts(), published_)) return;
@@ -68,6 +70,7 @@ bool Group::on_message(Instant now, std::string_view from, const Envelope& envel
   if (!message) return true;
   const std::string sender(envelope.sender);
   gossip_.on_heard(now, envelope.sender);
+  if (has_left()) return false;
   if (const auto* reply = std::get_if<ProbeReply>(&*message); reply != nullptr && is_sidecar()) {
     sidecar_.on_probe_reply(sender, *reply);
     return true;
@@ -84,6 +87,7 @@ void Group::on_gossip_event(Instant now, const GossipOutbox::Event& event) {
   gossip_log_.on_event(now, event);
   if (event.news == GossipOutbox::News::kIdTaken) participation_.set_id_taken_by(event.text);
   const NodeRecord* record = gossip_.find(event.id);
+  if (has_left()) record = nullptr;  // leadership rests
   if (record != nullptr && (record->member || record->wants_vote || leadership_.knows(event.id))) {
     leadership_.on_peer(now, event.id, peer_facts(*record));
   } else if (record != nullptr && !is_sidecar()) {
@@ -98,7 +102,8 @@ void Group::on_gossip_event(Instant now, const GossipOutbox::Event& event) {
 // --- what is shown -------------------------------------------------------------------------------
 
 void Group::on_direct_clients(DirectClients found) {
-  if (!turns_.closing() && redis_.bypass().set(gossip_.self().id, std::move(found))) turns_.run();
+  if (turns_.closing() || has_left()) return;
+  if (redis_.bypass().set(gossip_.self().id, std::move(found))) turns_.run();
 }
 
 std::vector<DirectoryEntry> Group::exchange_listings(const DirectoryEntry& own) {
@@ -115,7 +120,7 @@ void Group::describe(NodeReport& report) const {
   report.cluster->placing = leadership_.placing();
   report.cluster->change = member_wishes_.last();
   report.cluster->config = config_.notes();
-  redis_.bypass().describe(clock_now(), gossip_, *report.cluster);
+  if (!dissolved()) redis_.bypass().describe(clock_now(), gossip_, *report.cluster);
   report.cluster->write_delay_us = back_pressure_.delay_us();
   if (const auto clock = gossip_.clock_of(published_.leader); clock && redis_.started()) {
     report.cluster->clock_ahead_ms = -clock->by.ms;
@@ -137,11 +142,13 @@ void Group::describe(NodeReport& report) const {
   }
   messenger_.describe(*report.cluster);
   keys_.describe(report);
+  describe_leaving(report);
 }
 
 std::string Group::why_not_ready() const {
   // A primary that serves is ready, whatever else there is to say of it.
   const bool serves = published_.leader_ready && !published_.leader.empty() && has_say();
+  if (dissolved()) return published_.why;
   if (published_.removed && has_say()) return published_.why;
   if (serves) return published_.leading ? "" : published_.why;
   if (!has_say() && !participation_.leaving()) return participation_.why_no_say();

@@ -12,6 +12,7 @@
 #include "conf/endpoint.h"
 #include "conf/result.h"
 #include "conf/settings.h"
+#include "health/dissolution.h"
 #include "health/group_state.h"
 #include "proxy/group/state_file.h"
 #include "proxy/peer/cluster_key.h"
@@ -22,6 +23,7 @@ struct Membership {
   KeyList keys, former_keys;  // of the key file; kept from before a change of it
   std::unique_ptr<StateFile> file;
   std::optional<GroupState> saved;
+  dissolution::State dissolution;
   std::string address;  // advertised, as a number
   Endpoint clients;     // where clients reach this node: so the primary's Redis names its replica
   std::uint64_t boot = 0;

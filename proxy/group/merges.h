@@ -62,6 +62,8 @@ class Merges {
   void set_keys(std::vector<std::string> keys) { keys_ = std::move(keys); }
   Instant next_wakeup(Instant now) const;
   merge::MergeReport report() const { return progress_.get(); }
+  // This node has a tail that is still to be merged.
+  bool pending() const { return pending_; }
   merge::News& news() { return news_; }
   void close();
 

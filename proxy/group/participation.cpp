@@ -12,6 +12,9 @@ constexpr Duration kIdTakenFor = seconds(5);
 
 std::string Participation::why_no_say() const {
   if (leaving_) return "the node is leaving";
+  if (dissolved_) {
+    return "the cluster was dissolved by `azimuth leave`: this node only forwards to the primary";
+  }
   if (id_taken_) return "the node id is taken: " + id_taken_by_;
   return "what it must not forget cannot be saved to " + file_.path();
 }

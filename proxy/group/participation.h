@@ -1,5 +1,6 @@
 // Whether this node may take part in elections and lead: whether it "has a say". It has none while
-// its state cannot be saved, while another node uses its id, and once it leaves.
+// its state cannot be saved, while another node uses its id, once it leaves, and
+// when its cluster was dissolved.
 //
 // Invariant: has_say() is false as long as a state passed to save() is not on disk, so no vote or
 // lease can rest on a promise that a restart would forget (I1). Owned by the control thread.
@@ -20,7 +21,7 @@ class Participation {
   // `file` must outlive this object.
   explicit Participation(StateFile& file) : file_(file) {}
 
-  bool has_say() const { return !unsaved_ && !id_taken_ && !leaving_; }
+  bool has_say() const { return !unsaved_ && !id_taken_ && !leaving_ && !dissolved_; }
   // For operators. Meaningful only while has_say() is false.
   std::string why_no_say() const;
 
@@ -41,6 +42,9 @@ class Participation {
   // Gives up the say for good.
   void leave() { leaving_ = true; }
   bool leaving() const { return leaving_; }
+  // Returns true if that is a change.
+  bool set_dissolved(bool dissolved) { return std::exchange(dissolved_, dissolved) != dissolved; }
+  bool dissolved() const { return dissolved_; }
 
  private:
   StateFile& file_;
@@ -52,6 +56,7 @@ class Participation {
   std::string id_taken_by_;
   bool will_leave_ = false;
   bool leaving_ = false;
+  bool dissolved_ = false;
 };
 
 }  // namespace azimuth

@@ -155,6 +155,11 @@ void RedisControl::leave() {
   carry_out();
 }
 
+void RedisControl::release() {
+  pilot_.release();
+  carry_out();
+}
+
 void RedisControl::close() {
   if (closing_) return;
   closing_ = true;
@@ -217,6 +222,7 @@ void RedisControl::carry_out() {
       drop_connection();
     }
     if (outbox.connect) connect();
+    if (!outbox.commands.empty() && hooks_.before_commands) hooks_.before_commands();
     send(outbox.commands);
     const LocalRedis& facts = pilot_.facts();
     if (outbox.facts_changed && !tap_.attached()) tap_.set_lineage(facts.replid, facts.offset);

@@ -49,6 +49,8 @@ class RedisControl {
     // The dead man's switch, asked before each ACK of the tap: a leader says whether its lease
     // holds, anybody else yes. Unset: yes.
     std::function<bool()> may_ack;
+    // In front of commands to Redis: the last moment to save pilot().found().
+    std::function<void()> before_commands;
     // Set by rewrite_config(), and called once.
     std::function<void(const std::string& error)> on_rewritten;
   };
@@ -86,6 +88,8 @@ class RedisControl {
   void rewrite_config(std::function<void(const std::string& error)> done);
   // Puts back what was changed; pilot().left() says when that is done (at most a second or so).
   void leave();
+  // Stops controlling Redis, and leaves it as it is. The tap stays until close(). Idempotent.
+  void release();
   // Idempotent.
   void close();
   bool closed() const;

@@ -1,0 +1,166 @@
+// Group during and after `azimuth leave` (dissolver.h). A node that has left keeps the last epoch
+// and its primary for good, so its clients keep their connections. Only gossip goes on, by which
+// the nodes find the primary's.
+#include <algorithm>
+#include <utility>
+
+#include "conf/split_epoch.h"
+#include "proxy/base/clock.h"
+#include "proxy/group/group.h"
+
+namespace azimuth {
+namespace {
+
+// Beyond every offset: no `quorum` write waits for copies any more.
+constexpr std::uint64_t kEveryOffset = UINT64_MAX / 2;
+
+bool is_living(const NodeRecord& record) {
+  return record.status == NodeStatus::kAlive || record.status == NodeStatus::kSuspect;
+}
+
+}  // namespace
+
+std::string Group::answer(std::string_view question) {
+  if (!dissolution::is_question(question)) return config_.answer(question);
+  const std::optional<dissolution::Question> asked = dissolution::decode_question(question);
+  return asked && !turns_.closing() ? encode(answer_leave(*asked)) : std::string();
+}
+
+void Group::ask_to_leave(const dissolution::Question& wish, const Dissolver::TakeAnswer& take) {
+  if (turns_.closing()) return take(std::nullopt);
+  if (published_.leader == gossip_.self().id) return take(answer_leave(wish));
+  if (!published_.leader.empty()) return dissolver_.ask(published_.leader, wish, take);
+  take(std::nullopt);
+}
+
+dissolution::Answer Group::answer_leave(const dissolution::Question& question) {
+  dissolution::Answer given =
+      dissolver_.machine().answer(clock_now(), question, leave_sight(), random());
+  follow_dissolution();
+  turns_.run();
+  return given;
+}
+
+// The primary's renewals end with its decision, which this node may hear of only later.
+bool Group::is_pledged() const {
+  const dissolution::State& state = dissolver_.machine().state();
+  return state.stage == dissolution::Stage::kPledged &&
+         state.plan.epoch == leadership_.state().promised;
+}
+
+std::string Group::why_not_leave() const {
+  const std::string& id = gossip_.self().id;
+  const GroupView& view = leadership_.view();
+  const GroupState& state = leadership_.state();
+  if (!has_say()) return id + ": " + participation_.why_no_say();
+  if (participation_.will_leave()) return id + " is stopping";
+  if (dissolver_.runs_redis()) {
+    return id + " runs its Redis itself (redis.command), so that Redis would end with azimuth. " +
+           "At one member after the other, start a redis-server of your own, put its " +
+           "redis.address in place of redis.command, and restart azimuth";
+  }
+  if (is_split_epoch(view.epoch)) return "the cluster is split";
+  if (!view.leader_ready || view.handing_over || state.promised != view.epoch) {
+    return "an election or a switchover is under way at " + id;
+  }
+  if (!redis_.started()) return {};
+  if (state.restoring) return id + " is restoring a backup";
+  if (merges_.pending()) return id + " has writes of its own that are not merged yet";
+  if (is_readable(redis_.reported_facts(), view)) return {};
+  return "the Redis of " + id + " is not in sync. Wait for it, or take it out by `azimuth member " +
+         "remove " + id + "`";
+}
+
+dissolution::Sight Group::leave_sight() const {
+  const GroupView& view = leadership_.view();
+  const Electorate& electorate = leadership_.state().electorate;
+  dissolution::Sight seen{view.epoch, view.leader, why_not_leave()};
+  std::vector<std::string> unseen = electorate.voters;
+  std::erase(unseen, gossip_.self().id);
+  for (const NodeRecord* each : gossip_.nodes()) {
+    const bool asked = each->member || each->wants_vote;
+    // The Redis of a node that has never joined is not the cluster's to hand back.
+    if (asked && each->founding != gossip_.self().founding) continue;
+    std::erase(unseen, each->id);
+    seen.others.push_back({each->id, is_living(*each), each->can_leave, each->member, asked,
+                           electorate.removes(each->id), each->has_left});
+  }
+  for (std::string& id : unseen) seen.others.push_back({.id = std::move(id), .alive = false});
+  return seen;
+}
+
+void Group::take_dissolution(Instant now) {
+  if (now >= dissolver_.machine().next_wakeup()) {
+    dissolver_.turn(now, leave_sight(), redis_.started() && !redis_.control().pilot().left());
+  }
+  follow_dissolution();
+}
+
+// Brings the other parts into line with the dissolution's state.
+void Group::follow_dissolution() {
+  const dissolution::Machine& machine = dissolver_.machine();
+  const dissolution::Plan& plan = machine.state().plan;
+  leadership_.set_pledge(machine.state().stage == dissolution::Stage::kPledged ? plan.epoch : 0);
+  const NodeRecord* const leader = is_sidecar() ? gossip_.find(published_.leader) : nullptr;
+  if (is_sidecar() && leader == nullptr) return;
+  const bool dissolved = leader != nullptr ? leader->has_left : has_left();
+  if (participation_.set_dissolved(dissolved)) {
+    config_.set_alone(dissolved);
+    topology_stale_ = true;
+  }
+  if (!has_left() || participation_.leaving()) return;
+  const bool primary = plan.primary == gossip_.self().id;
+  if (primary && !lease_.any_process()) lease_.set_process(Lease::kAnyProcess);
+  if (primary && lease_.safe.of(plan.epoch) != kEveryOffset) {
+    lease_.quorum.set(plan.epoch, 0, {});
+    lease_.safe.set({plan.epoch, kEveryOffset});
+    lease_.set(plan.epoch, kNever);
+  }
+  if (!redis_.started()) return;
+  // The primary's Redis needs the tap's acknowledgements until its fence is gone.
+  redis_.control().release();
+  if (redis_.control().pilot().left() && (!primary || machine.unfenced())) redis_.control().close();
+}
+
+GroupView Group::view_after_leaving() const {
+  const dissolution::Plan& plan = dissolver_.machine().state().plan;
+  GroupView view;
+  view.epoch = plan.epoch;
+  view.leader = plan.primary;
+  view.leading = plan.primary == gossip_.self().id;
+  view.electorate = leadership_.state().electorate;
+  const NodeRecord* const primary = gossip_.find(plan.primary);
+  view.leader_ready = view.leading || (primary != nullptr && primary->status != NodeStatus::kLeft);
+  if (!view.leader_ready && has_left()) {
+    view.why = "the cluster was dissolved, and the azimuth of " + plan.primary +
+               " is stopped: connect to its Redis, at " + plan.address();
+  }
+  return view;
+}
+
+// Sidecars go by the primary's record, as before. No replica is read.
+void Group::share_leaving(NodeRecord& record) const {
+  const std::vector<Fork>& forks = leadership_.state().forks;
+  record.has_left = dissolver_.machine().is_final();
+  record.readable = record.redis_ready = published_.leading;
+  record.replica_port = 0;
+  record.direct_clients = record.sentinels = false;
+  if (!forks.empty()) record.replid = forks.back().replid;
+}
+
+void Group::describe_leaving(NodeReport& report) const {
+  const dissolution::State& state = dissolver_.machine().state();
+  if (is_pledged()) {
+    report.why = "`azimuth leave` has begun: nobody is elected until " + state.plan.primary +
+                 " says how it ended. If that node is lost for good and its Redis is down, remove "
+                 "leave.state from each node's data_dir, and restart them";
+  }
+  if (!has_left()) return;
+  report.cluster->sources.clear();
+  report.cluster->config.clear();
+  if (!published_.why.empty()) report.why = published_.why;
+  const std::string unfinished = dissolver_.machine().unfinished();
+  if (!unfinished.empty()) report.why += "; " + unfinished;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,309 @@
+"""`azimuth leave`: a plain Redis with plain replicas and the settings they had, without a failed write (I13)."""
+# load: 30 s, 50 % of a core
+# run: dev
+# full: tsan --only no_write_fails
+# full: release --rounds 10 --only no_write_fails
+# full: release --server redis-6.0 --only no_write_fails
+# full: release --server valkey-9 --only no_write_fails
+import argparse
+import os
+import pathlib
+import subprocess
+import threading
+from typing import Any, Callable
+
+import netns
+from backups import azimuth, fails, succeeds, wait_seen_whole
+from netns import PlacedCluster, PlacedRedis
+
+from cluster import Cluster
+from harness import Stage, only_azimuth, wait_until
+
+FENCE = "min-replicas-to-write"
+FOUND = {"min-replicas-max-lag": "7", "repl-backlog-size": "2000000", "repl-backlog-ttl": "1234",
+         "repl-diskless-sync": "no", "repl-diskless-sync-delay": "3", "replica-announce-port": "0"}
+
+
+def options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--rounds", type=int, default=1, help="how many clusters leave under writers")
+
+
+class ConfiguredRedis(PlacedRedis):
+    """Reachable by other machines, and with a redis.conf that has the fence and FOUND."""
+
+    def argv(self) -> list[str]:
+        file = pathlib.Path(self.dir, "redis.conf")
+        if not file.exists():
+            file.write_text("".join(f"{name} {value}\n" for name, value in {**FOUND, FENCE: "999999"}.items()))
+        program, *rest = super().argv()
+        return [program, str(file), *rest, "--bind", "127.0.0.1", self.place.address, "--protected-mode", "no"]
+
+
+class Counter(threading.Thread):
+    """Increments a key over one connection. Any other reply than the next number is a failed or a lost write."""
+
+    def __init__(self, key: str, client: Any, *first: str) -> None:
+        super().__init__(daemon=True)
+        self.key, self.client, self.count = key, client, 0
+        self.trouble: object = None
+        self.over = threading.Event()
+        assert not first or client.cmd(*first) == "OK"
+        self.start()
+
+    def run(self) -> None:
+        try:
+            while not self.over.is_set():
+                reply = self.client.cmd("INCR", self.key)
+                assert reply == self.count + 1, reply
+                self.count += 1
+                reply = self.client.cmd("GET", self.key)
+                assert reply == b"%d" % self.count, reply
+                self.over.wait(0.002)
+        except Exception as error:
+            self.trouble = error
+
+
+def go_on(counters: list[Counter], stop: bool = False) -> None:
+    for counter, target in [(each, each.count + 20) for each in counters]:
+        wait_until(lambda: counter.trouble or counter.count >= target, 30, f"{counter.key} goes on")
+        if stop:
+            counter.over.set()
+            counter.join(30)
+            counter.client.close()
+        assert counter.trouble is None, (counter.key, counter.trouble)
+
+
+def ask(server: Any, *words: Any, **login: Any) -> Any:
+    """One command at a Redis, or through a node."""
+    with (server.connect if hasattr(server, "connect") else server.client)(timeout=30) as client:
+        if login:
+            assert client.cmd("AUTH", login["password"]) == "OK"
+        return client.cmd(*words)
+
+
+def setting(node: Any, name: str, **login: Any) -> str:
+    return str(ask(node.redis, "CONFIG", "GET", name, **login)[1].decode())
+
+
+def leave(stage: Stage, node: Any, *words: str, **more: Any) -> subprocess.CompletedProcess[bytes]:
+    if not hasattr(node, "place"):
+        return azimuth(stage, node, "leave", *words, **more)
+    with node.place.net.inside():
+        return azimuth(stage, node, "leave", *words, **more)
+
+
+def assert_plain(cluster: Cluster, primary: Any, host: str) -> None:
+    """The primary takes a write, which arrives at each replica, straight from it."""
+    mark = os.urandom(8)
+    assert ask(primary.redis, "SET", "mark", mark) == "OK"
+    for node in cluster.members():
+        assert setting(node, FENCE) == "0"
+        wait_until(lambda: ask(node.redis, "GET", "mark") == mark, 30, f"{node.id} replicates")
+        if node is not primary:
+            assert ask(node.redis, "ROLE")[:3] == [b"slave", host.encode(), primary.redis.port]
+
+
+def wait_why(node: Any, text: str) -> None:
+    wait_until(lambda: text in node.status().get("why", ""), 30, f"{node.id} says: {text}")
+
+
+def block(node: Any, file: str) -> Callable[[], None]:
+    """Makes writing that file of the node's fail, until the result is called."""
+    obstacle = pathlib.Path(node.data_dir, file + ".new")
+    obstacle.mkdir()
+    return obstacle.rmdir
+
+
+def leave_under_writers(stage: Stage, cluster: PlacedCluster) -> None:
+    cluster.bootstrap = 3
+    for name in ("a1", "b1", "c1"):
+        node = cluster.add(name, member=False)
+        node.member, node.redis = True, ConfiguredRedis(node.place)
+    cluster.add("s1", member=False)
+    for node in cluster.nodes:
+        node.start()
+    primary = cluster.lead_by(stage.random.choice(cluster.members()).id)
+    killed, restarted = (node for node in cluster.members() if node is not primary)
+    assert (reply := ask(restarted.redis, "CONFIG", "REWRITE")) == "OK", reply  # with azimuth's settings
+    killed.kill()
+    killed.start()
+    restarted.redis.kill()
+    restarted.redis.restart()
+    wait_until(lambda: restarted.redis_info("master_link_status") == "up", 40, "it has its copy")
+    primary = wait_seen_whole(cluster)
+    copies = cluster.full_syncs()
+
+    direct = [Counter("direct", primary.redis.connect(timeout=30))]
+    proxied = [Counter(f"{node.id}-{level}", node.client(timeout=30), "AZIMUTH", "DURABILITY", level)
+               for node in cluster.nodes for level in ("async", "quorum")]
+    go_on(direct + proxied)
+    address = f"{primary.place.address}:{primary.redis.port}"
+    succeeds(leave(stage, stage.random.choice(cluster.nodes), given=b"y\n"), "Dissolve the cluster orders?",
+             f"{primary.id}: primary at {address}", f"{killed.id}: replica of {address}", "redis.conf is rewritten")
+    for node in cluster.nodes:
+        wait_why(node, "dissolved")
+    go_on(direct + proxied)
+    assert ask(cluster.nodes[-1], "CONFIG", "SET", "maxmemory-samples", "6") == "OK"
+    go_on(proxied, stop=True)
+
+    # Restarted nodes serve as before, and change nothing.
+    for node in cluster.nodes:
+        node.kill() if stage.random.random() < 0.5 else node.end()
+    go_on(direct)
+    for node in cluster.nodes:
+        node.start()
+    for node in cluster.nodes:
+        cluster.write(node, "later", node.id)
+    for node in cluster.nodes:
+        node.end()
+    go_on(direct, stop=True)
+    assert_plain(cluster, primary, primary.place.address)
+    cluster.assert_no_full_sync(copies)
+    for node in cluster.members():
+        assert {name: setting(node, name) for name in FOUND} == FOUND and setting(node, "replica-announce-ip") == ""
+        for counter in direct + proxied:
+            assert ask(node.redis, "GET", counter.key) == b"%d" % counter.count
+    print(f"    {sum(each.count for each in direct + proxied)} writes, none failed or lost", flush=True)
+
+    for node in (primary, killed):
+        node.redis.kill()
+        node.redis.restart()
+    assert setting(primary, FENCE) == "0" and killed.redis_role() == "slave"
+
+
+@only_azimuth
+def no_write_fails_and_each_redis_is_as_it_was_found(stage: Stage) -> None:
+    for _ in range(stage.options.rounds):
+        with PlacedCluster(stage, members=0) as cluster:
+            leave_under_writers(stage, cluster)
+
+
+@only_azimuth
+def what_cannot_work_is_refused_with_the_way_out(stage: Stage) -> None:
+    with PlacedCluster(stage) as cluster:
+        primary = wait_seen_whole(cluster)
+        one, other = (node for node in cluster.members() if node is not primary)
+        fails(leave(stage, one, "--yes"), "cannot reach", f"CONFIG SET bind '127.0.0.1 {primary.place.address}'",
+              "Nothing was changed")
+        assert ask(primary.redis, "CONFIG", "SET", "bind", f"127.0.0.1 {primary.place.address}") == "OK"
+        fails(leave(stage, one, "--yes"), "protected mode", "Nothing was changed")
+        assert ask(primary.redis, "CONFIG", "SET", "protected-mode", "no") == "OK"
+        fails(leave(stage, one), "--yes")
+        fails(leave(stage, one, given=b"n\n"), "stays the primary", "cancelled")
+        other.end()
+        wait_until(lambda: b"is away" in leave(stage, one).stderr, 30, "the member is missed")
+        fails(leave(stage, primary, "--yes"), f"{other.id} is away", f"azimuth member remove {other.id}")
+        assert setting(primary, FENCE) == "1" and setting(one, FENCE) == "999999"
+
+        # A member that was taken out stays fenced, and its clients are served.
+        assert ask(primary, "AZIMUTH", "MEMBER", "REMOVE", other.id) == "OK"
+        succeeds(leave(stage, primary, "--yes"), f"remove `{FENCE} 999999` and set `replicaof", "command line")
+        other.start()
+        wait_why(other, "dissolved")
+        cluster.write(other, "key", "value")
+        assert setting(other, FENCE) == "999999"
+        primary.end()
+        wait_why(one, f"connect to its Redis, at {primary.place.address}:{primary.redis.port}")
+        fails(leave(stage, one, "--yes"), "there is no primary")
+
+
+@only_azimuth
+def an_interrupted_leave_is_given_up_or_finished(stage: Stage) -> None:
+    with Cluster(stage, members=2, witnesses=1) as cluster:
+        primary, witness = wait_seen_whole(cluster), cluster.nodes[-1]
+        replica = next(node for node in cluster.members() if node is not primary)
+        cluster.write(primary, "key", "value")
+        unblock = block(witness, "leave.state")
+        fails(leave(stage, replica, "--yes"), "w1: cannot write", "Nothing was changed")
+        unblock()
+
+        def begin() -> subprocess.Popen[bytes]:
+            words = [stage.binary, "leave", "--yes", "--addr", f"127.0.0.1:{witness.admin_port}"]
+            return subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL)
+
+        # The primary's node dies before its decision is saved. The others must not elect, also after a restart.
+        unblock = block(primary, "left")
+        with begin() as command:
+            wait_why(primary, "cannot write")
+            command.kill()
+        primary.kill()
+        unblock()
+        replica.kill()
+        replica.start()
+        wait_why(replica, "nobody is elected")
+        uptime = replica.status()["uptime_s"]
+        wait_until(lambda: replica.status()["uptime_s"] >= uptime + 4, 30, "an election would be over")
+        assert replica.redis_role() == "slave"
+        primary.start()
+        for node in cluster.nodes:
+            wait_until(lambda: "why" not in node.status(), 30, f"{node.id} has given the leave up")
+        primary = cluster.lead_by(replica.id)
+        replica = next(node for node in cluster.members() if node is not primary)
+        wait_seen_whole(cluster)
+
+        # All die after the decision, of which the replica knows nothing.
+        unblock = block(replica, "left")
+        with begin() as command:
+            wait_why(primary, f"{replica.id}: cannot write")
+            command.kill()
+        for node in cluster.nodes:
+            node.kill()
+        unblock()
+        for node in cluster.nodes:
+            node.start()
+        cluster.wait_primary()
+        succeeds(leave(stage, primary), f"{replica.id}: replica of 127.0.0.1:{primary.redis.port}")
+        assert_plain(cluster, primary, "127.0.0.1")
+        assert "dissolved" in ask(replica, "AZIMUTH", "ELECT", "FORCE", replica.id)
+        assert ask(replica, "GET", "key") == b"value"
+
+
+@only_azimuth
+def it_takes_both_logins_and_the_nodes_can_form_a_cluster_again(stage: Stage) -> None:
+    with Cluster(stage, members=2, start=False, redis=("--requirepass", "sesame")) as cluster:
+        primary, replica = cluster.nodes
+        assert ask(primary.redis, "CONFIG", "SET", "masterauth", "earlier", password="sesame") == "OK"
+        for node in cluster.nodes:
+            node.redis_text, node.admin_text = 'password = "sesame"', 'password = "operator"'
+            node.start()
+        wait_until(lambda: all(node.get("/readyz/synced")[0] == 200 for node in cluster.nodes), 40, "a cluster")
+        admin = {"AZIMUTH_ADMIN_PASSWORD": "operator"}
+        fails(leave(stage, replica, "--yes"), "AZIMUTH_ADMIN_PASSWORD")
+        fails(leave(stage, replica, "--yes", env=admin), "REDISCLI_AUTH")
+        logins = {**admin, "REDISCLI_AUTH": "sesame"}
+        wait_until(lambda: b"Dissolve" in leave(stage, replica, env=logins).stderr, 30, "it could leave")
+        succeeds(leave(stage, replica, "--yes", env=logins), "keep azimuth's login")
+        assert [setting(node, "masterauth", password="sesame") for node in cluster.nodes] == ["earlier", "sesame"]
+        assert b"earlier" not in pathlib.Path(primary.data_dir, "redis.found").read_bytes()
+        assert ask(replica, "SET", "key", "value", password="sesame") == "OK"
+
+        for node in cluster.nodes:
+            node.end()
+            pathlib.Path(node.data_dir, "left").unlink()
+        for node in cluster.nodes:
+            node.admin_text = ""
+            node.start()
+        assert cluster.wait_whole() is primary
+        assert ask(replica, "GET", "key", password="sesame") == b"value"
+
+
+@only_azimuth
+def a_redis_of_azimuths_own_is_replaced_first(stage: Stage) -> None:
+    with Cluster(stage, members=2, start=False) as cluster:
+        primary, owner = cluster.nodes
+        plain, owner.redis, owner.more_text = owner.redis, None, '[redis]\ncommand = ["redis-server"]'
+        primary.start()
+        owner.start()
+        cluster.lead_by(primary.id)
+        cluster.write(owner, "key", "value")
+        wait_seen_whole(cluster)
+        fails(leave(stage, primary, "--yes"), "b1 runs its Redis itself", "Nothing was changed")
+        owner.end()
+        owner.redis, owner.more_text = plain, ""
+        owner.start()
+        wait_until(lambda: leave(stage, owner, "--yes").returncode == 0, 40, "it leaves")
+        assert ask(plain, "GET", "key") == b"value"
+
+
+if __name__ == "__main__":
+    netns.run(__doc__, options)
