@@ -227,6 +227,17 @@ Finding redis_unreachable(const std::string& address, const std::string& error,
           "\"");
 }
 
+Finding own_redis_down(const std::string& program, bool found, bool node_runs) {
+  const std::string subject = "redis.command";
+  if (!found) {
+    return problem_of("redis_down", subject, "redis.command cannot be run: there is no " + program,
+                      "install it, or write its whole path");
+  }
+  if (!node_runs) return fine("redis_down", subject, "this node will start " + program + " itself");
+  return problem_of("redis_down", subject, "this node's " + program + " does not run",
+                    "see redis_log in this node's log for its last words");
+}
+
 Finding login_refused(const std::string& address, const std::string& error, bool member) {
   const Finding refused = problem_of(
       "wrong_password", address, "Redis at " + address + " refuses azimuth's login (" + error + ")",
@@ -246,6 +257,32 @@ Finding command_refused(const std::string& refusal) {
   const std::size_t end = refusal.rfind("): ");
   return split_at("rights", refusal.substr(0, refusal.find(" (")), refusal,
                   end == std::string::npos ? end : end + 1);
+}
+
+Finding rights_finding(const std::string& address, Rights rights) {
+  const std::string login = "azimuth's login at " + address;
+  if (rights == Rights::kAll) return fine("rights", address, login + " has the rights it needs");
+  if (rights == Rights::kUnknown) {
+    return as_warning(problem_of(
+        "rights", address, login + " may run neither ACL nor MULTI, so its rights are unknown",
+        "give it +acl +@transaction"));
+  }
+  return as_warning(
+      problem_of("rights", address, login + " may not merge a former primary's writes",
+                 "give it ~* +@read +@write +@transaction +select +eval +wait +time"));
+}
+
+Finding sentinel_finding(const std::string& address, const std::string& group, bool knows,
+                         const std::string& error) {
+  const std::string sentinel = "the Sentinel at " + address;
+  if (knows) return fine("sentinel", address, sentinel + " knows " + group);
+  if (error.empty()) {
+    return problem_of("sentinel", address, sentinel + " does not know " + group,
+                      "set follow.name to a name that SENTINEL MASTERS lists");
+  }
+  return problem_of(
+      "sentinel", address, sentinel + " refuses azimuth (" + error + ")",
+      "check follow.sentinels, follow.sentinel_username and follow.sentinel_password");
 }
 
 Findings redis_findings(const RedisSight& sight) {
@@ -283,6 +320,28 @@ Finding members_differ(const std::string& what, const std::string& here, const s
   return as_warning(problem_of("members_differ", what + " at " + node,
                                what + " is " + here + " here and " + there + " at " + node,
                                "make it the same on all members"));
+}
+
+Finding members_differ(const std::string& difference) {
+  return as_warning(problem_of("members_differ", difference, difference,
+                               "run azimuth align to give all members what the primary has"));
+}
+
+// --- the node ------------------------------------------------------------------------------------
+
+Finding running_finding(const std::string& id, bool runs) {
+  return fine("running", id, "this node, " + id + (runs ? ", runs" : ", is not running"));
+}
+
+Finding not_ready(const std::string& reason) {
+  return problem_of("not_ready", "node", "this node is not ready: " + reason,
+                    "run azimuth doctor at the other nodes, too");
+}
+
+Finding settings_unknown() {
+  return as_warning(problem_of("no_settings", "node",
+                               "without its settings, only the node's own findings are shown",
+                               "run azimuth doctor FILE on its machine"));
 }
 
 }  // namespace azimuth

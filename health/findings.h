@@ -52,12 +52,20 @@ Findings network_findings(const NetworkSight& sight);
 // `listening`: where else on this machine something listens on that port; empty: nowhere.
 Finding redis_unreachable(const std::string& address, const std::string& error,
                           const std::string& listening);
+// A Redis of redis.command that does not answer. `found`: whether `program` can be run.
+Finding own_redis_down(const std::string& program, bool found, bool node_runs);
 // `error`: Redis's reply. `member`: a cluster depends on the login.
 Finding login_refused(const std::string& address, const std::string& error, bool member);
 // The primary's Redis has answered `error` to the login that works at this node's.
 Finding password_differs(const std::string& primary, const std::string& error);
 // `refusal`: a result of explain_refusal().
 Finding command_refused(const std::string& refusal);
+// What a member's login may do, beyond the commands that were refused.
+enum class Rights : std::uint8_t { kAll, kNoMerge, kUnknown };
+Finding rights_finding(const std::string& address, Rights rights);
+// `error`: its reply, if it does not know the primary of `group`.
+Finding sentinel_finding(const std::string& address, const std::string& group, bool knows,
+                         const std::string& error);
 
 // A Redis that has answered.
 struct RedisSight {
@@ -74,5 +82,14 @@ Findings redis_findings(const RedisSight& sight);
 // `here` and `there` are this node's value of `what`, and that of `node`.
 Finding members_differ(const std::string& what, const std::string& here, const std::string& node,
                        const std::string& there);
+// `difference`: a sentence of the cluster's own comparison (health/config).
+Finding members_differ(const std::string& difference);
+
+// --- the node ------------------------------------------------------------------------------------
+
+Finding running_finding(const std::string& id, bool runs);
+// For a node of which no other finding says why it is not ready.
+Finding not_ready(const std::string& reason);
+Finding settings_unknown();
 
 }  // namespace azimuth

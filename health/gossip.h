@@ -98,6 +98,7 @@ struct GossipOutbox {
     // For people: who accuses; kIdTaken: whom we share our id with, and where; kClock: how far ours
     // is ahead of its.
     std::string text;
+    std::string address = {};  // kIdTaken: where the other node's packets come from
   };
   std::vector<Event> events;
 };

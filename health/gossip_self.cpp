@@ -122,6 +122,7 @@ void Gossip::Machine::report_namesake(Instant now, const NodeRecord& other, std:
   emit(News::kIdTaken, self.id,
        "the node at " + where + " has the same node.id as this one at " + self.address +
            ": give one of them another id");
+  outbox.events.back().address = from;
 }
 
 }  // namespace azimuth

@@ -186,6 +186,11 @@ RedisRefusal refusal_of(std::string_view error) {
   return RedisRefusal::kOther;
 }
 
+bool is_login_refusal(std::string_view error) {
+  if (error.starts_with('-')) error.remove_prefix(1);
+  return refusal_of(error) == RedisRefusal::kNoAuth || error.starts_with("ERR AUTH");
+}
+
 std::string trouble_with_disk(const RedisState& state) {
   if (state.append_failed) {
     return "it cannot write its append-only file, and takes no writes meanwhile: see its log, and "

@@ -41,6 +41,8 @@ std::string_view to_string(RedisRefusal refusal);
 
 // `error` as Redis sent it, with or without the leading '-'.
 RedisRefusal refusal_of(std::string_view error);
+// Whether `error` says that a login is wrong, missing, or not wanted.
+bool is_login_refusal(std::string_view error);
 
 struct RedisReplica {
   std::string host;

@@ -6,6 +6,7 @@
 #include "conf/defects.h"
 #include "conf/limits.h"
 #include "health/numbers.h"
+#include "health/redis_state.h"
 #include "health/server_release.h"
 
 namespace azimuth {
@@ -112,6 +113,8 @@ void SyncGate::judge_copy() {
 void SyncGate::judge(std::string_view line) {
   if (verdict_ == SyncVerdict::kFull) return;
   if (line.ends_with('\r')) line.remove_suffix(1);
+  // PING comes before AUTH, so NOAUTH is a good answer to it.
+  if (std::exchange(pinged_, true) && is_login_refusal(line)) login_error_ = line.substr(1);
   // A replica looks at the beginning alone, so "+CONTINUED" would be one, too.
   if (line.starts_with(kFullSync)) {
     const std::string replid = lineage_of_full(line);

@@ -42,6 +42,8 @@ class SyncGate {
   std::string take_released();
   SyncVerdict verdict() const { return verdict_; }
   const std::string& why() const { return why_; }
+  // The error with which the primary has refused the replica's login; empty if it has not.
+  const std::string& login_error() const { return login_error_; }
 
  private:
   void judge(std::string_view line);
@@ -53,6 +55,8 @@ class SyncGate {
   std::string announced_;
   std::string line_;  // of the primary, so far
   std::string why_;
+  std::string login_error_;
+  bool pinged_ = false;  // the first reply, that to PING, has come
   SyncVerdict verdict_ = SyncVerdict::kHandshake;
 
   enum class Copy : unsigned char { kAwaited, kBegins, kJudged };

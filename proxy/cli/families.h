@@ -18,6 +18,8 @@ void add_dev_command(Commands& commands);
 
 void add_status_commands(Commands& commands);
 
+void add_doctor_command(Commands& commands);
+
 void add_cluster_commands(Commands& commands);
 
 void add_data_commands(Commands& commands);
@@ -35,6 +37,7 @@ inline constexpr std::array kFamilies = {
     add_run_commands,  // run, check
     add_dev_command,
     add_status_commands,  // status, top
+    add_doctor_command,
 
     add_cluster_commands,  // switchover, elect, member, align
 

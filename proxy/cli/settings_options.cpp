@@ -168,11 +168,8 @@ std::string node_address(const Command& command, const NodeArguments& arguments)
   const AdminSettings admin = result.settings.admin.value_or(AdminSettings{});
   if (!admin.password.empty()) ::setenv(kAdminPasswordVariable, admin.password.c_str(), 0);
   if (!arguments.address.empty()) return arguments.address;
-  Endpoint address = admin.address;
-  if (address.port != 0 || !address.path.empty()) {
-    if (is_wildcard(address)) address.host = is_ipv6(address) ? "::1" : "127.0.0.1";
-    return to_string(address);
-  }
+  const Endpoint address = reached_locally(admin.address);
+  if (address.port != 0 || !address.path.empty()) return to_string(address);
   if (!is_named) return "127.0.0.1:" + std::to_string(kUsualAdminPort);
   if (complain(result.errors, kExitMistake) == 0) {
     mistake(command, printable(file) + " names no admin port: write address = \"127.0.0.1:" +

@@ -140,6 +140,7 @@ void Control::on_tick() {
     group_->set_waits(syncs_->waits(clock_now()));
   }
   if (!shutdown_.begun()) watch_secrets();
+  if (!shutdown_.begun()) gather_findings();
   refresh_board();
   certificates_.warn_of_expiry(*settings_);
   if (site_) site_->on_tick(board_.read(), metrics());

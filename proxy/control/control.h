@@ -138,6 +138,10 @@ class Control {
   void make_syncs();
   void on_sync(SyncNews news);
 
+  // control_findings.cpp
+  void gather_findings();
+  Findings findings() const;
+
   // control_status.cpp
   AdminResponse admin_response(std::string_view path);
   NodeReport node_status();
@@ -163,6 +167,7 @@ class Control {
   std::unique_ptr<AdminServer> admin_;
   std::unique_ptr<RedisWatch> watch_;
   SocketAddress redis_address_;   // as last sent to the workers
+  std::string redis_listens_at_;  // while Redis is down: see redis_listener.h
   std::unique_ptr<Group> group_;  // null in front of a single Redis
   std::unique_ptr<Syncs> syncs_;  // null if group_ is
   std::unique_ptr<Followed> following_;  // null without [follow] or [shards]

@@ -404,6 +404,7 @@ std::string status_json(const NodeReport& node, WorkerMetricsView workers) {
       {"isolated", node.isolated}, {"ready", node.ready}};
   if (!node.ready) document["not_ready_reason"] = node.not_ready_reason;
   if (!node.why.empty()) document["why"] = node.why;
+  if (!node.findings.empty()) document["findings"] = findings_json(node.findings);
   if (is_split_epoch(node.epoch)) document["split"] = true;
   document["draining"] = node.draining;
   document["version"] = node.version;

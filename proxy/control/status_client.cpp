@@ -136,6 +136,11 @@ Result<Endpoint> admin_endpoint(const std::string& address) {
                          : parse_endpoint(address, kUsualAdminPort);
 }
 
+Endpoint reached_locally(Endpoint bind) {
+  if (is_wildcard(bind)) bind.host = is_ipv6(bind) ? "::1" : "127.0.0.1";
+  return bind;
+}
+
 std::string why_unauthorized() {
   const std::string name = kAdminPasswordVariable;
   return std::getenv(kAdminPasswordVariable) != nullptr

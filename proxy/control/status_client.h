@@ -17,6 +17,9 @@ inline constexpr const char* kAdminPasswordVariable = "AZIMUTH_ADMIN_PASSWORD";
 // Parses the value of --addr.
 Result<Endpoint> admin_endpoint(const std::string& address);
 
+// Where a program on this machine reaches a socket that is bound to `bind`.
+Endpoint reached_locally(Endpoint bind);
+
 struct HttpReply {
   int status = 0;
   std::string body;

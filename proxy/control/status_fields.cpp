@@ -53,4 +53,16 @@ std::string names_of(const Json& object, const char* key) {
   return out.empty() ? "-" : out;
 }
 
+Json findings_json(const Findings& findings) {
+  Json list = Json::array();
+  for (const Finding& each : findings) {
+    list.push_back({{"level", to_string(each.level)},
+                    {"name", each.name},
+                    {"subject", each.subject},
+                    {"text", each.text},
+                    {"advice", each.advice}});
+  }
+  return list;
+}
+
 }  // namespace azimuth

@@ -5,6 +5,8 @@
 #include <nlohmann/json.hpp>
 #include <string>
 
+#include "health/findings.h"
+
 namespace azimuth {
 
 using Json = nlohmann::ordered_json;
@@ -21,5 +23,8 @@ double number_of(const Json& object, const char* key);
 void add_item(std::string& list, const std::string& item, const char* separator = ", ");
 // The strings of a list, with commas between; "-" if there are none.
 std::string names_of(const Json& object, const char* key);
+
+// As /status and `azimuth doctor --json` write them.
+Json findings_json(const Findings& findings);
 
 }  // namespace azimuth

@@ -231,6 +231,10 @@ Result<std::string> status_table(std::string_view document) {
   if (status.contains("why"))
     rows.push_back(
         {"", (text_of(status, "primary") == "-" ? "no primary: " : "") + text_of(status, "why")});
+  for (const Json& each : member(status, "findings")) {
+    rows.push_back({text_of(each, "level"), text_of(each, "text")});
+    rows.push_back({"", "to do: " + text_of(each, "advice")});
+  }
   rows.push_back({"zone", text_of(status, "zone") + ", region " + text_of(status, "region")});
   rows.push_back({"listen", names_of(status, "listen")});
   rows.push_back({"redis", redis_line(member(status, "redis"))});

@@ -82,6 +82,7 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
           gossip_),
       keys_(messenger_, *membership_.file, leadership_.state().electorate),
       gossip_log_(gossip_, messenger_, now),
+      reach_(loop, settings, membership_.address, messenger_),
       redis_(settings.redis, *settings.cluster, lease),
       sidecar_(gossip_),
       seeds_(settings.cluster->seeds, membership_.address),
@@ -461,6 +462,7 @@ void Group::close() {
   dissolver_.close();
   merges_.close();
   config_.close();
+  reach_.close();
   messenger_.close();
   if (redis_.started()) redis_.control().close();
 }

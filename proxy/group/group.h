@@ -40,6 +40,7 @@
 #include "proxy/group/merges.h"
 #include "proxy/group/messenger.h"
 #include "proxy/group/participation.h"
+#include "proxy/group/reach_watch.h"
 #include "proxy/group/report.h"
 #include "proxy/group/seeds.h"
 #include "proxy/group/sidecar.h"
@@ -149,6 +150,9 @@ class Group {
   // Null before start(), and on a node without a Redis.
   const RedisPilot* pilot() const;
   void describe(NodeReport& report) const;
+  // Call once a second; see reach_watch.h.
+  void try_nodes(const std::shared_ptr<const LinkCertificates>& certificates);
+  Findings findings() const { return reach_.findings(published_); }
   // Returns an empty string if the node can serve clients.
   std::string why_not_ready() const;
 
@@ -219,6 +223,7 @@ class Group {
   Messenger messenger_;
   KeyChange keys_;
   GossipLog gossip_log_;
+  ReachWatch reach_;
   MemberRedis redis_;
   Sidecar sidecar_;
   Seeds seeds_;

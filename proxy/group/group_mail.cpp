@@ -59,6 +59,8 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
       return keys_.on_notice(now, from, envelope);
     case DatagramKind::kConfig:
       return config_.on_datagram(now, envelope);
+    case DatagramKind::kUnreached:
+      return reach_.on_notice(now, envelope);
     case DatagramKind::kJournal:
       return;
   }
@@ -85,7 +87,10 @@ bool Group::on_message(Instant now, std::string_view from, const Envelope& envel
 
 void Group::on_gossip_event(Instant now, const GossipOutbox::Event& event) {
   gossip_log_.on_event(now, event);
-  if (event.news == GossipOutbox::News::kIdTaken) participation_.set_id_taken_by(event.text);
+  if (event.news == GossipOutbox::News::kIdTaken) {
+    participation_.set_id_taken_by(event.text);
+    reach_.on_namesake(event.address);
+  }
   const NodeRecord* record = gossip_.find(event.id);
   if (has_left()) record = nullptr;  // leadership rests
   if (record != nullptr && (record->member || record->wants_vote || leadership_.knows(event.id))) {
@@ -111,6 +116,10 @@ std::vector<DirectoryEntry> Group::exchange_listings(const DirectoryEntry& own) 
   record.listing = encode_listing(own, kGossipAddressBytesMax - record.address.size());
   if (record.listing != gossip_.self().listing) gossip_.update_self(record);
   return listed_peers(sight());
+}
+
+void Group::try_nodes(const std::shared_ptr<const LinkCertificates>& certificates) {
+  reach_.on_tick(clock_now(), published_, seeds_.addresses(), certificates);
 }
 
 void Group::describe(NodeReport& report) const {

@@ -78,6 +78,11 @@ void Messenger::send_config(const std::string& node, std::string_view message) {
   if (!address.empty()) seal_and_send(address, config_envelope(gossip_.self().id, message));
 }
 
+void Messenger::send_unreached(const std::string& node, bool unreached) {
+  const std::string address = address_of(node);
+  if (!address.empty()) seal_and_send(address, unreached_envelope(gossip_.self().id, unreached));
+}
+
 void Messenger::send_merge_news(std::string_view message) {
   if (message.empty()) return;
   const std::string text = merge_envelope(gossip_.self().id, message);

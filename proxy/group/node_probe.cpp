@@ -154,11 +154,15 @@ std::vector<NodeAnswer> probe_nodes(const std::vector<Endpoint>& nodes, const Pe
     links[i].emplace(loop.get(), answers[i].address, access, LinkProbe::Errand{});
     sockets[i].emplace(loop.get(), answers[i].address, access);
   }
+  const Instant soon = clock_now() + milliseconds(patience.ms / 4);
   loop.run_until(patience, [&] {
     bool done = true;
     for (std::size_t i = 0; i < nodes.size(); ++i) {
       if (!links[i]) continue;
-      const bool hopeless = links[i]->answer().tcp == NodeAnswer::Tcp::kOtherKey;
+      // A machine that has refused TCP is there, and would not be slow to answer by UDP.
+      const NodeAnswer::Tcp tcp = links[i]->answer().tcp;
+      const bool hopeless = tcp == NodeAnswer::Tcp::kOtherKey ||
+                            (tcp == NodeAnswer::Tcp::kNotListening && clock_now() > soon);
       done &= (hopeless || sockets[i]->ask_again()) && links[i]->done();
     }
     return done;

@@ -12,6 +12,7 @@
 #include "conf/position.h"
 #include "health/config/messages.h"
 #include "health/direct_clients.h"
+#include "health/findings.h"
 #include "proxy/group/peer_report.h"
 #include "proxy/group/redis_usage.h"
 #include "proxy/group/shard_report.h"
@@ -155,6 +156,7 @@ struct NodeReport {
   std::optional<ShardsReport> shards;
   UsageByServer usage;  // of followed servers, or of those of a Redis Cluster
   ProcessFacts process;
+  Findings findings;  // warnings and problems
 };
 
 }  // namespace azimuth

@@ -8,6 +8,9 @@
 namespace azimuth {
 namespace {
 
+// A replica tries again each second.
+constexpr Duration kLoginRefusalLasts = seconds(10);
+
 // "feed_started" at the source, "sync_started" at the replica.
 void tell(std::string_view side, const SyncEvent& event) {
   const std::string name(side);
@@ -102,9 +105,11 @@ void Syncs::on_sync(Instant now, const SyncNews& news) {
       catch_up_.on_note(now, news.connection, news.note);
       break;
     case SyncNews::Kind::kPartial:
+      login_refused_until_ = {};
       catch_up_.on_partial(now, news.connection);
       break;
     case SyncNews::Kind::kFull:
+      login_refused_until_ = {};
       catch_up_.on_full(now, news.connection, news.replid, news.offset);
       break;
     case SyncNews::Kind::kBytes:
@@ -118,6 +123,12 @@ void Syncs::on_sync(Instant now, const SyncNews& news) {
       break;
     case SyncNews::Kind::kEnded:
       catch_up_.on_end(now, news.connection, news.why);
+      break;
+    case SyncNews::Kind::kLoginRefused:
+      login_refusal_ = password_differs(news.source, news.why);
+      if (std::exchange(login_refused_until_, now + kLoginRefusalLasts) > now) break;
+      log_warning("password_differs",
+                  {{"reason", login_refusal_.text}, {"advice", login_refusal_.advice}});
       break;
     case SyncNews::Kind::kHeld:
       catch_up_.on_held(now, milliseconds(static_cast<std::int64_t>(news.wait_ms)));
@@ -141,6 +152,10 @@ void Syncs::on_tick(Instant now, const RedisPilot* pilot) {
   catch_up_.on_tick(now);
   on_redis(now, pilot);
   carry_out();
+}
+
+std::optional<Finding> Syncs::login_refusal(Instant now) const {
+  return now < login_refused_until_ ? std::optional(login_refusal_) : std::nullopt;
 }
 
 void Syncs::carry_out() {

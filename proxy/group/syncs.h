@@ -7,12 +7,14 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <set>
 #include <string>
 
 #include "conf/instant.h"
 #include "health/catch_up.h"
 #include "health/copy_queue.h"
+#include "health/findings.h"
 #include "health/redis_pilot.h"
 #include "proxy/group/report.h"
 #include "proxy/peer/relay_sync.h"
@@ -36,6 +38,8 @@ class Syncs {
   // About once a second.
   void on_tick(Instant now, const RedisPilot* pilot);
   bool waits(Instant now) const { return catch_up_.waits(now); }
+  // Set while the local Redis cannot log in at the one that it is to replicate from.
+  std::optional<Finding> login_refusal(Instant now) const;
   void describe(Instant now, const RedisPilot* pilot, ClusterReport& report) const;
 
  private:
@@ -44,6 +48,8 @@ class Syncs {
   Send send_;
   CopyQueue copies_;
   CatchUp catch_up_;
+  Finding login_refusal_;
+  Instant login_refused_until_{};
 };
 
 }  // namespace azimuth

@@ -271,6 +271,12 @@ std::uint32_t release_number(const ServerRelease& release) {
   return kind << 16 | std::min(release.major, 0xFFU) << 8 | std::min(release.minor, 0xFFU);
 }
 
+std::string release_text(std::uint32_t number) {
+  const bool valkey = number >> 16 == static_cast<std::uint32_t>(ServerRelease::Kind::kValkey);
+  return (valkey ? "Valkey " : "Redis ") + std::to_string(number >> 8 & 0xFFU) + "." +
+         std::to_string(number & 0xFFU);
+}
+
 bool is_readable(const LocalRedis& local, const GroupView& view) {
   if (view.leading) return view.leader_ready;
   return local.alive && !local.loading && local.link_up && local.done == OrderKind::kFollow &&

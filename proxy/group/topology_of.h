@@ -59,6 +59,8 @@ config::Sight config_sight(const NodeRecord& self, const std::vector<const NodeR
 PeerFacts peer_facts(const NodeRecord& record);
 // What a record says in `release`: kind, major and minor; 0: not known.
 std::uint32_t release_number(const ServerRelease& release);
+// Such a number for people: "Redis 7.0".
+std::string release_text(std::uint32_t number);
 // What a record says in `readable`: the primary is promoted, the replica in sync with it.
 bool is_readable(const LocalRedis& local, const GroupView& view);
 // Fills in role, epoch, primary, members, cluster and why.

@@ -71,12 +71,16 @@ std::string config_envelope(std::string_view sender, std::string_view message) {
   return envelope_from(DatagramKind::kConfig, sender, message);
 }
 
+std::string unreached_envelope(std::string_view sender, bool unreached) {
+  return envelope_from(DatagramKind::kUnreached, sender, unreached ? "1" : "0");
+}
+
 std::optional<Envelope> open_envelope(std::string_view text) {
   if (text.empty()) return std::nullopt;
   const auto kind = static_cast<DatagramKind>(text.front());
   text.remove_prefix(1);
   if (kind == DatagramKind::kGossip) return Envelope{kind, {}, text};
-  const bool known = kind >= DatagramKind::kLeadership && kind <= DatagramKind::kConfig;
+  const bool known = kind >= DatagramKind::kLeadership && kind <= DatagramKind::kUnreached;
   if (!known || text.empty()) return std::nullopt;
   const auto size = static_cast<unsigned char>(text.front());
   text.remove_prefix(1);

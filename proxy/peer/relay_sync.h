@@ -48,9 +48,10 @@ struct SyncNews {
     kFull,  // of `replid`, taken at `offset`
     kBytes,
     kCopied,
-    kRefused,  // by the gate, which says `why`
-    kEnded,    // `why`: what is known of the cause, or nothing
-    kHeld,     // a new one waits for `wait_ms`, after copies that came to nothing
+    kRefused,       // by the gate, which says `why`
+    kEnded,         // `why`: what is known of the cause, or nothing
+    kHeld,          // a new one waits for `wait_ms`, after copies that came to nothing
+    kLoginRefused,  // by the source's Redis, with the error in `why`
   };
   Kind kind = Kind::kAsked;
   std::uint64_t connection = 0;

@@ -152,6 +152,8 @@ class TunnelListener::Tunnel final : public Pipe {
     const bool copied = awaits_ack_;
     if (copied && called_off_) port_.retry_.on_called_off();
     if (copied) port_.retry_.on_end(clock_now(), port_.random_());
+    sync_.why = gate_ ? gate_->login_error() : "";
+    if (!sync_.why.empty()) tell(SyncNews::Kind::kLoginRefused);
     sync_.why = copied && !far_ended_ && !called_off_ ? kGivenUp : "";
     tell(SyncNews::Kind::kEnded);
     port_.bury(*this);

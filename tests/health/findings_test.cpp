@@ -1,0 +1,94 @@
+// The judgements that real processes cannot easily be made to show.
+#include "health/findings.h"
+
+#include <string>
+#include <vector>
+
+#include "health/sync_gate.h"
+#include "tests/catch.h"
+
+namespace azimuth::findings_test {
+namespace {
+
+using Names = std::vector<std::string>;
+
+NetworkSight two_sound_nodes() {
+  NetworkSight sight{"a1", "orders", 1, "10.0.0.1:7380"};
+  sight.others.push_back({"10.0.0.2:7380", NodeAnswer::Tcp::kAnswers, "", true, "b1", "orders", 2});
+  return sight;
+}
+
+Names faults(const Findings& findings) {
+  Names names;
+  for (const Finding& each : findings) {
+    if (each.level == Finding::Level::kOk) continue;
+    CHECK(!each.advice.empty());
+    names.push_back(std::string(to_string(each.level)) + " " + each.name);
+  }
+  return names;
+}
+
+std::string login_error_after(const std::string& replies) {
+  SyncGate gate("id");
+  gate.on_primary(replies);
+  return gate.login_error();
+}
+
+}  // namespace
+
+TEST_CASE("clocks differ only by more than the doubt of the measurement") {
+  NetworkSight sight = two_sound_nodes();
+  sight.others[0].clock = {milliseconds(-900), milliseconds(850)};
+  CHECK(faults(network_findings(sight)).empty());
+  sight.others[0].clock = {milliseconds(-900), milliseconds(2)};
+  CHECK(faults(network_findings(sight)) == Names{"warning clock"});
+  CHECK_THAT(network_findings(sight).back().text, Catch::Contains("b1 is 900 ms behind"));
+}
+
+TEST_CASE("an advertised address of another machine may be NAT while the others reach this node") {
+  NetworkSight sight = two_sound_nodes();
+  sight.advertise_is_local = false;
+  sight.advertised = NodeAnswer{sight.advertise};
+  CHECK(faults(network_findings(sight)) == Names{"warning wrong_advertise"});
+  sight.doubted = true;
+  sight.unreached_by = {"b1"};
+  CHECK(faults(network_findings(sight)) == Names{"problem wrong_advertise"});
+  sight.advertised->boot = sight.boot;
+  CHECK(faults(network_findings(sight)) == Names{"problem tcp_blocked"});
+}
+
+TEST_CASE("a loopback address is no address for other machines, and no firewall is blamed") {
+  NetworkSight sight = two_sound_nodes();
+  sight.advertise = "127.0.0.1:7380";
+  sight.others[0].udp = false;
+  CHECK(faults(network_findings(sight)) == Names{"problem wrong_advertise"});
+}
+
+TEST_CASE("one node at two addresses is no namesake, and two nodes with one id are") {
+  NetworkSight sight = two_sound_nodes();
+  sight.others.push_back(sight.others[0]);
+  sight.others[1].address = "10.0.0.3:7380";
+  CHECK(faults(network_findings(sight)).empty());
+  sight.others[1].boot = 3;
+  CHECK(faults(network_findings(sight)) == Names{"problem same_id"});
+  sight.others[1].cluster = "carts";
+  CHECK(faults(network_findings(sight)) == Names{"problem other_cluster"});
+}
+
+TEST_CASE("an old server, a node of a Redis Cluster and too high a maxmemory are named") {
+  RedisSight sight{"127.0.0.1:6379"};
+  apply_info(sight.state, "redis_version:5.0.7\r\nredis_mode:cluster\r\nmaxmemory:2000\r\n");
+  sight.machine_bytes = 1000;
+  CHECK(faults(redis_findings(sight)) ==
+        Names{"problem version", "problem mode", "warning memory"});
+}
+
+TEST_CASE("the gate notes a refused login, but not the NOAUTH that answers the first PING") {
+  CHECK(login_error_after("-NOAUTH required\r\n+OK\r\n+OK\r\n").empty());
+  CHECK(login_error_after("-NOAUTH required\r\n-WRONGPASS no\r\n") == "WRONGPASS no");
+  CHECK(login_error_after("-NOAUTH required\r\n-NOAUTH again\r\n") == "NOAUTH again");
+  CHECK(login_error_after("+PONG\r\n-ERR AUTH without password\r\n") ==
+        "ERR AUTH without password");
+}
+
+}  // namespace azimuth::findings_test
