@@ -203,8 +203,9 @@ int print_findings(Findings all, bool as_json) {
   } else {
     for (const Finding& each : all) {
       std::printf("%-8s %s\n", std::string(to_string(each.level)).c_str(),
-                  printable(each.text).c_str());
-      if (!each.advice.empty()) std::printf("         to do: %s\n", printable(each.advice).c_str());
+                  without_controls(each.text).c_str());
+      if (!each.advice.empty())
+        std::printf("         to do: %s\n", without_controls(each.advice).c_str());
     }
     std::printf("\n%td problem%s, %td warning%s\n", problems, problems == 1 ? "" : "s", warnings,
                 warnings == 1 ? "" : "s");
@@ -226,7 +227,7 @@ int run_doctor(const RunOptions* options, const std::string& admin, bool as_json
                  "azimuth doctor: no settings file, and no answer from %s: %s\n"
                  "Name the node's settings or its Redis: azimuth doctor FILE, or azimuth doctor "
                  "--redis ADDR:PORT\n",
-                 printable(admin).c_str(), asked.error().message.c_str());
+                 without_controls(admin).c_str(), asked.error().message.c_str());
     return kExitFault;
   }
   const bool runs =

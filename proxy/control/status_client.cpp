@@ -166,7 +166,7 @@ struct Asking {
     return 1;
   }
   int no(const std::string& why) const {
-    std::fprintf(stderr, "azimuth %s: %s\n", command, printable(why).c_str());
+    std::fprintf(stderr, "azimuth %s: %s\n", command, without_controls(why).c_str());
     return 1;
   }
 };
@@ -236,7 +236,7 @@ void warn_of_differences(const std::string& address) {
     for (const Json& each : *warnings) {
       if (!each.is_string()) continue;
       std::fprintf(stderr, "azimuth switchover: warning: %s\n",
-                   printable(each.get<std::string>()).c_str());
+                   without_controls(each.get<std::string>()).c_str());
     }
   }
 }
@@ -257,7 +257,7 @@ int run_member_change(const std::string& address, bool add, const std::string& n
   const std::string target = std::string("/member?") + (add ? "add=" : "remove=");
   return run_wish("member", address, target + percent_encoded(node), [&](const Json& status) {
     const Json& cluster = member(status, "cluster");
-    std::string text = printable(node) + (add ? " may join again" : " is out of the group");
+    std::string text = without_controls(node) + (add ? " may join again" : " is out of the group");
     // (A sidecar does not know who votes.)
     if (!member(cluster, "voters").empty()) text += "; voters: " + names_of(cluster, "voters");
     std::printf("%s\n", text.c_str());

@@ -2,7 +2,7 @@
 
 namespace azimuth {
 
-std::string printable(std::string text) {
+std::string without_controls(std::string text) {
   for (char& c : text) {
     if (static_cast<unsigned char>(c) < ' ' || c == 0x7f) c = '?';
   }
@@ -15,7 +15,7 @@ std::string text_of(const Json& object, const char* key) {
   if (it == object.end() || it->is_null()) return "-";
   if (it->is_string()) {
     const auto text = it->get<std::string>();
-    return text.empty() ? "-" : printable(text);
+    return text.empty() ? "-" : without_controls(text);
   }
   return it->dump(-1, ' ', false, Json::error_handler_t::replace);
 }
@@ -47,7 +47,7 @@ std::string names_of(const Json& object, const char* key) {
   const Json& list = member(object, key);
   if (list.is_array()) {
     for (const Json& each : list) {
-      if (each.is_string()) add_item(out, printable(each.get<std::string>()));
+      if (each.is_string()) add_item(out, without_controls(each.get<std::string>()));
     }
   }
   return out.empty() ? "-" : out;

@@ -11,7 +11,7 @@ namespace azimuth {
 
 using Json = nlohmann::ordered_json;
 
-std::string printable(std::string text);
+std::string without_controls(std::string text);
 // A member of an object as text: strings as they are, the rest as JSON; "-" if there is none.
 std::string text_of(const Json& object, const char* key);
 // Null if there is none; lives as long as the object.

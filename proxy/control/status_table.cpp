@@ -36,7 +36,7 @@ std::string counts(const Json& object) {
   if (object.is_object()) {
     for (const auto& [key, value] : object.items()) {
       if (!value.is_number() || value.get<double>() == 0) continue;
-      add_item(out, printable(key) + " " + value.dump());
+      add_item(out, without_controls(key) + " " + value.dump());
     }
   }
   return out.empty() ? "none" : out;
@@ -81,7 +81,7 @@ std::string slowness_of(const Json& back_pressure) {
     if (standing != "hopeless" && standing != "drowned") continue;
     const char* const what =
         standing == "hopeless" ? " is left behind" : " is too far behind to be waited for";
-    add_item(out, printable(id) + what, "; ");
+    add_item(out, without_controls(id) + what, "; ");
   }
   return out;
 }
@@ -91,7 +91,7 @@ std::string chains_of(const Json& status) {
   std::string out;
   for (const auto& [id, source] : member(member(status, "cluster"), "sources").items()) {
     if (!source.is_string() || source == member(status, "primary")) continue;
-    add_item(out, printable(id) + " from " + printable(source.get<std::string>()));
+    add_item(out, without_controls(id) + " from " + without_controls(source.get<std::string>()));
   }
   return out;
 }
@@ -251,7 +251,7 @@ Result<std::string> status_table(std::string_view document) {
     if (text_of(each, "trouble") != "-") rows.push_back({"server", polled_line(each)});
   }
   for (const auto& each : member(shards, "troubles").items()) {
-    rows.push_back({"server", printable(each.key()) + ": " +
+    rows.push_back({"server", without_controls(each.key()) + ": " +
                                   text_of(member(shards, "troubles"), each.key().c_str())});
   }
   const Json& cluster = member(status, "cluster");
@@ -267,11 +267,11 @@ Result<std::string> status_table(std::string_view document) {
     if (cluster.contains("prefer")) rows.push_back({"prefer", text_of(cluster, "prefer")});
     for (const auto& [label, list] : {std::pair("differs", "differences"), {"config", "limits"}}) {
       for (const Json& each : member(member(cluster, "config"), list)) {
-        if (each.is_string()) rows.push_back({label, printable(each.get<std::string>())});
+        if (each.is_string()) rows.push_back({label, without_controls(each.get<std::string>())});
       }
     }
     for (const Json& each : member(cluster, "bypass")) {
-      if (each.is_string()) rows.push_back({"bypass", printable(each.get<std::string>())});
+      if (each.is_string()) rows.push_back({"bypass", without_controls(each.get<std::string>())});
     }
     const std::string slowness = slowness_of(member(cluster, "back_pressure"));
     if (!slowness.empty()) rows.push_back({"writes", slowness});
