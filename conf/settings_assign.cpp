@@ -12,6 +12,7 @@
 #include "conf/quoted.h"
 #include "conf/settings_meant.h"
 #include "conf/settings_url.h"
+#include "conf/units.h"
 #include "conf/url.h"
 
 namespace azimuth {
@@ -96,6 +97,15 @@ std::string check_text(const SettingRow& row, std::string_view text) {
            " letters (a to z), digits, dots, underscores and hyphens, such as " + example_text(row);
   }
   return {};
+}
+
+// "5s" or "512 MiB" as the number that the key counts; any other value as it is.
+TomlValue without_unit(const SettingRow& row, TomlValue value) {
+  if (const auto count = count_with_unit(row.key, value.text)) {
+    value.kind = TomlValue::Kind::kInteger;
+    value.integer = static_cast<std::int64_t>(*count);
+  }
+  return value;
 }
 
 std::string check_number(const SettingRow& row, const TomlValue& value) {
@@ -288,8 +298,9 @@ std::string odd_path(const SettingRow& row, std::string_view text) {
 std::optional<DocumentError> assign(const SettingRow& row, const Field& field,
                                     const TomlValue& value) {
   const auto number = [&](auto* out) {
-    std::string message = check_number(row, value);
-    if (message.empty()) *out = static_cast<std::remove_pointer_t<decltype(out)>>(value.integer);
+    const TomlValue plain = without_unit(row, value);
+    std::string message = check_number(row, plain);
+    if (message.empty()) *out = static_cast<std::remove_pointer_t<decltype(out)>>(plain.integer);
     return at(value, std::move(message));
   };
   const auto flag = [&](auto* out) -> std::optional<DocumentError> {

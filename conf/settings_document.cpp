@@ -6,7 +6,9 @@
 
 #include "conf/limits.h"
 #include "conf/plain_text.h"
+#include "conf/quoted.h"
 #include "conf/stand_ins.h"
+#include "conf/units.h"
 
 // Without exceptions, header only, and with nesting bounded well below what a stack holds: no key
 // of ours nests deeper than a list in a table. The library's assertions are left out, and with them
@@ -22,6 +24,9 @@
 
 namespace azimuth {
 namespace {
+
+// Each value with a unit and without quotes costs one more parse of the whole text.
+constexpr std::size_t kSettingsUnitsMax = 128;
 
 // The result's keys, strings and error message have stand-ins for some letters.
 toml::parse_result parse_toml(std::string_view text) { return toml::parse(with_stand_ins(text)); }
@@ -194,6 +199,16 @@ Assignment assignment_in(const std::vector<std::string>& lines, std::size_t numb
   return found;
 }
 
+// Puts the value of `hold_timeout_ms = 5s` in quotes, which makes it TOML. False for other lines.
+bool quote_unit(std::vector<std::string>& lines, std::size_t number) {
+  const auto [section, key, value] = assignment_in(lines, number);
+  if (!count_with_unit(key, value)) return false;
+  const std::string text = quoted(value);
+  std::string& line = lines[number];
+  line.replace(static_cast<std::size_t>(value.data() - line.data()), value.size(), text);
+  return true;
+}
+
 bool is_repetition(std::string_view description) {
   return description.find("cannot redefine") != std::string_view::npos;
 }
@@ -284,6 +299,7 @@ SettingsDocument read_document(std::string_view bytes,
   }
   std::vector<std::string> lines = original;
   std::set<std::size_t> blanked;
+  std::size_t units = 0;
   while (true) {
     const toml::parse_result result = parse_toml(join_lines(lines));
     if (result) {
@@ -293,6 +309,7 @@ SettingsDocument read_document(std::string_view bytes,
     const std::string description = message_without_stand_ins(result.error().description());
     const TextPosition at = position_of(result.error().source());
     const std::size_t line = std::min<std::size_t>(at.line, lines.size()) - 1;
+    if (++units <= kSettingsUnitsMax && quote_unit(lines, line)) continue;
     // A line that is sound by itself, or gone already: what is wrong began above it, as in a list
     // without its end, and cutting lines would only make up errors.
     const bool here =

@@ -1,4 +1,4 @@
-// What was meant by a value that is wrong, as far as that can be told: `no` is false, "5s" is 5000,
+// What was meant by a value that is wrong, as far as that can be told: `no` is false, "2" is 2,
 // an address without quotes gets them. It is for messages alone; nothing is taken but what was
 // written. Pure.
 #pragma once

@@ -2,7 +2,7 @@
 // the annotated sample and the diff of a reload. A setting is a field in conf/settings.h and a row
 // here.
 //
-// Invariants: the rows of a section stand together, in the order of the sample file; a row's type
+// Invariants: the rows of a section stand together; a row's type
 // is its field's type. Pure.
 #pragma once
 

@@ -10,13 +10,50 @@ namespace azimuth {
 namespace {
 
 constexpr std::size_t kSampleColumns = 92;
+constexpr std::size_t kNameColumns = 28;
 
 constexpr std::string_view kSampleTitle =
     "The settings of azimuth, with their defaults. A text that azimuth takes as it is: one node in "
     "front of one redis-server. Lines that begin with # and a letter or bracket are settings that "
     "are not in force; take the # away to set them. azimuth check --config FILE finds every "
     "mistake "
-    "in a file. Keys without the word restart change on SIGHUP.";
+    "in a file. Keys without the word restart change on SIGHUP. Sizes and times may have a unit: "
+    "\"512 MiB\", \"5s\".";
+
+// The settings that most users need, in the order in which they meet them.
+struct MainSetting {
+  std::string_view section, key, purpose;
+};
+constexpr MainSetting kMainSettings[] = {
+    {"node", "id", "this node's name"},
+    {"node", "zone", "its zone; reads stay there"},
+    {"node", "data_dir", "where it keeps its state"},
+    {"node", "workers", "how many threads serve clients"},
+    {"redis", "address", "where Redis is"},
+    {"redis", "username", "azimuth's own user at Redis"},
+    {"redis", "password_file", "the file with azimuth's password at Redis"},
+    {"listen", "address", "where clients connect"},
+    {"listen", "consistency", "how current their reads are"},
+    {"listen", "durability", "whether their writes wait for a replica"},
+    {"peer", "address", "where other nodes connect, by TCP and UDP"},
+    {"peer", "advertise", "the address that they are told"},
+    {"admin", "address", "where azimuth status, a browser and Prometheus ask"},
+    {"admin", "password", "the password for that"},
+    {"cluster", "name", "the cluster's name"},
+    {"cluster", "seeds", "the addresses of some other nodes"},
+    {"cluster", "bootstrap_expect", "how many members elect the first primary"},
+    {"cluster", "key_file", "the secret that all nodes share"},
+    {"cluster", "partition", "what a side without a majority does"},
+    {"cluster", "prefer", "where the primary should be"},
+};
+
+// The place among kMainSettings of a key, or of a section's first one; behind them all otherwise.
+std::size_t main_rank(std::string_view section, std::string_view key = {}) {
+  const auto* found = std::ranges::find_if(kMainSettings, [&](const MainSetting& each) {
+    return each.section == section && (key.empty() || each.key == key);
+  });
+  return static_cast<std::size_t>(found - std::begin(kMainSettings));
+}
 
 std::string endpoint_text(const Endpoint& endpoint) {
   return endpoint == Endpoint{} ? "" : quoted(to_string(endpoint));
@@ -165,7 +202,19 @@ std::string example_text(const SettingRow& row) {
 std::string annotated_defaults() {
   std::string out;
   add_comment(out, kSampleTitle);
-  for (const SectionRow& section : section_rows()) {
+  out += "\n# These " + std::to_string(std::size(kMainSettings)) +
+         " settings matter most. Their tables come first below, and they come first in them.\n";
+  for (const MainSetting& each : kMainSettings) {
+    std::string name = std::string(each.section) + "." + std::string(each.key);
+    name.resize(kNameColumns, ' ');
+    out.append("#   ").append(name).append(each.purpose).append("\n");
+  }
+  std::vector<SectionRow> sections(section_rows().begin(), section_rows().end());
+  std::ranges::stable_sort(sections, {}, [](const SectionRow& row) { return main_rank(row.name); });
+  std::vector<SettingRow> rows(setting_rows().begin(), setting_rows().end());
+  std::ranges::stable_sort(rows, {},
+                           [](const SettingRow& row) { return main_rank(row.section, row.key); });
+  for (const SectionRow& section : sections) {
     const bool repeated = section.kind == SectionRow::Kind::kRepeated;
     out += '\n';
     add_comment(out, section.doc);
@@ -173,7 +222,7 @@ std::string annotated_defaults() {
     out += repeated ? "[[" : "[";
     out += section.name;
     out += repeated ? "]]\n" : "]\n";
-    for (const SettingRow& row : setting_rows()) {
+    for (const SettingRow& row : rows) {
       if (row.section != section.name) continue;
       out += '\n';
       add_setting(out, section, row);

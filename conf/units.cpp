@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <cmath>
 #include <string>
 
 #include "conf/letters.h"
@@ -18,14 +19,24 @@ struct Unit {
 
 constexpr std::uint64_t kGiB = 1024 * kMiB;
 
-constexpr Unit kTimes[] = {{"us", 1},           {"ms", 1000},      {"s", 1'000'000},
-                           {"sec", 1'000'000},  {"m", 60'000'000}, {"min", 60'000'000},
-                           {"h", 3'600'000'000}};
-constexpr Unit kSizes[] = {{"b", 1},     {"k", kKiB},   {"kb", kKiB}, {"kib", kKiB}, {"m", kMiB},
-                           {"mb", kMiB}, {"mib", kMiB}, {"g", kGiB},  {"gb", kGiB},  {"gib", kGiB}};
+constexpr Unit kTimes[] = {{"us", 1},
+                           {"ms", 1000},
+                           {"s", 1'000'000},
+                           {"sec", 1'000'000},
+                           {"m", 60'000'000},
+                           {"min", 60'000'000},
+                           {"h", 3'600'000'000},
+                           {"second", 1'000'000},
+                           {"minute", 60'000'000},
+                           {"hour", 3'600'000'000}};
+constexpr Unit kSizes[] = {{"b", 1},     {"byte", 1},   {"k", 1000},
+                           {"kb", kKiB}, {"kib", kKiB}, {"m", 1'000'000},
+                           {"mb", kMiB}, {"mib", kMiB}, {"g", 1'000'000'000},
+                           {"gb", kGiB}, {"gib", kGiB}};
 
 template <std::size_t N>
 std::uint64_t size_of(const Unit (&units)[N], std::string_view name) {
+  if (name.size() > 3 && name.ends_with('s')) name.remove_suffix(1);  // "seconds", "bytes"
   const auto* found = std::find_if(std::begin(units), std::end(units),
                                    [name](const Unit& unit) { return unit.name == name; });
   return found == std::end(units) ? 0 : found->size;
@@ -61,7 +72,12 @@ std::optional<std::uint64_t> count_of(std::string_view key, std::string_view tex
   const auto [rest, fault] =
       std::from_chars(typed.data(), typed.data() + typed.size(), number, std::chars_format::fixed);
   if (fault != std::errc{}) return std::nullopt;
-  const std::string unit = lower_case(trimmed({rest, typed.data() + typed.size()}));
+  std::string_view behind(rest, typed.data() + typed.size());
+  // Web pages keep a number and its unit together by a no-break space.
+  for (const std::string_view blank : {"\u00A0", "\u202F"}) {
+    if (behind.starts_with(blank)) behind.remove_prefix(blank.size());
+  }
+  const std::string unit = lower_case(trimmed(behind));
   if (!unit.empty()) {
     std::uint64_t own = 0;
     for (const std::string_view word : {"us", "ms", "s"}) {
@@ -75,9 +91,14 @@ std::optional<std::uint64_t> count_of(std::string_view key, std::string_view tex
     number = number * static_cast<double>(given) / static_cast<double>(is_size ? 1 : own);
   }
   constexpr double kExact = 1ULL << 53U;
-  const auto count = static_cast<std::uint64_t>(std::min(number, kExact));
-  if (static_cast<double>(count) != number) return std::nullopt;
-  return count;
+  const double whole = std::round(std::min(number, kExact));
+  // 1.1 s are 1100 ms, but for the error of a binary fraction.
+  if (std::abs(whole - number) > whole * 1e-14) return std::nullopt;
+  return static_cast<std::uint64_t>(whole);
+}
+
+std::optional<std::uint64_t> count_with_unit(std::string_view key, std::string_view text) {
+  return std::any_of(text.begin(), text.end(), is_letter) ? count_of(key, text) : std::nullopt;
 }
 
 }  // namespace azimuth

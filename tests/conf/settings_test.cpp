@@ -213,8 +213,8 @@ TEST_CASE("each mistake is told with its position and what to write instead") {
        "all clients share: write a smaller or a larger one"},
       // no TOML
       {"[node]\nid = a1", "6:6: id = a1 has no quotes: write id = \"a1\""},
-      {"[cluster]\nhold_timeout_ms = 5s",
-       "6:20: hold_timeout_ms = 5s is no TOML: write hold_timeout_ms = 5000"},
+      {"[cluster]\nhold_timeout_ms = 5mb",
+       "6:20: hold_timeout_ms = 5mb is no TOML: write one such as hold_timeout_ms = 5000"},
       {"[node]\nid =", "6:5: no TOML: key-value pair: encountered end-of-file: write key = value"},
       {"[log]\nlevel = \"info\"\nlevel = \"warn\"",
        "7:9: no TOML: key-value pair: cannot redefine existing string 'level': write each key once "
@@ -254,11 +254,6 @@ TEST_CASE("a value that was typed as elsewhere is told with what was meant") {
        "6:13: address = 127.0.0.1:9380 has no quotes: write address = \"127.0.0.1:9380\""},
       {"[node]\nid = \u201Ca1\u201D",
        "6:6: id = \u201Ca1\u201D has typographic quotes: write id = \"a1\""},
-      {"[cluster]\nhold_timeout_ms = 7s",
-       "6:20: hold_timeout_ms = 7s is no TOML: write hold_timeout_ms = 7000"},
-      {"[limits]\nbuffered_bytes_max = \"1 GB\"",
-       "6:22: buffered_bytes_max takes a whole number, not the text \"1 GB\": write "
-       "buffered_bytes_max = 1073741824"},
       {"[limits]\nclients_max = 20,000",
        "6:17: clients_max = 20,000 is no TOML: write clients_max = 20000"},
       {"[node]\nid =\u00A0\"a1\"",

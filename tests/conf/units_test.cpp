@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "conf/settings.h"
 #include "tests/catch.h"
 
 namespace azimuth::units_test {
@@ -18,6 +19,32 @@ TEST_CASE("a number with a unit is counted in the unit of its key") {
   CHECK(count_of("clients_max", "500") == 500);
   CHECK(count_of("clients_max", "10,000") == 10'000);
   CHECK(count_of("clients_max", "1 000 000") == 1'000'000);
+}
+
+TEST_CASE("sizes are counted as in redis.conf, and fractions exactly") {
+  CHECK(count_of("hold_bytes_max", "1k") == 1000);
+  CHECK(count_of("hold_bytes_max", "1kb") == 1024);
+  CHECK(count_of("hold_bytes_max", "1.5\u00A0GiB") == 3 << 29);
+  CHECK(count_of("lag_ms_max", "1.1s") == 1100);
+  CHECK(count_of("lag_ms_max", "2 seconds") == 2000);
+}
+
+TEST_CASE("settings take units with and without quotes, and in overrides") {
+  const std::vector<std::string> overrides = {"listen.0.address=127.0.0.1:1", "reads.wait_ms=0.1s",
+                                              "redis.address=127.0.0.1:2"};
+  const SettingsResult result = parse_settings(
+      "[limits]\r\nbuffered_bytes_max = 256 MiB  # of 1 GiB\r\ntcp_keepalive_s = \"2 min\"\r\n"
+      "[cluster]\r\nhold_timeout_ms=7s",
+      "f", overrides);
+  REQUIRE(result.ok());
+  CHECK(result.settings.limits.buffered_bytes_max == 256 << 20);
+  CHECK(result.settings.limits.tcp_keepalive_s == 120);
+  CHECK(result.settings.hold.timeout_ms == 7000);
+  CHECK(result.settings.reads.wait_ms == 100);
+  for (const char* text : {"[node]\nid = 5s", "[node]\nworkers = 2s", "[reads]\nwait_ms = 9h",
+                           "[limits]\ntcp_keepalive_s = 1500ms"}) {
+    CHECK(parse_settings(text, "f", std::vector{overrides[0], overrides[2]}).errors.size() == 1);
+  }
 }
 
 TEST_CASE("what cannot be told is not guessed") {
