@@ -82,7 +82,11 @@ std::string place_bare_words(const Command& command, const Words& rest, Parsed& 
       if (option.is_bare && parsed.values[next].empty()) break;
     }
     if (next == command.options.size()) {
-      return (may_be_secret ? "there" : shown(*word)) + " is one word too many.";
+      const std::string example =
+          command.examples.empty() ? ""
+                                   : command.examples[0].substr(0, command.examples[0].find("  #"));
+      return (may_be_secret ? "there" : shown(*word)) + " is one word too many." +
+             (example.empty() ? "" : " For example: azimuth " + example);
     }
     parsed.values[next].push_back(*word);
   }

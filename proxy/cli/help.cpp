@@ -104,7 +104,7 @@ std::string help_text(const Commands& commands, const Command& command) {
 }
 
 std::string short_help(const Command& command) {
-  return usage_line(command) + full_name(command) + " --help shows examples.";
+  return usage_line(command) + "More: " + full_name(command) + " --help";
 }
 
 std::string unknown_command(const Commands& commands, const Command& parent,

@@ -6,10 +6,14 @@
 #include "conf/settings.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
+#include "proxy/control/listening.h"
 #include "proxy/control/run.h"
+#include "proxy/control/status_client.h"
 
 namespace azimuth::cli {
 namespace {
+
+constexpr std::uint16_t kUsualClientPort = 6380;
 
 struct RunArguments {
   SettingsArguments settings;
@@ -32,6 +36,34 @@ std::vector<Shorthand> shorthands_of(const RunArguments& given) {
   return all;
 }
 
+bool is_free(const Endpoint& address) {
+  ListenSettings wanted;
+  wanted.address = address;
+  const Result<Listening> opened = listen_for_workers(wanted, 1);
+  if (opened.ok()) close_all({*opened});
+  return opened.ok();
+}
+
+// A command line that names no file and no listener gets the usual ports on loopback. Only such a
+// line gets an admin port unasked: others must not take it from a node that is set up to have it.
+void add_usual_ports(SettingsArguments& arguments) {
+  const Settings named = settings_without_file(arguments);
+  if (!named.listen.empty()) return;
+  Endpoint clients = tcp_endpoint("127.0.0.1", kUsualClientPort);
+  if (named.redis && reaches(named.redis->address, clients)) ++clients.port;
+  arguments.shorthands.push_back({"--listen", "listen.0.address", to_string(clients)});
+  if (named.admin && named.admin->address != Endpoint{}) return;
+  const Endpoint admin = tcp_endpoint("127.0.0.1", kUsualAdminPort);
+  if (is_free(admin)) {
+    arguments.shorthands.push_back({"--admin", "admin.address", to_string(admin)});
+  } else if (is_free(clients)) {
+    std::fprintf(stderr,
+                 "azimuth run: %s is in use, so azimuth status cannot ask this node: give it "
+                 "another --admin ADDRESS\n",
+                 to_string(admin).c_str());
+  }
+}
+
 int run_node(const Command& command, const RunArguments& given) {
   if (given.print_defaults) {
     std::fputs(annotated_defaults().c_str(), stdout);
@@ -49,6 +81,7 @@ int run_node(const Command& command, const RunArguments& given) {
           "  azimuth run --config FILE    (azimuth run --print-defaults writes a sample)");
     }
   }
+  if (settings.config_file.empty()) add_usual_ports(settings);
   RunOptions options;
   const int wrong = load_settings(settings, false, options);
   return wrong != 0 ? wrong : run_proxy(options);
@@ -75,6 +108,10 @@ void add_run(Commands& commands) {
   Command& run = commands.add("run", "Start a node, and serve clients until SIGTERM");
   run.examples = {"run --redis 127.0.0.1:6379  # clients connect to 127.0.0.1:6380",
                   "run --config azimuth.toml", "run --print-defaults > azimuth.toml"};
+  run.notes =
+      "Without a file and a listener, clients connect to 127.0.0.1:6380 and azimuth status asks "
+      "at\n"
+      "127.0.0.1:9380. With --listen there is an admin port only if --admin names one.";
   auto& given = run.keep<RunArguments>();
   add_settings_options(run, given.settings).bare();
   run.text("--redis", "ADDRESS",

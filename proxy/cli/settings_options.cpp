@@ -41,12 +41,11 @@ bool read_text(const std::string& name, std::string& text) {
   return file.ok();
 }
 
-// The command line as overrides of the settings in `text`. A key that begins with "listen.+" is of
-// one more listener.
-std::vector<std::string> overrides_of(std::vector<Shorthand>& shorthands, std::string_view text) {
+// The command line as overrides of the settings in `text`. It numbers the keys with a "+".
+std::vector<std::string> overrides_of(SettingsArguments& arguments, std::string_view text) {
   std::vector<std::string> overrides;
   std::string added;
-  for (Shorthand& each : shorthands) {
+  for (Shorthand& each : arguments.shorthands) {
     if (const size_t plus = each.key.find('+'); plus != std::string::npos) {
       if (added.empty()) {
         added = std::to_string(parse_settings(text, {}, overrides).settings.listen.size());
@@ -55,6 +54,7 @@ std::vector<std::string> overrides_of(std::vector<Shorthand>& shorthands, std::s
     }
     overrides.push_back(each.key + "=" + each.value);
   }
+  overrides.insert(overrides.end(), arguments.overrides.begin(), arguments.overrides.end());
   return overrides;
 }
 
@@ -99,13 +99,16 @@ Option& add_settings_options(Command& command, SettingsArguments& arguments) {
   return config;
 }
 
+Settings settings_without_file(SettingsArguments arguments) {
+  return parse_settings({}, {}, overrides_of(arguments, {}), {}, std::getenv).settings;
+}
+
 int load_settings(const SettingsArguments& arguments, bool key_may_lack, RunOptions& options) {
   options.config_file = arguments.config_file;
   std::string text;
   if (!read_text(options.config_file, text)) return kExitMistake;
   SettingsArguments typed = arguments;
-  options.overrides = overrides_of(typed.shorthands, text);
-  options.overrides.insert(options.overrides.end(), typed.overrides.begin(), typed.overrides.end());
+  options.overrides = overrides_of(typed, text);
   SettingsResult result =
       parse_settings(text, options.config_file, options.overrides, host_name(), std::getenv);
   name_as_typed(typed, result.errors);

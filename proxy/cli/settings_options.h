@@ -20,7 +20,8 @@ std::string usual_settings_file();
 // node.data_dir of that file, or its default.
 std::string usual_data_dir();
 
-// An option that stands for one setting, such as --redis for redis.address.
+// An option that stands for one setting, such as --redis for redis.address. A key such as
+// "listen.+.address" is of one more listener.
 struct Shorthand {
   std::string option, key, value;
 };
@@ -33,6 +34,9 @@ struct SettingsArguments {
 
 // Adds --config and --set. Returns --config, for `.bare()`.
 Option& add_settings_options(Command& command, SettingsArguments& arguments);
+
+// What the options alone say, as far as they are right.
+Settings settings_without_file(SettingsArguments arguments);
 
 // Puts the settings, and what the files hold that they name, into `options`. Returns 0, or the exit
 // code after it has printed the errors. `key_may_lack`: a missing cluster.key_file is no error.

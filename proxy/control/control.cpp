@@ -215,6 +215,13 @@ void Control::on_redis_event(const RedisEvent& event) {
     if (const std::string hint = trouble_with_mode(); !hint.empty()) {
       log_warning("redis_is_cluster_node", {{"advice", hint}});
     }
+  } else if (event.kind == RedisEventKind::kRefused && event.reason.starts_with("NOAUTH")) {
+    log_event(level, to_string(event.kind),
+              {{"addr", address},
+               {"reason", event.reason},
+               {"advice",
+                "give azimuth a login of its own, by --password or redis.password, so that it can "
+                "watch Redis; clients still log in by themselves"}});
   } else {
     log_event(level, to_string(event.kind), {{"addr", address}, {"reason", event.reason}});
   }

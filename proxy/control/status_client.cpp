@@ -160,8 +160,8 @@ struct Asking {
     std::fprintf(
         stderr,
         "azimuth %s: no answer from %s: %s\n"
-        "Is azimuth running there, with [admin] address = \"%s\"? Otherwise name its admin "
-        "address: azimuth %s ... --addr ADDR:PORT\n",
+        "Is azimuth running there, with --admin or [admin] address = \"%s\"? Otherwise name its "
+        "admin address: azimuth %s ... --addr ADDR:PORT\n",
         command, address.c_str(), why.c_str(), address.c_str(), command);
     return 1;
   }

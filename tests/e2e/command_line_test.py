@@ -12,6 +12,7 @@ from harness import free_port, only_azimuth
 
 def azimuth(stage, *arguments, **options):
     return subprocess.run([stage.binary, *arguments], timeout=30, stdin=subprocess.DEVNULL,
+                          env={**os.environ, "AZIMUTH_CONFIG": ""},
                           stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, **options)
 
 
