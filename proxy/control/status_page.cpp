@@ -121,7 +121,7 @@ void append_members(std::string& out, const NodeReport& node) {
   if (node.members.empty()) return;
   out.append(
       "<h2>Members</h2>\n<table>\n<tr><th>id</th><th>zone</th><th>role</th><th>alive</th>"
-      "<th>ready</th><th>position</th><th>lag</th></tr>\n");
+      "<th>in sync</th><th>position</th><th>lag</th></tr>\n");
   for (const MemberStatus& member : node.members) {
     out.append("<tr><td>").append(escaped(member.id));
     out.append("</td><td>").append(escaped(member.zone));

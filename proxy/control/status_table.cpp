@@ -99,7 +99,7 @@ std::string chains_of(const Json& status) {
 std::string member_table(const Json& members) {
   if (!members.is_array() || members.empty()) return "";
   std::vector<std::vector<std::string>> rows = {
-      {"member", "zone", "region", "role", "alive", "ready", "position", "lag"}};
+      {"member", "zone", "region", "role", "alive", "in sync", "position", "lag"}};
   for (const Json& each : members) {
     const Json& position = member(each, "position");
     rows.push_back(

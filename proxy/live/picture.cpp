@@ -190,7 +190,7 @@ class Painter {
       card.note = "It has stopped, or cannot be reached from " + node_.id + ".";
     } else if (member.role == "primary") {
       card.state = "taking writes";
-      if (!member.ready) mark(card, Tone::kBad, "not ready");
+      if (!member.ready) mark(card, Tone::kBad, "no writes");
     } else if (!primary_lives()) {
       mark(card, Tone::kWarning, "waiting");
     } else {
