@@ -58,14 +58,20 @@ std::size_t liking(const Question& q, const std::string& voter) {
   return found == q.places.end() ? 0 : SIZE_MAX - found->second;
 }
 
+// Higher is better.
+std::size_t reachability(const Question& q, const std::string& voter) {
+  const auto found = q.unreached.find(voter);
+  return SIZE_MAX - (found == q.unreached.end() ? 0 : found->second);
+}
+
 // Higher wins.
 auto rank(const Question& q, const std::string& voter) {
   const Promise& promise = promise_of(q, voter);
   Position at = promise.position;
   if (defective(Defect::kLineagesCompared)) at.epoch = 0;
   if (defective(Defect::kHandOverWithoutTarget) && voter == q.preferred) at.epoch = UINT64_MAX;
-  return std::tuple(at, voter == q.preferred, promise.apart, !promise.reluctant,
-                    copied_by(q, voter), promise.led, liking(q, voter));
+  return std::tuple(at, voter == q.preferred, promise.apart, reachability(q, voter),
+                    !promise.reluctant, copied_by(q, voter), promise.led, liking(q, voter));
 }
 
 // "n1 (Redis refuses ...) and n2 (...)"
@@ -302,8 +308,8 @@ Choice choose_by_content(const Question& q) {
   // others can load.
   const auto rank = [&](const std::string& member) {
     const Promise& promise = promise_of(q, member);
-    return std::tuple(!promise.reluctant, promise.provenance.use, copied_by(q, member),
-                      liking(q, member));
+    return std::tuple(!promise.reluctant, promise.provenance.use, reachability(q, member),
+                      copied_by(q, member), liking(q, member));
   };
   return {*std::max_element(members.begin(), members.end(),
                             [&](const auto& a, const auto& b) { return rank(a) < rank(b); }),
@@ -410,6 +416,11 @@ std::string listed(const std::vector<std::string>& names) {
     text += names[i];
   }
   return text;
+}
+
+std::string without_force(const std::string& why) {
+  const std::size_t advice = why.find(kForceCommand);
+  return advice == std::string::npos ? why : why.substr(0, why.find_last_of(";:", advice));
 }
 
 std::size_t copies_for(const Electorate& electorate, std::size_t members) {

@@ -48,6 +48,8 @@ struct Question {
   std::vector<std::string> witnesses = {};
   // Each voter's rank by cluster.prefer, lower is better. It breaks the last tie before the id.
   std::map<std::string, std::size_t> places = {};
+  // How many nodes cannot reach a voter by TCP; absent: none. Among the most current, fewest wins.
+  std::map<std::string, std::size_t> unreached = {};
 };
 
 struct Choice {
@@ -68,6 +70,10 @@ Choice choose(const Question& question);
 // Stands behind each advice to elect by force: no rule of the group holds for that (I3).
 inline constexpr std::string_view kForceCosts =
     "; force may lose acknowledged writes, even quorum ones";
+
+inline constexpr std::string_view kForceCommand = "AZIMUTH ELECT FORCE";
+// A reason for having no primary, up to the clause that advises kForceCommand.
+std::string without_force(const std::string& why);
 
 // "a1, b2 and c3"
 std::string listed(const std::vector<std::string>& names);

@@ -162,9 +162,10 @@ void Leadership::Machine::ballot_progress(Instant now) {
   const Electorate& electorate = ballot->electorate;
   if (electorate.removes(ballot->forced))
     return fail_ballot(now, ballot->forced + " was taken out of the group");
-  const Choice choice = choose({electorate, ballot->promises, state.forks, ballot->preferred,
-                                ballot->forced, ballot->bootstrap, ballot->others,
-                                witnesses_of(electorate), place_ranks(electorate)});
+  const Choice choice =
+      choose({electorate, ballot->promises, state.forks, ballot->preferred, ballot->forced,
+              ballot->bootstrap, ballot->others, witnesses_of(electorate), place_ranks(electorate),
+              unreached_counts(electorate)});
   // Members without a vote have a say where the voters have lost what they held.
   const bool waits = !choice.whole && !others_to_hear().empty();
   const Instant latest = ballot->since + (waits ? times.hearing : times.grace);
@@ -340,14 +341,14 @@ void Leadership::Machine::announce(Instant now, const std::string& winner) {
 }
 
 void Leadership::Machine::fail_ballot(Instant now, std::string reason) {
-  event("ballot_failed", "epoch " + std::to_string(ballot->epoch) + ": " + reason);
+  event("ballot_failed", "epoch " + std::to_string(ballot->epoch) + ": " + force_last(reason));
   for (const std::string& voter : others_asked())
     send(voter, BallotOver{ballot->epoch, reason.substr(0, kReasonBytesMax)});
   why = std::move(reason);
   const bool bootstrap = ballot->bootstrap;
   ballot.reset();
   ballots_failed = std::min(ballots_failed + 1, kBackoffSteps);
-  if (ballots_failed == kVacantAfter) event("vacant", why);
+  if (ballots_failed == kVacantAfter) event("vacant", force_last(why));
   const Duration step{times.lease.ms / 10};
   const Instant next = now + Duration{step.ms * ballots_failed} + jitter(step + step);
   search = {};

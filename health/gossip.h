@@ -58,6 +58,8 @@ struct NodeRecord {
   bool can_leave = false;       // its release knows `azimuth leave` (dissolution.h)
   bool has_left = false;        // its cluster was dissolved
   std::uint32_t bootstrap_expect = 1;
+  bool tries_tcp = false;      // its release tries other members by TCP, and expects to be tried
+  bool redis_loading = false;  // its Redis is reading its data at this moment
   std::uint64_t epoch = 0;   // that it follows, or leads
   std::string leader;        // of that epoch, as it knows
   std::string replid;        // of its Redis

@@ -34,6 +34,8 @@ constexpr Flag kFlags[] = {
     {4096, &NodeRecord::sentinels},
     {8192, &NodeRecord::can_leave},
     {16384, &NodeRecord::has_left},
+    {262144, &NodeRecord::tries_tcp},
+    {524288, &NodeRecord::redis_loading},
 };
 
 std::string encode_record(const NodeRecord& record) {

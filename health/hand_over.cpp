@@ -35,6 +35,7 @@ std::string Leadership::Machine::unfit(Instant now, const std::string& node) con
   if (!known.grant || now - known.heard > times.lease) return node + " does not answer";
   if (known.grant->leaving) return node + " is about to leave";
   if (known.grant->forgetful) return node + " has lost its state";
+  if (std::string unreached = why_unreached(node); !unreached.empty()) return unreached;
   if (!known.grant->in_sync || !known.grant->intact) return node + " is not in sync yet";
   const std::uint64_t behind =
       redis.offset > known.grant->offset ? redis.offset - known.grant->offset : 0;
@@ -65,15 +66,15 @@ std::string Leadership::Machine::why_too_old(const std::vector<std::string>& old
 
 std::string Leadership::Machine::successor(Instant now, std::string* obstacle) const {
   std::string best;
-  std::tuple<std::ptrdiff_t, std::size_t, std::uint64_t> best_rank;
+  std::tuple<std::ptrdiff_t, std::ptrdiff_t, std::size_t, std::uint64_t> best_rank;
   *obstacle = "no other member votes";
   for (const std::string& node : other_voters(state.electorate)) {
     std::string flaw = unfit(now, node);
     const auto found = peers.find(node);
     if (flaw.empty()) {
-      // Whose copies most can load; of those, the most preferred; then who is furthest.
-      const std::tuple rank(-std::ssize(too_old_for(node)), SIZE_MAX - place_rank(node),
-                            found->second.grant->offset);
+      // Whom most can reach; whose copies most can load; the most preferred; who is furthest.
+      const std::tuple rank(-std::ssize(unreached_by(node)), -std::ssize(too_old_for(node)),
+                            SIZE_MAX - place_rank(node), found->second.grant->offset);
       if (best.empty() || rank > best_rank) {
         best = node;
         best_rank = rank;

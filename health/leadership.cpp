@@ -127,6 +127,7 @@ void Leadership::Machine::settle(Instant now) {
   answer_pending(now);
   split_progress(now);
   lead_progress(now);
+  reach_progress(now);
   placing_progress(now);
   hand_over_progress(now);
   restore_progress(now);
@@ -265,7 +266,7 @@ GroupView Leadership::Machine::present_view(Instant now) const {
   seen.isolated = votes() && !hears_majority();
   seen.removed = removed();
   if (seen.leader.empty())
-    seen.why = reason(now);
+    seen.why = force_last(reason(now));
   else if (!stays_out.empty())
     seen.why = stays_out;
   else if (lead && !lead->forced_while.empty() && !all_in_sync())
@@ -313,6 +314,30 @@ std::string Leadership::Machine::reason(Instant now) const {
     return "just started: a lease that this node may have granted before runs out first";
   return missing.empty() ? "an election is under way"
                          : "an election is under way; no word from " + listed(missing);
+}
+
+std::string Leadership::Machine::force_last(const std::string& text) const {
+  if (text.find(kForceCommand) == std::string::npos) return text;
+  std::vector<std::string> loading;
+  if (redis.is_reading_data()) loading.push_back(settings.node);
+  bool is_voter_silent = false;
+  for (const std::string& voter : state.electorate.voters) is_voter_silent |= !alive(voter);
+  for (const auto& [node, known] : peers) {
+    const bool counts = known.facts.alive && !state.electorate.removes(node);
+    if (counts && known.facts.redis_loading) loading.push_back(node);
+  }
+  std::ranges::sort(loading);
+  if (hears_other_key && is_voter_silent) {
+    return without_force(text) +
+           "; datagrams arrive with another cluster key: give all nodes the same cluster.key_file";
+  }
+  if (loading.empty()) return text;
+  return without_force(text) + "; wait until the Redis of " + listed(loading) +
+         " has loaded its data";
+}
+
+void Leadership::on_other_key(Instant now, bool heard) {
+  if (std::exchange(machine_->hears_other_key, heard) != heard) machine_->settle(now);
 }
 
 // What is not later than the last settle() was dealt with there.
@@ -378,6 +403,7 @@ void Leadership::on_message(Instant now, std::string_view from, const GroupMessa
       if (is_split_epoch(got.renew.epoch)) m.on_split_renew(now, from, got.renew);
     }
     void operator()(const Claim& got) { m.on_claim(now, from, got); }
+    void operator()(const Unreached& got) { m.on_unreached(now, from, got); }
     void operator()(const Grant& got) { m.on_grant(now, from, got); }
     void operator()(const Refuse& got) { m.on_refuse(now, from, got); }
     void operator()(const Probe& got) { m.on_probe(now, from, got); }

@@ -55,6 +55,8 @@ struct PeerFacts {
   std::uint64_t epoch = 0;  // that it follows
   std::uint32_t bootstrap_expect = 1;
   std::string zone, region;
+  bool tries_tcp = true;       // as in NodeRecord
+  bool redis_loading = false;  // likewise
 
   friend bool operator==(const PeerFacts&, const PeerFacts&) = default;
 };
@@ -126,6 +128,14 @@ class Leadership {
   void on_redis(Instant now, const LocalRedis& facts);
   // The data path has no write in flight any more (while view().handing_over).
   void on_drained(Instant now);
+
+  // The voting members that this node cannot connect to by TCP. Repeat it every two seconds while
+  // there are any. `all_tried`: none is still in doubt; the first election waits for that.
+  void on_reach(Instant now, std::vector<std::string> unreached, bool all_tried);
+  // The nodes that say so of `node`, by id. Only a node that votes is told by the others.
+  std::vector<std::string> unreached_by(std::string_view node) const;
+  // Whether datagrams arrive that were sealed with another cluster key.
+  void on_other_key(Instant now, bool heard);
 
   // This node's tunnel of that epoch leads to `source` now, and nowhere else any more.
   void on_source(Instant now, std::uint64_t epoch, std::string_view source);

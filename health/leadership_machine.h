@@ -8,6 +8,7 @@
 //   members.cpp     members that an operator takes out, and lets in again
 //   hand_over.cpp   planned hand-overs, and an operator's word
 //   placing.cpp     the primary moves to where it is preferred (placement.h)
+//   reach.cpp       members that others cannot reach by TCP
 //   restore.cpp     a replica that loads a backup, and is elected with it
 //   sources.cpp     from whom each replica takes the stream (tunnel_tree.h)
 //   splits.cpp      a side without a majority that goes on
@@ -82,6 +83,8 @@ struct Leadership::Machine {
     Instant forgetful_since{};
     std::uint64_t readmitted = 0;
     bool forgetful = false;  // so it said when it was last asked for the leader
+    std::vector<std::string> unreached;  // by it, as it has said
+    Instant unreached_until{};
   };
 
   LeadershipSettings settings;
@@ -260,6 +263,14 @@ struct Leadership::Machine {
   std::optional<HandOver> hand_over;
   Placement placement;
 
+  struct Reach {
+    std::vector<std::string> unreached;  // by this node
+    bool all_tried = true;
+    Instant move_at = kNever;  // a primary that others miss makes way from then on
+    Instant offered = kLongAgo, stood_aside = kLongAgo;  // its last attempts of either kind
+  } reach;
+  bool hears_other_key = false;
+
   // --- a replica that is given a backup ---
 
   struct Restore {
@@ -341,6 +352,9 @@ struct Leadership::Machine {
   bool all_in_sync() const;
   GroupView present_view(Instant now) const;
   std::string reason(Instant now) const;
+  // `text` without its advice to elect by force, while there is a better thing to do or to wait
+  // for.
+  std::string force_last(const std::string& text) const;
   Instant wakeup() const;
 
   // --- lease.cpp ---
@@ -488,8 +502,21 @@ struct Leadership::Machine {
 
   std::size_t place_rank(const std::string& node) const;
   std::map<std::string, std::size_t> place_ranks(const Electorate& electorate) const;
+  bool is_free_to_move(Instant now) const {
+    return leading(now) && lead->ready && !hand_over && !change && !wished && !leaving && !restore;
+  }
   void placing_progress(Instant now);
   Outcome switch_by_hand(Instant now, std::string_view to);
+
+  // --- reach.cpp ---
+
+  void on_unreached(Instant now, std::string_view from, const Unreached& told);
+  std::vector<std::string> unreached_by(std::string_view node) const;
+  std::map<std::string, std::size_t> unreached_counts(const Electorate& electorate) const;
+  // Why this primary is not to hand over to `node`; empty if TCP is no reason.
+  std::string why_unreached(const std::string& node) const;
+  bool others_can_elect(const std::vector<std::string>& cut_off) const;
+  void reach_progress(Instant now);
 
   // --- hand_over.cpp ---
 

@@ -178,6 +178,9 @@ void fields(Codec& codec, M& m) {
     codec(m.primary), codec(m.founding);
   } else if constexpr (kIs<M, SplitRenew>) {
     fields(codec, m.renew);
+  } else if constexpr (kIs<M, Unreached>) {
+    codec.list(m.nodes, kVotersMax,
+               [](auto& inner, auto& node) { inner.name(node, kNameBytesMax); });
   } else {
     static_assert(kIs<M, WishResult>);
     codec(m.id), codec(m.accepted), codec.name(m.text, kReasonBytesMax);

@@ -245,10 +245,17 @@ struct SplitRenew {
   friend bool operator==(const SplitRenew&, const SplitRenew&) = default;
 };
 
+// The voting members that the sender cannot connect to by TCP; at most kVotersMax.
+struct Unreached {
+  std::vector<std::string> nodes;
+
+  friend bool operator==(const Unreached&, const Unreached&) = default;
+};
+
 // A release refuses kinds that it does not know, and nothing else.
 using GroupMessage =
     std::variant<Renew, Grant, Refuse, Probe, ProbeReply, Prepare, Promise, Reject, Elected, Wish,
-                 WishResult, BallotOver, TellApplied, HasApplied, Claim, SplitRenew>;
+                 WishResult, BallotOver, TellApplied, HasApplied, Claim, SplitRenew, Unreached>;
 
 std::string encode(const GroupMessage& message);
 // Whether it can be encoded: all that a Renew may say at once does not always fit.

@@ -91,6 +91,9 @@ struct LocalRedis {
   AskedAt asked;
 
   Provenance provenance() const { return {replid, offset, primary, link_up, use}; }
+  // Whether waiting will end `loading`.
+  bool is_reading_data() const { return alive && loading && copying; }
+
   friend bool operator==(const LocalRedis&, const LocalRedis&) = default;
 };
 

@@ -67,7 +67,7 @@ void Leadership::Machine::bootstrap_progress(Instant now) {
     why = obstacle;
     return;
   }
-  if (now < next_bootstrap || now < quiet_until) return;
+  if (now < next_bootstrap || now < quiet_until || !reach.all_tried) return;
   Ballot asked;
   asked.bootstrap = true;
   if (now < bootstrap_forced_until) asked.forced = bootstrap_forced;

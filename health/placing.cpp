@@ -22,9 +22,8 @@ std::map<std::string, std::size_t> Leadership::Machine::place_ranks(
 
 void Leadership::Machine::placing_progress(Instant now) {
   if (follows(now) && !lead) placement.release();
-  const bool free =
-      leading(now) && lead->ready && !hand_over && !change && !wished && !leaving && !restore;
-  if (!free || in_split() || settings.prefer.names.empty()) return placement.on_rest();
+  if (!is_free_to_move(now) || in_split() || settings.prefer.names.empty())
+    return placement.on_rest();
   const std::size_t own_rank = place_rank(settings.node);
   std::vector<Placement::Candidate> better;
   for (const std::string& node : other_voters(state.electorate)) {

@@ -132,7 +132,8 @@ std::optional<Reject> Leadership::Machine::objection(Instant now, std::string_vi
   if (prepare.bootstrap) {
     if (in_group() || !prepare.electorate.has(settings.node))
       return reject(RejectReason::kOtherGroup);
-    if (settings.has_redis && !ready_redis()) return reject(RejectReason::kNotReady, times.again);
+    if ((settings.has_redis && !ready_redis()) || !reach.all_tried)
+      return reject(RejectReason::kNotReady, times.again);
   } else if (!in_group()) {
     // The first winner of all may not have been heard, nor those after it. Each had this node's
     // promise, since all must promise while there is no lineage to go by. So an electorate of a

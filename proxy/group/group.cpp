@@ -30,6 +30,7 @@ NodeRecord first_record(const Settings& settings, const Membership& membership) 
   self.wants_vote = votes(settings);
   self.shares_config = true;
   self.can_leave = true;
+  self.tries_tcp = true;
   self.has_state = membership.saved && membership.saved->electorate.version > 0;
   self.founding = membership.saved ? membership.saved->founding : 0;
   self.bootstrap_expect = settings.cluster->bootstrap_expect;
@@ -132,6 +133,8 @@ GroupSight Group::sight() const {
 void Group::run_round(Instant now) {
   share_facts(now);
   take_gossip(now);
+  watch_ports(now);
+  if (!has_left()) leadership_.on_other_key(now, messenger_.hears_other_key());
   participation_.watch_id(now, gossip_.self().id, gossip_.id_taken());
   if (!has_left()) take_leadership(now);
   take_dissolution(now);
@@ -156,6 +159,7 @@ void Group::share_facts(Instant now) {
     if (changed.any) leadership_.on_redis(now, facts);
     record.redis_ready = facts.alive && !facts.loading;
     record.redis_empty = facts.empty;
+    record.redis_loading = facts.is_reading_data();
     record.replid = facts.replid;
     record.offset = facts.offset;
     record.release = release_number(facts.release);
@@ -364,6 +368,7 @@ Instant Group::next_wakeup(Instant now) const {
   if (has_left()) return next;
   next = earlier_of(next, leadership_.next_wakeup());
   next = earlier_of(next, participation_.next_wakeup());
+  next = earlier_of(next, ports_.next_wakeup());
   next = earlier_of(next, merges_.next_wakeup(now));
   return earlier_of(next, back_pressure_.next_wakeup());
 }
@@ -461,6 +466,7 @@ void Group::close() {
   member_wishes_.end("the node stops");
   dissolver_.close();
   merges_.close();
+  ports_.close();
   config_.close();
   reach_.close();
   messenger_.close();

@@ -40,6 +40,7 @@
 #include "proxy/group/merges.h"
 #include "proxy/group/messenger.h"
 #include "proxy/group/participation.h"
+#include "proxy/group/port_watch.h"
 #include "proxy/group/reach_watch.h"
 #include "proxy/group/report.h"
 #include "proxy/group/seeds.h"
@@ -203,6 +204,7 @@ class Group {
   bool on_message(Instant now, std::string_view from, const Envelope& envelope);
   void on_applied(std::string_view replid, std::uint64_t offset);
   void on_gossip_event(Instant now, const GossipOutbox::Event& event);
+  void watch_ports(Instant now);
 
   std::uint64_t random() { return random_(); }
 
@@ -227,6 +229,7 @@ class Group {
   MemberRedis redis_;
   Sidecar sidecar_;
   Seeds seeds_;
+  PortWatch ports_;
   Wishes wishes_;
   MemberWishes member_wishes_;
   Copies copies_;

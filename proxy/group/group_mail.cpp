@@ -93,6 +93,8 @@ void Group::on_gossip_event(Instant now, const GossipOutbox::Event& event) {
   }
   const NodeRecord* record = gossip_.find(event.id);
   if (has_left()) record = nullptr;  // leadership rests
+  if (record != nullptr && !is_sidecar()) ports_.on_node(*record);
+  watch_ports(now);  // first, since the news may start an election
   if (record != nullptr && (record->member || record->wants_vote || leadership_.knows(event.id))) {
     leadership_.on_peer(now, event.id, peer_facts(*record));
   } else if (record != nullptr && !is_sidecar()) {
@@ -102,6 +104,12 @@ void Group::on_gossip_event(Instant now, const GossipOutbox::Event& event) {
   }
   topology_stale_ = peers_changed_ = true;
   turns_.request_round();
+}
+
+void Group::watch_ports(Instant now) {
+  if (turns_.closing() || has_left()) return ports_.close();
+  if (!ports_.on_round(turns_.loop(), now)) return;
+  leadership_.on_reach(now, ports_.unreached(), ports_.all_tried());
 }
 
 // --- what is shown -------------------------------------------------------------------------------

@@ -24,7 +24,7 @@ std::string Group::member_at(const std::string& place) const {
       nodes, [&](const NodeRecord* each) { return each->zone != place && each->region != place; });
   const auto best = std::ranges::min_element(nodes, {}, [this](const NodeRecord* each) {
     return std::tuple(each->id != published_.leader, each->status != NodeStatus::kAlive,
-                      !each->wants_vote, !each->readable,
+                      !each->wants_vote, !each->readable, leadership_.unreached_by(each->id).size(),
                       leadership_.preference().rank(each->id, each->zone, each->region), each->id);
   });
   return best == nodes.end() ? place : (*best)->id;

@@ -263,6 +263,8 @@ PeerFacts peer_facts(const NodeRecord& record) {
   facts.bootstrap_expect = record.bootstrap_expect;
   facts.zone = record.zone;
   facts.region = record.region;
+  facts.tries_tcp = record.tries_tcp;
+  facts.redis_loading = record.redis_loading;
   return facts;
 }
 

@@ -34,6 +34,7 @@ constexpr Wording kWordings[] = {
     {"two_leaders", Tone::kBad, "Two nodes claim to lead", "{text}"},
     {"hand_over", Tone::kPlain, "Switchover {text}", ""},
     {"hand_over_failed", Tone::kWarning, "A switchover failed", "{text}"},
+    {"primary_unreached", Tone::kBad, "{} cannot be reached by TCP, and makes way", "{text}"},
     {"disk_trouble", Tone::kBad, "{} cannot write to its disk", "{text}"},
     {"elect_force", Tone::kWarning, "An operator asked to elect {to} by force", ""},
     {"voters", Tone::kPlain, "The voters changed", "{text}"},

@@ -56,7 +56,8 @@ std::vector<GroupMessage> one_of_each() {
           TellApplied{8},
           HasApplied{{8, UINT64_MAX}},
           Claim{9, {8, 100}, UINT64_MAX, true, 7},
-          SplitRenew{renew}};
+          SplitRenew{renew},
+          Unreached{largest_electorate().voters}};
 }
 
 }  // namespace

@@ -184,6 +184,7 @@ void World::gossip() {
       facts.has_state = peer.machine && peer.machine->state().electorate.version > 0;
       facts.redis_ready = peer.redis.alive;
       facts.redis_empty = peer.redis.words.empty();
+      facts.redis_loading = peer.redis.alive && peer.redis.loading && peer.redis.copying;
       facts.boot = peer.boot;
       facts.epoch = peer.machine ? peer.machine->state().accepted : 0;
       facts.bootstrap_expect = peer.settings.bootstrap_expect;
@@ -230,7 +231,7 @@ void World::step_redis(const std::string& id) {
                       !found->second.machine->view().electorate.removes(id) && from.master &&
                       from.replid == order.replid && linked(id, order.leader) &&
                       linked(order.leader, id);
-      if (!up) break;
+      if (!up || unreached.contains(order.leader)) break;
       if (redis.replid != from.replid) {
         redis.replid2 = std::exchange(redis.replid, from.replid);
         redis.second_offset = size + 1;

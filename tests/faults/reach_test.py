@@ -1,0 +1,56 @@
+"""A firewall lets a member's datagrams through, and not its TCP: that member does not lead."""
+# load: 45 s, 15 % of a core
+import netns
+from cluster import ClusterNode
+from harness import Stage, only_azimuth, wait_until
+from netns import PlacedCluster
+
+
+def close_tcp(cluster: PlacedCluster, target: ClusterNode, verb: str = "add") -> None:
+    for node in cluster.nodes:
+        if node is not target:
+            with node.place.net.inside():
+                netns.ip("rule", verb, "ipproto", "tcp", "dport", str(target.peer_port), "blackhole")
+
+
+def all_write(cluster: PlacedCluster) -> None:
+    for node in cluster.nodes:
+        cluster.write(node, f"from-{node.id}", "1", seconds=60)
+
+
+@only_azimuth
+def it_is_not_elected_nor_switched_to_until_the_port_opens(stage: Stage) -> None:
+    with PlacedCluster(stage, members=0) as cluster:
+        cluster.bootstrap = 3
+        first = [cluster.add(name) for name in ("a1", "b1", "c1")][0]  # which would win the tie
+        close_tcp(cluster, first)
+        for node in cluster.nodes:
+            node.start()
+        assert cluster.wait_whole(60) is not first
+        all_write(cluster)
+        with first.client(timeout=30) as client:
+            reply = str(client.cmd("AZIMUTH", "SWITCHOVER", "a1"))
+        assert "cannot reach a1 by TCP" in reply, reply
+        close_tcp(cluster, first, "del")
+        with first.client(timeout=30) as client:
+            wait_until(lambda: client.cmd("AZIMUTH", "SWITCHOVER", "a1") == "OK", 60, "a switchover to a1")
+        all_write(cluster)
+
+
+@only_azimuth
+def a_primary_makes_way_and_its_last_writes_are_merged(stage: Stage) -> None:
+    with PlacedCluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        all_write(cluster)
+        cluster.wait_same_data()
+        close_tcp(cluster, primary)
+        cluster.write(primary, "alone", "kept")
+        successor = cluster.wait_primary(but=primary, seconds=100)
+        all_write(cluster)
+        with successor.client(timeout=30) as client:
+            wait_until(lambda: client.cmd("GET", "alone") == b"kept", 60, "the merge")
+        assert primary.events("primary_unreached")
+
+
+if __name__ == "__main__":
+    netns.run(__doc__)
