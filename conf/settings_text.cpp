@@ -30,7 +30,7 @@ constexpr MainSetting kMainSettings[] = {
     {"node", "data_dir", "where it keeps its state"},
     {"node", "workers", "how many threads serve clients"},
     {"redis", "address", "where Redis is"},
-    {"redis", "username", "azimuth's own user at Redis"},
+    {"redis", "command", "or the redis-server that azimuth starts itself"},
     {"redis", "password_file", "the file with azimuth's password at Redis"},
     {"listen", "address", "where clients connect"},
     {"listen", "consistency", "how current their reads are"},
