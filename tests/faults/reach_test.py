@@ -1,5 +1,5 @@
 """A firewall lets a member's datagrams through, and not its TCP: that member does not lead."""
-# load: 45 s, 15 % of a core
+# load: 25 s, 15 % of a core
 import netns
 from cluster import ClusterNode
 from harness import Stage, only_azimuth, wait_until
