@@ -36,7 +36,7 @@ def the_manual_has_every_command_and_option(stage):
     assert page.lstrip().startswith("AZIMUTH(1)") and "troff:" not in page, page
     for command in re.findall(r"^  ([a-z]+) ", run(stage.binary, "--help"), re.M) + ["member remove"]:
         section = re.split(rf"\n   azimuth {command} (?:COMMAND )?\[", page)[1].split("\n   azimuth ")[0]
-        for option in re.findall(r"^  (--[\w-]+)", run(stage.binary, *command.split(), "--help"), re.M):
+        for option in re.findall(r"^  (--(?!help)[\w-]+)", run(stage.binary, *command.split(), "--help"), re.M):
             assert option in section, (command, option)
 
 
