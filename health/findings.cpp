@@ -68,9 +68,12 @@ std::optional<Finding> advertise_finding(const NetworkSight& sight) {
 
 // Another process with the id of `node`: this node itself, or one of the others.
 std::optional<Finding> namesake_finding(const NetworkSight& sight, const NodeAnswer& node) {
-  if (node.boot == 0 || (!node.cluster.empty() && node.cluster != sight.cluster)) return {};
+  const auto is_ours = [&](const NodeAnswer& each) {
+    return each.boot != 0 && (each.cluster.empty() || each.cluster == sight.cluster);
+  };
+  if (!is_ours(node)) return std::nullopt;
   const auto twin = std::ranges::find_if(sight.others, [&](const NodeAnswer& each) {
-    return each.id == node.id && each.boot != 0 && each.boot != node.boot;
+    return is_ours(each) && each.id == node.id && each.boot != node.boot;
   });
   if (node.id != sight.id && twin == sight.others.end()) return std::nullopt;
   const std::string other = node.id == sight.id ? "this node" : "the node at " + twin->address;

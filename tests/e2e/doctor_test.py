@@ -102,7 +102,8 @@ def who_is_missing_is_named_until_all_are_there(stage: Stage) -> None:
         at_redis(c.redis, "CONFIG", "SET", "maxmemory", "123456789")
         absent = f"c1 at 127.0.0.1:{c.peer_port} is missing"
         wait_until(lambda: absent in problems_of(a), 60, "the member named")
-        wait_until(lambda: absent in texts(doctor(stage, "--addr", f"127.0.0.1:{a.admin_port}"), "problem"), 60, "passed on")
+        admin = f"127.0.0.1:{a.admin_port}"
+        wait_until(lambda: absent in texts(doctor(stage, "--addr", admin), "problem"), 60, "passed on")
         wait_until(lambda: "maxmemory is 123456789 here and 0 at" in texts(doctor(stage, c.file), "warning"), 60,
                    "the difference")
 

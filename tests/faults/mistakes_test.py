@@ -53,7 +53,8 @@ def drop_incoming(node: PlacedNode, protocol: str) -> None:
     """Like a firewall: silently, and only what comes from other machines."""
     with node.place.net.inside():
         netns.ip("rule", "add", "pref", "2", "lookup", "local")
-        netns.ip("rule", "add", "pref", "1", "iif", "eth", "ipproto", protocol, "dport", str(node.peer_port), "blackhole")
+        netns.ip("rule", "add", "pref", "1", "iif", "eth", "ipproto", protocol, "dport", str(node.peer_port),
+                 "blackhole")
         netns.ip("rule", "del", "pref", "0")
 
 
