@@ -311,10 +311,10 @@ bool Leadership::Machine::learn(Instant now, std::string_view from, const Renew&
     const bool was = renew.electorate.has(settings.node) || renew.electorate.removes(settings.node);
     state.forgetful = state.promised == 0 && was && !defective(Defect::kAmnesiacVotes);
     // A voter took part in the first ballot and agreed to its outcome, or was the group's before.
-    // But it agreed as an empty Redis, if somebody has written to it since.
-    const bool written = redis.spared && !redis.empty && pending && pending->answer &&
-                         pending->answer->empty && !pending->forced;
-    state.adopted = renew.electorate.has(settings.node) && !written;
+    // But a Redis without a fence may have been written to since it promised as an empty one.
+    const bool agreed = pending && pending->answer && (!pending->answer->empty || pending->forced);
+    const bool open = settings.has_redis && state.promised != 0 && (!redis_seen || redis.spared);
+    state.adopted = renew.electorate.has(settings.node) && (agreed || !open);
   }
   if (renew.epoch > state.accepted) {
     end_lead(now, std::string(from) + " leads epoch " + std::to_string(renew.epoch));

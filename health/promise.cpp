@@ -62,6 +62,8 @@ void Leadership::Machine::watch_intactness() {
 bool Leadership::Machine::may_adopt() {
   if (state.adopted) return true;
   if (!ready_redis()) return false;
+  // That a Redis which takes writes is empty can be relied on only behind the fence.
+  if (redis.empty && !own_position() && !redis.fenced && redis.trouble.empty()) return false;
   if (!redis.empty && !own_position()) {
     stays_out = "the Redis of " + settings.node +
                 " holds data of unknown origin, and to join would wipe them: stop that "
@@ -79,7 +81,8 @@ bool Leadership::Machine::may_adopt() {
 // it yet, or this node led last and is the only voter.
 bool Leadership::Machine::spares_redis() const {
   if (removed()) return false;
-  if (!state.adopted) return !own_position();
+  const bool is_to_follow = redis.empty && !state.leader.empty() && !is_self(state.leader);
+  if (!state.adopted) return !own_position() && !(ready_redis() && is_to_follow);
   const bool makes_way = hand_over || (ballot && !ballot->forced.empty()) || is_restoring();
   const std::vector<std::string>& voters = state.electorate.voters;
   return voters.size() == 1 && is_self(voters.front()) && is_self(state.leader) && !makes_way;

@@ -344,6 +344,7 @@ void RedisPilot::Machine::finish_round(Instant now) {
   if (refusals.contains(kTapName) && !pending_refusal(now, kTapName)) refusals.erase(kTapName);
   tell_trouble(now);
   answered = round_orders;
+  recall_found();
   notice_other_hands();
   update_facts(now);
   size_backlog(now);
@@ -458,22 +459,6 @@ void RedisPilot::set_tls_replication(bool tls) {
 }
 
 void RedisPilot::set_silence(Duration most) { machine_->silence_max = most; }
-
-void RedisPilot::set_order(Instant now, const RedisOrder& order) {
-  Machine& m = *machine_;
-  if (order == m.order) return;
-  if (order.kind != m.order.kind || order.epoch != m.order.epoch) m.lead_done = false;
-  if (order.kind == OrderKind::kLead && order.epoch != m.lead_epoch) {
-    m.lead_epoch = order.epoch;
-    m.lead_run_id = m.facts.run_id;
-  }
-  // A Redis that leads goes on doing so when it is no longer spared.
-  const bool leads_on =
-      order.kind == OrderKind::kLead && m.order.kind == order.kind && m.order.epoch == order.epoch;
-  m.order = order;
-  if (!leads_on) ++m.orders;
-  m.on_news(now);
-}
 
 void RedisPilot::on_tunnel_port(Instant now, const TunnelPort& port) {
   machine_->tunnel = port;

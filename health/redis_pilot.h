@@ -89,6 +89,8 @@ class RedisPilot {
   // The owner saves the mark when the facts change, and restores it before the first connection.
   void set_aof_mark(std::optional<AofMark> saved);
   const std::optional<AofMark>& aof_mark() const;
+  // What found() has returned to earlier processes; before the first connection.
+  void set_found(std::map<std::string, std::string> saved);
 
   void set_order(Instant now, const RedisOrder& order);
   void on_connected(Instant now);  // and logged in

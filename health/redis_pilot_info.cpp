@@ -14,8 +14,10 @@ RedisExtras read_extras(std::string_view info) {
       extras.functions = leading_number(value);
     } else if (key == "min_slaves_good_slaves") {
       extras.good_replicas = static_cast<std::uint32_t>(leading_number(value));
-    } else if (key == "rdb_changes_since_last_save" || key == "rdb_saves") {
-      extras.written |= leading_number(value) != 0;
+    } else if (key == "rdb_changes_since_last_save") {
+      extras.written |= value != "0";
+    } else if (key == "rdb_last_bgsave_time_sec") {
+      extras.written |= value != "-1";
     } else if (key == "repl_backlog_size") {
       extras.backlog_bytes = leading_number(value);
     } else if (key == "repl_backlog_first_byte_offset") {

@@ -128,6 +128,7 @@ struct RedisPilot::Machine {
   void set_fence(Instant now, std::int64_t count);
   std::int64_t wanted_fence() const;
   bool spares() const;
+  void recall_found();
   bool counts_tap() const;
   bool may_attach_tap() const;
   bool fenced() const;
@@ -178,6 +179,8 @@ struct RedisPilot::Machine {
   // min-replicas-to-write as the operator has it: read until azimuth first sets another value.
   std::optional<std::int64_t> found_fence;
   bool fence_moved = false;
+  bool fenced_as_empty = false;  // it was spared until then, and has not followed or led since
+  bool recalled = false;
 
   RedisOrder order;
   std::uint64_t orders = 0;    // given so far

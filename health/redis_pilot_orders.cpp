@@ -2,6 +2,7 @@
 #include <string>
 #include <utility>
 
+#include "health/numbers.h"
 #include "health/redis_pilot_machine.h"
 
 namespace azimuth {
@@ -38,8 +39,9 @@ std::int64_t RedisPilot::Machine::wanted_fence() const {
   const bool leading = effective() == OrderKind::kLead;
   if (leading && known.role != RedisRole::kMaster) return kFencedCount;
   if (leading && (counts_tap() || lead_done)) return kLeadingCount;
-  // A fence that is up stays so until Redis leads.
-  const bool open = spares() && min_replicas.value_or(0) < kFencedCount;
+  // A fence that is up stays so until Redis leads, unless it was put up for an empty Redis.
+  const bool open =
+      spares() && (min_replicas.value_or(0) < kFencedCount || (fenced_as_empty && !facts.empty));
   return open ? found_fence.value_or(0) : kFencedCount;
 }
 
@@ -128,6 +130,24 @@ void RedisPilot::Machine::judge_done(LocalRedis& now_known) const {
 }
 
 // --- what to do --------------------------------------------------------------------------------
+
+void RedisPilot::set_order(Instant now, const RedisOrder& order) {
+  Machine& m = *machine_;
+  if (order == m.order) return;
+  if (order.kind != m.order.kind || order.epoch != m.order.epoch) m.lead_done = false;
+  if (order.kind == OrderKind::kLead && order.epoch != m.lead_epoch) {
+    m.lead_epoch = order.epoch;
+    m.lead_run_id = m.facts.run_id;
+  }
+  // A Redis that leads goes on doing so when it is no longer spared.
+  const bool leads_on =
+      order.kind == OrderKind::kLead && m.order.kind == order.kind && m.order.epoch == order.epoch;
+  m.fenced_as_empty |= m.spares() && m.facts.empty && !order.spare;
+  m.fenced_as_empty &= order.kind == OrderKind::kFence;
+  m.order = order;
+  if (!leads_on) ++m.orders;
+  m.on_news(now);
+}
 
 void RedisPilot::Machine::on_news(Instant now) {
   eager_until = now + kEagerFor;
@@ -230,6 +250,20 @@ void RedisPilot::rewrite_config(Instant now) {
   if (lifted) set_fence(Machine::kFencedCount);
   m.send(now, {"CONFIG", "REWRITE"}, {Machine::Question::kRewrite, {}, {}, 0});
   if (lifted) set_fence(Machine::kLeadingCount);
+}
+
+void RedisPilot::set_found(std::map<std::string, std::string> saved) {
+  machine_->first_values = std::move(saved);
+}
+
+// An azimuth that was killed has left its own values in Redis, which are not the operator's.
+void RedisPilot::Machine::recall_found() {
+  if (!min_replicas || std::exchange(recalled, true)) return;
+  if (!settings.holds("replica-announce-ip") || !settings.holds("replica-announce-port")) return;
+  settings.recall(first_values);
+  if (fence_moved || min_replicas != kLeadingCount) return;
+  found_fence = static_cast<std::int64_t>(leading_number(first_values[kFenceName]));
+  fence_moved = true;
 }
 
 const std::map<std::string, std::string>& RedisPilot::found() const {

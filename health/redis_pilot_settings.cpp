@@ -110,6 +110,19 @@ std::vector<PilotSettings::Change> PilotSettings::due() const {
   return changes;
 }
 
+bool PilotSettings::holds(std::string_view name) const {
+  return std::ranges::any_of(settings_, [&](const Setting& setting) {
+    return setting.name == name && setting.value == setting.needed;
+  });
+}
+
+void PilotSettings::recall(const std::map<std::string, std::string>& found) {
+  for (Setting& setting : settings_) {
+    const auto was = found.find(setting.name);
+    if (was != found.end() && was->second != setting.needed) setting.former = was->second;
+  }
+}
+
 // A smaller backlog would drop what a replica still needs to come back by a partial sync.
 std::vector<PilotSettings::Change> PilotSettings::former() const {
   std::vector<Change> changes;

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -39,6 +40,9 @@ class PilotSettings {
   void on_changed(std::string_view name);
   // What is not as it should be, as far as it is known.
   std::vector<Change> due() const;
+  bool holds(std::string_view name) const;  // it was read, and is as it should be
+  // Takes `found` for what they were before, since an earlier process has changed them.
+  void recall(const std::map<std::string, std::string>& found);
   // What is to be given back.
   std::vector<Change> former() const;
   // Another process: it has read its own configuration.

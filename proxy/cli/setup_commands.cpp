@@ -44,6 +44,9 @@ void add_setup_commands(Commands& commands) {
   init.examples = {"init", "init --redis 127.0.0.1:6379  # with the data of a running Redis"};
   auto& first = init.keep<setup::Options>();
   init.text("--cluster", "NAME", "The cluster's name; without it, main", first.cluster).not_empty();
+  init.text("--sentinel", "NAME[:PORT]", "Answer as the Sentinels of this master name",
+            first.sentinel)
+      .not_empty();
   add_new_node_options(init, first);
   init.action = new_node_action(init, first, setup::run_init);
 

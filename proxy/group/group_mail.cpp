@@ -20,6 +20,7 @@ void Group::start_redis(const TlsContexts& tls) {
   hooks.on_want_tunnel = hooks_.want_tunnel;
   hooks.before_commands = [this] { dissolver_.found().add(redis_.control().pilot().found()); };
   redis_.start(turns_.loop(), membership_.clients, *membership_.file, tls, std::move(hooks));
+  if (redis_.started()) redis_.control().set_found(dissolver_.found().values());
 }
 
 // An offset means something in this epoch only if Redis follows this epoch's primary. Before it is

@@ -70,6 +70,7 @@ class RedisControl {
   }
   void set_backlog(const BacklogRules& rules) { pilot_.set_backlog(rules); }
   void stretch_backlog(bool wanted) { pilot_.stretch_backlog(wanted); }
+  void set_found(std::map<std::string, std::string> saved) { pilot_.set_found(std::move(saved)); }
   void set_aof_mark(const std::optional<AofMark>& saved) { pilot_.set_aof_mark(saved); }
   // Before start().
   void set_tls(const TlsContexts& tls);

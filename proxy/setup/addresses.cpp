@@ -85,13 +85,14 @@ bool is_this_machine(const Endpoint& endpoint) {
   return !address || is_local_address(*address);
 }
 
-void check_free(const Endpoint& endpoint, bool udp) {
+void check_free(const Endpoint& endpoint, bool udp, const std::string& way_out) {
   int error = try_bind(endpoint, SOCK_STREAM);
   if (error == 0 && udp) error = try_bind(endpoint, SOCK_DGRAM);
   if (error == 0) return;
+  const std::string usual = std::string(error == EADDRINUSE ? "stop what listens there, or " : "") +
+                            "choose other ports with --base-port PORT";
   throw Refusal("cannot listen on " + to_string(endpoint) + ": " + std::strerror(error) + "; " +
-                (error == EADDRINUSE ? "stop what listens there, or " : "") +
-                "choose other ports with --base-port PORT");
+                (way_out.empty() ? usual : way_out));
 }
 
 }  // namespace azimuth::setup

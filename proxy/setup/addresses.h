@@ -15,6 +15,6 @@ std::string address_towards(const Endpoint& peer);
 // Also true for a name that does not resolve.
 bool is_this_machine(const Endpoint& endpoint);
 // Throws a Refusal if a node could not listen there by TCP, or with `udp` by UDP.
-void check_free(const Endpoint& endpoint, bool udp);
+void check_free(const Endpoint& endpoint, bool udp, const std::string& way_out = {});
 
 }  // namespace azimuth::setup

@@ -41,6 +41,14 @@ std::string settings_text(const Plan& plan) {
   put("address", to_string(plan.clients),
       plan.redis.closed ? "clients; they log in as at Redis"
                         : "clients; give Redis a password before you open this");
+  if (plan.sentinel.port != 0) {
+    table("[[listen]]");
+    put("address", to_string(tcp_endpoint(plan.clients.host, plan.sentinel.port)),
+        "clients that ask a Sentinel");
+    put("protocol", "sentinel");
+    table("[sentinel]");
+    put("name", plan.sentinel.name);
+  }
   table("[admin]");
   put("address", to_string(plan.admin), "the status page, and `azimuth status`");
   table("[peer]");

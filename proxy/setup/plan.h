@@ -36,6 +36,7 @@ struct Plan {
   SecretKey key;
   std::vector<Endpoint> seeds;  // none: this node founds the cluster
   std::string shared;           // as in Token
+  SentinelPort sentinel;
 };
 
 // Holds no secret: it names the files of `plan.paths`.

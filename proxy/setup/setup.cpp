@@ -71,10 +71,23 @@ Plan plan_for(const Options& options, const Home& home, const std::string& host)
   return plan;
 }
 
+SentinelPort sentinel_in(const std::string& option) {
+  constexpr std::uint16_t kUsualPort = 26379;
+  const std::size_t colon = option.rfind(':');
+  if (colon == std::string::npos) return {option, option.empty() ? std::uint16_t{0} : kUsualPort};
+  const Endpoint at =
+      must<Mistake>(parse_endpoint("0.0.0.0" + option.substr(colon)), "--sentinel ");
+  return {option.substr(0, colon), at.port};
+}
+
 // Closes the clients' port if Redis would let strangers in, and reads the settings as the node
 // will.
 Settings complete(Plan& plan) {
   if (!plan.redis.closed) plan.clients.host = "127.0.0.1";
+  if (plan.sentinel.port != 0) {
+    check_free(tcp_endpoint(plan.clients.host, plan.sentinel.port), false,
+               "stop this machine's Sentinel, whose place azimuth takes");
+  }
   const std::string& password = plan.redis.login.password;
   if (!password.empty() && password_in_file(password + "\n").value_or("") != password) {
     throw Mistake("the password does not fit into a file of one line: choose another");
@@ -211,7 +224,13 @@ int init(const Options& options) {
   Plan plan = plan_for(options, home, likely_address());
   plan.cluster = options.cluster;
   std::ranges::copy(random_bytes(SecretKey::kBytes), plan.key.data());
+  plan.sentinel = sentinel_in(options.sentinel);
   plan.redis = choose_first_redis(options.redis);
+  if (plan.sentinel.port != 0 && !plan.redis.closed) {
+    throw Refusal(
+        "Redis has no password, so azimuth would serve only this machine's clients, and not the "
+        "Sentinels' other ones: give Redis a password, or write the settings by hand");
+  }
   const Token token = must(token_of(complete(plan), plan.key));
   return carry_out(options, home, plan, [&](const Json& status) {
     if (!status.is_null())
@@ -255,6 +274,7 @@ int join(const Options& options) {
   plan.cluster = token.cluster;
   plan.key = token.key;
   plan.shared = token.shared;
+  plan.sentinel = token.sentinel;
   plan.seeds = {survey.answered};
   std::vector<std::string> replids;
   for (const NodeRecord& node : survey.nodes) {

@@ -21,6 +21,7 @@ struct Options {
   RedisOptions redis;
   bool no_start = false;
   std::string cluster = "main";  // init
+  std::string sentinel;          // init: "NAME" or "NAME:PORT"
   std::string token;             // join; empty or "-": AZIMUTH_TOKEN or standard input
   std::string config_file;       // token
 };

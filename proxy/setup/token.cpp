@@ -75,6 +75,10 @@ Result<Token> token_of(const Settings& settings, const SecretKey& key) {
                });
   token.configured = settings.redis->command.size() != 1;
   token.shared = shared_settings(settings);
+  for (const ListenSettings& listener : settings.listen) {
+    if (listener.protocol != Protocol::kSentinel || !settings.sentinel.password.empty()) continue;
+    token.sentinel = {settings.sentinel.name, listener.address.port};
+  }
   return token;
 }
 
@@ -89,6 +93,8 @@ std::string to_text(const Token& token) {
   out.boolean(token.open);
   out.boolean(token.configured);
   out.text(token.shared);
+  out.text(token.sentinel.name);
+  out.number(token.sentinel.port);
   std::string text = to_base64(out.bytes() + checksum_of(out.bytes()));
   std::erase(text, '=');
   std::ranges::replace(text, '+', '-');
@@ -127,6 +133,8 @@ Result<Token> parse_token(std::string_view given) {
   token.open = in.boolean();
   token.configured = in.boolean();
   token.shared = in.text(kFieldBytesMax);
+  token.sentinel.name = in.text(kFieldBytesMax);
+  token.sentinel.port = static_cast<std::uint16_t>(in.number(UINT16_MAX));
   if (!in.ok() || key.size() != SecretKey::kBytes || token.nodes.empty()) {
     return unfit("the token is cut short or mistyped" + again);
   }

@@ -6,6 +6,7 @@
 // that is cut or altered does not decode. A later release may append fields. Pure.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -21,6 +22,12 @@ struct Login {
   std::string username, password;  // both empty: none
 };
 
+// The Sentinels whose places the members take.
+struct SentinelPort {
+  std::string name;        // of the master
+  std::uint16_t port = 0;  // 0: none
+};
+
 struct Token {
   std::string cluster;
   SecretKey key;
@@ -29,6 +36,7 @@ struct Token {
   bool open = false;            // clients may come from the network: Redis asks them for a password
   bool configured = false;  // the inviting member's Redis has settings and users from its operator
   std::string shared;       // settings that all members need alike: TOML, within [cluster]
+  SentinelPort sentinel;
 };
 
 // The token that the member with these settings hands out. An error if it needs more than a token

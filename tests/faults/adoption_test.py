@@ -164,6 +164,11 @@ def a_node_that_stops_leaves_redis_as_it_was_unless_another_could_lead(stage: St
             application.goes_on()
         assert {name for name, value in live.settings().items() if value != found[name]} <= {b"repl-backlog-size"}
         application.has_lost_nothing(live)
+        for end in (live.kill, live.end):
+            live.start()
+            cluster.write(live, "through", "azimuth")
+            end()
+        assert {name for name, value in live.settings().items() if value != found[name]} <= {b"repl-backlog-size"}
 
         for node in (live, *others):
             node.start()
@@ -216,6 +221,20 @@ def two_redises_that_take_writes_both_go_on(stage: Stage) -> None:
         wait_until(lambda: other.events("stays_out"), what="it stays out")
         applications[0].has_lost_nothing(one)
         applications[1].has_lost_nothing(other)
+
+
+@only_azimuth
+def a_write_to_an_empty_redis_that_is_joining_is_refused_or_kept(stage: Stage) -> None:
+    with PlacedCluster(stage, members=0) as cluster:
+        first, joiner, _ = machines(cluster)
+        first.founds_alone()
+        first.start()
+        cluster.wait_primary()
+        joiner.start()
+        wait_until(lambda: joiner.events("redis_keeps_nothing"), what="it has seen an empty Redis")
+        if joiner.ask("SET", "mine", "1") == "OK":
+            wait_until(lambda: joiner.events("stays_out"), what="it stays out")
+            wait_until(lambda: joiner.ask("INCR", "mine") == 2, what="it takes writes")
 
 
 def sentinels_for(nodes: list[Machine], primary: Machine) -> list[Sentinel]:

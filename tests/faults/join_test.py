@@ -91,12 +91,16 @@ def a_live_redis_and_its_replica_become_the_cluster(stage: Stage) -> None:
         refuses(a, "init", saying="wants a password.*--password-file")
         refuses(a, "init", saying="refuses that password", REDISCLI_AUTH="wrong")
         refuses(b, "init", saying="is a replica of.*beside its primary", REDISCLI_AUTH="s3cret")
-        said = a.run("azimuth", "init", REDISCLI_AUTH="s3cret")
+        refuses(a, "init", "--sentinel", "shop:6379", saying="stop this machine's Sentinel", REDISCLI_AUTH="s3cret")
+        said = a.run("azimuth", "init", "--sentinel", "shop", REDISCLI_AUTH="s3cret")
         assert "Using the Redis at 127.0.0.1:6379" in said, said
         token = token_in(said)
         second = a.start("azimuth", "init", "--dir", "/run/home/second", "--base-port", "6400", REDISCLI_AUTH="s3cret")
         assert second.exit_code() == 1 and "belongs to another azimuth" in second.output(), second.output()
         assert "Using the Redis" in b.run("azimuth", "join", AZIMUTH_TOKEN=token)
+        where = [b.address.encode(), b"6380"]
+        wait_until(lambda: c.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "shop", host=b.address, port=26379) == where,
+                   what="a Sentinel at the new member")
 
         c.redis("--requirepass", "s3cret")
         assert c.ask("SET", "mine", 1, port=6379, password="s3cret") == "OK"
