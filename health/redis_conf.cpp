@@ -234,6 +234,8 @@ std::string value_in(const RedisConf& conf, std::string_view name, std::string_v
   return std::string(otherwise);
 }
 
+bool has_aof(const RedisConf& conf) { return lower_case(value_in(conf, "appendonly")) == "yes"; }
+
 std::string conf_text(const RedisConf& conf) {
   std::string text = "# Written by azimuth at each start, from redis.command and CONFIG REWRITE.\n";
   for (const Directive& line : conf) {

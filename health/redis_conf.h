@@ -59,6 +59,7 @@ std::string why_supervised(std::span<const std::string_view> args);
 
 // The last value of a directive with one value.
 std::string value_in(const RedisConf& conf, std::string_view name, std::string_view otherwise = {});
+bool has_aof(const RedisConf& conf);
 
 std::string conf_text(const RedisConf& conf);
 // Reads what conf_text() or CONFIG REWRITE has written. `file` is for the error.

@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <glob.h>
 #include <sys/file.h>
+#include <sys/stat.h>
 
 #include <cerrno>
 #include <cstdio>
@@ -10,13 +11,13 @@
 #include <filesystem>
 #include <utility>
 
-#include "conf/letters.h"
 #include "conf/quoted.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/base/script_name.h"
 #include "proxy/control/brief_question.h"
 #include "proxy/control/memory_limit.h"
+#include "proxy/control/redis_data.h"
 #include "proxy/control/reload.h"
 #include "proxy/group/membership.h"
 
@@ -55,22 +56,6 @@ Result<std::string> read_matching_files(const std::string& pattern) {
   return all;
 }
 
-// With `appendonly yes` and no AOF, Redis would start empty and later overwrite the snapshot.
-bool would_miss_snapshot(const RedisConf& conf) {
-  std::filesystem::path directory;
-  for (const Directive& line : conf) {
-    if (line[0] == "dir" && line.size() > 1) directory /= line[1];
-  }
-  const auto has = [&directory](const std::string& name) {
-    std::error_code ignored;
-    return std::filesystem::exists(directory / name, ignored);
-  };
-  const std::string aof = value_in(conf, "appendfilename", "appendonly.aof");
-  return lower_case(value_in(conf, "appendonly")) == "yes" &&
-         has(value_in(conf, "dbfilename", "dump.rdb")) && !has(aof) &&
-         !has(value_in(conf, "appenddirname", "appendonlydir") + "/" + aof + ".manifest");
-}
-
 // Returns the descriptor that holds the lock, or -errno.
 int lock_redis_files(const std::string& directory) {
   const int fd = ::open((directory + kRedisLockName).c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
@@ -98,8 +83,11 @@ Result<std::unique_ptr<SupervisedRedis>> SupervisedRedis::open(const Settings& s
   plan.member = settings.cluster.has_value();
   plan.supervisor_password = password_hash(random_bytes(32));
   if (Outcome read = redis->read_command(); !read.ok()) return read.error();
+  const char* const data_dir = settings.node.data_dir.c_str();
+  if (std::filesystem::create_directories(data_dir, ignored)) ::chmod(data_dir, 0700);
   Result<std::unique_ptr<StateFile>> files = StateFile::open(plan.directory);
   if (!files.ok()) return files.error();
+  ::chmod(plan.directory.c_str(), 0700);  // CONFIG REWRITE leaves passwords readable by all
   redis->files_ = std::move(*files);
   int ends[2];
   if (::pipe2(ends, O_CLOEXEC) != 0) return system_fault(std::strerror(errno));
@@ -144,6 +132,9 @@ Result<RedisConf> SupervisedRedis::write_conf() {
   plan_.memory_bytes = memory_limit_bytes();
   const RedisConf planned = planned_conf(command_.conf, plan_);
   RedisConf conf = with_kept_changes(planned, *before, *left);
+  const Result<bool> snapshot = must_load_snapshot(conf, !before->empty() && !has_aof(*left));
+  if (!snapshot.ok()) return snapshot.error();
+  awaits_aof_ = *snapshot;
   // Where nothing has changed, a full disk does not keep Redis from starting.
   Outcome written = conf == *left ? Done{} : files_->replace(kRedisConfName, conf_text(conf));
   if (written.ok() && planned != *before) {
@@ -170,7 +161,6 @@ Outcome SupervisedRedis::spawn() {
   if (!conf.ok()) return conf.error();
   std::vector<std::string> words = command_.program;
   words.push_back(plan_.directory + "/" + kRedisConfName);
-  awaits_aof_ = would_miss_snapshot(*conf);
   if (awaits_aof_) words.insert(words.end(), {"--appendonly", "no"});
   last_lines_.clear();
   const Outcome started = child_.start(words, {SIGTERM, log_writer_->fd, log_writer_->fd, lock.fd});

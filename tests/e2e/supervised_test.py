@@ -168,7 +168,7 @@ def the_users_file_wins_where_that_is_safe(stage: Stage) -> None:
 
 
 @only_azimuth
-def a_snapshot_without_an_aof_is_loaded(stage: Stage) -> None:
+def a_snapshot_is_loaded_where_the_aof_is_missing_or_outdated(stage: Stage) -> None:
     node = Alone(stage, "redis-server", "--appendonly", "no").start()
     assert node.ask("SET", "a", "1") == "OK"
     node.stop()
@@ -178,6 +178,11 @@ def a_snapshot_without_an_aof_is_loaded(stage: Stage) -> None:
     assert node.ask("SET", "b", "2") == "OK"
     kill_redis(node.data)
     eventually(lambda: node.ask("MGET", "a", "b"), [b"1", b"2"])
+    assert node.ask("CONFIG", "SET", "appendonly", "no") == "OK"
+    assert node.ask("SET", "a", "only in the snapshot") == "OK"
+    node.stop()
+    os.remove(f"{node.data}/redis/redis.conf")
+    assert node.start().ask("GET", "a") == b"only in the snapshot"
     node.stop()
 
 
@@ -270,7 +275,8 @@ def as_process_1_it_reaps_orphans_and_stays_below_the_memory_limit(stage: Stage)
     node = Alone(stage).start(*container, "sh", "-c", f'{limit} && (sleep 600 &) && exec "$@"', "sh")
     assert node.setting("maxmemory") == "600000000"
     [azimuth] = children(node.process.pid)
-    [orphan] = [pid for pid in children(azimuth) if "redis" not in pathlib.Path(f"/proc/{pid}/comm").read_text()]
+    [orphan] = wait_until(lambda: [pid for pid in children(azimuth)
+                                   if pathlib.Path(f"/proc/{pid}/comm").read_text() == "sleep\n"], what="the orphan")
     os.kill(orphan, signal.SIGKILL)
     wait_until(lambda: orphan not in children(azimuth), what="the orphan is reaped")
     os.kill(azimuth, signal.SIGTERM)

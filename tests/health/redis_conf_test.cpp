@@ -1,0 +1,91 @@
+// The configuration file of a redis-server that azimuth runs.
+#include "health/redis_conf.h"
+
+#include <algorithm>
+#include <map>
+
+#include "tests/catch.h"
+
+namespace azimuth::redis_conf_test {
+namespace {
+
+Result<RedisCommand> command_of(const std::vector<std::string>& words,
+                                const std::map<std::string, std::string>& files = {}) {
+  return read_redis_command(words, [&](const std::string& path) -> Result<std::string> {
+    if (!files.contains(path)) return system_fault("no " + path);
+    return files.at(path);
+  });
+}
+
+RedisPlan plan_of(bool member, const std::string& password = "") {
+  RedisPlan plan{{}, "/data", member, "own"};
+  plan.redis.address = unix_endpoint("/data/redis.sock");
+  plan.redis.password = password;
+  return plan;
+}
+
+bool has(const RedisConf& conf, const Directive& line) {
+  return std::ranges::count(conf, line) > 0;
+}
+
+TEST_CASE("redis.command: a wrapper, the server, its file, then options") {
+  const auto command = command_of({"numactl", "--interleave", "all", "/opt/valkey-server", "a",
+                                   "--save", "--hz 20", "--x", "-1"},
+                                  {{"a", "# a comment\r\n  TIMEOUT 5\r\ninclude b\n"},
+                                   {"b", "aclfile c"},
+                                   {"c", "user u ~a\"b"}});
+  REQUIRE(command.ok());
+  CHECK(command->program.size() == 4);
+  CHECK(
+      command->conf ==
+      RedisConf{{"timeout", "5"}, {"user", "u", "~a\"b"}, {"save", ""}, {"hz", "20"}, {"x", "-1"}});
+}
+
+TEST_CASE("redis.command: what cannot be read is an error") {
+  CHECK_FALSE(command_of({"redis-server", "a"}, {{"a", "include a"}}).ok());
+  CHECK_FALSE(command_of({"redis-server", "a", "b"}, {{"a", ""}}).ok());
+  CHECK_FALSE(command_of({"redis-server", "-"}).ok());
+  CHECK_FALSE(command_of({"redis-server", "--"}).ok());
+  CHECK_FALSE(command_of({"redis-server", "missing"}).ok());
+}
+
+TEST_CASE("redis.conf: any bytes stay one value") {
+  std::string bytes;
+  for (int i = 0; i < 256; ++i) bytes += static_cast<char>(i);
+  const RedisConf conf = {{"requirepass", bytes}, {"save", ""}, {"user", "u", ">" + bytes}};
+  CHECK(*parse_conf(conf_text(conf), "file") == conf);
+}
+
+TEST_CASE("redis.conf: only a member's replication is azimuth's") {
+  const RedisConf users = {{"min-replicas-to-write", "0"}, {"replicaof", "a", "1"}, {"port", "0"}};
+  const RedisConf member = planned_conf(users, plan_of(true));
+  CHECK(value_in(member, "min-replicas-to-write") == "999999");
+  CHECK(value_in(member, "replicaof").empty());
+  CHECK(ignored_directives(users, plan_of(true)) ==
+        std::vector<std::string>{"min-replicas-to-write", "replicaof"});
+  CHECK(value_in(planned_conf(users, plan_of(false)), "replicaof") == "a");
+}
+
+TEST_CASE("redis.conf: a rewritten value stays until the user edits that directive") {
+  const RedisConf before = planned_conf({{"hz", "20"}}, plan_of(true, "old"));
+  const RedisConf left = {{"hz", "30"},           {"timeout", "9"},
+                          {"requirepass", "set"}, {"user", "default", "on", "#1"},
+                          {"port", "1"},          {"replicaof", "127.0.0.1", "1"}};
+  const RedisConf same = with_kept_changes(before, before, left);
+  CHECK(value_in(same, "hz") == "30");
+  CHECK(value_in(same, "requirepass") == "set");
+  CHECK(value_in(same, "port") == "0");
+  CHECK(value_in(same, "min-replicas-to-write") == "999999");
+  CHECK(with_kept_changes(before, before, same) == same);
+
+  const RedisConf edited = with_kept_changes(planned_conf({}, plan_of(false, "new")), before, left);
+  CHECK(value_in(edited, "hz").empty());
+  CHECK(value_in(edited, "timeout") == "9");
+  CHECK(value_in(edited, "requirepass") == "new");
+  CHECK_FALSE(has(edited, left[3]));
+  CHECK(value_in(edited, "replicaof").empty());
+  CHECK(value_in(edited, "min-replicas-to-write").empty());
+}
+
+}  // namespace
+}  // namespace azimuth::redis_conf_test
