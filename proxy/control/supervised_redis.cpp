@@ -81,6 +81,8 @@ Result<std::unique_ptr<SupervisedRedis>> SupervisedRedis::open(const Settings& s
     }
   }
   plan.member = settings.cluster.has_value();
+  // A member's Redis loads its data after the failover, which needs the machine more urgently.
+  redis->backoff_ = Backoff(milliseconds(plan.member ? 500 : 100), seconds(10));
   plan.supervisor_password = password_hash(random_bytes(32));
   if (Outcome read = redis->read_command(); !read.ok()) return read.error();
   const char* const data_dir = settings.node.data_dir.c_str();

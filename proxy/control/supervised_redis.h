@@ -64,7 +64,7 @@ class SupervisedRedis {
   std::unique_ptr<StateFile> files_;
   Child child_;
   bool awaits_aof_ = false;
-  Backoff backoff_{milliseconds(100), seconds(10)};
+  Backoff backoff_;
   Instant started_at_, start_at_;
 
   std::optional<OwnedFd> log_, log_writer_;  // the two ends of a pipe

@@ -284,8 +284,30 @@ def as_process_1_it_reaps_orphans_and_stays_below_the_memory_limit(stage: Stage)
     assert "event=redis_stopped" in node.log()
 
 
+@only_azimuth
+def the_data_moves_into_a_cluster_and_out_again(stage: Stage) -> None:
+    node = Alone(stage).start()
+    assert node.ask("SET", "a", "1") == node.ask("ACL", "SETUSER", "app", "on", ">app-pass", "~*", "+@all") == "OK"
+    node.stop()
+    key = node.dir / "key"
+    key.touch(0o600)
+    key.write_text(os.urandom(32).hex())
+    node.write(keys=f'[peer]\naddress = "127.0.0.1:{free_port()}"\n[cluster]\nname = "one"\nkey_file = "{key}"\n'
+                    'bootstrap_expect = 1')
+    node.start()
+    login = ("app", "app-pass")
+    eventually(lambda: node.ask("SET", "b", "2", login=login), "OK")
+    kill_redis(node.data)
+    eventually(lambda: node.ask("CONFIG", "REWRITE"), "OK")
+    node.stop()
+    node.write()
+    assert node.start().ask("SET", "c", "3", login=login) == "OK"
+    assert node.ask("MGET", "a", "b") == [b"1", b"2"]
+    node.stop()
+
+
 def supervising_cluster(stage: Stage, keys: str) -> Cluster:
-    cluster = Cluster(stage, members=0, start=False)
+    cluster = Cluster(stage, members=0, start=False, listen='durability = "quorum"')
     cluster.bootstrap = 3
     for name in ("a1", "b1", "c1"):
         node = cluster.add(name, member=False)
