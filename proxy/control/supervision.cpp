@@ -51,7 +51,7 @@ void Supervision::request(const config::Request& request, Duration within, std::
     return take({.kind = Kind::kDone, .epoch = epoch, .own_user = own});
   }
   waiting_.push_back({std::move(take), clock_now() + within});
-  if (server_) server_->poll();
+  ask();
 }
 
 void Supervision::require_password(const std::string& password) {
@@ -68,7 +68,11 @@ void Supervision::turn() {
     settle([](const Waiting&) { return true; }, "Redis has ended");
   }
   settle([](const Waiting& each) { return clock_now() >= each.until; }, "Redis does not answer");
-  if (pid_ == 0 || (waiting_.empty() && !redis_.awaits_aof())) return;
+  ask();
+}
+
+void Supervision::ask() {
+  if (pid_ == 0 || (waiting_.empty() && !redis_.awaits_aof())) return server_.reset();
   if (!server_) {
     PolledServer::Hooks hooks;
     hooks.questions = [this](bool) { return questions(); };

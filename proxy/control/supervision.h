@@ -43,6 +43,7 @@ class Supervision {
   };
 
   void turn();
+  void ask();
   std::vector<std::string> questions();
   void on_round(const PolledServer::Round& round);
   void settle(const std::function<bool(const Waiting&)>& chosen, const std::string& fault);

@@ -327,7 +327,8 @@ def ask(node: ClusterNode, login: tuple[str, ...], *command: Any) -> Any:
 def a_cluster_replaces_a_killed_or_frozen_redis_and_stops_in_order(stage: Stage) -> None:
     keys = 'command = ["redis-server", "--min-replicas-to-write", "0"]\npassword = "first"'
     with supervising_cluster(stage, keys) as cluster:
-        primary, login = cluster.wait_whole(), ("second",)
+        primary = cluster.wait_whole()
+        login: tuple[str, ...] = ("second",)
         eventually(lambda: ask(primary, ("first",), "CONFIG", "SET", "requirepass", "second"), "OK")
         eventually(lambda: ask(primary, login, "ACL", "SETUSER", "app", "on", ">app-pass", "~*", "+@all"), "OK")
         eventually(lambda: ask(primary, login, "SET", "a", "1"), "OK")
