@@ -165,7 +165,7 @@ Outcome SupervisedRedis::spawn() {
   words.push_back(plan_.directory + "/" + kRedisConfName);
   if (awaits_aof_) words.insert(words.end(), {"--appendonly", "no"});
   last_lines_.clear();
-  const Outcome started = child_.start(words, {SIGTERM, log_writer_->fd, log_writer_->fd, lock.fd});
+  Outcome started = child_.start(words, {SIGTERM, log_writer_->fd, log_writer_->fd, lock.fd});
   if (started.ok()) {
     if (::ftruncate(lock.fd, 0) == 0) ::dprintf(lock.fd, "%d\n", child_.pid());
     log_info("redis_started", {{"pid", child_.pid()},
