@@ -71,8 +71,8 @@ struct Command {
   template <typename T>
   Option& number(std::string_view names, std::string value, std::string help, T& into,
                  std::int64_t least, std::int64_t most) {
-    return option(names, std::move(value), std::move(help),
-                  take_number(least, most, [&into](std::int64_t n) { into = static_cast<T>(n); }));
+    Take take = take_number(least, most, [&into](std::int64_t n) { into = static_cast<T>(n); });
+    return option(names, std::move(value), std::move(help), std::move(take));
   }
 
  private:
