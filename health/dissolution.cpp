@@ -27,9 +27,9 @@ std::vector<std::string> replicas_in(const Sight& sight) {
 }
 
 std::string preview_of(const Plan& plan) {
-  std::string text = "The Redis of " + plan.primary + " (" + plan.address() + ") stays the primary";
-  if (!plan.replicas.empty()) text += ", with plain replicas at " + listed(plan.replicas);
-  return text + ".";
+  if (plan.replicas.empty()) return "The Redis of " + plan.primary + " becomes a plain one.";
+  return "The Redis of " + plan.primary + " (" + plan.address() +
+         ") stays the primary, with plain replicas at " + listed(plan.replicas) + ".";
 }
 
 }  // namespace

@@ -26,6 +26,8 @@ std::optional<Answer> await_verdict(const Job& job, Question::Kind kind) {
   const Question wish{kind, {std::uint64_t{random()} << 32U | random()}};
   const Instant deadline = clock_now() + kLeaveWithin;
   for (Instant heard = clock_now();; job.pause()) {
+    // A command that was interrupted must not begin another attempt later.
+    job.client.report("leaving", 0);
     const auto promise = std::make_shared<std::promise<std::optional<Answer>>>();
     std::future<std::optional<Answer>> future = promise->get_future();
     job.around.post([wish, promise](Group& group) {

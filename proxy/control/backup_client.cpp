@@ -236,8 +236,13 @@ int run_leave(const std::string& address, const BackupOptions& options) {
     if (fd < 0) return -fd;
     NodeJob node(fd, "the connection to the node ended. Run `azimuth leave` again, at any node");
     node.ask("leave", options);
+    const auto hear = [&node] {
+      Command message = node.hear();
+      while (message[0] == "progress") message = node.hear();
+      return message;
+    };
     // Without a preview the cluster has ended already, and only the report is to come.
-    const Command ready = node.hear();
+    const Command ready = hear();
     if (!options.yes && !ready[2].empty()) {
       confirm("leave",
               printable(ready[2]) + "\nThere will be no failover any more. Dissolve the cluster " +
@@ -245,7 +250,7 @@ int run_leave(const std::string& address, const BackupOptions& options) {
               false);
     }
     node.send({"go"});
-    std::istringstream report(node.hear()[1]);
+    std::istringstream report(hear()[1]);
     std::printf("the cluster %s is dissolved\n", printable(ready[1]).c_str());
     for (std::string line; std::getline(report, line);) std::puts(printable(line).c_str());
     std::puts("Move the clients to the primary's Redis. Then stop azimuth, the primary's last.");

@@ -96,7 +96,8 @@ class HandBackJob {
     restore(true);
     set(kFenceSetting, with_.found[kFenceSetting]);
     rewrite();
-    lines_ = with_.node + ": primary at " + plan_.address() + "\n" + lines_;
+    const std::string at = plan_.port == 0 ? to_string(with_.redis.address) : plan_.address();
+    lines_ = with_.node + ": primary at " + at + "\n" + lines_;
   }
 
   void hand_back_replica() {
@@ -204,7 +205,7 @@ class HandBackJob {
     }
     const std::string role =
         plan_.primary == with_.node
-            ? "remove any `replicaof`"
+            ? "leave out `replicaof`"
             : "set `replicaof " + plan_.host + " " + std::to_string(plan_.port) + "`" +
                   (with_.found[kSecretSetting].empty() ? "" : " and `masterauth`");
     const std::string where = file.empty() ? "on its command line" : "in " + file;

@@ -1,5 +1,5 @@
 """`azimuth leave`: a plain Redis with plain replicas and the settings they had, without a failed write (I13)."""
-# load: 30 s, 50 % of a core
+# load: 40 s, 40 % of a core
 # run: dev
 # full: tsan --only no_write_fails
 # full: release --rounds 10 --only no_write_fails
@@ -107,6 +107,11 @@ def wait_why(node: Any, text: str) -> None:
     wait_until(lambda: text in node.status().get("why", ""), 30, f"{node.id} says: {text}")
 
 
+def wait_told(stage: Stage, node: Any, text: str = "Dissolve the cluster", **more: Any) -> None:
+    """Until the command, which nobody confirms, says so. A member that is just catching up is refused first."""
+    wait_until(lambda: text.encode() in leave(stage, node, **more).stderr, 40, f"leave says: {text}")
+
+
 def block(node: Any, file: str) -> Callable[[], None]:
     """Makes writing that file of the node's fail, until the result is called."""
     obstacle = pathlib.Path(node.data_dir, file + ".new")
@@ -131,7 +136,8 @@ def leave_under_writers(stage: Stage, cluster: PlacedCluster) -> None:
     restarted.redis.restart()
     wait_until(lambda: restarted.redis_info("master_link_status") == "up", 40, "it has its copy")
     primary = wait_seen_whole(cluster)
-    copies = cluster.full_syncs()
+    wait_told(stage, primary)
+    copies = primary.redis_info("sync_full")
 
     direct = [Counter("direct", primary.redis.connect(timeout=30))]
     proxied = [Counter(f"{node.id}-{level}", node.client(timeout=30), "AZIMUTH", "DURABILITY", level)
@@ -158,7 +164,7 @@ def leave_under_writers(stage: Stage, cluster: PlacedCluster) -> None:
         node.end()
     go_on(direct, stop=True)
     assert_plain(cluster, primary, primary.place.address)
-    cluster.assert_no_full_sync(copies)
+    assert primary.redis_info("sync_full") == copies
     for node in cluster.members():
         assert {name: setting(node, name) for name in FOUND} == FOUND and setting(node, "replica-announce-ip") == ""
         for counter in direct + proxied:
@@ -183,6 +189,7 @@ def what_cannot_work_is_refused_with_the_way_out(stage: Stage) -> None:
     with PlacedCluster(stage) as cluster:
         primary = wait_seen_whole(cluster)
         one, other = (node for node in cluster.members() if node is not primary)
+        wait_told(stage, one, "cannot reach")
         fails(leave(stage, one, "--yes"), "cannot reach", f"CONFIG SET bind '127.0.0.1 {primary.place.address}'",
               "Nothing was changed")
         assert ask(primary.redis, "CONFIG", "SET", "bind", f"127.0.0.1 {primary.place.address}") == "OK"
@@ -191,12 +198,13 @@ def what_cannot_work_is_refused_with_the_way_out(stage: Stage) -> None:
         fails(leave(stage, one), "--yes")
         fails(leave(stage, one, given=b"n\n"), "stays the primary", "cancelled")
         other.end()
-        wait_until(lambda: b"is away" in leave(stage, one).stderr, 30, "the member is missed")
+        wait_told(stage, one, "is away")
         fails(leave(stage, primary, "--yes"), f"{other.id} is away", f"azimuth member remove {other.id}")
         assert setting(primary, FENCE) == "1" and setting(one, FENCE) == "999999"
 
         # A member that was taken out stays fenced, and its clients are served.
         assert ask(primary, "AZIMUTH", "MEMBER", "REMOVE", other.id) == "OK"
+        wait_told(stage, primary)
         succeeds(leave(stage, primary, "--yes"), f"remove `{FENCE} 999999` and set `replicaof", "command line")
         other.start()
         wait_why(other, "dissolved")
@@ -213,6 +221,7 @@ def an_interrupted_leave_is_given_up_or_finished(stage: Stage) -> None:
         primary, witness = wait_seen_whole(cluster), cluster.nodes[-1]
         replica = next(node for node in cluster.members() if node is not primary)
         cluster.write(primary, "key", "value")
+        wait_told(stage, witness)
         unblock = block(witness, "leave.state")
         fails(leave(stage, replica, "--yes"), "w1: cannot write", "Nothing was changed")
         unblock()
@@ -239,7 +248,7 @@ def an_interrupted_leave_is_given_up_or_finished(stage: Stage) -> None:
             wait_until(lambda: "why" not in node.status(), 30, f"{node.id} has given the leave up")
         primary = cluster.lead_by(replica.id)
         replica = next(node for node in cluster.members() if node is not primary)
-        wait_seen_whole(cluster)
+        wait_told(stage, witness)
 
         # All die after the decision, of which the replica knows nothing.
         unblock = block(replica, "left")
@@ -271,7 +280,7 @@ def it_takes_both_logins_and_the_nodes_can_form_a_cluster_again(stage: Stage) ->
         fails(leave(stage, replica, "--yes"), "AZIMUTH_ADMIN_PASSWORD")
         fails(leave(stage, replica, "--yes", env=admin), "REDISCLI_AUTH")
         logins = {**admin, "REDISCLI_AUTH": "sesame"}
-        wait_until(lambda: b"Dissolve" in leave(stage, replica, env=logins).stderr, 30, "it could leave")
+        wait_told(stage, replica, env=logins)
         succeeds(leave(stage, replica, "--yes", env=logins), "keep azimuth's login")
         assert [setting(node, "masterauth", password="sesame") for node in cluster.nodes] == ["earlier", "sesame"]
         assert b"earlier" not in pathlib.Path(primary.data_dir, "redis.found").read_bytes()
@@ -296,7 +305,7 @@ def a_redis_of_azimuths_own_is_replaced_first(stage: Stage) -> None:
         owner.start()
         cluster.lead_by(primary.id)
         cluster.write(owner, "key", "value")
-        wait_seen_whole(cluster)
+        wait_told(stage, primary, "redis.command")
         fails(leave(stage, primary, "--yes"), "b1 runs its Redis itself", "Nothing was changed")
         owner.end()
         owner.redis, owner.more_text = plain, ""
