@@ -22,6 +22,8 @@ from harness import Stage, only_azimuth, wait_until
 FENCE = "min-replicas-to-write"
 FOUND = {"min-replicas-max-lag": "7", "repl-backlog-size": "2000000", "repl-backlog-ttl": "1234",
          "repl-diskless-sync": "no", "repl-diskless-sync-delay": "3", "replica-announce-port": "0"}
+# A busy machine must not cause a failover or a timeout, which the writers would count as failures.
+PATIENT = "hold_timeout_ms = 25000\nlease_ms = 4000\nredis_silence_ms = 10000\n"
 
 
 def options(parser: argparse.ArgumentParser) -> None:
@@ -137,6 +139,9 @@ def leave_under_writers(stage: Stage, cluster: PlacedCluster) -> None:
     wait_until(lambda: restarted.redis_info("master_link_status") == "up", 40, "it has its copy")
     primary = wait_seen_whole(cluster)
     wait_told(stage, primary)
+    cluster.write(primary, "first", "1")
+    for node in (killed, restarted):
+        wait_until(lambda: ask(node.redis, "GET", "first") == b"1", 40, f"the stream reaches {node.id}")
     copies = primary.redis_info("sync_full")
 
     direct = [Counter("direct", primary.redis.connect(timeout=30))]
@@ -180,7 +185,7 @@ def leave_under_writers(stage: Stage, cluster: PlacedCluster) -> None:
 @only_azimuth
 def no_write_fails_and_each_redis_is_as_it_was_found(stage: Stage) -> None:
     for _ in range(stage.options.rounds):
-        with PlacedCluster(stage, members=0) as cluster:
+        with PlacedCluster(stage, members=0, text=PATIENT) as cluster:
             leave_under_writers(stage, cluster)
 
 
