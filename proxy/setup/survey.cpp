@@ -38,15 +38,26 @@ std::string obstacle_at(const NodeAnswer& answer, const Token& token) {
   return led ? "" : "knows no primary: `azimuth status` there says why. Join when there is one";
 }
 
+bool may_answer_yet(const NodeAnswer& answer) {
+  return answer.tcp == NodeAnswer::Tcp::kSilent ||
+         (answer.tcp == NodeAnswer::Tcp::kAnswers && !answer.udp);
+}
+
 }  // namespace
 
 Survey survey_cluster(const Token& token) {
-  std::vector<NodeAnswer> answers = probe_nodes(token.nodes, {token.cluster, {keys_of(token.key)}});
+  const PeerAccess access{token.cluster, {keys_of(token.key)}};
   std::string why;
-  for (std::size_t i = 0; i < answers.size(); ++i) {
-    const std::string obstacle = obstacle_at(answers[i], token);
-    if (obstacle.empty()) return {token.nodes[i], std::move(answers[i].records)};
-    why.append(why.empty() ? "" : "\n").append(to_string(token.nodes[i])).append(" " + obstacle);
+  // A node that takes the connection may only be busy, and gets a second, longer try.
+  for (const Duration patience : {kProbePatience, seconds(10)}) {
+    std::vector<NodeAnswer> answers = probe_nodes(token.nodes, access, patience);
+    why.clear();
+    for (std::size_t i = 0; i < answers.size(); ++i) {
+      const std::string obstacle = obstacle_at(answers[i], token);
+      if (obstacle.empty()) return {token.nodes[i], std::move(answers[i].records)};
+      why.append(why.empty() ? "" : "\n").append(to_string(token.nodes[i])).append(" " + obstacle);
+    }
+    if (std::ranges::none_of(answers, may_answer_yet)) break;
   }
   throw Refusal(why);
 }

@@ -1,5 +1,5 @@
 """`azimuth init`, `join` and `token` on bare machines: the way to a cluster, and each refusal (I13)."""
-# load: 30 s, 30 % of a core
+# load: 35 s, 30 % of a core
 import pathlib
 import re
 import socket
@@ -70,8 +70,13 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
         writes(b, password)
         assert c.ask("GET", "k", password=password) == b"v"
 
+        # A new machine takes the dead one's place, by a token of a survivor's.
+        token, spare = token_in(c.run("azimuth", "token")), machines.add("spare")
+        assert "a is a member" in spare.run("azimuth", "join", token, "--name", "a")
+        assert spare.ask("GET", "k", password=password) == b"v"
+
         # Without the first machine, the others find each other again.
-        for machine in (b, c):
+        for machine in (spare, b, c):
             machine.power_off()
         for machine in (b, c):
             machine.boot()

@@ -7,6 +7,7 @@ import pathlib
 import re
 import shutil
 import signal
+import stat
 import sys
 import tempfile
 from typing import Any
@@ -21,8 +22,8 @@ EXAMPLES = pathlib.Path(__file__).resolve().parents[2] / "examples"
 SERVICE_USER, ORDINARY_USER = 61001, 61002
 
 BOOT = """
-mount --bind "$1/etc" /etc; mount --bind "$1/lib" /var/lib; mount --bind "$1/run" /run
-mount --bind "$2" /run/bin/azimuth
+mount --bind "$2" "$1/run/bin/azimuth"
+mount --bind "$1/etc" /etc; mount --bind "$1/lib" /var/lib; mount --rbind "$1/run" /run
 echo "$3" > /proc/sys/kernel/hostname
 touch /run/booted
 while :; do sleep 1000 & wait; done
@@ -85,7 +86,6 @@ class Machine:
         self.programs: list[Program] = []
         for folder in ("etc", "etc/azimuth", "lib", "lib/azimuth", "run", "run/bin", "run/home"):
             (root / folder).mkdir()
-            (root / folder).chmod(0o755)
         (root / "etc/passwd").write_text(f"root:x:0:0::/:/bin/sh\nazimuth:x:{SERVICE_USER}:{SERVICE_USER}::/:\n")
         (root / "etc/group").write_text(f"root:x:0:\nazimuth:x:{SERVICE_USER}:\n")
         shutil.copy("/etc/ld.so.cache", root / "etc")
@@ -175,7 +175,11 @@ class Machines:
     """Machines on one bridge."""
 
     def __init__(self, stage: harness.Stage) -> None:
+        os.umask(0o022)
         self.binary = stage.binary
+        if not os.stat(self.binary).st_mode & stat.S_IXOTH:  # other users run it, too
+            self.binary = shutil.copyfile(self.binary, os.path.join(harness.directory(), "azimuth"))
+            os.chmod(self.binary, 0o755)
         self.hub = netns.new_hub()
         self.all: list[Machine] = []
 

@@ -142,6 +142,20 @@ def it_installs_serves_upgrades_and_leaves_no_trace(stage):
                       "sed -n /azimuth/p /etc/passwd /etc/group /etc/shadow /var/lib/dpkg/status")
     assert not left, left
 
+    # `init` replaces the settings as shipped, with files that the service can read.
+    machine.sh("dpkg --install /tmp/new.deb")
+    base_port = harness.free_ports(1, (1000, 3000))
+    machine.sh(f"azimuth init --no-start --redis {stage.redis().endpoint} --advertise 127.0.0.1 "
+               f"--base-port {base_port} --name first")
+    node = machine.start()
+    machine.wait_epoch(f"127.0.0.1:{base_port + 3000}")
+    assert harness.terminate(node, False) == 0
+    # The data of a Redis that azimuth runs outlives a purge, and is the service's again afterwards.
+    data = "/var/lib/azimuth/redis"
+    machine.sh(f"install -d -o azimuth {data}; touch {data}/dump.rdb; dpkg --purge azimuth")
+    assert machine.sh("find /var/lib/azimuth -type f -o -nouser") == f"{data}/dump.rdb"
+    assert machine.sh(f"dpkg --install /tmp/new.deb >/dev/null; stat -c %U {data}") == "azimuth"
+
 
 def add_options(parser):
     source = parser.add_mutually_exclusive_group(required=True)
