@@ -303,7 +303,9 @@ class Checker {
     const ClusterSettings& cluster = *settings_.cluster;
     const bool alone = settings_.redis && cluster.bootstrap_expect == 1;
     const bool known = !unread_ && origins_.sound("cluster", 0, "bootstrap_expect");
-    if (cluster.seeds.empty() && !alone && known && origins_.sound("cluster", 0, "seeds")) {
+    // The first member of a running cluster is found by the others.
+    const bool needs_seeds = !settings_.redis || cluster.bootstrap_expect > 1;
+    if (cluster.seeds.empty() && needs_seeds && known && origins_.sound("cluster", 0, "seeds")) {
       say("cluster", "seeds",
           "[cluster] lacks its seeds: write seeds = [\"10.0.1.5:7380\"] with some of its nodes");
     }

@@ -36,7 +36,10 @@ std::string Leadership::Machine::bootstrap_obstacle(std::vector<std::string>* vo
     }
     consider(node, facts.member, facts.wants_vote, facts.redis_ready);
   }
-  if (settings.bootstrap_expect == 0) return "waiting to hear from a member of the cluster";
+  if (settings.bootstrap_expect == 0) {
+    return "waiting to hear from a member of the cluster; to found a new one, set bootstrap_expect "
+           "to the number of members on each";
+  }
   if (count < settings.bootstrap_expect) {
     const std::size_t more = settings.bootstrap_expect - count;
     std::string text = "waiting for " + std::to_string(more) + " more member" +

@@ -151,6 +151,13 @@ void Files::write(const Plan& plan) {
   written_ = true;
 }
 
+void Files::revise(const Plan& plan) {
+  const std::string settings = home_.paths.settings(), draft = settings + ".new";
+  ::unlink(draft.c_str());
+  make_file(draft, settings_text(plan), false);
+  if (::rename(draft.c_str(), settings.c_str()) != 0) cannot_make(settings);
+}
+
 Files::~Files() {
   if (kept_) return;
   std::error_code error;

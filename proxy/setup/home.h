@@ -40,6 +40,8 @@ class Files {
   Files& operator=(const Files&) = delete;
 
   void write(const Plan& plan);
+  // Replaces the settings that write() has written, atomically.
+  void revise(const Plan& plan);
   void keep() { kept_ = true; }
 
  private:

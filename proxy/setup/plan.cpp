@@ -9,8 +9,8 @@ namespace azimuth::setup {
 
 std::string settings_text(const Plan& plan) {
   constexpr std::size_t kCommentColumn = 34;
-  const bool founds = plan.seeds.empty();
-  std::string text = std::string("# Written by `azimuth ") + (founds ? "init" : "join") +
+  const bool is_first = plan.seeds.empty();
+  std::string text = std::string("# Written by `azimuth ") + (is_first ? "init" : "join") +
                      "`. `azimuth run --print-defaults` explains every setting.\n";
   const auto table = [&](std::string_view head) { text.append("\n").append(head).append("\n"); };
   const auto raw = [&](std::string_view key, const std::string& value, std::string_view note = {}) {
@@ -57,16 +57,16 @@ std::string settings_text(const Plan& plan) {
   table("[cluster]");
   put("name", plan.cluster);
   put("key_file", plan.paths.key());
-  if (founds) {
-    raw("bootstrap_expect", "1", "this node founded the cluster; copy this file to no other");
+  if (plan.founds) {
+    raw("bootstrap_expect", "1", "this node founds the cluster; make it 0 afterwards");
     return text;
   }
   std::string seeds;
   for (const Endpoint& seed : plan.seeds) {
     seeds += (seeds.empty() ? "" : ", ") + azimuth::quoted(to_string(seed));
   }
-  raw("seeds", "[" + seeds + "]", "the nodes that were there before");
-  raw("bootstrap_expect", "0", "this node never founds a cluster");
+  if (!is_first) raw("seeds", "[" + seeds + "]", "the nodes that were there before");
+  raw("bootstrap_expect", "0", "the cluster exists: this node founds no other");
   return text + plan.shared;
 }
 

@@ -34,7 +34,8 @@ struct Plan {
   Endpoint clients, peer, advertise, admin;
   std::string cluster;
   SecretKey key;
-  std::vector<Endpoint> seeds;  // none: this node founds the cluster
+  std::vector<Endpoint> seeds;  // none at the first node
+  bool founds = false;          // the cluster does not exist yet
   std::string shared;           // as in Token
   SentinelPort sentinel;
 };

@@ -194,6 +194,11 @@ int carry_out(const Options& options, const Home& home, const Plan& plan,
     throw Refusal(status.error().message);
   }
   files.keep();
+  if (plan.founds) {  // else a node that lost its data_dir would found a second cluster
+    Plan founded = plan;
+    founded.founds = false;
+    files.revise(founded);
+  }
   if (status.ok()) {
     done(*status);
     say(how_to_connect(plan, home) + "\n");
@@ -223,6 +228,7 @@ int init(const Options& options) {
   check_vacant(home);
   Plan plan = plan_for(options, home, likely_address());
   plan.cluster = options.cluster;
+  plan.founds = true;
   std::ranges::copy(random_bytes(SecretKey::kBytes), plan.key.data());
   plan.sentinel = sentinel_in(options.sentinel);
   plan.redis = choose_first_redis(options.redis);

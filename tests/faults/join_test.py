@@ -143,12 +143,14 @@ def an_ordinary_user_gets_a_node_in_the_foreground_and_no_open_port_without_a_pa
         assert first.interrupt() == 0, first.output()
         assert b.ask("PING") is None
 
-        # Even with its state lost, and alone, a node that has joined founds no cluster.
-        b.run("sh", "-c", "rm -r /var/lib/azimuth/*")
-        b.start("azimuth", "run", "--config", "/etc/azimuth/azimuth.toml", user=SERVICE_USER)
-        wait_until(lambda: "waiting to hear from a member" in b.status().get("why", ""), what="it waits")
-        a.start("azimuth", "run", "--config", "/run/home/.azimuth/azimuth.toml", user=ORDINARY_USER)
-        wait_until(lambda: alive_at(b) == {"a", "b"}, what="it finds the first")
+        # Even with its state lost, no node founds a second cluster: alone, or beside another such node.
+        for machine, folder, data, user in ((b, "/etc/azimuth", "/var/lib/azimuth", SERVICE_USER),
+                                            (a, "/run/home/.azimuth", "/run/home/.azimuth/data", ORDINARY_USER)):
+            machine.run("sh", "-c", f"rm -r {data}/*")
+            machine.start("azimuth", "run", "--config", f"{folder}/azimuth.toml", user=user)
+            wait_until(lambda: "waiting to hear from a member" in machine.status().get("why", ""), 60, "it waits")
+        wait_until(lambda: alive_at(b) == {"a", "b"}, what="they meet")
+        assert a.status()["epoch"] == b.status()["epoch"] == 0
 
 
 @only_azimuth
