@@ -345,7 +345,8 @@ class Parser {
 
   // Replaces "env:NAME" with the variable's value, in the keys that may hold a password.
   std::optional<DocumentError> look_up(const SettingRow& row, TomlValue& value) const {
-    const bool is_address = row.section == "redis" && row.key == "address";
+    const bool is_address =
+        (row.section == "redis" || row.section == "source") && row.key == "address";
     if (!is_secret(row) && !is_address) return std::nullopt;
     // Only redis.password is older than "env:", and may be in use with such a text.
     const bool may_be_literal = row.section == "redis" && is_secret(row);

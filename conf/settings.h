@@ -274,6 +274,7 @@ struct Settings {
   SentinelSettings sentinel;
   std::optional<DnsSettings> dns;
   std::optional<ClusterSettings> cluster;  // none: in front of a single Redis
+  std::optional<RedisSettings> source;     // that a new cluster copies from
   HoldSettings hold;
   MergeSettings merge;
   ReadSettings reads;

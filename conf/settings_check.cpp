@@ -23,8 +23,9 @@ class Checker {
     }
     check_listeners();
     for (std::size_t i = 0; i < settings_.listen.size(); ++i) check_listener(i);
-    check_redis();
     check_command();
+    if (settings_.redis) check_server("redis", *settings_.redis);
+    check_source();
     check_follow();
     check_shards();
     check_peer();
@@ -168,24 +169,23 @@ class Checker {
     }
   }
 
-  void check_redis() {
-    if (!settings_.redis) return;
-    const RedisSettings& redis = *settings_.redis;
-    check_needs("redis", 0, "tls_cert_file", "tls_key_file");
-    check_needs("redis", 0, "tls_key_file", "tls_cert_file");
+  // `section` is [redis] or [source].
+  void check_server(std::string_view section, const RedisSettings& redis) {
+    check_needs(section, 0, "tls_cert_file", "tls_key_file");
+    check_needs(section, 0, "tls_key_file", "tls_cert_file");
     if (!redis.password.empty() && !redis.password_file.empty()) {
-      say(later(origins_.of("redis", 0, "password"), origins_.of("redis", 0, "password_file")),
+      say(later(origins_.of(section, 0, "password"), origins_.of(section, 0, "password_file")),
           "a password and password_file exclude each other: write one of them");
     }
     if (redis.tls && redis.address.kind == Endpoint::Kind::kUnix) {
-      say("redis", "tls",
+      say(section, "tls",
           "a UNIX socket does not speak TLS: write a host and port as address, or tls = false");
     }
     const bool encrypts = redis.tls || (settings_.follow && settings_.follow->sentinel_tls);
-    if (encrypts || unread_ || !origins_.sound("redis", 0, "tls")) return;
+    if (encrypts || unread_ || !origins_.sound(section, 0, "tls")) return;
     for (const std::string_view key : {"tls_ca_file", "tls_cert_file", "tls_server_name"}) {
-      if (!origins_.given("redis", 0, key)) continue;
-      say("redis", key, std::string(key) + " does not turn TLS on: write tls = true too");
+      if (!origins_.given(section, 0, key)) continue;
+      say(section, key, std::string(key) + " does not turn TLS on: write tls = true too");
       return;
     }
   }
@@ -203,6 +203,21 @@ class Checker {
           "such as \"127.0.0.1:6379\"");
     } else if (redis.tls && redis.address.kind == Endpoint::Kind::kTcp) {
       say("redis", "tls", "a Redis that azimuth runs does not speak TLS: write tls = false");
+    }
+  }
+
+  void check_source() {
+    if (!settings_.source) return;
+    check_server("source", *settings_.source);
+    check_not_own("source", "address", settings_.source->address);
+    if (!settings_.cluster && !unread_) {
+      say("source", "", "[source] is what a new cluster copies from: write a [cluster] too");
+    }
+    if (settings_.source->address.kind == Endpoint::Kind::kUnix) {
+      say("source", "address", "a source is reached by TCP: write host:port");
+    } else if (settings_.redis && settings_.source->address == settings_.redis->address &&
+               settings_.redis->address != Endpoint{}) {
+      say("source", "address", "the source is this node's own Redis: write no [source]");
     }
   }
 

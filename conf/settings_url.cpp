@@ -39,9 +39,10 @@ void add_implied(const SettingRow& row, const Url& url, std::vector<ImpliedSetti
     imply("follow", "sentinel_password", url.password);
     imply("follow", "sentinel_tls", tls);
   } else if (row.endpoint == EndpointRule::kConnect) {
-    imply("redis", "username", url.username);
-    imply("redis", "password", url.password);
-    imply("redis", "tls", tls);
+    const std::string_view section = row.section == "source" ? "source" : "redis";
+    imply(section, "username", url.username);
+    imply(section, "password", url.password);
+    imply(section, "tls", tls);
   }
   if (!url.names_group()) return;
   std::string addresses;

@@ -57,6 +57,7 @@ struct NodeRecord {
   bool members_differ = false;  // it leads, and has found members with other users or settings
   bool can_leave = false;       // its release knows `azimuth leave` (dissolution.h)
   bool has_left = false;        // its cluster was dissolved
+  bool forwards = false;        // there is no cluster yet, and it passes requests on to the source
   std::uint32_t bootstrap_expect = 1;
   bool tries_tcp = false;      // its release tries other members by TCP, and expects to be tried
   bool redis_loading = false;  // its Redis is reading its data at this moment

@@ -36,6 +36,7 @@ constexpr Flag kFlags[] = {
     {16384, &NodeRecord::has_left},
     {262144, &NodeRecord::tries_tcp},
     {524288, &NodeRecord::redis_loading},
+    {32768, &NodeRecord::forwards},
 };
 
 std::string encode_record(const NodeRecord& record) {

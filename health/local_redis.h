@@ -26,6 +26,9 @@ enum class OrderKind : std::uint8_t {
 };
 std::string_view to_string(OrderKind kind);
 
+// The epoch of an order to follow a source (takeover.h), which has a tunnel of its own.
+inline constexpr std::uint64_t kSourceEpoch = UINT64_MAX;
+
 struct RedisOrder {
   OrderKind kind = OrderKind::kFence;
   std::uint64_t epoch = 0;

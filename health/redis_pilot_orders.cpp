@@ -220,9 +220,10 @@ bool RedisPilot::Machine::follow(Instant now) {
   if (tunnel.epoch != order.epoch || tunnel.port == 0 || dials_tunnel()) return false;
   if (known.loading || pending_refusal(now, "REPLICAOF")) return false;
   const std::string port = std::to_string(tunnel.port);
+  const std::string whose =
+      order.epoch == kSourceEpoch ? "the source" : "epoch " + std::to_string(order.epoch);
   send(now, {"REPLICAOF", std::string(kLoopback), port},
-       {Question::kCommand, "REPLICAOF",
-        "REPLICAOF 127.0.0.1 " + port + " for epoch " + std::to_string(order.epoch), 0});
+       {Question::kCommand, "REPLICAOF", "REPLICAOF 127.0.0.1 " + port + " for " + whose, 0});
   return true;
 }
 

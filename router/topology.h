@@ -73,6 +73,11 @@ struct Topology {
   Lineage lineage = {};   // if followed
   bool provable = false;  // if followed: new connections check the primary's replication id
 
+  // There is no cluster yet, and the only member stands for the way to its source: a node that
+  // forwards there. If that is this node, `redis` and `peer` are the source's. The epoch is 0, and
+  // `quorum_replicas` counts the source's replicas.
+  bool source = false;
+
   // In front of a Redis Cluster, once it has been read. `primary` is then the home server, which
   // judges logins and answers what has no key.
   std::shared_ptr<const ShardMap> shards = {};

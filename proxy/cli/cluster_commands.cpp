@@ -1,4 +1,5 @@
-// The commands that change a running cluster: `switchover`, `elect`, `member` and `align`.
+// The commands that change a running cluster: `switchover`, `elect`, `member`, `align` and
+// `takeover`.
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
 #include "proxy/control/status_client.h"
@@ -36,6 +37,20 @@ void add_member_commands(Commands& commands) {
       true);
 }
 
+void add_takeover(Commands& commands) {
+  Command& command =
+      commands.add("takeover", "Stop copying from the [source], and serve its data from here");
+  command.examples = {"takeover"};
+  command.notes = "Writes are held for a moment. Afterwards the source refuses writes.";
+  auto& terms = command.keep<TakeoverTerms>();
+  command.flag("--force", "In spite of clients that go straight to the source, or could not log in",
+               terms.force);
+  command.flag("--keep-source", "Leave the source writable", terms.keep_source);
+  command.flag("--without-source", "The source is lost; so are writes that were not copied",
+               terms.without_source);
+  ask_node(command, [&terms](const std::string& address) { return run_takeover(address, terms); });
+}
+
 }  // namespace
 
 void add_cluster_commands(Commands& commands) {
@@ -62,6 +77,8 @@ void add_cluster_commands(Commands& commands) {
   Command& align = commands.add("align", "Give all members the primary's users and Redis settings");
   align.examples = {"align"};
   ask_node(align, run_align);
+
+  add_takeover(commands);
 }
 
 }  // namespace azimuth::cli

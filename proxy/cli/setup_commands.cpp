@@ -47,6 +47,9 @@ void add_setup_commands(Commands& commands) {
   init.text("--sentinel", "NAME[:PORT]", "Answer as the Sentinels of this master name",
             first.sentinel)
       .not_empty();
+  init.text("--from", "URL", "Copy from a Redis on another machine, until takeover", first.from)
+      .not_empty()
+      .secret();
   add_new_node_options(init, first);
   init.action = new_node_action(init, first, setup::run_init);
 

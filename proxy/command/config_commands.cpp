@@ -51,6 +51,11 @@ Duration patience(Worker& worker, ConfigStep step) {
   return milliseconds(settings.hold.timeout_ms + leases_ms);
 }
 
+// Until a takeover, users, settings and scripts are the source's.
+bool has_shared_config(Worker& worker) {
+  return worker.process().shared_config.ask && !worker.backend().topology().source;
+}
+
 void ask_leader(Worker& worker, config::Request request, Duration within, OnVerdict then) {
   worker.process().shared_config.ask(
       std::move(request), within, [&worker, then = std::move(then)](const ChangeVerdict& verdict) {
@@ -234,7 +239,7 @@ bool joins_batch_or_wait(Client& client, const CommandRow* row) {
 
 std::optional<Step> change_cluster(Worker& worker, Client& client, const Request& request,
                                    const CommandRow& row) {
-  if (!worker.process().shared_config.ask) return std::nullopt;
+  if (!has_shared_config(worker)) return std::nullopt;
   if (!drained_or_wait(client)) return Step::kWait;
   worker.backend().changes().expect(client.self, worker.now_ms(), nullptr);
   const std::vector<std::string_view> args = all_args(request);
@@ -283,7 +288,8 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
 void share_script(Worker& worker, Client& client, const std::string& name, std::string body,
                   const std::string& reply) {
   const bool flush = name.empty();
-  const bool shares = worker.settings().cluster && body.size() <= kSharedScriptBytesMax &&
+  const bool shares = worker.settings().cluster && has_shared_config(worker) &&
+                      body.size() <= kSharedScriptBytesMax &&
                       (flush || worker.backend().changes().share_script(name, worker.now_ms()));
   if (!shares) return answer(worker, client, reply);
   config::Change change;

@@ -57,6 +57,7 @@ void CertificateWatch::renew(const TlsContexts& fresh, const Settings& running,
   }
   renew_if_both(tls_.redis, fresh.redis);
   renew_if_both(tls_.sentinels, fresh.sentinels);
+  renew_if_both(tls_.source, fresh.source);
   renew_if_both(tls_.tunnel, fresh.tunnel);
   if (tls_.tunnel && !fresh.tunnel && wanted.redis) {
     log_warning(

@@ -313,6 +313,7 @@ std::pair<size_t, size_t> Control::put_in_force(const Settings& wanted) {
   if (group_) group_->set_back_pressure(settings_->back_pressure);
   if (group_) group_->set_tunnel_tree(settings_->cluster->tunnel_tree);
   if (group_) group_->set_preference(*settings_->cluster);
+  if (group_) group_->migration().set_settings(*settings_);
   if (group_) group_->set_merge_keys(settings_->merge.keys);
   if (admin_) admin_->set_password(settings_->admin->password);
   for (const SettingChange& change : changed) {

@@ -213,8 +213,19 @@ void Control::ask_group(Wish::Kind kind, const std::string& node, const Wishes::
   }
 }
 
+void Control::take_over(std::string_view query, const Wishes::Answer& answer) {
+  if (!group_) return answer("this node is in no cluster");
+  const auto is_set = [query](const char* name) { return query_value(query, name) == "yes"; };
+  log_info("takeover", {});
+  group_->take_over({is_set("force"), is_set("without_source"), is_set("keep_source")},
+                    [answer](const std::string& why_not) {
+                      if (!why_not.empty()) log_warning("takeover_refused", {{"reason", why_not}});
+                      answer(why_not);
+                    });
+}
+
 // What POST asks for: /switchover[?to=NODE], /elect?force=NODE, /member?remove=NODE or ?add=NODE,
-// /align.
+// /align, /takeover.
 std::optional<AdminResponse> Control::admin_action(std::string_view path, std::string_view query) {
   using Kind = Wish::Kind;
   Kind kind = Kind::kSwitchOver;
@@ -230,13 +241,17 @@ std::optional<AdminResponse> Control::admin_action(std::string_view path, std::s
     kind = node.empty() ? Kind::kRemove : Kind::kAdd;
     if (node.empty()) node = query_value(query, "remove");
     if (node.empty()) return text_page(400, "POST /member?remove=NODE, or /member?add=NODE");
-  } else if (path != "/align") {
+  } else if (path != "/align" && path != "/takeover") {
     return std::nullopt;
   }
   // The caller polls /status for the outcome. Only an immediate refusal is in this response.
   const uint64_t wish = wishes_.add();
   const auto finish = [this, wish](const std::string& why_not) { wishes_.finish(wish, why_not); };
-  path == "/align" ? align(finish) : ask_group(kind, node, finish);
+  if (path == "/takeover") {
+    take_over(query, finish);
+  } else {
+    path == "/align" ? align(finish) : ask_group(kind, node, finish);
+  }
   const std::string& how = wishes_.outcomes().back().how;
   if (how.starts_with(kWishRefused)) return text_page(409, how.substr(kWishRefused.size()));
   return text_page(202, "asked: wish " + std::to_string(wish));

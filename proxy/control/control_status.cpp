@@ -175,8 +175,10 @@ std::string Control::why_not_forwarding() const {
   if (topology_->vacant() || away_ms <= static_cast<int64_t>(settings_->hold.timeout_ms)) return "";
   const bool near = topology_->primary == topology_->local;
   const std::string& primary = topology_->members[static_cast<size_t>(topology_->primary)].id;
-  return "no connection to " + (near ? "this node's Redis" : primary + ", the primary,") +
-         " can be made, for " + std::to_string(away_ms / 1000) +
+  const std::string whom = topology_->source ? "the source"
+                           : near            ? "this node's Redis"
+                                             : primary + ", the primary,";
+  return "no connection to " + whom + " can be made, for " + std::to_string(away_ms / 1000) +
          " s: link_lost and upstream_lost in the log say why";
 }
 

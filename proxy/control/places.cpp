@@ -53,17 +53,19 @@ void read_places(SettingsResult& result) {
 }
 
 void read_password_file(SettingsResult& result) {
-  std::optional<RedisSettings>& redis = result.settings.redis;
-  if (!result.ok() || !redis || redis->password_file.empty()) return;
-  const std::string_view path = redis->password_file;
-  Result<std::string> password = look_up({PlaceSource::Kind::kFile, path});
-  if (password.ok()) password = password_in_file(*password);
-  if (password.ok()) {
-    redis->password = *password;
-  } else {
-    result.errors.push_back(
-        {result.file_positions["redis.password_file"],
-         "password_file = " + quoted_in_error(path) + ": " + password.error().message});
+  for (const auto& [server, key] : {std::pair(&result.settings.redis, "redis.password_file"),
+                                    std::pair(&result.settings.source, "source.password_file")}) {
+    if (!result.ok() || !*server || (*server)->password_file.empty()) continue;
+    const std::string_view path = (*server)->password_file;
+    Result<std::string> password = look_up({PlaceSource::Kind::kFile, path});
+    if (password.ok()) password = password_in_file(*password);
+    if (password.ok()) {
+      (*server)->password = *password;
+    } else {
+      result.errors.push_back(
+          {result.file_positions[key],
+           "password_file = " + quoted_in_error(path) + ": " + password.error().message});
+    }
   }
 }
 

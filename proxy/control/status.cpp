@@ -164,6 +164,13 @@ Json cluster_json(const ClusterReport& cluster) {
   }
   object["keys"] = cluster.keys;
   object["former_keys"] = cluster.former_keys;
+  if (const auto& source = cluster.source) {
+    object["source"] = {{"address", source->address},
+                        {"stage", source->stage},
+                        {"text", source->text},
+                        {"fails", source->fails},
+                        {"obstacle", source->obstacle}};
+  }
   if (!cluster.placing.empty()) object["prefer"] = cluster.placing;
   if (cluster.clock_ahead_ms) object["clock_ahead_ms"] = *cluster.clock_ahead_ms;
   object["config"] = {{"differences", Json::array()}, {"limits", Json::array()}};

@@ -270,6 +270,18 @@ int run_align(const std::string& address) {
   });
 }
 
+int run_takeover(const std::string& address, const TakeoverTerms& terms) {
+  std::string target = "/takeover?";
+  if (terms.force) target += "force=yes&";
+  if (terms.without_source) target += "without_source=yes&";
+  if (terms.keep_source) target += "keep_source=yes&";
+  target.pop_back();
+  return run_wish("takeover", address, target, [](const Json& status) {
+    print_primary(status);
+    std::puts(text_of(member(member(status, "cluster"), "source"), "text").c_str());
+  });
+}
+
 int open_transfer(const char* command, const std::string& address) {
   const auto node = asking(command, address);
   if (!node) return -2;

@@ -8,6 +8,7 @@
 
 #include "conf/endpoint.h"
 #include "conf/result.h"
+#include "health/takeover.h"
 
 namespace azimuth {
 
@@ -48,5 +49,7 @@ int run_elect_force(const std::string& address, const std::string& node);
 int run_member_change(const std::string& address, bool add, const std::string& node);
 // `azimuth align`, alike: 0 when all members have the primary's users and settings.
 int run_align(const std::string& address);
+// `azimuth takeover`, alike: 0 when the cluster has its first primary.
+int run_takeover(const std::string& address, const TakeoverTerms& terms);
 
 }  // namespace azimuth

@@ -62,7 +62,7 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
                            const SocketAddress& redis_address, uint64_t hand_over) {
   if (!target_of(*topology).same_place(target_)) pause_.begin(stalled_since_ms());
   topology_ = std::move(topology);
-  redis_address_ = redis_address;
+  redis_address_ = dials_source() ? target_of(*topology_).address : redis_address;
   hand_over_ = hand_over;
   if (ShardPath* const shards = worker_.shards()) shards->set_topology(*topology_);
   floors_.carry_scopes();
@@ -83,6 +83,11 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   voters_.count();
 }
 
+const Endpoint& Backend::redis_endpoint() const {
+  const bool elsewhere = dials_source() || (topology_->followed && !topology_->vacant());
+  return elsewhere ? topology_->primary_member()->redis : worker_.settings().redis->address;
+}
+
 void Backend::set_holding(bool holding) {
   if (std::exchange(holding_, holding) == holding) return;
   reported_quiet_ = false;
@@ -95,8 +100,9 @@ void Backend::set_holding(bool holding) {
 void Backend::check_quiet() {
   if (reported_quiet_) return;
   Relays* const relays = worker_.peers().relays();
-  // After this time a transaction that its client does not end is broken off.
-  if (worker_.now_ms() - holding_since_ms_ < kStragglersMsMax) {
+  // After this time a transaction that its client does not end is broken off. A source has no
+  // fence that would turn a late write away, so there every reply is waited for.
+  if (topology_->source || worker_.now_ms() - holding_since_ms_ < kStragglersMsMax) {
     if (relays != nullptr && relays->open_commands() != 0) return;
     if (pool_.any_of([](Upstream& each) { return !each.quiet(); })) return;
   }

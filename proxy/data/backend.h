@@ -64,8 +64,10 @@ class Backend {
                     uint64_t hand_over);
   const Topology& topology() const { return *topology_; }
   const Target& target() const { return target_; }
-  // Of this node's own Redis, or of a followed primary.
+  // Of this node's own Redis, of a followed primary, or of the source.
   const SocketAddress& redis_address() const { return redis_address_; }
+  const Endpoint& redis_endpoint() const;
+  bool dials_source() const { return topology_->source && topology_->local >= 0; }
   // There are epochs and positions, as opposed to a single Redis.
   bool clustered() const { return topology_->epoch != 0; }
   // This node's Redis is the primary, and the lease holds at this moment (I2).

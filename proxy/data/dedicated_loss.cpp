@@ -60,8 +60,10 @@ bool can_carry_over(const Client& client, bool handed_over) {
 void DedicatedUpstream::retarget() {
   const Client* const client = owner();
   if (client == nullptr) return close();
-  // A followed primary that was replaced may go on serving, and what is popped there is lost.
-  if (!blocks() || queue_.followed()) {
+  // A followed primary or a source may go on serving, and what is popped there is lost.
+  const Stream* const stream = path_.stream();
+  const bool at_source = stream != nullptr ? stream->epoch() == 0 : !backend_.clustered();
+  if (!blocks() || queue_.followed() || at_source) {
     return follow_primary(!client->pinned() && !client->stream, false);
   }
   parked_since_ms_ = worker_.now_ms();

@@ -55,7 +55,7 @@ std::shared_ptr<PositionAsker> Peers::asker(const SocketAddress& address,
 void Peers::apply_settings() {
   const Settings& settings = worker_.settings();
   if (!relays_ || !settings.redis) return;
-  relays_->set_tls(worker_.process().tls.target(settings.redis->address));
+  relays_->set_tls(worker_.process().tls.target(worker_.backend().redis_endpoint()));
   relays_->set_login(settings.redis->username, settings.redis->password);
   // The kernel spreads other nodes' links over the workers, so each takes an equal share.
   const size_t workers = settings.node.workers;
@@ -70,6 +70,11 @@ void Peers::set_keys(const KeysInForce& keys) {
 void Peers::set_topology(const Topology& topology, const Target& before, const Target& now) {
   if (!relays_) return;
   relays_->set_redis(worker_.backend().redis_address());
+  relays_->set_tls(worker_.process().tls.target(worker_.backend().redis_endpoint()));
+  if (worker_.backend().dials_source()) {
+    if (!now.same_place(before)) relays_->refuse(StreamKind::kCommands, 0);
+    return;
+  }
   relays_->set_fed_epoch(topology.fed_epoch);
   const bool leads = now.kind == TargetKind::kNear;
   if (leads) relays_->set_tunnel_epoch(now.epoch);

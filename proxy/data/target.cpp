@@ -6,12 +6,13 @@ Target target_of(const Topology& topology) {
   Target target;
   if (topology.vacant()) return target;
   target.epoch = topology.epoch;
-  if (topology.primary == topology.local) {
+  const bool local = topology.primary == topology.local;
+  if (local && !topology.source) {
     target.kind = TargetKind::kNear;
     return target;
   }
   const Member& primary = topology.members[static_cast<size_t>(topology.primary)];
-  target.kind = topology.followed ? TargetKind::kNear : TargetKind::kFar;
+  target.kind = topology.followed || local ? TargetKind::kNear : TargetKind::kFar;
   target.node = primary.id;
   target.peer = primary.peer;
   if (const auto endpoint = parse_endpoint(primary.peer); endpoint.ok()) {

@@ -14,7 +14,8 @@ namespace azimuth {
 
 enum class TargetKind : uint8_t {
   kNone,  // nobody leads: requests wait
-  kNear,  // this node's own Redis, as long as the lease of the epoch holds; or a followed primary
+  kNear,  // this node's own Redis, as long as the lease of the epoch holds; or a followed primary,
+          // or a source
   kFar,   // the Redis of another node, by a stream that is good for the epoch
 };
 

@@ -50,11 +50,7 @@ void Upstream::dial() {
   dial_far(target.address, target.node, StreamKind::kCommands, target.epoch);
 }
 
-void Upstream::dial_near() {
-  dial_server(backend_.redis_address(), queue_.followed()
-                                            ? backend_.topology().primary_member()->redis
-                                            : worker_.settings().redis->address);
-}
+void Upstream::dial_near() { dial_server(backend_.redis_address(), backend_.redis_endpoint()); }
 
 void Upstream::dial_server(const SocketAddress& address, const Endpoint& endpoint) {
   connector_.set_over_limit(false);

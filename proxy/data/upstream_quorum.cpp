@@ -12,11 +12,13 @@ namespace azimuth {
 // The highest position that a quorum has reached. Nothing: the primary's release does not report
 // it.
 std::optional<Position> Upstream::safe_position() {
+  if (backend_.topology().source) return std::nullopt;
   return path_.stream() != nullptr ? path_.stream()->safe() : backend_.voters().safe();
 }
 
 // How many replicas a quorum takes. Nothing: the primary has not said.
 std::optional<unsigned> Upstream::quorum_count() {
+  if (backend_.topology().source) return backend_.topology().quorum_replicas;
   if (path_.stream() != nullptr) return path_.stream()->quorum();
   return backend_.voters().count();
 }

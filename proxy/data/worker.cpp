@@ -54,6 +54,8 @@ void Worker::end_turn() {
   if (backend_.holding()) backend_.check_quiet();
   if (Links* const links = peers_.links()) links->flush();
   pool.free_closed();
+  if (draining_) [[unlikely]]
+    end_if_drained();
   turn_timed_ = false;  // flushing may have read the clock, and the loop sleeps now
 }
 
@@ -95,10 +97,13 @@ void Worker::drain() {
   for (const auto& listener : listeners_) listener->close();
   draining_ = true;
   clients_.drain();
+  if (backend_.dials_source()) peers_.relays()->hold(true);
   end_if_drained();
 }
 
 void Worker::end_if_drained() {
+  // Other nodes' requests to a source are answered first; those nodes then go through another.
+  if (backend_.dials_source() && peers_.relays()->open_commands() != 0) return;
   if (!draining_ || !clients_.empty() || std::exchange(ended_, true)) return;
   mailbox_.close();
   on_mail();  // another thread may be waiting for a task that it has posted

@@ -95,7 +95,8 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
                 hooks_.config.on_news = [this] { turns_.run(); };
                 return hooks_.config;
               }()),
-      dissolver_(settings, membership_, messenger_, config_.cipher(), hooks_.config.ask) {
+      dissolver_(settings, membership_, messenger_, config_.cipher(), hooks_.config.ask),
+      migration_(loop, settings, *membership_.file, messenger_, redis_, config_) {
   topology_ = std::make_shared<const Topology>(topology_of(sight()));
 }
 
@@ -115,7 +116,10 @@ void Group::start(const TlsContexts& tls) {
   });
   dissolver_.set_tls(tls);
   follow_dissolution();
-  if (!has_left()) start_redis(tls);
+  if (!has_left()) {
+    migration_.start(turns_.loop(), tls, clock_now(), [this] { turns_.run(); });
+    start_redis(tls);
+  }
   config_.start();
   gossip_.set_seeds(seeds_.addresses());
   turns_.run();
@@ -131,6 +135,7 @@ GroupSight Group::sight() const {
 // --- the turn ------------------------------------------------------------------------------------
 
 void Group::run_round(Instant now) {
+  topology_stale_ |= migration_.on_round(now, leadership_.state(), published_);
   share_facts(now);
   take_gossip(now);
   watch_ports(now);
@@ -156,7 +161,14 @@ void Group::share_facts(Instant now) {
     const MemberRedis::Changes changed = redis_.refresh_facts(facts);
     if (changed.release) hooks_.on_release(facts.release);
     if (changed.followed_epoch) topology_stale_ = true;
-    if (changed.any) leadership_.on_redis(now, facts);
+    // Until a takeover the copy of a source is not whole, and no ballot may count on it.
+    const bool abstains = migration_.abstains();
+    if (std::exchange(abstained_, abstains) != abstains || changed.any) {
+      LocalRedis told = facts;
+      told.loading = told.loading || abstains;
+      leadership_.on_redis(now, told);
+    }
+    record.forwards = migration_.forwards();
     record.redis_ready = facts.alive && !facts.loading;
     record.redis_empty = facts.empty;
     record.redis_loading = facts.is_reading_data();
@@ -244,6 +256,10 @@ void Group::take_leadership(Instant now) {
 // one that has a tail to merge, or is elected and lacks the cluster's users and settings (I12).
 void Group::order(Instant now, const RedisOrder& wanted) {
   if (participation_.leaving()) return;
+  if (std::optional<RedisOrder> copy = migration_.order()) {
+    redis_.order(std::move(*copy));
+    return;
+  }
   const bool waits = !has_say() || (wanted.kind == OrderKind::kLead && !config_.may_lead());
   RedisOrder now_wanted = waits ? wanted.withheld() : wanted;
   now_wanted = merges_.on_round(now_wanted, {now, redis_.control(), leadership_.view(),
@@ -269,6 +285,7 @@ void Group::route_tunnel() {
 
 void Group::set_lease() {
   const GroupView& view = leadership_.view();
+  if (!migration_.forwards() && lease_.holds(0)) lease_.set_process(Lease::kNoProcess);
   if (view.leading) {
     lease_.quorum.set(view.epoch, std::max<std::size_t>(view.quorum_copies, 1) - 1, view.counted);
     copies_.lead(view, gossip_.self().id, redis_.reported_facts().offset);
@@ -278,6 +295,10 @@ void Group::set_lease() {
   }
   if (view.leading && has_say()) {
     lease_.set(view.epoch, view.lease_until);
+  } else if (migration_.forwards() && has_say()) {
+    // No cluster can be founded without this member, so nobody has to grant this one.
+    lease_.set_process(Lease::kAnyProcess);
+    lease_.set(0, clock_now() + seconds(3600));
   } else {
     lease_.drop();
   }
@@ -317,6 +338,7 @@ void Group::publish(Instant now) {
   if (leadership_.state().restoring && topology.vacant() && topology.local >= 0) {
     topology.members[static_cast<std::size_t>(topology.local)].answers_alike = false;
   }
+  migration_.route(topology);
   if (topology != *topology_) {
     topology_ = std::make_shared<const Topology>(std::move(topology));
     hooks_.on_topology(topology_);
@@ -356,6 +378,7 @@ void Group::on_tick() {
   if (seeds_.on_tick(now, gossip_.nodes().empty())) gossip_.set_seeds(seeds_.addresses());
   gossip_log_.warn_if_alone(now, seeds_);
   offer_wishes(now);
+  migration_.on_tick();
   turns_.run();
 }
 
@@ -369,6 +392,7 @@ Instant Group::next_wakeup(Instant now) const {
   next = earlier_of(next, leadership_.next_wakeup());
   next = earlier_of(next, participation_.next_wakeup());
   next = earlier_of(next, ports_.next_wakeup());
+  next = earlier_of(next, migration_.next_wakeup());
   next = earlier_of(next, merges_.next_wakeup(now));
   return earlier_of(next, back_pressure_.next_wakeup());
 }
@@ -409,6 +433,7 @@ void Group::await_copies() {
 
 void Group::on_drained() {
   leadership_.on_drained(clock_now());
+  migration_.on_drained();
   turns_.run();
 }
 
@@ -427,16 +452,6 @@ void Group::prepare_to_leave() {
   participation_.prepare_to_leave();
   leadership_.on_leaving(clock_now());
   turns_.run();
-}
-
-bool Group::has_successor() const {
-  if (is_split_epoch(published_.epoch)) return false;
-  const std::vector<const NodeRecord*> others = gossip_.nodes();
-  const Electorate& electorate = leadership_.state().electorate;
-  return std::any_of(others.begin(), others.end(), [&](const NodeRecord* each) {
-    return each->member && each->wants_vote && !electorate.removes(each->id) &&
-           (each->status == NodeStatus::kAlive || each->status == NodeStatus::kSuspect);
-  });
 }
 
 void Group::leave() {
@@ -467,6 +482,7 @@ void Group::close() {
   dissolver_.close();
   merges_.close();
   ports_.close();
+  migration_.close();
   config_.close();
   reach_.close();
   messenger_.close();

@@ -39,6 +39,7 @@
 #include "proxy/group/membership.h"
 #include "proxy/group/merges.h"
 #include "proxy/group/messenger.h"
+#include "proxy/group/migration.h"
 #include "proxy/group/participation.h"
 #include "proxy/group/port_watch.h"
 #include "proxy/group/reach_watch.h"
@@ -115,6 +116,8 @@ class Group {
   void force(const std::string& node, Wishes::Answer answer);
   // Removes a node from the group or readmits it. It has succeeded once a majority knows.
   void change_members(Wish::Kind kind, const std::string& node, MemberWishes::Answer answer);
+  // Ends the copying from a source, and founds the cluster with those copies.
+  void take_over(const TakeoverTerms& terms, Wishes::Answer answer);
   // The steps of a restore, as in health/leadership.h.
   Outcome begin_restore();
   void commit_restore(const std::string& replid);
@@ -148,6 +151,7 @@ class Group {
   Messenger& messenger() { return messenger_; }
   KeyChange& keys() { return keys_; }
   ConfigKeeper& config() { return config_; }
+  Migration& migration() { return migration_; }
   // Null before start(), and on a node without a Redis.
   const RedisPilot* pilot() const;
   void describe(NodeReport& report) const;
@@ -236,11 +240,13 @@ class Group {
   Merges merges_;
   ConfigKeeper config_;
   Dissolver dissolver_;
+  Migration migration_;
 
   // What was last published through the hooks, which are called only for changes.
   GroupView published_;  // leadership's view, except that a node without a say never leads
   std::shared_ptr<const Topology> topology_;
   bool topology_stale_ = false;
+  bool abstained_ = false;     // as leadership was last told
   bool peers_changed_ = true;  // since config_ was last told
   std::uint32_t write_delay_us_ = 0;
   struct {

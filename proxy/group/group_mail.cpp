@@ -56,6 +56,9 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
     case DatagramKind::kMerge:
       merges_.news().on_message(now, envelope.body);
       break;
+    case DatagramKind::kTakeover:
+      migration_.on_datagram(envelope);
+      break;
     case DatagramKind::kKeys:
       return keys_.on_notice(now, from, envelope);
     case DatagramKind::kConfig:
@@ -159,11 +162,14 @@ void Group::describe(NodeReport& report) const {
                                      replica.behind.ms, replica.position, replica.weight};
   }
   messenger_.describe(*report.cluster);
+  migration_.describe(report);
   keys_.describe(report);
   describe_leaving(report);
 }
 
 std::string Group::why_not_ready() const {
+  if (topology_->source && has_say()) return "";
+  if (migration_.abstains() && has_say() && !topology_->why.empty()) return topology_->why;
   // A primary that serves is ready, whatever else there is to say of it.
   const bool serves = published_.leader_ready && !published_.leader.empty() && has_say();
   if (dissolved()) return published_.why;

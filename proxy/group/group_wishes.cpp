@@ -4,6 +4,7 @@
 #include <tuple>
 #include <utility>
 
+#include "conf/split_epoch.h"
 #include "proxy/base/clock.h"
 #include "proxy/group/group.h"
 
@@ -30,6 +31,16 @@ std::string Group::member_at(const std::string& place) const {
   return best == nodes.end() ? place : (*best)->id;
 }
 
+bool Group::has_successor() const {
+  if (is_split_epoch(published_.epoch)) return false;
+  const std::vector<const NodeRecord*> others = gossip_.nodes();
+  const Electorate& electorate = leadership_.state().electorate;
+  return std::any_of(others.begin(), others.end(), [&](const NodeRecord* each) {
+    return each->member && each->wants_vote && !electorate.removes(each->id) &&
+           (each->status == NodeStatus::kAlive || each->status == NodeStatus::kSuspect);
+  });
+}
+
 void Group::set_preference(const ClusterSettings& cluster) {
   leadership_.set_preference(clock_now(), {cluster.prefer, milliseconds(cluster.prefer_after_ms)});
 }
@@ -42,6 +53,13 @@ void Group::change_members(Wish::Kind kind, const std::string& node, MemberWishe
   const Instant now = clock_now();
   member_wishes_.add(now, {kind, random() | 1, node}, std::move(answer));
   offer_wishes(now);
+  turns_.run();
+}
+
+void Group::take_over(const TakeoverTerms& terms, Wishes::Answer answer) {
+  if (!has_say()) return answer(participation_.why_no_say());
+  migration_.take_over(clock_now(), terms, std::move(answer));
+  topology_stale_ = true;
   turns_.run();
 }
 
@@ -70,6 +88,7 @@ RestoreProgress Group::restore_progress() const {
 }
 
 void Group::ask(Wish::Kind kind, const std::string& node, Wishes::Answer answer, Duration within) {
+  if (topology_->source) return answer("the source is the primary until azimuth takeover");
   const Instant now = clock_now();
   wishes_.add(now, kind, node, std::move(answer), within);
   offer_wishes(now);

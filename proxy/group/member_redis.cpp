@@ -36,7 +36,7 @@ void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateF
   hooks.on_want_tunnel = [this,
                           want_tunnel = std::move(hooks.on_want_tunnel)](std::uint64_t epoch) {
     tunnel_epoch_ = 0;
-    want_tunnel(epoch);
+    want_tunnel(epoch == kSourceEpoch ? 0 : epoch);
   };
   // The dead man's switch: a primary's Redis refuses writes when the tap stops acknowledging.
   hooks.may_ack = [this] {

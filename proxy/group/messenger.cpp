@@ -83,6 +83,11 @@ void Messenger::send_unreached(const std::string& node, bool unreached) {
   if (!address.empty()) seal_and_send(address, unreached_envelope(gossip_.self().id, unreached));
 }
 
+void Messenger::send_takeover(const std::string& node, std::string_view message) {
+  const std::string address = address_of(node);
+  if (!address.empty()) seal_and_send(address, takeover_envelope(gossip_.self().id, message));
+}
+
 void Messenger::send_merge_news(std::string_view message) {
   if (message.empty()) return;
   const std::string text = merge_envelope(gossip_.self().id, message);

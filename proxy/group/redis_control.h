@@ -83,6 +83,10 @@ class RedisControl {
   // After a reload. A new login is for the next connection; that is now where the old one is of no
   // use.
   void set_settings(const RedisSettings& settings);
+  // Redis logs in at its primary with this login, until set_settings() brings a new one.
+  void set_replica_login(const RedisSettings& login) {
+    pilot_.set_login(login.username, login.password);
+  }
   // Redis accepts the login now. A connection on which it was refused is made anew.
   void on_login_works();
   // Runs CONFIG REWRITE with the fence up. `done` gets Redis's error, or an empty text.

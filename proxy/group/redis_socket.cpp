@@ -45,15 +45,19 @@ void RedisSocket::send(std::string_view bytes) {
   flush();  // an error is left for the loop to find
 }
 
+void RedisSocket::pause(bool paused) {
+  if (connected_ && std::exchange(paused_, paused) != paused) update_poll();
+}
+
 void RedisSocket::close() {
   socket_.close();
-  connected_ = false;
+  connected_ = paused_ = false;
   out_.clear();
 }
 
 void RedisSocket::update_poll() {
   const bool writes = !connected_ || !out_.empty() || socket_->backlog() != 0;
-  const int events = (connected_ ? UV_READABLE : 0) | (writes ? UV_WRITABLE : 0);
+  const int events = (connected_ && !paused_ ? UV_READABLE : 0) | (writes ? UV_WRITABLE : 0);
   socket_.watch(events, [](uv_poll_t* handle, int status, int ready) {
     static_cast<RedisSocket*>(handle->data)->on_poll(status, ready);
   });
@@ -67,6 +71,7 @@ void RedisSocket::on_poll(int status, int events) {
     return hooks_.on_open();
   }
   const ssize_t sent = (events & UV_WRITABLE) != 0 ? flush() : 0;
+  if ((events & UV_WRITABLE) != 0 && !has_unsent() && hooks_.on_sent) hooks_.on_sent();
   // Redis's last words come first. A hook may close the connection, or open the next one.
   if (status < 0 || (events & UV_READABLE) != 0) on_readable();
   if (connected_ && sent < 0) return lost(sent);
@@ -83,7 +88,7 @@ ssize_t RedisSocket::flush() {
 
 void RedisSocket::on_readable() {
   std::array<char, kReadBytes> bytes;
-  for (int i = 0; i < kReadsPerTurn && connected_; ++i) {
+  for (int i = 0; i < kReadsPerTurn && connected_ && !paused_; ++i) {
     const ssize_t n = socket_->read(bytes.data(), bytes.size());
     if (n == -EAGAIN) return;
     if (n <= 0) return lost(n);

@@ -24,6 +24,8 @@ class RedisSocket {
     // What was read in one bite; the hook may close().
     std::function<void(std::string_view bytes)> on_bytes;
     std::function<void(std::string_view reason)> on_lost;
+    // The kernel has taken the last of what had to wait for it. May be unset.
+    std::function<void()> on_sent = {};
   };
 
   RedisSocket(uv_loop_t* loop, Hooks hooks);
@@ -37,6 +39,8 @@ class RedisSocket {
   void adopt(int fd, std::shared_ptr<const TlsContext> tls = {});
   // Written at once as far as the socket takes it, the rest when it does.
   void send(std::string_view bytes);
+  // Nothing is read while it is paused. A new connection is not.
+  void pause(bool paused);
   void close();
   bool closed() const { return !socket_.is_open(); }
   bool connected() const { return connected_; }
@@ -61,6 +65,7 @@ class RedisSocket {
   PolledSocket socket_;
   int error_ = 0;
   bool connected_ = false;
+  bool paused_ = false;
   std::string out_;
 };
 

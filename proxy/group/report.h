@@ -61,6 +61,17 @@ struct WishOutcome {
   std::string how;
 };
 
+// Of a member that copies from a source, or did (migration.h).
+struct SourceReport {
+  std::string address;
+  std::string stage;     // a TakeoverStage, or "over"
+  std::string text;      // for people
+  bool fails = false;    // the source stands in the way, as `text` says
+  std::string obstacle;  // why a takeover would be refused; empty: it may be tried
+
+  friend bool operator==(const SourceReport&, const SourceReport&) = default;
+};
+
 // The part of the report that only a node in a cluster has.
 struct ClusterReport {
   std::string name;
@@ -81,6 +92,7 @@ struct ClusterReport {
   std::vector<config::Note> config;  // where members differ, and what is not shared
   DirectClients direct;              // at this node's Redis
   std::vector<std::string> bypass;   // warnings of who goes past azimuth, at any member
+  std::optional<SourceReport> source;
   std::vector<NamedCount> datagrams;
   std::vector<NamedCount> links;                   // three gauges, then totals since the start
   std::vector<PeerReport> peers;                   // link traffic by peer

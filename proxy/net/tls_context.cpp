@@ -91,10 +91,10 @@ std::shared_ptr<TlsContext> read_listener(const SettingsResult& settings, size_t
 }
 
 std::shared_ptr<TlsContext> read_redis(const SettingsResult& settings, const RedisSettings& redis,
-                                       std::vector<SettingsError>& errors) {
+                                       const char* section, std::vector<SettingsError>& errors) {
   TlsContext::Contents contents = new_contents(TLS_client_method());
   SSL_CTX* const context = contents.openssl.get();
-  PemFiles files(context, settings, "redis", errors);
+  PemFiles files(context, settings, section, errors);
   if (!redis.tls_cert_file.empty()) {
     files.present(redis.tls_cert_file, redis.tls_key_file);
     contents.ends_unix_s = checked_expiry(files);
@@ -144,7 +144,9 @@ void TlsContext::renew(const TlsContext& fresh) {
   std::swap(contents_, contents);
 }
 
-TlsTarget TlsContexts::target(const Endpoint& endpoint) const { return target_at(endpoint, redis); }
+TlsTarget TlsContexts::target(const Endpoint& endpoint) const {
+  return target_at(endpoint, endpoint == source_address ? source : redis);
+}
 
 TlsTarget TlsContexts::sentinel_target(const Endpoint& endpoint) const {
   return target_at(endpoint, sentinels);
@@ -156,11 +158,15 @@ TlsContexts read_tls_contexts(const SettingsResult& settings, std::vector<Settin
   for (size_t i = 0; i < settings.settings.listen.size(); ++i) {
     contexts.listeners.push_back(read_listener(settings, i, errors));
   }
+  if (const std::optional<RedisSettings>& source = settings.settings.source) {
+    contexts.source_address = source->address;
+    if (source->tls) contexts.source = read_redis(settings, *source, "source", errors);
+  }
   const std::optional<RedisSettings>& redis = settings.settings.redis;
   const std::optional<FollowSettings>& follow = settings.settings.follow;
   const bool to_sentinels = follow && follow->sentinel_tls;
   if (!redis || (!redis->tls && !to_sentinels)) return contexts;
-  const std::shared_ptr<TlsContext> context = read_redis(settings, *redis, errors);
+  const std::shared_ptr<TlsContext> context = read_redis(settings, *redis, "redis", errors);
   if (redis->tls) contexts.redis = context;
   if (to_sentinels) contexts.sentinels = context;
   if (settings.settings.cluster && errors.empty()) {

@@ -54,6 +54,8 @@ struct TlsContexts {
   // For the port that a member's Redis replicates from. Null unless redis.tls_cert_file is also
   // valid for a server, according to redis.tls_ca_file.
   std::shared_ptr<TlsContext> tunnel;
+  std::shared_ptr<TlsContext> source;
+  std::optional<Endpoint> source_address;  // which target() tells from other servers
 
   std::shared_ptr<TlsContext> listener(size_t index) const {
     return index < listeners.size() ? listeners[index] : nullptr;

@@ -75,12 +75,16 @@ std::string unreached_envelope(std::string_view sender, bool unreached) {
   return envelope_from(DatagramKind::kUnreached, sender, unreached ? "1" : "0");
 }
 
+std::string takeover_envelope(std::string_view sender, std::string_view message) {
+  return envelope_from(DatagramKind::kTakeover, sender, message);
+}
+
 std::optional<Envelope> open_envelope(std::string_view text) {
   if (text.empty()) return std::nullopt;
   const auto kind = static_cast<DatagramKind>(text.front());
   text.remove_prefix(1);
   if (kind == DatagramKind::kGossip) return Envelope{kind, {}, text};
-  const bool known = kind >= DatagramKind::kLeadership && kind <= DatagramKind::kUnreached;
+  const bool known = kind >= DatagramKind::kLeadership && kind <= DatagramKind::kTakeover;
   if (!known || text.empty()) return std::nullopt;
   const auto size = static_cast<unsigned char>(text.front());
   text.remove_prefix(1);

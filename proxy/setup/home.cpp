@@ -144,6 +144,9 @@ void Files::write(const Plan& plan) {
   make_file(paths.key(), key + "\n", true);
   const std::string& password = plan.redis.login.password;
   if (!password.empty()) make_file(paths.password(), password + "\n", true);
+  if (plan.source && !plan.source->password.empty()) {
+    make_file(paths.source_password(), plan.source->password + "\n", true);
+  }
   make_folder(paths.data_dir, 0750, true);
   const std::string settings = paths.settings();
   sample_moved_ = ::rename(settings.c_str(), (settings + kSampleSuffix).c_str()) == 0;

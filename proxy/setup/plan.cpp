@@ -54,6 +54,13 @@ std::string settings_text(const Plan& plan) {
   table("[peer]");
   put("address", to_string(plan.peer), "other nodes, by TCP and UDP");
   put("advertise", to_string(plan.advertise), "where they reach this machine");
+  if (const std::optional<Url>& source = plan.source) {
+    table("[source]");
+    put("address", to_string(source->addresses.front()), "copied from until `azimuth takeover`");
+    if (source->tls) raw("tls", "true");
+    put("username", source->username);
+    if (!source->password.empty()) put("password_file", plan.paths.source_password());
+  }
   table("[cluster]");
   put("name", plan.cluster);
   put("key_file", plan.paths.key());

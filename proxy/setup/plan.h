@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "conf/endpoint.h"
+#include "conf/url.h"
 #include "proxy/setup/token.h"
 
 namespace azimuth::setup {
@@ -18,6 +19,7 @@ struct Paths {
   std::string settings() const { return folder + "/azimuth.toml"; }
   std::string key() const { return folder + "/cluster.key"; }
   std::string password() const { return folder + "/redis.password"; }
+  std::string source_password() const { return folder + "/source.password"; }
 };
 
 struct RedisChoice {
@@ -36,6 +38,7 @@ struct Plan {
   SecretKey key;
   std::vector<Endpoint> seeds;  // none at the first node
   bool founds = false;          // the cluster does not exist yet
+  std::optional<Url> source;    // that the new cluster copies from
   std::string shared;           // as in Token
   SentinelPort sentinel;
 };

@@ -75,7 +75,9 @@ Found wanted_by(const RedisOptions& options) {
     wanted.address = must<Mistake>(parse_endpoint(options.address), "--redis ");
   }
   if (!is_this_machine(wanted.address)) {
-    throw Mistake(wanted.name() + " is on another machine: run this command there");
+    throw Mistake(wanted.name() +
+                  " is on another machine: run this command there, or copy from it with " +
+                  "`azimuth init --from`");
   }
   if (!options.user.empty()) wanted.login.username = options.user;
   if (!options.password_file.empty()) {
@@ -203,6 +205,22 @@ RedisChoice choose_first_redis(const RedisOptions& options) {
                   ": run `azimuth init` beside its primary, and then `azimuth join` here");
   }
   return {found->address, {}, found->login, found->closed};
+}
+
+Url source_named(const std::string& from, const RedisOptions& options) {
+  if (!is_url(from) && may_hold_password(from)) throw Mistake("--from: write HOST:PORT, or a URL");
+  Url url = must<Mistake>(parse_url(is_url(from) ? from : "redis://" + from), "--from ");
+  if (url.kind != Url::Kind::kRedis) throw Mistake("--from names one primary: write HOST:PORT");
+  if (url.password.empty()) url.password = wanted_by(options).login.password;
+  return url;
+}
+
+RedisChoice choose_copying_redis(const RedisOptions& options, const Url& source) {
+  const bool as_default = source.username.empty() || source.username == "default";
+  if (as_default && options.address.empty()) return own_redis({{}, source.password});
+  RedisOptions chosen = options;
+  chosen.own = options.address.empty();
+  return choose_first_redis(chosen);
 }
 
 RedisChoice choose_next_redis(const RedisOptions& options, const Token& token,

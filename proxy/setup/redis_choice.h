@@ -20,6 +20,11 @@ struct RedisOptions {
 
 // For the first member. A Redis of its own gets the password that was given, or a random one.
 RedisChoice choose_first_redis(const RedisOptions& options);
+// What --from names. Without a password in it, it gets the one that `options` give.
+Url source_named(const std::string& from, const RedisOptions& options);
+// For a first member that copies from `source`: its own Redis, with the source's password, unless
+// the operator names one.
+RedisChoice choose_copying_redis(const RedisOptions& options, const Url& source);
 // For a later one. An existing Redis must be empty, or a replica with one of the cluster's
 // replication ids.
 RedisChoice choose_next_redis(const RedisOptions& options, const Token& token,

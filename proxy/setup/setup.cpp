@@ -28,6 +28,7 @@ namespace azimuth::setup {
 namespace {
 
 constexpr Duration kPatience = seconds(30);  // for a node that is not copying
+constexpr Duration kSourcePatience = seconds(4);  // ... and whose source stays in the way
 constexpr Duration kProgressEvery = seconds(3);
 
 void say(const std::string& text) {
@@ -113,6 +114,8 @@ bool is_member(const Json& status, const std::string& id) {
 
 // Empty unless the node is getting a full copy, or waits for its turn to.
 std::string copy_progress(const Json& status) {
+  const Json& source = member(member(status, "cluster"), "source");
+  if (text_of(source, "stage") == "copying" && !is_true(source, "fails")) return "Copying the data";
   const Json& sync = member(member(status, "cluster"), "sync");
   const std::string state = text_of(sync, "state");
   if (state == "waiting") return "Waiting to copy the data: " + text_of(sync, "reason");
@@ -134,13 +137,17 @@ Result<Json> await_member(const Plan& plan, Launch& node) {
   std::string why = "it does not answer at " + to_string(plan.admin);
   if (node.is_service()) why += "; `journalctl -u azimuth` says why";
   Instant deadline = clock_now() + kPatience, next_word = clock_now() + kProgressEvery;
-  while (clock_now() < deadline) {
+  Instant gives_up = kNever;  // on the source
+  while (clock_now() < earlier_of(deadline, gives_up)) {
     if (node.wait()) return system_fault("the node has ended; its log is above");
     const Result<HttpReply> reply = http_request(plan.admin, "GET", "/status", 1000);
     if (!reply.ok()) continue;
     const Json status = Json::parse(reply->body, nullptr, false);
-    if (is_member(status, plan.id)) return status;
+    const Json& source = member(member(status, "cluster"), "source");
+    if (is_member(status, plan.id) || text_of(source, "stage") == "following") return status;
     why = text_of(status, member(status, "why").is_string() ? "why" : "not_ready_reason");
+    gives_up =
+        is_true(source, "fails") ? earlier_of(gives_up, clock_now() + kSourcePatience) : kNever;
     if (why == "-") why = "its Redis is not in sync with the primary";
     const std::string progress = copy_progress(status);
     if (progress.empty()) continue;
@@ -194,7 +201,9 @@ int carry_out(const Options& options, const Home& home, const Plan& plan,
     throw Refusal(status.error().message);
   }
   files.keep();
-  if (plan.founds) {  // else a node that lost its data_dir would found a second cluster
+  // Else a node that lost its data_dir would found a second cluster. With a source the cluster is
+  // yet to be founded, and afterwards the source's fence stops such a node.
+  if (plan.founds && !plan.source) {
     Plan founded = plan;
     founded.founds = false;
     files.revise(founded);
@@ -231,7 +240,9 @@ int init(const Options& options) {
   plan.founds = true;
   std::ranges::copy(random_bytes(SecretKey::kBytes), plan.key.data());
   plan.sentinel = sentinel_in(options.sentinel);
-  plan.redis = choose_first_redis(options.redis);
+  if (!options.from.empty()) plan.source = source_named(options.from, options.redis);
+  plan.redis = plan.source ? choose_copying_redis(options.redis, *plan.source)
+                           : choose_first_redis(options.redis);
   if (plan.sentinel.port != 0 && !plan.redis.closed) {
     throw Refusal(
         "Redis has no password, so azimuth would serve only this machine's clients, and not the "
@@ -239,8 +250,13 @@ int init(const Options& options) {
   }
   const Token token = must(token_of(complete(plan), plan.key));
   return carry_out(options, home, plan, [&](const Json& status) {
-    if (!status.is_null())
+    if (plan.source) {
+      say(plan.id + " copies from " + to_string(plan.source->addresses.front()) +
+          " and forwards its clients there. Point the applications at it, and then run:\n\n"
+          "    azimuth takeover\n\nMore members can join after that.");
+    } else if (!status.is_null()) {
       say(plan.id + " is the primary of the new cluster " + plan.cluster + ".");
+    }
     say("Other machines must reach it at " + to_string(plan.advertise) +
         ", by TCP and UDP. On each of them, run:\n\n    " + join_line(token, home.is_system) +
         "\n\nKeep that line secret. `azimuth token` prints it again.");

@@ -22,6 +22,7 @@ struct Options {
   bool no_start = false;
   std::string cluster = "main";  // init
   std::string sentinel;          // init: "NAME" or "NAME:PORT"
+  std::string from;              // init: a source's address or URL
   std::string token;             // join; empty or "-": AZIMUTH_TOKEN or standard input
   std::string config_file;       // token
 };

@@ -32,6 +32,9 @@ std::string obstacle_at(const NodeAnswer& answer, const Token& token) {
   }
   if (answer.cluster != token.cluster) return "is a node of another cluster: " + anew;
   if (!answer.udp) return "answers by TCP and not by UDP: open that port for both";
+  if (std::ranges::any_of(answer.records, &NodeRecord::forwards)) {
+    return "still copies from another Redis: run `azimuth takeover` there first";
+  }
   const bool led = std::ranges::any_of(answer.records, [](const NodeRecord& node) {
     return node.leader == node.id && node.status <= NodeStatus::kSuspect;
   });

@@ -68,13 +68,16 @@ TEST_CASE("every line of the sample can be in force, in a cluster, when followin
   const std::vector<std::string> switches = {"redis.tls=true", "listen.0.protocol=rest"};
 
   const std::string member = without(without(all, "\n[follow]", "\n["), "\npassword_file", "\n");
-  const SettingsResult cluster =
-      parse_settings(without(member, "\n[shards]", "\n["), "sample", switches);
+  const SettingsResult cluster = parse_settings(
+      without(without(member, "\n[shards]", "\n["), "\npassword_file", "\n"), "sample",
+      std::vector<std::string>{switches[0], switches[1], "source.tls=true"});
   CHECK(errors_of(cluster).empty());
   CHECK(cluster.settings.cluster);
   CHECK(cluster.settings.peer);
+  CHECK(cluster.settings.source);
 
   std::string follower = without(without(all, "\n[cluster]", "\n["), "\n[peer]", "\n[");
+  follower = without(follower, "\n[source]", "\n[");
   follower = without(without(follower, "\naddress", "\n"), "\npassword =", "\n");
   const SettingsResult following =
       parse_settings(without(follower, "\n[shards]", "\n["), "sample", switches);

@@ -137,7 +137,7 @@ TEST_CASE("each mistake is told with its position and what to write instead") {
       {"[tls]",
        "5:2: unknown table [tls]: the tables are node, redis, follow, shards, listen, peer, admin, "
        "sentinel, dns, "
-       "cluster, merge, reads, back_pressure, limits, log, slowlog"},
+       "cluster, source, merge, reads, back_pressure, limits, log, slowlog"},
       {"[log.file]\nname = \"x\"", "5:6: unknown key \"file\" in [log]: the keys are level"},
       // tables of the wrong shape
       {"[[admin]]\naddress = \"127.0.0.1:1\"",

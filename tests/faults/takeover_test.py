@@ -1,0 +1,284 @@
+"""A new cluster copies from a Redis on another machine, forwards its clients there, and takes over.
+
+No client sees an error, and nothing that was acknowledged is lost. What stands in the way is named, and
+leaves the source and its clients as they were.
+"""
+# load: 40 s, 30 % of a core
+# run: dev
+# run: tsan --only under_writers
+# full: release --rounds 10 --only under_writers
+import argparse
+import os
+import re
+import shutil
+import subprocess
+from typing import Any
+
+import netns
+from machines import Machines
+from netns import Place, PlacedCluster, PlacedNode, PlacedRedis
+from writers import Writers
+
+import harness
+from harness import Stage, only_azimuth, wait_until
+from pki import Authority
+from resp import Client
+
+
+def options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--rounds", type=int, default=1)
+
+
+class Moving(PlacedCluster):
+    """Members that are to copy from `source`, each on a machine of its own. Nothing runs until begin()."""
+
+    def __init__(self, stage: Stage, *source_options: str, members: int = 3, sidecars: int = 0, identity: Any = None,
+                 **named: Any) -> None:
+        super().__init__(stage, members=0, **named)
+        self.bootstrap = members
+        for letter in "abc"[:members]:
+            self.add(f"{letter}1")
+        for index in range(sidecars):
+            self.add(f"s{index + 1}", member=False)
+        self.places.append(Place(self.hub, len(self.places)))
+        self.source = PlacedRedis(self.places[-1], "--protected-mode", "no", "--repl-diskless-sync-delay", "0",
+                                  *source_options, host=self.places[-1].address, identity=identity)
+        self.name_source(f'address = "{self.source.endpoint}"')
+
+    def name_source(self, text: str) -> None:
+        for node in self.members():
+            node.more_text = f"[source]\n{text}\n"
+
+    def at_source(self, *command: Any) -> Any:
+        with self.source.connect() as client:
+            return client.cmd(*command)
+
+    def begin(self) -> None:
+        for node in self.nodes:
+            node.start()
+
+    def wait_following(self) -> None:
+        def all_follow() -> bool:
+            told = [source_of(node) for node in self.members()]
+            return (all(each.get("stage") == "following" and not each["obstacle"] for each in told)
+                    and all(node.status()["ready"] for node in self.nodes))
+        wait_until(all_follow, 40, "all members follow the source")
+
+    def ask(self, *flags: str, at: int = 0) -> "subprocess.CompletedProcess[str]":
+        node = self.nodes[at]
+        with node.place.net.inside():
+            return subprocess.run([node.binary, "takeover", "--addr", f"127.0.0.1:{node.admin_port}", *flags],
+                                  capture_output=True, text=True, timeout=60)
+
+    def wait_refusal(self, *words: str) -> None:
+        def refused() -> bool:
+            done = self.ask()
+            assert done.returncode == 1, done
+            return all(word in done.stderr for word in words)
+        wait_until(refused, 30, f"a refusal that says {words}")
+
+    def take_over(self, *flags: str, at: int = 0) -> str:
+        """Asks again while a loaded machine makes it give up."""
+        def output() -> str:
+            done = self.ask(*flags, at=at)
+            print(done.stderr, end="", flush=True)
+            return done.stdout if done.returncode == 0 else ""
+        return str(wait_until(output, 40, "a takeover"))
+
+    def stop(self) -> None:
+        self.source.kill()
+        super().stop()
+
+
+def source_of(node: PlacedNode) -> dict[str, str]:
+    return dict((node.status() or {}).get("cluster", {}).get("source", {}))
+
+
+def wait_says(node: PlacedNode, *words: str) -> None:
+    wait_until(lambda: all(word in node.status().get("why", "") for word in words), 30, f"{node.id} says {words}")
+
+
+def at(node: PlacedNode, *command: Any, login: tuple[str, ...] = ()) -> Any:
+    with node.client() as client:
+        assert not login or client.cmd("AUTH", *login) == "OK"
+        return client.cmd(*command)
+
+
+def assert_no_error(writers: Writers) -> None:
+    assert not any(client.errors or client.uncertain for client in writers.clients), writers.summary()
+
+
+@only_azimuth
+def under_writers_nothing_fails_and_nothing_is_lost(stage: Stage) -> None:
+    for turn in range(stage.options.rounds):
+        with Moving(stage, sidecars=1, workers=2) as cluster:
+            cluster.at_source("MSET", *[f"old{index // 2}" for index in range(2000)])
+            cluster.begin()
+            cluster.wait_following()
+            with Writers(stage, cluster.nodes, 8, ("async", "async", "quorum")) as writers:
+                writers.progress(30)
+                said = cluster.take_over(at=turn % 3)
+                writers.progress(30)
+                writers.stop()
+                assert_no_error(writers)
+                primary = cluster.wait_whole()
+                assert writers.audit(primary.redis) == 0
+                print(f"       {writers.summary()}", flush=True)
+            assert f"{primary.id} is the primary" in said and "refuses writes now" in said, said
+            cluster.wait_same_data()
+            assert at(cluster.nodes[3], "GET", "old999") == b"old999"
+            assert cluster.at_source("SET", "late", "1").startswith("NOREPLICAS")
+
+
+@only_azimuth
+def what_stands_in_the_way_is_named_and_clients_go_on(stage: Stage) -> None:
+    with Moving(stage, sidecars=1) as cluster:
+        a1, _, c1, s1 = cluster.nodes
+        s1.zone = c1.zone
+        cluster.begin()
+        cluster.wait_following()
+        assert "ask a member" in cluster.ask(at=3).stderr
+        assert "not lost" in cluster.ask("--without-source").stderr
+        with Writers(stage, [a1, s1], 2, ("async",)) as writers:
+            # On a member's own machine, so that its address does not tell it from azimuth.
+            with a1.place.net.inside(), Client(cluster.source.address) as direct:
+                direct.pipeline(["CLIENT", "SETNAME", "cron"], ["SET", "direct", "1"])
+                cluster.wait_refusal("straight", a1.place.address, "cron", "--force")
+                assert direct.cmd("SET", "direct", "2") == "OK"
+            writers.progress()
+
+            c1.redis.freeze()
+            writers.progress()
+            cluster.wait_refusal("c1")
+            writers.progress()
+            c1.redis.thaw()
+            cluster.wait_following()
+
+            for node in cluster.members()[1:]:  # the sidecar moves to another member if it has to
+                node.end()
+                cluster.wait_refusal("no word from " + node.id)
+                writers.progress()
+                node.start()
+                cluster.wait_following()
+
+            with cluster.source.connect() as direct:
+                direct.cmd("SET", "direct", "3")
+                assert "still takes writes" in cluster.take_over("--force", "--keep-source")
+                assert direct.cmd("SET", "direct", "4") == "OK"
+            writers.progress()
+            writers.stop()
+            assert_no_error(writers)
+            assert writers.audit(cluster.wait_whole().redis) == 0
+        assert at(s1, "GET", "direct") == b"3"
+        assert "already" in cluster.ask().stderr
+
+        # Neither a restart nor a lost disk leads back to the source.
+        copies = cluster.at_source("INFO", "stats").split(b"sync_full")[1].split(b"sync_partial_err")[0]
+        c1.kill(redis=True)
+        shutil.rmtree(c1.data_dir)
+        c1.redis.restart()
+        c1.start()
+        a1.end()
+        a1.start()
+        cluster.wait_whole()
+        assert [at(node, "GET", "direct") for node in cluster.nodes] == [b"3"] * 4
+        assert copies in cluster.at_source("INFO", "stats")
+
+
+@only_azimuth
+def a_source_with_tls_and_users_that_restarts_is_taken_over(stage: Stage) -> None:
+    identity = Authority(harness.directory()).issue(hosts=f"DNS:localhost,IP:127.0.0.1,IP:{netns.SUBNET}.2")
+    rule = ("--user", "app", "on", ">app-secret", "~app:*", "+@all")
+    with Moving(stage, "--requirepass", "old-secret", *rule, members=1, identity=identity) as cluster:
+        node = cluster.nodes[0]
+        tls = "\n".join(identity.redis_settings()[1:])
+        for text, words in ((f'address = "{cluster.source.endpoint}"', ("rediss://",)),
+                            (f'address = "rediss://{cluster.source.endpoint}"\n{tls}', ("NOAUTH", "source.password"))):
+            cluster.name_source(text)
+            node.start()
+            wait_says(node, *words)
+            assert not node.status()["ready"]
+            node.end()
+        cluster.name_source(f'address = "rediss://:old-secret@{cluster.source.endpoint}"\n{tls}')
+        node.start()
+        cluster.wait_refusal("default user", "requirepass")
+
+        with cluster.source.connect() as client:
+            client.pipeline(["AUTH", "old-secret"], ["SET", "app:saved", "1"], ["SAVE"])
+        cluster.source.kill()
+        wait_says(node, "cannot be asked")
+        cluster.source.restart()
+        cluster.wait_refusal("default user")
+        app = ("app", "app-secret")
+        assert at(node, "SET", "app:new", "2", login=app) == "OK"
+        cluster.take_over("--force")
+        assert at(node, "MGET", "app:saved", "app:new", login=app) == [b"1", b"2"]
+        assert at(node, "GET", "other", login=app).startswith("NOPERM")
+
+        # The user is the cluster's now, and comes back with a Redis that has forgotten it.
+        def keeps_user() -> bool:
+            with open(f"{node.data_dir}/cluster.config", "rb") as file:
+                return b"~app:*" in file.read()
+        wait_until(lambda: os.path.exists(f"{node.data_dir}/cluster.config") and keeps_user(), 20, "saved")
+        assert "old-secret" not in node.log() + node.get("/status")[1]
+
+
+@only_azimuth
+def other_data_and_a_refused_psync_are_named_and_a_lost_source_can_be_left(stage: Stage) -> None:
+    with Moving(stage, members=1) as cluster:
+        node = cluster.nodes[0]
+        cluster.at_source("SET", "k", "source")
+        cluster.at_source("ACL", "SETUSER", "default", "-psync")
+        with node.redis.connect() as local:
+            local.pipeline(["CONFIG", "SET", "min-replicas-to-write", "0"], ["SET", "k", "own"])
+            node.start()
+            wait_says(node, "holds other data")
+            assert local.cmd("GET", "k") == b"own"
+            cluster.at_source("CONFIG", "SET", "min-replicas-to-write", "999999")
+            wait_says(node, "is fenced")
+            local.pipeline(["CONFIG", "SET", "min-replicas-to-write", "0"], ["FLUSHALL"])
+        cluster.at_source("CONFIG", "SET", "min-replicas-to-write", "0")
+        cluster.wait_refusal("refuses PSYNC", "NOPERM")
+        assert at(node, "GET", "k") == b"source"
+        cluster.at_source("ACL", "SETUSER", "default", "+psync")
+        cluster.wait_following()
+
+        cluster.at_source("CLIENT", "KILL", "TYPE", "replica")
+        assert at(node, "SET", "k", "later") == "OK"
+
+        def copied() -> bool:
+            with node.redis.connect() as local:
+                return bool(local.cmd("GET", "k") == b"later")
+        wait_until(copied, 20, "the link is made again")
+        cluster.source.kill()
+        node.end()
+        node.start()
+        cluster.wait_refusal("--without-source")
+        assert "could not be fenced" in cluster.take_over("--without-source")
+        assert at(node, "APPEND", "k", "!") == 6
+
+
+@only_azimuth
+def init_from_a_source_leads_to_a_cluster_that_others_join(stage: Stage) -> None:
+    with Machines(stage) as machines:
+        old, a, b = machines.add("old"), machines.add("a"), machines.add("b")
+        old.redis("--requirepass", "old-secret", "--repl-diskless-sync-delay", "0")
+        assert old.ask("SET", "k", "v", port=6379, password="old-secret") == "OK"
+        before = a.files()
+        wrong = a.start("azimuth", "init", "--from", f"redis://:mistyped@{old.address}")
+        assert wrong.exit_code() == 1 and "WRONGPASS" in wrong.output(), wrong.output()
+        assert a.files() == before
+
+        said = a.run("azimuth", "init", "--from", f"redis://:old-secret@{old.address}")
+        assert "azimuth takeover" in said and "old-secret" not in said + a.settings.read_text(), said
+        token = re.findall(r"azimuth1-\S+", said)[0]
+        assert b.ask("APPEND", "k", "w", host=a.address, password="old-secret") == 2
+        early = b.start("azimuth", "join", token)
+        assert early.exit_code() == 1 and "azimuth takeover" in early.output(), early.output()
+        wait_until(lambda: a.start("azimuth", "takeover").exit_code() == 0, 40, "a takeover")
+        assert "b is a member" in b.run("azimuth", "join", token)
+        assert b.ask("GET", "k", password="old-secret") == b"vw"
+
+
+if __name__ == "__main__":
+    netns.run(__doc__, options)

@@ -1,0 +1,154 @@
+#include "health/takeover.h"
+
+#include <algorithm>
+#include <array>
+#include <random>
+#include <string>
+#include <vector>
+
+#include "conf/limits.h"
+#include "health/source_survey.h"
+#include "tests/catch.h"
+
+namespace azimuth::takeover_test {
+
+namespace {
+
+// Three members and their source. A member that does not hold writes to the source at each step.
+struct Trio {
+  struct Node {
+    std::string id;
+    Takeover machine{id, 1};
+    std::uint64_t offset = 0;
+    bool heard = true;
+  };
+  std::array<Node, 3> nodes{Node{"a"}, Node{"b"}, Node{"c"}};
+  std::uint64_t written = 0;
+  Instant now{1000};
+  std::mt19937 random{7};
+  unsigned loss_percent = 0;
+
+  void step() {
+    now = now + milliseconds(10);
+    for (Node& node : nodes) {
+      Takeover& machine = node.machine;
+      if (!machine.holds() && !machine.committed()) ++written;
+      if (!machine.committed() && random() % 2 == 0) node.offset = written;
+      if (random() % 2 == 0) machine.on_drained({});
+      machine.on_end(machine.wants_end(), "id", written);
+      Takeover::Sight sight{TakeoverStage::kFollowing, {}, {}, "id", node.offset, {}, {}};
+      for (const Node& other : nodes) {
+        if (&other != &node) sight.others.push_back(other.id);
+      }
+      machine.on_sight(now, sight);
+      const std::optional<TakeoverNotice> notice = machine.take_notice(now);
+      for (Node& other : nodes) {
+        if (!notice || &other == &node || !node.heard || random() % 100 < loss_percent) continue;
+        other.machine.on_notice(node.id, *decode_takeover_notice(encode(*notice)));
+      }
+    }
+  }
+  void run(Duration time) {
+    for (const Instant until = now + time; now < until;) step();
+  }
+  std::ptrdiff_t committed() const {
+    return std::ranges::count_if(nodes, [](const Node& node) { return node.machine.committed(); });
+  }
+  std::uint64_t furthest() const {
+    return std::ranges::max_element(nodes, {}, &Node::offset)->offset;
+  }
+};
+
+}  // namespace
+
+TEST_CASE("takeover: once one has committed all do, and one has every write", "[takeover]") {
+  unsigned completed = 0;
+  for (unsigned seed = 0; seed < 100; ++seed) {
+    Trio trio;
+    trio.random.seed(seed);
+    trio.run(seconds(1));
+    REQUIRE(trio.nodes[seed % 3].machine.obstacle({}).empty());
+    trio.loss_percent = seed;
+    trio.nodes[seed % 3].machine.begin(trio.now, {});
+    if (seed % 5 == 0) trio.nodes[(seed + 1) % 3].machine.begin(trio.now, {});
+    trio.run(seconds(3));
+    trio.loss_percent = 0;
+    trio.run(seconds(10));
+    CAPTURE(seed);
+    REQUIRE(trio.committed() % 3 == 0);
+    if (trio.committed() == 0) continue;
+    ++completed;
+    CHECK(trio.furthest() == trio.written);
+  }
+  CHECK(completed > 80);
+}
+
+TEST_CASE("takeover: a silent member is named, and the others go back", "[takeover]") {
+  Trio trio;
+  trio.run(seconds(1));
+  trio.nodes[2].heard = false;
+  trio.nodes[0].machine.begin(trio.now, {});
+  trio.run(Takeover::kHoldMax + seconds(1));
+  CHECK(trio.nodes[0].machine.failure().ends_with("no word from c"));
+  for (const Trio::Node& node : trio.nodes) {
+    CHECK(node.machine.own().stage == TakeoverStage::kFollowing);
+  }
+}
+
+TEST_CASE("takeover: members that went back finish what another has committed", "[takeover]") {
+  Trio trio;
+  trio.run(seconds(1));
+  trio.nodes[0].machine.on_sight(trio.now, {TakeoverStage::kCommitted, {}, {}, {}, 0, {}, {}});
+  trio.run(seconds(1));
+  CHECK(trio.committed() == 3);
+  CHECK(trio.furthest() == trio.written);
+}
+
+TEST_CASE("takeover: the longest notice fits a datagram, and a cut one is refused", "[takeover]") {
+  TakeoverNotice notice{UINT64_MAX,
+                        UINT64_MAX,
+                        TakeoverStage::kDrained,
+                        UINT64_MAX,
+                        {true, false, true},
+                        std::string(kReasonBytesMax, 'x'),
+                        std::vector<std::uint16_t>(kTakeoverPortsMax, UINT16_MAX)};
+  const std::string bytes = encode(notice);
+  CHECK(bytes.size() <= kGossipPacketBytesMax);
+  CHECK(decode_takeover_notice(bytes) == notice);
+  CHECK_FALSE(decode_takeover_notice(bytes.substr(0, bytes.size() - 1)));
+}
+
+TEST_CASE("source: only other clients that may write are named", "[takeover]") {
+  const std::string list =
+      "id=1 addr=10.0.0.1:100 laddr=10.0.0.9:6379 name= age=5 flags=N cmd=set\n"
+      "id=2 addr=10.0.0.1:101 laddr=10.0.0.9:6379 name=cron age=5 flags=N cmd=get\n"
+      "id=3 addr=10.0.0.2:102 name= age=5 flags=S cmd=replconf\n"
+      "id=4 addr=10.0.0.2:103 name= age=5 flags=N cmd=slowlog|get\n"
+      "id=5 addr=[::1]:104 name= age=5 flags=N cmd=ping\n";
+  CHECK(source_writers(list, {100}, true) ==
+        "10.0.0.1:101 (cron, last command get) and [::1]:104 (last command ping)");
+  CHECK(source_writers(list, {100, 104}, false).empty());
+}
+
+TEST_CASE("source: a newer one and a replica are not copied", "[takeover]") {
+  RedisState source;
+  apply_info(source, "redis_version:8.0.2\r\nrole:master\r\nmaster_replid:abc\r\n");
+  CHECK(why_not_copied(source, server_release("8.0.0", "", "")).empty());
+  CHECK(why_not_copied(source, server_release("7.0.15", "", "")).find("upgrade") !=
+        std::string::npos);
+  apply_info(source, "role:slave\r\nmaster_host:10.0.0.1\r\nmaster_port:6379\r\n");
+  CHECK(why_not_copied(source, {}).starts_with("it is a replica of 10.0.0.1:6379"));
+}
+
+TEST_CASE("source: users are set, kept and deleted as the source has them", "[takeover]") {
+  const UserRules before = read_users({"user gone on nopass &* +@all", "user same off &*"});
+  const UserRules after = read_users({"user old on #ab ~* +@all", "user same off &*"});
+  const std::vector<std::vector<std::string>> expected = {
+      {"ACL", "SETUSER", "old", "reset", "on", "#ab", "~*", "+@all", "allchannels"},
+      {"ACL", "DELUSER", "gone"}};
+  CHECK(commands_for_users(before, after, server_release("7.0.15", "", "")) == expected);
+  CHECK(accepts_logins({"on", "#ab", "#cd"}, {"on", "#ab"}));
+  CHECK_FALSE(accepts_logins({"on", "#ab"}, {"on", "nopass"}));
+}
+
+}  // namespace azimuth::takeover_test
