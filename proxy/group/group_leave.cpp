@@ -108,7 +108,7 @@ void Group::follow_dissolution() {
     config_.set_alone(dissolved);
     topology_stale_ = true;
   }
-  if (!has_left() || participation_.leaving()) return;
+  if (!machine.is_final() || participation_.leaving()) return;
   const bool primary = plan.primary == gossip_.self().id;
   if (primary && !lease_.any_process()) lease_.set_process(Lease::kAnyProcess);
   if (primary && lease_.safe.of(plan.epoch) != kEveryOffset) {

@@ -65,6 +65,7 @@ void Group::take_over(const TakeoverTerms& terms, Wishes::Answer answer) {
 
 Outcome Group::begin_restore() {
   if (!has_say()) return system_fault(participation_.why_no_say());
+  if (is_pledged()) return system_fault("`azimuth leave` is under way");
   Outcome begun = leadership_.begin_restore(clock_now());
   turns_.run();
   return begun;

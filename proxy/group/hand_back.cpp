@@ -81,7 +81,13 @@ class HandBackJob {
 
   // An operator's own min-replicas-to-write would refuse writes while the replicas reconnect.
   void unfence_primary() {
-    check_is_primary();
+    const merge::Info info = check_is_primary();
+    // Redis reports that field only while min-replicas-to-write is in force.
+    if (info.text("run_id") != plan_.run_id && !info.text("min_slaves_good_slaves").empty()) {
+      throw merge::Failure("the Redis of " + with_.node +
+                           " has restarted, and may lack data that its replicas have. If it does "
+                           "not, run `CONFIG SET min-replicas-to-write 0` at it");
+    }
     set(kFenceSetting, "0");
     restore(false);
     rewrite();
@@ -150,11 +156,12 @@ class HandBackJob {
                          info.text("master_host") + ":" + info.text("master_port"));
   }
 
-  // A primary that has restarted without its data would wipe the replica.
+  // A primary that has restarted empty, or from an older snapshot, would wipe the replica.
   void check_history(const merge::Info& own) {
     const merge::Info other = merge::Redis(primary()).info();
-    const std::string replid = own.text("master_replid");
-    if (other.text("run_id") == plan_.run_id || other.text("master_replid2") == replid) return;
+    const bool has_all = other.text("master_replid2") == own.text("master_replid") &&
+                         own.number("master_repl_offset") < other.number("second_repl_offset");
+    if (other.text("run_id") == plan_.run_id || has_all) return;
     throw merge::Failure("the Redis of " + plan_.primary +
                          " has restarted, and may lack data that " + with_.node +
                          " has. If it does not, run `REPLICAOF " + plan_.host + " " +

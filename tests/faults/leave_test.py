@@ -273,6 +273,28 @@ def an_interrupted_leave_is_given_up_or_finished(stage: Stage) -> None:
 
 
 @only_azimuth
+def a_primary_that_restarts_from_an_older_snapshot_overwrites_no_replica(stage: Stage) -> None:
+    with Cluster(stage, members=2, witnesses=1) as cluster:
+        primary = wait_seen_whole(cluster)
+        replica = next(node for node in cluster.members() if node is not primary)
+        cluster.write(primary, "older", "value")
+        assert ask(primary.redis, "SAVE") == "OK"
+        cluster.write(primary, "key", "value")
+        wait_until(lambda: ask(replica.redis, "GET", "key") == b"value", what="the replica has it")
+        wait_told(stage, primary)
+        unblock = block(replica, "left")
+        words = [stage.binary, "leave", "--yes", "--addr", f"127.0.0.1:{primary.admin_port}"]
+        with subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL) as command:
+            wait_why(primary, f"{replica.id}: cannot write")
+            command.kill()
+        primary.redis.kill()
+        primary.redis.restart()
+        unblock()
+        wait_why(primary, "has restarted, and may lack data")
+        assert ask(replica.redis, "GET", "key") == b"value"
+
+
+@only_azimuth
 def it_takes_both_logins_and_the_nodes_can_form_a_cluster_again(stage: Stage) -> None:
     with Cluster(stage, members=2, start=False, redis=("--requirepass", "sesame")) as cluster:
         primary, replica = cluster.nodes
