@@ -129,10 +129,10 @@ class Leadership {
   // The data path has no write in flight any more (while view().handing_over).
   void on_drained(Instant now);
 
-  // The voting members that this node cannot connect to by TCP. Repeat it every two seconds while
-  // there are any. `all_tried`: none is still in doubt; the first election waits for that.
+  // The nodes that this one cannot connect to by TCP; the first kVotersMax count. Repeat it every
+  // two seconds while there are any. The first election waits for `all_tried`: none is in doubt.
   void on_reach(Instant now, std::vector<std::string> unreached, bool all_tried);
-  // The nodes that say so of `node`, by id. Only a node that votes is told by the others.
+  // The nodes that say so of `node`, by id. A node without a vote knows it only of itself.
   std::vector<std::string> unreached_by(std::string_view node) const;
   // Whether datagrams arrive that were sealed with another cluster key.
   void on_other_key(Instant now, bool heard);

@@ -245,7 +245,7 @@ struct SplitRenew {
   friend bool operator==(const SplitRenew&, const SplitRenew&) = default;
 };
 
-// The voting members that the sender cannot connect to by TCP; at most kVotersMax.
+// The members and witnesses that the sender cannot connect to by TCP; at most kVotersMax.
 struct Unreached {
   std::vector<std::string> nodes;
 

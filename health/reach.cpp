@@ -24,12 +24,15 @@ constexpr Duration kMakesWayEvery = seconds(60);
 void Leadership::on_reach(Instant now, std::vector<std::string> unreached, bool all_tried) {
   Machine& m = *machine_;
   unreached.resize(std::min(unreached.size(), kVotersMax));
-  const bool is_news = !unreached.empty() || !m.reach.unreached.empty();
-  m.reach.unreached = std::move(unreached);
+  const std::vector<std::string> before = std::exchange(m.reach.unreached, std::move(unreached));
+  const std::vector<std::string>& nodes = m.reach.unreached;
   m.reach.all_tried = all_tried;
+  const bool is_news = !nodes.empty() || !before.empty();
   for (const auto& [node, known] : m.peers) {
-    const bool listens = known.facts.alive && known.facts.wants_vote && known.facts.tries_tcp;
-    if (is_news && listens) m.send(node, Unreached{m.reach.unreached});
+    // A node cannot notice by itself that it is unreached, so it is told even if it has no vote.
+    const bool named = std::ranges::count(nodes, node) + std::ranges::count(before, node) != 0;
+    const bool listens = known.facts.alive && known.facts.tries_tcp;
+    if (is_news && listens && (known.facts.wants_vote || named)) m.send(node, Unreached{nodes});
   }
   m.settle(now);
 }

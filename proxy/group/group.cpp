@@ -83,7 +83,7 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
           gossip_),
       keys_(messenger_, *membership_.file, leadership_.state().electorate),
       gossip_log_(gossip_, messenger_, now),
-      reach_(loop, settings, membership_.address, messenger_),
+      reach_(loop, settings, membership_.address, messenger_, ports_),
       redis_(settings.redis, *settings.cluster, lease),
       sidecar_(gossip_),
       seeds_(settings.cluster->seeds, membership_.address),

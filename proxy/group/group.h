@@ -157,7 +157,7 @@ class Group {
   void describe(NodeReport& report) const;
   // Call once a second; see reach_watch.h.
   void try_nodes(const std::shared_ptr<const LinkCertificates>& certificates);
-  Findings findings() const { return reach_.findings(published_); }
+  Findings findings() const;
   // Returns an empty string if the node can serve clients.
   std::string why_not_ready() const;
 
@@ -229,11 +229,11 @@ class Group {
   Messenger messenger_;
   KeyChange keys_;
   GossipLog gossip_log_;
+  PortWatch ports_;
   ReachWatch reach_;
   MemberRedis redis_;
   Sidecar sidecar_;
   Seeds seeds_;
-  PortWatch ports_;
   Wishes wishes_;
   MemberWishes member_wishes_;
   Copies copies_;

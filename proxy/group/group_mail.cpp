@@ -63,8 +63,6 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
       return keys_.on_notice(now, from, envelope);
     case DatagramKind::kConfig:
       return config_.on_datagram(now, envelope);
-    case DatagramKind::kUnreached:
-      return reach_.on_notice(now, envelope);
     case DatagramKind::kJournal:
       return;
   }
@@ -132,6 +130,11 @@ std::vector<DirectoryEntry> Group::exchange_listings(const DirectoryEntry& own) 
 
 void Group::try_nodes(const std::shared_ptr<const LinkCertificates>& certificates) {
   reach_.on_tick(clock_now(), published_, seeds_.addresses(), certificates);
+}
+
+Findings Group::findings() const {
+  if (has_left()) return reach_.findings(published_, {});  // leadership rests, and forgets nothing
+  return reach_.findings(published_, leadership_.unreached_by(gossip_.self().id));
 }
 
 void Group::describe(NodeReport& report) const {

@@ -78,11 +78,6 @@ void Messenger::send_config(const std::string& node, std::string_view message) {
   if (!address.empty()) seal_and_send(address, config_envelope(gossip_.self().id, message));
 }
 
-void Messenger::send_unreached(const std::string& node, bool unreached) {
-  const std::string address = address_of(node);
-  if (!address.empty()) seal_and_send(address, unreached_envelope(gossip_.self().id, unreached));
-}
-
 void Messenger::send_takeover(const std::string& node, std::string_view message) {
   const std::string address = address_of(node);
   if (!address.empty()) seal_and_send(address, takeover_envelope(gossip_.self().id, message));

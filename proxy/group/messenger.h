@@ -43,7 +43,6 @@ class Messenger {
   void send(const GossipOutbox::Packet& packet);
   void send(const std::string& node, const GroupMessage& message);
   void send_config(const std::string& node, std::string_view message);
-  void send_unreached(const std::string& node, bool unreached);
   void send_takeover(const std::string& node, std::string_view message);
   // To every node of this group, unless `message` is empty.
   void send_merge_news(std::string_view message);

@@ -178,7 +178,7 @@ std::vector<NodeAnswer> probe_nodes(const std::vector<Endpoint>& nodes, const Pe
 std::string ask_primary(const std::string& address, std::uint64_t epoch, std::string commands,
                         const PeerAccess& access) {
   ProbeLoop loop;
-  const LinkProbe link(loop.get(), address, access, {false, epoch, std::move(commands)});
+  const LinkProbe link(loop.get(), address, access, {epoch, std::move(commands)});
   loop.run_until(kProbePatience, [&] { return link.done(); });
   return link.replies();
 }
@@ -216,7 +216,6 @@ void LinkProbe::connect() {
 }
 
 void LinkProbe::on_open() {
-  if (errand_.only_connect) return end(NodeAnswer::Tcp::kAnswers, "");
   answer_.tcp = NodeAnswer::Tcp::kSilent;
   const std::string_view psk = access_.keys[key_].link.view();
   maker_ = access_.plaintext      ? make_plaintext(psk)

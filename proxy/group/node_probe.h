@@ -52,8 +52,7 @@ bool is_local_address(const SocketAddress& address);
 class LinkProbe {
  public:
   struct Errand {
-    bool only_connect = false;  // no handshake: a connection counts as kAnswers
-    std::uint64_t epoch = 0;    // as for ask_primary()
+    std::uint64_t epoch = 0;  // as for ask_primary()
     std::string commands = {};
   };
 

@@ -1,8 +1,9 @@
-// Finds the voting members that this node hears by gossip and cannot connect to by TCP. It only
-// connects, which the other machine's kernel answers: so a node that is merely busy is reached.
+// Finds the members and witnesses that this node hears by gossip and cannot connect to by TCP. It
+// only connects, which the other machine's kernel answers, and this machine's kernel says whether
+// that worked: so a node is reached though either process is busy or frozen.
 //
-// Invariants: each such member is tried every two seconds, and is unreached after three failures in
-// a row. Nodes of a release that would log each attempt are not tried. Owned by the control thread.
+// Invariants: each such node is tried every two seconds, and is unreached after three failures in a
+// row. Nodes of a release that would log each attempt are not tried. Owned by the control thread.
 #pragma once
 
 #include <uv.h>
@@ -27,19 +28,25 @@ class PortWatch {
   Instant next_wakeup() const;
   void close() { targets_.clear(); }
 
+  bool watches(const std::string& node) const { return targets_.contains(node); }
+  // The errno of the last attempt if `node` is unreached; 0 otherwise.
+  int error_of(const std::string& node) const;
+  // Voting members come first.
   std::vector<std::string> unreached() const;
-  // Whether each member has been reached once, or is unreached.
+  // Whether each voting member has been reached once, or is unreached.
   bool all_tried() const;
 
  private:
   struct Target {
     std::string address;
     std::uint64_t boot = 0;
+    bool may_lead = false;
     std::unique_ptr<RedisSocket> socket = {};  // of the attempt under way
     Instant due{};                             // the end of that attempt, or the start of the next
-    bool connected = false;                    // by that attempt
-    bool ever_connected = false;
-    unsigned failures = 0;
+    int outcome = 0;                           // of that attempt so far: an errno, or 0
+    int error = 0;                             // as error_of()
+    bool tried = false;                        // as all_tried()
+    int failures = 0;                          // in a row
   };
   static void begin_attempt(uv_loop_t* loop, Target& target);
 

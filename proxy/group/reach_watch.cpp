@@ -1,6 +1,7 @@
 #include "proxy/group/reach_watch.h"
 
 #include <algorithm>
+#include <cstring>
 #include <utility>
 
 #include "proxy/base/log.h"
@@ -11,9 +12,7 @@ namespace {
 // A node that has just started, or has just lost its primary, is left in peace for so long.
 constexpr unsigned kReachAfterTicks = 3;
 constexpr unsigned kSuspectedTicks = 15;
-constexpr Duration kReachWellEvery = seconds(4);
-constexpr Duration kReachTroubledEvery = milliseconds(1500);
-constexpr Duration kUnreachedNoticeLasts = seconds(15);
+constexpr Duration kReachAgainEvery = milliseconds(1500);
 
 bool has_say_or_data(const NodeRecord& record) { return record.member || record.wants_vote; }
 
@@ -26,10 +25,11 @@ bool listens_at(const Endpoint& bind, const Endpoint& advertise) {
 }
 
 ReachWatch::ReachWatch(uv_loop_t* loop, const Settings& settings, const std::string& advertise,
-                       Messenger& messenger)
+                       Messenger& messenger, const PortWatch& ports)
     : loop_(loop),
       messenger_(messenger),
       gossip_(messenger.gossip()),
+      ports_(ports),
       cluster_(settings.cluster->name),
       advertise_(advertise),
       plaintext_(settings.peer->plaintext) {
@@ -81,17 +81,21 @@ void ReachWatch::on_tick(Instant now, const GroupView& view, const std::vector<s
   if (std::exchange(incarnation_, gossip_.self().incarnation) != gossip_.self().incarnation) {
     suspected_until_tick_ = ticks_ + kSuspectedTicks;
   }
-  std::erase_if(notices_, [&](const auto& each) { return now >= each.second; });
   if (++ticks_ <= kReachAfterTicks) return;
   const std::map<std::string, std::string> addresses = wanted(view, seeds);
   std::erase_if(targets_, [&](const auto& each) { return !addresses.contains(each.first); });
   for (const auto& [address, id] : addresses) {
     Target& target = targets_[address];
     target.id = id;
-    if (target.probe && (target.probe->done() || now >= target.began + kProbePatience)) {
-      finish(target);
+    if (const int error = ports_.error_of(id); error != 0) {
+      finish(target, {address, NodeAnswer::Tcp::kUnreachable, std::strerror(error)});
+      continue;
     }
-    if (!target.probe && now >= target.next) start(now, address, target, certificates);
+    if (target.probe && (target.probe->done() || now >= target.began + kProbePatience)) {
+      finish(target, target.probe->answer());
+    }
+    if (target.probe || now < target.began + kReachAgainEvery) continue;
+    start(now, address, target, certificates);
   }
 }
 
@@ -99,10 +103,9 @@ void ReachWatch::start(Instant now, const std::string& address, Target& target,
                        const std::shared_ptr<const LinkCertificates>& certificates) {
   const NodeAnswer& last = target.answer;
   const NodeRecord* const record = living(last.id);
-  const bool well = last.tcp == NodeAnswer::Tcp::kAnswers && last.cluster == cluster_ &&
+  const bool well = last.tcp == NodeAnswer::Tcp::kAnswers && last.udp && last.cluster == cluster_ &&
                     record != nullptr && record->boot == last.boot;
-  // The last release writes a line to its log for each probe.
-  if (is_self(last) || (well && !record->shares_config)) return;
+  if (well || is_self(last)) return;
   const KeysInForce keys = messenger_.ring().in_force();
   PeerAccess access{cluster_, keys.accepted, plaintext_, certificates};
   if (const auto known = keys.by_address.find(address); known != keys.by_address.end()) {
@@ -111,52 +114,32 @@ void ReachWatch::start(Instant now, const std::string& address, Target& target,
   }
   target.began = now;
   target.probe =
-      std::make_unique<LinkProbe>(loop_, address, std::move(access), LinkProbe::Errand{well});
+      std::make_unique<LinkProbe>(loop_, address, std::move(access), LinkProbe::Errand{});
 }
 
-void ReachWatch::finish(Target& target) {
-  NodeAnswer answer = target.probe->answer();
+void ReachWatch::finish(Target& target, NodeAnswer answer) {
+  using Tcp = NodeAnswer::Tcp;
   target.probe.reset();
-  const bool reached = answer.tcp == NodeAnswer::Tcp::kAnswers;
-  if (reached && answer.boot == 0) answer = target.answer;  // there was no handshake
   if (answer.id.empty()) answer.id = target.id;
   answer.udp = living(answer.id) != nullptr;
   const bool same = answer.tcp == target.answer.tcp && answer.udp == target.answer.udp;
   target.alike = same ? target.alike + 1 : 1;
-  target.next = target.began + (reached && answer.udp ? kReachWellEvery : kReachTroubledEvery);
+  if (answer.udp && (answer.tcp == Tcp::kUnreachable || answer.tcp == Tcp::kNotListening)) {
+    if (ports_.watches(answer.id) && ports_.error_of(answer.id) == 0) target.alike = 0;
+    const Finding blocked = node_finding(answer, cluster_);
+    if (target.alike == 2) {
+      log_warning("tcp_blocked", {{"reason", blocked.text}, {"advice", blocked.advice}});
+    }
+  }
   const bool namesake_gone = answer.id != gossip_.self().id && target.alike > 2;
   if (answer.address == namesake_ && namesake_gone) namesake_.clear();
-  const bool no_connection =
-      answer.tcp == NodeAnswer::Tcp::kUnreachable || answer.tcp == NodeAnswer::Tcp::kNotListening;
-  const bool unreached = no_connection && answer.udp && target.alike >= 2;
-  if (unreached && !target.told) {
-    const Finding finding = node_finding(answer, cluster_);
-    log_warning("tcp_blocked", {{"reason", finding.text}, {"advice", finding.advice}});
-  }
-  if (unreached || target.told) messenger_.send_unreached(answer.id, unreached);
-  target.told = unreached;
   target.answer = std::move(answer);
 }
 
-void ReachWatch::on_notice(Instant now, const Envelope& envelope) {
-  const std::string sender(envelope.sender);
-  notices_.erase(sender);
-  if (envelope.body.starts_with('1') && notices_.size() < kTargetsMax) {
-    notices_[sender] = now + kUnreachedNoticeLasts;
-  }
-}
-
-std::vector<std::string> ReachWatch::unreached_by() const {
-  std::vector<std::string> nodes;
-  nodes.reserve(notices_.size());
-  for (const auto& [node, until] : notices_) nodes.push_back(node);
-  return nodes;
-}
-
-Findings ReachWatch::findings(const GroupView& view) const {
+Findings ReachWatch::findings(const GroupView& view, std::vector<std::string> unreached_by) const {
   const NodeRecord& self = gossip_.self();
   NetworkSight sight{self.id, cluster_, self.boot, advertise_, advertise_is_local_};
-  sight.unreached_by = unreached_by();
+  sight.unreached_by = std::move(unreached_by);
   bool heard = false;
   for (const auto& [address, target] : targets_) {
     NodeAnswer answer = target.answer;
@@ -173,7 +156,7 @@ Findings ReachWatch::findings(const GroupView& view) const {
     }
   }
   const bool alone = !heard && vacant_ticks_ > kReachAfterTicks;
-  sight.doubted = alone || ticks_ < suspected_until_tick_ || !notices_.empty();
+  sight.doubted = alone || ticks_ < suspected_until_tick_ || !sight.unreached_by.empty();
   // Behind NAT a node that is well may never reach itself, and status would warn for ever.
   if (!sight.doubted && !advertise_is_local_) sight.advertised.reset();
   for (const std::string& voter : view.electorate.voters) {

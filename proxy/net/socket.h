@@ -37,7 +37,7 @@ std::optional<SocketAddress> resolve_address(const Endpoint& endpoint, std::stri
 // "path:0", as redis-server prints it.
 std::string address_text(const SocketAddress& address, bool redis_style);
 
-// The remote and the local address of a connected socket, as redis-server prints them.
+// The remote and the local address of a socket, as redis-server prints them; "?:0" if it has none.
 std::string peer_text(int fd);
 std::string local_text(int fd);
 // The local addresses of this process's connections to `peer`, likewise. Nothing without /proc.

@@ -71,10 +71,6 @@ std::string config_envelope(std::string_view sender, std::string_view message) {
   return envelope_from(DatagramKind::kConfig, sender, message);
 }
 
-std::string unreached_envelope(std::string_view sender, bool unreached) {
-  return envelope_from(DatagramKind::kUnreached, sender, unreached ? "1" : "0");
-}
-
 std::string takeover_envelope(std::string_view sender, std::string_view message) {
   return envelope_from(DatagramKind::kTakeover, sender, message);
 }

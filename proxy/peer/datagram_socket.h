@@ -30,8 +30,7 @@ enum class DatagramKind : std::uint8_t {
   kMerge = 4,
   kKeys = 5,
   kConfig = 6,
-  kUnreached = 7,  // "1": the sender cannot connect to the receiver by TCP; "0": it can again
-  kTakeover = 8,
+  kTakeover = 7,
 };
 
 struct Envelope {
@@ -45,7 +44,6 @@ std::string journal_envelope(std::string_view sender, std::string_view message);
 std::string merge_envelope(std::string_view sender, std::string_view message);
 std::string keys_envelope(std::string_view sender, std::string_view message);
 std::string config_envelope(std::string_view sender, std::string_view message);
-std::string unreached_envelope(std::string_view sender, bool unreached);
 std::string takeover_envelope(std::string_view sender, std::string_view message);
 // Points into `text`. Nothing for a kind that this release does not know.
 std::optional<Envelope> open_envelope(std::string_view text);
