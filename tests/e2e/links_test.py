@@ -4,7 +4,7 @@ import time
 
 import harness
 from between import BetweenAll
-from cluster import Cluster
+from cluster import PASSING, Cluster
 from harness import in_time, only_azimuth, wait_until
 
 HOLD_MS = 1500
@@ -95,20 +95,30 @@ def a_link_that_breaks_costs_nobody_his_watch(stage):
 @only_azimuth
 def who_blocks_while_the_primary_comes_to_his_own_node_is_disconnected(stage):
     """Though the old primary's last words on the link come after the news that this node leads."""
-    with Cluster(stage, members=3, text=TEXT, start=False) as cluster, BetweenAll(cluster) as between:
+    def switched_under_a_blocked_client() -> bool:
         primary = cluster.wait_whole()
         node = next(each for each in cluster.nodes if each is not primary)
         way = between.relays[primary.id]
-        with node.client(timeout=20) as client:
+        wait_until(lambda: primary.redis_info("blocked_clients") == "0", what="no client of an earlier try")
+        with node.client(timeout=20) as client, primary.client(timeout=30) as operator:
             assert client.cmd("WATCH", "k") == "OK"
             client.send("BLPOP", "q", "0")
             wait_until(lambda: primary.redis_info("blocked_clients") == "1", what="a client that blocks")
             way.flows.clear()
-            cluster.switch_over(primary, node.id)
+            reply = operator.cmd("AZIMUTH", "SWITCHOVER", node.id)
+            if reply != "OK":
+                # The successor's promise may come late, and it cannot fetch a PING of Redis while the link is held.
+                assert any(each in reply for each in (*PASSING, "has become the primary instead")), reply
+                way.flows.set()
+                return False
             wait_until(lambda: node.status()["primary"] == node.id, 20, f"{node.name} leads")
             time.sleep(0.2)  # (its workers have heard of it, too)
             way.flows.set()
             assert client.read_to_end(timeout=20) == b""
+        return True
+
+    with Cluster(stage, members=3, text=TEXT, start=False) as cluster, BetweenAll(cluster) as between:
+        wait_until(switched_under_a_blocked_client, 90, "a switchover")
 
 
 @only_azimuth
