@@ -138,7 +138,7 @@ def switch_over(cluster: Cluster, successor: ClusterNode) -> str:
     """By the command line, which needs no login at Redis. Returns what it has printed."""
     def done() -> str:
         result = command_line(successor, "switchover", "--to", successor.id)
-        passing = any(each in result.stdout for each in (*PASSING, "has become the primary instead"))
+        passing = any(each in result.stdout for each in PASSING)
         assert result.returncode == 0 or passing, result.stdout
         return result.stdout if result.returncode == 0 else ""
     printed = wait_until(done, 30, "switched over")

@@ -108,7 +108,7 @@ def who_blocks_while_the_primary_comes_to_his_own_node_is_disconnected(stage):
             reply = operator.cmd("AZIMUTH", "SWITCHOVER", node.id)
             if reply != "OK":
                 # The successor's promise may come late, and it cannot fetch a PING of Redis while the link is held.
-                assert any(each in reply for each in (*PASSING, "has become the primary instead")), reply
+                assert any(each in reply for each in PASSING), reply
                 way.flows.set()
                 return False
             wait_until(lambda: node.status()["primary"] == node.id, 20, f"{node.name} leads")
