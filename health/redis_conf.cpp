@@ -1,7 +1,6 @@
 #include "health/redis_conf.h"
 
 #include <algorithm>
-#include <iterator>
 #include <map>
 #include <set>
 #include <utility>
@@ -41,9 +40,8 @@ bool is_ignored(const Directive& line, const RedisPlan& plan) {
          (line[0] == "requirepass" && !plan.redis.password.empty());
 }
 
-// Lines with one subject replace each other. `requirepass` is a way to change the default user.
+// Lines with one subject replace each other.
 std::string subject_of(const Directive& line) {
-  if (line[0] == "requirepass") return "user default";
   return line[0] == "user" && line.size() > 1 ? "user " + line[1] : line[0];
 }
 
@@ -51,6 +49,53 @@ std::map<std::string, RedisConf> by_subject(const RedisConf& conf) {
   std::map<std::string, RedisConf> lines;
   for (const Directive& line : conf) lines[subject_of(line)].push_back(line);
   return lines;
+}
+
+bool is_replicaof(const Directive& line) { return line[0] == "replicaof" || line[0] == "slaveof"; }
+
+bool is_default_user(const Directive& line) { return subject_of(line) == "user default"; }
+
+// A line for the default user overrides `requirepass`, so the password has to be in that line too.
+struct DefaultUser {
+  Directive rules;     // the line without `password`; empty if there is no line
+  Directive password;  // the rules that replace all its passwords; empty if `rules` decide
+
+  static Directive password_rules(const std::string& password) {
+    return password.empty() ? Directive{"nopass"} : Directive{"resetpass", ">" + password};
+  }
+
+  static DefaultUser in(const RedisConf& conf) {
+    const auto line = std::ranges::find_if(conf, is_default_user);
+    if (line == conf.end()) return {{}, password_rules(value_in(conf, "requirepass"))};
+    auto cut = line->end();
+    if (cut[-2] == "resetpass" && cut[-1].starts_with('>')) cut -= 2;
+    return {{line->begin(), cut}, {cut, line->end()}};
+  }
+};
+
+void set_default_password(RedisConf& conf, const Directive& password) {
+  const auto line = std::ranges::find_if(conf, is_default_user);
+  if (line == conf.end()) return;
+  *line = DefaultUser::in(conf).rules;
+  line->insert(line->end(), password.begin(), password.end());
+}
+
+// Where redis.password is another user's, the default user keeps passwords of its own.
+bool takes_password(const RedisConf& users, const RedisSettings& redis) {
+  return !redis.password.empty() &&
+         (redis.username.empty() || redis.username == "default" ||
+          std::ranges::count(DefaultUser::in(users).rules, "nopass") != 0);
+}
+
+Outcome check_renames(const RedisConf& conf) {
+  for (const Directive& line : conf) {
+    if (line[0] != "rename-command" || line.size() < 2) continue;
+    if (const std::string name = lower_case(line[1]); name == "config" || name == "info") {
+      return system_fault("azimuth needs " + line[1] + " to keep Redis's data safe: remove its " +
+                          "rename-command, and give your users the ACL rule -" + name);
+    }
+  }
+  return Done{};
 }
 
 // Redis writes users without quotes, even if a rule holds one. conf_text() quotes a user's name.
@@ -164,6 +209,7 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
     if (line == Directive{"save"}) line.emplace_back();
   }
   if (Outcome done = flatten(given, read, 0, command.conf); !done.ok()) return done.error();
+  if (Outcome done = check_renames(command.conf); !done.ok()) return done.error();
   return command;
 }
 
@@ -181,6 +227,9 @@ RedisConf planned_conf(const RedisConf& users, const RedisPlan& plan) {
     conf.push_back({"bind", address.host == "localhost" ? "127.0.0.1" : address.host});
   }
   if (!plan.redis.password.empty()) conf.push_back({"requirepass", plan.redis.password});
+  if (takes_password(users, plan.redis)) {
+    set_default_password(conf, DefaultUser::password_rules(plan.redis.password));
+  }
   conf.push_back(plan.member ? Directive{kFenceDirective, kFenceReplicas}
                              : Directive{"user", std::string(kSupervisorUser), "on",
                                          ">" + plan.supervisor_password, "~*", "+@all"});
@@ -202,8 +251,13 @@ RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
   const bool member = value_in(planned, kFenceDirective) == kFenceReplicas ||
                       value_in(before, kFenceDirective) == kFenceReplicas;
   const std::map<std::string, RedisConf> now = by_subject(planned), then = by_subject(before);
+  const DefaultUser user = DefaultUser::in(planned), user_then = DefaultUser::in(before);
+  const bool new_password = user.password != user_then.password;
+  const bool user_edited = user.rules != user_then.rules || (new_password && user.password.empty());
   const auto is_kept = [&](const Directive& line) {
     if (line[0] == "dir" || is_azimuths(line, member)) return false;
+    if (is_default_user(line)) return !user_edited;
+    if (line[0] == "requirepass" && user_edited) return false;
     const auto a = now.find(subject_of(line)), b = then.find(subject_of(line));
     return a == now.end() || b == then.end() ? a == now.end() && b == then.end()
                                              : a->second == b->second;
@@ -212,9 +266,17 @@ RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
   for (const Directive& line : planned) {
     if (line[0] == "dir") conf.push_back(line);
   }
-  std::ranges::copy_if(left, std::back_inserter(conf), is_kept);
+  // A rewritten `replicaof` may have ended since, and would then wipe the data. The user's own
+  // holds until a rewrite has removed it.
+  for (const Directive& line : left) {
+    if (is_kept(line) && !is_replicaof(line)) conf.push_back(line);
+  }
+  if (new_password) set_default_password(conf, user.password);
+  const bool follows = std::ranges::any_of(left, is_replicaof);
   for (const Directive& line : planned) {
-    if (line[0] != "dir" && !is_kept(line)) conf.push_back(line);
+    if (is_replicaof(line) ? follows || !is_kept(line) : line[0] != "dir" && !is_kept(line)) {
+      conf.push_back(line);
+    }
   }
   return conf;
 }

@@ -4,7 +4,8 @@
 //
 // Invariants: all of it goes into one flat file, so no password is on a command line and the user's
 // files are never written. What CONFIG REWRITE has put into that file is kept at the next start,
-// except for directives that the user has edited since. Pure. Source: config.c of Redis 6.0 to 8.
+// except for `replicaof` and for directives that the user has edited since. Pure. Source: config.c
+// of Redis 6.0 to 8.
 #pragma once
 
 #include <cstdint>
@@ -33,6 +34,7 @@ struct RedisCommand {
 // Returns the text of a file, or of all files that match a pattern.
 using ReadFiles = std::function<Result<std::string>(const std::string& pattern)>;
 // `words` is not empty. An error names the file and line, or the argument, and quotes no value.
+// To rename CONFIG or INFO is an error.
 Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
                                         const ReadFiles& read);
 

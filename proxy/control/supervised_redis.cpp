@@ -9,6 +9,7 @@
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
+#include <fstream>
 #include <utility>
 
 #include "conf/quoted.h"
@@ -17,7 +18,6 @@
 #include "proxy/base/script_name.h"
 #include "proxy/control/brief_question.h"
 #include "proxy/control/memory_limit.h"
-#include "proxy/control/redis_data.h"
 #include "proxy/control/reload.h"
 #include "proxy/group/membership.h"
 
@@ -26,6 +26,7 @@ namespace {
 
 constexpr const char* kRedisConfName = "redis.conf";
 constexpr const char* kPlannedConfName = "planned.conf";
+constexpr const char* kAofOffName = "aof.off";
 constexpr const char* kRedisLockName = "/redis.pid";
 constexpr std::size_t kRedisConfBytesMax = 64 * kMiB;
 constexpr std::size_t kRedisLogPipeBytes = 1 * kMiB;
@@ -65,6 +66,29 @@ int lock_redis_files(const std::string& directory) {
   return -error;
 }
 
+// The process that redis.pid names, if it holds the lock; else 0. Its number may have been reused.
+int redis_lock_holder(const std::string& directory) {
+  namespace fs = std::filesystem;
+  const std::string lock = directory + kRedisLockName;
+  int pid = 0;
+  std::ifstream(lock) >> pid;
+  const fs::path process = "/proc/" + std::to_string(pid);
+  std::error_code error, ignored;
+  for (fs::directory_iterator fd(process / "fd", error), end; fd != end; fd.increment(error)) {
+    if (!fs::equivalent(fd->path(), lock, ignored)) continue;
+    std::ifstream info(process / "fdinfo" / fd->path().filename());
+    for (std::string word; info >> word;) {
+      if (word == "FLOCK") return pid;
+    }
+  }
+  return 0;
+}
+
+// Redis quotes a directive that it refuses, as ">>> 'name values'". A value may be a password.
+bool ends_before_values(std::string_view line) {
+  return line.starts_with(">>> '") && line.ends_with(' ');
+}
+
 }  // namespace
 
 Result<std::unique_ptr<SupervisedRedis>> SupervisedRedis::open(const Settings& settings) {
@@ -91,6 +115,7 @@ Result<std::unique_ptr<SupervisedRedis>> SupervisedRedis::open(const Settings& s
   if (!files.ok()) return files.error();
   ::chmod(plan.directory.c_str(), 0700);  // CONFIG REWRITE leaves passwords readable by all
   redis->files_ = std::move(*files);
+  redis->aof_off_ = std::filesystem::exists(plan.directory + "/" + kAofOffName, ignored);
   int ends[2];
   if (::pipe2(ends, O_CLOEXEC) != 0) return system_fault(std::strerror(errno));
   redis->log_.emplace(ends[0]);
@@ -134,16 +159,30 @@ Result<RedisConf> SupervisedRedis::write_conf() {
   plan_.memory_bytes = memory_limit_bytes();
   const RedisConf planned = planned_conf(command_.conf, plan_);
   RedisConf conf = with_kept_changes(planned, *before, *left);
-  const Result<bool> snapshot = must_load_snapshot(conf, !before->empty() && !has_aof(*left));
+  AofUse last = before->empty() ? AofUse::kUnknown : AofUse::kOn;
+  if (aof_off_ || (!left->empty() && !has_aof(*left))) last = AofUse::kOff;
+  const Result<bool> snapshot = must_load_snapshot(conf, last);
   if (!snapshot.ok()) return snapshot.error();
   awaits_aof_ = *snapshot;
-  // Where nothing has changed, a full disk does not keep Redis from starting.
+  // Unchanged files are not written, so they need no room on the disk. Outside a cluster they
+  // change with each start of azimuth, which makes a new password for its login.
   Outcome written = conf == *left ? Done{} : files_->replace(kRedisConfName, conf_text(conf));
   if (written.ok() && planned != *before) {
     written = files_->replace(kPlannedConfName, conf_text(planned));
   }
   if (!written.ok()) return written.error();
+  note_aof(has_aof(conf) && !awaits_aof_ ? AofUse::kOn : AofUse::kOff);
   return conf;
+}
+
+void SupervisedRedis::note_aof(AofUse use) {
+  const bool off = use == AofUse::kOff;
+  if (use == AofUse::kUnknown || std::exchange(aof_off_, off) == off) return;
+  if (!off) {
+    ::unlink((plan_.directory + "/" + kAofOffName).c_str());
+  } else if (const Outcome written = files_->replace(kAofOffName, ""); !written.ok()) {
+    log_error("redis_not_configured", {{"reason", written.error().message}});
+  }
 }
 
 Outcome SupervisedRedis::spawn() {
@@ -262,6 +301,10 @@ void SupervisedRedis::pass_log_on() {
     const ssize_t n = ::read(log_->fd, block, sizeof block);
     if (n <= 0) return;
     for (const char c : std::string_view(block, static_cast<std::size_t>(n))) {
+      if (ends_before_values(partial_line_)) {
+        if (c != '\n') continue;
+        partial_line_ += "...'";
+      }
       if (c != '\n') partial_line_ += c;
       if (partial_line_.empty() || (c != '\n' && partial_line_.size() < kLogValueBytesMax))
         continue;
@@ -290,9 +333,14 @@ bool SupervisedRedis::files_in_use() const {
   return lock == -EWOULDBLOCK;
 }
 
-// The socket leads to a Redis outside the child's group, such as that of an earlier azimuth.
+// The socket or redis.pid leads to a Redis outside the child's group, such as that of an earlier
+// azimuth.
 void SupervisedRedis::ask_to_end() const {
-  const int stray = child_.running() ? 0 : process_behind(plan_.redis.address);
+  int stray = 0;
+  if (!child_.running()) {
+    stray = process_behind(plan_.redis.address);
+    if (stray == 0) stray = redis_lock_holder(plan_.directory);
+  }
   for (const int number : {SIGTERM, SIGCONT}) {
     child_.signal(number);
     if (stray > 0) ::kill(stray, number);

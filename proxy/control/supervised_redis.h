@@ -15,6 +15,7 @@
 #include "health/backoff.h"
 #include "health/redis_conf.h"
 #include "proxy/control/child.h"
+#include "proxy/control/redis_data.h"
 #include "proxy/group/state_file.h"
 #include "proxy/net/owned_fd.h"
 
@@ -45,6 +46,8 @@ class SupervisedRedis {
   // Redis was started without its AOF, so that it loads a snapshot, and needs it switched on.
   bool awaits_aof() const { return awaits_aof_; }
   void on_aof_started() { awaits_aof_ = false; }
+  // Remembers for the next start, by the file aof.off, whether the AOF misses writes.
+  void note_aof(AofUse use);
 
  private:
   SupervisedRedis() = default;
@@ -64,6 +67,7 @@ class SupervisedRedis {
   std::unique_ptr<StateFile> files_;
   Child child_;
   bool awaits_aof_ = false;
+  bool aof_off_ = false;
   Backoff backoff_;
   Instant started_at_, start_at_;
 

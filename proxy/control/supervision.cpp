@@ -5,6 +5,7 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/control/brief_question.h"
 #include "proxy/redis/handshake.h"
 #include "session/own_command.h"
 
@@ -12,6 +13,13 @@ namespace azimuth {
 namespace {
 
 constexpr std::uint64_t kSupervisionTurnMs = 50;
+constexpr std::uint32_t kLastLookWaitMs = 1000;
+constexpr Duration kLookAtAofEvery = milliseconds(250);
+constexpr Duration kStartAofEvery = seconds(5);
+
+std::string persistence_request() {
+  return own_request(std::vector<std::string_view>{"INFO", "persistence"});
+}
 
 }  // namespace
 
@@ -28,7 +36,18 @@ Supervision::Supervision(uv_loop_t* loop, SupervisedRedis& redis, const RedisSet
       kSupervisionTurnMs);
 }
 
+void Supervision::look_at_aof_now() {
+  std::vector<std::string_view> login = {"AUTH", access_.password};
+  if (!access_.username.empty()) login.insert(login.begin() + 1, access_.username);
+  const std::string request =
+      (access_.password.empty() ? "" : own_request(login)) + persistence_request();
+  const std::optional<std::string> info =
+      ask_briefly(redis_.configured().address, request, "aof_last_write_status", kLastLookWaitMs);
+  if (info) redis_.note_aof(aof_use(*info));
+}
+
 void Supervision::close() {
+  if (pid_ != 0) look_at_aof_now();
   server_.reset();
   waiting_.clear();
   uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr);
@@ -65,6 +84,7 @@ void Supervision::turn() {
     server_.reset();
     password_.reset();
     loaded_ = false;
+    start_aof_at_ = {};
     settle([](const Waiting&) { return true; }, "Redis has ended");
   }
   settle([](const Waiting& each) { return clock_now() >= each.until; }, "Redis does not answer");
@@ -72,7 +92,8 @@ void Supervision::turn() {
 }
 
 void Supervision::ask() {
-  if (pid_ == 0 || (waiting_.empty() && !redis_.awaits_aof())) return server_.reset();
+  if (pid_ == 0 || (waiting_.empty() && !redis_.awaits_aof() && clock_now() < look_at_)) return;
+  look_at_ = clock_now() + kLookAtAofEvery;
   if (!server_) {
     PolledServer::Hooks hooks;
     hooks.questions = [this](bool) { return questions(); };
@@ -88,11 +109,12 @@ void Supervision::ask() {
 // A Redis that is still loading refuses PING, and would write an AOF of half of its data.
 std::vector<std::string> Supervision::questions() {
   using Words = std::vector<std::string_view>;
-  std::vector<std::string> requests = {own_request(Words{"PING"})};
-  aof_asked_ = loaded_ && redis_.awaits_aof();
+  std::vector<std::string> requests = {own_request(Words{"PING"}), persistence_request()};
+  aof_asked_ = loaded_ && redis_.awaits_aof() && clock_now() >= start_aof_at_;
   if (aof_asked_) requests.push_back(own_request(Words{"CONFIG", "SET", "appendonly", "yes"}));
-  if (waiting_.empty() || aof_asked_ != redis_.awaits_aof()) return requests;
   if (password_) requests.push_back(own_request(Words{"CONFIG", "SET", "requirepass", *password_}));
+  // Before the AOF is on, a rewrite would switch it off for good.
+  if (waiting_.empty() || redis_.awaits_aof()) return requests;
   requests.push_back(own_request(Words{"CONFIG", "REWRITE"}));
   for (Waiting& each : waiting_) each.asked = true;
   return requests;
@@ -104,7 +126,11 @@ void Supervision::on_round(const PolledServer::Round& round) {
       std::ranges::find_if(round.replies, [](auto& each) { return each.starts_with('-'); });
   const std::string fault(failed == round.replies.end() ? "" : error_text(*failed));
   if (!fault.empty()) log_error("redis_not_configured", {{"reason", fault}});
-  if (aof_asked_) redis_.on_aof_started();
+  redis_.note_aof(aof_use(round.replies[1]));
+  if (aof_asked_) {
+    start_aof_at_ = clock_now() + kStartAofEvery;
+    if (round.replies[2].starts_with('+')) redis_.on_aof_started();
+  }
   settle([](const Waiting& each) { return each.asked; }, fault);
   if (waiting_.empty()) password_.reset();
 }

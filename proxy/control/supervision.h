@@ -1,5 +1,6 @@
 // The control thread's part in running a redis-server: it gives SupervisedRedis its turns, switches
-// a delayed AOF on, and has a Redis outside a cluster write its users and settings to its file.
+// a delayed AOF on, watches whether the AOF is on, and has a Redis outside a cluster write its
+// users and settings to its file.
 //
 // Invariants: a change is answered only when CONFIG REWRITE has run after it, in the same Redis
 // process. Owned by the control thread; destroy it after close(), once the loop has run.
@@ -25,6 +26,7 @@ class Supervision {
 
   // `redis` has started, and must outlive this object. `login` is azimuth's own.
   Supervision(uv_loop_t* loop, SupervisedRedis& redis, const RedisSettings& login);
+  // Looks at the AOF once more, and may block for a second to do so.
   void close();
 
   void set_login(const RedisSettings& login);
@@ -44,6 +46,7 @@ class Supervision {
 
   void turn();
   void ask();
+  void look_at_aof_now();
   std::vector<std::string> questions();
   void on_round(const PolledServer::Round& round);
   void settle(const std::function<bool(const Waiting&)>& chosen, const std::string& fault);
@@ -52,9 +55,10 @@ class Supervision {
   SupervisedRedis& redis_;
   uv_timer_t timer_{};
   PolledServer::Access access_;
-  std::unique_ptr<PolledServer> server_;  // null while there is nothing to ask
+  std::unique_ptr<PolledServer> server_;  // null while Redis does not run
   int pid_ = 0;                           // of the Redis that the members below are about
   bool loaded_ = false, aof_asked_ = false;
+  Instant look_at_, start_aof_at_;
   std::vector<Waiting> waiting_;
   std::optional<std::string> password_;  // until Redis has it
 };

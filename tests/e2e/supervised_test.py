@@ -1,5 +1,5 @@
 """`redis.command`: azimuth runs its redis-server, alone and in a cluster."""
-# load: 30 s, 30 % of a core
+# load: 35 s, 30 % of a core
 # run: dev
 # run: release --server redis-6.0 --only users_and_settings the_users_file a_snapshot
 # run: release --server valkey-9 --only users_and_settings the_users_file a_snapshot
@@ -55,6 +55,14 @@ class Alone:
         (self.dir / "azimuth.toml").write_text(
             f'[node]\ndata_dir = "{self.data}"\n[redis]\ncommand = {json.dumps(command or ["redis-server"])}\n{keys}\n'
             f'[[listen]]\naddress = "127.0.0.1:{self.port}"\n[admin]\naddress = "127.0.0.1:{self.admin}"\n')
+
+    def write_member(self) -> None:
+        """Makes it a cluster of one."""
+        key = self.dir / "key"
+        key.touch(0o600)
+        key.write_text(os.urandom(32).hex())
+        self.write(keys=f'[peer]\naddress = "127.0.0.1:{free_port()}"\n[cluster]\nname = "one"\nkey_file = "{key}"\n'
+                        'bootstrap_expect = 1')
 
     def launch(self, *wrapper: str) -> None:
         with open(self.dir / "log", "ab") as log:
@@ -187,6 +195,78 @@ def a_snapshot_is_loaded_where_the_aof_is_missing_or_outdated(stage: Stage) -> N
 
 
 @only_azimuth
+def a_snapshot_wins_over_the_aof_that_a_member_switched_off(stage: Stage) -> None:
+    node = Alone(stage)
+    node.write_member()
+    node.start()
+    for command in (("SET", "k", "old"), ("CONFIG", "SET", "appendonly", "no"), ("SET", "k", "new")):
+        eventually(lambda: node.ask(*command), "OK")
+    node.stop()
+    node.start()
+    eventually(lambda: node.ask("GET", "k"), b"new")
+    node.stop()
+
+
+@only_azimuth
+def a_snapshot_wins_until_the_first_rewrite_has_ended(stage: Stage) -> None:
+    node = Alone(stage).start()
+    for command in ("SET k old", "CONFIG SET appendonly no", "SET k new", "SAVE"):
+        assert node.ask(*command.split()) == "OK"
+    with Client(f"{node.data}/redis/redis.sock") as redis:  # only this one rewrite is to be slow
+        assert redis.cmd("CONFIG", "SET", "rdb-key-save-delay", 600_000_000) == "OK"
+        assert redis.cmd("CONFIG", "SET", "appendonly", "yes") == "OK"
+        assert redis.cmd("CONFIG", "SET", "rdb-key-save-delay", 0) == redis.cmd("CONFIG", "REWRITE") == "OK"
+    kill_redis(node.data)
+    eventually(lambda: node.ask("GET", "k"), b"new")
+    wait_until(lambda: not os.path.exists(f"{node.data}/redis/aof.off"), what="a whole AOF")
+    node.stop()
+
+
+@only_azimuth
+def an_aof_that_could_not_be_switched_on_is_tried_again(stage: Stage) -> None:
+    node = Alone(stage, "redis-server", "--appendonly", "no").start()
+    node.stop()
+    obstacle = pathlib.Path(node.data, "redis/appendonlydir")
+    obstacle.touch()
+    node.write()
+    node.start()
+    wait_until(lambda: "event=redis_not_configured" in node.log(), what="a refused CONFIG SET")
+    obstacle.unlink()
+    eventually(lambda: node.setting("appendonly"), "yes")
+    node.stop()
+
+
+@only_azimuth
+def a_snapshot_that_lacks_writes_does_not_replace_the_aof(stage: Stage) -> None:
+    node = Alone(stage).start()
+    assert node.ask("SET", "a", "1") == "OK"
+    node.stop()
+    os.remove(f"{node.data}/redis/dump.rdb")  # as after a power failure
+    node.write("redis-server", "--appendonly", "no")
+    assert "the latest writes are only in" in node.refusal()
+    node.write()
+    assert node.start().ask("CONFIG", "SET", "appendonly", "no") == node.ask("SAVE") == "OK"
+    node.stop()
+    node.write("redis-server", "--appendonly", "no")
+    assert node.start().ask("GET", "a") == b"1"
+    node.stop()
+
+
+@only_azimuth
+def the_users_file_does_not_undo_the_password_nor_the_password_a_right(stage: Stage) -> None:
+    node = Alone(stage)
+    (node.dir / "redis.conf").write_text("user default on nopass ~* +@all\n")
+    node.write("redis-server", str(node.dir / "redis.conf"), keys='password = "old"')
+    assert node.start().ask("PING").startswith("NOAUTH")
+    assert node.ask("ACL", "SETUSER", "default", "-flushall", login=("old",)) == "OK"
+    node.stop()
+    node.write("redis-server", str(node.dir / "redis.conf"), keys='password = "a new one"')
+    assert node.start().ask("PING", login=("old",)).startswith("WRONGPASS")
+    assert node.ask("FLUSHALL", login=("a new one",)).startswith("NOPERM")
+    node.stop()
+
+
+@only_azimuth
 def a_command_that_cannot_work_is_refused_with_the_cause(stage: Stage) -> None:
     node, foreign = Alone(stage), stage.redis()
     (node.dir / "broken.conf").write_text('timeout 0\nrequirepass "hush\n')
@@ -194,6 +274,7 @@ def a_command_that_cannot_work_is_refused_with_the_cause(stage: Stage) -> None:
                            (["redis-server --timeout 5"], "each word"),
                            (["false"], "false ended with exit code 1 at its start"),
                            (["redis-server", "--maxmemry", "1"], "Its last lines:\n(.*\n)*  >>> 'maxmemry"),
+                           (["redis-server", "--requirepass", "hush", "#", "prod"], ">>> 'requirepass "),
                            (["redis-server", "/nonexistent.conf"], "cannot read /nonexistent.conf"),
                            (["redis-server", str(node.dir / "broken.conf")], "broken.conf:2: unbalanced quotes")):
         node.write(*command)
@@ -253,6 +334,26 @@ def the_redis_of_a_killed_azimuth_saves_before_another_starts(stage: Stage) -> N
 
 
 @only_azimuth
+def a_former_redis_on_tcp_is_asked_again_to_end(stage: Stage) -> None:
+    node = Alone(stage)
+    log = node.dir / "redis.log"
+    node.write("redis-server", "--appendonly", "no", "--logfile", str(log), keys=f'address = "127.0.0.1:{free_port()}"')
+    assert node.start().ask("SET", "a", "1") == "OK"
+    former = redis_pid(node.data)
+    os.mkdir(f"{node.data}/redis/dump.rdb")
+    try:
+        node.process.kill()
+        node.process.wait(20)
+        wait_until(lambda: "Error trying to save the DB" in log.read_text(), what="a dropped SIGTERM")
+        os.rmdir(f"{node.data}/redis/dump.rdb")
+        assert node.start().ask("GET", "a") == b"1"
+    except BaseException:
+        os.kill(former, signal.SIGKILL)
+        raise
+    node.stop()
+
+
+@only_azimuth
 def a_redis_that_cannot_save_is_waited_for_until_a_second_signal(stage: Stage) -> None:
     node = Alone(stage, "redis-server", "--appendonly", "no").start()
     os.mkdir(f"{node.data}/redis/dump.rdb")
@@ -289,11 +390,7 @@ def the_data_moves_into_a_cluster_and_out_again(stage: Stage) -> None:
     node = Alone(stage).start()
     assert node.ask("SET", "a", "1") == node.ask("ACL", "SETUSER", "app", "on", ">app-pass", "~*", "+@all") == "OK"
     node.stop()
-    key = node.dir / "key"
-    key.touch(0o600)
-    key.write_text(os.urandom(32).hex())
-    node.write(keys=f'[peer]\naddress = "127.0.0.1:{free_port()}"\n[cluster]\nname = "one"\nkey_file = "{key}"\n'
-                    'bootstrap_expect = 1')
+    node.write_member()
     node.start()
     login = ("app", "app-pass")
     eventually(lambda: node.ask("SET", "b", "2", login=login), "OK")

@@ -87,5 +87,50 @@ TEST_CASE("redis.conf: a rewritten value stays until the user edits that directi
   CHECK(value_in(edited, "min-replicas-to-write").empty());
 }
 
+TEST_CASE("redis.command: CONFIG and INFO cannot be renamed") {
+  CHECK_FALSE(command_of({"redis-server", "a"}, {{"a", "rename-command CONFIG \"\""}}).ok());
+  CHECK_FALSE(command_of({"redis-server", "--rename-command", "info", "x"}).ok());
+  CHECK(command_of({"redis-server", "--rename-command", "FLUSHALL", ""}).ok());
+}
+
+TEST_CASE("redis.conf: a line for the default user does not undo redis.password") {
+  const Directive open = {"user", "default", "on", "nopass"};
+  const Directive closed = {"user", "default", "on", "nopass", "resetpass", ">pw"};
+  const Directive own = {"user", "default", "on", ">own"};
+  RedisPlan plan = plan_of(true, "pw");
+  CHECK(has(planned_conf({open}, plan_of(true)), open));
+  CHECK(has(planned_conf({open}, plan), closed));
+  CHECK(has(planned_conf({own}, plan), {"user", "default", "on", ">own", "resetpass", ">pw"}));
+  plan.redis.username = "azimuth";
+  CHECK(has(planned_conf({open}, plan), closed));
+  CHECK(has(planned_conf({own}, plan), own));
+}
+
+TEST_CASE("redis.conf: a new password leaves the default user's rewritten rights") {
+  const Directive own = {"user", "default", "on", ">own", "+@all"};
+  const RedisConf left = {{"requirepass", "old"}, {"user", "default", "#1", "-flushall"}};
+  const auto after = [&](const RedisConf& users, const std::string& password) {
+    return with_kept_changes(planned_conf(users, plan_of(false, password)),
+                             planned_conf(users, plan_of(false, "old")), left);
+  };
+  for (const RedisConf& users : {RedisConf{}, RedisConf{own}}) {
+    CHECK(has(after(users, "old"), left[1]));
+    CHECK(has(after(users, "new"), {"user", "default", "#1", "-flushall", "resetpass", ">new"}));
+    CHECK(value_in(after(users, "new"), "requirepass") == "new");
+  }
+  CHECK(has(after({}, ""), {"user", "default", "#1", "-flushall", "nopass"}));
+  CHECK(has(after({own}, ""), own));
+}
+
+TEST_CASE("redis.conf: only the user's own replicaof outlives a restart") {
+  const RedisConf plain = planned_conf({}, plan_of(false));
+  for (const char* name : {"replicaof", "slaveof"}) {
+    CHECK(value_in(with_kept_changes(plain, plain, {{name, "old", "1"}}), name).empty());
+    const RedisConf own = planned_conf({{name, "own", "1"}}, plan_of(false));
+    CHECK(value_in(with_kept_changes(own, own, {{"replicaof", "old", "1"}}), name) == "own");
+    CHECK(value_in(with_kept_changes(own, own, plain), name).empty());
+  }
+}
+
 }  // namespace
 }  // namespace azimuth::redis_conf_test
