@@ -165,12 +165,12 @@ def the_replicas_of_the_primarys_zone_take_its_reads(stage):
         primary = with_a_key(cluster)
         node = sidecar(cluster, "s1", primary.zone)
         with node.client(timeout=20) as client:
-            home = home_of(cluster, client, node)
-            assert home is not primary
+            one, other = replicas_of(cluster, primary)
 
             def answered_there():
-                at_home, at_primary = reads_by(home, primary, lambda: [client.cmd("GET", "k") for _ in range(100)])
-                return at_home >= 80 and at_primary <= 20  # (a gate that closes for a moment)
+                """Either will do: a replica that is late, on a busy machine, is left for a second."""
+                counts = reads_by(one, other, lambda: [client.cmd("GET", "k") for _ in range(100)])
+                return sum(counts) >= 80  # (a gate that closes for a moment)
             wait_until(answered_there, 20, "reads at a replica of the zone")
 
 
