@@ -74,7 +74,7 @@ void Takeover::on_sight(Instant now, Sight sight) {
   });
   if (committed()) return;
   if (!holds()) own_.stage = sight_.stage;
-  if (!committed()) join(now);
+  join(now);
   if (holds()) advance(now);
   const bool follows = own_.stage >= TakeoverStage::kFollowing;
   own_.why = (follows ? failure_ : sight_.why).substr(0, kReasonBytesMax);
@@ -109,6 +109,11 @@ void Takeover::begin(Instant now, const TakeoverTerms& terms) {
   std::uint64_t last = own_.attempt;
   for (const auto& [node, notice] : notices_) last = std::max(last, notice.attempt);
   enter(now, last + 1, terms);
+}
+
+void Takeover::resume(const TakeoverTerms& terms) {
+  own_.stage = TakeoverStage::kCommitted;
+  own_.terms = terms;
 }
 
 // What is on its way to a lost source is never answered, so there is nothing to wait for.

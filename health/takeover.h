@@ -65,7 +65,7 @@ class Takeover {
   static constexpr Duration kHoldMax = milliseconds(2000);
 
   struct Sight {
-    TakeoverStage stage = TakeoverStage::kWaiting;  // up to kFollowing; kCommitted if it has voted
+    TakeoverStage stage = TakeoverStage::kWaiting;  // up to kFollowing
     std::string why;                                // it does not follow
     std::string logins;                             // why clients could not log in here afterwards
     std::string replid;                             // of the local Redis, while it has a whole copy
@@ -83,6 +83,8 @@ class Takeover {
   std::string obstacle(const TakeoverTerms& terms) const;
   // Requires that there is no obstacle.
   void begin(Instant now, const TakeoverTerms& terms);
+  // This member had committed on these terms before its restart, and may have voted.
+  void resume(const TakeoverTerms& terms);
   // No request of this member's is on its way to the source any more.
   void on_drained(std::vector<std::uint16_t> ports);
   // The attempt for which the source is to be asked where its stream ends; 0: none.

@@ -33,7 +33,7 @@ NodeRecord first_record(const Settings& settings, const Membership& membership) 
   self.tries_tcp = true;
   self.has_state = membership.saved && membership.saved->electorate.version > 0;
   self.founding = membership.saved ? membership.saved->founding : 0;
-  self.bootstrap_expect = settings.cluster->bootstrap_expect;
+  self.bootstrap_expect = founding_members(settings, *membership.file);
   return self;
 }
 
@@ -45,7 +45,7 @@ GossipTimes gossip_times(const ClusterSettings& cluster) {
   return times;
 }
 
-LeadershipSettings leadership_settings(const Settings& settings) {
+LeadershipSettings leadership_settings(const Settings& settings, const NodeRecord& self) {
   LeadershipSettings wanted;
   wanted.cluster = settings.cluster->name;
   wanted.node = settings.node.id;
@@ -54,7 +54,7 @@ LeadershipSettings leadership_settings(const Settings& settings) {
   wanted.tunnel_tree = settings.cluster->tunnel_tree;
   wanted.has_redis = settings.redis.has_value();
   wanted.wants_vote = votes(settings);
-  wanted.bootstrap_expect = settings.cluster->bootstrap_expect;
+  wanted.bootstrap_expect = self.bootstrap_expect;
   wanted.lease = milliseconds(settings.cluster->lease_ms);
   wanted.hold = milliseconds(settings.hold.timeout_ms);
   wanted.force_after = milliseconds(settings.cluster->force_after_ms);
@@ -74,7 +74,8 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       random_(membership_.boot),
       turns_(loop),
       gossip_(first_record(settings, membership_), gossip_times(*settings.cluster), now),
-      leadership_(leadership_settings(settings), membership_.saved, membership_.boot, now),
+      leadership_(leadership_settings(settings, gossip_.self()), membership_.saved,
+                  membership_.boot, now),
       back_pressure_(settings.back_pressure),
       participation_(*membership_.file),
       messenger_(

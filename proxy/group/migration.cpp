@@ -11,9 +11,6 @@
 namespace azimuth {
 namespace {
 
-// Holds the source's address while the local Redis copies from it, and afterwards kMigrationOver.
-constexpr const char* kMigrationFile = "source";
-constexpr std::string_view kMigrationOver = "over";
 constexpr Duration kSourcePollEvery = milliseconds(200);
 constexpr Duration kFirstPrimaryWithin = seconds(10);
 constexpr Duration kSourceFencedWithin = seconds(2);
@@ -39,15 +36,14 @@ Migration::Migration(uv_loop_t* loop, const Settings& settings, const StateFile&
 void Migration::start(uv_loop_t* loop, const TlsContexts& tls, Instant now,
                       std::function<void()> on_news) {
   if (!settings_.source || !settings_.redis || !votes(settings_)) return;
-  if (settings_.cluster->bootstrap_expect == 0) return;  // it founds no cluster
+  const std::uint32_t expected = gossip_.self().bootstrap_expect;
+  if (expected == 0) return;  // it founds no cluster
   tls_ = tls;
   report_.address = to_string(settings_.source->address);
-  const std::string mark = file_.read(kMigrationFile);
-  marked_ = mark == report_.address;
-  over_ = mark == kMigrationOver;
+  mark_ = load_source_mark(file_);
+  over_ = mark_.over;
   // A cluster of one first listens whether there is one already.
-  const ClusterSettings& cluster = *settings_.cluster;
-  listen_until_ = now + milliseconds(cluster.bootstrap_expect == 1 ? cluster.lease_ms : 0);
+  listen_until_ = now + milliseconds(expected == 1 ? settings_.cluster->lease_ms : 0);
   watch_ = std::make_unique<SourceWatch>(
       loop, settings_, tls,
       SourceWatch::Hooks{std::move(on_news), [this] { return takeover_.wants_end(); },
@@ -75,7 +71,7 @@ void Migration::close() {
 bool Migration::on_round(Instant now, const GroupState& state, const GroupView& view) {
   if (!watch_ || !redis_.started()) return false;
   const auto shown = [this] {
-    return std::tuple(report_, forwards(), takeover_.holds(), watch_->address());
+    return std::tuple(report_, forwards(), abstains(), takeover_.holds(), watch_->address());
   };
   const auto before = shown();
   watch_cluster(state);
@@ -84,12 +80,11 @@ bool Migration::on_round(Instant now, const GroupState& state, const GroupView& 
     finish(now, view);
     return !watch_ || before != shown();
   }
-  if (!adopted_ && !voted_ && why_not_adopted(now).empty()) {
-    marked_ = adopted_ = marked_ || file_.replace(kMigrationFile, report_.address).ok();
-  }
+  if (!adopted_ && why_not_adopted(now).empty()) adopted_ = keep_mark();
   const Takeover::Sight seen = sight(now);
   synced_once_ = synced_once_ || seen.stage == TakeoverStage::kFollowing;
   takeover_.on_sight(now, seen);
+  if (takeover_.committed()) keep_mark();
   if (takeover_.holds() && ports_.empty()) ports_ = watch_->own_ports();
   if (!takeover_.holds()) ports_.clear();
   steer_redis(abstains() && adopted_);
@@ -116,10 +111,25 @@ bool Migration::on_round(Instant now, const GroupState& state, const GroupView& 
 }
 
 void Migration::watch_cluster(const GroupState& state) {
-  voted_ = state.promised > 0;
+  // A promise alone proves no takeover: a member makes one in any start without [source]. And one
+  // that had committed and promised nothing may go back to the source.
+  if (!adopted_ && mark_.committed && state.promised > 0) {
+    voted_ = adopted_ = true;
+    TakeoverTerms terms = *mark_.committed;
+    terms.keep_source = terms.keep_source || !marked();  // nobody asked to fence another server
+    takeover_.resume(terms);
+  }
   const std::vector<const NodeRecord*> nodes = gossip_.nodes();
   over_ =
       over_ || state.electorate.version > 0 || std::ranges::any_of(nodes, &NodeRecord::has_state);
+}
+
+// Whether data_dir says where this member stands.
+bool Migration::keep_mark() {
+  SourceMark wanted{report_.address, gossip_.self().bootstrap_expect, std::nullopt, over_};
+  if (takeover_.committed()) wanted.committed = takeover_.own().terms;
+  if (wanted != mark_ && save_source_mark(file_, wanted).ok()) mark_ = wanted;
+  return wanted == mark_;
 }
 
 Instant Migration::next_wakeup() const {
@@ -158,16 +168,18 @@ std::string Migration::why_not_begun(Instant now) const {
   const auto present = static_cast<std::size_t>(1 + std::ranges::count_if(nodes, [](auto* each) {
                                                   return each->member && is_present(each);
                                                 }));
-  const bool on = marked_ || std::ranges::any_of(takeover_.notices(), [](const auto& entry) {
+  const bool on = marked() || std::ranges::any_of(takeover_.notices(), [](const auto& entry) {
                     return entry.second.stage != TakeoverStage::kWaiting;
                   });
-  const std::size_t expected = settings_.cluster->bootstrap_expect;
+  const std::size_t expected = gossip_.self().bootstrap_expect;
   if (present < (on ? expected / 2 + 1 : expected)) return why_no_ballot();
+  // The others could take over without one that is cut off, and it would go on forwarding.
+  if (!marked() && present > expected) return why_no_ballot();
   return now < listen_until_ ? "waiting to hear from the other nodes" : "";
 }
 
 std::string Migration::why_not_adopted(Instant now) const {
-  if (marked_) return why_not_begun(now);
+  if (marked()) return why_not_begun(now);
   if (!watch_->trouble().empty()) return about_source(" cannot be asked: " + watch_->trouble());
   if (std::string why = why_not_begun(now); !why.empty()) return why;
   if (watch_->fenced()) {
@@ -188,6 +200,7 @@ std::string Migration::why_not_adopted(Instant now) const {
 // What health/membership.cpp asks of the first ballot, and that nobody who forwards is left out.
 std::string Migration::why_no_ballot() const {
   std::vector<std::string> away, left;
+  const std::size_t expected = gossip_.self().bootstrap_expect;
   std::size_t members = 1, voters = 1;
   for (const NodeRecord* each : gossip_.nodes()) {
     voters += is_present(each) && each->wants_vote;
@@ -195,12 +208,15 @@ std::string Migration::why_no_ballot() const {
     members += is_present(each);
     if (!is_present(each)) (each->status == NodeStatus::kLeft ? left : away).push_back(each->id);
     if (is_present(each) && !each->wants_vote && !each->redis_ready) away.push_back(each->id);
-    if (is_present(each) && each->bootstrap_expect != settings_.cluster->bootstrap_expect) {
+    if (is_present(each) && each->bootstrap_expect != expected) {
       return "bootstrap_expect differs between " + settings_.node.id + " and " + each->id +
              ": make them equal, the number of members";
     }
   }
-  const std::size_t expected = settings_.cluster->bootstrap_expect;
+  if (members > expected) {
+    return "there are " + std::to_string(members) + " members, and bootstrap_expect is " +
+           std::to_string(expected) + ": make it the number of members, on each";
+  }
   if (members < expected) away.insert(away.end(), left.begin(), left.end());
   if (!away.empty()) return "no word from " + listed(away) + ", and every member is needed";
   if (members < expected) {
@@ -217,8 +233,7 @@ Takeover::Sight Migration::sight(Instant now) const {
     if (each->member && each->wants_vote && is_present(each)) seen.others.push_back(each->id);
   }
   seen.absent = why_no_ballot();
-  if (voted_) seen.stage = TakeoverStage::kCommitted;
-  if (!adopted_ && !voted_) seen.why = why_not_adopted(now);
+  if (!adopted_) seen.why = why_not_adopted(now);
   if (!adopted_ && seen.why.empty()) seen.why = "node.data_dir cannot be written";
   if (!adopted_ || voted_) return seen;
 
@@ -252,6 +267,7 @@ Takeover::Sight Migration::sight(Instant now) const {
 }
 
 std::string Migration::text(const Takeover::Sight& seen) const {
+  if (takeover_.committed() && abstains()) return "node.data_dir cannot be written";
   if (takeover_.committed()) return about_source(" is left, and the first primary is elected");
   if (!forwards()) return seen.why;
   const std::string serves = about_source(" serves the clients; ");
@@ -327,7 +343,7 @@ void Migration::on_end(std::uint64_t attempt, const ParsedReply& clients, bool a
 // The source is fenced only once the cluster serves, so a takeover that fails leaves it as it was.
 void Migration::finish(Instant now, const GroupView& view) {
   const TakeoverTerms& terms = takeover_.own().terms;
-  const bool took_part = takeover_.committed() && adopted_;
+  const bool took_part = takeover_.committed();
   report_.stage = "over";
   report_.obstacle.clear();
   report_.fails = false;
@@ -338,21 +354,18 @@ void Migration::finish(Instant now, const GroupView& view) {
     return;
   }
   if (took_part && fence_by_ == kNever) {
-    fence_by_ = now + (terms.keep_source ? Duration{} : kSourceFencedWithin);
+    fence_by_ = now + kSourceFencedWithin;
     if (!terms.keep_source) watch_->fence();
-    config::Request request{config::Request::Step::kCommit, {}};
-    for (const auto& [name, rules] : watch_->copied_users()) {
-      request.change.names.push_back({config::Kind::kUser, name});
-    }
-    if (view.leading && !request.change.names.empty()) {
-      config_.request(std::move(request), kUsersSharedWithin, [](const config::Verdict& verdict) {
-        if (verdict.kind == config::Verdict::Kind::kDone) return;
-        log_warning("source_users_not_saved", {{"reason", verdict.why}});
-      });
-    }
   }
   if (took_part) {
-    if (!watch_->fence_result() && now < fence_by_) return watch_->poll(false);
+    // A restart forgets which users were copied, and that of Redis forgets the users too.
+    const bool lacks_users = voted_ && view.leading && !watch_->has_copied_users();
+    const bool lacks_fence = !terms.keep_source && !watch_->fence_result();
+    if ((lacks_users || lacks_fence) && now < fence_by_) return watch_->poll(lacks_users);
+    if (lacks_users) {
+      log_warning("source_users_not_saved", {{"reason", "they could not be copied again"}});
+    }
+    if (view.leading) share_users();
     const std::string why = watch_->fence_result().value_or("it does not answer");
     report_.text = about_source(
         terms.keep_source ? " still takes writes, which the cluster does not get"
@@ -360,13 +373,24 @@ void Migration::finish(Instant now, const GroupView& view) {
                           : " could not be fenced (" + why.substr(0, why.find(", with args")) +
                             "): stop it, since the cluster does not get its writes");
   }
-  if (file_.read(kMigrationFile) != kMigrationOver &&
-      !file_.replace(kMigrationFile, kMigrationOver)) {
+  if (!mark_.over && !keep_mark()) {
     log_warning("source_not_marked", {{"advice", "remove [source] from the settings"}});
   }
   log_info("source", {{"stage", report_.stage}, {"text", report_.text}});
   settle(took_part ? "" : "a cluster has been founded without this member");
   retired_ = std::move(watch_);
+}
+
+void Migration::share_users() {
+  config::Request request{config::Request::Step::kCommit, {}};
+  for (const auto& [name, rules] : watch_->copied_users()) {
+    request.change.names.push_back({config::Kind::kUser, name});
+  }
+  if (request.change.names.empty()) return;
+  config_.request(std::move(request), kUsersSharedWithin, [](const config::Verdict& verdict) {
+    if (verdict.kind == config::Verdict::Kind::kDone) return;
+    log_warning("source_users_not_saved", {{"reason", verdict.why}});
+  });
 }
 
 void Migration::settle(const std::string& why_not) {

@@ -21,6 +21,7 @@
 #include "proxy/group/member_redis.h"
 #include "proxy/group/messenger.h"
 #include "proxy/group/report.h"
+#include "proxy/group/source_mark.h"
 #include "proxy/group/source_tunnel.h"
 #include "proxy/group/source_watch.h"
 #include "proxy/group/state_file.h"
@@ -52,10 +53,12 @@ class Migration {
   // `answer` is called once: when the cluster has a primary, or with the reason why not.
   void take_over(Instant now, const TakeoverTerms& terms, Wishes::Answer answer);
 
-  // This member must have no part in a first ballot yet.
-  bool abstains() const { return watch_ && !over_ && !takeover_.committed(); }
+  // This member must have no part in a first ballot yet: not before its commit is on the disk.
+  bool abstains() const { return watch_ && !over_ && !(takeover_.committed() && mark_.committed); }
   // This member sends requests to the source, its own clients' and other nodes'.
-  bool forwards() const { return abstains() && adopted_ && watch_->address().size != 0; }
+  bool forwards() const {
+    return abstains() && adopted_ && !takeover_.committed() && watch_->address().size != 0;
+  }
   // What the local Redis is to be, instead of what leadership says.
   std::optional<RedisOrder> order() const;
   // Makes the source the primary of `topology`, if this node has a way there.
@@ -64,6 +67,8 @@ class Migration {
 
  private:
   void watch_cluster(const GroupState& state);
+  bool keep_mark();
+  bool marked() const { return mark_.address == report_.address; }
   std::string why_not_begun(Instant now) const;
   std::string why_not_adopted(Instant now) const;
   std::string why_no_ballot() const;
@@ -71,6 +76,7 @@ class Migration {
   void steer_redis(bool copies);
   void on_end(std::uint64_t attempt, const ParsedReply& clients, bool again);
   void finish(Instant now, const GroupView& view);
+  void share_users();
   void settle(const std::string& why_not);
   std::string text(const Takeover::Sight& seen) const;
   std::string about_source(const std::string& what) const;
@@ -89,11 +95,11 @@ class Migration {
   std::unique_ptr<SourceWatch> retired_;  // until the next tick: one of its hooks may be running
   Instant listen_until_{}, poll_at_{};
 
-  bool marked_ = false;   // data_dir says that the local Redis holds a copy of this source
-  bool adopted_ = false;  // ... and this process has found it right to go on with that
+  SourceMark mark_;       // as it is on the disk
+  bool adopted_ = false;  // this process has found it right to copy from the source
   bool copies_ = false, synced_once_ = false;
-  bool over_ = false;  // there is a cluster
-  bool voted_ = false;
+  bool over_ = false;                 // there is a cluster
+  bool voted_ = false;                // in a takeover, before this process began
   std::vector<std::uint16_t> ports_;  // of the connections to the source when the hold began
   std::string gateway_;               // the member that this node goes through; empty: none
 

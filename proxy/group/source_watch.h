@@ -51,6 +51,8 @@ class SourceWatch {
   // Why clients that log in at the source could not at the local Redis; empty if they could.
   std::string why_logins_fail() const;
   const UserRules& copied_users() const { return copied_; }
+  // The source answers, and the local Redis has all of its users.
+  bool has_copied_users() const { return trouble_.empty() && copied_ == wanted_users(); }
 
   // The next round fences the source. The result is its error, or empty; nothing until it answers.
   void fence() { wants_fence_ = true; }

@@ -73,7 +73,9 @@ std::string settings_text(const Plan& plan) {
     seeds += (seeds.empty() ? "" : ", ") + azimuth::quoted(to_string(seed));
   }
   if (!is_first) raw("seeds", "[" + seeds + "]", "the nodes that were there before");
-  raw("bootstrap_expect", "0", "the cluster exists: this node founds no other");
+  raw("bootstrap_expect", "0",
+      plan.source ? "without its data_dir, this node neither copies nor founds a cluster"
+                  : "the cluster exists: this node founds no other");
   return text + plan.shared;
 }
 

@@ -27,7 +27,7 @@
 namespace azimuth::setup {
 namespace {
 
-constexpr Duration kPatience = seconds(30);  // for a node that is not copying
+constexpr Duration kPatience = seconds(30);       // for a node that is not copying
 constexpr Duration kSourcePatience = seconds(4);  // ... and whose source stays in the way
 constexpr Duration kProgressEvery = seconds(3);
 
@@ -201,9 +201,9 @@ int carry_out(const Options& options, const Home& home, const Plan& plan,
     throw Refusal(status.error().message);
   }
   files.keep();
-  // Else a node that lost its data_dir would found a second cluster. With a source the cluster is
-  // yet to be founded, and afterwards the source's fence stops such a node.
-  if (plan.founds && !plan.source) {
+  // Else a node that lost its data_dir would found a second cluster, or serve a stale source.
+  // One that copies from a source has noted that in its data_dir by now, and goes on.
+  if (plan.founds) {
     Plan founded = plan;
     founded.founds = false;
     files.revise(founded);

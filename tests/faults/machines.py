@@ -35,7 +35,9 @@ case "$*" in
   "restart azimuth.service")
     setsid setpriv --reuid azimuth --regid azimuth --clear-groups COMMAND </dev/null >>/run/journal 2>&1 &
     echo $! > /run/azimuth.pid ;;
-  *"disable --now azimuth.service") kill "$(cat /run/azimuth.pid)" ;;
+  *"disable --now azimuth.service")  # systemd returns when the service has ended
+    pid=$(cat /run/azimuth.pid)
+    kill "$pid" && while grep -qs '^State:.[^Z]' "/proc/$pid/status"; do sleep 0.05; done ;;
 esac
 """
 

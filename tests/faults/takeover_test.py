@@ -9,13 +9,14 @@ leaves the source and its clients as they were.
 # full: release --rounds 10 --only under_writers
 import argparse
 import os
+import pathlib
 import re
 import shutil
 import subprocess
 from typing import Any
 
 import netns
-from machines import Machines
+from machines import Machine, Machines
 from netns import Place, PlacedCluster, PlacedNode, PlacedRedis
 from writers import Writers
 
@@ -102,6 +103,15 @@ def at(node: PlacedNode, *command: Any, login: tuple[str, ...] = ()) -> Any:
     with node.client() as client:
         assert not login or client.cmd("AUTH", *login) == "OK"
         return client.cmd(*command)
+
+
+def restart(machine: Machine, lose_data: bool = False) -> None:
+    machine.power_off()
+    if lose_data:
+        for path in (machine.root / "lib/azimuth").iterdir():
+            shutil.rmtree(path) if path.is_dir() else path.unlink()
+    machine.boot()
+    machine.run("systemctl", "restart", "azimuth.service")
 
 
 def assert_no_error(writers: Writers) -> None:
@@ -259,6 +269,57 @@ def other_data_and_a_refused_psync_are_named_and_a_lost_source_can_be_left(stage
 
 
 @only_azimuth
+def a_member_that_began_without_the_source_starts_no_takeover(stage: Stage) -> None:
+    with Moving(stage) as cluster:
+        a1 = cluster.nodes[0]
+        with_source, a1.more_text = a1.more_text, ""
+        cluster.begin()
+        state = pathlib.Path(a1.data_dir, "group.state")
+        wait_until(lambda: state.exists() and re.search(r"promised [1-9]", state.read_text()), 30, "a1 holds a ballot")
+        a1.end()
+        a1.more_text = with_source
+        a1.start()
+        cluster.wait_following()
+        assert at(a1, "SET", "k", "v") == "OK"
+        assert cluster.at_source("APPEND", "k", "w") == 2
+        cluster.take_over()
+        assert at(a1, "GET", "k") == b"vw"
+
+
+@only_azimuth
+def a_member_that_restarts_before_the_fence_keeps_to_the_terms(stage: Stage) -> None:
+    with Moving(stage, members=1) as cluster:
+        node = cluster.nodes[0]
+        cluster.begin()
+        cluster.wait_following()
+        cluster.take_over("--keep-source")
+        # The moment between the vote and the fence is too short to hit, so its file is put back.
+        for terms, words in (("committed keep-source", "still takes writes"), ("committed", "refuses writes now")):
+            node.end()
+            pathlib.Path(node.data_dir, "source").write_text(f"{cluster.source.endpoint} 1 {terms}")
+            assert cluster.at_source("SET", "k", "v") == "OK"
+            cluster.at_source("ACL", "SETUSER", "app", "on", ">app-secret", "~app:*", "+@all")
+            node.start()
+            wait_until(lambda: words in source_of(node).get("text", ""), 30, words)
+        assert cluster.at_source("SET", "k", "v").startswith("NOREPLICAS")
+        saved = pathlib.Path(node.data_dir, "cluster.config")
+        wait_until(lambda: saved.exists() and b"~app:*" in saved.read_bytes(), 20, "the user is saved")
+
+
+@only_azimuth
+def more_members_than_expected_are_named(stage: Stage) -> None:
+    with Moving(stage) as cluster:
+        cluster.bootstrap = 2
+        for node in cluster.nodes[:2]:
+            node.start()
+        wait_says(cluster.nodes[0], "takeover may be run")
+        cluster.nodes[2].start()
+        for node in cluster.nodes:
+            wait_says(node, "bootstrap_expect is 2")
+        cluster.wait_refusal("3 members", "bootstrap_expect is 2")
+
+
+@only_azimuth
 def init_from_a_source_leads_to_a_cluster_that_others_join(stage: Stage) -> None:
     with Machines(stage) as machines:
         old, a, b = machines.add("old"), machines.add("a"), machines.add("b")
@@ -267,7 +328,7 @@ def init_from_a_source_leads_to_a_cluster_that_others_join(stage: Stage) -> None
         before = a.files()
         wrong = a.start("azimuth", "init", "--from", f"redis://:mistyped@{old.address}")
         assert wrong.exit_code() == 1 and "WRONGPASS" in wrong.output(), wrong.output()
-        assert a.files() == before
+        assert a.files() == before, set(a.files().items()) ^ set(before.items())
 
         said = a.run("azimuth", "init", "--from", f"redis://:old-secret@{old.address}")
         assert "azimuth takeover" in said and "old-secret" not in said + a.settings.read_text(), said
@@ -275,9 +336,17 @@ def init_from_a_source_leads_to_a_cluster_that_others_join(stage: Stage) -> None
         assert b.ask("APPEND", "k", "w", host=a.address, password="old-secret") == 2
         early = b.start("azimuth", "join", token)
         assert early.exit_code() == 1 and "azimuth takeover" in early.output(), early.output()
+        restart(a)
         wait_until(lambda: a.start("azimuth", "takeover").exit_code() == 0, 40, "a takeover")
         assert "b is a member" in b.run("azimuth", "join", token)
         assert b.ask("GET", "k", password="old-secret") == b"vw"
+
+        # The source has lost its fence, and the first node its disk, with nobody to tell it of the cluster.
+        assert old.ask("CONFIG", "SET", "min-replicas-to-write", "0", port=6379, password="old-secret") == "OK"
+        b.power_off()
+        restart(a, lose_data=True)
+        wait_until(lambda: "waiting to hear from a member" in a.status().get("why", ""), 30, "a waits for its cluster")
+        assert "source" not in a.status()["cluster"]
 
 
 if __name__ == "__main__":

@@ -98,7 +98,7 @@ TEST_CASE("takeover: a silent member is named, and the others go back", "[takeov
 TEST_CASE("takeover: members that went back finish what another has committed", "[takeover]") {
   Trio trio;
   trio.run(seconds(1));
-  trio.nodes[0].machine.on_sight(trio.now, {TakeoverStage::kCommitted, {}, {}, {}, 0, {}, {}});
+  trio.nodes[0].machine.resume({});
   trio.run(seconds(1));
   CHECK(trio.committed() == 3);
   CHECK(trio.furthest() == trio.written);
