@@ -120,6 +120,11 @@ def writer_at(cluster: PlacedCluster, machine: Machine) -> Application:
     return Application(cluster, lambda: redis.Redis(machine.place.address, machine.redis.port))
 
 
+def copies_taken(nodes: list[Machine]) -> list[int]:
+    """By the replicas' logs: INFO's sync_full also counts the tap, on Redis 6."""
+    return [node.redis.log().count(b"Full resync from") for node in nodes]
+
+
 def start(machine: Machine) -> None:
     machine.start()
     wait_until(lambda: machine.events("redis_up"), what="it has seen its Redis")
@@ -191,7 +196,7 @@ def a_primary_with_replicas_is_elected_without_a_copy(stage: Stage) -> None:
             assert live.ask("CONFIG", "SET", "min-replicas-to-write", "1") == "OK"
             wait_until(lambda each=live: each.ask("SET", "k", "v") == "OK", what="a replica that counts")
             application = writer_at(cluster, live)
-            copies = cluster.full_syncs()
+            copies = copies_taken(nodes)
             first.founds_alone()
             start(first)
             wait_until(lambda each=first: each.says("start azimuth beside that primary"), what="the reason")
@@ -201,7 +206,7 @@ def a_primary_with_replicas_is_elected_without_a_copy(stage: Stage) -> None:
                 start(node)
             assert cluster.wait_whole() is live
             application.has_lost_nothing(*nodes)
-            cluster.assert_no_full_sync(copies)
+            assert copies_taken(nodes) == copies
 
 
 @only_azimuth
@@ -268,7 +273,7 @@ def replace_sentinels(cluster: PlacedCluster, nodes: list[Machine], sentinels: l
     first, live, _ = nodes
     listed = [(each.host, each.port) for each in sentinels]
     application = Application(cluster, lambda: redis.sentinel.Sentinel(listed).master_for(NAME))
-    copies = cluster.full_syncs()
+    copies = copies_taken(nodes)
     live.founds_alone()
     for index in (1, 0, 2):
         sentinels[index].kill()
@@ -284,7 +289,7 @@ def replace_sentinels(cluster: PlacedCluster, nodes: list[Machine], sentinels: l
 
     application.restarts.set()
     wait_until(lambda: not any(node.status()["cluster"]["bypass"] for node in nodes), what="nobody goes past azimuth")
-    cluster.assert_no_full_sync(copies)
+    assert copies_taken(nodes) == copies
     cluster.lead_by("a1")
     application.has_lost_nothing(*nodes)
 
