@@ -146,7 +146,10 @@ void Machine::on_job(Instant now, const Job& job) {
   unfenced_ = is_primary();
   if (job.kind == Job::Kind::kUnfence) return;
   State done{Stage::kDone, state_.plan, job.text};
-  for (const auto& [node, answer] : answers_) done.report += answer.text;
+  // At another node, `answers_` is of an attempt that was refused while it was the primary.
+  if (is_primary()) {
+    for (const auto& [node, answer] : answers_) done.report += answer.text;
+  }
   if (const Outcome saved = save(std::move(done)); !saved.ok()) {
     trouble_ = node_ + ": " + saved.error().message;
   }

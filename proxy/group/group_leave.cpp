@@ -56,8 +56,8 @@ std::string Group::why_not_leave() const {
   if (participation_.will_leave()) return id + " is stopping";
   if (dissolver_.runs_redis()) {
     return id + " runs its Redis itself (redis.command), so that Redis would end with azimuth. " +
-           "At one member after the other, start a redis-server of your own, put its " +
-           "redis.address in place of redis.command, and restart azimuth";
+           "At one member after the other, start your own redis-server with the same " +
+           "requirepass, put its redis.address in place of redis.command, and restart azimuth";
   }
   if (is_split_epoch(view.epoch)) return "the cluster is split";
   if (!view.leader_ready || view.handing_over || state.promised != view.epoch) {

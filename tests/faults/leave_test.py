@@ -337,7 +337,9 @@ def a_redis_of_azimuths_own_is_replaced_first(stage: Stage) -> None:
         owner.end()
         owner.redis, owner.more_text = plain, ""
         owner.start()
+        cluster.lead_by(owner.id)
         wait_until(lambda: leave(stage, owner, "--yes").returncode == 0, 40, "it leaves")
+        assert "runs its Redis itself" not in str(leave(stage, owner, "--yes").stdout)
         assert ask(plain, "GET", "key") == b"value"
 
 
