@@ -10,7 +10,7 @@ namespace azimuth {
 namespace {
 
 constexpr std::size_t kSourceReplyBytesMax = 64 * kMiB;  // CLIENT LIST
-constexpr std::size_t kSourceUsersMax = 16 * 1024;
+constexpr std::size_t kSourceUsersMax = std::size_t{16} * 1024;
 constexpr std::size_t kUsersRefusalBytesMax = 160;
 constexpr std::string_view kSourceFenceName = "min-replicas-to-write";
 constexpr std::string_view kSourceFence = "999999";
