@@ -12,9 +12,11 @@ class CommandPipes::CommandPipe final : public Pipe {
     attach_accepted(fd, nullptr);
   }
   using Pipe::join;
-  bool ended() const { return stream() == nullptr; }
+  using Pipe::finished;
 
   void on_stream_open() override {}
+  // Redis closes the connection behind a backup, whose reader may not have caught up.
+  void on_stream_end(StreamEnd, std::uint64_t) override { end_when_written(); }
   void on_stream_hold() override { finish(StreamEnd::kDone); }
 
  private:
@@ -33,7 +35,7 @@ void CommandPipes::open(Links& links, int fd, const SocketAddress& address, std:
     ::close(fd);
     return;
   }
-  std::erase_if(pipes_, [](const auto& pipe) { return pipe->ended(); });
+  std::erase_if(pipes_, [](const auto& pipe) { return pipe->finished(); });
   scratch_.resize(kStreamTurnBytes);
   CommandPipe& pipe =
       *pipes_.emplace_back(std::make_unique<CommandPipe>(links.loop(), scratch_, fd));

@@ -80,6 +80,7 @@ void Pipe::flush() {
     written_ += static_cast<std::uint64_t>(n);
     queue_.consume(static_cast<std::size_t>(n));
   }
+  if (ending_ && !want_write_) return finish(StreamEnd::kDone);
   if (paused_ && queue_.size() <= window() / 8) {
     paused_ = false;
     if (stream_ != nullptr) stream_->pause_reading(false);
@@ -91,6 +92,14 @@ void Pipe::on_stream_end(StreamEnd, std::uint64_t) {
   stream_ = nullptr;
   flush();  // what had come before the end, as far as it may go
   finish(StreamEnd::kDone);
+}
+
+void Pipe::end_when_written() {
+  stream_ = nullptr;
+  ending_ = true;
+  flush();
+  if (!want_write_) return finish(StreamEnd::kDone);
+  if (!finished_) update_poll();
 }
 
 // --- from the socket to the stream -------------------------------------------------------------

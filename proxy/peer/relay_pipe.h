@@ -48,6 +48,9 @@ class Pipe : public StreamUser {
   void queue_copy(std::string_view bytes);
   Stream* stream() const { return stream_; }
   bool connecting() const { return connecting_; }
+  bool finished() const { return finished_; }
+  // Like on_stream_end(), but the socket stays open until it has taken all that the stream brought.
+  void end_when_written();
   // What is being written may have come to a halt in the middle of a word.
   bool midway() const { return !connecting_ && (!queue_.empty() || want_write_); }
 
@@ -93,6 +96,7 @@ class Pipe : public StreamUser {
   bool stream_full_ = false;  // the stream takes nothing now
   bool paused_ = false;       // the stream is to bring nothing now
   bool broken_ = false;  // the socket takes nothing any more, and may have something left to say
+  bool ending_ = false;  // the stream is gone, and what it brought is still being written
   bool finished_ = false;
   OutQueue queue_{OutQueue::kLongTailBytes};
   std::uint64_t written_ = 0;

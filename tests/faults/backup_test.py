@@ -10,6 +10,7 @@ import os
 import pty
 import resource
 import subprocess
+import time
 
 import netns
 from backups import (DEBUG, azimuth, command_line, digest, digest_of_file, fails, fill, folder, succeeds,
@@ -52,6 +53,22 @@ def every_node_takes_it_from_a_replica_with_the_last_write(stage: Stage) -> None
         wait_until(lambda: sum(each["ready"] for each in primary.status()["members"]) == 1, what="no replica")
         fails(azimuth(stage, primary, "backup", file), "no replica is in sync", "--from-primary")
         succeeds(azimuth(stage, primary, "backup", file, "--from-primary"), f"from the primary {primary.id}")
+
+
+@only_azimuth
+def a_slow_reader_gets_the_end_of_another_nodes_copy(stage: Stage) -> None:
+    """Redis has closed its connection by then. How much is still on its way depends on the size."""
+    with Cluster(stage, members=2) as cluster:
+        primary = wait_seen_whole(cluster)
+        with primary.client() as client:
+            fill(client, "key", 500, 12_000)
+            for turn in range(10):
+                fill(client, f"more{turn}", 1, 25_000)
+                with subprocess.Popen(command_line(stage, primary, "backup", "-"), stdout=subprocess.PIPE) as process:
+                    assert process.stdout
+                    while os.read(process.stdout.fileno(), 65536):
+                        time.sleep(0.003)
+                assert process.returncode == 0, turn
 
 
 @only_azimuth
