@@ -62,6 +62,7 @@ TEST_CASE("I5: what a reader may hold, and nobody can place, is not overwritten 
   World world;
   three_and_a_reader(world);
   azimuth::test::FakeRedis& reader = world.node("d4").redis;
+  std::string advice = "AZIMUTH ELECT FORCE d4";
   SECTION("it has restarted from a file that keeps no lineage") {
     world.start_redis("d4", {"x"});
     restart_redises(world, kVoters, {});
@@ -70,6 +71,7 @@ TEST_CASE("I5: what a reader may hold, and nobody can place, is not overwritten 
   }
   SECTION("it is being loaded") {
     reader.loading = reader.copying = true;
+    advice = "wait until the Redis of d4 has loaded its data";
     restart_redises(world, kVoters, {});
     world.run(5000);
   }
@@ -80,7 +82,7 @@ TEST_CASE("I5: what a reader may hold, and nobody can place, is not overwritten 
   }
   CHECK(world.leader().empty());
   for (const std::string& id : kVoters)
-    CHECK_THAT(world.machine(id).view().why, Catch::Contains("AZIMUTH ELECT FORCE d4"));
+    CHECK_THAT(world.machine(id).view().why, Catch::Contains(advice));
 }
 
 TEST_CASE("a reader that has nothing to lose keeps nobody waiting") {

@@ -19,10 +19,14 @@ Electorate largest_electorate() {
 
 // By kind, how many bytes shorter what an older release writes may be: before each field that was
 // appended.
-const std::map<std::size_t, std::set<std::size_t>> kAppended{
-    {0, {5, 4, 2, 1}}, {1, {10, 9, 5, 3, 2}},   {4, {7, 5, 4, 3, 2, 1}},
-    {5, {2, 1}},       {6, {1, 2, 5, 8, 7, 6}}, {8, {3, 2, 1}},
-    {10, {1}},         {15, {5, 4, 2, 1}}};
+const std::map<std::size_t, std::set<std::size_t>> kAppended{{0, {5, 4, 2, 1}},
+                                                             {1, {10, 9, 5, 3, 2}},
+                                                             {4, {7, 5, 4, 3, 2, 1}},
+                                                             {5, {2, 1}},
+                                                             {6, {6, 7, 8, 11, 12, 13, 14}},
+                                                             {8, {3, 2, 1}},
+                                                             {10, {1}},
+                                                             {15, {5, 4, 2, 1}}};
 
 std::vector<GroupMessage> one_of_each() {
   Renew renew{UINT64_MAX, UINT64_MAX, UINT64_MAX, UINT64_MAX, true, UINT64_MAX,
@@ -39,6 +43,7 @@ std::vector<GroupMessage> one_of_each() {
   promise.appended = {2, 55};
   promise.apart = 12;
   promise.restored = true;
+  promise.provenance.replid = "r";
   promise.electorate = largest_electorate();
   return {renew,
           Grant{3, 4, 5,  true,  false, 6,    true, true, false, 7,
