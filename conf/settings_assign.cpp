@@ -87,6 +87,7 @@ std::string check_text(const SettingRow& row, std::string_view text) {
   }
   if (row.text == TextRule::kPath || (folder && text.empty())) return odd_path(row, text);
   if (row.text != TextRule::kName && row.text != TextRule::kPlace) return {};
+  if (row.text == TextRule::kPlace && text.empty()) return {};  // none, as from an absent label
   if (const auto source = place_source(text); source && row.text == TextRule::kPlace) {
     const std::string_view fault = fault_of(*source);
     return fault.empty() ? "" : key + " = " + quoted_in_error(text) + ' ' + std::string(fault);

@@ -98,6 +98,9 @@ What a node of a cluster remembers across restarts.
 .B AZIMUTH_CONFIG
 The settings file to read instead of /etc/azimuth/azimuth.toml.
 .TP
+.B AZIMUTH_SET
+Settings that override the file's, one SECTION.KEY=VALUE a line.
+.TP
 .B AZIMUTH_ADMIN_PASSWORD
 The admin.password of the node that a command asks.
 .TP

@@ -7,11 +7,13 @@
 #include <filesystem>
 #include <utility>
 
+#include "conf/plain_text.h"
 #include "conf/quoted.h"
 #include "conf/settings.h"
 #include "conf/settings_assign.h"
 #include "conf/settings_table.h"
 #include "conf/url.h"
+#include "health/config/change.h"
 #include "proxy/control/places.h"
 #include "proxy/control/reload.h"
 #include "proxy/control/status_client.h"
@@ -41,9 +43,19 @@ bool read_text(const std::string& name, std::string& text) {
   return file.ok();
 }
 
-// The command line as overrides of the settings in `text`. It numbers the keys with a "+".
+std::vector<std::string> overrides_in_environment() {
+  const char* const value = std::getenv(kOverridesVariable);
+  std::vector<std::string> lines;
+  for (const std::string& line : config::split(value != nullptr ? value : "", '\n')) {
+    if (!trimmed(line).empty()) lines.emplace_back(trimmed(line));
+  }
+  return lines;
+}
+
+// The environment and the command line as overrides of the settings in `text`. It numbers the keys
+// with a "+".
 std::vector<std::string> overrides_of(SettingsArguments& arguments, std::string_view text) {
-  std::vector<std::string> overrides;
+  std::vector<std::string> overrides = overrides_in_environment();
   std::string added;
   for (Shorthand& each : arguments.shorthands) {
     if (const size_t plus = each.key.find('+'); plus != std::string::npos) {

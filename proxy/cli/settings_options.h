@@ -12,6 +12,7 @@ namespace azimuth::cli {
 
 inline constexpr const char* kUsualSettingsFile = "/etc/azimuth/azimuth.toml";
 inline constexpr const char* kSettingsVariable = "AZIMUTH_CONFIG";  // names another usual file
+inline constexpr const char* kOverridesVariable = "AZIMUTH_SET";    // each line is like a --set
 
 // The file for a command that names none: that of kSettingsVariable, or kUsualSettingsFile if it
 // can be read. Otherwise "".

@@ -78,6 +78,20 @@ def check_positions_every_error(stage):
 
 
 @only_azimuth
+def the_environment_overrides_the_file_and_the_command_line_both(stage):
+    def check(lines, *arguments):
+        return subprocess.run([stage.binary, "check", name, *arguments], env={"AZIMUTH_SET": lines},
+                              capture_output=True, text=True, timeout=30)
+
+    name = write('[node]\nzone = "env:NO_SUCH_ZONE"\n[redis]\naddress = "127.0.0.1:6379"\n')
+    good = "listen.0.address=127.0.0.1:6380\r\n\n  node.zone=\n"  # an empty zone is none
+    assert check(good).returncode == 0
+    assert "from 1 to 64" in check(good + "node.workers=0").stderr
+    assert check(good + "node.region=env:NO_SUCH_REGION").returncode == 2
+    assert check(good + "node.region=env:NO_SUCH_REGION", "--set", "node.region=r").returncode == 0
+
+
+@only_azimuth
 def check_looks_at_the_cluster_s_key(stage):
     key = write(azimuth(stage, "keygen").stdout)
     os.chmod(key, 0o600)
