@@ -146,7 +146,7 @@ endif()
 
 # --- Programs that start real processes ---
 
-file(GLOB programs CONFIGURE_DEPENDS e2e/*_test.py faults/*_test.py packaging/*_test.py)
+file(GLOB programs CONFIGURE_DEPENDS e2e/*_test.py faults/*_test.py lab/*_test.py packaging/*_test.py)
 foreach(path ${programs})
   azimuth_program(${path})
 endforeach()

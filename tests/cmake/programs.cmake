@@ -23,6 +23,8 @@ function(azimuth_program path)
   set(command ${python} ${path} --azimuth $<TARGET_FILE:azimuth>)
   if(program MATCHES "^packaging")
     list(APPEND scheduling LOCK packages)  # they install from the build directory, and share a root file system
+  elseif(program MATCHES "^lab")
+    list(APPEND scheduling LOCK lab)  # a start of Kubernetes takes all cores
   endif()
   file(STRINGS ${path} load REGEX "^# load:")
   if(load MATCHES "^# load: ([0-9]+) s, ([0-9]+) % of a core$")
@@ -32,7 +34,9 @@ function(azimuth_program path)
   endif()
 
   file(STRINGS ${path} marks REGEX "^# (run|full):")
-  if(NOT marks)
+  if(NOT marks AND program MATCHES "^lab")
+    set(marks "# full: release")
+  elseif(NOT marks)
     set(marks "# run: dev")
   endif()
   foreach(mark ${marks})
@@ -49,7 +53,7 @@ function(azimuth_program path)
   endforeach()
 
   # Entries that need no mark: every program as it is in the release build, and all of what TSan runs in part.
-  if(build STREQUAL "release" AND NOT program MATCHES "^packaging")
+  if(build STREQUAL "release" AND NOT program MATCHES "^(lab|packaging)")
     if(NOT TEST ${program})
       azimuth_entry(${program} ${scheduling} COMMAND ${command})
     endif()

@@ -1,0 +1,142 @@
+"""The lab's cgroups, of version 1 or 2. They lie below the caller's own, so the caller's limits still hold.
+
+    caller's / azimuth-lab-ID / HOST / daemons       the host's own processes
+                                     / kubepods ...  what its engine makes
+
+In version 2 a cgroup that hands controllers down can hold no process. The processes of the caller's cgroup therefore
+wait in its child `azimuth-callers` while a lab runs, which is done only to a cgroup that was delegated.
+"""
+import contextlib
+import fcntl
+import os
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+MOUNT = Path("/sys/fs/cgroup")
+VERSION = 2 if (MOUNT / "cgroup.controllers").exists() else 1
+NEEDED = {1: {"cpu", "cpuacct", "cpuset", "devices", "freezer", "memory", "pids"}, 2: {"cpu", "memory", "pids"}}
+PREFIX = "azimuth-lab-"
+CALLERS = "azimuth-callers"
+DAEMONS = "daemons"
+WEIGHT = 4  # against other processes; with the default, all hosts together would get the share of one compiler
+REMOVAL_SECONDS_MAX = 120
+DELEGATE = "run it under `systemd-run --scope -p Delegate=yes`"
+
+
+class Unusable(Exception):
+    """This machine's cgroups cannot hold a lab."""
+
+
+def of_caller() -> dict[str, Path]:
+    """This process's cgroup in each mounted hierarchy, by the hierarchy's controllers; version 2 has the key ""."""
+    mounts = [line.split() for line in Path("/proc/self/mountinfo").read_text().splitlines()]
+    found = {}
+    for line in Path("/proc/self/cgroup").read_text().splitlines():
+        _, controllers, path = line.split(":", 2)
+        for _, _, _, root, point, *_, kind, _, options in mounts:
+            fits = kind == "cgroup" and controllers.split(",")[0] in options.split(",") if controllers else (
+                kind == "cgroup2")
+            if fits and Path(point).is_relative_to(MOUNT) and Path(path).is_relative_to(root):
+                group = point / Path(path).relative_to(root)
+                found[controllers] = group.parent if group.name == CALLERS else group
+    return found
+
+
+def words(file: Path) -> list[str]:
+    return file.read_text().split()
+
+
+def check(callers: dict[str, Path]) -> None:
+    """Raises Unusable unless a lab can be nested below these cgroups."""
+    offered = words(callers[""] / "cgroup.controllers") if VERSION == 2 else ",".join(callers).split(",")
+    if missing := NEEDED[VERSION] - set(offered):
+        advice = f": {DELEGATE}" if VERSION == 2 else ""
+        raise Unusable(f"this cgroup lacks the controllers {', '.join(sorted(missing))}{advice}")
+    if not all(os.access(group, os.W_OK) for group in callers.values()):
+        raise Unusable("the cgroups are read-only")
+    if VERSION == 2 and not is_delegated(callers[""]):
+        raise Unusable(f"the cgroup {callers['']} belongs to systemd: {DELEGATE}")
+
+
+def is_delegated(group: Path) -> bool:
+    marks = {"trusted.delegate", "user.delegate"}
+    return group == MOUNT or not Path("/run/systemd/system").exists() or any(
+        marks & set(os.listxattr(above)) for above in (group, *group.parents) if above.is_relative_to(MOUNT))
+
+
+@contextlib.contextmanager
+def locked(group: Path) -> Iterator[None]:
+    """Labs that start and end at once take turns at the caller's cgroup."""
+    descriptor = os.open(group, os.O_RDONLY)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(descriptor)
+
+
+def make(group: Path) -> None:
+    group.mkdir(exist_ok=True)
+    if VERSION == 1 and (group / "cpuset.cpus").exists():  # a new cpuset is empty, and takes no process
+        for name in ("cpuset.cpus", "cpuset.mems"):
+            (group / name).write_text((group.parent / name).read_text())
+
+
+def move_processes(source: Path, target: Path) -> None:
+    while pids := set(words(source / "cgroup.procs")) - {"0"}:  # 0: a process of another pid namespace
+        for pid in pids:
+            with contextlib.suppress(ProcessLookupError):
+                (target / "cgroup.procs").write_text(pid)
+
+
+def hand_down(group: Path, sign: str = "+") -> None:
+    """Gives the children of a cgroup of version 2 all its controllers, or with "-" takes them back."""
+    if VERSION == 2:
+        (group / "cgroup.subtree_control").write_text(" ".join(sign + c for c in words(group / "cgroup.controllers")))
+
+
+def split(group: Path, leaf: str) -> None:
+    """Moves a cgroup's processes into its child `leaf`, so that other children can have limits."""
+    make(group / leaf)
+    move_processes(group, group / leaf)
+    hand_down(group)
+
+
+def make_for_lab(group: Path) -> None:
+    caller = group.parent
+    with locked(caller):
+        if VERSION == 2 and (caller / "cgroup.type").exists():
+            split(caller, CALLERS)
+        elif VERSION == 2 and not NEEDED[2] <= set(words(caller / "cgroup.subtree_control")):
+            raise Unusable("the machine's root cgroup does not hand down cpu, memory and pids")
+        make(group)
+    hand_down(group)
+    for name, default in (("cpu.shares", 1024), ("cpu.weight", 100)):
+        if (group / name).exists():
+            (group / name).write_text(str(WEIGHT * default))
+
+
+def remove(groups: list[Path]) -> None:
+    """Removes these trees as soon as their processes, which must have been killed, are gone."""
+    deadline = time.monotonic() + REMOVAL_SECONDS_MAX
+    while left := [Path(folder) for group in groups for folder, _, _ in os.walk(group, topdown=False)]:
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"processes remain in {left[0]}")
+        for folder in left:
+            with contextlib.suppress(OSError):
+                if (folder / "freezer.state").exists():  # in version 1, a paused container does not die
+                    (folder / "freezer.state").write_text("THAWED")
+                folder.rmdir()
+        time.sleep(0.05)
+
+
+def remove_for_lab(groups: list[Path]) -> None:
+    """The last lab to end leaves the caller's cgroup as the first one found it."""
+    remove(groups)
+    for caller in [group.parent for group in groups]:
+        with locked(caller):
+            if (caller / CALLERS).exists() and not any(caller.glob(PREFIX + "*")):
+                hand_down(caller, "-")
+                move_processes(caller / CALLERS, caller)
+                remove([caller / CALLERS])

@@ -1,0 +1,35 @@
+"""A host with a Docker engine and Compose."""
+from collections.abc import Mapping
+from pathlib import Path
+
+from box import Word
+from images import ContainerHost
+
+
+class Docker(ContainerHost):
+    """Published ports are at 127.0.0.1 for this host's connect(), and containers at their own addresses."""
+
+    importer = ("docker", "load", "--quiet", "--input")
+
+    def start_services(self) -> None:
+        plugins = Path(self.box.environment["HOME"], ".docker/cli-plugins")
+        self.run("sh", "-c", 'mkdir -p "$0" && ln -sf "$(command -v docker-compose)" "$0"', plugins)
+        self.start_engine()
+        self.load_images()
+
+    def start_engine(self) -> None:
+        programs = self.box.tools["engines"] / "usr"
+        # A lower OOM score, which is the default, takes CAP_SYS_RESOURCE.
+        self.start_daemon("dockerd", "dockerd", "--oom-score-adjust=0", "--storage-driver=overlay2",
+                          "--exec-opt=native.cgroupdriver=cgroupfs", f"--init-path={programs}/bin/tini-static",
+                          f"--userland-proxy-path={programs}/sbin/docker-proxy")
+        self.wait_for("dockerd", lambda: self.succeeds("docker", "version"))
+
+    def restart_engine(self) -> None:
+        """As `systemctl restart docker` does: all containers stop, and their restart policies decide what returns."""
+        self.stop_daemon("dockerd")
+        self.start_engine()
+
+    def compose(self, file: str | Path, *args: Word, env: Mapping[str, Word] | None = None, check: bool = True,
+                input: str | None = None) -> str:
+        return self.run("docker-compose", "--file", file, *args, env=env, check=check, input=input)

@@ -1,0 +1,73 @@
+#!/bin/bash
+# host_init.sh FOLDER NAMESERVER COMMAND...: process 1 of a host, in new namespaces. Gives the host its own view of the
+# machine, writes FOLDER/pid, and becomes COMMAND. FOLDER is the host's disk: it outlasts a power failure.
+set -euo pipefail
+folder=$1 nameserver=$2
+shift 2
+
+mount_cgroups() {
+  local controllers place controller
+  if [ "$cgroup_type" = cgroup2fs ]; then
+    mount -t cgroup2 cgroup2 /sys/fs/cgroup
+    return
+  fi
+  mount -t tmpfs tmpfs /sys/fs/cgroup
+  while IFS=: read -r _ controllers _; do
+    place=${controllers#name=}
+    place=/sys/fs/cgroup/${place:-unified}
+    mkdir "$place"
+    case $controllers in
+      "") mount -t cgroup2 cgroup2 "$place" ;;
+      name=*) mount -t cgroup -o "none,$controllers" cgroup "$place" ;;
+      *) mount -t cgroup -o "$controllers" cgroup "$place" ;;
+    esac
+    [[ $controllers != *,* ]] || for controller in ${controllers//,/ }; do ln -s "$place" "/sys/fs/cgroup/$controller"; done
+  done </proc/self/cgroup
+}
+
+# What the engines write to the system's folders lands on the host's disk.
+mount_disk() {
+  local path
+  for path in /etc /opt /usr/libexec /var/lib /var/log; do
+    mkdir -p "$folder"/{changes,work}"$path"
+    mount -t overlay -o "lowerdir=$path,upperdir=$folder/changes$path,workdir=$folder/work$path" overlay "$path"
+  done
+  # These hold overlays themselves, or would show the machine's own engines.
+  for path in /var/lib/{containerd,docker,kubelet} /etc/{cni,containerd,docker}; do
+    mkdir -p "$path" "$folder/own$path"
+    mount --bind "$folder/own$path" "$path"
+  done
+  mount -t tmpfs -o mode=755 tmpfs /run
+  rm -f /etc/resolv.conf
+  echo "nameserver $nameserver" >/etc/resolv.conf
+}
+
+# Only the network's sysctls are the host's own. The kubelet insists on some others, and is shown files instead.
+protect_sysctls() {
+  local setting file
+  mount --bind /proc/sys /proc/sys
+  mount --bind /proc/sys/net /proc/sys/net
+  mount -o remount,bind,ro /proc/sys
+  for setting in vm/{overcommit_memory=1,panic_on_oom=0} kernel/{panic=10,panic_on_oops=1} \
+    kernel/keys/root_max{keys=1000000,bytes=25000000}; do
+    file=$(mktemp -p /run)
+    echo "${setting#*=}" >"$file"
+    [ ! -e "/proc/sys/${setting%=*}" ] || mount --bind "$file" "/proc/sys/${setting%=*}"
+  done
+}
+
+read -r pid _ </proc/self/stat # still the machine's /proc, so this is the id by which the lab finds the host
+cgroup_type=$(stat -f -c %T /sys/fs/cgroup)
+mount -t proc proc /proc
+basename "$folder" | tr -d '\n' >/proc/sys/kernel/hostname
+ip link set lo up
+echo 1 >/proc/sys/net/ipv4/ip_forward
+umount -l /sys
+mount -t sysfs -o ro sysfs /sys
+mount_cgroups
+mount_disk
+protect_sysctls
+mount --make-rshared / # for the kubelet; unshare has cut the ties to the machine's mounts
+echo "$pid" >"$folder/pid.new"
+mv "$folder/pid.new" "$folder/pid"
+exec "$@"

@@ -1,0 +1,186 @@
+"""The lab's images, put together from files without a registry or a build, and the hosts that can load them."""
+import dataclasses
+import hashlib
+import io
+import json
+import os
+import re
+import shutil
+import subprocess
+import tarfile
+import tempfile
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from box import HERE, Box, Host
+
+DOCKER_EXAMPLES = HERE.parents[1] / "examples/docker"
+BIN = "/usr/local/bin"
+PAUSE = "pause:lab"
+SECOND = 10**9  # in a health check
+
+
+class Folder(NamedTuple):
+    owner: int = 0
+    mode: int = 0o755
+
+
+class Link(NamedTuple):
+    target: str
+
+
+# By their paths in the image. A Path is copied, a str is the text itself; programs and scripts become executable.
+Source = Path | str | Folder | Link
+Files = Mapping[str, Source]
+
+
+class Layer(NamedTuple):
+    content: bytes  # a tar
+    digest: str
+
+    @staticmethod
+    def of_tar(content: bytes) -> "Layer":
+        return Layer(content, hashlib.sha256(content).hexdigest())
+
+    @staticmethod
+    def of(files: Files) -> "Layer":
+        content = io.BytesIO()
+        with tarfile.open(fileobj=content, mode="w") as tar:
+            for path, source in files.items():
+                add(tar, path.lstrip("/"), source.read_bytes() if isinstance(source, Path) else source)
+        return Layer.of_tar(content.getvalue())
+
+
+def add(tar: tarfile.TarFile, name: str, source: bytes | str | Folder | Link) -> None:
+    entry, content = tarfile.TarInfo(name), b""
+    if isinstance(source, Folder):
+        entry.type, entry.mode, entry.uid, entry.gid = tarfile.DIRTYPE, source.mode, source.owner, source.owner
+    elif isinstance(source, Link):
+        entry.type, entry.linkname = tarfile.SYMTYPE, source.target
+    else:
+        content = source.encode() if isinstance(source, str) else source
+        entry.size, entry.mode = len(content), 0o755 if content.startswith((b"#!", b"\x7fELF")) else 0o644
+    tar.addfile(entry, io.BytesIO(content))
+
+
+@dataclasses.dataclass(frozen=True)
+class Image:
+    tag: str
+    layers: tuple[Layer, ...]
+    config: Mapping[str, Any]  # as in `docker inspect`: Entrypoint, Cmd, User, Env, Healthcheck, ...
+    users: Mapping[str, int]
+
+    def derive(self, tag: str, files: Files | None = None, users: Mapping[str, int] | None = None,
+               **config: Any) -> "Image":
+        """A new image FROM this one. Each of `users` gets a group of the same name and number."""
+        everybody = {**self.users, **(users or {})}
+        accounts = {
+            "/etc/passwd": "".join(f"{name}:x:{n}:{n}::/:/bin/sh\n" for name, n in everybody.items()),
+            "/etc/group": "".join(f"{name}:x:{n}:\n" for name, n in everybody.items())}
+        added = tuple(Layer.of(each) for each in (files, accounts if users else None) if each)
+        return Image(tag, self.layers + added, {**self.config, **config}, everybody)
+
+    def description(self) -> str:
+        """The label gives each tag an id of its own, as two releases would have."""
+        return json.dumps({
+            "architecture": "amd64", "os": "linux", "config": {**self.config, "Labels": {"lab": self.tag}},
+            "rootfs": {"type": "layers", "diff_ids": ["sha256:" + each.digest for each in self.layers]}})
+
+    @property
+    def digest(self) -> str:
+        return hashlib.sha256(self.description().encode()).hexdigest()
+
+
+def write_archive(images: list[Image], path: Path) -> None:
+    """In the format of `docker save`, which containerd reads too."""
+    blobs = {layer.digest: layer.content for image in images for layer in image.layers}
+    blobs |= {image.digest: image.description().encode() for image in images}
+    blobs["manifest.json"] = json.dumps([
+        {"Config": image.digest, "RepoTags": [image.tag], "Layers": [layer.digest for layer in image.layers]}
+        for image in images]).encode()
+    with tarfile.open(path, "w") as tar:
+        for name, content in blobs.items():
+            add(tar, name, content)
+
+
+class Catalogue(dict[str, Image]):
+    """The images of a lab, by their tags."""
+
+    def __init__(self, box: Box) -> None:
+        debian = Layer.of_tar((box.tools["base"] / "layer.tar").read_bytes())
+        with tarfile.open(fileobj=io.BytesIO(debian.content)) as tar:
+            self._in_debian = {os.path.basename(name) for name in tar.getnames()}
+        self.debian = Image("debian:lab", (debian,), {"Env": [f"PATH={BIN}:/usr/sbin:/usr/bin:/sbin:/bin"]},
+                            {"root": 0, "nobody": 65534})
+        self.add(self.debian.derive(PAUSE, {"/pause": box.tools["engines"] / "usr/bin/tini-static"}, User="65534",
+                                    Entrypoint=["/pause", "--", "sleep", "infinity"]),
+                 self._server("redis:8.8", "redis", box.tools["redis"]),
+                 self._server("valkey/valkey:9", "valkey", box.tools["valkey"]))
+        if haproxy := shutil.which("haproxy", path=box.environment["PATH"]):
+            self.add(self._haproxy(Path(haproxy)))
+
+    def add(self, *images: Image) -> None:
+        self.update({image.tag: image for image in images})
+
+    def program(self, name: str, binary: Path) -> Files:
+        """A binary in /usr/local/bin, and the libraries that it needs and the Debian root lacks."""
+        files = {f"{BIN}/{name}": binary}
+        listing = subprocess.run(["ldd", binary], capture_output=True, text=True).stdout
+        for library, path in re.findall(r"(\S+) => (/.*) \(0x", listing):
+            if "/../lib/" in path:  # conda-forge's programs look beside themselves
+                files[f"/usr/local/lib/{library}"] = Path(path)
+            elif library not in self._in_debian:
+                files[f"/usr/lib/x86_64-linux-gnu/{library}"] = Path(path)
+        return files
+
+    def add_azimuth(self, binary: Path, *tags: str) -> None:
+        """What examples/docker/Dockerfile makes."""
+        image = self.debian.derive(
+            tags[0], {**self.program("azimuth", binary), f"{BIN}/azimuth-drain": DOCKER_EXAMPLES / "drain.sh",
+                      "/etc/azimuth": Folder(), "/etc/azimuth/azimuth.toml": DOCKER_EXAMPLES / "azimuth.toml",
+                      "/var/lib/azimuth": Folder(65532, 0o750)},
+            {"azimuth": 65532}, User="65532:65532", ExposedPorts={"6380/tcp": {}, "9380/tcp": {}},
+            Entrypoint=["azimuth"], Cmd=["run", "--config", "/etc/azimuth/azimuth.toml"],
+            Healthcheck={"Test": ["CMD", "azimuth", "status", "--addr", "127.0.0.1:9380"], "Interval": 5 * SECOND,
+                         "Timeout": 3 * SECOND, "StartPeriod": 10 * SECOND, "Retries": 3})
+        self.add(*(image.derive(tag) for tag in tags))
+
+    def _server(self, tag: str, kind: str, tools: Path) -> Image:
+        files: dict[str, Source] = {f"{BIN}/docker-entrypoint.sh": HERE / "server_entry.sh", "/data": Folder(999)}
+        links = {"sentinel": "server", "check-rdb": "server", "check-aof": "server"}
+        for program in ("server", "cli", "benchmark"):
+            files |= self.program(f"{kind}-{program}", tools / "bin" / program)
+            links[program] = program
+        for name, program in links.items():
+            for prefix in (kind, "redis"):  # Valkey's image has Redis's names too
+                files.setdefault(f"{BIN}/{prefix}-{name}", Link(f"{kind}-{program}"))
+        return self.debian.derive(tag, files, {kind: 999}, Entrypoint=["docker-entrypoint.sh"], Cmd=[f"{kind}-server"],
+                                  WorkingDir="/data", Volumes={"/data": {}}, ExposedPorts={"6379/tcp": {}})
+
+    def _haproxy(self, binary: Path) -> Image:
+        entry = '#!/bin/sh\ncase $1 in -*) set -- haproxy "$@" ;; esac\nexec "$@"\n'
+        return self.debian.derive(
+            "haproxy:lab", {**self.program("haproxy", binary), f"{BIN}/docker-entrypoint.sh": entry}, {"haproxy": 99},
+            User="99:99", Entrypoint=["docker-entrypoint.sh"], StopSignal="SIGUSR1",
+            Cmd=["haproxy", "-f", "/usr/local/etc/haproxy/haproxy.cfg"])
+
+
+class ContainerHost(Host):
+    """A host with a container engine."""
+
+    importer: tuple[str, ...]  # the command that takes an archive's path
+
+    def __init__(self, box: Box, name: str, number: int, images: Catalogue) -> None:
+        super().__init__(box, name, number)
+        self.images = images
+
+    def load_images(self) -> None:
+        """Gives the engine those images of the catalogue that it lacks."""
+        record = self.folder / "images.json"
+        loaded = json.loads(record.read_text()) if record.exists() else {}
+        if new := [image for image in self.images.values() if loaded.get(image.tag) != image.digest]:
+            with tempfile.NamedTemporaryFile(dir=self.folder) as archive:
+                write_archive(new, Path(archive.name))
+                self.run(*self.importer, archive.name)
+            record.write_text(json.dumps(loaded | {image.tag: image.digest for image in new}))
