@@ -1,25 +1,103 @@
-replicas: 3
-image: azimuth:latest
-# The Secret that holds cluster.key. Default: RELEASE-cluster-key.
-keySecret: ""
-# Kubernetes 1.35 gives each pod its node's zone and region. On older ones, write names here.
-zone: env:ZONE
-region: env:REGION
-# ScheduleAnyway, where nodes have no zone label.
-zoneSpread: DoNotSchedule
-# The only namespace that may reach the admin port.
-monitoringNamespace: monitoring
-# Further settings, such as listen.0.durability=quorum. No passwords: these are arguments.
+# examples/manual/kubernetes.md has the procedures. Where a value is empty, its comment says what you get.
+
+replicas: 3                             # 1, 3, 5, 7 or 9
+fullnameOverride: ""                    # the name of all objects; empty: the release's
+
+# Azimuth's image: "NAME:TAG", or {registry, repository, tag, digest, pullPolicy}. Empty: azimuth:latest.
+image:
+imagePullSecrets: []                    # names, or [{name: NAME}]
+
+# Further settings of azimuth, such as listen.0.durability=quorum. For a password, write env:NAME and use extraEnv.
 settings: []
 resources:
   requests: {cpu: 100m, memory: 64Mi}
-  limits: {memory: 1Gi}                 # above limits.buffered_bytes_max
+  limits: {memory: 1Gi}                 # clients' buffers get half of it, up to 512 MiB
 
 redis:
-  image: redis:8.8
-  # Further arguments, such as ["--appendonly", "yes"].
-  args: []
-  storage: 4Gi
+  image:                                # like the image above, such as valkey/valkey:9. Empty: redis:8.8
+  args: []                              # further arguments, such as ["--maxmemory-policy", "allkeys-lru"]
   resources:
     requests: {cpu: 100m, memory: 256Mi}
     limits: {memory: 1Gi}
+  maxmemory: ""                         # such as 600Mi. Empty: a little under half of the limit, so that a fork fits
+  storage: ""                           # empty: twice the memory limit, and at least 4Gi
+
+storage: ""                             # azimuth's volume. Empty: enough for a merge or a restore
+storageClass: ""                        # of both volumes. Empty: the default class
+
+auth:
+  enabled:                              # empty: true at an install, and unchanged by an upgrade
+  password: ""                          # empty: generated once, into the Secret NAME-auth
+  existingSecret: ""
+  existingSecretPasswordKey: ""         # empty: password
+  # Further users. Each takes the three keys above; a generated password is in the Secret NAME-auth-USER.
+  users: {}
+  #  billing:
+  #    permissions: "~billing:* +@all -@dangerous"
+
+keySecret: ""                           # the Secret with cluster.key. Empty: NAME-cluster-key, generated if it is missing
+
+# TLS for clients. The traffic between pods is always encrypted.
+tls:
+  enabled: false
+  existingSecret: ""                    # with tls.crt and tls.key
+  requireClientCertificate: false       # from a CA in that Secret's ca.crt
+  certManager:
+    issuerRef: {}                       # such as {kind: ClusterIssuer, name: internal}: cert-manager fills NAME-tls
+    dnsNames: []                        # beside the Service's names
+
+service:
+  type: ClusterIP
+  port: 6379
+  annotations: {}
+
+# Where a new cluster's data comes from. Give at most one.
+bootstrap:
+  backup:
+    claim: ""                           # a PersistentVolumeClaim with RDB files, such as another release's NAME-backups
+    file: ""                            # empty: the last *.rdb by name
+  redis:
+    address: ""                         # host:port or rediss://host:port. Its password must be this cluster's
+
+backup:
+  schedule: ""                          # as for cron, such as "0 3 * * *". Empty: no backups
+  keep: 7                               # files
+  existingClaim: ""                     # empty: NAME-backups, made once
+  storage: ""                           # of that claim. Empty: enough for the files that are kept
+  upload: {}                            # a container that runs afterwards; the new file is /backups/latest
+
+serviceMonitor:                         # for the Prometheus Operator
+  enabled: false
+  interval: 15s
+  labels: {}
+monitoringNamespace: monitoring         # the only namespace that may reach the admin port
+
+networkPolicy:
+  enabled: true
+  extraIngress: []
+podDisruptionBudget:
+  enabled: true
+rbac:
+  create: true                          # lets the pods read their StatefulSet's replicas, so that voters follow them
+serviceAccount:
+  name: ""                              # an existing one. Empty: the chart makes NAME-member
+  annotations: {}
+
+# Kubernetes 1.35 gives each pod its node's zone and region. On older ones the pods have none, unless you write names here.
+zone: env:ZONE
+region: env:REGION
+zoneSpread: ScheduleAnyway              # DoNotSchedule: a pod waits until it can have a zone of its own
+topologySpreadConstraints: []           # in the place of zoneSpread
+affinity: {}                            # empty: the pods prefer different zones and nodes
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+
+podLabels: {}
+podAnnotations: {}
+podSecurityContext: {}                  # empty: user and group 65532, at the restricted Pod Security level
+securityContext: {}                     # of each container. Empty: no capabilities, and a read-only root
+extraEnv: []                            # of azimuth and Redis
+extraVolumes: []
+extraVolumeMounts: []                   # of azimuth and Redis
+extraContainers: []

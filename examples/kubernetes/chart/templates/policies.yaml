@@ -1,31 +1,57 @@
+{{- $name := include "azimuth.name" . }}
+{{- if dig "podDisruptionBudget" "enabled" true .Values.AsMap }}
+---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata:
-  name: {{ quote .Release.Name }}
+metadata: {{- include "azimuth.metadata" (list . "") | nindent 2 }}
 spec:
-  maxUnavailable: 1
+  minAvailable: 66%                     # rounded up, a majority of any number of replicas
   selector:
-    matchLabels:
-      app: {{ quote .Release.Name }}
+    matchLabels: {app: {{ quote $name }}}
+{{- end }}
+{{- if dig "networkPolicy" "enabled" true .Values.AsMap }}
 ---
+# Whoever reaches the admin port can move the primary. The kubelet's probes pass anyway.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata:
-  name: {{ quote .Release.Name }}
+metadata: {{- include "azimuth.metadata" (list . "") | nindent 2 }}
 spec:
   podSelector:
-    matchLabels:
-      app: {{ quote .Release.Name }}
+    matchLabels: {app: {{ quote $name }}}
   policyTypes: ["Ingress"]
   ingress:
-    - ports:
-        - port: 6380
-        - port: 7380
-        - port: 7380
-          protocol: UDP
+    - ports: [{port: 6380}, {port: 7380}, {port: 7380, protocol: UDP}]
     - from:
         - namespaceSelector:
-            matchLabels:
-              kubernetes.io/metadata.name: {{ quote .Values.monitoringNamespace }}
-      ports:
-        - port: 9380
+            matchLabels: {kubernetes.io/metadata.name: {{ quote .Values.monitoringNamespace }}}
+      ports: [{port: 9380}]
+    {{- range (.Values.networkPolicy).extraIngress }}
+    - {{ toJson . }}
+    {{- end }}
+{{- end }}
+{{- if not (.Values.serviceAccount).name }}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- include "azimuth.metadata" (list . "-member") | nindent 2 }}
+  {{- with (.Values.serviceAccount).annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
+{{- end }}
+{{- if dig "rbac" "create" true .Values.AsMap }}
+---
+# Azimuth reads the number of replicas, so that the voters follow it.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {{- include "azimuth.metadata" (list . "-member") | nindent 2 }}
+rules:
+  - {apiGroups: [apps], resources: [statefulsets/scale], resourceNames: [{{ quote $name }}], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {{- include "azimuth.metadata" (list . "-member") | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}-member}
+subjects:
+  - {kind: ServiceAccount, name: {{ include "azimuth.account" . }}}
+{{- end }}

@@ -1,29 +1,45 @@
-{{- if lt (int .Values.replicas) 1 }}{{ fail "replicas must be a number, at least 1" }}{{ end -}}
+{{- /*
+Running pods see this file change, and read it at their next start. So it holds only what no value can break and what is to
+restart nothing; the rest is in the pods' arguments. The annotations carry the plan from one upgrade to the next.
+*/}}
+{{- $plan := include "azimuth.plan" . | fromYaml -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}-cluster
+  {{- include "azimuth.metadata" (list . "-cluster") | nindent 2 }}
+  {{- if $plan.connected }}
+  annotations:
+    azimuth/auth: "{{ not (empty $plan.logins) }}"
+    azimuth/maxmemory-percent: "{{ $plan.maxmemoryPercent }}"
+    {{- if $plan.sized }}
+    azimuth/sized: "true"
+    {{- end }}
+    {{- if ((.Values.bootstrap).backup).claim }}
+    azimuth/restored: "true"
+    {{- end }}
+  {{- end }}
 data:
   azimuth.toml: |
-    [node]
-    zone = {{ quote .Values.zone }}
-    region = {{ quote .Values.region }}
-
     [[listen]]
     address = "127.0.0.1:6380"
 
     [peer]
     address = "0.0.0.0:7380"
-    advertise = "192.0.2.1:7380"
+    advertise = "192.0.2.1:7380"        # each pod gives its own
 
     [admin]
     address = "0.0.0.0:9380"
 
     [cluster]
-    name = "{{ .Release.Name }}"
-    seeds = [{{ range until (int .Values.replicas) }}"{{ $.Release.Name }}-{{ . }}.{{ $.Release.Name }}-nodes:7380", {{ end }}]
+    name = "{{ $plan.name }}"
+    seeds = [{{ range until 3 }}{{ if . }}, {{ end }}"{{ $plan.name }}-seed-{{ . }}:7380"{{ end }}]
     bootstrap_expect = {{ int .Values.replicas }}
     key_file = "/run/azimuth/cluster.key"
 
     [limits]
     drain_timeout_ms = 10000
+  {{- range $login := $plan.logins }}
+  {{- with .permissions }}
+  {{ $login.user }}.rules: {{ toJson . }}
+  {{- end }}
+  {{- end }}

@@ -1,160 +1,212 @@
-{{- /* overlays/members/statefulset.yaml explains each choice. */ -}}
+{{- $plan := include "azimuth.plan" . | fromYaml }}
+{{- $name := $plan.name }}
+{{- $tls := .Values.tls | default dict }}
+{{- $maxmemory := int64 $plan.maxmemory }}
+{{- $redis := list "redis.address=127.0.0.1:6379" }}
+{{- if $plan.logins }}{{ $redis = append $redis "redis.password_file=/run/users/default.password" }}{{ end }}
+{{- $buffers := div (include "azimuth.bytes" ((.Values.resources).limits).memory) 2 -}}
 apiVersion: apps/v1
 kind: StatefulSet
-metadata:
-  name: {{ quote .Release.Name }}
+metadata: {{- include "azimuth.metadata" (list . "") | nindent 2 }}
 spec:
-  serviceName: {{ .Release.Name }}-nodes
+  serviceName: {{ $name }}-nodes
   replicas: {{ int .Values.replicas }}
-  podManagementPolicy: Parallel
+  podManagementPolicy: Parallel         # the first primary is elected when all are there
   minReadySeconds: 10
   selector:
-    matchLabels:
-      app: {{ quote .Release.Name }}
+    matchLabels: {app: {{ quote $name }}}
   template:
     metadata:
       labels:
-        app: {{ quote .Release.Name }}
+        app: {{ quote $name }}
+        {{- range $key, $value := .Values.podLabels }}
+        {{ quote $key }}: {{ quote $value }}
+        {{- end }}
       annotations:
-        checksum/settings: {{ include (print .Template.BasePath "/settings.yaml") . | sha256sum | quote }}
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "9380"
-        prometheus.io/path: /metrics
+        {{- $scrape := dict "prometheus.io/scrape" "true" "prometheus.io/port" "9380" "prometheus.io/path" "/metrics" }}
+        {{- range $key, $value := mergeOverwrite $scrape (.Values.podAnnotations | default dict) }}
+        {{ quote $key }}: {{ quote $value }}
+        {{- end }}
     spec:
-      terminationGracePeriodSeconds: 120
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
-        fsGroup: 65532
-        seccompProfile:
-          type: RuntimeDefault
+      {{- include "azimuth.pod" . | nindent 6 }}
+      serviceAccountName: {{ include "azimuth.account" . }}
+      terminationGracePeriodSeconds: 120    # the hook, the hand-over and the drain; then Redis saves
       topologySpreadConstraints:
+        {{- with .Values.topologySpreadConstraints }} {{ toJson . }}
+        {{- else }}
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: {{ .Values.zoneSpread }}
-          labelSelector:
-            matchLabels:
-              app: {{ quote .Release.Name }}
-      initContainers:
-        - name: redis
-          image: {{ quote .Values.redis.image }}
-          restartPolicy: Always
-          args:
-            - --bind
-            - 127.0.0.1
-            - --min-replicas-to-write
-            - "999999"
-            - --save
-            - 60 1
-            - --dir
-            - /data
-            {{- range .Values.redis.args }}
-            - {{ quote . }}
+          labelSelector: {matchLabels: {app: {{ quote $name }}}}
+        {{- end }}
+      affinity:
+        {{- with .Values.affinity }} {{ toJson . }}
+        {{- else }}
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
+            - weight: 100
+              podAffinityTerm: {topologyKey: {{ . }}, labelSelector: {matchLabels: {app: {{ quote $name }}}}}
             {{- end }}
-          resources: {{ toJson .Values.redis.resources }}
-          securityContext: &restricted
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities:
-              drop: ["ALL"]
+        {{- end }}
+      initContainers:
+        {{- with $plan.keyCopier }}
+        - {{ toJson . }}
+        {{- end }}
+        # A native sidecar: it starts before azimuth and stops after it, so that a primary can hand over first.
+        # It has no probe, since loading may take long and azimuth watches it.
+        - name: redis
+          {{- include "azimuth.redisImage" . | nindent 10 }}
+          restartPolicy: Always
+          args: [
+            --bind, 127.0.0.1,
+            --min-replicas-to-write, "999999",    # no writes until azimuth allows them
+            --save, 60 1,
+            --dir, /data,
+            {{- if $maxmemory }}
+            --maxmemory, "{{ $maxmemory }}",
+            {{- end }}
+            {{- if int64 $plan.replicaBuffer }}
+            --client-output-buffer-limit, replica {{ $plan.replicaBuffer }} 0 0,
+            {{- end }}
+            {{- if $plan.logins }}
+            --requirepass, $(PASSWORD),
+            {{- end }}
+            {{- range .Values.redis.args }}
+            {{ include "azimuth.text" . | quote }},
+            {{- end }}
+          ]
+          {{- if or $plan.logins .Values.extraEnv }}
+          env:
+            {{- with $plan.logins }}
+            - {name: PASSWORD, valueFrom: {secretKeyRef: {name: {{ quote (first .).secret }}, key: {{ quote (first .).key }}}}}
+            {{- end }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
+          {{- end }}
+          {{- include "azimuth.resources" .Values.redis.resources | nindent 10 }}
+          {{- include "azimuth.container" . | nindent 10 }}
           volumeMounts:
-            - name: redis-data
-              mountPath: /data
+            - {name: redis-data, mountPath: /data}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       containers:
         - name: azimuth
-          image: {{ quote .Values.image }}
-          imagePullPolicy: IfNotPresent
+          {{- include "azimuth.ownImage" . | nindent 10 }}
           args:
-            - run
-            - --config
-            - /etc/azimuth/azimuth.toml
-            - --set
-            - redis.address=127.0.0.1:6379
-            - --set
-            - listen.0.address=0.0.0.0:6380
-            - --set
-            - node.id=$(POD_NAME)
-            - --set
-            - peer.advertise=$(POD_IP):7380
+            {{- include "azimuth.nodeArguments" . | nindent 12 }}
+            - --set=listen.0.address=0.0.0.0:6380
+            {{- range $redis }}
+            - --set={{ . }}
+            {{- end }}
+            {{- if $tls.enabled }}
+            - --set=listen.0.tls_cert_file=/run/tls/tls.crt
+            - --set=listen.0.tls_key_file=/run/tls/tls.key
+            {{- end }}
+            {{- if $tls.requireClientCertificate }}
+            - --set=listen.0.tls_ca_file=/run/tls/ca.crt
+            {{- end }}
+            {{- with ((.Values.bootstrap).redis).address }}
+            - {{ print "--set=source.address=" . | quote }}
+            {{- if $plan.logins }}
+            - --set=source.password_file=/run/users/default.password
+            {{- end }}
+            {{- end }}
+            {{- if and $maxmemory (lt $maxmemory 167772160) }}
+            - --set=cluster.backlog_bytes_min={{ div $maxmemory 10 }}
+            {{- end }}
+            {{- if and $buffers (lt $buffers 536870912) }}
+            - --set=limits.buffered_bytes_max={{ max $buffers 16777216 }}
+            - --set=limits.client_output_bytes_max={{ max (div $buffers 4) 16777216 | min 67108864 }}
+            {{- end }}
             {{- range .Values.settings }}
-            - --set
-            - {{ quote . }}
+            - {{ print "--set=" . | quote }}
             {{- end }}
           env:
-            - name: POD_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            - name: POD_IP
-              valueFrom:
-                fieldRef:
-                  fieldPath: status.podIP
-            - name: ZONE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
-            - name: REGION
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['topology.kubernetes.io/region']
+            {{- include "azimuth.nodeVariables" . | nindent 12 }}
+            # An older image would refuse the first two as arguments. The others are for `kubectl exec ... azimuth doctor`.
+            - name: AZIMUTH_SET_
+              value: |
+                cluster.stateful_set={{ $name }}
+                cluster.users_dir=/run/users
+                node.id=$(POD_NAME)
+                peer.advertise=$(POD_IP):7380
+                {{- range $redis }}
+                {{ . }}
+                {{- end }}
+            {{- range .Values.extraEnv }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
-            - name: clients
-              containerPort: 6380
-            - name: links
-              containerPort: 7380
-            - name: gossip
-              containerPort: 7380
-              protocol: UDP
-            - name: admin
-              containerPort: 9380
+            - {name: clients, containerPort: 6380}
+            - {name: links, containerPort: 7380}
+            - {name: gossip, containerPort: 7380, protocol: UDP}
+            - {name: admin, containerPort: 9380}
+          # Ready when its Redis is the primary or a full copy. Evictions and rolling updates wait for that.
           readinessProbe:
-            httpGet:
-              path: /readyz/synced
-              port: admin
-            periodSeconds: 2
-            failureThreshold: 3
+            httpGet: {path: /readyz/synced, port: admin}
+            periodSeconds: 1
+            failureThreshold: 5
+          # /healthz asks only azimuth: a slow or dead Redis, or a missing primary, restarts nothing.
           livenessProbe:
-            httpGet:
-              path: /healthz
-              port: admin
+            httpGet: {path: /healthz, port: admin}
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 3
           lifecycle:
             preStop:
-              exec:
-                command: ["sleep", "5"]
-          resources: {{ toJson .Values.resources }}
-          securityContext: *restricted
+              exec: {command: ["sleep", "5"]}     # until the Service sends nobody here any more
+          {{- include "azimuth.resources" .Values.resources | nindent 10 }}
+          {{- include "azimuth.container" . | nindent 10 }}
           volumeMounts:
-            - name: settings
-              mountPath: /etc/azimuth
-              readOnly: true
-            - name: key
-              mountPath: /run/azimuth
-              readOnly: true
-            - name: azimuth-data
-              mountPath: /var/lib/azimuth
+            - {name: settings, mountPath: /etc/azimuth, readOnly: true}
+            - {name: key, mountPath: /run/azimuth, readOnly: true}
+            - {name: users, mountPath: /run/users, readOnly: true}
+            {{- if $tls.enabled }}
+            - {name: tls, mountPath: /run/tls, readOnly: true}
+            {{- end }}
+            - {name: azimuth-data, mountPath: /var/lib/azimuth}
+            {{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
+        {{- range .Values.extraContainers }}
+        - {{ toJson . }}
+        {{- end }}
       volumes:
-        - name: settings
-          configMap:
-            name: {{ .Release.Name }}-cluster
-        - name: key
-          secret:
-            secretName: {{ .Values.keySecret | default (print .Release.Name "-cluster-key") | quote }}
+        - {name: settings, configMap: {name: {{ $name }}-cluster}}
+        {{- if $plan.keyCopier }}
+        - {name: secret, secret: {secretName: {{ quote $plan.keySecret }}}}
+        - {name: key, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
+        {{- else }}
+        - {name: key, secret: {secretName: {{ quote $plan.keySecret }}}}
+        {{- end }}
+        - name: users
+          projected:
+            sources: {{- if not $plan.logins }} []{{ end }}
+              {{- range $plan.logins }}
+              - secret:
+                  name: {{ quote .secret }}
+                  items: [{key: {{ quote .key }}, path: {{ .user }}.password}]
+              - secret:
+                  name: {{ quote .secret }}
+                  items: [{key: {{ print "previous-" .key | quote }}, path: {{ .user }}.previous-password}]
+                  optional: true
+              {{- if .permissions }}
+              - configMap:
+                  name: {{ $name }}-cluster
+                  items: [{key: {{ .user }}.rules, path: {{ .user }}.rules}]
+              {{- end }}
+              {{- end }}
+        {{- if $tls.enabled }}
+        - {name: tls, secret: {secretName: {{ $tls.existingSecret | default (print $name "-tls") | quote }}, defaultMode: 0440}}
+        {{- end }}
+        {{- range .Values.extraVolumes }}
+        - {{ toJson . }}
+        {{- end }}
   volumeClaimTemplates:
-    - metadata:
-        name: azimuth-data
-      spec:
-        accessModes: ["ReadWriteOnce"]
-        resources:
-          requests:
-            storage: 64Mi
-    - metadata:
-        name: redis-data
-      spec:
-        accessModes: ["ReadWriteOnce"]
-        resources:
-          requests:
-            storage: {{ quote .Values.redis.storage }}
+    {{- range $claim, $wanted := $plan.claims }}
+    - metadata: {name: {{ $claim }}}
+      spec: {{- include "azimuth.claim" $wanted | nindent 8 }}
+    {{- end }}

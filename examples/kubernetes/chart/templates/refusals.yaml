@@ -1,0 +1,72 @@
+{{- /* What the schema cannot see. This file makes no object. */}}
+{{- $plan := include "azimuth.plan" . | fromYaml }}
+{{- $replicas := int .Values.replicas }}
+{{- $limit := int64 $plan.memoryLimit }}
+{{- $tls := .Values.tls | default dict }}
+{{- $backup := ((.Values.bootstrap).backup).claim }}
+{{- $source := ((.Values.bootstrap).redis).address }}
+
+{{- if and $plan.new (eq (mod $replicas 2) 0) }}
+{{- fail (printf "replicas is %d, which survives no more failures than %d: take an odd number" $replicas (sub $replicas 1)) }}
+{{- end }}
+{{- if and $plan.new (gt $replicas 9) }}
+{{- fail (printf "replicas is %d, and at most 9 members vote" $replicas) }}
+{{- end }}
+{{- if and $limit (lt $limit ($plan.new | ternary 67108864 41943040)) }}
+{{- fail (printf "redis.resources.limits.memory is %v, too little for Redis: give it at least 64Mi" .Values.redis.resources.limits.memory) }}
+{{- end }}
+{{- if and $limit (ge (int64 $plan.maxmemory) $limit) }}
+{{- fail "redis.maxmemory must be below redis.resources.limits.memory, or all copies are killed when they fill" }}
+{{- end }}
+
+{{- range $claim, $wanted := $plan.claims }}
+{{- with and (not $plan.broken) $wanted.has }}
+{{- if or (ne .class $wanted.class) (ne (include "azimuth.bytes" .size) (include "azimuth.bytes" $wanted.size)) }}
+{{- fail (printf "the volumes %s have the size %s and the class %q, and Kubernetes does not let a StatefulSet change them: see \"Larger volumes\" in the manual's kubernetes.md" $claim .size .class) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- if and (.Values.auth).users (not $plan.logins) }}
+{{- fail "auth.users are given, and auth.enabled is false" }}
+{{- end }}
+{{- range $plan.logins }}
+{{- if and .password .existing }}
+{{- fail (printf "the user %s has a password and an existingSecret: give one of them" .user) }}
+{{- end }}
+{{- if not (or .password .existing $plan.connected) }}
+{{- fail (printf "a generated password would change at each `helm template`: give the user %s an existingSecret" .user) }}
+{{- end }}
+{{- end }}
+
+{{- $certificate := or $tls.existingSecret ($tls.certManager).issuerRef }}
+{{- if and $tls.enabled (not $certificate) }}
+{{- fail "tls.enabled needs tls.existingSecret or tls.certManager.issuerRef" }}
+{{- end }}
+{{- if and (not $tls.enabled) (or $certificate $tls.requireClientCertificate) }}
+{{- fail "the values under tls have no effect without tls.enabled=true" }}
+{{- end }}
+
+{{- if and $backup $source }}
+{{- fail "give bootstrap.backup or bootstrap.redis, not both" }}
+{{- end }}
+{{- if and ((.Values.bootstrap).backup).file (not $backup) }}
+{{- fail "bootstrap.backup.file needs bootstrap.backup.claim" }}
+{{- end }}
+{{- if and $backup (not $plan.connected) }}
+{{- fail "bootstrap.backup needs `helm install`: `helm template` cannot tell whether this is the first start" }}
+{{- end }}
+{{- if and $backup $plan.new (not (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $backup)) }}
+{{- fail (printf "bootstrap.backup.claim names %s, and this namespace has no such PersistentVolumeClaim" $backup) }}
+{{- end }}
+{{- if and $backup (not $plan.new) (not $plan.restored) }}
+{{- fail "bootstrap.backup is for a first start: use `azimuth restore` on a cluster that exists" }}
+{{- end }}
+{{- if and $plan.new (or $backup $source) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "azimuth-data-%s-0" $plan.name)) }}
+{{- fail (printf "bootstrap is for a first start, and %s has volumes already: delete them (kubectl delete pvc -l app=%s), or leave bootstrap out" $plan.name $plan.name) }}
+{{- end }}
+{{- with and $source $plan.new $plan.logins }}
+{{- if not (or (first .).password (first .).existing) }}
+{{- fail "the cluster needs the password of the Redis that it copies: give it as auth.existingSecret or auth.password, or set auth.enabled=false" }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,48 @@
+{{- $plan := include "azimuth.plan" . | fromYaml }}
+{{- if and $plan.connected (not .Values.keySecret) (not (lookup "v1" "Secret" .Release.Namespace $plan.keySecret)) }}
+---
+apiVersion: v1
+kind: Secret
+metadata: {{- include "azimuth.madeOnce" (list . $plan.keySecret) | nindent 2 }}
+data:
+  cluster.key: {{ randBytes 32 | sha256sum | b64enc }}
+{{- end }}
+
+{{- range $plan.logins }}
+{{- if .password }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  {{- include "azimuth.metadata" (list $ (trimPrefix $plan.name .secret)) | nindent 2 }}
+  annotations:
+    helm.sh/resource-policy: keep       # the password stays when the value is taken away
+data:
+  {{ quote .key }}: {{ b64enc .password }}
+{{- else if and $plan.connected (not .existing) (not (lookup "v1" "Secret" $.Release.Namespace .secret)) }}
+---
+apiVersion: v1
+kind: Secret
+metadata: {{- include "azimuth.madeOnce" (list $ .secret) | nindent 2 }}
+data:
+  {{ quote .key }}: {{ randAlphaNum 32 | b64enc }}
+{{- end }}
+{{- end }}
+
+{{- with ((.Values.tls).certManager).issuerRef }}
+{{- $service := print $plan.name "-redis" }}
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata: {{- include "azimuth.metadata" (list $ "") | nindent 2 }}
+spec:
+  secretName: {{ $.Values.tls.existingSecret | default (print $plan.name "-tls") | quote }}
+  issuerRef: {{ toJson . }}
+  dnsNames:
+    {{- range list "" "." ".svc" ".svc.cluster.local" }}
+    - {{ $service }}{{ with . }}.{{ $.Release.Namespace }}{{ trimSuffix "." . }}{{ end }}
+    {{- end }}
+    {{- range $.Values.tls.certManager.dnsNames }}
+    - {{ quote . }}
+    {{- end }}
+{{- end }}
