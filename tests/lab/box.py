@@ -27,7 +27,7 @@ import cgroups
 HERE = Path(__file__).resolve().parent
 sys.path += [str(HERE.parent / "e2e"), str(HERE.parent / "packaging")]
 from common import provided_by, skip  # noqa: E402
-from harness import LIBC, Late, wait_until  # noqa: E402
+from harness import LIBC, Late, in_time, wait_until  # noqa: E402
 from resp import Client  # noqa: E402
 from tls_socket import TlsSocket  # noqa: E402
 
@@ -39,6 +39,8 @@ NAMESPACES = ("--net", "--mount", "--pid", "--uts", "--ipc", "--cgroup")
 CLONE_NEWNET = 0x40000000
 TIMED_OUT = 124  # timeout(1)'s exit code
 GAVE_UP_WAITING = re.compile("timed out waiting|context deadline exceeded")  # kubectl's and helm's words
+# Mounts a tmpfs at $0 and stays while the box runs. Each host's mounts begin as a copy of this shell's.
+HOLD_MEMORY = 'mkdir "$0"; mount -t tmpfs -o size=4g tmpfs "$0"; echo $$ >"$0.pid"; "$@"; exit'
 
 Address = tuple[str, int]
 Word = str | int | Path
@@ -131,9 +133,12 @@ class Host:
         wait_until(lambda: not self.has_daemon(name), START_SECONDS_MAX, f"{name} ends")
 
     def wait_for(self, daemon: str, condition: Callable[[], object]) -> None:
-        """Waits until a daemon has started; fails as soon as it has ended. Either failure shows its log."""
+        """Waits until a daemon has started; raises Late, with its log, if it takes too long or has ended.
+
+        Kubernetes' daemons give up when their own deadlines pass, so an end deserves a second try too.
+        """
         def started() -> bool:
-            assert self.has_daemon(daemon), f"{daemon} on {self.name} has ended"
+            in_time(self.has_daemon(daemon), f"{daemon} on {self.name} has ended")
             return bool(condition())
 
         try:
@@ -194,8 +199,8 @@ class Host:
         log = self.folder / "init.log"
         with log.open("w") as output:
             subprocess.run([*joining(self.groups), *launcher, "unshare", *NAMESPACES, "--fork", HERE / "host_init.sh",
-                            self.folder, ROUTER, "tini-static", "--", *process_1], stdin=stdin, stdout=output,
-                           stderr=output, env=self.box.environment, check=True)
+                            self.folder, self.box.memory / self.name, ROUTER, "tini-static", "--", *process_1],
+                           stdin=stdin, stdout=output, stderr=output, env=self.box.environment, check=True)
         wait_until(lambda: self.is_on or not cgroups.words(self.groups[0] / "cgroup.procs"), START_SECONDS_MAX,
                    f"{self.name} boots")
         if not self.is_on:
@@ -207,15 +212,23 @@ class Host:
         """Boots the host with the disk and the addresses that it had. Does nothing to one that is on."""
         if self.is_on:
             return
-        self.boot(["nsenter", f"--target={self.box.pid}", "--pid", "setsid", "--fork"], ["sleep", "infinity"],
-                  subprocess.DEVNULL)
+        holder = self.box.memory.with_suffix(".pid").read_text().strip()
+        self.boot(["nsenter", f"--target={self.box.pid}", "--pid", f"--mount=/proc/{holder}/ns/mnt", "setsid",
+                   "--fork"], ["sleep", "infinity"], subprocess.DEVNULL)
+        try:
+            self._plug_in()
+            self.start_services()
+        except AssertionError:
+            self.power_off()  # a second try must not find a host that is half started
+            raise
+
+    def _plug_in(self) -> None:
         # Only the network is the box's here: the host's pid means something on the real machine alone.
         subprocess.run(["nsenter", f"--target={self.box.pid}", "--net", "ip", "link", "add", self.name, "up", "master",
                         "bridge0", "type", "veth", "peer", "name", "eth0", "netns", str(self.pid), "address",
                         f"02:00:00:00:00:{self.number:02x}"], env=self.box.environment, check=True)
         self.run("ip", "-batch", "-",
                  input=f"address add {self.ip}/24 dev eth0\nlink set eth0 up\nroute add default via {ROUTER}\n")
-        self.start_services()
 
     def start_services(self) -> None:
         """What a kind of host starts at boot."""
@@ -247,6 +260,7 @@ class Box(Host):
     def __init__(self, folder: Path) -> None:
         facts = json.loads((folder / "lab.json").read_text())
         self.lab_folder = folder
+        self.memory = folder / "memory"
         self.lab_groups = [Path(group) for group in facts["cgroups"]]
         self.tools = {part: Path(path) for part, path in facts["tools"].items()}
         path = [self.tools[part] / "bin" for part in ("engines", "clients", "kubernetes", "compose")]
@@ -284,7 +298,8 @@ def new_box() -> Iterator[Box]:
             for group in groups:
                 cgroups.make_for_lab(group)
             box = Box(folder)
-            box.boot(["setsid", "--fork"], ["cat"], lifeline)
+            box.boot(["setsid", "--fork", "unshare", "--mount", "sh", "-ec", HOLD_MEMORY, str(box.memory)], ["cat"],
+                     lifeline)
         except cgroups.Unusable as why:
             skip(f"no lab here: {why}")
         box.run("ip", "-batch", "-", input=f"link add bridge0 up address 02:00:00:00:00:01 type bridge\n"

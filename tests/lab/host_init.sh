@@ -1,9 +1,10 @@
 #!/bin/bash
-# host_init.sh FOLDER NAMESERVER COMMAND...: process 1 of a host, in new namespaces. Gives the host its own view of the
-# machine, writes FOLDER/pid, and becomes COMMAND. FOLDER is the host's disk: it outlasts a power failure.
+# host_init.sh FOLDER MEMORY NAMESERVER COMMAND...: process 1 of a host, in new namespaces. Gives the host its own view
+# of the machine, writes FOLDER/pid, and becomes COMMAND. The host's files are in FOLDER and in MEMORY, a folder on a
+# tmpfs; both outlast a power failure.
 set -euo pipefail
-folder=$1 nameserver=$2
-shift 2
+folder=$1 memory=$2 nameserver=$3
+shift 3
 
 mount_cgroups() {
   local controllers place controller
@@ -25,18 +26,22 @@ mount_cgroups() {
   done </proc/self/cgroup
 }
 
-# What the engines write to the system's folders lands on the host's disk.
-mount_disk() {
+# replace PATH PLACE: the host has a folder of its own at PATH, which is kept in PLACE.
+replace() {
+  mkdir -p "$1" "$2/own$1"
+  mount --bind "$2/own$1" "$1"
+}
+
+# Overlays are kept in memory: unmounting one, as the end of each container does, would sync the machine's whole disk.
+# Volumes are kept on the disk, since a file in memory counts against its writer's limit.
+mount_files() {
   local path
   for path in /etc /opt /usr/libexec /var/lib /var/log; do
-    mkdir -p "$folder"/{changes,work}"$path"
-    mount -t overlay -o "lowerdir=$path,upperdir=$folder/changes$path,workdir=$folder/work$path" overlay "$path"
+    mkdir -p "$memory"/{changes,work}"$path"
+    mount -t overlay -o "lowerdir=$path,upperdir=$memory/changes$path,workdir=$memory/work$path" overlay "$path"
   done
-  # These hold overlays themselves, or would show the machine's own engines.
-  for path in /var/lib/{containerd,docker,kubelet} /etc/{cni,containerd,docker}; do
-    mkdir -p "$path" "$folder/own$path"
-    mount --bind "$folder/own$path" "$path"
-  done
+  for path in /etc/{cni,containerd,docker} /var/lib/{containerd,docker}; do replace "$path" "$memory"; done
+  for path in /var/lib/{docker/volumes,kubelet}; do replace "$path" "$folder"; done
   mount -t tmpfs -o mode=755 tmpfs /run
   rm -f /etc/resolv.conf
   echo "nameserver $nameserver" >/etc/resolv.conf
@@ -65,7 +70,7 @@ echo 1 >/proc/sys/net/ipv4/ip_forward
 umount -l /sys
 mount -t sysfs -o ro sysfs /sys
 mount_cgroups
-mount_disk
+mount_files
 protect_sysctls
 mount --make-rshared / # for the kubelet; unshare has cut the ties to the machine's mounts
 echo "$pid" >"$folder/pid.new"

@@ -4,6 +4,7 @@ The box's process 1 reads the same pipe, so the lab's processes and mounts end a
 """
 import os
 import shutil
+import signal
 import sys
 from pathlib import Path
 
@@ -13,6 +14,8 @@ import cgroups
 def main() -> None:
     if os.fork():  # ctest kills all descendants of a program that takes too long
         return
+    for each in (signal.SIGHUP, signal.SIGINT, signal.SIGTERM):  # as when the caller's whole session is ended
+        signal.signal(each, signal.SIG_IGN)
     sys.stdin.read()
     cgroups.remove_for_lab([Path(group) for group in sys.argv[2:]])
     shutil.rmtree(sys.argv[1])

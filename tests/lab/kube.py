@@ -14,6 +14,7 @@ from images import PAUSE, Catalogue, ContainerHost
 from pki import Authority
 
 REGION = "topology.kubernetes.io/region"
+DNS_READY_PORT = 8181
 FIRST_NODE = 10  # node N has the address 10.99.0.(10 + N), and its pods 10.244.N.0/24
 
 CONTAINERD = """version = 2
@@ -42,6 +43,7 @@ COREFILE = """.:53 {{
     ttl 30
   }}
   cache 30
+  ready 127.0.0.1:{ready_port}
 }}
 """
 
@@ -160,7 +162,10 @@ class Kubernetes(Tools):
         self.apply(STORAGE_CLASS)
         side_by_side(*(node.load_images for node in wanted.values()))
         for node in wanted.values():
-            node.wait_for("kubelet", functools.partial(self._takes_pods, node.name))
+            self.box.wait_for("controllers", functools.partial(self._takes_pods, node.name))
+        for daemon in ("scheduler", "provisioner"):
+            self.box.wait_for(daemon, lambda: True)
+        self.box.wait_for("dns", lambda: self.box.http_get(("127.0.0.1", DNS_READY_PORT), "/ready")[0] == 200)
 
     def _node(self, number: int) -> Node:
         return Node(self.box, f"n{number}", FIRST_NODE + number, self._images)
@@ -212,7 +217,7 @@ class Kubernetes(Tools):
             box.start_daemon("etcd", "etcd", "--data-dir=/run/etcd", "--unsafe-no-fsync")
             box.wait_for("etcd", lambda: box.http_get(("127.0.0.1", 2379), "/health")[0] == 200)
         self._start_api_server(topology_labels)
-        (folder / "Corefile").write_text(COREFILE.format(kubeconfig=kubeconfig))
+        (folder / "Corefile").write_text(COREFILE.format(kubeconfig=kubeconfig, ready_port=DNS_READY_PORT))
         alone = (f"--kubeconfig={kubeconfig}", "--leader-elect=false", "--secure-port=0")
         for name, *command in (
                 ("controllers", "kube-controller-manager", *alone, f"--root-ca-file={folder}/ca",

@@ -28,8 +28,8 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 def running_box() -> Box:
     """The box that the environment names."""
     folder = Path(os.environ.get(RUNNING_LAB, ""))
-    if not (folder / "box/pid").exists():
-        sys.exit(f"{RUNNING_LAB}={os.environ.get(RUNNING_LAB, '')} names no running lab: see tests/lab/README.md")
+    if not (folder / "memory.pid").exists():
+        sys.exit(f"{RUNNING_LAB}={os.environ.get(RUNNING_LAB, '')} names no running lab: run by_hand.py up anew")
     return Box(folder)
 
 
