@@ -23,14 +23,15 @@ function(azimuth_program path)
   set(command ${python} ${path} --azimuth $<TARGET_FILE:azimuth>)
   if(program MATCHES "^packaging")
     list(APPEND scheduling LOCK packages)  # they install from the build directory, and share a root file system
-  elseif(program MATCHES "^lab")
-    list(APPEND scheduling LOCK lab)  # a start of Kubernetes takes all cores
   endif()
   file(STRINGS ${path} load REGEX "^# load:")
   if(load MATCHES "^# load: ([0-9]+) s, ([0-9]+) % of a core$")
     list(APPEND scheduling SECONDS ${CMAKE_MATCH_1} SHARE ${CMAKE_MATCH_2})
   elseif(load)
     message(FATAL_ERROR "${path}: not a mark: ${load}")
+  endif()
+  if(program MATCHES "^lab")  # the share that such a program prints leaves out the lab's daemons
+    list(APPEND scheduling LOCK lab SHARE 75)
   endif()
 
   file(STRINGS ${path} marks REGEX "^# (run|full):")

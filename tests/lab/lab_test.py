@@ -18,8 +18,9 @@ from box import HERE, Box, Host
 from cgroups import words
 from common import provided_by
 from harness import Broken, Stage, running, spawn, test, wait_until
+from images import DOCKER_EXAMPLES
+from provisioner import ZONE
 
-ZONE = "topology.kubernetes.io/zone"
 # What dockerd, the kubelet and kube-proxy set or make on a machine of their own.
 SYSCTLS = ("vm/overcommit_memory", "vm/panic_on_oom", "kernel/panic", "kernel/panic_on_oops", "kernel/hostname",
            "kernel/keys/root_maxkeys", "net/ipv4/ip_forward", "net/ipv4/conf/all/route_localnet")
@@ -114,6 +115,15 @@ def servers_run_as_in_their_official_images_and_limits_hold(stage: Stage) -> Non
     fill = ("redis:8.8", "dd", "if=/dev/zero", "of=/dev/null", "bs=64M", "count=1")
     for limit, code in (("128m", 0), ("32m", 137)):
         assert docker.attempt("docker", "run", "--rm", "-m", limit, "--memory-swap", limit, *fill).returncode == code
+
+
+@test
+def the_image_of_azimuth_is_as_the_dockerfile_says(stage: Stage) -> None:
+    config = Lab.shared(stage).images["azimuth:latest"].config
+    dockerfile = (DOCKER_EXAMPLES / "Dockerfile").read_text()
+    for line in (f"USER {config['User']}", f"ENTRYPOINT {json.dumps(config['Entrypoint'])}",
+                 f"CMD {json.dumps(config['Cmd'])}", f"CMD {json.dumps(config['Healthcheck']['Test'][1:])}"):
+        assert line in dockerfile, line
 
 
 @test
