@@ -18,9 +18,13 @@ class Docker(ContainerHost):
         self.load_images()
 
     def start_engine(self) -> None:
+        # Apart, as under systemd: a containerd that dockerd starts has only 15 s to come up.
+        if not self.has_daemon("containerd"):
+            self.start_containerd('disabled_plugins = ["io.containerd.grpc.v1.cri"]\n')
         programs = self.box.tools["engines"] / "usr"
         # A lower OOM score, which is the default, takes CAP_SYS_RESOURCE.
         self.start_daemon("dockerd", "dockerd", "--oom-score-adjust=0", "--storage-driver=overlay2",
+                          "--containerd=/run/containerd/containerd.sock",
                           "--exec-opt=native.cgroupdriver=cgroupfs", f"--init-path={programs}/bin/tini-static",
                           f"--userland-proxy-path={programs}/sbin/docker-proxy")
         self.wait_for("dockerd", lambda: self.succeeds("docker", "version"))

@@ -175,6 +175,11 @@ class ContainerHost(Host):
         super().__init__(box, name, number)
         self.images = images
 
+    def start_containerd(self, config: str) -> None:
+        self.write("/etc/containerd/config.toml", "version = 2\n" + config)
+        self.start_daemon("containerd", "containerd")
+        self.wait_for("containerd", lambda: self.succeeds("ctr", "version"))
+
     def load_images(self) -> None:
         """Gives the engine those images of the catalogue that it lacks."""
         record = self.folder / "images.json"

@@ -17,8 +17,7 @@ REGION = "topology.kubernetes.io/region"
 DNS_READY_PORT = 8181
 FIRST_NODE = 10  # node N has the address 10.99.0.(10 + N), and its pods 10.244.N.0/24
 
-CONTAINERD = """version = 2
-[plugins."io.containerd.grpc.v1.cri"]
+CONTAINERD = """[plugins."io.containerd.grpc.v1.cri"]
 sandbox_image = "{pause}"
 restrict_oom_score_adj = true  # a lower score takes CAP_SYS_RESOURCE
 disable_apparmor = true
@@ -64,11 +63,8 @@ class Node(ContainerHost):
         self.box.run("ip", "route", "replace", pods, "via", self.ip)
         self.write("/etc/cni/net.d/lab.conflist", json.dumps({"cniVersion": "0.4.0", "name": "lab", "plugins": [
             {"type": "ptp", "ipam": {"type": "host-local", "subnet": pods, "routes": [{"dst": "0.0.0.0/0"}]}}]}))
-        self.write("/etc/containerd/config.toml",
-                   CONTAINERD.format(pause=PAUSE, plugins=self.box.tools["engines"] / "usr/lib/cni"))
         self.write("/etc/kubelet.json", json.dumps(KUBELET))
-        self.start_daemon("containerd", "containerd")
-        self.wait_for("containerd", lambda: self.succeeds("test", "-S", "/run/containerd/containerd.sock"))
+        self.start_containerd(CONTAINERD.format(pause=PAUSE, plugins=self.box.tools["engines"] / "usr/lib/cni"))
         self.load_images()
         wait_patiently(lambda: api_is_ready(self.box), "the API server is ready")  # else both back off for long
         self.start_daemon("kubelet", "kubelet", "--config=/etc/kubelet.json", f"--kubeconfig={kubeconfig}",

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """The lab itself: it is closed, changes nothing, leaves nothing, and its hosts, volumes and writers are real."""
-# load: 120 s, 75 % of a core
+# load: 150 s, 75 % of a core
 # full: release
 
 import json
