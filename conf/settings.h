@@ -187,6 +187,8 @@ struct ClusterSettings {
   bool tunnel_tree = true;
   std::vector<std::string> prefer;  // nodes, zones or regions for the primary, the best first
   std::uint32_t prefer_after_ms = 10'000;
+  std::string stateful_set;  // empty: members are added and removed by hand
+  std::string service_account_dir = "/var/run/secrets/kubernetes.io/serviceaccount";
 
   friend bool operator==(const ClusterSettings&, const ClusterSettings&) = default;
 };

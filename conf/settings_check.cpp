@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "conf/pod_name.h"
 #include "conf/quoted.h"
 #include "conf/settings_table.h"
 
@@ -316,7 +317,9 @@ class Checker {
   void check_cluster() {
     if (!settings_.cluster) return;
     const ClusterSettings& cluster = *settings_.cluster;
-    const bool alone = settings_.redis && cluster.bootstrap_expect == 1;
+    // A pod of a StatefulSet founds a cluster alone only if Kubernetes says that it is alone.
+    const bool is_pod = pod_ordinal(cluster.stateful_set, settings_.node.id).has_value();
+    const bool alone = settings_.redis && cluster.bootstrap_expect == 1 && !is_pod;
     const bool known = !unread_ && origins_.sound("cluster", 0, "bootstrap_expect");
     // The first member of a running cluster is found by the others.
     const bool needs_seeds = !settings_.redis || cluster.bootstrap_expect > 1;

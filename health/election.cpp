@@ -386,9 +386,12 @@ void Leadership::Machine::on_ballot_over(Instant now, std::string_view from,
 
 bool Leadership::Machine::adopt(const Electorate& electorate) {
   if (electorate.version == 0 || !electorate.newer_than(state.electorate)) return false;
+  const bool is_pod = !settings.stateful_set.empty();
+  // A pod may have been removed before it had that setting.
+  if (is_pod && removed() && !state.intact_run_id.empty()) state.adopted = true;
   state.electorate = electorate;
-  // Its Redis may be put to another use meanwhile.
-  if (removed()) state.adopted = false;
+  // Its Redis may be put to another use meanwhile. A pod's volume only waits for that pod.
+  if (removed() && !is_pod) state.adopted = false;
   dirty = true;
   return true;
 }

@@ -173,6 +173,12 @@ bool Electorate::removes(std::string_view node) const noexcept {
   return std::find(removed.begin(), removed.end(), node) != removed.end();
 }
 
+bool Electorate::has_room_to_remove(std::string_view node) const noexcept {
+  std::size_t bytes = node.size();
+  for (const std::string& each : removed) bytes += each.size();
+  return removed.size() < kRemovedMax && bytes <= kRemovedBytesMax;
+}
+
 bool Electorate::well_formed() const {
   const auto names = [](const std::vector<std::string>& list) {
     const auto is_name = [](const std::string& name) {

@@ -41,6 +41,15 @@ struct LeadershipSettings {
   Duration force_after{0};
   bool splits = false;  // a side without a majority goes on (health/splits.md)
   Preference prefer = {};
+  std::string stateful_set = {};  // of which this node is a pod (scaling.h); empty: none
+};
+
+// What a pod knows of the size of its StatefulSet. 0: not known.
+struct PodCount {
+  std::uint32_t replicas = 0;
+  std::uint32_t founders = 0;  // the pods below this ordinal may found the group, all together
+
+  friend bool operator==(const PodCount&, const PodCount&) = default;
 };
 
 // What gossip knows of another node of the cluster.
@@ -123,6 +132,7 @@ class Leadership {
   void on_message(Instant now, std::string_view from, const GroupMessage& message,
                   std::uint64_t random);
   void on_peer(Instant now, std::string_view node, const PeerFacts& facts);
+  void on_pods(Instant now, PodCount count);
   // A member or a voter, now or once.
   bool knows(std::string_view node) const;
   void on_redis(Instant now, const LocalRedis& facts);

@@ -100,6 +100,7 @@ struct Leadership::Machine {
   std::uint64_t followed = 0;  // ... by nodes without a vote
   std::map<std::string, Peer, std::less<>> peers;
   std::set<std::string, std::less<>> foreign;  // nodes of another group that have been heard
+  PodCount pods;
   LocalRedis redis;
   std::string copying_run_id;  // of a Redis that was intact until a copy began
   bool copied_nearby = false;  // ... of another replica's Redis
@@ -468,6 +469,7 @@ struct Leadership::Machine {
 
   void bootstrap_progress(Instant now);
   std::string bootstrap_obstacle(std::vector<std::string>* voters) const;
+  std::string wait_for_pods() const;
   void membership_progress(Instant now);
   void readmit(Instant now);
   bool committed() const;

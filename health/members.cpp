@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "conf/limits.h"
+#include "conf/pod_name.h"
 #include "health/leadership_machine.h"
 
 namespace azimuth {
@@ -17,6 +18,10 @@ void insert_sorted(std::vector<std::string>& names, const std::string& name) {
 }  // namespace
 
 std::string Leadership::Machine::taken_out() const {
+  if (pods.replicas != 0) {
+    return settings.node + " is out of the group until the replicas of the StatefulSet " +
+           settings.stateful_set + " include it";
+  }
   return settings.node + " was taken out of the group by an operator; `azimuth member add " +
          settings.node + "` at any other node takes it in again";
 }
@@ -36,6 +41,18 @@ Electorate Leadership::Machine::electorate_by(const Wish& wish) const {
 
 Leadership::Machine::Objection Leadership::Machine::objection_to(Instant now,
                                                                  const Wish& wish) const {
+  // The StatefulSet would undo it. A removed pod that is gone may still be forgotten.
+  const std::optional<std::uint32_t> ordinal = pod_ordinal(settings.stateful_set, wish.node);
+  const bool is_out = state.electorate.removes(wish.node);
+  if (ordinal && pods.replicas != 0 &&
+      (wish.kind == Wish::Kind::kAdd ? *ordinal >= pods.replicas && is_out && alive(wish.node)
+                                     : *ordinal < pods.replicas && !is_out)) {
+    return {
+        WishStanding::kRefused,
+        "the StatefulSet " + settings.stateful_set + " has " + std::to_string(pods.replicas) +
+            " replicas, and that says whether " + wish.node +
+            " is a member: change replicas instead; to replace a pod, delete it and its volumes"};
+  }
   return wish.kind == Wish::Kind::kAdd ? objection_to_add(wish.node)
                                        : objection_to_removal(now, wish.node);
 }
@@ -73,9 +90,7 @@ Leadership::Machine::Objection Leadership::Machine::objection_to_removal(
   if (!is_self(node) && !voter && !found->second.facts.member && !found->second.facts.wants_vote)
     return refused(node + " is a sidecar: it has neither a Redis nor a vote; just stop it");
   const Electorate next = electorate_by({Wish::Kind::kRemove, 0, node});
-  std::size_t bytes = 0;
-  for (const std::string& each : next.removed) bytes += each.size();
-  if (next.removed.size() > kRemovedMax || bytes > kRemovedBytesMax) {
+  if (!state.electorate.has_room_to_remove(node)) {
     return refused("no more nodes can be kept out than " + listed(state.electorate.removed) +
                    ": forget one whose process is gone for good by `azimuth member add NODE`");
   }
@@ -195,7 +210,7 @@ void Leadership::Machine::answer_wished(WishStanding standing, const std::string
   const char* const what = done.wish.kind == Wish::Kind::kAdd ? "member_added" : "member_removed";
   if (result.accepted)
     event(what, done.wish.node);
-  else
+  else if (std::ranges::none_of(answered, [&](auto& past) { return past.result.text == text; }))
     event("member_change_refused", done.wish.node + ": " + text);
   if (answered.size() >= kWishesMax) answered.pop_front();
   answered.push_back({done.by, result});

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "conf/limits.h"
+#include "conf/pod_name.h"
 #include "health/leadership_machine.h"
 
 namespace azimuth {
@@ -12,6 +13,29 @@ namespace {
 constexpr std::int64_t kChangeLeases = 10;
 
 }  // namespace
+
+// A pod goes by names and not by a count: new pods that have met only each other found nothing.
+std::string Leadership::Machine::wait_for_pods() const {
+  const std::string& set = settings.stateful_set;
+  const bool by_force = pods.founders == 0 && last_now < bootstrap_forced_until;
+  const std::uint32_t founders = by_force ? settings.bootstrap_expect : pods.founders;
+  if (founders == 0 && pods.replicas != 0) return "waiting to hear from the other nodes";
+  if (founders == 0) {
+    return "waiting for Kubernetes to say how many replicas " + set + " has; if this cluster is " +
+           "new, AZIMUTH ELECT FORCE " + pod_name(set, 0) + " founds it";
+  }
+  std::vector<std::string> missing;
+  for (std::uint32_t i = 0; i < founders && missing.size() < kVotersMax; ++i) {
+    if (!alive(pod_name(set, i))) missing.push_back(pod_name(set, i));
+  }
+  if (missing.empty()) return {};
+  return "waiting for " + listed(missing) + ": a new cluster needs all " +
+         std::to_string(founders) + " pods of " + set;
+}
+
+void Leadership::on_pods(Instant now, PodCount count) {
+  if (std::exchange(machine_->pods, count) != count) machine_->settle(now);
+}
 
 // Why this node does not hold the first ballot; empty when it should, among `voters`.
 std::string Leadership::Machine::bootstrap_obstacle(std::vector<std::string>* voters) const {
@@ -29,7 +53,9 @@ std::string Leadership::Machine::bootstrap_obstacle(std::vector<std::string>* vo
     if (facts.has_state)
       return "this node is new to the group (" + node + " is in it) and waits to hear its leader";
     if (settings.bootstrap_expect == 0) continue;
-    if (facts.member && facts.bootstrap_expect != settings.bootstrap_expect) {
+    const std::optional<std::uint32_t> ordinal = pod_ordinal(settings.stateful_set, node);
+    if (ordinal && pods.founders != 0 && *ordinal >= pods.founders) continue;
+    if (!ordinal && facts.member && facts.bootstrap_expect != settings.bootstrap_expect) {
       return "bootstrap_expect is " + std::to_string(settings.bootstrap_expect) + " here and " +
              std::to_string(facts.bootstrap_expect) + " on " + node +
              ": make them equal, the number of members";
@@ -40,7 +66,9 @@ std::string Leadership::Machine::bootstrap_obstacle(std::vector<std::string>* vo
     return "waiting to hear from a member of the cluster; to found a new one, set bootstrap_expect "
            "to the number of members on each";
   }
-  if (count < settings.bootstrap_expect) {
+  if (!settings.stateful_set.empty()) {
+    if (std::string text = wait_for_pods(); !text.empty()) return text;
+  } else if (count < settings.bootstrap_expect) {
     const std::size_t more = settings.bootstrap_expect - count;
     std::string text = "waiting for " + std::to_string(more) + " more member" +
                        (more == 1 ? "" : "s") + " (bootstrap_expect is " +

@@ -124,6 +124,10 @@ AdminResponse readiness_page(const NodeReport& node, bool needs_copy) {
   if (needs_copy && lacks_copy(node)) {
     return {.status = 503, .body = "not ready: its Redis is not in sync with the primary\n"};
   }
+  for (const MemberStatus& each : node.members) {
+    if (!needs_copy || each.not_counted.empty()) continue;
+    return {.status = 503, .body = "not ready: " + each.not_counted + "\n"};
+  }
   return {.body = "ready\n"};
 }
 

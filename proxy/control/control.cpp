@@ -343,6 +343,10 @@ void Control::set_certificates(std::shared_ptr<const LinkCertificates> certifica
 void Control::drain(int number) {
   const uint64_t now_ms = uv_now(&loop_);
   if (!shutdown_.begun()) {
+    const auto go_on = [this, number] {
+      if (!shutdown_.begun()) drain(number);
+    };
+    if (group_ && group_->delay_stop([this, go_on] { post(go_on); })) return;
     shutdown_.begin(now_ms, settings_->limits.drain_timeout_ms);
     log_info("draining", {{"signal", name_of_signal(number)},
                           {"clients", process_.clients.load(std::memory_order_relaxed)},

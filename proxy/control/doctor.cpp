@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "conf/pod_name.h"
 #include "proxy/control/doctor_redis.h"
 #include "proxy/control/status_client.h"
 #include "proxy/control/status_fields.h"
@@ -88,7 +89,16 @@ class NetworkExam {
     if (!listens_at(peer.address, advertise) || !sight_.advertise_is_local) {
       sight_.advertised = answers[1];
     }
-    for (std::size_t i = 2; i < answers.size(); ++i) take(std::move(answers[i]));
+    // The seeds of a StatefulSet's pod may stand for pods beyond its replicas.
+    const bool is_founded_pod = pod_ordinal(settings_.cluster->stateful_set, sight_.id) &&
+                                !own_.records.empty() && own_.records.front().has_state;
+    for (std::size_t i = 2; i < answers.size(); ++i) {
+      if (is_founded_pod && answers[i].tcp < NodeAnswer::Tcp::kSilent) {
+        tried_.erase(answers[i].address);
+      } else {
+        take(std::move(answers[i]));
+      }
+    }
   }
 
   void try_known_nodes() {
@@ -129,7 +139,8 @@ class NetworkExam {
       if (!settings_.redis || each.records.empty() || !each.records.front().member) continue;
       const NodeRecord& record = each.records.front();
       if (record.leader == record.id) primary = &record;
-      if (!record.has_state && record.bootstrap_expect != expected) {
+      const bool is_pod = pod_ordinal(settings_.cluster->stateful_set, record.id).has_value();
+      if (!record.has_state && !is_pod && record.bootstrap_expect != expected) {
         all.push_back(members_differ("cluster.bootstrap_expect", std::to_string(expected),
                                      record.id, std::to_string(record.bootstrap_expect)));
       }

@@ -121,14 +121,8 @@ Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method
   if (const int rc = exchange.receive_until(is_handed_over, bytes); rc != 0) return failed(rc);
   if (is_handed_over()) *kept = exchange.release();
 
-  const size_t header_end = bytes.find("\r\n\r\n");
-  HttpReply reply;
-  if (header_end == std::string::npos ||
-      std::sscanf(bytes.c_str(), "HTTP/1.%*d %3d", &reply.status) != 1) {
-    return make_error(ErrorCode::kInvalid, Fault::kPeer, "what listens there speaks no HTTP");
-  }
-  reply.body = bytes.substr(header_end + 4);
-  return reply;
+  if (std::optional<HttpReply> reply = parse_http_reply(bytes)) return std::move(*reply);
+  return make_error(ErrorCode::kInvalid, Fault::kPeer, "what listens there speaks no HTTP");
 }
 
 Result<Endpoint> admin_endpoint(const std::string& address) {

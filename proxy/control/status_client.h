@@ -9,6 +9,7 @@
 #include "conf/endpoint.h"
 #include "conf/result.h"
 #include "health/takeover.h"
+#include "proxy/rest/http_reply.h"
 
 namespace azimuth {
 
@@ -20,11 +21,6 @@ Result<Endpoint> admin_endpoint(const std::string& address);
 
 // Where a program on this machine reaches a socket that is bound to `bind`.
 Endpoint reached_locally(Endpoint bind);
-
-struct HttpReply {
-  int status = 0;
-  std::string body;
-};
 
 // One request over a connection of its own. Bounded in time (for the whole exchange) and size.
 // It carries the password in the environment variable AZIMUTH_ADMIN_PASSWORD, if that is set.

@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "conf/pod_name.h"
 #include "conf/split_epoch.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/group/stateful_set.h"
 
 namespace azimuth {
 namespace {
@@ -60,6 +62,8 @@ LeadershipSettings leadership_settings(const Settings& settings, const NodeRecor
   wanted.force_after = milliseconds(settings.cluster->force_after_ms);
   wanted.splits = settings.cluster->partition == Partition::kMerge;
   wanted.prefer = {settings.cluster->prefer, milliseconds(settings.cluster->prefer_after_ms)};
+  const std::string& set = settings.cluster->stateful_set;
+  if (self.member && pod_ordinal(set, self.id)) wanted.stateful_set = set;
   return wanted;
 }
 
@@ -97,7 +101,8 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
                 return hooks_.config;
               }()),
       dissolver_(settings, membership_, messenger_, config_.cipher(), hooks_.config.ask),
-      migration_(loop, settings, *membership_.file, messenger_, redis_, config_) {
+      migration_(loop, settings, *membership_.file, messenger_, redis_, config_),
+      stateful_set_(StatefulSet::of(loop, settings, now, [this] { turns_.run(); })) {
   topology_ = std::make_shared<const Topology>(topology_of(sight()));
 }
 
@@ -142,6 +147,7 @@ void Group::run_round(Instant now) {
   watch_ports(now);
   if (!has_left()) leadership_.on_other_key(now, messenger_.hears_other_key());
   participation_.watch_id(now, gossip_.self().id, gossip_.id_taken());
+  scale(now);
   if (!has_left()) take_leadership(now);
   take_dissolution(now);
   messenger_.send_merge_news(merges_.news().on_tick(now));
@@ -235,7 +241,10 @@ void Group::take_leadership(Instant now) {
     }
   }
   if (has_say()) {
-    for (const WishResult& result : outbox.results) member_wishes_.on_result(now, result);
+    for (const WishResult& result : outbox.results) {
+      member_wishes_.on_result(now, result);
+      if (stateful_set_) stateful_set_->machine().on_result(now, result);
+    }
   }
   for (const LeadershipOutbox::Send& each : outbox.sends) {
     if (has_say()) {
@@ -377,7 +386,7 @@ void Group::on_tick() {
   if (gossip_.next_wakeup() <= now) gossip_.on_tick(now, random());
   if (!has_left() && leadership_.next_wakeup() <= now) leadership_.on_tick(now, random());
   if (seeds_.on_tick(now, gossip_.nodes().empty())) gossip_.set_seeds(seeds_.addresses());
-  gossip_log_.warn_if_alone(now, seeds_);
+  if (!is_only_pod()) gossip_log_.warn_if_alone(now, seeds_);
   offer_wishes(now);
   migration_.on_tick();
   turns_.run();
@@ -411,17 +420,6 @@ void Group::on_tunnel_port(std::uint64_t epoch, std::uint16_t port) {
 void Group::on_tunnel_source(std::uint64_t epoch, const std::string& node) {
   if (turns_.closing() || !redis_.tunnel_leads_to(epoch, node)) return;
   leadership_.on_source(clock_now(), epoch, node);
-  turns_.run();
-}
-
-void Group::set_waits(bool waits) {
-  if (redis_.set_waits(waits)) turns_.run();
-}
-
-void Group::on_copy_wanted(const std::string& node) {
-  const RedisPilot* const redis = pilot();
-  leadership_.on_copy_wanted(clock_now(), node,
-                             redis != nullptr ? redis->numbers().dataset_bytes : 0);
   turns_.run();
 }
 
@@ -484,6 +482,7 @@ void Group::close() {
   merges_.close();
   ports_.close();
   migration_.close();
+  if (stateful_set_) stateful_set_->close();
   config_.close();
   reach_.close();
   messenger_.close();

@@ -53,6 +53,8 @@
 
 namespace azimuth {
 
+class StatefulSet;
+
 class Group {
  public:
   struct Hooks {
@@ -133,6 +135,9 @@ class Group {
   std::string answer(std::string_view question);
   bool dissolved() const { return participation_.dissolved(); }
 
+  // Returns true if the node must not stop yet; `go_on` is then called once it may. See
+  // stateful_set.h.
+  bool delay_stop(std::function<void()> go_on);
   // Announces that this node is shutting down, so that no leader hands over to it.
   void prepare_to_leave();
   // Returns true if another node could become the primary, now or after catching up.
@@ -189,6 +194,11 @@ class Group {
            Duration within = Wishes::kOfferWithin);
   void offer_wishes(Instant now);
 
+  // group_scaling.cpp
+  void scale(Instant now);
+  bool is_only_pod() const;
+  std::string why_not_counted() const;
+
   // group_leave.cpp
   bool has_left() const { return dissolver_.machine().has_left(); }
   bool is_pledged() const;
@@ -241,6 +251,7 @@ class Group {
   ConfigKeeper config_;
   Dissolver dissolver_;
   Migration migration_;
+  std::unique_ptr<StatefulSet> stateful_set_;  // null unless this node is a pod of one
 
   // What was last published through the hooks, which are called only for changes.
   GroupView published_;  // leadership's view, except that a node without a say never leads

@@ -3,6 +3,7 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/group/group.h"
+#include "proxy/group/stateful_set.h"
 
 namespace azimuth {
 
@@ -36,6 +37,17 @@ void Group::on_applied(std::string_view replid, std::uint64_t offset) {
   if (replid == published_.replid && !published_.leader.empty() && has_say()) {
     copies_.on_applied(clock_now(), published_.leader, applied);
   }
+}
+
+void Group::set_waits(bool waits) {
+  if (redis_.set_waits(waits)) turns_.run();
+}
+
+void Group::on_copy_wanted(const std::string& node) {
+  const RedisPilot* const redis = pilot();
+  leadership_.on_copy_wanted(clock_now(), node,
+                             redis != nullptr ? redis->numbers().dataset_bytes : 0);
+  turns_.run();
 }
 
 std::string Group::announced() const {
@@ -96,6 +108,10 @@ void Group::on_gossip_event(Instant now, const GossipOutbox::Event& event) {
   const NodeRecord* record = gossip_.find(event.id);
   if (has_left()) record = nullptr;  // leadership rests
   if (record != nullptr && !is_sidecar()) ports_.on_node(*record);
+  if (record != nullptr && stateful_set_) {
+    const bool lives = record->status <= NodeStatus::kSuspect;
+    stateful_set_->machine().on_node(now, record->id, record->boot, lives);
+  }
   watch_ports(now);  // first, since the news may start an election
   if (record != nullptr && (record->member || record->wants_vote || leadership_.knows(event.id))) {
     leadership_.on_peer(now, event.id, peer_facts(*record));
@@ -129,12 +145,17 @@ std::vector<DirectoryEntry> Group::exchange_listings(const DirectoryEntry& own) 
 }
 
 void Group::try_nodes(const std::shared_ptr<const LinkCertificates>& certificates) {
-  reach_.on_tick(clock_now(), published_, seeds_.addresses(), certificates);
+  const auto seeds = is_only_pod() ? std::vector<std::string>() : seeds_.addresses();
+  reach_.on_tick(clock_now(), published_, seeds, certificates);
 }
 
 Findings Group::findings() const {
   if (has_left()) return reach_.findings(published_, {});  // leadership rests, and forgets nothing
-  return reach_.findings(published_, leadership_.unreached_by(gossip_.self().id));
+  Findings all = stateful_set_ ? stateful_set_->machine().findings(clock_now()) : Findings{};
+  for (Finding& each : reach_.findings(published_, leadership_.unreached_by(gossip_.self().id))) {
+    all.push_back(std::move(each));
+  }
+  return all;
 }
 
 void Group::describe(NodeReport& report) const {
@@ -158,6 +179,7 @@ void Group::describe(NodeReport& report) const {
   report.cluster->source_changes = source_changes_;
   if (redis_.started()) report.cluster->merges = merges_.report();
   for (MemberStatus& member : report.members) {
+    if (member.id == gossip_.self().id) member.not_counted = why_not_counted();
     const auto known = back_pressure_.replicas().find(member.id);
     if (known == back_pressure_.replicas().end()) continue;
     const BackPressure::Replica& replica = known->second;

@@ -39,6 +39,8 @@ struct MemberStatus {
   Position position;
   uint64_t lag_bytes = 0;                       // behind the primary
   std::optional<MemberPressure> pressure = {};  // set for replicas, on the primary's node only
+  // Of the reporting node: why /readyz/synced fails even if its copy is whole.
+  std::string not_counted = {};
 };
 
 // A witness: a node that votes but has no Redis.

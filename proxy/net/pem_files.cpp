@@ -33,9 +33,56 @@ Error bad(std::string message) {
   return make_error(ErrorCode::kInvalid, Fault::kSelf, std::move(message));
 }
 
-// `secret`: refused where everybody could read it. A group may: that is how services are given
-// keys.
-Result<std::string> read_pem(const std::string& path, bool secret) {
+Result<std::vector<X509Certificate>> certificates_in(const std::string& path) {
+  const Result<std::string> file = read_small_file(path, false);
+  if (!file.ok()) return file.error();
+  const std::string& text = *file;
+  const Bio bio(BIO_new_mem_buf(text.data(), static_cast<int>(text.size())));
+  AZIMUTH_CHECK(bio != nullptr);
+  std::vector<X509Certificate> all;
+  ERR_clear_error();
+  while (X509* each = PEM_read_bio_X509(bio.get(), nullptr, nullptr, nullptr)) {
+    all.emplace_back(each);
+  }
+  const unsigned long end = ERR_peek_last_error();
+  const bool at_end = ERR_GET_LIB(end) == ERR_LIB_PEM && ERR_GET_REASON(end) == PEM_R_NO_START_LINE;
+  if (!at_end) return bad("holds a certificate that cannot be read: " + openssl_reason());
+  ERR_clear_error();
+  if (all.empty()) return bad("holds no certificate: write PEM (-----BEGIN CERTIFICATE-----)");
+  return all;
+}
+
+Result<Key> key_in(const std::string& path) {
+  Result<std::string> file = read_small_file(path, true);
+  if (!file.ok()) return file.error();
+  std::string& text = *file;
+  const Bio bio(BIO_new_mem_buf(text.data(), static_cast<int>(text.size())));
+  AZIMUTH_CHECK(bio != nullptr);
+  bool asked = false;
+  ERR_clear_error();
+  Key key(PEM_read_bio_PrivateKey(
+      bio.get(), nullptr,
+      [](char*, int, int, void* was_asked) {
+        *static_cast<bool*>(was_asked) = true;
+        return -1;
+      },
+      &asked));
+  const std::string reason = openssl_reason();
+  OPENSSL_cleanse(text.data(), text.size());
+  if (key != nullptr) return key;
+  if (asked) return bad("has a passphrase, and nobody is there to type it: store the key without");
+  return bad("holds no private key in PEM (-----BEGIN PRIVATE KEY-----): " + reason);
+}
+
+std::int64_t ends(const X509* certificate) {
+  std::tm parts{};
+  if (ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &parts) != 1) return 0;
+  return ::timegm(&parts);
+}
+
+}  // namespace
+
+Result<std::string> read_small_file(const std::string& path, bool secret) {
   const auto fault = [](const char* what) { return bad(std::string(what) + std::strerror(errno)); };
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK);
   if (fd < 0) return fault("cannot be opened: ");
@@ -64,54 +111,17 @@ Result<std::string> read_pem(const std::string& path, bool secret) {
   return plain;
 }
 
-Result<std::vector<X509Certificate>> certificates_in(const std::string& path) {
-  const Result<std::string> file = read_pem(path, false);
-  if (!file.ok()) return file.error();
-  const std::string& text = *file;
-  const Bio bio(BIO_new_mem_buf(text.data(), static_cast<int>(text.size())));
-  AZIMUTH_CHECK(bio != nullptr);
-  std::vector<X509Certificate> all;
-  ERR_clear_error();
-  while (X509* each = PEM_read_bio_X509(bio.get(), nullptr, nullptr, nullptr)) {
-    all.emplace_back(each);
+Outcome trust_file(SSL_CTX* context, const std::string& ca_file) {
+  const Result<std::vector<X509Certificate>> authorities = certificates_in(ca_file);
+  if (!authorities.ok()) return authorities.error();
+  X509_STORE* const store = SSL_CTX_get_cert_store(context);
+  for (const X509Certificate& each : *authorities) {
+    if (X509_STORE_add_cert(store, each.get()) == 1) continue;
+    return bad("cannot be used: " + openssl_reason());
   }
-  const unsigned long end = ERR_peek_last_error();
-  const bool at_end = ERR_GET_LIB(end) == ERR_LIB_PEM && ERR_GET_REASON(end) == PEM_R_NO_START_LINE;
-  if (!at_end) return bad("holds a certificate that cannot be read: " + openssl_reason());
-  ERR_clear_error();
-  if (all.empty()) return bad("holds no certificate: write PEM (-----BEGIN CERTIFICATE-----)");
-  return all;
+  X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
+  return Done{};
 }
-
-Result<Key> key_in(const std::string& path) {
-  Result<std::string> file = read_pem(path, true);
-  if (!file.ok()) return file.error();
-  std::string& text = *file;
-  const Bio bio(BIO_new_mem_buf(text.data(), static_cast<int>(text.size())));
-  AZIMUTH_CHECK(bio != nullptr);
-  bool asked = false;
-  ERR_clear_error();
-  Key key(PEM_read_bio_PrivateKey(
-      bio.get(), nullptr,
-      [](char*, int, int, void* was_asked) {
-        *static_cast<bool*>(was_asked) = true;
-        return -1;
-      },
-      &asked));
-  const std::string reason = openssl_reason();
-  OPENSSL_cleanse(text.data(), text.size());
-  if (key != nullptr) return key;
-  if (asked) return bad("has a passphrase, and nobody is there to type it: store the key without");
-  return bad("holds no private key in PEM (-----BEGIN PRIVATE KEY-----): " + reason);
-}
-
-std::int64_t ends(const X509* certificate) {
-  std::tm parts{};
-  if (ASN1_TIME_to_tm(X509_get0_notAfter(certificate), &parts) != 1) return 0;
-  return ::timegm(&parts);
-}
-
-}  // namespace
 
 PemFiles::PemFiles(SSL_CTX* context, const SettingsResult& settings, std::string table,
                    std::vector<SettingsError>& errors)
@@ -148,14 +158,8 @@ void PemFiles::present(const std::string& cert_file, const std::string& key_file
 }
 
 void PemFiles::trust(const std::string& ca_file) {
-  const Result<std::vector<X509Certificate>> authorities = certificates_in(ca_file);
-  if (!authorities.ok()) return report("tls_ca_file", ca_file, authorities.error().message);
-  X509_STORE* const store = SSL_CTX_get_cert_store(context_);
-  for (const X509Certificate& each : *authorities) {
-    if (X509_STORE_add_cert(store, each.get()) == 1) continue;
-    return report("tls_ca_file", ca_file, "cannot be used: " + openssl_reason());
-  }
-  X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
+  const Outcome trusted = trust_file(context_, ca_file);
+  if (!trusted.ok()) report("tls_ca_file", ca_file, trusted.error().message);
 }
 
 PemFiles::Verdict PemFiles::check_dates() const {

@@ -6,10 +6,18 @@
 #include <string>
 #include <vector>
 
+#include "conf/result.h"
 #include "conf/settings.h"
 #include "proxy/net/openssl.h"
 
 namespace azimuth {
+
+// At most kCertificateFileBytesMax. An error's text continues the file's name. `secret`: refused
+// where everybody could read it. A group may: that is how services are given keys.
+Result<std::string> read_small_file(const std::string& path, bool secret);
+// Makes `context` trust every certificate in the file, whether it is a root or not. Errors
+// likewise.
+Outcome trust_file(SSL_CTX* context, const std::string& ca_file);
 
 class PemFiles {
  public:

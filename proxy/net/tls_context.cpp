@@ -152,6 +152,15 @@ TlsTarget TlsContexts::sentinel_target(const Endpoint& endpoint) const {
   return target_at(endpoint, sentinels);
 }
 
+Result<std::shared_ptr<const TlsContext>> read_client_context(const std::string& ca_file) {
+  TlsContext::Contents contents = new_contents(TLS_client_method());
+  const Outcome trusted = trust_file(contents.openssl.get(), ca_file);
+  if (!trusted.ok()) return system_fault(ca_file + " " + trusted.error().message);
+  verify_peer(contents.openssl.get(), true);
+  contents.tickets = std::make_shared<TlsTickets>();
+  return std::make_shared<const TlsContext>(std::move(contents));
+}
+
 TlsContexts read_tls_contexts(const SettingsResult& settings, std::vector<SettingsError>& errors) {
   TlsContexts contexts;
   if (!settings.ok()) return contexts;

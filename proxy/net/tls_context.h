@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "conf/result.h"
 #include "conf/settings.h"
 
 namespace azimuth {
@@ -64,6 +65,9 @@ struct TlsContexts {
   TlsTarget target(const Endpoint& endpoint) const;
   TlsTarget sentinel_target(const Endpoint& endpoint) const;
 };
+
+// For a server that `ca_file` vouches for. An error names the file. Blocks on the disk.
+Result<std::shared_ptr<const TlsContext>> read_client_context(const std::string& ca_file);
 
 // Reads and checks the files that [[listen]] and [redis] name, unless `settings` has errors. The
 // result is usable only if nothing was appended to `errors`. Blocks on the disk.
