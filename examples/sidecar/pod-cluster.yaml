@@ -1,152 +1,95 @@
-# An application whose azimuth is a sidecar of the cluster in ../kubernetes: it reads in its own zone, and writes go to the
-# primary wherever that is. The zone and region are the labels of the pod, which Kubernetes 1.35 copies from its node; see
-# README.md beside this file for older ones.
+# A whole example without kustomize: an application and its sidecar, in front of the chart's release "orders".
+# chart/network-policy.yaml closes its admin port.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: shop-azimuth
 data:
   azimuth.toml: |
-    # node.id and peer.advertise are added by the pod.
-    [node]
-    zone = "env:ZONE"
-    region = "env:REGION"
-    data_dir = "/var/lib/azimuth"
-
-    [[listen]]
-    address = "127.0.0.1:6380"          # the pod's own loopback: no other pod can reach it
-
-    [peer]
-    address = "0.0.0.0:7380"
-
-    [admin]
-    address = "0.0.0.0:9380"            # the kubelet's probes come from outside the pod
-
     [cluster]
     name = "orders"
+    seeds = ["orders-seed-0:7380", "orders-seed-1:7380", "orders-seed-2:7380"]
+    bootstrap_expect = 0
     key_file = "/run/azimuth/cluster.key"
-    bootstrap_expect = 3
-    seeds = ["orders-0.orders-nodes:7380", "orders-1.orders-nodes:7380", "orders-2.orders-nodes:7380"]
-
-    [limits]
-    buffered_bytes_max = 67108864       # well under the container's memory limit
-    client_output_bytes_max = 16777216
 ---
 apiVersion: v1
 kind: Pod
 metadata:
   name: shop
-  labels:
-    app: shop
+  labels: {app: shop}
 spec:
-  terminationGracePeriodSeconds: 45
   securityContext:
     runAsNonRoot: true
     runAsUser: 65532
-    runAsGroup: 65532
-    fsGroup: 65532
-    seccompProfile:
-      type: RuntimeDefault
-  initContainers:
-    - name: azimuth
-      image: azimuth:latest
-      imagePullPolicy: IfNotPresent
-      restartPolicy: Always             # this line makes an init container a sidecar
-      args:
-        - run
-        - --config
-        - /etc/azimuth/azimuth.toml
-        - --set
-        - node.id=$(POD_NAME)
-        - --set
-        - peer.advertise=$(POD_IP):7380
-      env:
-        - name: POD_NAME
-          valueFrom:
-            fieldRef:
-              fieldPath: metadata.name
-        - name: POD_IP
-          valueFrom:
-            fieldRef:
-              fieldPath: status.podIP
-        - name: ZONE
-          valueFrom:
-            fieldRef:
-              fieldPath: metadata.labels['topology.kubernetes.io/zone']
-        - name: REGION
-          valueFrom:
-            fieldRef:
-              fieldPath: metadata.labels['topology.kubernetes.io/region']
-      ports:
-        - name: peer
-          containerPort: 7380
-        - name: gossip
-          containerPort: 7380
-          protocol: UDP
-        - name: admin
-          containerPort: 9380
-      # /healthz: a group without a primary is no reason to restart azimuth.
-      startupProbe:
-        httpGet:
-          path: /healthz
-          port: admin
-        periodSeconds: 1
-        failureThreshold: 60
-      readinessProbe:
-        httpGet:
-          path: /readyz
-          port: admin
-        periodSeconds: 2
-        failureThreshold: 3
-      livenessProbe:
-        httpGet:
-          path: /healthz
-          port: admin
-        periodSeconds: 5
-        failureThreshold: 3
-      lifecycle:
-        preStop:
-          exec:
-            command: ["azimuth-drain", "20"]
-      resources:
-        requests:
-          cpu: 50m
-          memory: 32Mi
-        limits:
-          memory: 128Mi
-      securityContext: &restricted
-        allowPrivilegeEscalation: false
-        readOnlyRootFilesystem: true
-        capabilities:
-          drop: ["ALL"]
-      volumeMounts:
-        - name: settings
-          mountPath: /etc/azimuth
-          readOnly: true
-        - name: key
-          mountPath: /run/azimuth
-          readOnly: true
-        - name: data
-          mountPath: /var/lib/azimuth
+    seccompProfile: {type: RuntimeDefault}
   containers:
     - name: app
       image: redis:8.8                  # stands for your application
-      command:
-        - sh
-        - -c
-        - "trap 'exit 0' TERM; while true; do redis-cli -u \"$REDIS_URL\" get visits; sleep 1; done"
+      command: [sh, -c, "trap 'exit 0' TERM; while true; do redis-cli -p 6380 incr visits; sleep 1; done"]
       env:
-        - name: REDIS_URL
-          value: redis://127.0.0.1:6380
-      securityContext: *restricted
+        - name: REDISCLI_AUTH
+          valueFrom:
+            secretKeyRef: {name: orders-auth, key: password, optional: true}
+      securityContext:
+        allowPrivilegeEscalation: false
+        capabilities: {drop: [ALL]}
+  initContainers:
+    - name: azimuth
+      image: azimuth:latest               # where you pushed it
+      imagePullPolicy: IfNotPresent
+      restartPolicy: Always               # a native sidecar: it starts before the application and ends after it
+      # YOUR CHOICE. For a database, /readyz: without a primary the pod is not ready, and gets no requests.
+      # For a cache, /healthz: the pod stays ready, and the application goes on without Redis.
+      readinessProbe:
+        httpGet: {path: /readyz, port: 9380}
+        periodSeconds: 2
+      startupProbe:
+        httpGet: {path: /healthz, port: 9380}
+        periodSeconds: 1
+        failureThreshold: 60
+      livenessProbe:
+        httpGet: {path: /healthz, port: 9380}
+        periodSeconds: 5
+        timeoutSeconds: 5
+      env:
+        - name: POD_IP
+          valueFrom: {fieldRef: {fieldPath: status.podIP}}
+        - {name: PEER, value: "peer.address=$(POD_IP):7380"}
+        - name: POD_NAME
+          valueFrom: {fieldRef: {fieldPath: metadata.name}}
+        - name: ZONE
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+        - name: REGION
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/region']"}}
+        - name: AZIMUTH_SET               # these win over azimuth.toml
+          value: |
+            listen.0.address=127.0.0.1:6380
+            admin.address=0.0.0.0:9380
+            node.id=$(POD_NAME)
+            node.zone=$(ZONE)
+            node.region=$(REGION)
+            limits.buffered_bytes_max=64MiB
+            limits.client_output_bytes_max=16MiB
+            $(PEER)
+      ports:
+        - {name: azimuth-admin, containerPort: 9380}
+      resources:
+        requests: {cpu: 50m, memory: 32Mi}
+        limits: {memory: 128Mi}           # twice buffered_bytes_max. A CPU limit would show as latency
+      securityContext:
+        runAsNonRoot: true
+        allowPrivilegeEscalation: false
+        readOnlyRootFilesystem: true
+        capabilities: {drop: [ALL]}
+        seccompProfile: {type: RuntimeDefault}
+      volumeMounts:
+        - {name: azimuth-settings, mountPath: /etc/azimuth, readOnly: true}
+        - {name: azimuth-secret, mountPath: /run/azimuth, readOnly: true}
+        - {name: azimuth-data, mountPath: /var/lib/azimuth}
   volumes:
-    - name: settings
-      configMap:
-        name: shop-azimuth
-    - name: key
-      secret:
-        secretName: orders-cluster-key
-        defaultMode: 0440
-    - name: data
-      emptyDir:
-        sizeLimit: 16Mi
+    - name: azimuth-settings
+      configMap: {name: shop-azimuth}
+    - name: azimuth-secret
+      secret: {secretName: orders-cluster-key, optional: false}
+    - name: azimuth-data
+      emptyDir: {sizeLimit: 16Mi}

@@ -1,5 +1,5 @@
-# An application with azimuth as a native sidecar (Kubernetes 1.29 or newer): it starts before the
-# application, is ready before it, and ends after it. See README.md beside this file.
+# A whole example without kustomize: an application and its sidecar, in front of one Redis. For Sentinel, a Redis
+# Cluster or a managed service, take azimuth.toml from that folder's kustomization.yaml.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -8,114 +8,84 @@ data:
   azimuth.toml: |
     [redis]
     address = "redis.default.svc:6379"
-
-    [[listen]]
-    address = "127.0.0.1:6380"          # the pod's own loopback: no other pod can reach it
-
-    [admin]
-    address = "0.0.0.0:9380"            # the kubelet's probes come from outside the pod
-
-    [limits]
-    buffered_bytes_max = 67108864       # well under the container's memory limit
-    client_output_bytes_max = 16777216
-    drain_timeout_ms = 10000
 ---
 apiVersion: v1
 kind: Pod
 metadata:
   name: orders
-  labels:
-    app: orders-app
-  annotations:
-    prometheus.io/scrape: "true"
-    prometheus.io/port: "9380"
-    prometheus.io/path: /metrics
+  labels: {app: orders-app}
+  annotations: {prometheus.io/scrape: "true", prometheus.io/port: "9380", prometheus.io/path: /metrics}
 spec:
-  # The preStop hook (20 s at most), then the drain (10 s), and some.
-  terminationGracePeriodSeconds: 45
   securityContext:
     runAsNonRoot: true
     runAsUser: 65532
-    runAsGroup: 65532
-    seccompProfile:
-      type: RuntimeDefault
-  initContainers:
-    - name: azimuth
-      image: azimuth:latest
-      imagePullPolicy: IfNotPresent
-      restartPolicy: Always             # this line makes an init container a sidecar
-      args: ["run", "--config", "/etc/azimuth/azimuth.toml"]
-      ports:
-        - name: admin
-          containerPort: 9380
-      # The application starts once this has passed: azimuth takes its connections. With Redis late,
-      # their commands wait; /readyz here would have azimuth restarted for it, and again and again.
-      startupProbe:
-        httpGet:
-          path: /healthz
-          port: admin
-        periodSeconds: 1
-        failureThreshold: 60
-      # The pod is ready once Redis answers.
-      readinessProbe:
-        httpGet:
-          path: /readyz
-          port: admin
-        periodSeconds: 2
-        failureThreshold: 3
-      # /healthz, not /readyz: a Redis that is away is no reason to restart azimuth.
-      livenessProbe:
-        httpGet:
-          path: /healthz
-          port: admin
-        periodSeconds: 5
-        failureThreshold: 3
-      lifecycle:
-        preStop:
-          exec:
-            command: ["azimuth-drain", "20"]
-      resources:
-        requests:
-          cpu: 50m
-          memory: 32Mi
-        limits:
-          memory: 128Mi                 # no CPU limit: throttling would show as latency
-      securityContext:
-        allowPrivilegeEscalation: false
-        readOnlyRootFilesystem: true
-        capabilities:
-          drop: ["ALL"]
-      volumeMounts:
-        - name: azimuth-settings
-          mountPath: /etc/azimuth
-          readOnly: true
-        - name: azimuth-data
-          mountPath: /var/lib/azimuth
+    seccompProfile: {type: RuntimeDefault}
   containers:
     - name: app
       image: redis:8.8                  # stands for your application
-      command:
-        - sh
-        - -c
-        - "trap 'exit 0' TERM; while true; do redis-cli -u \"$REDIS_URL\" incr visits; sleep 1; done"
+      command: [sh, -c, "trap 'exit 0' TERM; while true; do redis-cli -p 6380 incr visits; sleep 1; done"]
       env:
-        - name: REDIS_URL
-          value: redis://127.0.0.1:6380
-      resources:
-        requests:
-          cpu: 10m
-          memory: 16Mi
-        limits:
-          memory: 64Mi
+        - name: REDISCLI_AUTH
+          valueFrom:
+            secretKeyRef: {name: orders-auth, key: password, optional: true}
       securityContext:
         allowPrivilegeEscalation: false
+        capabilities: {drop: [ALL]}
+  initContainers:
+    - name: azimuth
+      image: azimuth:latest               # where you pushed it
+      imagePullPolicy: IfNotPresent
+      restartPolicy: Always               # a native sidecar: it starts before the application and ends after it
+      # YOUR CHOICE. For a database, /readyz: without a primary the pod is not ready, and gets no requests.
+      # For a cache, /healthz: the pod stays ready, and the application goes on without Redis.
+      readinessProbe:
+        httpGet: {path: /readyz, port: 9380}
+        periodSeconds: 2
+      startupProbe:
+        httpGet: {path: /healthz, port: 9380}
+        periodSeconds: 1
+        failureThreshold: 60
+      livenessProbe:
+        httpGet: {path: /healthz, port: 9380}
+        periodSeconds: 5
+        timeoutSeconds: 5
+      env:
+        - {name: PEER, value: ""}         # only a sidecar of the chart has peers
+        - name: POD_NAME
+          valueFrom: {fieldRef: {fieldPath: metadata.name}}
+        - name: ZONE
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+        - name: REGION
+          valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/region']"}}
+        - name: AZIMUTH_SET               # these win over azimuth.toml
+          value: |
+            listen.0.address=127.0.0.1:6380
+            admin.address=0.0.0.0:9380
+            node.id=$(POD_NAME)
+            node.zone=$(ZONE)
+            node.region=$(REGION)
+            limits.buffered_bytes_max=64MiB
+            limits.client_output_bytes_max=16MiB
+            $(PEER)
+      ports:
+        - {name: azimuth-admin, containerPort: 9380}
+      resources:
+        requests: {cpu: 50m, memory: 32Mi}
+        limits: {memory: 128Mi}           # twice buffered_bytes_max. A CPU limit would show as latency
+      securityContext:
+        runAsNonRoot: true
+        allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
-        capabilities:
-          drop: ["ALL"]
+        capabilities: {drop: [ALL]}
+        seccompProfile: {type: RuntimeDefault}
+      volumeMounts:
+        - {name: azimuth-settings, mountPath: /etc/azimuth, readOnly: true}
+        - {name: azimuth-secret, mountPath: /run/azimuth, readOnly: true}
+        - {name: azimuth-data, mountPath: /var/lib/azimuth}
   volumes:
     - name: azimuth-settings
-      configMap:
-        name: orders-azimuth
+      configMap: {name: orders-azimuth}
+    - name: azimuth-secret
+      secret: {secretName: orders-auth, optional: true}
     - name: azimuth-data
-      emptyDir:
-        sizeLimit: 16Mi
+      emptyDir: {sizeLimit: 16Mi}

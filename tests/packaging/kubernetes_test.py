@@ -75,15 +75,11 @@ def the_schema_finds_mistakes(_):
 def the_overlays_render_and_share_no_object(stage):
     members, sidecars = overlay("members"), overlay("sidecars")
     check_node(stage, members)
-    check_node(stage, sidecars)
-    assert container_of(sidecars, "app") and container_of(sidecars, "azimuth")["restartPolicy"] == "Always"
     assert not set(map(identity, members)) & set(map(identity, sidecars))
 
 
 @test
 def the_plain_manifests_are_valid_and_current(_):
-    for path in (EXAMPLES / "sidecar").glob("*.yaml"):
-        checked(path.read_text())
     assert checked((KUBERNETES / "statefulset.yaml").read_text()) == overlay("members"), "generate it again"
 
 

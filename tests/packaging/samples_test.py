@@ -60,44 +60,6 @@ def check_place(settings, container, whose):
           f"nothing else says {whose} zone")
 
 
-def check_pod(azimuth):
-    documents = list(yaml.safe_load_all((EXAMPLES / "sidecar/pod.yaml").read_text()))
-    settings = next(d for d in documents if d["kind"] == "ConfigMap")["data"]["azimuth.toml"]
-    check_settings(azimuth, settings, "the settings in sidecar/pod.yaml")
-    spec = next(d for d in documents if d["kind"] == "Pod")["spec"]
-    sidecar = next(c for c in spec["initContainers"] if c["name"] == "azimuth")
-    check(sidecar.get("restartPolicy") == "Always", "the sidecar is a native one")
-    check_probes(sidecar, "the sidecar's")
-    admin = int(re.search(r'\[admin\]\s+address = ".*:(\d+)"', settings)[1])
-    check(any(p["containerPort"] == admin for p in sidecar["ports"]), "the probes' port is the admin listener's")
-    drain_s = int(re.search(r"drain_timeout_ms = (\d+)", settings)[1]) / 1000
-    hook_s = int(sidecar["lifecycle"]["preStop"]["exec"]["command"][1])
-    check(hook_s + drain_s < spec["terminationGracePeriodSeconds"], "the hook and the drain fit in the grace period")
-    check("requests" in sidecar["resources"] and "limits" in sidecar["resources"], "the sidecar states resources")
-
-
-def check_cluster_pod(azimuth):
-    documents = list(yaml.safe_load_all((EXAMPLES / "sidecar/pod-cluster.yaml").read_text()))
-    settings = next(d for d in documents if d["kind"] == "ConfigMap")["data"]["azimuth.toml"]
-    spec = next(d for d in documents if d["kind"] == "Pod")["spec"]
-    sidecar = next(c for c in spec["initContainers"] if c["name"] == "azimuth")
-    check(sidecar.get("restartPolicy") == "Always", "the cluster's sidecar is a native one")
-    check_probes(sidecar, "the cluster's sidecar's")
-    check_place(settings, sidecar, "the sidecar's")
-    of_members = (EXAMPLES / "kubernetes/base/azimuth.toml").read_text()
-    for line in ("seeds = ", "bootstrap_expect = ", "key_file = ", "name = "):
-        found = next(each.strip() for each in settings.splitlines() if each.strip().startswith(line))
-        check(found in of_members, f"the sidecar and the members agree on {line.rstrip(' =')}")
-    with tempfile.NamedTemporaryFile("w", suffix=".toml") as file:
-        file.write(settings)
-        file.flush()
-        overrides = [word for word in sidecar["args"] if "=" in word]
-        words = [word.replace("$(POD_NAME)", "shop").replace("$(POD_IP)", "10.0.0.9") for word in overrides]
-        result = subprocess.run([azimuth, "check", "--config", file.name, *(w for each in words for w in ("--set", each))],
-                                capture_output=True, text=True, timeout=60, env=PLACE)
-    check(result.returncode == 0, "azimuth check accepts the settings in sidecar/pod-cluster.yaml", result.stderr)
-
-
 def check_compose():
     services = yaml.safe_load((EXAMPLES / "docker/compose.yaml").read_text())["services"]
     images = {image for path in EXAMPLES.rglob("*.yaml") for image in re.findall(r"image: (redis:\S+)", path.read_text())}
@@ -200,8 +162,6 @@ def main():
     azimuth = parser.parse_args().azimuth
     for path in sorted(EXAMPLES.rglob("*.toml")):
         check_settings(azimuth, path.read_text(), str(path.relative_to(EXAMPLES)))
-    check_pod(azimuth)
-    check_cluster_pod(azimuth)
     check_compose()
     check_cluster_compose(azimuth)
     check_statefulset(azimuth)

@@ -1,0 +1,17 @@
+# A sidecar of the chart is a node of its cluster, with an address and the cluster's key.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: any
+spec:
+  template:
+    spec:
+      initContainers:
+        - name: azimuth
+          env:
+            - name: POD_IP
+              valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - {name: PEER, value: "peer.address=$(POD_IP):7380"}    # IPv6: [$(POD_IP)]:7380
+      volumes:
+        - name: azimuth-secret
+          secret: {secretName: orders-cluster-key, optional: false}

@@ -1,0 +1,15 @@
+# In front of Sentinel. All settings: ../../following.md
+resources: [../application]
+components: [../container]
+configMapGenerator:
+  - name: azimuth-sidecar
+    literals:
+      - |
+        azimuth.toml=
+        [follow]
+        sentinels = ["redis:26379"]     # one Service is enough: azimuth finds all Sentinels and servers
+        name = "mymaster"
+        [cluster]
+        hold_timeout_ms = 35000         # longer than down-after-milliseconds
+        # [redis]
+        # password_file = "/run/azimuth/password"    # from the Secret orders-auth

@@ -1,0 +1,14 @@
+# sentinel: three Redises, each with a Sentinel, behind the Service "redis".
+# cluster: six servers behind "redis-cluster", which `redis-cli --cluster create` has yet to join.
+# managed: one Redis behind "managed-redis", with TLS and the password of the Secret orders-auth.
+kind: sentinel
+# The defaults below are those of the redis-ha chart.
+sentinel:
+  downAfterMs: 10000
+  failoverTimeoutMs: 180000
+haproxy:                                # in front of the Sentinel group, as the Service "haproxy"
+  enabled: false
+  checkInterval: 1s
+  checkTimeout: 2s
+  connectTimeout: 4s
+  serverOptions: ""
