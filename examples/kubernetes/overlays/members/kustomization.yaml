@@ -2,16 +2,8 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-  - ../../base
-  - services.yaml
-  - statefulset.yaml
-  - disruption-budget.yaml
+  - statefulset.yaml                    # for other values than the chart's defaults, see ../../generate.sh
 images:
   - name: azimuth
     newName: azimuth                    # where you pushed it
     newTag: latest
-patches:
-  - target:
-      kind: NetworkPolicy
-    patch: |
-      - {op: add, path: /spec/ingress/0/ports/0, value: {port: 6380}}

@@ -1,167 +1,302 @@
+# Generated from the chart by examples/kubernetes/generate.sh: do not edit.
+---
+# Whoever reaches the admin port can move the primary. The kubelet's probes pass anyway.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: "orders"
+  labels:
+    app.kubernetes.io/name: azimuth
+    app.kubernetes.io/instance: "orders"
+spec:
+  podSelector:
+    matchLabels: {app: "orders"}
+  policyTypes: ["Ingress"]
+  ingress:
+    - ports: [{port: 6380}, {port: 7380}, {port: 7380, protocol: UDP}]
+    - from:
+        - namespaceSelector:
+            matchLabels: {kubernetes.io/metadata.name: "monitoring"}
+      ports: [{port: 9380}]
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: "orders"
+  labels:
+    app.kubernetes.io/name: azimuth
+    app.kubernetes.io/instance: "orders"
+spec:
+  minAvailable: 66%                     # rounded up, a majority of any number of replicas
+  selector:
+    matchLabels: {app: "orders"}
+---
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: "orders-member"
+  labels:
+    app.kubernetes.io/name: azimuth
+    app.kubernetes.io/instance: "orders"
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: "orders-cluster"
+  labels:
+    app.kubernetes.io/name: azimuth
+    app.kubernetes.io/instance: "orders"
+data:
+  azimuth.toml: |
+    [[listen]]
+    address = "127.0.0.1:6380"
+    [peer]
+    address = "0.0.0.0:7380"
+    advertise = "192.0.2.1:7380"        # each pod gives its own
+    [admin]
+    address = "0.0.0.0:9380"
+    [cluster]
+    name = "orders"
+    seeds = ["orders-seed-0:7380", "orders-seed-1:7380", "orders-seed-2:7380"]
+    bootstrap_expect = 3
+    key_file = "/run/azimuth/cluster.key"
+    [limits]
+    drain_timeout_ms = 10000
+---
+# Azimuth reads the number of replicas, so that the voters follow it.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: "orders-member"
+  labels:
+    app.kubernetes.io/name: azimuth
+    app.kubernetes.io/instance: "orders"
+rules:
+  - {apiGroups: [apps], resources: [statefulsets/scale], resourceNames: ["orders"], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: "orders-member"
+  labels:
+    app.kubernetes.io/name: azimuth
+    app.kubernetes.io/instance: "orders"
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: orders-member}
+subjects:
+  - {kind: ServiceAccount, name: "orders-member"}
+---
+# Where clients connect. Any pod will do, and the nearest is best.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "orders-redis"
+  labels:
+    app.kubernetes.io/name: azimuth
+    app.kubernetes.io/instance: "orders"
+spec:
+  type: ClusterIP
+  trafficDistribution: PreferClose
+  selector: {app: "orders"}
+  ports:
+    - {name: redis, port: 6379, targetPort: clients}
+---
+# A name for each pod, ready or not.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "orders-nodes"
+  labels:
+    app.kubernetes.io/name: azimuth
+    app.kubernetes.io/instance: "orders"
+    app.kubernetes.io/component: nodes
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {app: "orders"}
+  ports:
+    - {name: links, port: 7380, protocol: TCP}
+    - {name: gossip, port: 7380, protocol: UDP}
+    - {name: admin, port: 9380, protocol: TCP}
+---
+# A seed. Its address outlives its pod, whose name would lead to the old address for as long as DNS caches that.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "orders-seed-0"
+  labels:
+    app.kubernetes.io/name: azimuth
+    app.kubernetes.io/instance: "orders"
+spec:
+  publishNotReadyAddresses: true
+  selector: {statefulset.kubernetes.io/pod-name: orders-0}
+  ports:
+    - {name: links, port: 7380, protocol: TCP}
+    - {name: gossip, port: 7380, protocol: UDP}
+---
+# A seed. Its address outlives its pod, whose name would lead to the old address for as long as DNS caches that.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "orders-seed-1"
+  labels:
+    app.kubernetes.io/name: azimuth
+    app.kubernetes.io/instance: "orders"
+spec:
+  publishNotReadyAddresses: true
+  selector: {statefulset.kubernetes.io/pod-name: orders-1}
+  ports:
+    - {name: links, port: 7380, protocol: TCP}
+    - {name: gossip, port: 7380, protocol: UDP}
+---
+# A seed. Its address outlives its pod, whose name would lead to the old address for as long as DNS caches that.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "orders-seed-2"
+  labels:
+    app.kubernetes.io/name: azimuth
+    app.kubernetes.io/instance: "orders"
+spec:
+  publishNotReadyAddresses: true
+  selector: {statefulset.kubernetes.io/pod-name: orders-2}
+  ports:
+    - {name: links, port: 7380, protocol: TCP}
+    - {name: gossip, port: 7380, protocol: UDP}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: orders
+  name: "orders"
+  labels:
+    app.kubernetes.io/name: azimuth
+    app.kubernetes.io/instance: "orders"
 spec:
   serviceName: orders-nodes
   replicas: 3
   podManagementPolicy: Parallel         # the first primary is elected when all are there
   minReadySeconds: 10
   selector:
-    matchLabels:
-      app: orders
+    matchLabels: {app: "orders"}
   template:
     metadata:
       labels:
-        app: orders
+        app: "orders"
       annotations:
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "9380"
-        prometheus.io/path: /metrics
+        "prometheus.io/path": "/metrics"
+        "prometheus.io/port": "9380"
+        "prometheus.io/scrape": "true"
     spec:
-      # The hook (5 s), the hand-over (5 s), the drain (10 s), then Redis saves.
-      terminationGracePeriodSeconds: 120
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
         fsGroup: 65532
-        seccompProfile:
-          type: RuntimeDefault
+        seccompProfile: {type: RuntimeDefault}
+      serviceAccountName: "orders-member"
+      terminationGracePeriodSeconds: 120    # the hook, the hand-over and the drain; then Redis saves
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: DoNotSchedule
-          labelSelector:
-            matchLabels:
-              app: orders
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector: {matchLabels: {app: "orders"}}
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm: {topologyKey: topology.kubernetes.io/zone, labelSelector: {matchLabels: {app: "orders"}}}
+            - weight: 100
+              podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: "orders"}}}
       initContainers:
-        # A native sidecar: it is there before azimuth and stops after it, so that a primary can
-        # hand over first. It has no probe: loading may take long, and azimuth watches it.
+        # A native sidecar: it starts before azimuth and stops after it, so that a primary can hand over first.
+        # It has no probe, since loading may take long and azimuth watches it.
         - name: redis
-          image: redis:8.8
+          image: "redis:8.8"
+          imagePullPolicy: IfNotPresent
           restartPolicy: Always
-          # On loopback alone, and it takes no writes before its azimuth knows that it may.
-          args:
-            - --bind
-            - 127.0.0.1
-            - --min-replicas-to-write
-            - "999999"
-            - --save
-            - 60 1
-            - --dir
-            - /data
-          resources:
-            requests:
-              cpu: 100m
-              memory: 256Mi
-            limits:
-              memory: 1Gi
-          securityContext: &restricted
+          args: [
+            --bind, 127.0.0.1,
+            --min-replicas-to-write, "999999",    # no writes until azimuth allows them
+            --save, 60 1,
+            --dir, /data,
+            --maxmemory, "468084326",
+            --client-output-buffer-limit, replica 104018739 0 0,
+          ]
+          resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"100m","memory":"256Mi"}}
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
-            capabilities:
-              drop: ["ALL"]
+            capabilities: {drop: ["ALL"]}
           volumeMounts:
-            - name: redis-data
-              mountPath: /data
+            - {name: redis-data, mountPath: /data}
       containers:
         - name: azimuth
-          image: azimuth:latest
+          image: "azimuth:latest"
           imagePullPolicy: IfNotPresent
           args:
             - run
-            - --config
-            - /etc/azimuth/azimuth.toml
-            - --set
-            - redis.address=127.0.0.1:6379
-            - --set
-            - listen.0.address=0.0.0.0:6380
-            - --set
-            - node.id=$(POD_NAME)
-            - --set
-            - peer.advertise=$(POD_IP):7380
+            - --config=/etc/azimuth/azimuth.toml
+            - --set=node.id=$(POD_NAME)
+            - --set=peer.advertise=$(POD_IP):7380
+            - "--set=node.zone=$(ZONE)"
+            - "--set=node.region=$(REGION)"
+            - --set=listen.0.address=0.0.0.0:6380
+            - --set=redis.address=127.0.0.1:6379
           env:
-            - name: POD_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            - name: POD_IP
-              valueFrom:
-                fieldRef:
-                  fieldPath: status.podIP
-            - name: ZONE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
-            - name: REGION
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['topology.kubernetes.io/region']
+            - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
+            - {name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
+            - {name: REGION, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/region']"}}}
+            # An older image would refuse the first two as arguments. The others are for `kubectl exec ... azimuth doctor`.
+            - name: AZIMUTH_SET_
+              value: |
+                cluster.stateful_set=orders
+                cluster.users_dir=/run/users
+                node.id=$(POD_NAME)
+                peer.advertise=$(POD_IP):7380
+                redis.address=127.0.0.1:6379
           ports:
-            - name: clients
-              containerPort: 6380
-            - name: links
-              containerPort: 7380
-            - name: gossip
-              containerPort: 7380
-              protocol: UDP
-            - name: admin
-              containerPort: 9380
+            - {name: clients, containerPort: 6380}
+            - {name: links, containerPort: 7380}
+            - {name: gossip, containerPort: 7380, protocol: UDP}
+            - {name: admin, containerPort: 9380}
           # Ready when its Redis is the primary or a full copy. Evictions and rolling updates wait for that.
           readinessProbe:
-            httpGet:
-              path: /readyz/synced
-              port: admin
-            periodSeconds: 2
-            failureThreshold: 3
+            httpGet: {path: /readyz/synced, port: admin}
+            periodSeconds: 1
+            failureThreshold: 5
           # /healthz asks only azimuth: a slow or dead Redis, or a missing primary, restarts nothing.
           livenessProbe:
-            httpGet:
-              path: /healthz
-              port: admin
+            httpGet: {path: /healthz, port: admin}
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 3
           lifecycle:
             preStop:
-              exec:
-                command: ["sleep", "5"] # until the Service sends nobody here any more
-          resources:
-            requests:
-              cpu: 100m
-              memory: 64Mi
-            limits:
-              memory: 1Gi               # above limits.buffered_bytes_max
-          securityContext: *restricted
+              exec: {command: ["sleep", "5"]}     # until the Service sends nobody here any more
+          resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"100m","memory":"64Mi"}}
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: ["ALL"]}
           volumeMounts:
-            - name: settings
-              mountPath: /etc/azimuth
-              readOnly: true
-            - name: key
-              mountPath: /run/azimuth
-              readOnly: true
-            - name: azimuth-data
-              mountPath: /var/lib/azimuth
+            - {name: settings, mountPath: /etc/azimuth, readOnly: true}
+            - {name: key, mountPath: /run/azimuth, readOnly: true}
+            - {name: users, mountPath: /run/users, readOnly: true}
+            - {name: azimuth-data, mountPath: /var/lib/azimuth}
       volumes:
-        - name: settings
-          configMap:
-            name: orders-cluster
-        - name: key
-          secret:
-            secretName: orders-cluster-key
+        - {name: settings, configMap: {name: orders-cluster}}
+        - {name: key, secret: {secretName: "orders-cluster-key"}}
+        - name: users
+          projected:
+            sources: []
   volumeClaimTemplates:
-    - metadata:
-        name: azimuth-data
+    - metadata: {name: azimuth-data}
       spec:
         accessModes: ["ReadWriteOnce"]
-        resources:
-          requests:
-            storage: 64Mi
-    - metadata:
-        name: redis-data
+        resources: {requests: {storage: "64Mi"}}
+    - metadata: {name: redis-data}
       spec:
         accessModes: ["ReadWriteOnce"]
-        resources:
-          requests:
-            storage: 4Gi
+        resources: {requests: {storage: "4Gi"}}

@@ -1,0 +1,188 @@
+#!/usr/bin/python3
+"""A release of the chart changes under `quorum` writers: its size, its secrets, its images and the chart itself."""
+import subprocess
+from pathlib import Path
+from typing import Any
+
+from lab import add_options, wait_patiently
+import harness
+from common import EXAMPLES, REPOSITORY
+from harness import test
+from helm_release import CHART, Release, new_release, put_secret
+from pki import Authority, Identity
+
+FORMER_RELEASE = "3bb39f7"
+
+
+def admits(release: Release, password: str, user: str = "default") -> set[bool]:
+    """What the pods say to a login: {True} if all accept it."""
+    answers = set()
+    for pod in release.pods().values():
+        with release.kube.nodes["n1"].client((pod["status"]["podIP"], 6380)) as client:
+            answers.add(client.cmd("AUTH", user, password) == "OK")
+    return answers
+
+
+def former_samples() -> Path:
+    folder = Path(harness.directory())
+    archive = subprocess.run(["git", "-c", "safe.directory=*", "-C", REPOSITORY, "archive", FORMER_RELEASE,
+                              "examples/kubernetes"], capture_output=True, check=True).stdout
+    subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
+    return folder / "examples/kubernetes"
+
+
+def make_key(stage: Any, release: Release) -> None:
+    key = subprocess.run([stage.binary, "keygen"], capture_output=True, text=True, check=True).stdout
+    put_secret(release.ns, "orders-cluster-key", {"cluster.key": key})
+
+
+def claims(release: Release) -> Any:
+    return release.ns.get("statefulset", "orders")["spec"]["volumeClaimTemplates"]
+
+
+@test
+def voters_follow_the_replicas_and_nothing_restarts(stage: Any) -> None:
+    with new_release(stage) as release:
+        release.install(replicas=1)
+        first = release.starts()["orders-0"]
+        for replicas, allowed in ((3, 1), (7, 2), (3, 1), (5, 1), (1, 0), (3, 1)):
+            with release.writers(f"to {replicas}"):
+                release.helm("upgrade", replicas=replicas)
+            wait_patiently(lambda: release.ns.get("pdb", "orders")["status"]["disruptionsAllowed"] == allowed,
+                           f"the budget allows {allowed}")
+        with release.writers("kubectl scale, to 5 and back, and then a drain"):
+            for replicas in (5, 3):
+                release.ns.kubectl("scale", "statefulset/orders", f"--replicas={replicas}")
+                release.wait_whole()
+            assert release.starts()["orders-0"] == first
+        node = release.pods()["orders-2"]["spec"]["nodeName"]
+        with release.writers("a drain after scaling down") as writers:
+            release.kube.kubectl("drain", node, "--timeout=120s", "--pod-selector=app=orders")
+            writers.wait_for_writes()
+            release.kube.kubectl("uncordon", node)
+
+
+@test
+def passwords_and_the_key_follow_their_secrets(stage: Any) -> None:
+    with new_release(stage) as release:
+        release.install(auth={"users": {"billing": {"permissions": "~billing:* +@all"}}})
+        before, old = release.starts(), str(release.secret())
+        with release.client(release.secret("auth-billing"), user="billing") as client:
+            assert client.cmd("SET", "billing:1", "x") == "OK"
+            assert client.cmd("SET", "other", "x").startswith("NOPERM")
+        with release.writers("the password and the key change") as writers:
+            put_secret(release.ns, "orders-auth", {"password": "second", "previous-password": old})
+            put_secret(release.ns, "orders-auth-billing", {"password": "third"})
+            wait_patiently(lambda: admits(release, "second") == admits(release, "third", "billing") == {True},
+                           "the new passwords work")
+            assert admits(release, old) == {True}
+            writers.password = "second"
+            put_secret(release.ns, "orders-auth", {"password": "second"})
+            wait_patiently(lambda: admits(release, old) == {False}, "the old password is refused")
+            key = release.azimuth("status").partition("\nkey")[2].split()[0]
+            make_key(stage, release)
+            wait_patiently(lambda: key not in release.azimuth("status"), "the old key is retired")
+        assert release.starts() == before
+        with release.writers("an upgrade, a rollback and a restart after that"):
+            release.upgrade(auth=None)
+            wait_patiently(lambda: admits(release, "third", "billing") == {False}, "the user is gone")
+            release.ns.helm("rollback", "orders")
+        assert release.secret() == "second" and admits(release, "second") == {True}
+
+
+@test
+def a_password_is_added_by_a_rolling_update(stage: Any) -> None:
+    with new_release(stage) as release:
+        release.install(auth={"enabled": False})
+        release.upgrade(auth=None)
+        assert release.secret() is None
+        # Without a password, Redis accepts any for the user default. So clients can be given theirs first.
+        with release.writers("a password is added", "chosen", user="default"):
+            release.helm("upgrade", auth={"password": "chosen"})
+        assert admits(release, "chosen") == {True} and admits(release, "other") == {False}
+        release.upgrade(auth=None)
+        assert release.secret() == "chosen" and admits(release, "other") == {False}
+
+
+@test
+def a_certificate_follows_its_secret(stage: Any) -> None:
+    def put(identity: Identity) -> None:
+        put_secret(release.ns, "tls", {name: Path(path).read_text() for name, path in
+                                       (("tls.crt", identity.cert), ("tls.key", identity.key), ("ca.crt", identity.ca))})
+
+    def all_accept(identity: Identity, anonymous: bool = False) -> bool:
+        try:
+            for pod in release.pods().values():
+                release.kube.nodes["n1"].client((pod["status"]["podIP"], 6380), release.secret(),
+                                                identity.client_context(anonymous)).close()
+        except (OSError, harness.Closed):
+            return False
+        return True
+
+    with new_release(stage) as release:
+        first, second = (Authority(harness.directory(), name).issue() for name in ("first", "second"))
+        put(first)
+        release.install(tls={"enabled": True, "existingSecret": "tls", "requireClientCertificate": True})
+        before = release.starts()
+        assert all_accept(first) and not all_accept(first, anonymous=True) and not all_accept(second)
+        with release.writers("the certificate changes", tls=first.client_context()) as writers:
+            put(second)
+            wait_patiently(lambda: all_accept(second), "the new certificate is served")
+            writers.tls = second.client_context()
+        assert release.starts() == before
+
+
+@test
+def images_and_persistence_change_and_volumes_grow(stage: Any) -> None:
+    with new_release(stage) as release:
+        release.install()
+        with release.writers("a new image"):
+            release.helm("upgrade", image={"tag": "next"})
+        with release.writers("appendonly") as writers:
+            with release.client() as client:
+                assert client.cmd("CONFIG", "SET", "appendonly", "yes") == "OK"
+            writers.wait_for_writes()
+            release.helm("upgrade", redis={"args": ["--appendonly", "yes"]})
+        assert "Larger volumes" in release.refusal("upgrade", storage="20Gi")
+        before = release.starts()
+        with release.writers("larger claims"):
+            release.ns.kubectl("delete", "statefulset", "orders", "--cascade=orphan")
+            release.helm("upgrade", storage="20Gi")
+        assert claims(release)[0]["spec"]["resources"]["requests"]["storage"] == "20Gi"
+        assert release.starts() == before
+
+
+@test
+def an_upgrade_from_the_former_chart_keeps_data_claims_and_the_open_door(stage: Any) -> None:
+    with new_release(stage) as release:
+        make_key(stage, release)
+        release.chart = former_samples() / "chart"
+        release.install(image="azimuth:previous" if stage.options.previous else "azimuth:latest",
+                        redis={"storage": "5Gi"})
+        before, release.chart = claims(release), CHART
+        with release.writers("the new chart with the old values"):
+            release.ns.helm("upgrade", "orders", CHART, "--reuse-values")
+        with release.writers("the new image"):
+            release.helm("upgrade", image="azimuth:next")
+        assert claims(release) == before and release.secret() is None
+        with release.writers("3 to 5 to 3"):
+            release.upgrade(replicas=5)
+            release.helm("upgrade", replicas=3)
+
+
+@test
+def kustomize_upgrades_the_former_overlay(stage: Any) -> None:
+    with new_release(stage) as release:
+        make_key(stage, release)
+        release.ns.kubectl("apply", "--kustomize", former_samples() / "overlays/members")
+        release.wait_whole()
+        with release.client() as client:
+            assert client.pipeline(("SET", "kept", "yes"), ("WAIT", 2, 0)) == ["OK", 2]
+        with release.writers("the new overlay"):
+            release.ns.kubectl("apply", "--kustomize", EXAMPLES / "kubernetes/overlays/members")
+        with release.client() as client:
+            assert client.cmd("GET", "kept") == b"yes"
+
+
+if __name__ == "__main__":
+    harness.run(__doc__, add_options)

@@ -1,0 +1,76 @@
+#!/usr/bin/python3
+"""Data enters and leaves a release of the chart: scheduled backups, and a first start from one or from another Redis."""
+import json
+from typing import Any
+
+from lab import Writers, wait_patiently
+import harness
+from harness import test
+from helm_release import Release, new_release, put_secret
+
+RESTRICTED = {"runAsNonRoot": True, "runAsUser": 999, "allowPrivilegeEscalation": False,
+              "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"}}
+
+
+def back_up(release: Release, job: str) -> str:
+    """Runs the CronJob now, and returns what its last container has printed."""
+    release.ns.kubectl("create", "job", job, f"--from=cronjob/{release.name}-backup")
+    release.ns.kubectl("wait", f"job/{job}", "--for=condition=Complete", "--timeout=300s")
+    return release.ns.kubectl("logs", f"job/{job}")
+
+
+@test
+def backups_are_kept_and_uploaded_and_a_new_release_starts_from_one(stage: Any) -> None:
+    with new_release(stage) as release:
+        upload = {"image": "redis:8.8", "command": ["sh", "-c", "head -c 5 /backups/latest; echo; ls /backups/*.rdb"]}
+        release.install(backup={"schedule": "0 0 1 1 *", "keep": 2, "upload": upload})
+        for number in range(3):
+            with release.client() as client:
+                assert client.cmd("SET", "number", number) == "OK"
+            start, *files = back_up(release, f"backup-{number}").split()
+            assert start == "REDIS" and len(files) == min(number + 1, 2), files
+        source = {"claim": "orders-backups"}
+        assert "azimuth restore" in release.refusal("upgrade", bootstrap={"backup": source})
+
+        copy = Release(release.kube, release.ns, "copy")
+        assert "No such file" in copy.refusal("install", bootstrap={"backup": {**source, "file": "typo.rdb"}})
+        copy.upgrade(bootstrap={"backup": source})
+        with copy.client() as client:
+            assert client.pipeline(("GET", "number"), ("SET", "number", "later")) == [b"2", "OK"]
+        copy.upgrade(replicas=1)
+        with copy.client() as client:
+            assert client.cmd("GET", "number") == b"later"
+        copy.ns.helm("uninstall", "copy")
+        assert "has volumes already" in copy.refusal("install")
+
+        older = Release(release.kube, release.ns, "older")
+        older.install(replicas=1, redis={"args": ["--appendonly", "yes"]}, backup={"schedule": "0 0 1 1 *"},
+                      bootstrap={"backup": {**source, "file": files[0].removeprefix("/backups/")}})
+        with older.client() as client:
+            assert client.cmd("GET", "number") == b"1"
+        assert "checked" in back_up(older, "of-one")
+
+
+@test
+def a_new_release_takes_over_from_a_live_redis(stage: Any) -> None:
+    with new_release(stage) as release:
+        ns, node = release.ns, release.kube.nodes["n1"]
+        put_secret(ns, "old-redis", {"redis-password": "secret"})
+        ns.kubectl("run", "old", "--image=redis:8.8", "--expose", "--port=6379", "--override-type=strategic",
+                   "--overrides", json.dumps({"spec": {"containers": [{"name": "old", "securityContext": RESTRICTED}]}}),
+                   "--", "--requirepass", "secret")
+        with Writers(node, [(ns.get("service", "old")["spec"]["clusterIP"], 6379)], "secret") as direct:
+            release.helm("install", bootstrap={"redis": {"address": "old:6379"}},
+                         auth={"existingSecret": "old-redis", "existingSecretPasswordKey": "redis-password"})
+            wait_patiently(lambda: "takeover may be run" in release.azimuth("status", check=False), "all have copied")
+            wait_patiently(release.is_rolled_out, "the pods are ready")
+        with release.writers("the takeover, and the upgrade after it", "secret"):
+            assert "is the primary" in release.azimuth("takeover")
+            ns.kubectl("delete", "pod", "old")
+            release.helm("upgrade", bootstrap=None)
+        with release.client("secret") as client:
+            assert client.cmd("SCARD", direct.key) >= len(direct.acknowledged)
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)

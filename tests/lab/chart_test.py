@@ -1,0 +1,190 @@
+#!/usr/bin/python3
+"""The chart is installed, and lives through the faults of a Kubernetes cluster under `quorum` writers."""
+# load: 110 s, 70 % of a core
+# run: release --only smoke
+# full: release
+from typing import Any
+
+from lab import wait_patiently
+import harness
+from harness import test
+from helm_release import Release, containers_of, new_release
+from resp import RespError
+
+
+def fill(release: Release) -> list[str]:
+    """Writes values of 100 kB until Redis refuses them, and returns their keys."""
+    keys: list[str] = []
+    with release.client() as client:
+        while (reply := client.cmd("SET", f"filler:{len(keys)}", bytes(100_000), timeout=60)) == "OK":
+            keys.append(f"filler:{len(keys)}")
+    assert reply.startswith("OOM") and keys, reply
+    return keys
+
+
+def allowed_disruptions(release: Release) -> int:
+    return int(release.ns.get("poddisruptionbudget", release.name)["status"]["disruptionsAllowed"])
+
+
+@test
+def smoke(stage: Any) -> None:
+    with new_release(stage) as release:
+        release.install(redis={"resources": {"limits": {"memory": "128Mi"}}})
+        assert sorted(release.status(n)["zone"] for n in range(3)) == ["z1", "z2", "z3"]
+        password, key = release.secret(), release.secret("cluster-key", "cluster.key")
+        with release.writers("the primary's pod is deleted"):
+            with release.kube.nodes["n1"].client(release.address) as stranger:
+                assert stranger.cmd("GET", "key").startswith("NOAUTH")
+            release.ns.kubectl("delete", "pod", release.primary())
+        before = release.starts()
+        with release.writers("3 to 5 to 3"):
+            release.upgrade(replicas=5)
+            release.upgrade(replicas=3)
+        keys = fill(release)
+        with release.client() as client:
+            assert client.cmd("EXISTS", *keys) == len(keys)
+        assert release.starts() == before
+        assert (release.secret(), release.secret("cluster-key", "cluster.key")) == (password, key)
+
+
+@test
+def one_node_without_labels_and_valkey(stage: Any) -> None:
+    with new_release(stage, zones=[None], topology_labels=False) as release:
+        release.install(redis={"image": "valkey/valkey:9"})
+        with release.writers("the primary's pod is deleted"):
+            release.ns.kubectl("delete", "pod", release.primary())
+        assert "no problem" in release.azimuth("doctor")
+
+
+@test
+def a_full_redis_that_is_rewritten_during_a_fork_is_not_killed(stage: Any) -> None:
+    with new_release(stage) as release:
+        release.install(redis={"resources": {"limits": {"memory": "256Mi"}},
+                               "args": ["--rdb-key-save-delay", "30000"]})  # microseconds: the fork outlasts the test
+        before, keys = release.starts(), fill(release)
+        for pod in before:
+            release.ns.kubectl("exec", pod, "--container=redis", "--", "sh", "-c",
+                               'REDISCLI_AUTH=$PASSWORD redis-cli BGSAVE')
+        with release.client() as client:
+            for key in keys:
+                assert client.pipeline(("DEL", key), ("SET", key, b"x" * 90_000), timeout=60)[0] == 1
+            assert b"rdb_bgsave_in_progress:1" in client.cmd("INFO", "persistence")
+            wait_patiently(lambda: b"rdb_bgsave_in_progress:0" in client.cmd("INFO", "persistence"), "the fork ends")
+            assert b"rdb_last_bgsave_status:ok" in client.cmd("INFO", "persistence")
+        assert release.starts() == before
+
+
+@test
+def pods_and_volumes_are_lost(stage: Any) -> None:
+    with new_release(stage) as release:
+        release.install()
+        kubectl = release.ns.kubectl
+        with release.writers("the primary's pod is deleted by force"):
+            kubectl("delete", "pod", release.primary(), "--force")
+        for volumes in (["redis"], ["azimuth"], ["redis", "azimuth"]):
+            with release.writers(f"the primary loses the volumes of {volumes}"):
+                pod = release.primary()
+                kubectl("delete", "pvc", *(f"{each}-data-{pod}" for each in volumes), "--wait=false")
+                kubectl("delete", "pod", pod)
+        with release.writers("all pods are deleted"):
+            kubectl("delete", "pods", "--all")
+        with release.writers("all pods are deleted by force"):
+            kubectl("delete", "pods", "--all", "--force")
+        with release.writers("3 to 0 to 3"):
+            kubectl("scale", "statefulset/orders", "--replicas=0")
+            wait_patiently(lambda: not release.pods(), "no pod is left")
+            kubectl("scale", "statefulset/orders", "--replicas=3")
+
+
+@test
+def nodes_are_drained_and_powered_off(stage: Any) -> None:
+    with new_release(stage) as release:
+        release.install()
+        kube, node = release.kube, release.pods()[release.primary()]["spec"]["nodeName"]
+        second, third = sorted(kube.nodes.keys() - {node})
+        with release.writers("the primary's node is drained", node=third):
+            wait_patiently(lambda: allowed_disruptions(release) == 1, "the budget has room")
+            kube.kubectl("drain", node, "--timeout=120s", "--pod-selector=app=orders")
+            said = kube.kubectl("drain", second, "--timeout=5s", "--pod-selector=app=orders", check=False)
+            assert "disruption budget" in said, said
+            kube.kubectl("uncordon", node, second)
+        node = release.pods()[release.primary()]["spec"]["nodeName"]
+        with release.writers("the primary's node is powered off", node=min(kube.nodes.keys() - {node})) as writers:
+            kube.nodes[node].power_off()
+            writers.wait_for_writes()
+            kube.nodes[node].power_on()
+            wait_patiently(lambda: all(release.status(n).get("ready") for n in range(3)), "its pod runs again")
+
+
+@test
+def the_service_prefers_the_zone_of_the_client(stage: Any) -> None:
+    def served_by(node: str) -> set[str]:
+        names = set()
+        for _ in range(20):
+            with release.client(node=node) as client:
+                names.add(client.cmd("INFO", "azimuth").decode().partition("node_id:")[2].split()[0])
+        return names
+
+    with new_release(stage) as release:
+        release.install()
+        for name, pod in release.pods().items():
+            wait_patiently(lambda: served_by(pod["spec"]["nodeName"]) == {name}, f"{name} serves its zone")
+
+
+@test
+def bad_values_are_refused_at_install(stage: Any) -> None:
+    with new_release(stage) as release:
+        values: dict[str, Any]
+        for values, words in (({"replicas": 4}, "odd number"),
+                              ({"replica": 3}, "'replica' not allowed"),
+                              ({"redis": {"resources": {"limits": {"memory": "48Mi"}}}}, "too little for Redis"),
+                              ({"bootstrap": {"backup": {"claim": "none"}}}, "no such PersistentVolumeClaim"),
+                              ({"bootstrap": {"redis": {"address": "old:6379"}}}, "needs the password")):
+            assert words in release.refusal("install", **values)
+        assert not release.ns.get("secrets,statefulsets,pvc")["items"]
+
+
+@test
+def a_failed_install_says_why_and_an_upgrade_mends_it(stage: Any) -> None:
+    def told(words: str) -> None:
+        wait_patiently(lambda: words in release.ns.kubectl("describe", "pod/orders-0", "pvc/redis-data-orders-0",
+                                                           check=False), words)
+
+    with new_release(stage) as release:
+        release.kube.kubectl("annotate", "storageclass", "local", "storageclass.kubernetes.io/is-default-class-")
+        release.helm("install")
+        told("no storage class is set")
+        release.helm("upgrade", storageClass="local", auth={"existingSecret": "absent"})
+        told('secret "absent" not found')
+        release.helm("upgrade", auth=None, settings=["listen.0.durabilty=quorum"])
+        told("write durability")
+        release.upgrade(settings=["listen.0.durability=quorum"])
+        with release.writers("a typo in a running release, and a rollback"):
+            release.helm("upgrade", settings=["listen.0.durabilty=quorum"])
+            wait_patiently(lambda: any(each["restartCount"] for pod in release.pods().values()
+                                       for each in containers_of(pod)), "a pod fails")
+            release.ns.helm("rollback", "orders")
+
+
+@test
+def a_reinstall_over_old_volumes_keeps_the_data(stage: Any) -> None:
+    with new_release(stage) as release:
+        release.install()
+        with release.client() as client:
+            assert client.cmd("SET", "kept", "yes") == "OK"
+        for lose_secrets in (False, True):
+            password = release.secret()
+            release.ns.helm("uninstall", "orders")
+            wait_patiently(lambda: not release.pods(), "no pod is left")
+            if lose_secrets:
+                release.ns.kubectl("delete", "secret", "orders-auth", "orders-cluster-key")
+            release.install()
+            assert (release.secret() != password) == lose_secrets
+            with release.client() as client:
+                assert client.cmd("GET", "kept") == b"yes"
+        with release.kube.nodes["n1"].client(release.address) as client:
+            assert isinstance(client.cmd("AUTH", password), RespError)
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)

@@ -1,0 +1,129 @@
+"""A release of the chart in a namespace of the lab, and what its user can see of it."""
+import base64
+import contextlib
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from lab import Kubernetes, Lab, Namespace, Writers, wait_patiently
+from box import Address, HostClient
+from common import EXAMPLES
+
+CHART = EXAMPLES / "kubernetes/chart"
+QUORUM = ["listen.0.durability=quorum"]
+
+
+class Release:
+    """`values` are kept from one upgrade to the next, as in a user's file. Writes are `quorum` writes."""
+
+    def __init__(self, kube: Kubernetes, ns: Namespace, name: str = "orders", chart: Path = CHART) -> None:
+        self.kube, self.ns, self.name, self.chart = kube, ns, name, chart
+        self.values: dict[str, Any] = {"settings": QUORUM}
+
+    def install(self, **values: Any) -> None:
+        self.helm("install", **values)
+        self.wait_whole()
+
+    def upgrade(self, **values: Any) -> None:
+        self.helm("upgrade", **values)
+        self.wait_whole()
+
+    def helm(self, verb: str, **values: Any) -> str:
+        """Does not wait for the pods. A value of None is taken out."""
+        self.values = {key: value for key, value in {**self.values, **values}.items() if value is not None}
+        return self.ns.helm(verb, self.name, self.chart, "--values=-", input=json.dumps(self.values))
+
+    def refusal(self, verb: str, **values: Any) -> str:
+        """What helm says to values that it is to refuse."""
+        said = self.ns.helm(verb, self.name, self.chart, "--values=-", input=json.dumps({**self.values, **values}),
+                            check=False)
+        assert "Error" in said, said
+        return said
+
+    def pods(self) -> dict[str, Any]:
+        return {pod["metadata"]["name"]: pod for pod in self.ns.get("pods")["items"]
+                if pod["metadata"].get("labels", {}).get("app") == self.name}
+
+    def starts(self) -> dict[str, tuple[str, int]]:
+        """For each pod, what changes when it is replaced or one of its containers restarts."""
+        return {name: (pod["metadata"]["uid"], sum(each["restartCount"] for each in containers_of(pod)))
+                for name, pod in self.pods().items()}
+
+    def status(self, ordinal: int = 0) -> dict[str, Any]:
+        """/status of a pod; empty if it does not answer."""
+        address = self.pods().get(f"{self.name}-{ordinal}", {}).get("status", {}).get("podIP")
+        code, body = self.kube.box.http_get((address, 9380), "/status", 3) if address else (0, "")
+        return dict(json.loads(body)) if code == 200 else {}
+
+    def azimuth(self, *words: str, ordinal: int = 0, check: bool = True) -> str:
+        return self.ns.kubectl("exec", f"{self.name}-{ordinal}", "--container=azimuth", "--", "azimuth", *words,
+                               check=check)
+
+    def primary(self) -> str:
+        return str(wait_patiently(lambda: self.status().get("primary"), "a primary"))
+
+    def is_rolled_out(self) -> bool:
+        stateful_set = self.ns.get("statefulset", self.name)
+        if stateful_set["status"].get("observedGeneration") != stateful_set["metadata"]["generation"]:
+            return False
+        pods = self.pods().values()
+        return len(pods) == stateful_set["spec"]["replicas"] and all(
+            is_ready(pod) and pod["metadata"]["labels"]["controller-revision-hash"]
+            == stateful_set["status"]["updateRevision"] for pod in pods)
+
+    def wait_whole(self) -> None:
+        """Until all pods are current and ready, and the voters are these pods."""
+        wait_patiently(lambda: self.is_rolled_out() and sorted(self.status().get("cluster", {}).get("voters", []))
+                       == sorted(self.pods()), f"{self.name} is whole", 600)
+
+    @property
+    def address(self) -> Address:
+        service = self.ns.get("service", f"{self.name}-redis")["spec"]
+        return service["clusterIP"], service["ports"][0]["port"]
+
+    def secret(self, suffix: str = "auth", key: str = "password") -> str | None:
+        text = self.ns.kubectl("get", "secret", f"{self.name}-{suffix}", "--ignore-not-found", "--output=json")
+        return base64.b64decode(json.loads(text)["data"][key]).decode() if text else None
+
+    def client(self, password: str | None = None, node: str = "n1", **options: Any) -> HostClient:
+        """Through the Service, as soon as that leads somewhere; with the generated password unless another is given."""
+        def connect() -> HostClient | None:
+            with contextlib.suppress(OSError):
+                return self.kube.nodes[node].client(self.address, password or self.secret(), **options)
+            return None
+
+        client = wait_patiently(connect, "a client is served")
+        assert client
+        return client
+
+    @contextlib.contextmanager
+    def writers(self, what: str, password: str | None = None, node: str = "n1", **options: Any) -> Iterator[Writers]:
+        """Clients write through the Service during the block, and until the release is whole again."""
+        with Writers(self.kube.nodes[node], [self.address], password or self.secret(), **options) as writers:
+            yield writers
+            self.wait_whole()
+        print(f"       {what}: {writers}", flush=True)
+
+
+def containers_of(pod: Any) -> list[Any]:
+    return [*pod["status"].get("initContainerStatuses", []), *pod["status"].get("containerStatuses", [])]
+
+
+def is_ready(pod: Any) -> bool:
+    return "deletionTimestamp" not in pod["metadata"] and any(
+        each["type"] == "Ready" and each["status"] == "True" for each in pod["status"].get("conditions", []))
+
+
+def put_secret(ns: Namespace, name: str, data: dict[str, str]) -> None:
+    ns.kubectl("apply", "--server-side", "--force-conflicts", "--filename=-", input=json.dumps(
+        {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name},
+         "data": {key: base64.b64encode(value.encode()).decode() for key, value in data.items()}}))
+
+
+@contextlib.contextmanager
+def new_release(stage: Any, **arrangement: Any) -> Iterator[Release]:
+    """Not installed yet, in a namespace of its own. `arrangement` is for Lab.kubernetes()."""
+    kube = Lab.shared(stage).kubernetes(**arrangement)
+    with kube.namespace() as ns:
+        yield Release(kube, ns)
