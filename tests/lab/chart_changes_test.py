@@ -67,6 +67,7 @@ def passwords_and_the_key_follow_their_secrets(stage: Any) -> None:
     with new_release(stage) as release:
         release.install(auth={"users": {"billing": {"permissions": "~billing:* +@all"}}})
         before, old = release.starts(), str(release.secret())
+        assert "change it in the Secret" in release.refusal("upgrade", auth={"password": "given"})
         with release.client(release.secret("auth-billing"), user="billing") as client:
             assert client.cmd("SET", "billing:1", "x") == "OK"
             assert client.cmd("SET", "other", "x").startswith("NOPERM")
@@ -96,6 +97,7 @@ def a_password_is_added_by_a_rolling_update(stage: Any) -> None:
         release.install(auth={"enabled": False})
         release.upgrade(auth=None)
         assert release.secret() is None
+        assert "auth.enabled=true" in release.refusal("upgrade", auth={"users": {"a": {"permissions": "+get"}}})
         # Without a password, Redis accepts any for the user default. So clients can be given theirs first.
         with release.writers("a password is added", "chosen", user="default"):
             release.helm("upgrade", auth={"password": "chosen"})
@@ -138,10 +140,7 @@ def images_and_persistence_change_and_volumes_grow(stage: Any) -> None:
         release.install()
         with release.writers("a new image"):
             release.helm("upgrade", image={"tag": "next"})
-        with release.writers("appendonly") as writers:
-            with release.client() as client:
-                assert client.cmd("CONFIG", "SET", "appendonly", "yes") == "OK"
-            writers.wait_for_writes()
+        with release.writers("appendonly"):
             release.helm("upgrade", redis={"args": ["--appendonly", "yes"]})
         assert "Larger volumes" in release.refusal("upgrade", storage="20Gi")
         before = release.starts()
@@ -153,7 +152,17 @@ def images_and_persistence_change_and_volumes_grow(stage: Any) -> None:
 
 
 @test
-def an_upgrade_from_the_former_chart_keeps_data_claims_and_the_open_door(stage: Any) -> None:
+def one_replica_keeps_its_data_and_its_secrets_through_careless_upgrades(stage: Any) -> None:
+    with new_release(stage) as release:
+        put_secret(release.ns, "mine", {"word": "from echo\n"})
+        release.install(replicas=1, auth={"existingSecret": "mine", "existingSecretPasswordKey": "word"})
+        with release.writers("appendonly is turned on, and the Secret is forgotten", "from echo"):
+            release.helm("upgrade", auth=None, redis={"args": ["--appendonly", "yes"]})
+        assert release.secret() is None
+
+
+@test
+def an_upgrade_from_the_former_chart_keeps_data_and_claims_and_adds_no_password(stage: Any) -> None:
     with new_release(stage) as release:
         make_key(stage, release)
         release.chart = former_samples() / "chart"

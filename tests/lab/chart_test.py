@@ -100,13 +100,15 @@ def pods_and_volumes_are_lost(stage: Any) -> None:
 def nodes_are_drained_and_powered_off(stage: Any) -> None:
     with new_release(stage) as release:
         release.install()
-        kube, node = release.kube, release.pods()[release.primary()]["spec"]["nodeName"]
+        assert release.primary() == "orders-0"
+        kube, node = release.kube, release.pods()["orders-0"]["spec"]["nodeName"]
         second, third = sorted(kube.nodes.keys() - {node})
         with release.writers("the primary's node is drained", node=third):
             wait_patiently(lambda: allowed_disruptions(release) == 1, "the budget has room")
             kube.kubectl("drain", node, "--timeout=120s", "--pod-selector=app=orders")
             said = kube.kubectl("drain", second, "--timeout=5s", "--pod-selector=app=orders", check=False)
             assert "disruption budget" in said, said
+            assert "would end the majority" in release.refusal("upgrade", image="azimuth:next")
             kube.kubectl("uncordon", node, second)
         node = release.pods()[release.primary()]["spec"]["nodeName"]
         with release.writers("the primary's node is powered off", node=min(kube.nodes.keys() - {node})) as writers:

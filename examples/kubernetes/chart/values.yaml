@@ -1,7 +1,8 @@
 # examples/manual/kubernetes.md has the procedures. Where a value is empty, its comment says what you get.
 
 replicas: 3                             # 1, 3, 5, 7 or 9
-fullnameOverride: ""                    # the name of all objects; empty: the release's
+fullnameOverride: ""                    # NAME below. Empty: the release's name. Set it in a subchart
+allowOutage: false                      # upgrade although a pod is down, and the next to be replaced would end the majority
 
 # Azimuth's image: "NAME:TAG", or {registry, repository, tag, digest, pullPolicy}. Empty: azimuth:latest.
 image:

@@ -21,21 +21,20 @@ labels:
 {{- end }}
 
 {{/*
-The metadata of an object that is made once and is then the user's. As a hook it is no part of the release, so no upgrade,
-rollback or uninstall touches it. The marks of ownership let a later release adopt it. Argument: (list ROOT NAME).
+The metadata of an object that is made once and is then the user's. As a hook it is no part of the release, so no rollback or
+uninstall touches it. Helm deletes a hook's namesake: render it only if there is none to keep. Argument: (list ROOT SUFFIX).
 */}}
 {{- define "azimuth.madeOnce" -}}
-{{- $release := (first .).Release -}}
-name: {{ last . | quote }}
-labels:
-  app.kubernetes.io/name: azimuth
-  app.kubernetes.io/instance: {{ quote $release.Name }}
-  app.kubernetes.io/managed-by: Helm
+{{ include "azimuth.metadata" . }}
 annotations:
   helm.sh/hook: pre-install,pre-upgrade
-  helm.sh/hook-delete-policy: hook-failed     # the default policy would delete an existing object
-  meta.helm.sh/release-name: {{ quote $release.Name }}
-  meta.helm.sh/release-namespace: {{ quote $release.Namespace }}
+{{- end }}
+
+{{/* Not empty if the claim exists and has a volume, or says where its volume comes from. Argument: (list ROOT NAME). */}}
+{{- define "azimuth.claimToKeep" -}}
+{{- with (lookup "v1" "PersistentVolumeClaim" (first .).Release.Namespace (last .)).spec }}
+{{- if or .volumeName .dataSourceRef .selector }}yes{{ end }}
+{{- end }}
 {{- end }}
 
 {{/* A quantity such as 1.5Gi in bytes; 0 for none. */}}

@@ -11,17 +11,31 @@ cluster, and cannot tell the two apart or keep a secret, so it generates nothing
 {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- $new := and $connected (not $before) }}
 {{- $noted := ($before.metadata).annotations | default dict }}
-{{- $broken := and ($live.spec).replicas (not ($live.status).readyReplicas) }}
+{{- $halfRepaired := hasKey (($live.metadata).annotations | default dict) "helm.sh/hook" }}
+{{- $broken := or $halfRepaired (and ($live.spec).replicas (not ($live.status).readyReplicas)) }}
+{{- $oldClaim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "azimuth-data-%s-0" $name) }}
 name: {{ quote $name }}
 connected: {{ $connected }}
 new: {{ $new }}
 broken: {{ not (empty $broken) }}
 restored: {{ hasKey $noted "azimuth/restored" }}
-keySecret: {{ .Values.keySecret | default (print $name "-cluster-key") | quote }}
+hasVolumes: {{ not (empty $oldClaim) }}
+
+{{- /* A Secret that an earlier revision named stays in use while it exists, so that a forgotten value changes no secret. */}}
+{{- $former := dict }}
+{{- range $use := list "key" "password" }}
+{{- with get $noted (print "azimuth/" $use) }}
+{{- if lookup "v1" "Secret" $.Release.Namespace (dir .) }}{{ $_ := set $former $use . }}{{ end }}
+{{- end }}
+{{- end }}
+keySecret: {{ .Values.keySecret | default (dir ($former.key | default (print $name "-cluster-key/"))) | quote }}
 
 {{- /* Logins. The first is the default user's. */}}
-{{- $auth := .Values.auth | default dict }}
-{{- $wanted := or $new $auth.password $auth.existingSecret $auth.users (eq (get $noted "azimuth/auth") "true") }}
+{{- $auth := deepCopy (.Values.auth | default dict) }}
+{{- $wanted := or $new $auth.password $auth.existingSecret (hasKey $noted "azimuth/password") }}
+{{- with and (not (or $auth.password $auth.existingSecret)) $former.password }}
+{{- $auth = mergeOverwrite $auth (dict "existingSecret" (dir .) "existingSecretPasswordKey" (base .)) }}
+{{- end }}
 logins:
 {{- if kindIs "bool" $auth.enabled | ternary $auth.enabled $wanted }}
   {{- $users := $auth.users | default dict }}
@@ -43,7 +57,8 @@ replica has not read yet. A release that began without a maxmemory may hold more
 */}}
 {{- $limit := include "azimuth.bytes" ((.Values.redis.resources).limits).memory | int64 }}
 {{- $room := max 0 (sub $limit 33554432) }}
-{{- $percent := get $noted "azimuth/maxmemory-percent" | default (and $before 75 | default 45) }}
+{{- $beganWithout := or $before (eq (((($oldClaim.spec).resources).requests).storage | default "") "64Mi") }}
+{{- $percent := get $noted "azimuth/maxmemory-percent" | default (and $beganWithout 75 | default 45) }}
 {{- $maxmemory := include "azimuth.bytes" .Values.redis.maxmemory | int64 | default (div (mul $room $percent) 100) }}
 memoryLimit: "{{ $limit }}"
 maxmemoryPercent: "{{ $percent }}"

@@ -3,12 +3,12 @@
 {{- $backup := $.Values.backup }}
 {{- $keep := $backup.keep | default 7 }}
 {{- $claim := $backup.existingClaim | default (print $plan.name "-backups") }}
-{{- if not (or $backup.existingClaim (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $claim)) }}
+{{- if not (or $backup.existingClaim (include "azimuth.claimToKeep" (list $ $claim))) }}
 {{- $enough := include "azimuth.gibibytes" (mul (add1 $keep) (int64 $plan.maxmemory | default 1073741824)) }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
-metadata: {{- include "azimuth.madeOnce" (list $ $claim) | nindent 2 }}
+metadata: {{- include "azimuth.madeOnce" (list $ "-backups") | nindent 2 }}
 spec: {{- include "azimuth.claim" (dict "size" ($backup.storage | default $enough) "class" $.Values.storageClass) | nindent 2 }}
 {{- end }}
 ---

@@ -5,12 +5,11 @@ member that has data becomes the first primary, so no client ever sees the clust
 {{- $plan := include "azimuth.plan" . | fromYaml }}
 {{- with and $plan.new ((.Values.bootstrap).backup).claim .Values.bootstrap.backup }}
 {{- $first := printf "redis-data-%s-0" $plan.name }}
-{{- if not (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace $first) }}
+{{- if not (include "azimuth.claimToKeep" (list $ $first)) }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
-{{- $metadata := include "azimuth.madeOnce" (list $ $first) | fromYaml }}
-metadata: {{ merge $metadata (dict "labels" (dict "app" $plan.name)) | toJson }}
+metadata: {{ include "azimuth.madeOnce" (list $ "") | fromYaml | merge (dict "name" $first "labels" (dict "app" $plan.name)) | toJson }}
 spec: {{- include "azimuth.claim" (get $plan.claims "redis-data") | nindent 2 }}
 {{- end }}
 ---
@@ -44,8 +43,7 @@ spec:
               cp -- "$file" /data/copy
               redis-check-rdb /data/copy
               sync
-              {{- /* With appendonly, Redis ignores dump.rdb. An append-only file may begin with an RDB file. */}}
-              mv /data/copy /data/{{ regexMatch "--appendonly yes" (join " " $.Values.redis.args) | ternary "appendonly.aof" "dump.rdb" }}
+              mv /data/copy /data/dump.rdb
           env:
             - {name: FILE, value: {{ .file | default "" | quote }}}
           {{- include "azimuth.resources" $.Values.redis.resources | nindent 10 }}

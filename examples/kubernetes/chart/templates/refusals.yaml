@@ -19,6 +19,24 @@
 {{- fail "redis.maxmemory must be below redis.resources.limits.memory, or all copies are killed when they fill" }}
 {{- end }}
 
+{{- /* A rolling update begins at the last pod, whatever the state of those before it, and no disruption budget stops it. */}}
+{{- if and .Release.IsUpgrade (not $plan.broken) (not .Values.allowOutage) }}
+{{- $had := int ((lookup "apps/v1" "StatefulSet" .Release.Namespace $plan.name).spec).replicas }}
+{{- $down := list }}
+{{- $exposed := false }}
+{{- range until $had }}
+{{- $pod := lookup "v1" "Pod" $.Release.Namespace (print $plan.name "-" .) }}
+{{- $ready := false }}
+{{- range ($pod.status).conditions }}{{ if eq .type "Ready" }}{{ $ready = eq .status "True" }}{{ end }}{{ end }}
+{{- if not $ready }}{{ $down = append $down (print $plan.name "-" .) }}
+{{- else if and $down (le (mul 2 (sub $had (add1 (len $down)))) $had) }}{{ $exposed = true }}
+{{- end }}
+{{- end }}
+{{- if $exposed }}
+{{- fail (printf "%s is not ready, so replacing another pod would end the majority for a while: wait, or set allowOutage=true" (first $down)) }}
+{{- end }}
+{{- end }}
+
 {{- range $claim, $wanted := $plan.claims }}
 {{- with and (not $plan.broken) $wanted.has }}
 {{- if or (ne .class $wanted.class) (ne (include "azimuth.bytes" .size) (include "azimuth.bytes" $wanted.size)) }}
@@ -28,11 +46,14 @@
 {{- end }}
 
 {{- if and (.Values.auth).users (not $plan.logins) }}
-{{- fail "auth.users are given, and auth.enabled is false" }}
+{{- fail "auth.users needs a password for the default user, too: set auth.enabled=true" }}
 {{- end }}
 {{- range $plan.logins }}
 {{- if and .password .existing }}
 {{- fail (printf "the user %s has a password and an existingSecret: give one of them" .user) }}
+{{- end }}
+{{- if and .password (dig "metadata" "annotations" "helm.sh/hook" "" (lookup "v1" "Secret" $.Release.Namespace .secret)) }}
+{{- fail (printf "the user %s has a generated password, which a rollback could not bring back: change it in the Secret %s, or delete that Secret first" .user .secret) }}
 {{- end }}
 {{- if not (or .password .existing $plan.connected) }}
 {{- fail (printf "a generated password would change at each `helm template`: give the user %s an existingSecret" .user) }}
@@ -47,6 +68,9 @@
 {{- fail "the values under tls have no effect without tls.enabled=true" }}
 {{- end }}
 
+{{- if and (.Values.backup).schedule (not (or $plan.connected .Values.backup.existingClaim)) }}
+{{- fail "`helm template` cannot make a claim just once: give backup.existingClaim" }}
+{{- end }}
 {{- if and $backup $source }}
 {{- fail "give bootstrap.backup or bootstrap.redis, not both" }}
 {{- end }}
@@ -62,8 +86,8 @@
 {{- if and $backup (not $plan.new) (not $plan.restored) }}
 {{- fail "bootstrap.backup is for a first start: use `azimuth restore` on a cluster that exists" }}
 {{- end }}
-{{- if and $plan.new (or $backup $source) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "azimuth-data-%s-0" $plan.name)) }}
-{{- fail (printf "bootstrap is for a first start, and %s has volumes already: delete them (kubectl delete pvc -l app=%s), or leave bootstrap out" $plan.name $plan.name) }}
+{{- if and $plan.new (or $backup $source) $plan.hasVolumes }}
+{{- fail (printf "bootstrap is for a first start, and %s has volumes already. Leave bootstrap out to keep their data. To lose it: kubectl delete pvc -l app=%s" $plan.name $plan.name) }}
 {{- end }}
 {{- with and $source $plan.new $plan.logins }}
 {{- if not (or (first .).password (first .).existing) }}

@@ -4,10 +4,11 @@ ready pod. Helm deletes the namesake of a hook, and these hooks have no other pu
 and all its pods anew. Volumes stay, except for claims that never got one.
 */}}
 {{- define "azimuth.deleted" -}}
-name: {{ quote . }}
+name: {{ first . | quote }}
 annotations:
   helm.sh/hook: pre-upgrade
   helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  helm.sh/hook-weight: "{{ last . }}"     # after the hooks of other charts, which may fail
 {{- end }}
 
 {{- $plan := include "azimuth.plan" . | fromYaml }}
@@ -15,9 +16,7 @@ annotations:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata:
-  {{- include "azimuth.deleted" $plan.name | nindent 2 }}
-    helm.sh/hook-weight: "-1"
+metadata: {{- include "azimuth.deleted" (list $plan.name 1000) | nindent 2 }}
 spec:
   serviceName: {{ $plan.name }}-nodes
   replicas: 0
@@ -31,12 +30,13 @@ spec:
           {{- include "azimuth.ownImage" . | nindent 10 }}
           {{- include "azimuth.container" . | nindent 10 }}
 {{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
-{{- if and (regexMatch (printf "^(azimuth|redis)-data-%s-[0-9]+$" $plan.name) .metadata.name) (not .spec.volumeName) }}
+{{- $claim := .metadata.name }}
+{{- if and (regexMatch (printf "^(azimuth|redis)-data-%s-[0-9]+$" $plan.name) $claim) (not (include "azimuth.claimToKeep" (list $ $claim))) }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
-metadata: {{- include "azimuth.deleted" .metadata.name | nindent 2 }}
-spec: {{- include "azimuth.claim" (dict "size" "1Mi" "class" "azimuth-none") | nindent 2 }}
+metadata: {{- include "azimuth.deleted" (list $claim 1001) | nindent 2 }}
+spec: {{- include "azimuth.claim" (dict "size" .spec.resources.requests.storage "class" "azimuth-none") | nindent 2 }}
 {{- end }}
 {{- end }}
 {{- end }}

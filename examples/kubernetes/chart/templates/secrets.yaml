@@ -3,7 +3,7 @@
 ---
 apiVersion: v1
 kind: Secret
-metadata: {{- include "azimuth.madeOnce" (list . $plan.keySecret) | nindent 2 }}
+metadata: {{- include "azimuth.madeOnce" (list . "-cluster-key") | nindent 2 }}
 data:
   cluster.key: {{ randBytes 32 | sha256sum | b64enc }}
 {{- end }}
@@ -23,7 +23,7 @@ data:
 ---
 apiVersion: v1
 kind: Secret
-metadata: {{- include "azimuth.madeOnce" (list $ .secret) | nindent 2 }}
+metadata: {{- include "azimuth.madeOnce" (list $ (trimPrefix $plan.name .secret)) | nindent 2 }}
 data:
   {{ quote .key }}: {{ randAlphaNum 32 | b64enc }}
 {{- end }}

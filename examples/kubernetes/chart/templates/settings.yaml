@@ -9,7 +9,10 @@ metadata:
   {{- include "azimuth.metadata" (list . "-cluster") | nindent 2 }}
   {{- if $plan.connected }}
   annotations:
-    azimuth/auth: "{{ not (empty $plan.logins) }}"
+    azimuth/key: {{ $plan.keySecret }}/cluster.key
+    {{- with $plan.logins }}
+    azimuth/password: {{ (first .).secret }}/{{ (first .).key }}
+    {{- end }}
     azimuth/maxmemory-percent: "{{ $plan.maxmemoryPercent }}"
     {{- if $plan.sized }}
     azimuth/sized: "true"

@@ -53,6 +53,25 @@ spec:
         {{- with $plan.keyCopier }}
         - {{ toJson . }}
         {{- end }}
+        {{- if regexMatch "(?i)--appendonly yes" (join " " .Values.redis.args) }}
+        # With appendonly, Redis ignores dump.rdb, and would start empty or from an old AOF. An AOF may begin with an RDB file.
+        - name: aof-from-snapshot
+          {{- include "azimuth.ownImage" . | nindent 10 }}
+          workingDir: /data
+          command: [sh, -ec]
+          args:
+            - |
+              written() { stat -c %Y "$@" 2>/dev/null | sort -n | tail -n 1 | grep . || echo 0; }
+              [ $$(written dump.rdb) -gt $$(($$(written appendonly.aof appendonlydir/*) + 300)) ] || exit 0
+              cp dump.rdb copy
+              sync
+              rm -rf appendonlydir
+              mv copy appendonly.aof
+          resources: {requests: {cpu: 50m, memory: 32Mi}, limits: {memory: 128Mi}}
+          {{- include "azimuth.container" . | nindent 10 }}
+          volumeMounts:
+            - {name: redis-data, mountPath: /data}
+        {{- end }}
         # A native sidecar: it starts before azimuth and stops after it, so that a primary can hand over first.
         # It has no probe, since loading may take long and azimuth watches it.
         - name: redis

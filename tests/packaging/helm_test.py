@@ -1,0 +1,169 @@
+#!/usr/bin/python3
+"""Renders the Helm chart without a cluster: its values, its refusals, and the manifests that are generated from it."""
+# load: 10 s, 60 % of a core
+# run: release
+import json
+import os
+import re
+import subprocess
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from common import EXAMPLES, provided_by, run
+import harness
+from harness import test
+from kubernetes_schema import Schema
+
+KUBERNETES = EXAMPLES / "kubernetes"
+CHART = KUBERNETES / "chart"
+CLIENTS = provided_by("../lab/tools.sh", "clients") / "bin"
+SCHEMA = Schema(provided_by("tools.sh") / "usr/lib/python3/dist-packages/kubernetes/client/models")
+CUSTOM_KINDS = ("Certificate", "ServiceMonitor")  # the schema does not have them
+
+FORMER_VALUES = {  # all that chart 0.1.0 had
+    "replicas": "5", "image": "example.com/azimuth:1", "keySecret": "key", "zone": "a", "region": "r",
+    "zoneSpread": "DoNotSchedule", "monitoringNamespace": "watch", "settings": ["merge.keys=a:*,b:*"],
+    "resources": {"limits": {"memory": "100M"}},
+    "redis": {"image": "redis:7", "args": ["--maxclients", 1000000], "storage": "1Gi", "resources": None}}
+
+
+def helm_template(values: object, *options: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([CLIENTS / "helm", "template", "jobs", CHART, "--kube-version=1.31.0", "--values=-", *options],
+                          input=json.dumps(values), capture_output=True, text=True, timeout=120,
+                          env={**os.environ, "KUBECONFIG": os.devnull})
+
+
+def render(values: object, *options: str) -> dict[str, Any]:
+    """The objects by "KIND/NAME", checked against the API's schema."""
+    done = helm_template(values, *options)
+    assert done.returncode == 0 and not done.stderr, done.stderr
+    objects = list(filter(None, yaml.safe_load_all(done.stdout)))
+    faults = [fault for each in objects if each["kind"] not in CUSTOM_KINDS for fault in SCHEMA.faults(each)]
+    assert not faults, faults
+    return {f"{each['kind']}/{each['metadata']['name']}": each for each in objects}
+
+
+def containers(objects: dict[str, Any]) -> tuple[Any, Any]:
+    """Redis's and azimuth's."""
+    pod = objects["StatefulSet/jobs"]["spec"]["template"]["spec"]
+    return pod["initContainers"][0], pod["containers"][0]
+
+
+def check_settings(stage: Any, objects: dict[str, Any]) -> None:
+    """Azimuth accepts what a member is given, on a node without labels."""
+    def expanded(text: str) -> str:
+        text = re.sub(r"\$\((\w+)\)", lambda name: {"POD_NAME": "jobs-1", "POD_IP": "192.0.2.9"}.get(name[1], ""), text)
+        return re.sub("/etc/azimuth|/run/users", harness.directory(), text)
+
+    Path(harness.directory(), "azimuth.toml").write_text(objects["ConfigMap/jobs-cluster"]["data"]["azimuth.toml"])
+    Path(harness.directory(), "default.password").write_text("secret")
+    azimuth = containers(objects)[1]
+    run(stage.binary, "check", *map(expanded, azimuth["args"][1:]),
+        env={each["name"]: expanded(each["value"]) for each in azimuth["env"] if "value" in each})
+
+
+def argument(container: Any, option: str) -> str:
+    return str(container["args"][container["args"].index(option) + 1])
+
+
+@test
+def the_manifests_are_those_of_the_chart(_: Any) -> None:
+    run(CLIENTS / "helm", "lint", "--strict", CHART, "--kube-version=1.29.0")
+    generated = run(KUBERNETES / "generate.sh", env={"PATH": f"{CLIENTS}:{os.environ['PATH']}", "HOME": harness.directory()})
+    assert (KUBERNETES / "statefulset.yaml").read_text() == generated, "run examples/kubernetes/generate.sh"
+
+
+@test
+def the_schema_and_the_commented_values_name_the_same_keys(_: Any) -> None:
+    def compare(values: dict[str, Any], schema: dict[str, Any], ignored: set[str]) -> None:
+        assert values.keys() == schema["properties"].keys() - ignored
+        for key, value in values.items():
+            if value and schema["properties"][key].get("additionalProperties") is False:
+                compare(value, schema["properties"][key], set())
+
+    compare(yaml.safe_load((CHART / "values.yaml").read_text()), json.loads((CHART / "values.schema.json").read_text()),
+            {"global", "enabled"})  # what a parent chart passes
+
+
+@test
+def the_values_of_the_former_chart_mean_the_same(stage: Any) -> None:
+    objects = render(FORMER_VALUES)
+    redis, azimuth = containers(objects)
+    check_settings(stage, objects)
+    assert (redis["image"], azimuth["image"]) == ("redis:7", "example.com/azimuth:1")
+    assert argument(redis, "--maxclients") == "1000000" and not {"--maxmemory", "--requirepass"} & set(redis["args"])
+    assert {"--set=node.zone=a", "--set=merge.keys=a:*,b:*"} <= set(azimuth["args"])
+    assert [claim["spec"]["resources"]["requests"]["storage"]
+            for claim in objects["StatefulSet/jobs"]["spec"]["volumeClaimTemplates"]] == ["64Mi", "1Gi"]
+    assert not [name for name in objects if name.startswith("Secret/")]
+
+
+@test
+def the_number_of_replicas_is_not_in_the_pods(stage: Any) -> None:
+    one, five = render({"replicas": 1}), render({"replicas": 5})
+    check_settings(stage, one)
+    assert one["StatefulSet/jobs"]["spec"]["template"] == five["StatefulSet/jobs"]["spec"]["template"]
+
+
+@test
+def memory_follows_the_limit_however_that_is_written(stage: Any) -> None:
+    for limit, mebibytes in (("64Mi", 14), ("1Gi", 446), ("1.5Gi", 676), ("2G", 843), ("4294967296", 1828)):
+        objects = render({"redis": {"resources": {"limits": {"memory": limit}}}})
+        check_settings(stage, objects)
+        assert int(argument(containers(objects)[0], "--maxmemory")) >> 20 == mebibytes, limit
+
+
+@test
+def an_image_is_a_string_or_a_map(_: Any) -> None:
+    for given, meant in (("image.tag=1,redis.image.tag=8.10", ["redis:8.10", "azimuth:1"]),
+                         ("image.repository=r,image.registry=example.com,redis.image.repository=valkey/valkey",
+                          ["valkey/valkey:latest", "example.com/r:latest"]),
+                         ("image.digest=sha256:0,redis.image=r:1", ["r:1", "azimuth@sha256:0"])):
+        assert [each["image"] for each in containers(render({}, "--set", given))] == meant
+
+
+@test
+def every_option_at_once_is_valid(stage: Any) -> None:
+    mount = {"name": "extra", "mountPath": "/extra"}
+    values = {
+        "auth": {"password": 'a "b": $(c) #\n', "users": {"Job_1": {"permissions": "~a:* +get", "existingSecret": "s"}}},
+        "imagePullSecrets": ["a", {"name": "b"}], "storageClass": "fast", "storage": "3Gi",
+        "service": {"type": "LoadBalancer", "port": 7000, "annotations": {"a": "b"}},
+        "backup": {"schedule": "@daily", "existingClaim": "c", "upload": {"image": "uploader", "volumeMounts": [mount]}},
+        "bootstrap": {"redis": {"address": "old:6379"}},
+        "serviceMonitor": {"enabled": True, "labels": {"release": "prometheus"}},
+        "networkPolicy": {"extraIngress": [{"ports": [{"port": 9121}]}]}, "serviceAccount": {"annotations": {"a": "b"}},
+        "nodeSelector": {"a": "b"}, "tolerations": [{"operator": "Exists"}], "priorityClassName": "high",
+        "podLabels": {"a": 1}, "podAnnotations": {"prometheus.io/scrape": False},
+        "podSecurityContext": {"runAsNonRoot": True}, "securityContext": {"privileged": False},
+        "extraEnv": [{"name": "A", "value": "b"}], "extraVolumes": [{"name": "extra", "emptyDir": {}}],
+        "extraVolumeMounts": [mount], "extraContainers": [{"name": "exporter", "image": "exporter"}]}
+    check_settings(stage, render(values))
+    objects = render({**values, "tls": {"enabled": True, "certManager": {"issuerRef": {"name": "ca"}}}})
+    assert objects["Secret/jobs-auth"]["data"] == {"password": "YSAiYiI6ICQoYykgIwo="}
+    volumes = objects["StatefulSet/jobs"]["spec"]["template"]["spec"]["volumes"]
+    certificate = objects["Certificate/jobs"]["spec"]
+    assert certificate["secretName"] in [volume.get("secret", {}).get("secretName") for volume in volumes]
+    assert "jobs-redis.default.svc" in certificate["dnsNames"]
+    selector = objects["ServiceMonitor/jobs"]["spec"]["selector"]["matchLabels"]
+    assert [name for name, each in objects.items()
+            if selector.items() <= each["metadata"]["labels"].items()] == ["Service/jobs-nodes"]
+
+
+@test
+def mistakes_are_refused_with_their_cause(_: Any) -> None:
+    for given, words in (("auth.enable=true", "'enable' not allowed"), ("replicas=0", "replicas"),
+                         ("redis.storage=4GB", "redis/storage"), ("settings={quorum}", "settings"),
+                         ("auth.enabled=true", "existingSecret"), ("auth.password=a,auth.existingSecret=b", "one of them"),
+                         ("auth.users.a.password=b", "permissions"), ("tls.enabled=true", "tls.existingSecret"),
+                         ("tls.existingSecret=a", "tls.enabled"), ("redis.maxmemory=1Gi", "must be below"),
+                         ("redis.resources.limits.memory=16Mi", "too little"),
+                         ("bootstrap.backup.claim=a", "helm install"), ("backup.schedule=@daily", "existingClaim")):
+        done = helm_template({}, "--set", given)
+        assert done.returncode != 0 and words in done.stderr, (given, done.stderr)
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
