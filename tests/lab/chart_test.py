@@ -3,6 +3,7 @@
 # load: 110 s, 70 % of a core
 # run: release --only smoke
 # full: release
+import contextlib
 from typing import Any
 
 from lab import wait_patiently
@@ -120,17 +121,18 @@ def nodes_are_drained_and_powered_off(stage: Any) -> None:
 
 @test
 def the_service_prefers_the_zone_of_the_client(stage: Any) -> None:
-    def served_by(node: str) -> set[str]:
-        names = set()
-        for _ in range(20):
-            with release.client(node=node) as client:
-                names.add(client.cmd("INFO", "azimuth").decode().partition("node_id:")[2].split()[0])
-        return names
+    def gets_all_clients_of_its_node(ordinal: int) -> bool:
+        node = release.pods()[f"orders-{ordinal}"]["spec"]["nodeName"]
+        with contextlib.ExitStack() as clients:
+            for _ in range(20):
+                clients.enter_context(release.client(password, node))
+            return bool(release.status(ordinal)["clients"]["connected"] >= 20)
 
     with new_release(stage) as release:
         release.install()
-        for name, pod in release.pods().items():
-            wait_patiently(lambda: served_by(pod["spec"]["nodeName"]) == {name}, f"{name} serves its zone")
+        password = release.secret()
+        for ordinal in range(3):
+            wait_patiently(lambda: gets_all_clients_of_its_node(ordinal), "a pod serves its zone", 30)
 
 
 @test
