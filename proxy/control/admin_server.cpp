@@ -112,8 +112,10 @@ HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Acti
   return response;
 }
 
-// Whether the node is a member whose Redis is neither the primary nor in sync with it.
+// Whether the node is a member whose Redis is neither the primary nor in sync with it. Before a
+// takeover, a copy of the source counts.
 bool lacks_copy(const NodeReport& node) {
+  if (node.cluster && node.cluster->source && node.cluster->source->copied) return false;
   const auto own_copy = [&](const MemberStatus& each) { return each.id == node.id && each.ready; };
   return node.cluster && node.redis &&
          std::none_of(node.members.begin(), node.members.end(), own_copy);

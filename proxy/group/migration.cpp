@@ -97,6 +97,7 @@ bool Migration::on_round(Instant now, const GroupState& state, const GroupView& 
   const std::string stage(to_string(takeover_.own().stage));
   report_.obstacle = takeover_.obstacle({});
   report_.fails = seen.why.starts_with(about_source(""));
+  report_.copied = takeover_.own().stage > TakeoverStage::kCopying;
   const bool news = std::exchange(report_.stage, stage) != stage;
   if (std::exchange(report_.text, text(seen)) != report_.text || news) {
     const bool fails = synced_once_ ? !seen.why.empty() : adopted_ && report_.fails;
@@ -346,7 +347,7 @@ void Migration::finish(Instant now, const GroupView& view) {
   const bool took_part = takeover_.committed();
   report_.stage = "over";
   report_.obstacle.clear();
-  report_.fails = false;
+  report_.fails = report_.copied = false;
   report_.text = about_source(" is not used any more: [source] may be removed");
   poll_at_ = now + kSourcePollEvery;
   if (took_part && !view.leader_ready && fence_by_ == kNever) {

@@ -70,6 +70,7 @@ struct SourceReport {
   std::string text;      // for people
   bool fails = false;    // the source stands in the way, as `text` says
   std::string obstacle;  // why a takeover would be refused; empty: it may be tried
+  bool copied = false;   // this member's Redis has a whole copy, and the stage is not "over"
 
   friend bool operator==(const SourceReport&, const SourceReport&) = default;
 };

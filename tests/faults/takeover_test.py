@@ -125,6 +125,7 @@ def under_writers_nothing_fails_and_nothing_is_lost(stage: Stage) -> None:
             cluster.at_source("MSET", *[f"old{index // 2}" for index in range(2000)])
             cluster.begin()
             cluster.wait_following()
+            wait_until(lambda: all(node.get("/readyz/synced")[0] == 200 for node in cluster.nodes), 30, "all are ready")
             with Writers(stage, cluster.nodes, 8, ("async", "async", "quorum")) as writers:
                 writers.progress(30)
                 said = cluster.take_over(at=turn % 3)
