@@ -126,7 +126,7 @@ def the_service_prefers_the_zone_of_the_client(stage: Any) -> None:
         with contextlib.ExitStack() as clients:
             for _ in range(20):
                 clients.enter_context(release.client(password, node))
-            return bool(release.status(ordinal)["clients"]["connected"] >= 20)
+            return bool(release.status(ordinal)["counters"]["clients"]["connected"] >= 20)
 
     with new_release(stage) as release:
         release.install()

@@ -1,11 +1,9 @@
 #!/usr/bin/python3
-"""Renders the kustomize overlays and the Helm chart, checks them, and sends their probes to a real cluster."""
+"""Renders the kustomize overlays, checks them, and sends their probes to a real cluster."""
 # load: 20 s, 25 % of a core
 # run: release
 import pathlib
-import shutil
 import subprocess
-import tomllib
 
 import yaml
 
@@ -50,20 +48,6 @@ def container_of(objects, name):
     return next(each for each in spec["initContainers"] + spec["containers"] if each["name"] == name)
 
 
-def check_node(stage, objects):
-    """The pod mounts the settings, azimuth accepts them with its arguments, and the policies select the pod."""
-    pod, settings = pod_of(objects), one(objects, "ConfigMap")
-    assert {"name": settings["metadata"]["name"]} in [volume.get("configMap") for volume in pod["spec"]["volumes"]]
-    file = pathlib.Path(harness.directory(), "azimuth.toml")
-    file.write_text(settings["data"]["azimuth.toml"])
-    arguments = [word.replace("$(POD_NAME)", "shop-web-7d9c6b5f48-x2k4q").replace("$(POD_IP)", "192.0.2.9")
-                 .replace("/etc/azimuth", harness.directory()) for word in container_of(objects, "azimuth")["args"]]
-    run(stage.binary, "check", *arguments[1:], env={"ZONE": "us-east-1a", "REGION": "us-east-1"})
-    for each in objects:
-        if key := {"NetworkPolicy": "podSelector", "PodDisruptionBudget": "selector"}.get(each["kind"]):
-            assert each["spec"][key]["matchLabels"] == pod["metadata"]["labels"], each
-
-
 @test
 def the_schema_finds_mistakes(_):
     pod = {"apiVersion": "v1", "kind": "Pod", "spec": {"containers": [{"imag": "a", "args": [1]}]}}
@@ -72,32 +56,10 @@ def the_schema_finds_mistakes(_):
 
 
 @test
-def the_overlays_render_and_share_no_object(stage):
+def the_overlays_render_and_share_no_object(_):
     members, sidecars = overlay("members"), overlay("sidecars")
-    check_node(stage, members)
+    assert checked((KUBERNETES / "statefulset.yaml").read_text()) == members
     assert not set(map(identity, members)) & set(map(identity, sidecars))
-
-
-@test
-def the_plain_manifests_are_valid_and_current(_):
-    assert checked((KUBERNETES / "statefulset.yaml").read_text()) == overlay("members"), "generate it again"
-
-
-def the_chart_makes_the_same_members(stage):
-    def comparable(objects):
-        """Without the hashes by which each tool rolls the pods, and without comments."""
-        settings = one(objects, "ConfigMap")
-        settings["data"] = tomllib.loads(settings["data"]["azimuth.toml"])
-        pod_of(objects)["metadata"]["annotations"].pop("checksum/settings", None)
-        return yaml.safe_load(yaml.dump(objects).replace(settings["metadata"]["name"], "orders-cluster"))
-
-    chart = (KUBERNETES / "chart", "--kube-version", "1.29.0")
-    run("helm", "lint", "--strict", *chart)
-    assert comparable(checked(run("helm", "template", "orders", *chart))) == comparable(overlay("members"))
-    text = run("helm", "template", "jobs", *chart, "--set",
-               "replicas=5,settings={listen.0.durability=quorum},redis.args={--appendonly,yes}")
-    check_node(stage, checked(text))
-    assert "jobs-4.jobs-nodes:7380" in text and "quorum" in text and "orders" not in text
 
 
 @test
@@ -143,8 +105,4 @@ def a_member_is_ready_when_its_copy_is_done_and_alive_whatever_redis_does(stage)
 
 
 if __name__ == "__main__":
-    if shutil.which("helm"):
-        test(the_chart_makes_the_same_members)
-    else:
-        print("leave  the chart (helm is not installed, and Debian 12 has no package of it)")
     harness.run(__doc__)

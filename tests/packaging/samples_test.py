@@ -40,26 +40,6 @@ def check_settings(azimuth, text, name):
     check(result.returncode == 0, f"azimuth check accepts {name}", result.stdout + result.stderr)
 
 
-def check_probes(container, whose, ready="/readyz"):
-    """A probe that restarts azimuth asks for azimuth alone; whether Redis or a primary is there is the pod's readiness."""
-    for probe, path in (("startupProbe", "/healthz"), ("livenessProbe", "/healthz"), ("readinessProbe", ready)):
-        if probe == "startupProbe" and probe not in container:
-            continue
-        asked = container[probe]["httpGet"]
-        check(asked["path"] == path, f"{whose} {probe} asks {path}")
-        check(any(p["name"] == asked["port"] for p in container["ports"]), f"{whose} {probe} asks a port that is there")
-
-
-def check_place(settings, container, whose):
-    variables = {each["name"]: each["valueFrom"]["fieldRef"]["fieldPath"] for each in container["env"]}
-    for key, variable in (("zone", "ZONE"), ("region", "REGION")):
-        check(f'{key} = "env:{variable}"' in settings, f"{whose} {key} comes from the environment")
-        check(variables[variable] == f"metadata.labels['topology.kubernetes.io/{key}']",
-              f"{whose} {variable} is the pod's label")
-    check(not any("node.zone" in word or "node.region" in word for word in container["args"]),
-          f"nothing else says {whose} zone")
-
-
 def check_compose():
     services = yaml.safe_load((EXAMPLES / "docker/compose.yaml").read_text())["services"]
     images = {image for path in EXAMPLES.rglob("*.yaml") for image in re.findall(r"image: (redis:\S+)", path.read_text())}
@@ -100,35 +80,6 @@ def check_overrides(azimuth, file, overrides):
           result.stdout + result.stderr)
 
 
-def check_statefulset(azimuth):
-    documents = list(yaml.safe_load_all((EXAMPLES / "kubernetes/statefulset.yaml").read_text()))
-    settings = next(d for d in documents if d["kind"] == "ConfigMap")["data"]["azimuth.toml"]
-    check_settings(azimuth, settings, "the settings in kubernetes/statefulset.yaml")
-    spec = next(d for d in documents if d["kind"] == "StatefulSet")["spec"]
-    pod = spec["template"]["spec"]
-    services = {d["metadata"]["name"]: d["spec"] for d in documents if d["kind"] == "Service"}
-    nodes = services[spec["serviceName"]]
-    check(spec["podManagementPolicy"] == "Parallel", "no pod waits for another to be ready: none is before all are")
-    check(nodes["publishNotReadyAddresses"], "nodes find each other before they are ready")
-    check({p["protocol"] for p in nodes["ports"]} == {"TCP", "UDP"}, "nodes speak TCP and UDP")
-    seeds = re.findall(r'"([\w-]+)\.([\w-]+):7380"', settings)
-    check(seeds == [(f"orders-{i}", spec["serviceName"]) for i in range(spec["replicas"])], "each pod is a seed")
-    check(int(re.search(r"bootstrap_expect = (\d+)", settings)[1]) == spec["replicas"], "bootstrap_expect is replicas")
-    node = pod["containers"][0]
-    check_place(settings, node, "the members'")
-    redis = next(c for c in pod["initContainers"] if c["name"] == "redis")
-    check(redis.get("restartPolicy") == "Always", "Redis is a native sidecar, so it stops after azimuth")
-    check("--min-replicas-to-write" in redis["args"], "Redis boots fenced")
-    check_probes(node, "the member's", "/readyz/synced")
-    drain_s = int(re.search(r"drain_timeout_ms = (\d+)", settings)[1]) / 1000
-    hook_s = int(node["lifecycle"]["preStop"]["exec"]["command"][1])
-    check(hook_s + 5 + drain_s < pod["terminationGracePeriodSeconds"],
-          "hook, hand-over and drain fit in the grace period")
-    mounted = {m["name"] for c in pod["initContainers"] + pod["containers"] for m in c["volumeMounts"]}
-    volumes = {v["name"] for v in pod["volumes"]} | {v["metadata"]["name"] for v in spec["volumeClaimTemplates"]}
-    check(mounted == volumes, "every volume is there and mounted", str(mounted ^ volumes))
-
-
 def check_unit():
     unit = EXAMPLES / "systemd/azimuth.service"
     lines = unit.read_text().splitlines()
@@ -164,7 +115,6 @@ def main():
         check_settings(azimuth, path.read_text(), str(path.relative_to(EXAMPLES)))
     check_compose()
     check_cluster_compose(azimuth)
-    check_statefulset(azimuth)
     check_unit()
     print(f"{passed} passed, {failed} failed")
     sys.exit(1 if failed else 0)

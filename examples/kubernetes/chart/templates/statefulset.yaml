@@ -146,10 +146,9 @@ spec:
           env:
             {{- include "azimuth.nodeVariables" . | nindent 12 }}
             # An older image would refuse the first two as arguments. The others are for `kubectl exec ... azimuth doctor`.
-            - name: AZIMUTH_SET_
+            - name: AZIMUTH_SET
               value: |
                 cluster.stateful_set={{ $name }}
-                cluster.users_dir=/run/users
                 node.id=$(POD_NAME)
                 peer.advertise=$(POD_IP):7380
                 {{- range $redis }}

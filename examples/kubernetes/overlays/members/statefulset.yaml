@@ -248,10 +248,9 @@ spec:
             - {name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
             - {name: REGION, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/region']"}}}
             # An older image would refuse the first two as arguments. The others are for `kubectl exec ... azimuth doctor`.
-            - name: AZIMUTH_SET_
+            - name: AZIMUTH_SET
               value: |
                 cluster.stateful_set=orders
-                cluster.users_dir=/run/users
                 node.id=$(POD_NAME)
                 peer.advertise=$(POD_IP):7380
                 redis.address=127.0.0.1:6379
