@@ -231,7 +231,7 @@ Findings Scaling::findings(Instant now) const {
   for (const std::string& each : surplus)
     last = std::max(last, pod_ordinal(set_, each).value_or(0));
   const std::string restore = "set replicas back to " + std::to_string(last + 1) +
-                              ", wait until all pods are ready, and lower it again";
+                              " or more, wait until all pods are ready, and lower it again";
   Finding finding{Finding::Level::kProblem, "surplus_voters", set_,
                   "the voters still include " + listed(surplus)};
   if (answer_->trouble.empty()) {

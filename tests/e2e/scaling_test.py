@@ -1,5 +1,5 @@
 """cluster.stateful_set: the members follow `replicas`, up and down, and nothing founds a second group."""
-# load: 35 s, 40 % of a core
+# load: 30 s, 30 % of a core
 # run: dev --only from_one_pod without_the_api
 # full: dev
 import os
@@ -162,6 +162,19 @@ def a_surplus_pod_votes_on_while_one_that_stays_is_down(stage: Stage) -> None:
         pods.start(0)
         pods.wait_ended(1, 2)
         writers.audit(pods.wait_members(1).redis)
+
+
+@only_azimuth
+def status_says_how_to_get_back_a_majority_that_was_scaled_away(stage: Stage) -> None:
+    with StatefulSet(stage, 3, redis=AOF) as pods:
+        pods.start(0, 1, 2)
+        pods.wait_members(3)
+        for pod in pods.pods[1:]:
+            pod.kill()
+        pods.api.replicas = 1
+        wait_finding(pods.pod(0), "surplus_voters", "there is no primary")
+        pods.scale(3)
+        pods.scale(1)
 
 
 @only_azimuth
