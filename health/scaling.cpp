@@ -159,7 +159,8 @@ PodCount Scaling::count(Instant now) const {
 
 std::optional<Wish> Scaling::take_wish(Instant now, std::uint64_t random) {
   if (due_.empty() || view_.leader.empty() || now < next_wish_) return std::nullopt;
-  if (!view_.leading && now < unsettled_since_ + kScaleOverdue) return std::nullopt;
+  const Instant overdue = later_of(unsettled_since_, epoch_since_) + kScaleOverdue;
+  if (!view_.leading && now < overdue) return std::nullopt;
   const Wish& next = due_[failures_ % due_.size()];
   if (!wish_ || wish_->kind != next.kind || wish_->node != next.node) {
     wish_ = Wish{next.kind, random | 1U, next.node};

@@ -100,7 +100,8 @@ class ScaleHandler(http.server.BaseHTTPRequestHandler):
 class StatefulSet:
     """`written` is the bootstrap_expect of pods that start from now on. A pod keeps its files when it stops."""
 
-    def __init__(self, stage: harness.Stage, replicas: int, redis: tuple[str, ...] = (), host: str = "127.0.0.1") -> None:
+    def __init__(self, stage: harness.Stage, replicas: int, redis: tuple[str, ...] = (),
+                 host: str = "127.0.0.1") -> None:
         self.api = ScaleApi(replicas, host)
         self.written = replicas
         self.cluster = Cluster(stage, members=0, redis=redis)
