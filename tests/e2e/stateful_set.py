@@ -163,7 +163,12 @@ class StatefulSet:
         return primary
 
     def lead_by(self, ordinal: int) -> None:
-        self.cluster.switch_over(self.pods[ordinal], self.pods[ordinal].id)
+        pod = self.pods[ordinal]
+
+        def leads() -> bool:
+            with pod.client(timeout=60) as client:
+                return bool(client.cmd("AZIMUTH", "SWITCHOVER", pod.id) == "OK")
+        wait_until(leads, 60, f"{pod.id} leads")
 
     def __enter__(self) -> "StatefulSet":
         return self
