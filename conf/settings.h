@@ -173,6 +173,7 @@ struct ClusterSettings {
   std::uint32_t bootstrap_expect = 1;
   std::string key_file;
   std::uint32_t old_key_ms = 0;  // 0: a replaced key is accepted until all nodes have the new one
+  std::string users_dir;         // empty: users do not follow files
   Partition partition = Partition::kPause;
   std::optional<bool> voter;  // see votes()
   std::uint32_t lease_ms = 1000;

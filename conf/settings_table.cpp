@@ -629,6 +629,14 @@ constexpr SettingRow kRows[] = {
      .least = 0,
      .most = 2'592'000'000},
     {.section = "cluster",
+     .key = "users_dir",
+     .field = field<&Settings::cluster, &ClusterSettings::users_dir>,
+     .doc = "A watched folder that the cluster's users follow: NAME.password, NAME.rules and "
+            "NAME.previous-password. Nodes without a Redis ignore it.",
+     .sample = "\"/etc/azimuth/users\"",
+     .text = TextRule::kPath,
+     .needs_restart = true},
+    {.section = "cluster",
      .key = "partition",
      .field = field<&Settings::cluster, &ClusterSettings::partition>,
      .doc = "What a split does to writes. pause: the side with a majority takes them, the other "

@@ -22,7 +22,9 @@ ClusterConfig::ClusterConfig(Settings settings, Store store)
       local_(store_.record, store_.memory, out_.events, [this](const Name& name) {
         const auto found = in_flux_.find(name);
         return found != in_flux_.end() && now_ < found->second.until;
-      }) {}
+      }) {
+  local_.hold_passwords_while([this] { return holds_passwords(); });
+}
 
 // Whether the present epoch has a leader that replicates the record.
 bool ClusterConfig::shared() const {
@@ -70,6 +72,7 @@ Outbox ClusterConfig::turn(Instant now, const Disk& disk) {
       (notice_->version != record().version() || notice_->digest != record().digest())) {
     fetch(now, sight_.view.leader, notice_->version);
   }
+  follow_files(now);
   renew_login();
   if (settings_.has_redis) out_.commands = local_.take_commands(now);
   save(now, disk);
@@ -88,6 +91,7 @@ Instant ClusterConfig::next_wakeup(Instant now) const {
   const auto consider = [&](Instant at) { next = at > now ? earlier_of(next, at) : next; };
   consider(reads_until_);
   consider(fetch_at_);
+  consider(files_at_);
   if (store_.changed() && settings_.keeps_record) next = earlier_of(next, save_at_);
   if (follows()) next = earlier_of(next, report_at_);
   if (leads()) consider(now + (gathered_ && jobs_.empty() ? settings_.lease : kRetryAfter));
@@ -286,7 +290,7 @@ void ClusterConfig::renew_login() {
     while (learned.size() > kPasswordsMax) learned.erase(learned.end() - 2);
     configured_is_newer_ = false;
   }
-  local_.set_login(user_, known_passwords({}));
+  local_.set_login(user_, with_filed_passwords(known_passwords({})));
 }
 
 std::vector<std::string> ClusterConfig::known_passwords(const Change& change) const {

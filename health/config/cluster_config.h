@@ -80,6 +80,8 @@ class ClusterConfig {
   // The login that the settings give. A password that the cluster has set is tried first, unless
   // this one is newer.
   void set_login(const std::string& user, const std::string& password);
+  // The content of cluster.users_dir, whenever that was read. Only for a member.
+  void set_user_files(const Folder& folder);
   // The cipher has a new key.
   void reseal() { store_.rewrite(); }
   // `id` is random. The verdict comes by the outbox, after `within` at the latest.
@@ -137,6 +139,13 @@ class ClusterConfig {
     Instant until;
     std::size_t changes = 0;  // that were prepared and not committed
   };
+  // This member's request for a user whose files have changed.
+  struct Sending {
+    std::string user;
+    Request request;  // the kCommit
+    std::uint64_t id = 0;
+    bool prepared = false;
+  };
   struct Asked {
     Question::Kind kind;
     std::string node;
@@ -182,6 +191,17 @@ class ClusterConfig {
   std::string why_locked_out_by(const Value& before, const Value& after) const;
   void order(const Name& name, Value value, bool in_redis);
   std::vector<std::string> known_passwords(const Change& change) const;
+
+  // cluster_config_files.cpp
+  void refuse_files(const std::string& user, const std::string& fault);
+  void remember_files(const std::string& user, std::uint64_t digest);
+  void follow_files(Instant now);
+  void send_files(Instant now, const std::string& user, FilesChange change);
+  void on_files_verdict(Instant now, Verdict verdict);
+  std::vector<std::string> with_filed_passwords(std::vector<std::string> known) const;
+  bool holds_passwords() const;
+  void add_files_notes(std::vector<Note>& notes) const;
+  void commit_files(std::uint64_t id, Job& job);
 
   // cluster_config_notes.cpp
   std::string why_alone() const;
@@ -231,6 +251,12 @@ class ClusterConfig {
   std::map<Name, Flux> in_flux_;
 
   std::map<std::uint64_t, Pending> pending_;
+
+  std::optional<std::map<std::string, FiledUser>> files_;  // once users_dir has been read
+  std::set<std::string> unsent_;  // users whose files the cluster may not know
+  std::optional<Sending> sending_;
+  Instant files_at_{};      // of the next request
+  std::string files_wait_;  // why the last one has failed
 };
 
 }  // namespace azimuth::config

@@ -106,6 +106,7 @@ bool ClusterConfig::members_differ() const {
 
 std::vector<Note> ClusterConfig::notes(Instant now) const {
   std::vector<Note> notes = leads() ? group_notes(now) : notice_ ? notice_->notes : own_notes();
+  add_files_notes(notes);
   if (!settings_.keeps_record && sight_.members_differ) {
     notes.push_back({Note::Kind::kSettings,
                      "members differ in users or settings; a member's status says in what"});

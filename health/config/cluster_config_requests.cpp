@@ -75,8 +75,9 @@ void ClusterConfig::on_verdict(Instant now, std::uint64_t id,
   const bool ran = !each.request.leader.empty();
   const Verdict late{ran ? Verdict::Kind::kUncertain : Verdict::Kind::kDown,
                      sight_.view.leader.empty() ? "there is no primary" : each.why};
-  out_.verdicts.emplace_back(id, waits ? late : *verdict);
   pending_.erase(found);
+  if (sending_ && sending_->id == id) return on_files_verdict(now, waits ? late : *verdict);
+  out_.verdicts.emplace_back(id, waits ? late : *verdict);
 }
 
 // --- at the leader
@@ -132,7 +133,10 @@ void ClusterConfig::begin_job(Instant now, std::uint64_t id, Request request) {
       flux = {now + kInFluxFor, flux.changes + 1};
     }
   }
-  local_.read(change, !prepares, [this, id, prepares](const LocalConfig::Values& values) {
+  const Verdict waits{Verdict::Kind::kWait, "the primary's Redis does not answer"};
+  Job& begun = jobs_[id] = Job{std::move(request), now + kJobTimeout, local_.losses(), waits};
+  if (begun.request.files) return commit_files(id, begun);
+  local_.read(begun.request.change, !prepares, [this, id, prepares](const auto& values) {
     const auto found = jobs_.find(id);
     if (found == jobs_.end() || found->second.stamp != Stamp{}) return;
     Job& job = found->second;
@@ -142,10 +146,6 @@ void ClusterConfig::begin_job(Instant now, std::uint64_t id, Request request) {
       capture(job, values);
     }
   });
-  jobs_.emplace(id, Job{std::move(request),
-                        now + kJobTimeout,
-                        local_.losses(),
-                        {Verdict::Kind::kWait, "the primary's Redis does not answer"}});
 }
 
 Verdict ClusterConfig::judge(const Change& change, const LocalConfig::Values& values) {

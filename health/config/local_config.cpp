@@ -46,6 +46,7 @@ Command command_for(const Name& name, const Value& value, std::string_view versi
       }
       break;
     case Kind::kPassword:
+    case Kind::kUserFiles:
       break;
   }
   return {};
@@ -234,18 +235,25 @@ bool LocalConfig::unsaved(const Name& name) const {
 }
 
 bool LocalConfig::may_apply(const Name& name) const {
-  const bool early = name.kind == Kind::kUser || name.kind == Kind::kPassword;
+  const bool early =
+      name.kind == Kind::kUser || name.kind == Kind::kPassword || name.kind == Kind::kUserFiles;
   return allowed_ >= (early ? Allowed::kUsers : Allowed::kAll);
 }
 
 void LocalConfig::take_missed() {
   for (const Name& name : std::exchange(missed_, {})) {
-    Memory::Entry entry = memory_.get(name);
-    if (entry.kept || drift_.contains(name)) continue;
-    entry.applied = {};
-    memory_.set(name, entry);
-    on_item(name);
+    if (!memory_.get(name).kept && !drift_.contains(name)) apply_again(name);
   }
+  if (!held_ || holds_passwords_()) return;
+  held_ = false;
+  apply_again(own_user());
+}
+
+void LocalConfig::apply_again(const Name& name) {
+  Memory::Entry entry = memory_.get(name);
+  entry.applied = {};
+  memory_.set(name, entry);
+  on_item(name);
 }
 
 // In the order of their stamps. A command goes alone, since it may write a file.
@@ -269,10 +277,14 @@ void LocalConfig::apply_some() {
 
 void LocalConfig::apply(const Name& name, const Item& item) {
   if (name.kind == Kind::kUser || name.kind == Kind::kSetting) ++applied_count_;
-  send(command_for(name, item.value, version_),
-       [this, name, ordered = item.ordered](const Reply& reply) {
-         on_applied(name, ordered, reply);
-       });
+  Command command = command_for(name, item.value, version_);
+  if (name == own_user()) held_ = password_ && holds_passwords_();
+  if (name == own_user() && held_ && password_) {
+    command.insert(command.end(), {"resetpass", password_->empty() ? "nopass" : '>' + *password_});
+  }
+  send(std::move(command), [this, name, ordered = item.ordered](const Reply& reply) {
+    on_applied(name, ordered, reply);
+  });
 }
 
 void LocalConfig::on_applied(const Name& name, Stamp ordered, const Reply& reply) {
@@ -345,13 +357,24 @@ void LocalConfig::read(const Change& change, bool has_run,
   if (!why_no_users_.empty() && std::ranges::count(names, Kind::kUser, &Name::kind) != 0) {
     surveyed_ = surveying_ = false;  // the right may have been granted
   }
-  readings_.push_back({std::move(names), all_users, std::move(first), std::move(done)});
+  readings_.push_back(
+      {std::move(names), all_users, std::move(first),
+       [done = std::move(done)](const std::string&, const Values& values) { done(values); }});
+}
+
+void LocalConfig::run(Command command, const Name& name,
+                      std::function<void(const std::string& error, const Values&)> done) {
+  readings_.push_back({{name}, false, std::move(command), std::move(done)});
 }
 
 void LocalConfig::read_some() {
   Reading& reading = readings_.front();
-  if (!reading.first.empty())
-    send(reading.first, [&reading](const Reply&) { reading.first.clear(); });
+  if (!reading.first.empty()) {
+    send(reading.first, [&reading](const Reply& reply) {
+      reading.first.clear();
+      if (reply.error) reading.error = reply.text;
+    });
+  }
   if (std::exchange(reading.all_users, false)) {
     for (const auto& each : present_) {
       if (each.first.kind == Kind::kUser) reading.names.push_back(each.first);
@@ -372,7 +395,7 @@ void LocalConfig::read_some() {
   send({"PING"}, [this](const Reply&) {
     const Reading done = std::move(readings_.front());
     readings_.pop_front();
-    done.done(done.values);
+    done.done(done.error, done.values);
   });
 }
 

@@ -54,6 +54,9 @@ class LocalConfig {
   Name own_user() const { return {Kind::kUser, user_.empty() ? "default" : user_}; }
   // The one that Redis has accepted; nothing while that may be about to change.
   std::optional<std::string> password() const;
+  // While `holds` is true, applying azimuth's own user leaves Redis the password that it has
+  // accepted. Afterwards the user is applied again.
+  void hold_passwords_while(std::function<bool()> holds) { holds_passwords_ = std::move(holds); }
 
   // --- the record
   // Call for each item that has changed or gone.
@@ -87,6 +90,10 @@ class LocalConfig {
   // has deleted; before it, azimuth's own.
   using Values = std::map<Name, Value>;
   void read(const Change& change, bool has_run, std::function<void(const Values&)> done);
+  // Runs `command`, which changes `name`, and reads that in the same way. `error` is Redis's, or
+  // empty.
+  void run(Command command, const Name& name,
+           std::function<void(const std::string& error, const Values&)> done);
   // Hashes of its users and shared settings, and their digest; 0 until all were read.
   const std::map<Name, std::uint64_t>& present() const { return present_; }
   std::uint64_t digest() const { return surveyed_ ? digest_ | 1U : 0; }
@@ -106,8 +113,9 @@ class LocalConfig {
     std::vector<Name> names;
     bool all_users = false;
     Command first;  // to run before anything is read
-    std::function<void(const Values&)> done;
+    std::function<void(const std::string& error, const Values&)> done;
     Values values = {};
+    std::string error = {};  // of `first`
   };
 
   // local_config.cpp
@@ -117,6 +125,7 @@ class LocalConfig {
   void identify();
   bool may_apply(const Name& name) const;
   void take_missed();
+  void apply_again(const Name& name);
   void apply_some();
   void apply(const Name& name, const Item& item);
   void on_applied(const Name& name, Stamp ordered, const Reply& reply);
@@ -153,6 +162,8 @@ class LocalConfig {
   std::string user_;
   std::vector<std::string> passwords_;
   std::optional<std::string> password_;
+  std::function<bool()> holds_passwords_ = [] { return false; };
+  bool held_ = false;  // Redis has azimuth's own user with other passwords than the record's
 
   // Of this connection's Redis.
   std::string run_id_, version_;

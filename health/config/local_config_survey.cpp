@@ -168,7 +168,11 @@ void LocalConfig::judge_restart(const Name& name, const Item& item) {
   // Another version describes the same file in other words, and has other defaults.
   const bool upgraded = read && !entry.kept && version_ != memory_.version();
   const bool unsaved = entry.filed != entry.seen || item.revised != item.ordered;
-  if (name.kind == Kind::kScript || unknown || (upgraded && unsaved)) {
+  // For a user of users_dir, Redis's arguments are one more copy of the files, of any age.
+  const Name files{Kind::kUserFiles, name.text};
+  const bool has_files =
+      name.kind == Kind::kUser && (record_.find(files) != nullptr || memory_.get(files).filed != 0);
+  if (name.kind == Kind::kScript || unknown || has_files || (upgraded && unsaved)) {
     entry.applied = {};
   } else if (upgraded && entry.applied == item.ordered) {
     entry.seen = hash;

@@ -94,18 +94,22 @@ std::string encode(const Question& question) {
   write_choice(out, question.request.step);
   write(out, question.request.change);
   out.number(question.request.generation);
+  out.boolean(question.request.files.has_value());
+  if (question.request.files) out.number(question.request.files->from);
+  if (question.request.files) out.number(question.request.files->to);
   return out.take();
 }
 
 std::optional<Question> decode_question(std::string_view bytes) {
   if (!is_question(bytes)) return std::nullopt;
   WireReader in(bytes.substr(kQuestionPrefix.size()));
-  return if_read(
-      in, Question{read_choice(in, Question::Kind::kRequest),
-                   in.number(),
-                   read_stamp(in),
-                   in.number(),
-                   {read_choice(in, Request::Step::kCommit), read_change(in), {}, in.number()}});
+  Question question{read_choice(in, Question::Kind::kRequest),
+                    in.number(),
+                    read_stamp(in),
+                    in.number(),
+                    {read_choice(in, Request::Step::kCommit), read_change(in), {}, in.number()}};
+  if (!in.at_end() && in.boolean()) question.request.files = FilesChange{in.number(), in.number()};
+  return if_read(in, std::move(question));
 }
 
 std::string encode(const Delta& delta) {
@@ -150,6 +154,7 @@ std::string encode(const Verdict& verdict) {
   out.number(verdict.epoch);
   out.number(verdict.generation);
   out.text(verdict.own_user);
+  out.boolean(verdict.takes_files);
   return out.take();
 }
 
@@ -158,7 +163,7 @@ std::optional<Verdict> decode_verdict(std::string_view bytes) {
   return if_read(
       in, Verdict{read_choice(in, Verdict::Kind::kUncertain), std::string(in.text(kChangeBytesMax)),
                   std::string(in.text(kNameBytesMax)), in.number(), in.number(),
-                  std::string(in.text(kChangeBytesMax))});
+                  std::string(in.text(kChangeBytesMax)), !in.at_end() && in.boolean()});
 }
 
 }  // namespace azimuth::config

@@ -15,6 +15,7 @@
 
 #include "health/config/change.h"
 #include "health/config/record.h"
+#include "health/config/user_files.h"
 
 namespace azimuth::config {
 
@@ -67,6 +68,8 @@ struct Request {
   // For kCommit, from the Verdict of kPrepare. Without them it goes to whichever node leads.
   std::string leader = {};
   std::uint64_t generation = 0;
+  // For kCommit: there is no client, so the leader runs the rules. Without any it deletes the user.
+  std::optional<FilesChange> files = {};
 };
 
 struct Verdict {
@@ -84,6 +87,7 @@ struct Verdict {
   std::uint64_t epoch = 0;
   std::uint64_t generation = 0;  // LocalConfig::generation() at the leader
   std::string own_user = {};     // a change of any other user needs no kPrepare of its own
+  bool takes_files = true;       // the leader's release knows Request::files
 };
 
 struct Question {

@@ -27,11 +27,12 @@ inline constexpr std::size_t kScriptsBytesMax = 4 * kMiB;
 
 // Stored and sent as a number: add at the end only.
 enum class Kind : std::uint8_t {
-  kUser,      // value: its ACL rules, one a line
-  kSetting,   // value: as CONFIG GET gives it
-  kScript,    // named by its SHA1; value: its text
-  kCommand,   // what each member runs once, such as "ACL SAVE"
-  kPassword,  // of azimuth's own user; it has no name
+  kUser,       // value: its ACL rules, one a line
+  kSetting,    // value: as CONFIG GET gives it
+  kScript,     // named by its SHA1; value: its text
+  kCommand,    // what each member runs once, such as "ACL SAVE"
+  kPassword,   // of azimuth's own user; it has no name
+  kUserFiles,  // named as a user; value: the digests of its last files (user_files.h)
 };
 
 struct Name {

@@ -116,6 +116,7 @@ void Control::run(const SocketAddress& redis) {
   redis_address_ = redis;
   if (group_) group_->start(process_.tls);
   if (group_ && settings_->redis) use_password(group_->config().set_login(*settings_->redis));
+  read_users();
   start_watch(redis);
   if (following_) following_->start(process_.tls);
   uv_run(&loop_, UV_RUN_DEFAULT);
@@ -281,6 +282,7 @@ void Control::reload() {
   }
   files_.on_read(stamps);
   read_key_file();
+  read_users();
   const auto [changed, left] = apply(parsed.settings);
   log_info("reloaded",
            {{"file", options_.config_file}, {"changed", changed}, {"need_restart", left}});

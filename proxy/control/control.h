@@ -128,6 +128,7 @@ class Control {
   std::string read_tls_files(const WatchedSecret& secret);
   std::string read_peer_files();
   void read_key_file();
+  void read_users();
   void read_password();
   void try_password();
 

@@ -7,6 +7,7 @@
 #include "proxy/base/log.h"
 #include "proxy/control/control.h"
 #include "proxy/control/places.h"
+#include "proxy/control/users_folder.h"
 
 namespace azimuth {
 namespace {
@@ -34,6 +35,9 @@ void Control::watch_secrets() {
         break;
       case WatchedSecret::Kind::kClusterKey:
         read_key_file();
+        break;
+      case WatchedSecret::Kind::kUsers:
+        read_users();
         break;
     }
   }
@@ -70,6 +74,16 @@ void Control::read_key_file() {
   if (!keys.ok()) return;
   group_->keys().set_file(clock_now(), std::move(*keys),
                           milliseconds(settings_->cluster->old_key_ms));
+}
+
+// Files that change meanwhile may be of two versions. The watch has them read again.
+void Control::read_users() {
+  if (!group_ || !follows_users_dir(*settings_)) return;
+  const std::string stamp = stamp_files(*settings_)[kUsersSecret];
+  const Result<config::Folder> folder = read_users_folder(settings_->cluster->users_dir);
+  if (stamp != stamp_files(*settings_)[kUsersSecret]) return;
+  files_.set_fault(kUsersSecret, folder.ok() ? "" : folder.error().message);
+  if (folder.ok()) group_->config().set_user_files(*folder);
 }
 
 void Control::read_password() {

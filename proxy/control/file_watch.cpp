@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "proxy/base/log.h"
+#include "proxy/control/users_folder.h"
 
 namespace azimuth {
 namespace {
@@ -28,7 +29,12 @@ std::vector<WatchedSecret> secrets_of(const Settings& settings) {
   }
   if (settings.redis) {
     add(Kind::kRedisTls, "redis", pem_files(*settings.redis));
-    add(Kind::kPassword, "redis.password_file", {settings.redis->password_file});
+    if (!has_password_among_users(settings)) {
+      add(Kind::kPassword, "redis.password_file", {settings.redis->password_file});
+    }
+  }
+  if (follows_users_dir(settings)) {
+    add(Kind::kUsers, kUsersSecret, users_paths(settings.cluster->users_dir));
   }
   if (settings.peer) add(Kind::kPeerTls, "peer", pem_files(*settings.peer));
   if (settings.cluster) add(Kind::kClusterKey, "cluster.key_file", {settings.cluster->key_file});

@@ -1,5 +1,6 @@
-// Notices when the files that hold secrets change: certificates, the password, the cluster key. It
-// compares what stat() says, which follows links, so a swapped link counts like a rewritten file.
+// Notices when the files that hold secrets change: certificates, the password, the cluster key,
+// users. It compares what stat() says, which follows links, so a swapped link counts like a
+// rewritten file.
 //
 // Invariants: files that belong together are one secret. A secret is due only after its files have
 // stayed the same from one look to the next, so that a writer can finish. Owned by the control
@@ -17,7 +18,7 @@
 namespace azimuth {
 
 struct WatchedSecret {
-  enum class Kind : std::uint8_t { kListener, kRedisTls, kPeerTls, kPassword, kClusterKey };
+  enum class Kind : std::uint8_t { kListener, kRedisTls, kPeerTls, kPassword, kClusterKey, kUsers };
   Kind kind;
   std::string name;  // as in the settings: "listen.0", "redis", "peer", "cluster.key_file" ...
   std::vector<std::string> paths;

@@ -15,15 +15,7 @@ namespace {
 
 Result<std::string> look_up(const PlaceSource& source) {
   const std::string name(source.name);
-  if (source.kind == PlaceSource::Kind::kFile) {
-    std::error_code error;
-    const std::filesystem::file_status found = std::filesystem::status(name, error);
-    // (A pipe would be waited for, and a device has no end.)
-    if (!std::filesystem::exists(found) || std::filesystem::is_regular_file(found)) {
-      return read_settings_file(name);
-    }
-    return make_error(ErrorCode::kInvalid, Fault::kSelf, "it is not a regular file");
-  }
+  if (source.kind == PlaceSource::Kind::kFile) return read_regular_file(name);
   const char* const value = std::getenv(name.c_str());
   if (value != nullptr) return std::string(value);
   return make_error(ErrorCode::kInvalid, Fault::kSelf,
@@ -31,6 +23,16 @@ Result<std::string> look_up(const PlaceSource& source) {
 }
 
 }  // namespace
+
+Result<std::string> read_regular_file(const std::string& path) {
+  std::error_code error;
+  const std::filesystem::file_status found = std::filesystem::status(path, error);
+  // (A pipe would be waited for, and a device has no end.)
+  if (!std::filesystem::exists(found) || std::filesystem::is_regular_file(found)) {
+    return read_settings_file(path);
+  }
+  return make_error(ErrorCode::kInvalid, Fault::kSelf, "it is not a regular file");
+}
 
 void read_places(SettingsResult& result) {
   if (!result.ok()) return;

@@ -10,7 +10,9 @@ namespace azimuth {
 // Puts the names that are found into result.settings; what is wrong becomes an error at the place
 // of the key. Where the settings have errors already, nothing is read.
 void read_places(SettingsResult& result);
-// The same for redis.password_file, whose content becomes redis.password.
+// The bytes of a file, up to a little more than kSettingsBytesMax. It never waits for a pipe.
+Result<std::string> read_regular_file(const std::string& path);
+// As read_places() for redis.password_file, whose content becomes redis.password.
 void read_password_file(SettingsResult& result);
 
 }  // namespace azimuth

@@ -96,6 +96,15 @@ std::string chains_of(const Json& status) {
   return out;
 }
 
+// The node is a member of a cluster, and its own row in the table is not in sync.
+bool is_out_of_sync(const Json& status) {
+  const Json& members = member(status, "members");
+  return status.contains("cluster") &&
+         std::any_of(members.begin(), members.end(), [&](const Json& each) {
+           return member(each, "id") == member(status, "node") && !is_true(each, "ready");
+         });
+}
+
 std::string member_table(const Json& members) {
   if (!members.is_array() || members.empty()) return "";
   std::vector<std::vector<std::string>> rows = {
@@ -218,6 +227,9 @@ Result<std::string> status_table(std::string_view document) {
                               ", up " + text_of(status, "uptime_s") + " s)"});
   rows.push_back(
       {"ready", is_true(status, "ready") ? "yes" : "no: " + text_of(status, "not_ready_reason")});
+  if (is_true(status, "ready") && is_out_of_sync(status)) {
+    rows.push_back({"", "this node's Redis is not in sync, so clients are served by the primary"});
+  }
   rows.push_back({"role", text_of(status, "role") +
                               (is_true(status, "isolated") ? ", isolated" : "") +
                               (is_true(status, "draining") ? ", draining" : "")});

@@ -166,6 +166,11 @@ std::string ConfigKeeper::set_login(const RedisSettings& redis) {
   return password_;
 }
 
+void ConfigKeeper::set_user_files(const config::Folder& folder) {
+  machine_->set_user_files(folder);
+  turns_.run();
+}
+
 void ConfigKeeper::set_alone(bool alone) {
   alone_ = alone;
   if (!alone) return turns_.run();

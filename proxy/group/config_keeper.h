@@ -64,6 +64,8 @@ class ConfigKeeper {
   void request(config::Request request, Duration within, TakeVerdict take);
   // Takes the login of the settings, and returns the password to use for it.
   std::string set_login(const RedisSettings& redis);
+  // The content of cluster.users_dir.
+  void set_user_files(const config::Folder& folder);
   // Once the cluster is dissolved, nothing is shared, and a change concerns the primary alone.
   void set_alone(bool alone);
   // Seals secrets for the disk, by the cluster key.

@@ -35,6 +35,7 @@ std::string shared_settings(const Settings& settings) {
   plain.cluster->bootstrap_expect = settings.cluster->bootstrap_expect;
   plain.cluster->key_file = settings.cluster->key_file;
   plain.cluster->stateful_set = settings.cluster->stateful_set;
+  plain.cluster->users_dir = settings.cluster->users_dir;
   plain.cluster->voter = settings.cluster->voter;
   std::string text, table = "cluster";
   for (const SettingChange& change : diff(plain, settings)) {

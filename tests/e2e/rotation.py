@@ -63,8 +63,11 @@ def mount(folder: str, files: dict[str, str]) -> None:
             file.write(text)
         if not os.path.islink(os.path.join(folder, name)):
             os.symlink(os.path.join("..data", name), os.path.join(folder, name))
-    os.symlink(version, os.path.join(folder, "..new"))
+    os.symlink(os.path.basename(version), os.path.join(folder, "..new"))
     os.replace(os.path.join(folder, "..new"), os.path.join(folder, "..data"))
+    for name in os.listdir(folder):
+        if not os.path.exists(os.path.join(folder, name)):
+            os.unlink(os.path.join(folder, name))
 
 
 def give_key(node: ClusterNode, *keys: str) -> None:

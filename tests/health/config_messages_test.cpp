@@ -27,7 +27,7 @@ config::Question question() {
           3,
           {4, 5},
           6,
-          {config::Request::Step::kCommit, change, {}, 7}};
+          {config::Request::Step::kCommit, change, {}, 7, config::FilesChange{8, 9}}};
 }
 
 config::Delta delta() {
@@ -47,10 +47,12 @@ bool same(const Note& one, const Note& other) {
 }
 
 // No prefix is taken for the message, appended fields are skipped, and whatever is read from
-// altered bytes can be written and read again.
+// altered bytes can be written and read again. An older release lacks the last `added_bytes`.
 template <class Decode>
-void try_bytes(const std::string& bytes, Decode decode) {
-  for (std::size_t size = 0; size < bytes.size(); ++size) CHECK(!decode(bytes.substr(0, size)));
+void try_bytes(const std::string& bytes, Decode decode, std::size_t added_bytes = 0) {
+  for (std::size_t size = 0; size < bytes.size(); ++size) {
+    CHECK(decode(bytes.substr(0, size)).has_value() == (size + added_bytes == bytes.size()));
+  }
   const auto longer = decode(bytes + "\x05later");
   REQUIRE(longer.has_value());
   CHECK(config::encode(*longer) == bytes);
@@ -101,6 +103,7 @@ TEST_CASE("a question about users and its answers come back as they were sent") 
   const config::Question asked = config::decode_question(encode(question())).value();
   CHECK((asked.kind == question().kind && asked.epoch == 3 && asked.since == Stamp{4, 5}));
   CHECK((asked.id == 6 && asked.request.generation == 7));
+  CHECK((asked.request.files && asked.request.files->from == 8 && asked.request.files->to == 9));
   CHECK(asked.request.step == config::Request::Step::kCommit);
   const config::Change& change = asked.request.change;
   CHECK(change.names == question().request.change.names);
@@ -120,6 +123,9 @@ TEST_CASE("a question about users and its answers come back as they were sent") 
   const config::Verdict said = config::decode_verdict(encode(verdict())).value();
   CHECK((said.kind == verdict().kind && said.why == "why" && said.leader == "a1"));
   CHECK((said.epoch == 3 && said.generation == 4 && said.own_user == "own"));
+  std::string older = encode(verdict());
+  older.pop_back();
+  CHECK((said.takes_files && !config::decode_verdict(older).value().takes_files));
 }
 
 TEST_CASE("a question with an empty rule is refused") {
@@ -131,10 +137,10 @@ TEST_CASE("a question with an empty rule is refused") {
 TEST_CASE("every decoder of messages about users survives cut and altered bytes") {
   try_bytes(encode(Datagram(report())), config::decode_datagram);
   try_bytes(encode(Datagram(notice())), config::decode_datagram);
-  try_bytes(encode(question()), config::decode_question);
+  try_bytes(encode(question()), config::decode_question, 3);
   try_bytes(encode(delta()), config::decode_delta);
   try_bytes(encode(survey()), config::decode_survey);
-  try_bytes(encode(verdict()), config::decode_verdict);
+  try_bytes(encode(verdict()), config::decode_verdict, 1);
 }
 
 }  // namespace azimuth::config_messages_test

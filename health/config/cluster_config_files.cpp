@@ -1,0 +1,186 @@
+// Users that follow cluster.users_dir: a member takes each change of its files to the leader, in
+// the two steps of a client's change. The rules are in user_files.md.
+#include <algorithm>
+#include <utility>
+
+#include "conf/quoted.h"
+#include "health/config/cluster_config.h"
+
+namespace azimuth::config {
+namespace {
+
+constexpr Duration kFilesRequestTimeout = seconds(10);
+constexpr Duration kFilesRetryAfter = milliseconds(500);
+constexpr std::size_t kFilesNotesMax = 20;
+
+Name files_of(const std::string& user) { return {Kind::kUserFiles, user}; }
+
+}  // namespace
+
+// --- at the member
+
+void ClusterConfig::set_user_files(const Folder& folder) {
+  files_ = users_in(folder, settings_.hash);
+  // A user whose files have gone has no digest.
+  for (const auto& each : store_.memory.entries()) {
+    if (each.first.kind == Kind::kUserFiles && each.second.filed != 0) (*files_)[each.first.text];
+  }
+  if (sending_) (*files_)[sending_->user];
+  unsent_.clear();
+  files_wait_.clear();
+  for (const auto& [user, files] : *files_) {
+    files.fault.empty() ? void(unsent_.insert(user)) : refuse_files(user, files.fault);
+  }
+}
+
+void ClusterConfig::refuse_files(const std::string& user, const std::string& fault) {
+  (*files_)[user].fault = fault;
+  unsent_.erase(user);
+  out_.events.push_back({"user_files_refused", fault, true});
+}
+
+void ClusterConfig::remember_files(const std::string& user, std::uint64_t digest) {
+  Memory::Entry entry = store_.memory.get(files_of(user));
+  entry.filed = digest;
+  store_.memory.set(files_of(user), entry);
+}
+
+void ClusterConfig::follow_files(Instant now) {
+  while (!unsent_.empty()) {
+    // `default` goes first, since it decides whether the cluster is open.
+    const std::string user = unsent_.contains("default") ? "default" : *unsent_.begin();
+    const FiledUser& files = files_->at(user);
+    const FilesChange change{store_.memory.get(files_of(user)).filed, files.digest};
+    // The open request may yet take the cluster away from these files.
+    if (sending_ && sending_->request.files->to != change.to) return;
+    if (change.from == change.to || is_current(record().find(files_of(user)), change.to)) {
+      remember_files(user, change.to);
+      unsent_.erase(user);
+    } else if (change.from == 0 && files.passwords.empty() && user_.empty() && !password_.empty()) {
+      refuse_files(user, "default.rules: default.password is missing, and default has a password");
+    } else {
+      const bool may_send = !sight_.view.leader.empty() && !sight_.view.removed;
+      if (may_send && !sending_ && now >= files_at_) send_files(now, user, change);
+      return;
+    }
+  }
+}
+
+void ClusterConfig::send_files(Instant now, const std::string& user, FilesChange change) {
+  const FiledUser& files = files_->at(user);
+  std::vector<std::string> rules = files.rules;
+  if (change.to == 0 && user == "default") rules = {"nopass"};
+  // The members learn azimuth's own password from the plain text, of which the last counts.
+  if (user == local_.own_user().text) {
+    for (auto each = files.passwords.rbegin(); each != files.passwords.rend(); ++each) {
+      rules.push_back('>' + *each);
+    }
+  }
+  std::vector<std::string_view> words = {"ACL", "SETUSER", user};
+  words.insert(words.end(), rules.begin(), rules.end());
+  Request prepare{Request::Step::kPrepare,
+                  *change_of(rules.empty() ? "acl|deluser" : "acl|setuser", words)};
+  Request commit{Request::Step::kCommit, {{{Kind::kUser, user}}, rules}};
+  // A leader of an older release runs these rules, too, if they stand for `requirepass`.
+  commit.change.requirepass = user == "default";
+  commit.files = change;
+  const std::uint64_t id =
+      hash_of(settings_.node + ' ' + std::to_string(now.ms) + ' ' + std::to_string(++questions_));
+  sending_ = Sending{user, std::move(commit), id};
+  request(now, id, std::move(prepare), kFilesRequestTimeout);
+}
+
+void ClusterConfig::on_files_verdict(Instant now, Verdict verdict) {
+  const std::string user = sending_->user;
+  if (verdict.kind == Verdict::Kind::kDone && !verdict.takes_files && user != "default") {
+    verdict = {Verdict::Kind::kAlone, "the primary runs an older release"};
+  }
+  const bool done = verdict.kind == Verdict::Kind::kDone;
+  if (done && !std::exchange(sending_->prepared, true)) {
+    return request(now, ++sending_->id, sending_->request, kFilesRequestTimeout);
+  }
+  const std::uint64_t digest = sending_->request.files->to;
+  sending_.reset();
+  files_wait_.clear();
+  if (done) {
+    remember_files(user, digest);
+  } else if (verdict.kind != Verdict::Kind::kRefused) {
+    files_wait_ = verdict.why;
+    files_at_ = now + kFilesRetryAfter;
+  } else if (files_->at(user).digest == digest) {
+    const char* const file = digest == 0 ? ".password has gone: " : ".rules: ";
+    refuse_files(user, printable(user) + file + verdict.why);
+  }
+  follow_files(now);
+}
+
+// Redis starts with the password of the Secret as it is then, which this member's files and the
+// cluster may each be ahead of or behind. So all that are known are tried, also with `echo`'s end.
+std::vector<std::string> ClusterConfig::with_filed_passwords(std::vector<std::string> known) const {
+  if (!files_) return known;
+  const auto add = [&known](const std::string& password) {
+    if (std::ranges::count(known, password) == 0) known.push_back(password);
+  };
+  if (const auto own = files_->find(local_.own_user().text); own != files_->end()) {
+    std::ranges::for_each(own->second.passwords, add);
+  }
+  for (const std::string& each : std::vector(known)) {
+    if (!each.empty()) std::ranges::for_each(std::vector{each + "\n", each + "\r\n"}, add);
+  }
+  return known;
+}
+
+bool ClusterConfig::holds_passwords() const {
+  const Name own = local_.own_user();
+  const Item* const item = record().find(own);
+  if (!files_ || item == nullptr || !item->value) return false;
+  return unsent_.contains(own.text) ||
+         !password_for(*item->value, with_filed_passwords(known_passwords({})), settings_.hash);
+}
+
+void ClusterConfig::add_files_notes(std::vector<Note>& notes) const {
+  if (!files_) return;
+  std::size_t count = 0;
+  const auto add = [&](const std::string& text) {
+    if (++count <= kFilesNotesMax) notes.push_back({Note::Kind::kLimit, "users_dir" + text});
+  };
+  if (!files_wait_.empty() && !unsent_.empty()) add(" is not applied yet: " + files_wait_);
+  for (const auto& [user, files] : *files_) {
+    const Item* const history = record().find(files_of(user));
+    if (!files.fault.empty()) {
+      add(" changes nothing for a user: " + files.fault);
+    } else if (history != nullptr && files.digest != 0 && !unsent_.contains(user) &&
+               !is_current(history, files.digest)) {
+      add(" is behind another member's in the user " + printable(user));
+    }
+  }
+}
+
+// --- at the leader
+
+void ClusterConfig::commit_files(std::uint64_t id, Job& job) {
+  const Change& change = job.request.change;
+  const FilesChange files = *job.request.files;
+  if (change.names.size() != 1 || !is_news(record().find(files_of(change.names[0].text)), files)) {
+    job.verdict = {Verdict::Kind::kDone};
+    return;
+  }
+  const std::string user = change.names[0].text;
+  Command command = {"ACL", change.rules.empty() ? "DELUSER" : "SETUSER", user};
+  command.insert(command.end(), change.rules.begin(), change.rules.end());
+  local_.run(
+      std::move(command), change.names[0],
+      [this, id, user, files](const std::string& error, const LocalConfig::Values& values) {
+        const auto found = jobs_.find(id);
+        if (found == jobs_.end() || found->second.stamp != Stamp{}) return;
+        if (!error.empty()) {
+          found->second.verdict = {Verdict::Kind::kRefused, "Redis refuses " + rules_error(error)};
+          return;
+        }
+        order(files_of(user), history_with(record().find(files_of(user)), files.to), true);
+        capture(found->second, values);
+        out_.events.push_back({"user_files_applied", printable(user)});
+      });
+}
+
+}  // namespace azimuth::config

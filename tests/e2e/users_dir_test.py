@@ -1,0 +1,294 @@
+"""Users and passwords follow cluster.users_dir, which changes as a Kubernetes Secret does: at each member at another time.
+
+Each Redis starts with `--requirepass` from the Secret as it is at that moment. `--previous` is an earlier release's binary.
+"""
+# load: 40 s, 50 % of a core
+import argparse
+import contextlib
+import os
+import sys
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "faults"))
+
+import harness  # noqa: E402
+from cluster import Cluster, ClusterNode  # noqa: E402
+from cluster_config import (Login, ask, assert_secret, change, command_line, direct, logged_in, refused,  # noqa: E402
+                            reported, sha256, switch_over, wait_alike, wait_reported)
+from harness import Stage, held, only_azimuth, wait_until  # noqa: E402
+from reading import replicas_of  # noqa: E402
+from resp import Client, Closed  # noqa: E402
+from rotation import mount, why  # noqa: E402
+from writers import Writers  # noqa: E402
+
+APP = ("app", "password-of-the-app")
+APP_FILES = {"app.password": APP[1], "app.rules": "~*\n+@all\n"}
+FIRST, SECOND, THIRD = "the-first-password", "the second 'password\"", "the-third-password"
+
+
+def with_password(password: str) -> dict[str, str]:
+    return {**APP_FILES, "default.password": password}
+
+
+class Pods(Cluster):
+    """Three members as the chart has them. `secret` is what a container that starts now gets."""
+
+    def __init__(self, stage: Stage, secret: dict[str, str], binary: str | None = None) -> None:
+        super().__init__(stage, start=False)
+        self.secret = secret
+        for node in self.nodes:
+            self.start_pod(node, binary)
+
+    def folder(self, node: ClusterNode) -> str:
+        return os.path.join(node.dir, "users")
+
+    def deliver(self, *nodes: ClusterNode) -> None:
+        for node in nodes:
+            os.makedirs(self.folder(node), exist_ok=True)
+            mount(self.folder(node), self.secret)
+
+    def restart_redis(self, node: ClusterNode, password: str | None = None) -> None:
+        password = password or self.secret.get("default.password")
+        node.redis.kill()
+        node.redis.options = ["--min-replicas-to-write", "999999", *(["--requirepass", password] if password else [])]
+        node.redis.restart()
+
+    def start_pod(self, node: ClusterNode, binary: str | None = None) -> None:
+        """`binary`: of a release without the setting."""
+        if node.runs():
+            node.end()
+        self.deliver(node)
+        self.restart_redis(node)
+        node.binary = binary or self.stage.binary
+        node.more_text = "" if binary else f'users_dir = "{self.folder(node)}"'
+        has_password = "default.password" in self.secret
+        node.redis_text = f'password_file = "{self.folder(node)}/default.password"' if has_password else ""
+        node.start()
+
+    def roll(self, secret: dict[str, str]) -> None:
+        self.secret = secret
+        for node in reversed(self.nodes):
+            self.start_pod(node)
+            wait_until(lambda: node.get("/readyz/synced")[0] == 200, 40, f"{node.id} is in sync")
+
+    def wait_passwords(self, *passwords: str, user: str = "default", among: Sequence[ClusterNode] = ()) -> None:
+        """Until each Redis has just these for the user, and the cluster is whole."""
+        def has_them(node: ClusterNode) -> bool:
+            with node.redis.connect() as client:
+                client.cmd("AUTH", *APP)
+                reply = client.cmd("ACL", "GETUSER", user)
+            found = reply[reply.index(b"passwords") + 1] if isinstance(reply, list) else reply
+            return isinstance(found, list) and set(found) == {sha256(each).encode() for each in passwords}
+        for node in among or self.nodes:
+            wait_until(lambda: has_them(node), 40, f"the passwords of {user} at {node.id}")
+        if not among:
+            self.wait_whole()
+
+    def __exit__(self, failure: Any, *_: Any) -> None:
+        for node in self.nodes if failure else ():
+            print(f"--- {node.id}: {reported(node, 'limits')}\n{node.log()[-3000:]}", flush=True)
+        self.stop()
+
+
+class Door:
+    """A node for Writers, whose clients log in as the application."""
+
+    def __init__(self, node: ClusterNode) -> None:
+        self.node = node
+
+    def client(self, **options: Any) -> Client:
+        client = self.node.client(**options)
+        if client.cmd("AUTH", *APP) == "OK":
+            return client
+        client.close()
+        raise ConnectionRefusedError
+
+
+@contextlib.contextmanager
+def writing(pods: Pods) -> Iterator[Writers]:
+    with Writers(pods.stage, [Door(node) for node in pods.nodes], count=2, durabilities=["quorum"]) as writers:
+        writers.progress()
+        yield writers
+        writers.progress()
+        writers.stop()
+        with logged_in(pods.wait_whole().client(), APP) as client:
+            for writer in writers.clients:
+                kept = {token.decode() for token in client.cmd("LRANGE", writer.key, 0, -1)}
+                held(all(write.token in kept for write in writer.acknowledged), "an acknowledged write is lost")
+
+
+def accepts(node: ClusterNode, login: Login) -> bool:
+    with contextlib.suppress(Closed, ConnectionError), node.client(timeout=40) as client:
+        return bool(client.cmd("AUTH", *login) == "OK")
+    return False
+
+
+def replica_of(pods: Pods) -> ClusterNode:
+    return replicas_of(pods, pods.wait_whole())[0]
+
+
+@only_azimuth
+def users_come_change_and_go(stage: Stage) -> None:
+    secret = {**with_password(FIRST), "reader.password": "of-the-reader", "reader.rules": "~r:* +get"}
+    with Pods(stage, secret) as pods:
+        for node in pods.nodes:
+            assert refused(ask(node, "GET k"), "NOAUTH", "CLUSTERDOWN")
+        pods.wait_passwords("of-the-reader", user="reader")
+        node = replica_of(pods)
+        assert refused(ask(node, "GET k", ("reader", "of-the-reader")), "NOPERM")
+        change(node, "ACL SETUSER manual on >by-hand", [FIRST])
+
+        pods.secret = {**secret, "default.password": SECOND, "default.previous-password": FIRST,
+                       "default.rules": "~* &* +@all -flushall" if harness.server_has((6, 2)) else "~* +@all -flushall"}
+        pods.deliver(*pods.nodes)
+        pods.wait_passwords(FIRST, SECOND)
+        assert refused(ask(node, "FLUSHALL", [SECOND]), "NOPERM")
+
+        pods.secret = {**with_password(SECOND), "default.previous-password": ""}
+        pods.deliver(*pods.nodes)
+        pods.wait_passwords(SECOND)
+        for each in pods.nodes:
+            wait_until(lambda: direct(each, "ACL USERS", APP) == [b"app", b"default", b"manual"], 40, "no reader")
+        assert refused(ask(node, "FLUSHALL", [SECOND]), "NOPERM")
+        assert not any(each.events("secret_refused") for each in pods.nodes)
+        assert_secret(pods, FIRST, SECOND, APP[1], "of-the-reader")
+
+
+@only_azimuth
+def the_secret_changes_twice_while_things_restart(stage: Stage) -> None:
+    with Pods(stage, with_password(FIRST)) as pods:
+        pods.wait_passwords(FIRST)
+        with writing(pods) as writers:
+            primary = pods.wait_whole()
+            early, late = replicas_of(pods, primary)
+            pods.secret = with_password(SECOND)
+            pods.restart_redis(late)  # with a password that no azimuth knows
+            pods.deliver(early)
+            pods.wait_passwords(SECOND)
+            pods.restart_redis(early, FIRST)
+            pods.wait_passwords(SECOND)
+            writers.progress()
+
+            pods.secret = with_password(THIRD)
+            primary.kill(redis=True)
+            pods.wait_primary(but=primary)
+            pods.start_pod(primary)
+            pods.wait_passwords(THIRD)
+
+            switch_over(pods, late)
+            mount(pods.folder(late), {**with_password(SECOND), "mark.password": "mark", "mark.rules": "+ping"})
+            pods.wait_passwords("mark", user="mark")
+            wait_reported(late, "limits", "behind", "default")
+            assert accepts(late, [THIRD]) and not accepts(late, [SECOND])
+
+            pods.secret = with_password(FIRST)  # a rollback
+            pods.deliver(*pods.nodes)
+            pods.wait_passwords(FIRST)
+            wait_alike(pods)
+
+
+@only_azimuth
+def the_secret_and_the_key_change_while_all_are_stopped(stage: Stage) -> None:
+    with Pods(stage, with_password(FIRST)) as pods:
+        pods.wait_passwords(FIRST)
+        change(pods.wait_whole(), "SET kept yes", APP)
+        for password, key in ((SECOND, pods.key_file), (THIRD, pods.new_key())):
+            for node in pods.nodes:
+                wait_until(lambda: direct(node, "GET kept", APP) == b"yes", what="the key")
+                direct(node, "SAVE", APP)
+            for node in pods.nodes:
+                node.kill()
+            pods.secret = with_password(password)
+            for node in pods.nodes:
+                node.key = key
+                pods.start_pod(node)
+                pods.wait_passwords(password, among=[node])  # the first one is alone, and has no old password
+            pods.wait_passwords(password)
+            assert change(replica_of(pods), "GET kept", [password]) == b"yes"
+            wait_alike(pods)
+
+
+@only_azimuth
+def a_password_is_added_and_taken_away_by_rolling_restarts(stage: Stage) -> None:
+    with Pods(stage, {}, stage.options.previous) as pods:
+        change(pods.wait_whole(), f"ACL SETUSER {APP[0]} on >{APP[1]} ~* +@all")
+        switch_over(pods, pods.nodes[stage.random.randrange(3)])
+        with writing(pods):
+            pods.roll(with_password(FIRST))
+            pods.wait_passwords(FIRST)
+            assert all(refused(ask(node, "GET k"), "NOAUTH") for node in pods.nodes)
+            pods.roll(APP_FILES)
+            pods.wait_passwords()
+            wait_alike(pods)
+
+
+@only_azimuth
+def a_secret_made_by_echo_works_and_an_empty_member_joins(stage: Stage) -> None:
+    with Pods(stage, with_password(FIRST + "\n")) as pods:
+        pods.wait_passwords(FIRST, FIRST + "\n")
+        pods.secret = with_password(SECOND + "\n")
+        pods.start_pod(pods.add("d1"))
+        pods.wait_passwords(SECOND, SECOND + "\n")
+        pods.restart_redis(replica_of(pods), FIRST + "\n")
+        pods.wait_passwords(SECOND, SECOND + "\n")
+
+
+@only_azimuth
+def faulty_files_change_nothing_for_their_users(stage: Stage) -> None:
+    names = "typo", "empty", "huge", "leak", "inline", "misnamed", "pipe"  # the log takes ten lines a second
+    good = with_password(FIRST)
+    for name in names:
+        good |= {f"{name}.password": f"old-of-{name}", f"{name}.rules": "+ping"}
+    with Pods(stage, good) as pods:
+        pods.wait_passwords("old-of-typo", user="typo")  # the last by name
+        faults = {"typo.rules": ("+gte", '"+gte": Unknown command'), "empty.password": ("\n", "it is empty"),
+                  "huge.rules": ("+get " * 500_000, "it is longer than"), "leak.rules": (THIRD, "a word in it"),
+                  "inline.rules": (f"+get >{THIRD}", "a rule for passwords"),
+                  "misnamed.pasword": (THIRD, "its name does not end in"), "a b\x1b.password": (THIRD, "no blanks"),
+                  "default.rules": ("~* +@read", "this would lock out default")}
+        pods.secret = {name: SECOND if name.endswith(".password") else text for name, text in good.items()}
+        pods.secret |= {**APP_FILES, "zoe.password": SECOND, "zoe.rules": "+ping"}
+        pods.secret |= {name: text for name, (text, _) in faults.items()}
+        node = replica_of(pods)
+        os.mkfifo(os.path.join(pods.folder(node), "pipe.previous-password"))
+        faults["pipe.previous-password"] = "", "it is not a regular file"
+        pods.deliver(node)
+        pods.wait_passwords(SECOND, user="zoe")
+        for file, (_, cause) in faults.items():
+            for text in (command_line(node, "status").stdout, node.log().replace('\\"', '"')):
+                assert any(file.split("\x1b")[0] in line and cause in line for line in text.splitlines()), (file, text)
+                assert "\x1b" not in text
+        for name in names:
+            pods.wait_passwords(f"old-of-{name}", user=name)
+        pods.wait_passwords(FIRST)
+        assert_secret(pods, FIRST, SECOND, THIRD)
+
+        os.rename(pods.folder(node), pods.folder(node) + ".away")
+        wait_until(lambda: "No such file or directory" in why(node), what="the folder is missed")
+        pods.wait_passwords(FIRST)
+        pods.secret = with_password(SECOND)
+        os.mkdir(pods.folder(node) + ".new")
+        mount(pods.folder(node) + ".new", pods.secret)
+        os.rename(pods.folder(node) + ".new", pods.folder(node))
+        pods.wait_passwords(SECOND)
+        wait_until(lambda: "users_dir" not in command_line(node, "status").stdout, what="no fault is left")
+
+
+@only_azimuth
+def a_member_with_another_password_says_so(stage: Stage) -> None:
+    with Pods(stage, {}) as pods:
+        node = replica_of(pods)
+        pods.secret = with_password(FIRST)
+        pods.start_pod(node, stage.binary)  # without users_dir
+        wait_until(lambda: all(words in command_line(node, "status").stdout for words in (
+            "has another password than", "clients are served by the primary")), 40, "status says why")
+        assert node.events("password_differs")
+
+
+def options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--previous", help="an earlier release's binary")
+
+
+if __name__ == "__main__":
+    harness.run(__doc__, options)
