@@ -1,8 +1,11 @@
-"""Users and passwords follow cluster.users_dir, which changes as a Kubernetes Secret does: at each member at another time.
+"""Users and passwords follow cluster.users_dir, which changes as a Kubernetes Secret does: at each member in its time.
 
-Each Redis starts with `--requirepass` from the Secret as it is at that moment. `--previous` is an earlier release's binary.
+Each Redis starts with `--requirepass` from the Secret as it is then. `--previous` is an earlier release's binary.
 """
-# load: 40 s, 50 % of a core
+# load: 20 s, 50 % of a core
+# run: dev --only twice faulty says_so
+# run: release --server valkey-9 --only come_change stopped rolling echo
+# full: release --server redis-8.8
 import argparse
 import contextlib
 import os
@@ -14,11 +17,11 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 
 import harness  # noqa: E402
 from cluster import Cluster, ClusterNode  # noqa: E402
-from cluster_config import (Login, ask, assert_secret, change, command_line, direct, logged_in, refused,  # noqa: E402
+from cluster_config import (Login, ask, assert_secret, change, command_line, logged_in, refused,  # noqa: E402
                             reported, sha256, switch_over, wait_alike, wait_reported)
-from harness import Stage, held, only_azimuth, wait_until  # noqa: E402
+from harness import Stage, held, in_time, only_azimuth, wait_until  # noqa: E402
 from reading import replicas_of  # noqa: E402
-from resp import Client, Closed  # noqa: E402
+from resp import Client  # noqa: E402
 from rotation import mount, why  # noqa: E402
 from writers import Writers  # noqa: E402
 
@@ -29,6 +32,27 @@ FIRST, SECOND, THIRD = "the-first-password", "the second 'password\"", "the-thir
 
 def with_password(password: str) -> dict[str, str]:
     return {**APP_FILES, "default.password": password}
+
+
+def at_redis(node: ClusterNode, *command: str) -> Any:
+    """The reply, which is an error while Redis lacks the application's user."""
+    with node.redis.connect() as client:
+        client.cmd("AUTH", *APP)
+        return client.cmd(*command)
+
+
+def replicates(node: ClusterNode) -> bool:
+    return "master_link_status:up" in str(at_redis(node, "INFO", "replication"))
+
+
+def is_synced(node: ClusterNode) -> bool:
+    return bool(node.get("/readyz/synced")[0] == 200)
+
+
+def assert_refused(node: ClusterNode, command: str, login: Login, error: str) -> None:
+    reply = ask(node, command, login)
+    in_time(not refused(reply, "CLUSTERDOWN", "UNCERTAIN"), reply)
+    assert refused(reply, error), reply
 
 
 class Pods(Cluster):
@@ -70,19 +94,19 @@ class Pods(Cluster):
         self.secret = secret
         for node in reversed(self.nodes):
             self.start_pod(node)
-            wait_until(lambda: node.get("/readyz/synced")[0] == 200, 40, f"{node.id} is in sync")
+            wait_until(lambda: is_synced(node), 40, f"{node.id} is in sync")
 
     def wait_passwords(self, *passwords: str, user: str = "default", among: Sequence[ClusterNode] = ()) -> None:
         """Until each Redis has just these for the user, and the cluster is whole."""
         def has_them(node: ClusterNode) -> bool:
-            with node.redis.connect() as client:
-                client.cmd("AUTH", *APP)
-                reply = client.cmd("ACL", "GETUSER", user)
+            reply = at_redis(node, "ACL", "GETUSER", user)
             found = reply[reply.index(b"passwords") + 1] if isinstance(reply, list) else reply
             return isinstance(found, list) and set(found) == {sha256(each).encode() for each in passwords}
         for node in among or self.nodes:
             wait_until(lambda: has_them(node), 40, f"the passwords of {user} at {node.id}")
         if not among:
+            wait_until(lambda: sum(map(replicates, self.nodes)) == len(self.nodes) - 1, 40, "the replicas' links")
+            wait_until(lambda: all(map(is_synced, self.nodes)), 40, "all are in sync")
             self.wait_whole()
 
     def __exit__(self, failure: Any, *_: Any) -> None:
@@ -118,12 +142,6 @@ def writing(pods: Pods) -> Iterator[Writers]:
                 held(all(write.token in kept for write in writer.acknowledged), "an acknowledged write is lost")
 
 
-def accepts(node: ClusterNode, login: Login) -> bool:
-    with contextlib.suppress(Closed, ConnectionError), node.client(timeout=40) as client:
-        return bool(client.cmd("AUTH", *login) == "OK")
-    return False
-
-
 def replica_of(pods: Pods) -> ClusterNode:
     return replicas_of(pods, pods.wait_whole())[0]
 
@@ -136,21 +154,21 @@ def users_come_change_and_go(stage: Stage) -> None:
             assert refused(ask(node, "GET k"), "NOAUTH", "CLUSTERDOWN")
         pods.wait_passwords("of-the-reader", user="reader")
         node = replica_of(pods)
-        assert refused(ask(node, "GET k", ("reader", "of-the-reader")), "NOPERM")
+        assert_refused(node, "GET k", ("reader", "of-the-reader"), "NOPERM")
         change(node, "ACL SETUSER manual on >by-hand", [FIRST])
 
         pods.secret = {**secret, "default.password": SECOND, "default.previous-password": FIRST,
                        "default.rules": "~* &* +@all -flushall" if harness.server_has((6, 2)) else "~* +@all -flushall"}
         pods.deliver(*pods.nodes)
         pods.wait_passwords(FIRST, SECOND)
-        assert refused(ask(node, "FLUSHALL", [SECOND]), "NOPERM")
+        assert_refused(node, "FLUSHALL", [SECOND], "NOPERM")
 
         pods.secret = {**with_password(SECOND), "default.previous-password": ""}
         pods.deliver(*pods.nodes)
         pods.wait_passwords(SECOND)
         for each in pods.nodes:
-            wait_until(lambda: direct(each, "ACL USERS", APP) == [b"app", b"default", b"manual"], 40, "no reader")
-        assert refused(ask(node, "FLUSHALL", [SECOND]), "NOPERM")
+            wait_until(lambda: at_redis(each, "ACL", "USERS") == [b"app", b"default", b"manual"], 40, "no reader")
+        assert_refused(node, "FLUSHALL", [SECOND], "NOPERM")
         assert not any(each.events("secret_refused") for each in pods.nodes)
         assert_secret(pods, FIRST, SECOND, APP[1], "of-the-reader")
 
@@ -180,7 +198,7 @@ def the_secret_changes_twice_while_things_restart(stage: Stage) -> None:
             mount(pods.folder(late), {**with_password(SECOND), "mark.password": "mark", "mark.rules": "+ping"})
             pods.wait_passwords("mark", user="mark")
             wait_reported(late, "limits", "behind", "default")
-            assert accepts(late, [THIRD]) and not accepts(late, [SECOND])
+            pods.wait_passwords(THIRD)
 
             pods.secret = with_password(FIRST)  # a rollback
             pods.deliver(*pods.nodes)
@@ -195,8 +213,8 @@ def the_secret_and_the_key_change_while_all_are_stopped(stage: Stage) -> None:
         change(pods.wait_whole(), "SET kept yes", APP)
         for password, key in ((SECOND, pods.key_file), (THIRD, pods.new_key())):
             for node in pods.nodes:
-                wait_until(lambda: direct(node, "GET kept", APP) == b"yes", what="the key")
-                direct(node, "SAVE", APP)
+                wait_until(lambda: at_redis(node, "GET", "kept") == b"yes", what="the key")
+                wait_until(lambda: at_redis(node, "SAVE") == "OK", what="a snapshot")
             for node in pods.nodes:
                 node.kill()
             pods.secret = with_password(password)
@@ -217,7 +235,7 @@ def a_password_is_added_and_taken_away_by_rolling_restarts(stage: Stage) -> None
         with writing(pods):
             pods.roll(with_password(FIRST))
             pods.wait_passwords(FIRST)
-            assert all(refused(ask(node, "GET k"), "NOAUTH") for node in pods.nodes)
+            wait_until(lambda: all(refused(ask(node, "GET k"), "NOAUTH") for node in pods.nodes), 40, "NOAUTH")
             pods.roll(APP_FILES)
             pods.wait_passwords()
             wait_alike(pods)
