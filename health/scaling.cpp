@@ -236,9 +236,10 @@ Findings Scaling::findings(Instant now) const {
   Finding finding{Finding::Level::kProblem, "surplus_voters", set_,
                   "the voters still include " + listed(surplus)};
   if (answer_->trouble.empty()) {
-    const std::string why = view_.leader.empty() ? "there is no primary"
-                            : obstacle_.empty()  ? "no pod that stays is a voter yet"
-                                                 : obstacle_;
+    std::string why =
+        due_.empty() ? "no pod that stays is known to vote" : "a removal is under way";
+    if (!obstacle_.empty()) why = obstacle_;
+    if (view_.leader.empty()) why = "there is no primary";
     finding.text += ", though replicas is " + std::to_string(answer_->replicas) + ": " + why;
     finding.advice = view_.leader.empty() ? restore : "bring up the pods that stay, or " + restore;
   } else {

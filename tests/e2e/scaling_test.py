@@ -1,7 +1,8 @@
 """cluster.stateful_set: the members follow `replicas`, up and down, and nothing founds a second group."""
 # load: 30 s, 30 % of a core
 # run: dev --only from_one_pod without_the_api
-# full: dev
+# full: release
+# full: dev --only bad_answers
 import os
 import subprocess
 import sys

@@ -126,6 +126,7 @@ TEST_CASE("the primary asks at once when it sees a pod beyond replicas") {
 
 TEST_CASE("a removal that has to wait makes way for the next, and status says why") {
   Scaling scaling = seeing(0, 3, view_of(3, "o-0"), {at(50), 1});
+  CHECK(scaling.findings(at(5000)).at(0).text.ends_with("a removal is under way"));
   const Wish first = scaling.take_wish(at(100), 2).value_or(Wish{});
   scaling.on_result(at(100), {first.id, false, "o-2 is not in sync", WishStanding::kNotYet});
   CHECK(scaling.take_wish(at(400), 4).value_or(Wish{}).node == "o-2");
