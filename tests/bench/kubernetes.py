@@ -1,0 +1,228 @@
+#!/usr/bin/python3
+"""The chart beside a Sentinel group behind HAProxy, in the lab: how long writes pause, and how many are lost.
+
+    tests/bench/kubernetes.py --azimuth build/release/azimuth [--rounds 5] [--sides SIDE...] [--rows ROW...]
+
+Each round installs each side anew. Needs what the lab needs. Not part of CI: its numbers are the machine's.
+"""
+import argparse
+import collections
+import contextlib
+import math
+import statistics
+import sys
+import time
+import types
+from collections.abc import Callable
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lab"))
+
+from lab import Host, Kubernetes, Lab, Namespace, Writers, wait_patiently  # noqa: E402
+from box import Address  # noqa: E402
+from harness import Late, wait_until  # noqa: E402
+from helm_release import Release, containers_of  # noqa: E402
+from resp import Closed  # noqa: E402
+from sentinel_group import TUNED, SentinelGroup, install_other, service_address  # noqa: E402
+from snippets import SIDECAR, Pod, apply_snippet, pods_of, ready_pods, sample_application, start_of  # noqa: E402
+
+CLIENT_TIMEOUT_SECONDS = 2
+TUNED_HAPROXY = {"checkInterval": "250ms", "checkTimeout": "500ms", "connectTimeout": "500ms",
+                 "serverOptions": "on-marked-down shutdown-sessions"}
+TITLES = {"install": "`helm install` to the first write", "pod": "the primary's pod is deleted",
+          "all": "all pods are deleted: the whole pause", "after": "... of that, after the last is running",
+          "node": "the primary's node is powered off"}
+GOALS = {"install": "30 s", "pod": "0.3 s", "after": "5 s", "node": "2 s with a sidecar"}
+
+
+def now() -> float:
+    return time.clock_gettime(time.CLOCK_BOOTTIME)
+
+
+class Side:
+    """One installation, made by the constructor without waiting for its pods."""
+
+    app: str  # the label of the servers' pods
+    column: str  # for clients of the Service
+    address: Address
+    password: str | None = None
+
+    def __init__(self, kube: Kubernetes, ns: Namespace) -> None:
+        self.kube, self.ns = kube, ns
+
+    def primary(self) -> str:
+        """The primary's pod, once the group is whole."""
+        raise NotImplementedError
+
+    def clients(self, node: str) -> dict[str, tuple[Host, Address]]:
+        """For each column, where the clients on that node are and what they connect to."""
+        return {self.column: (self.kube.nodes[node], self.address)}
+
+
+class Chart(Side):
+    app, column = "orders", "azimuth, Service"
+
+    def __init__(self, kube: Kubernetes, ns: Namespace) -> None:
+        super().__init__(kube, ns)
+        self.release = Release(kube, ns)
+        self.release.helm("install", settings=None)
+        self.address, self.password = self.release.address, self.release.secret()
+
+    def primary(self) -> str:
+        self.release.wait_whole()
+        return str(self.release.primary())
+
+    def clients(self, node: str) -> dict[str, tuple[Host, Address]]:
+        apply_snippet(self.ns, "chart", sample_application("DaemonSet", "shop"))
+        [pod] = (pod for pod in ready_pods(self.kube, self.ns, "shop", 3) if pod.node.name == node)
+        return {"azimuth, sidecar": (pod, SIDECAR), **super().clients(node)}
+
+
+class Sentinel(Side):
+    app = "redis"
+
+    def __init__(self, kube: Kubernetes, ns: Namespace, tuned: bool = False) -> None:
+        super().__init__(kube, ns)
+        self.column = "Sentinel, tuned" if tuned else "Sentinel, usual"
+        install_other(ns, sentinel=TUNED if tuned else {}, haproxy={"enabled": True, **(TUNED_HAPROXY if tuned else {})})
+        self.address = service_address(ns, "haproxy")
+
+    def primary(self) -> str:
+        return str(SentinelGroup(self.kube, self.ns).primary())
+
+
+SIDES: dict[str, Callable[[Kubernetes, Namespace], Side]] = {
+    "azimuth": Chart, "sentinel": Sentinel, "tuned": lambda kube, ns: Sentinel(kube, ns, tuned=True)}
+
+
+class TimedAcknowledgements(list[str]):
+    """Takes the place of Writers.acknowledged, and notes when each client was answered."""
+
+    def __init__(self) -> None:
+        self.times: dict[str, list[float]] = collections.defaultdict(list)
+
+    def append(self, member: str) -> None:
+        self.times[member.partition(".")[0]].append(now())
+        super().append(member)
+
+    def all_resumed_after(self, moment: float) -> float:
+        return max(next(each for each in times if each > moment) for times in self.times.values()) - moment
+
+
+class Results:
+    def __init__(self) -> None:
+        self.seconds: dict[tuple[str, str], list[float]] = collections.defaultdict(list)
+        self.lost: collections.Counter[tuple[str, str]] = collections.Counter()
+
+    def add(self, row: str, column: str, seconds: float, writers: Writers | None = None) -> None:
+        print(f"{column}; {TITLES[row]}: {seconds:.2f} s{f' ({writers})' if writers else ''}", file=sys.stderr)
+        self.seconds[row, column].append(seconds)
+        if writers:
+            self.lost[row, column] += len(writers.lost)
+
+    def cell(self, row: str, column: str) -> str:
+        if not (seconds := self.seconds.get((row, column))):
+            return ""
+        lost = f", {self.lost[row, column]:,} lost" if (row, column) in self.lost else ""
+        return f"{statistics.median(seconds):.2f} / {max(seconds):.2f} s{lost}".replace("inf", "never")
+
+    def markdown(self) -> str:
+        columns = list(dict.fromkeys(column for _, column in self.seconds))
+        lines = [["median / worst", "goal", *columns], ["---"] * (len(columns) + 2)]
+        lines += [[title, GOALS.get(row, ""), *(self.cell(row, column) for column in columns)]
+                  for row, title in TITLES.items() if any(self.cell(row, column) for column in columns)]
+        return "\n".join("| " + " | ".join(line) + " |" for line in lines)
+
+
+def takes_a_write(side: Side) -> bool:
+    try:
+        with side.kube.nodes["n1"].client(side.address, side.password, timeout=CLIENT_TIMEOUT_SECONDS,
+                                          connect_timeout=0.2) as client:
+            return bool(client.cmd("SET", "first", 1) == "OK")
+    except (OSError, Closed):
+        return False
+
+
+def delete_all(side: Side) -> float:
+    """Returns when the last container of the new pods started."""
+    old = {pod["metadata"]["uid"] for pod in pods_of(side.ns, side.app)}
+    side.ns.kubectl("delete", "pods", f"--selector=app={side.app}")
+
+    def running() -> list[Pod]:
+        new = [pod for pod in pods_of(side.ns, side.app) if pod["metadata"]["uid"] not in old
+               and pod["status"]["phase"] == "Running" and all(map(has_started, containers_of(pod)))]
+        return [Pod(side.kube, pod) for pod in new] if len(new) == len(old) else []
+
+    return float(max(start_of(pid) for pod in wait_patiently(running, "all pods run") for pid in pod.processes))
+
+
+def has_started(container: dict[str, dict[str, object]]) -> bool:
+    return "waiting" not in container["state"]
+
+
+def play(side: Side, row: str, results: Results) -> bool:
+    """One fault, under clients on another node than the primary's. False if the side did not recover."""
+    primary = side.primary()
+    node = side.ns.get("pod", primary)["spec"]["nodeName"]
+    clients = side.clients(min(side.kube.nodes.keys() - {node}))
+    writers = {column: Writers(host, [address], side.password, may_lose=True, timeout=CLIENT_TIMEOUT_SECONDS)
+               for column, (host, address) in clients.items()}
+    try:
+        with contextlib.ExitStack() as stack:
+            for each in writers.values():
+                each.acknowledged = TimedAcknowledgements()
+                stack.enter_context(each)
+            if row == "node":
+                side.kube.nodes[node].power_off()
+            else:
+                if row == "all":
+                    running = delete_all(side)
+                else:
+                    side.ns.kubectl("delete", "pod", primary)
+                side.primary()
+    except Late as late:
+        print(late, side.ns.report(), sep="\n", file=sys.stderr)
+        for column in writers:
+            results.add(row, column, math.inf)
+        return False
+    for column, each in writers.items():
+        results.add(row, column, each.longest_pause, each)
+        if row == "all":
+            results.add("after", column, each.acknowledged.all_resumed_after(running))
+    return True
+
+
+def play_round(lab: Lab, name: str, rows: list[str], results: Results) -> None:
+    kube = lab.kubernetes()  # also brings back the node that the last round powered off
+    with kube.namespace() as ns:
+        began = now()
+        side = SIDES[name](kube, ns)
+        wait_until(lambda: takes_a_write(side), 300, "the first write")
+        if "install" in rows:
+            results.add("install", side.column, now() - began)
+        for row in ("pod", "all", "node"):  # the node last, so that nobody waits for its return
+            if row in rows and not play(side, row, results):
+                return
+
+
+def main() -> None:
+    rows = ["install", "pod", "all", "node"]
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--azimuth", required=True, help="path of the binary")
+    parser.add_argument("--rounds", type=int, default=1)
+    parser.add_argument("--sides", nargs="+", choices=SIDES, default=list(SIDES))
+    parser.add_argument("--rows", nargs="+", choices=rows, default=rows)
+    options = parser.parse_args()
+    results = Results()
+    try:
+        with Lab(types.SimpleNamespace(options=options)) as lab:
+            for _ in range(options.rounds):
+                for name in options.sides:
+                    play_round(lab, name, options.rows, results)
+    finally:
+        if results.seconds:
+            print(results.markdown())
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,69 @@
+"""An application with a snippet of examples/sidecar, and its pods as places from which clients connect."""
+import shutil
+import tempfile
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from lab import Host, Kubernetes, Namespace, wait_patiently
+import harness
+from common import EXAMPLES
+from helm_release import containers_of, is_ready
+
+SIDECAR = ("127.0.0.1", 6380)
+
+
+class Pod(Host):
+    """A running pod. Its connect() and client() start in the pod's network, so they reach its sidecar."""
+
+    def __init__(self, kube: Kubernetes, described: Any) -> None:
+        self.name, self.ip = described["metadata"]["name"], described["status"]["podIP"]
+        self.node = kube.nodes[described["spec"]["nodeName"]]
+        ids = [each["containerID"].partition("//")[2] for each in containers_of(described) if "running" in each["state"]]
+        groups = [next(self.node.groups[0].rglob(each)) for each in ids]
+        self.processes = [min(map(int, (group / "cgroup.procs").read_text().split()), key=start_of) for group in groups]
+
+    @property
+    def pid(self) -> int:
+        return self.processes[0]
+
+
+def start_of(pid: int) -> float:
+    """When a process started, in seconds of CLOCK_BOOTTIME. One that has just ended counts as the youngest."""
+    try:
+        return int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[19]) / 100
+    except OSError:
+        return float("inf")
+
+
+def pods_of(ns: Namespace, app: str) -> list[Any]:
+    return [pod for pod in ns.get("pods")["items"] if pod["metadata"].get("labels", {}).get("app") == app]
+
+
+def ready_pods(kube: Kubernetes, ns: Namespace, app: str, count: int) -> list[Pod]:
+    """Waits until `app` has so many pods, all ready."""
+    def all_ready() -> list[Any]:
+        pods = pods_of(ns, app)
+        return pods if len(pods) == count and all(map(is_ready, pods)) else []
+
+    return [Pod(kube, each) for each in wait_patiently(all_ready, f"{count} pods of {app} are ready")]
+
+
+def sample_application(kind: str, name: str) -> Any:
+    """The sample's pod in another kind of workload; `name` is also its label `app`."""
+    template = yaml.safe_load((EXAMPLES / "sidecar/application/deployment.yaml").read_text())["spec"]["template"]
+    template["metadata"]["labels"] = {"app": name}
+    selector = {} if kind == "Job" else {"selector": {"matchLabels": {"app": name}}}
+    return {"apiVersion": "batch/v1" if kind == "Job" else "apps/v1", "kind": kind,
+            "metadata": {"name": name, "labels": {"azimuth": "sidecar"}}, "spec": {"template": template, **selector}}
+
+
+def apply_snippet(ns: Namespace, snippet: str, application: Any = None, readiness: str = "/readyz") -> None:
+    """Applies a copy of examples/sidecar, in which a user has put `application` and chosen `readiness`."""
+    copy = Path(shutil.copytree(EXAMPLES / "sidecar", tempfile.mkdtemp(dir=harness.directory()), dirs_exist_ok=True))
+    if application:
+        (copy / "application/deployment.yaml").write_text(yaml.dump(application))
+    patch = copy / "container/patch.yaml"
+    patch.write_text(patch.read_text().replace("path: /readyz", f"path: {readiness}"))
+    ns.kubectl("apply", "--kustomize", copy / snippet)
