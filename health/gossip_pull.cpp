@@ -20,14 +20,19 @@ constexpr std::int64_t kSeedPatience = 5;
 
 }  // namespace
 
-// As long as nobody is known, or some are lost: seeds and the dead, one after the other.
+// As long as no member is known, or some nodes are lost: seeds and the dead, one after the other.
 void Gossip::Machine::meet(Instant now) {
   const bool alone = nodes.live() == 0;
   const bool lost =
       std::any_of(nodes.dead().begin(), nodes.dead().end(),
                   [](const GossipNode* node) { return node->record.status == NodeStatus::kDead; });
+  // Members that stopped in order are not lost, and have forgotten the sidecars when they return.
+  const bool no_member =
+      !self.member && std::none_of(nodes.all().begin(), nodes.all().end(), [](const auto& each) {
+        return each.second.live() && each.second.record.member;
+      });
   const Duration every = milliseconds(2 * times.probe_interval.ms);
-  next_meet = now + (alone || lost ? every : milliseconds(every.ms * kSeedPatience));
+  next_meet = now + (alone || lost || no_member ? every : milliseconds(every.ms * kSeedPatience));
   if (pull) return;
   GossipPull next;
   next.asked_max = 1;

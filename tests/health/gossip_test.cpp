@@ -318,6 +318,29 @@ TEST_CASE("a node that leaves is gone at once, for all, and is not called dead")
   CHECK(network.run_until(seconds(20), [&] { return network.alive_everywhere(); }));
 }
 
+TEST_CASE("sidecars that know only each other soon find a member that is back") {
+  for (int away_ms = 5000; away_ms < 11000; away_ms += 500) {
+    Network network(static_cast<std::uint64_t>(away_ms));
+    form(network, 3);
+    for (const char* id : {"s0", "s1"}) {
+      NodeRecord sidecar = Network::record(id, Network::address(id));
+      sidecar.member = false;
+      network.start(id, sidecar,
+                    {Network::address("n0"), Network::address("n1"), Network::address("n2")});
+    }
+    REQUIRE(network.run_until(seconds(20), [&] { return network.alive_everywhere(); }));
+    for (const char* id : {"n0", "n1", "n2"}) {
+      network.gossip(id).leave(network.now(), network.random()());
+      network.touched(id);
+      network.kill(id);
+      network.run(seconds(1));
+    }
+    network.run(milliseconds(away_ms));
+    network.start("n2", {});  // it has forgotten the sidecars
+    CHECK(network.run_until(seconds(2), [&] { return network.alive_everywhere(); }));
+  }
+}
+
 TEST_CASE("a change of facts reaches everybody, quickly and once") {
   for (const int count : {3, 30}) {
     Network network(static_cast<std::uint64_t>(150 + count));
