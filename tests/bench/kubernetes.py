@@ -27,8 +27,9 @@ from sentinel_group import TUNED, SentinelGroup, install_other, service_address 
 from snippets import SIDECAR, Pod, apply_snippet, pods_of, ready_pods, sample_application, start_of  # noqa: E402
 
 CLIENT_TIMEOUT_SECONDS = 2
+WHOLE_SECONDS_MAX = 40  # four of the periods in which a Sentinel asks for INFO
 TUNED_HAPROXY = {"checkInterval": "250ms", "checkTimeout": "500ms", "connectTimeout": "500ms",
-                 "serverOptions": "on-marked-down shutdown-sessions"}
+                 "serverOptions": "fall 1 rise 1 on-marked-down shutdown-sessions"}
 TITLES = {"install": "`helm install` to the first write", "pod": "the primary's pod is deleted",
           "all": "all pods are deleted: the whole pause", "after": "... of that, after the last is running",
           "node": "the primary's node is powered off"}
@@ -51,7 +52,7 @@ class Side:
         self.kube, self.ns = kube, ns
 
     def primary(self) -> str:
-        """The primary's pod, once the group is whole."""
+        """The primary's pod, once the group is whole. Raises Late if it does not get whole."""
         raise NotImplementedError
 
     def clients(self, node: str) -> dict[str, tuple[Host, Address]]:
@@ -84,11 +85,12 @@ class Sentinel(Side):
     def __init__(self, kube: Kubernetes, ns: Namespace, tuned: bool = False) -> None:
         super().__init__(kube, ns)
         self.column = "Sentinel, tuned" if tuned else "Sentinel, usual"
-        install_other(ns, sentinel=TUNED if tuned else {}, haproxy={"enabled": True, **(TUNED_HAPROXY if tuned else {})})
+        sentinel, haproxy = (TUNED, TUNED_HAPROXY) if tuned else ({}, {})
+        install_other(ns, sentinel=sentinel, haproxy={"enabled": True, **haproxy})
         self.address = service_address(ns, "haproxy")
 
     def primary(self) -> str:
-        return str(SentinelGroup(self.kube, self.ns).primary())
+        return str(SentinelGroup(self.kube, self.ns).primary(WHOLE_SECONDS_MAX))
 
 
 SIDES: dict[str, Callable[[Kubernetes, Namespace], Side]] = {
@@ -160,13 +162,23 @@ def has_started(container: dict[str, dict[str, object]]) -> bool:
     return "waiting" not in container["state"]
 
 
+def gets_whole(side: Side) -> bool:
+    """After a restart of all pods, Sentinel may serve clients and yet have lost sight of a replica for good."""
+    try:
+        return bool(side.primary())
+    except Late as late:
+        print(f"{side.column}: {late}", file=sys.stderr)
+        return False
+
+
 def play(side: Side, row: str, results: Results) -> bool:
-    """One fault, under clients on another node than the primary's. False if the side did not recover."""
+    """One fault, under clients on another node than the primary's. Returns whether the side is whole again."""
     primary = side.primary()
     node = side.ns.get("pod", primary)["spec"]["nodeName"]
     clients = side.clients(min(side.kube.nodes.keys() - {node}))
     writers = {column: Writers(host, [address], side.password, may_lose=True, timeout=CLIENT_TIMEOUT_SECONDS)
                for column, (host, address) in clients.items()}
+    whole = False
     try:
         with contextlib.ExitStack() as stack:
             for each in writers.values():
@@ -179,7 +191,7 @@ def play(side: Side, row: str, results: Results) -> bool:
                     running = delete_all(side)
                 else:
                     side.ns.kubectl("delete", "pod", primary)
-                side.primary()
+                whole = gets_whole(side)
     except Late as late:
         print(late, side.ns.report(), sep="\n", file=sys.stderr)
         for column in writers:
@@ -189,10 +201,11 @@ def play(side: Side, row: str, results: Results) -> bool:
         results.add(row, column, each.longest_pause, each)
         if row == "all":
             results.add("after", column, each.acknowledged.all_resumed_after(running))
-    return True
+    return whole
 
 
 def play_round(lab: Lab, name: str, rows: list[str], results: Results) -> None:
+    """Installs the side again for the remaining rows, if one leaves it broken."""
     kube = lab.kubernetes()  # also brings back the node that the last round powered off
     with kube.namespace() as ns:
         began = now()
@@ -200,9 +213,11 @@ def play_round(lab: Lab, name: str, rows: list[str], results: Results) -> None:
         wait_until(lambda: takes_a_write(side), 300, "the first write")
         if "install" in rows:
             results.add("install", side.column, now() - began)
-        for row in ("pod", "all", "node"):  # the node last, so that nobody waits for its return
-            if row in rows and not play(side, row, results):
-                return
+        left = [row for row in ("pod", "all", "node") if row in rows]  # the node last: nobody waits for its return
+        while left and play(side, left.pop(0), results):
+            pass
+    if left:
+        play_round(lab, name, left, results)
 
 
 def main() -> None:

@@ -9,7 +9,7 @@ from resp import Closed, RespError
 from snippets import pods_of
 
 OTHERS = HERE / "others"
-TUNED = {"downAfterMs": 1000, "failoverTimeoutMs": 10000}
+TUNED = {"downAfterMs": 1000, "failoverTimeoutMs": 10000, "stopSeconds": 15}
 
 
 def install_other(ns: Namespace, **values: Any) -> None:
@@ -26,8 +26,8 @@ class SentinelGroup:
         self.kube, self.ns = kube, ns
         self.names = {service_address(ns, f"redis-{n}")[0]: f"redis-{n}" for n in range(3)}
 
-    def primary(self) -> str:
-        """The primary's pod, once the group could fail over: every Sentinel knows both others and two sound replicas."""
+    def primary(self, seconds: float = 300) -> str:
+        """The primary's pod, once every Sentinel knows both others and two sound replicas."""
         def agreed() -> str:
             pods = pods_of(self.ns, "redis")
             if len(pods) < 3 or not all(map(is_ready, pods)):
@@ -35,7 +35,7 @@ class SentinelGroup:
             named = {self._named_by(ip) for ip in self.names}
             return named.pop() if len(named) == 1 else ""
 
-        return str(wait_patiently(agreed, "the Sentinel group is whole"))
+        return str(wait_patiently(agreed, "the Sentinel group is whole", seconds))
 
     def _named_by(self, ip: str) -> str:
         try:

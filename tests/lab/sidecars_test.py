@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Each snippet of examples/sidecar runs in front of the real thing, and carries its application through a failover."""
-# load: 240 s, 100 % of a core
+# load: 280 s, 75 % of a core
 # full: release
 import contextlib
 import json
@@ -174,7 +174,7 @@ def in_front_of_a_managed_service(stage: Stage) -> None:
         # The sidecar outlives an application that needs some seconds to end.
         slow = sample_application("Deployment", "slow")
         slow["spec"]["template"]["spec"]["containers"][0]["command"] = [
-            "sh", "-c", "trap 'sleep 3; redis-cli -p 6380 set last words; exit' TERM; echo 1; while sleep 1; do :; done"]
+            "sh", "-c", "trap 'sleep 3; redis-cli -p 6380 set last words' TERM; echo 1; sleep infinity & wait"]
         apply_snippet(ns, "managed", slow)
         [ending] = ready_pods(kube, ns, "slow", 1)
         wait_patiently(lambda: ns.kubectl("logs", ending.name, "--container=app"), "the application runs")

@@ -4,7 +4,7 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-import yaml
+import yaml  # type: ignore[import]
 
 from lab import Host, Kubernetes, Namespace, wait_patiently
 import harness
@@ -20,7 +20,7 @@ class Pod(Host):
     def __init__(self, kube: Kubernetes, described: Any) -> None:
         self.name, self.ip = described["metadata"]["name"], described["status"]["podIP"]
         self.node = kube.nodes[described["spec"]["nodeName"]]
-        ids = [each["containerID"].partition("//")[2] for each in containers_of(described) if "running" in each["state"]]
+        ids = [each["containerID"].split("//")[1] for each in containers_of(described) if "running" in each["state"]]
         groups = [next(self.node.groups[0].rglob(each)) for each in ids]
         self.processes = [min(map(int, (group / "cgroup.procs").read_text().split()), key=start_of) for group in groups]
 

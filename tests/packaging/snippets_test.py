@@ -1,13 +1,13 @@
 #!/usr/bin/python3
 """The sidecar's snippets render, fit the API's schema and pass `azimuth check`; the whole examples agree with them."""
-# load: 3 s, 80 % of a core
+# load: 5 s, 80 % of a core
 # run: release
 import pathlib
 import re
 import tomllib
 from typing import Any
 
-import yaml
+import yaml  # type: ignore[import]
 
 from common import EXAMPLES, provided_by, run
 import harness
@@ -32,7 +32,8 @@ class Sample:
         (self.sidecar,) = self.pod["spec"]["initContainers"]
         self.settings = self.objects["ConfigMap"]["data"]["azimuth.toml"]
         self.volumes = {volume["name"]: volume for volume in self.pod["spec"]["volumes"]}
-        assert self.volumes.pop("azimuth-settings")["configMap"]["name"] == self.objects["ConfigMap"]["metadata"]["name"]
+        mounted = self.volumes.pop("azimuth-settings")["configMap"]["name"]
+        assert mounted == self.objects["ConfigMap"]["metadata"]["name"]
 
     def environment(self, fields: dict[str, str]) -> dict[str, str]:
         """As the kubelet makes it: a missing label is empty, and $(NAME) is a variable from further up."""

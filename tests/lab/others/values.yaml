@@ -6,6 +6,7 @@ kind: sentinel
 sentinel:
   downAfterMs: 10000
   failoverTimeoutMs: 180000
+  stopSeconds: 30                       # how long the preStop hook waits for its failover
 haproxy:                                # in front of the Sentinel group, as the Service "haproxy"
   enabled: false
   checkInterval: 1s

@@ -14,7 +14,7 @@ data:
       timeout check {{ .checkTimeout }}
       timeout client 330s
       timeout server 330s
-      default-server check inter {{ .checkInterval }}
+      default-server check inter {{ .checkInterval }} {{ .serverOptions }}
     {{- range $named := until 3 }}
     backend names{{ $named }}
       option tcp-check
@@ -31,7 +31,7 @@ data:
       tcp-check expect string role:master
       {{- range until 3 }}
       use-server redis{{ . }} if { srv_is_up(redis{{ . }}) } { nbsrv(names{{ . }}) ge 2 }
-      server redis{{ . }} "${REDIS_{{ . }}_SERVICE_HOST}:6379" fall 1 rise 1 {{ $.Values.haproxy.serverOptions }}
+      server redis{{ . }} "${REDIS_{{ . }}_SERVICE_HOST}:6379" fall 1 rise 1
       {{- end }}
 ---
 apiVersion: v1

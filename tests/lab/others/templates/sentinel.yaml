@@ -59,7 +59,7 @@ data:
         - name: {{ $name }}
           image: redis:8.8
           command: [redis-server, {{ $arguments }}]
-          lifecycle: {preStop: {exec: {command: [timeout, "30", sh, /scripts/stop.sh, {{ $name }}]}}}
+          lifecycle: {preStop: {exec: {command: [timeout, "{{ $.Values.sentinel.stopSeconds }}", sh, /scripts/stop.sh, {{ $name }}]}}}
           volumeMounts: *mounts
           {{ include "restricted" . }}
         {{- end }}
