@@ -9,6 +9,7 @@
 #include "conf/letters.h"
 #include "conf/quoted.h"
 #include "health/config/change.h"
+#include "health/stand_in.h"
 #include "session/inline_words.h"
 
 namespace azimuth {
@@ -168,9 +169,15 @@ RedisConf default_directives(const RedisConf& users, const RedisPlan& plan) {
   const auto offer = [&](Directive line) {
     if (!given.contains(subject_of(line))) conf.push_back(std::move(line));
   };
+  // With an AOF that nobody asked for, a time under the plain server would leave a stale one.
+  const bool as_stock = !plan.working_directory.empty() && !plan.member;
   // `save ""` is the usual way to ask for a cache.
-  if (!value_in(users, "save", "unset").empty()) offer({"appendonly", "yes"});
+  if (!as_stock && !value_in(users, "save", "unset").empty()) offer({"appendonly", "yes"});
   offer({"save", "3600", "1"});
+  if (as_stock) {
+    offer({"save", "300", "100"});
+    offer({"save", "60", "10000"});
+  }
   if (plan.memory_bytes != 0) {
     offer({"maxmemory", std::to_string(plan.memory_bytes / 100 * kMaxmemoryPercent)});
   }
@@ -215,7 +222,9 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
 
 RedisConf planned_conf(const RedisConf& users, const RedisPlan& plan) {
   RedisConf conf = default_directives(users, plan);
-  conf.insert(conf.begin(), {"dir", plan.directory});  // a relative one of the user's starts here
+  // A relative `dir` of the user's starts here.
+  conf.insert(conf.begin(),
+              {"dir", plan.working_directory.empty() ? plan.directory : plan.working_directory});
   for (const Directive& line : users) {
     if (!is_ignored(line, plan)) conf.push_back(line);
   }
@@ -240,6 +249,7 @@ std::vector<std::string> ignored_directives(const RedisConf& users, const RedisP
   const RedisConf planned = planned_conf(users, plan);
   std::set<std::string> names;
   for (const Directive& line : users) {
+    if (!plan.working_directory.empty() && becomes_listener(line[0])) continue;
     if (is_ignored(line, plan) && std::ranges::count(planned, line) == 0) names.insert(line[0]);
   }
   return {names.begin(), names.end()};
@@ -294,6 +304,12 @@ std::string value_in(const RedisConf& conf, std::string_view name, std::string_v
     if (line[0] == name && line.size() > 1) otherwise = line[1];
   }
   return std::string(otherwise);
+}
+
+bool has_default_password(const RedisConf& conf) {
+  const DefaultUser user = DefaultUser::in(conf);
+  return std::ranges::count(user.rules, "nopass") + std::ranges::count(user.password, "nopass") ==
+         0;
 }
 
 bool has_aof(const RedisConf& conf) { return lower_case(value_in(conf, "appendonly")) == "yes"; }

@@ -44,6 +44,9 @@ struct RedisPlan {
   bool member = false;              // of a cluster
   std::string supervisor_password;  // of kSupervisorUser; not used by a member
   std::uint64_t memory_bytes = 0;   // the limit that azimuth and Redis share; 0: none
+  // Set by `azimuth wrap` (health/stand_in.h): the absolute folder that the server would have been
+  // started in. Its data is there, and outside a cluster it is saved as Redis does by default.
+  std::string working_directory = {};
 };
 // The user's directives between azimuth's defaults and what azimuth must set.
 RedisConf planned_conf(const RedisConf& users, const RedisPlan& plan);
@@ -61,6 +64,8 @@ std::string why_supervised(std::span<const std::string_view> args);
 
 // The last value of a directive with one value.
 std::string value_in(const RedisConf& conf, std::string_view name, std::string_view otherwise = {});
+// Whether a new client has to log in.
+bool has_default_password(const RedisConf& conf);
 bool has_aof(const RedisConf& conf);
 
 std::string conf_text(const RedisConf& conf);

@@ -79,7 +79,7 @@ std::string place_bare_words(const Command& command, const Words& rest, Parsed& 
     for (; next < command.options.size(); ++next) {
       const Option& option = command.options[next];
       may_be_secret |= option.is_secret && (option.is_bare || !parsed.values[next].empty());
-      if (option.is_bare && parsed.values[next].empty()) break;
+      if (option.is_bare && (option.is_repeated || parsed.values[next].empty())) break;
     }
     if (next == command.options.size()) {
       const std::string example =

@@ -1,105 +1,65 @@
-# Three zones on one machine: in each an azimuth and a redis-server. See README.md beside this file
-# for the key, which has to be made first.
-#   AZIMUTH_KEY=/etc/azimuth/cluster.key docker compose -f examples/docker/compose-cluster.yaml up --build
+# A cluster of three on one machine. Each container holds an azimuth and its redis-server. See ../manual/docker.md.
+#   docker compose -f examples/docker/compose-cluster.yaml up -d --wait
 #   redis-cli -p 6381 set greeting hello;  redis-cli -p 6382 get greeting
 
-# Redis replicates through its azimuth's loopback ports, so the two share a network namespace. It
-# belongs to a container that does nothing else: either of them may restart alone.
-x-zone: &zone
-  image: redis:8.8
-  entrypoint: ["sleep", "infinity"]
-  init: true
-  restart: unless-stopped
-
-x-redis: &redis
-  image: redis:8.8
-  # It takes no writes before its azimuth knows that it may. SIGTERM saves, and so keeps what the
-  # group must know of its history.
-  command: ["redis-server", "--bind", "127.0.0.1", "--min-replicas-to-write", "999999", "--save", "60 1"]
-  restart: unless-stopped
-  stop_grace_period: 30s
-
-x-azimuth: &azimuth
+x-node: &node
   build:
     context: ../..
     dockerfile: examples/docker/Dockerfile
-  image: azimuth
+    target: azimuth-redis
+  image: azimuth-redis
+  # Redis's options go here, as with the stock image.
+  command: ["redis-server", "--appendonly", "yes"]
+  configs: [{source: settings, target: /etc/azimuth/azimuth.toml}]
+  secrets: [cluster.key]
+  networks: [members]
   restart: unless-stopped
   read_only: true
+  # What the entry point needs to hand the volumes to Redis's user. It then gives up root.
   cap_drop: ["ALL"]
+  cap_add: ["CHOWN", "DAC_OVERRIDE", "SETGID", "SETUID"]
   security_opt: ["no-new-privileges:true"]
   ulimits:
     nofile: 20000
-  # A primary hands over (5 s at most), then limits.drain_timeout_ms (10 s).
-  stop_grace_period: 20s
+  # A primary hands over (5 s at most), clients drain (10 s at most), then Redis saves.
+  stop_grace_period: 60s
 
 name: azimuth-cluster
 services:
-  zone-a:
-    <<: *zone
-    networks: {nodes: {ipv4_address: 172.31.80.11}}
-    ports: ["127.0.0.1:6381:6380", "127.0.0.1:9381:9380"]
   redis-a:
-    <<: *redis
-    network_mode: "service:zone-a"
-    depends_on: [zone-a]
-    volumes: ["redis-a:/data"]
-  azimuth-a:
-    <<: *azimuth
-    network_mode: "service:zone-a"
-    depends_on: [zone-a, redis-a]     # and so it is stopped first
-    command: ["run", "--config", "/etc/azimuth/cluster.toml", "--set", "node.id=a", "--set", "node.zone=a",
-              "--set", "peer.advertise=172.31.80.11:7380"]
-    volumes:
-      - azimuth-a:/var/lib/azimuth
-      - ./cluster.toml:/etc/azimuth/cluster.toml:ro
-      - "${AZIMUTH_KEY:?the absolute path of a key file, see README.md}:/run/azimuth/cluster.key:ro"
-
-  zone-b:
-    <<: *zone
-    networks: {nodes: {ipv4_address: 172.31.80.12}}
-    ports: ["127.0.0.1:6382:6380", "127.0.0.1:9382:9380"]
+    <<: *node
+    environment: ["AZIMUTH_SET=node.id=a node.zone=a peer.advertise=redis-a:7380", AZIMUTH_PASSWORD]
+    ports: ["127.0.0.1:6381:6379", "127.0.0.1:9381:9380"]
+    volumes: ["redis-a:/data", "azimuth-a:/var/lib/azimuth", "secrets:/run/azimuth"]
   redis-b:
-    <<: *redis
-    network_mode: "service:zone-b"
-    depends_on: [zone-b]
-    volumes: ["redis-b:/data"]
-  azimuth-b:
-    <<: *azimuth
-    network_mode: "service:zone-b"
-    depends_on: [zone-b, redis-b]
-    command: ["run", "--config", "/etc/azimuth/cluster.toml", "--set", "node.id=b", "--set", "node.zone=b",
-              "--set", "peer.advertise=172.31.80.12:7380"]
-    volumes:
-      - azimuth-b:/var/lib/azimuth
-      - ./cluster.toml:/etc/azimuth/cluster.toml:ro
-      - "${AZIMUTH_KEY:?the absolute path of a key file, see README.md}:/run/azimuth/cluster.key:ro"
-
-  zone-c:
-    <<: *zone
-    networks: {nodes: {ipv4_address: 172.31.80.13}}
-    ports: ["127.0.0.1:6383:6380", "127.0.0.1:9383:9380"]
+    <<: *node
+    environment: ["AZIMUTH_SET=node.id=b node.zone=b peer.advertise=redis-b:7380", AZIMUTH_PASSWORD]
+    ports: ["127.0.0.1:6382:6379", "127.0.0.1:9382:9380"]
+    volumes: ["redis-b:/data", "azimuth-b:/var/lib/azimuth", "secrets:/run/azimuth"]
   redis-c:
-    <<: *redis
-    network_mode: "service:zone-c"
-    depends_on: [zone-c]
-    volumes: ["redis-c:/data"]
-  azimuth-c:
-    <<: *azimuth
-    network_mode: "service:zone-c"
-    depends_on: [zone-c, redis-c]
-    command: ["run", "--config", "/etc/azimuth/cluster.toml", "--set", "node.id=c", "--set", "node.zone=c",
-              "--set", "peer.advertise=172.31.80.13:7380"]
-    volumes:
-      - azimuth-c:/var/lib/azimuth
-      - ./cluster.toml:/etc/azimuth/cluster.toml:ro
-      - "${AZIMUTH_KEY:?the absolute path of a key file, see README.md}:/run/azimuth/cluster.key:ro"
+    <<: *node
+    environment: ["AZIMUTH_SET=node.id=c node.zone=c peer.advertise=redis-c:7380", AZIMUTH_PASSWORD]
+    ports: ["127.0.0.1:6383:6379", "127.0.0.1:9383:9380"]
+    volumes: ["redis-c:/data", "azimuth-c:/var/lib/azimuth", "secrets:/run/azimuth"]
+
+  # Release 0.2.0 had nine containers. These lines make `up` remove the six that would keep their ports and volumes.
+  # A new installation does not need them.
+  zone-a: &removed {image: azimuth-redis, pull_policy: never, networks: [members], deploy: {replicas: 0}}
+  zone-b: *removed
+  zone-c: *removed
+  azimuth-a: *removed
+  azimuth-b: *removed
+  azimuth-c: *removed
 
 networks:
-  nodes:
-    ipam:
-      config:
-        - subnet: 172.31.80.0/24
+  members:
+
+configs:
+  settings: {file: ./cluster.toml}
+
+secrets:
+  # A key of your own, if you name one. Otherwise the first node makes one in the volume `secrets`.
+  cluster.key: {file: "${AZIMUTH_KEY:-/dev/null}"}
 
 volumes:
   redis-a:
@@ -108,3 +68,4 @@ volumes:
   azimuth-a:
   azimuth-b:
   azimuth-c:
+  secrets:

@@ -14,6 +14,8 @@ void add_setup_commands(Commands& commands);
 
 void add_run_commands(Commands& commands);
 
+void add_wrap_command(Commands& commands);
+
 void add_dev_command(Commands& commands);
 
 void add_status_commands(Commands& commands);
@@ -35,7 +37,7 @@ inline constexpr std::array kFamilies = {
     add_setup_commands,  // init, join, token
 
     add_run_commands,  // run, check
-    add_dev_command,
+    add_wrap_command,     add_dev_command,
     add_status_commands,  // status, top
     add_doctor_command,
 

@@ -203,7 +203,8 @@ int run_proxy(const RunOptions& options) {
   raise_open_files(settings);
   std::unique_ptr<SupervisedRedis> redis;
   if (runs_redis(settings)) {
-    Result<std::unique_ptr<SupervisedRedis>> opened = SupervisedRedis::open(settings);
+    Result<std::unique_ptr<SupervisedRedis>> opened =
+        SupervisedRedis::open(settings, options.stands_in);
     if (!opened.ok()) return fail_start(opened.error().message);
     redis = std::move(*opened);
     settings.redis = redis->adopt(*settings.redis);

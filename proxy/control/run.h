@@ -29,6 +29,8 @@ struct RunOptions {
   TlsContexts tls;                                       // from those of listen and redis
   std::optional<KeyList> keys;                           // from cluster.key_file
   FileStamps stamps;  // of all these files, before they were read
+  // `azimuth wrap`: redis.command keeps its data where it would without azimuth.
+  bool stands_in = false;
 };
 
 // Runs the node until SIGTERM or SIGINT has drained it and ended its Redis, if it runs one, and

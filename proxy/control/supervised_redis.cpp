@@ -91,11 +91,17 @@ bool ends_before_values(std::string_view line) {
 
 }  // namespace
 
-Result<std::unique_ptr<SupervisedRedis>> SupervisedRedis::open(const Settings& settings) {
+Result<RedisCommand> load_redis_command(const std::vector<std::string>& words) {
+  return read_redis_command(words, read_matching_files);
+}
+
+Result<std::unique_ptr<SupervisedRedis>> SupervisedRedis::open(const Settings& settings,
+                                                               bool stands_in) {
   std::unique_ptr<SupervisedRedis> redis(new SupervisedRedis);
   RedisPlan& plan = redis->plan_;
   std::error_code ignored;
   plan.directory = std::filesystem::absolute(redis_directory(settings), ignored);
+  if (stands_in) plan.working_directory = std::filesystem::current_path(ignored);
   plan.redis = *settings.redis;
   if (std::string& path = plan.redis.address.path; !path.empty()) {
     path = std::filesystem::absolute(path, ignored);
@@ -141,7 +147,7 @@ RedisSettings SupervisedRedis::adopt(RedisSettings redis) {
 // --- starting
 
 Outcome SupervisedRedis::read_command() {
-  Result<RedisCommand> command = read_redis_command(plan_.redis.command, read_matching_files);
+  Result<RedisCommand> command = load_redis_command(plan_.redis.command);
   if (!command.ok()) return system_fault("redis.command: " + command.error().message);
   command_ = std::move(*command);
   return Done{};

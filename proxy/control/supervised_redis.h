@@ -21,10 +21,14 @@
 
 namespace azimuth {
 
+// read_redis_command() with this machine's files.
+Result<RedisCommand> load_redis_command(const std::vector<std::string>& words);
+
 class SupervisedRedis {
  public:
   // Takes the directory and reads the user's files. Requires runs_redis(settings).
-  static Result<std::unique_ptr<SupervisedRedis>> open(const Settings& settings);
+  // `stands_in`: as in RunOptions.
+  static Result<std::unique_ptr<SupervisedRedis>> open(const Settings& settings, bool stands_in);
 
   // Takes the login of the settings for later starts. Returns them with azimuth's own login.
   RedisSettings adopt(RedisSettings redis);

@@ -54,10 +54,12 @@ void Upstream::dial_near() { dial_server(backend_.redis_address(), backend_.redi
 
 void Upstream::dial_server(const SocketAddress& address, const Endpoint& endpoint) {
   connector_.set_over_limit(false);
-  const int fd = address.size == 0 ? -EHOSTUNREACH : connect_to(address);
+  const bool resolved = address.size != 0;
+  const int fd = resolved ? connect_to(address) : -1;
   if (fd < 0) {
     worker_.metrics().upstream_connect_failures.add();
-    return lost(std::strerror(-fd), false);
+    if (resolved) return lost(std::strerror(-fd), false);
+    return lost("the name " + endpoint.host + " does not resolve", false);
   }
   tune(fd, worker_.settings().limits.tcp_keepalive_s);
   const TlsTarget tls = worker_.process().tls.target(endpoint);

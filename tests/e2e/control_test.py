@@ -348,6 +348,8 @@ def a_host_name_is_looked_up(stage):
     nowhere = Node(stage, "no-such-host.invalid:6379")
     nowhere.wait_not_ready("no-such-host.invalid:6379")
     assert nowhere.events("redis_address_unknown")
+    lost = wait_until(lambda: nowhere.events("upstream_lost"), what="upstream_lost")
+    assert "the name no-such-host.invalid does not resolve" in lost[0], lost
     nowhere.stop()
 
 

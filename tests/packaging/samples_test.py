@@ -56,20 +56,16 @@ def check_compose():
 def check_cluster_compose(azimuth):
     services = yaml.safe_load((EXAMPLES / "docker/compose-cluster.yaml").read_text())["services"]
     settings = (EXAMPLES / "docker/cluster.toml").read_text()
-    zones = sorted(name for name in services if name.startswith("zone-"))
+    nodes = {name: service for name, service in services.items() if "build" in service}
     expected = int(re.search(r"bootstrap_expect = (\d+)", settings)[1])
-    check(len(zones) == expected, "as many zones as bootstrap_expect says")
-    for zone in zones:
-        letter = zone.removeprefix("zone-")
-        redis, node = services[f"redis-{letter}"], services[f"azimuth-{letter}"]
-        check(f'"{zone}:7380"' in settings, f"{zone} is a seed")
-        check(redis["network_mode"] == node["network_mode"] == f"service:{zone}",
-              f"Redis and azimuth of {zone} share its network")
-        check(redis["command"][-4:-2] == ["--min-replicas-to-write", "999999"], f"the Redis of {zone} boots fenced")
-        address = services[zone]["networks"]["nodes"]["ipv4_address"]
-        check(f"peer.advertise={address}:7380" in node["command"], f"{zone} advertises its own address")
-        overrides = [word for word in node["command"] if "=" in word]
+    check(len(nodes) == expected, "as many containers as bootstrap_expect says")
+    for name, node in nodes.items():
+        check(f'"{name}:7380"' in settings, f"{name} is a seed")
+        overrides = node["environment"][0].removeprefix("AZIMUTH_SET=").split()
+        check(f"peer.advertise={name}:7380" in overrides, f"{name} advertises its own name")
         check_overrides(azimuth, "docker/cluster.toml", overrides)
+    server = re.search(r"^ARG SERVER=(\S+)", (EXAMPLES / "docker/Dockerfile").read_text(), re.M)[1]
+    check(f"image: {server}\n" in (EXAMPLES / "docker/compose.yaml").read_text(), "azimuth-redis holds the samples' Redis")
 
 
 def check_overrides(azimuth, file, overrides):

@@ -1,0 +1,137 @@
+"""The files of examples/docker on the lab's engine: the image azimuth-redis, one container of it, and the cluster."""
+import contextlib
+import json
+import secrets
+import shutil
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from lab import Docker, Lab, Writers, wait_patiently
+
+import harness
+from resp import Closed
+
+REPOSITORY = Path(__file__).resolve().parents[2]
+SAMPLES = REPOSITORY / "examples/docker"
+NODES = ("redis-a", "redis-b", "redis-c")
+PORTS = [("127.0.0.1", port) for port in (6381, 6382, 6383)]
+
+
+def build(docker: Docker, server: str, tag: str) -> None:
+    """The lab's image azimuth stands in for that of a release, so the build needs no network."""
+    docker.run("docker", "build", "--file", SAMPLES / "Dockerfile", "--target=azimuth-redis", f"--build-arg=SERVER={server}",
+               "--build-arg=AZIMUTH=azimuth:latest", "--tag", tag, REPOSITORY, env={"DOCKER_BUILDKIT": 1})
+
+
+def engine(stage: harness.Stage) -> Docker:
+    docker = Lab.shared(stage).docker()
+    if not docker.succeeds("docker", "image", "inspect", "azimuth-redis"):
+        build(docker, "redis:8.8", "azimuth-redis")
+    return docker
+
+
+def new_folder() -> Path:
+    """Root's, and open to all, as Docker makes one for a mount."""
+    folder = Path(tempfile.mkdtemp(dir=harness.directory()))
+    folder.chmod(0o755)
+    return folder
+
+
+def ask(docker: Docker, port: int, *command: Any, password: str | None = None) -> Any:
+    """Waits until the server has loaded its data and can be asked. The command is sent once."""
+    def connect() -> Any:
+        with contextlib.suppress(OSError, Closed), contextlib.ExitStack() as on_failure:
+            client = on_failure.enter_context(docker.client(("127.0.0.1", port), password))
+            if str(client.cmd("PING")).startswith(("PONG", "NOAUTH")):
+                on_failure.pop_all()
+                return client
+
+    with harness.wait_until(connect, 120, f"port {port} answers") as client:
+        return client.cmd(*command)
+
+
+class Container:
+    def __init__(self, docker: Docker) -> None:
+        self.docker, self.name = docker, "c" + secrets.token_hex(4)
+
+    def inspect(self) -> Any:
+        return json.loads(self.docker.run("docker", "inspect", self.name))[0]
+
+    def run(self, *command: str) -> str:
+        return self.docker.run("docker", "exec", self.name, *command)
+
+    def log(self) -> str:
+        return self.docker.run("sh", "-c", f"docker logs {self.name} 2>&1")
+
+    def ask(self, *command: Any, password: str | None = None) -> Any:
+        return ask(self.docker, 6379, *command, password=password)
+
+
+@contextlib.contextmanager
+def container(docker: Docker, *words: str | Path, saves: bool = True) -> Iterator[Container]:
+    """`docker run -p 6379:6379 WORDS`. With `saves`, the block ends with a `docker stop` that must end in exit code 0."""
+    made = Container(docker)
+    try:
+        docker.run("docker", "run", "--detach", "--name", made.name, "--publish=127.0.0.1:6379:6379", *words)
+        yield made
+        if saves:
+            docker.run("docker", "stop", made.name)
+            harness.in_time((code := made.inspect()["State"]["ExitCode"]) != 137, "it ends before Docker kills it")
+            assert code == 0, code
+    except Exception as error:
+        error.add_note(docker.run("sh", "-c", f"docker logs --tail=40 {made.name} 2>&1", check=False))
+        raise
+    finally:
+        docker.run("docker", "rm", "--force", "--volumes", made.name, check=False)
+
+
+class Cluster:
+    """A context manager: a copy of compose-cluster.yaml with `quorum`, which is taken down with its volumes."""
+
+    def __init__(self, docker: Docker) -> None:
+        self.docker, self.folder = docker, new_folder() / "examples/docker"
+        self.file = self.folder / "compose-cluster.yaml"
+        self.folder.mkdir(parents=True)
+        self.copy_samples()
+
+    def copy_samples(self) -> None:
+        shutil.copy(SAMPLES / self.file.name, self.file)
+        self.write_settings((SAMPLES / "cluster.toml").read_text().replace('durability = "async"', 'durability = "quorum"'))
+
+    def write_settings(self, text: str) -> None:
+        """As git does: a running container keeps the file that it has mounted."""
+        assert 'durability = "quorum"' in text
+        (self.folder / "cluster.toml").unlink(missing_ok=True)
+        (self.folder / "cluster.toml").write_text(text)
+        (self.folder / "cluster.toml").chmod(0o644)
+
+    def __enter__(self) -> "Cluster":
+        return self
+
+    def __exit__(self, _: object, error: BaseException | None, __: object) -> None:
+        if error:
+            error.add_note(self.docker.compose(self.file, "logs", "--tail=40", check=False))
+        self.docker.compose(self.file, "down", "--volumes", "--remove-orphans", "--timeout=0", check=False)
+
+    def compose(self, *words: str, **env: str | Path) -> str:
+        return self.docker.compose(self.file, *words, env=env)
+
+    def writers(self, password: str | None = None) -> Writers:
+        return Writers(self.docker, PORTS, password, clients=3)
+
+    def wait_whole(self) -> None:
+        def synced() -> bool:
+            return all(self.docker.http_get(("127.0.0.1", port), "/readyz/synced", 2)[0] == 200 for port in (9381, 9382, 9383))
+        wait_patiently(synced, "all three members are in sync", 120)
+
+    def primary(self) -> str:
+        def known() -> Any:
+            code, body = self.docker.http_get(("127.0.0.1", 9381), "/status")
+            return code == 200 and json.loads(body)["cluster"]["primary"]
+        return "redis-" + str(wait_patiently(known, "a primary"))
+
+    def addresses(self) -> list[str]:
+        return self.docker.run("docker", "inspect", "--format={{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}",
+                               *(f"azimuth-cluster-{node}-1" for node in NODES)).split()

@@ -1,0 +1,143 @@
+"""The image azimuth-redis in the place of the stock image, on a real Docker engine."""
+# load: 25 s, 70 % of a core
+# run: release --only the_stock_images_volume a_full_redis
+# full: release
+import os
+import subprocess
+
+from docker_samples import SAMPLES, ask, build, container, engine, new_folder
+from lab import Lab, Writers, add_options, wait_patiently
+
+import harness
+from harness import Stage, only_azimuth
+
+MODULE = """int RedisModule_OnLoad(void* context) {
+  void (*name)(void*, const char*, int, int);
+  (*(int (**)(const char*, void*))context)("RedisModule_SetModuleAttribs", &name);
+  name(context, "sample", 1, 1);
+  return 0;
+}"""
+
+
+@only_azimuth
+def the_stock_images_volume_is_taken_over_and_given_back(stage: Stage) -> None:
+    docker = engine(stage)
+    for options in ([], ["redis-server", "--appendonly", "yes"]):
+        data = new_folder()
+        (data / "notes.txt").touch()
+        for turn, image in enumerate(["azimuth-redis", "redis:8.8", "azimuth-redis"], 1):
+            with container(docker, f"--volume={data}:/data", image, *options) as redis:
+                assert redis.ask("INCR", "turns") == turn
+                assert (b"azimuth_version" in redis.ask("INFO", "azimuth")) == (image == "azimuth-redis")
+                assert turn > 1 or (data / "notes.txt").stat().st_uid == 0
+                assert "Uid:\t999\t" in redis.run("cat", "/proc/1/status")
+
+
+@only_azimuth
+def a_full_redis_answers_oom_and_nothing_is_killed(stage: Stage) -> None:
+    docker = engine(stage)
+    with container(docker, "--memory=128m", "--memory-swap=128m", "azimuth-redis", "--appendonly", "yes") as redis:
+        assert redis.ask("PING") == "PONG"
+        with docker.client(("127.0.0.1", 6379), timeout=60) as client:
+            count = 0
+            while (reply := client.cmd("SET", count, os.urandom(100_000))) == "OK":
+                count += 1
+            assert reply.startswith("OOM") and count > 400, (reply, count)
+            assert client.cmd("DBSIZE") == count
+        assert not redis.inspect()["State"]["OOMKilled"] and "redis_ended" not in redis.log()
+
+
+@only_azimuth
+def a_password_the_clients_and_the_health_check_work(stage: Stage) -> None:
+    docker, password = engine(stage), "a \"b\" 'c' $d"
+    with container(docker, "--health-interval=1s", "azimuth-redis", "redis-server", "--requirepass", password) as redis:
+        assert redis.ask("GET", "a").startswith("NOAUTH")
+        assert redis.run("redis-cli", "-a", password, "set", "a", "1") == "OK\n"
+        address = redis.inspect()["NetworkSettings"]["IPAddress"]
+        assert docker.run("docker", "run", "--rm", "azimuth-redis", "redis-cli", "-h", address, "-a", password, "get", "a") == "1\n"
+        wait_patiently(lambda: redis.inspect()["State"]["Health"]["Status"] == "healthy", "the container is healthy")
+        assert "$d" not in redis.log() + docker.run("docker", "top", redis.name)
+        blocked = docker.client(("127.0.0.1", 6379), password)
+        blocked.send_raw(b"BLPOP nothing 0\r\n")  # must not hold up the stop
+    blocked.close()
+    assert docker.run("docker", "run", "--rm", "azimuth-redis", "--version").startswith("Redis server v=8.8")
+
+
+@only_azimuth
+def the_usual_ways_to_give_options_work(stage: Stage) -> None:
+    docker, folder = engine(stage), new_folder()
+    (folder / "redis.conf").write_text("bind 0.0.0.0\nport 6379\nmaxmemory 100mb\ndir ./\n")
+    mount = f"--volume={folder}/redis.conf:/usr/local/etc/redis/redis.conf:ro"
+    for words in (["azimuth-redis", "--maxmemory", "100mb"],
+                  [mount, "azimuth-redis", "redis-server", "/usr/local/etc/redis/redis.conf"],
+                  [mount, "azimuth-redis", "/usr/local/etc/redis/redis.conf"],
+                  ["--env=M=100mb", "azimuth-redis", "sh", "-c", "exec redis-server --maxmemory $M"],
+                  ["--entrypoint=redis-server", "azimuth-redis", "--maxmemory", "100mb"],
+                  ["--read-only", "azimuth-redis", "--maxmemory", "100mb"],
+                  ["--user=999", "--read-only", "--cap-drop=ALL", "azimuth-redis", "--maxmemory", "100mb"],
+                  ["--user=1234", "azimuth-redis", "--save", "", "--maxmemory", "100mb"],
+                  ["--cap-drop=ALL", "azimuth-redis", "--save", "", "--maxmemory", "100mb"]):
+        with container(docker, *words) as redis:
+            assert redis.ask("CONFIG", "GET", "maxmemory")[1] == b"104857600", words
+            assert redis.run("azimuth", "status", "--ready") == "ready\n"
+    os.chown(folder, 1234, 1234)
+    with container(docker, "--user=1234:1234", f"--volume={folder}:/data", "--env=AZIMUTH_PASSWORD=x",
+                   "--env=AZIMUTH_SET=admin.address=0.0.0.0:9380 node.id=mine", "--publish=9380:9380", "azimuth-redis") as redis:
+        assert redis.ask("SET", "a", "1", password="x") == "OK"
+        assert '"mine"' in docker.http_get(("127.0.0.1", 9380), "/status")[1]
+    assert (folder / "dump.rdb").stat().st_uid == 1234
+
+
+@only_azimuth
+def bundled_modules_are_loaded_once(stage: Stage) -> None:
+    docker, modules = engine(stage), new_folder()
+    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", modules / "sample.so"], input=MODULE, text=True, check=True)
+    with container(docker, f"--volume={modules}:/usr/local/lib/redis/modules:ro", "azimuth-redis") as redis:
+        assert redis.ask("CONFIG", "SET", "maxmemory", "12345678") == "OK"  # writes the module into redis.conf
+        docker.run("docker", "restart", redis.name)
+        assert "sample" in str(redis.ask("MODULE", "LIST"))
+        assert redis.ask("CONFIG", "GET", "maxmemory")[1] == b"12345678"
+
+
+@only_azimuth
+def valkey_is_a_build_argument(stage: Stage) -> None:
+    docker = engine(stage)
+    build(docker, "valkey/valkey:9", "azimuth-valkey")
+    for words in ([], ["valkey-server", "--save", "60", "1"]):
+        with container(docker, "--env=VALKEY_EXTRA_FLAGS=--maxmemory 100mb", "azimuth-valkey", *words) as valkey:
+            assert b"valkey_version:9" in valkey.ask("INFO", "server")
+            assert "104857600" in valkey.run("valkey-cli", "config", "get", "maxmemory")
+
+
+@only_azimuth
+def what_cannot_work_is_refused_with_the_reason(stage: Stage) -> None:
+    docker = engine(stage)
+    for words, reason in ((["azimuth-redis", "--cluster-enabled", "yes"], "cluster://"),
+                          (["azimuth-redis", "--maxmemory", "lots"], "argument must be a memory value"),
+                          (["azimuth-redis", "/etc/none.conf"], "cannot read /etc/none.conf"),
+                          (["--env=AZIMUTH_SET=node.wrokers=2", "azimuth-redis"], "workers"),
+                          ([f"--volume={new_folder()}/none:/run/secrets/cluster.key", "azimuth-redis"], "is a folder")):
+        done = docker.attempt("docker", "run", "--rm", *words)
+        assert done.returncode in (1, 2) and reason in done.stderr, done
+
+
+@only_azimuth
+def azimuth_in_front_of_the_stock_image_keeps_its_data(stage: Stage) -> None:
+    """compose.yaml, begun with the earlier release if there is one."""
+    docker, file = Lab.shared(stage).docker(), SAMPLES / "compose.yaml"
+    earlier = new_folder() / "compose.yaml"
+    earlier.write_text(file.read_text().replace("image: azimuth", "image: azimuth:" + ("previous" if stage.options.previous else "next")))
+    try:
+        docker.compose(earlier, "up", "--detach")
+        with Writers(docker, [("127.0.0.1", 6380)], clients=2) as writers:
+            for steps in (["up -d"], ["restart"], ["kill", "up -d"], ["pause", "unpause"], ["down", "up -d"]):
+                for step in steps:
+                    docker.compose(file, *step.split())
+                writers.wait_for_writes()
+        assert ask(docker, 6380, "DBSIZE") == 1
+    finally:
+        docker.compose(file, "down", "--volumes", "--timeout=0", check=False)
+
+
+if __name__ == "__main__":
+    harness.run(__doc__, add_options)
