@@ -67,7 +67,8 @@ struct Parsed {
   std::string mistake;
 };
 
-// Hands the words that stand by themselves to the options that take such, in their order.
+// Hands the words that stand by themselves to the options that take such, in their order. One
+// that may be repeated takes all that are left.
 std::string place_bare_words(const Command& command, const Words& rest, Parsed& parsed) {
   const auto dashes = std::find(rest.begin(), rest.end(), "--");
   const auto unknown = std::find_if(rest.begin(), dashes, is_option);

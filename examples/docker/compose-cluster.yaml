@@ -28,17 +28,32 @@ name: azimuth-cluster
 services:
   redis-a:
     <<: *node
-    environment: ["AZIMUTH_SET=node.id=a node.zone=a peer.advertise=redis-a:7380", AZIMUTH_PASSWORD]
+    environment:
+      AZIMUTH_PASSWORD:
+      AZIMUTH_SET: |
+        node.id=a
+        node.zone=a
+        peer.advertise=redis-a:7380
     ports: ["127.0.0.1:6381:6379", "127.0.0.1:9381:9380"]
     volumes: ["redis-a:/data", "azimuth-a:/var/lib/azimuth", "secrets:/run/azimuth"]
   redis-b:
     <<: *node
-    environment: ["AZIMUTH_SET=node.id=b node.zone=b peer.advertise=redis-b:7380", AZIMUTH_PASSWORD]
+    environment:
+      AZIMUTH_PASSWORD:
+      AZIMUTH_SET: |
+        node.id=b
+        node.zone=b
+        peer.advertise=redis-b:7380
     ports: ["127.0.0.1:6382:6379", "127.0.0.1:9382:9380"]
     volumes: ["redis-b:/data", "azimuth-b:/var/lib/azimuth", "secrets:/run/azimuth"]
   redis-c:
     <<: *node
-    environment: ["AZIMUTH_SET=node.id=c node.zone=c peer.advertise=redis-c:7380", AZIMUTH_PASSWORD]
+    environment:
+      AZIMUTH_PASSWORD:
+      AZIMUTH_SET: |
+        node.id=c
+        node.zone=c
+        peer.advertise=redis-c:7380
     ports: ["127.0.0.1:6383:6379", "127.0.0.1:9383:9380"]
     volumes: ["redis-c:/data", "azimuth-c:/var/lib/azimuth", "secrets:/run/azimuth"]
 

@@ -77,8 +77,8 @@ for module in /usr/local/lib/redis/modules/*.so; do
   [ ! -s "$module" ] || [ ! -f "$module" ] || set -- "$@" --loadmodule "$module"
 done
 
-set -f # the variables below are lists of words
-# shellcheck disable=SC2086
+set -f
+# shellcheck disable=SC2086  # a list of words
 set -- -- "$server" "$@" ${VALKEY_EXTRA_FLAGS:-}
 if [ -s $secrets/password ]; then
   set -- --set "redis.password_file=$secrets/password" "$@"
@@ -90,5 +90,4 @@ if [ ! -w /data ] && grep -q '^data_dir = "/data/' "$settings" && ! grep -q '^\[
   say "the user $(id -u) cannot write to /data, so nothing will be saved there"
   set -- --set node.data_dir=/dev/shm/azimuth "$@"
 fi
-for setting in ${AZIMUTH_SET:-}; do set -- --set "$setting" "$@"; done
 exec azimuth wrap --config "$settings" "$@"

@@ -47,7 +47,7 @@ bool is_free(const Endpoint& address) {
 // A command line that names no file and no listener gets the usual ports on loopback. Only such a
 // line gets an admin port unasked: others must not take it from a node that is set up to have it.
 void add_usual_ports(SettingsArguments& arguments) {
-  const Settings named = settings_without_file(arguments);
+  const Settings named = unchecked_settings(arguments);
   if (!named.listen.empty()) return;
   Endpoint clients = tcp_endpoint("127.0.0.1", kUsualClientPort);
   if (named.redis && reaches(named.redis->address, clients)) ++clients.port;

@@ -111,8 +111,10 @@ Option& add_settings_options(Command& command, SettingsArguments& arguments) {
   return config;
 }
 
-Settings settings_without_file(SettingsArguments arguments) {
-  return parse_settings({}, {}, overrides_of(arguments, {}), {}, std::getenv).settings;
+Settings unchecked_settings(SettingsArguments arguments) {
+  const Result<std::string> file = read_settings_file(arguments.config_file);
+  const std::string text = file.ok() ? *file : "";
+  return parse_settings(text, {}, overrides_of(arguments, text), {}, std::getenv).settings;
 }
 
 int load_settings(const SettingsArguments& arguments, bool key_may_lack, RunOptions& options) {
@@ -179,7 +181,8 @@ std::string node_address(const Command& command, const NodeArguments& arguments)
   if (!read_text(file, text)) return "";
   // Errors elsewhere in the file do not matter: the node may have been started with --set, or with
   // variables that this shell lacks.
-  const SettingsResult result = parse_settings(text, file, {}, host_name(), std::getenv);
+  const SettingsResult result =
+      parse_settings(text, file, overrides_in_environment(), host_name(), std::getenv);
   const AdminSettings admin = result.settings.admin.value_or(AdminSettings{});
   if (!admin.password.empty()) ::setenv(kAdminPasswordVariable, admin.password.c_str(), 0);
   if (!arguments.address.empty()) return arguments.address;

@@ -36,8 +36,8 @@ struct SettingsArguments {
 // Adds --config and --set. Returns --config, for `.bare()`.
 Option& add_settings_options(Command& command, SettingsArguments& arguments);
 
-// What the options alone say, as far as they are right.
-Settings settings_without_file(SettingsArguments arguments);
+// What the arguments and their file say so far. Mistakes are left for load_settings() to report.
+Settings unchecked_settings(SettingsArguments arguments);
 
 // Puts the settings, and what the files hold that they name, into `options`. Returns 0, or the exit
 // code after it has printed the errors. `key_may_lack`: a missing cluster.key_file is no error.

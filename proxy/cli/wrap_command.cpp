@@ -1,5 +1,4 @@
 // `azimuth wrap`.
-#include <cstdlib>
 #include <string>
 #include <vector>
 
@@ -8,7 +7,6 @@
 #include "proxy/base/log.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
-#include "proxy/control/reload.h"
 #include "proxy/control/supervised_redis.h"
 
 namespace azimuth::cli {
@@ -19,11 +17,7 @@ int wrap_server(const Command& command, SettingsArguments arguments,
   const Result<RedisCommand> server = load_redis_command(words);
   if (!server.ok()) return mistake(command, server.error().message);
   if (arguments.config_file.empty()) arguments.config_file = usual_settings_file();
-  // load_settings() reports what is wrong with the file.
-  const Result<std::string> text = read_settings_file(arguments.config_file);
-  const Settings given =
-      parse_settings(text.ok() ? *text : "", {}, arguments.overrides, {}, std::getenv).settings;
-  const Result<StandIn> stand_in = stand_in_for(server->conf, given);
+  const Result<StandIn> stand_in = stand_in_for(server->conf, unchecked_settings(arguments));
   if (!stand_in.ok()) return mistake(command, stand_in.error().message);
 
   std::string list;

@@ -143,7 +143,8 @@ def the_nine_containers_of_the_earlier_file_become_three(stage: Stage) -> None:
             cluster.compose("down")
             cluster.compose("up", "--detach")
         assert cluster.compose("exec", "redis-b", "cat", "/run/azimuth/cluster.key") == key.read_text()
-        assert not stage.options.previous and ask(cluster.docker, 6382, "FLUSHALL").startswith("NOPERM") or stage.options.previous
+        if not stage.options.previous:  # release 0.2.0 does not keep users
+            assert ask(cluster.docker, 6382, "FLUSHALL").startswith("NOPERM")
 
 
 @only_azimuth
@@ -162,7 +163,7 @@ def it_runs_on_three_machines(stage: Stage) -> None:
             machine.run("docker", "run", "--detach", "--name=redis", "--restart=unless-stopped", "-p", "6379:6379", "-p", "7380:7380",
                         "-p", "7380:7380/udp", "-v", "redis:/data", "-v", "azimuth:/var/lib/azimuth",
                         "-v", f"{folder}/cluster.toml:/etc/azimuth/azimuth.toml:ro", "-v", f"{key}:/run/secrets/cluster.key:ro",
-                        "-e", "AZIMUTH_PASSWORD=x", "-e", f"AZIMUTH_SET=node.id={name} node.zone={name} peer.advertise={machine.ip}:7380",
+                        "-e", "AZIMUTH_PASSWORD=x", "-e", f"AZIMUTH_SET=node.id={name}\nnode.zone={name}\npeer.advertise={machine.ip}:7380",
                         "azimuth-redis")
         with Writers(lab.box, [(each.ip, 6379) for each in machines.values()], "x", clients=3) as writers:
             for machine in machines.values():

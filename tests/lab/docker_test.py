@@ -5,18 +5,13 @@
 import os
 import subprocess
 
-from docker_samples import SAMPLES, ask, build, container, engine, new_folder
+from docker_samples import REPOSITORY, SAMPLES, ask, build, container, engine, new_folder
 from lab import Lab, Writers, add_options, wait_patiently
 
 import harness
 from harness import Stage, only_azimuth
 
-MODULE = """int RedisModule_OnLoad(void* context) {
-  void (*name)(void*, const char*, int, int);
-  (*(int (**)(const char*, void*))context)("RedisModule_SetModuleAttribs", &name);
-  name(context, "sample", 1, 1);
-  return 0;
-}"""
+MODULE = REPOSITORY / "tests/faults/tally_module.c"
 
 
 @only_azimuth
@@ -82,20 +77,22 @@ def the_usual_ways_to_give_options_work(stage: Stage) -> None:
             assert redis.run("azimuth", "status", "--ready") == "ready\n"
     os.chown(folder, 1234, 1234)
     with container(docker, "--user=1234:1234", f"--volume={folder}:/data", "--env=AZIMUTH_PASSWORD=x",
-                   "--env=AZIMUTH_SET=admin.address=0.0.0.0:9380 node.id=mine", "--publish=9380:9380", "azimuth-redis") as redis:
+                   "--env=AZIMUTH_SET=admin.address=0.0.0.0:9390\nnode.id=mine", "--publish=9380:9390", "azimuth-redis") as redis:
         assert redis.ask("SET", "a", "1", password="x") == "OK"
         assert '"mine"' in docker.http_get(("127.0.0.1", 9380), "/status")[1]
+        assert redis.run("azimuth", "status", "--ready") == "ready\n"
     assert (folder / "dump.rdb").stat().st_uid == 1234
 
 
 @only_azimuth
 def bundled_modules_are_loaded_once(stage: Stage) -> None:
     docker, modules = engine(stage), new_folder()
-    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-", "-o", modules / "sample.so"], input=MODULE, text=True, check=True)
+    subprocess.run(["cc", "-shared", "-fPIC", MODULE, "-o", modules / "tally.so"], check=True)
     with container(docker, f"--volume={modules}:/usr/local/lib/redis/modules:ro", "azimuth-redis") as redis:
+        assert redis.ask("TALLY.BUMP", "a") == 1
         assert redis.ask("CONFIG", "SET", "maxmemory", "12345678") == "OK"  # writes the module into redis.conf
         docker.run("docker", "restart", redis.name)
-        assert "sample" in str(redis.ask("MODULE", "LIST"))
+        assert redis.ask("TALLY.BUMP", "a") == 2
         assert redis.ask("CONFIG", "GET", "maxmemory")[1] == b"12345678"
 
 

@@ -61,7 +61,7 @@ def check_cluster_compose(azimuth):
     check(len(nodes) == expected, "as many containers as bootstrap_expect says")
     for name, node in nodes.items():
         check(f'"{name}:7380"' in settings, f"{name} is a seed")
-        overrides = node["environment"][0].removeprefix("AZIMUTH_SET=").split()
+        overrides = node["environment"]["AZIMUTH_SET"].split()
         check(f"peer.advertise={name}:7380" in overrides, f"{name} advertises its own name")
         check_overrides(azimuth, "docker/cluster.toml", overrides)
     server = re.search(r"^ARG SERVER=(\S+)", (EXAMPLES / "docker/Dockerfile").read_text(), re.M)[1]
