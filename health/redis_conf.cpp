@@ -27,6 +27,8 @@ constexpr const char* kFenceDirective = "min-replicas-to-write";
 constexpr const char* kFenceReplicas = "999999";
 // The rest is for azimuth, for Redis's buffers, and for the pages that are copied during a save.
 constexpr std::uint64_t kMaxmemoryPercent = 60;
+// A Redis that evicts takes writes while it is full, so a save can copy all its pages.
+constexpr std::uint64_t kEvictingMaxmemoryPercent = 40;
 constexpr int kIncludeDepthMax = 8;
 
 bool is_azimuths(const Directive& line, bool member) {
@@ -179,7 +181,11 @@ RedisConf default_directives(const RedisConf& users, const RedisPlan& plan) {
     offer({"save", "60", "10000"});
   }
   if (plan.memory_bytes != 0) {
-    offer({"maxmemory", std::to_string(plan.memory_bytes / 100 * kMaxmemoryPercent)});
+    const bool forks = plan.member || has_aof(users) || !value_in(users, "save", "unset").empty();
+    const bool evicts =
+        lower_case(value_in(users, "maxmemory-policy", "noeviction")) != "noeviction";
+    const std::uint64_t percent = forks && evicts ? kEvictingMaxmemoryPercent : kMaxmemoryPercent;
+    offer({"maxmemory", std::to_string(plan.memory_bytes / 100 * percent)});
   }
   const RedisSettings& redis = plan.redis;
   if (!redis.password.empty() && !redis.username.empty() && redis.username != "default") {

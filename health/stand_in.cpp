@@ -63,8 +63,7 @@ Result<std::vector<ListenerKeys>> ports_of(const RedisConf& conf,
     for (const std::string& host : hosts) {
       std::string address = host.find(':') == host.npos ? host : "[" + host + "]";
       address.append(":").append(port);
-      ports.emplace_back(*keys).push_back(
-          {"bind and " + name, "address", azimuth::quoted(address)});
+      ports.emplace_back(*keys).push_back({"bind and " + name, "address", address});
     }
   }
   if (const std::string path = value_in(conf, "unixsocket"); !path.empty()) {

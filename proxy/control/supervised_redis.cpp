@@ -86,7 +86,7 @@ int redis_lock_holder(const std::string& directory) {
 
 // Redis quotes a directive that it refuses, as ">>> 'name values'". A value may be a password.
 bool ends_before_values(std::string_view line) {
-  return line.starts_with(">>> '") && line.ends_with(' ');
+  return line.ends_with(' ') && line.find(">>> '") != line.npos;
 }
 
 }  // namespace

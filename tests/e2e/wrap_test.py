@@ -92,8 +92,8 @@ def protected_mode_keeps_a_server_without_a_password_on_loopback(stage: Stage) -
 def what_cannot_work_is_refused_with_the_reason(stage: Stage) -> None:
     folder = Folder(stage)
     for options, reason in (("--cluster-enabled yes", "cluster://"), ("--sentinel", "sentinel://"), ("--port 0", "give a port"),
-                            ("--port many", "port"), ("--tls-port 1", "tls-port needs"), ("none.conf", "cannot read none.conf"),
-                            (f"--port {folder.port} --no-such 1", "Bad directive")):
+                            ("--port many", "bind and port"), ("--tls-port 1", "tls-port needs"), ("none.conf", "cannot read none.conf"),
+                            (f"--port {folder.port} --requirpass s3cret", "requirpass ...")):
         done = subprocess.run([*folder.wrap, "redis-server", *options.split(), "--requirepass", "s3cret"], cwd=folder.path,
                               capture_output=True, text=True, timeout=30)
         assert done.returncode in (1, 2) and reason in done.stderr and "s3cret" not in done.stderr, (options, done.stderr)

@@ -19,16 +19,21 @@ NODES = ("redis-a", "redis-b", "redis-c")
 PORTS = [("127.0.0.1", port) for port in (6381, 6382, 6383)]
 
 
-def build(docker: Docker, server: str, tag: str) -> None:
-    """The lab's image azimuth stands in for that of a release, so the build needs no network."""
-    docker.run("docker", "build", "--file", SAMPLES / "Dockerfile", "--target=azimuth-redis", f"--build-arg=SERVER={server}",
-               "--build-arg=AZIMUTH=azimuth:latest", "--tag", tag, REPOSITORY, env={"DOCKER_BUILDKIT": 1})
+def build(stage: harness.Stage, server: str, tag: str) -> None:
+    """Builds from the Dockerfile without a network. The lab's image azimuth stands in for that of a release; its
+    binary is not static, so the server's image gets the libraries."""
+    lab = Lab.shared(stage)
+    files = lab.images.program("azimuth", Path(stage.binary))
+    lab.load(lab.images[server].derive(f"{server}-libraries", {path: file for path, file in files.items() if "/lib/" in path}))
+    lab.docker().run("docker", "build", "--file", SAMPLES / "Dockerfile", "--target=azimuth-redis", "--tag", tag,
+                     f"--build-arg=SERVER={server}-libraries", "--build-arg=AZIMUTH=azimuth:latest", REPOSITORY,
+                     env={"DOCKER_BUILDKIT": 1})
 
 
 def engine(stage: harness.Stage) -> Docker:
     docker = Lab.shared(stage).docker()
     if not docker.succeeds("docker", "image", "inspect", "azimuth-redis"):
-        build(docker, "redis:8.8", "azimuth-redis")
+        build(stage, "redis:8.8", "azimuth-redis")
     return docker
 
 
@@ -129,7 +134,7 @@ class Cluster:
     def primary(self) -> str:
         def known() -> Any:
             code, body = self.docker.http_get(("127.0.0.1", 9381), "/status")
-            return code == 200 and json.loads(body)["cluster"]["primary"]
+            return code == 200 and json.loads(body)["primary"]
         return "redis-" + str(wait_patiently(known, "a primary"))
 
     def addresses(self) -> list[str]:

@@ -43,6 +43,17 @@ def a_full_redis_answers_oom_and_nothing_is_killed(stage: Stage) -> None:
 
 
 @only_azimuth
+def a_cache_that_saves_under_load_is_not_killed(stage: Stage) -> None:
+    docker = engine(stage)
+    with container(docker, "--memory=128m", "--memory-swap=128m", "azimuth-redis", "--maxmemory-policy", "allkeys-lru",
+                   "--save", "1", "1") as redis:
+        assert redis.ask("PING") == "PONG"
+        docker.run("docker", "run", "--rm", f"--network=container:{redis.name}", "redis:8.8", "redis-benchmark", "-q",
+                   *"-t set -r 100000000 -n 500000 -d 500 -P 16".split())
+        assert "signal 9" not in redis.log()
+
+
+@only_azimuth
 def a_password_the_clients_and_the_health_check_work(stage: Stage) -> None:
     docker, password = engine(stage), "a \"b\" 'c' $d"
     with container(docker, "--health-interval=1s", "azimuth-redis", "redis-server", "--requirepass", password) as redis:
@@ -99,7 +110,7 @@ def bundled_modules_are_loaded_once(stage: Stage) -> None:
 @only_azimuth
 def valkey_is_a_build_argument(stage: Stage) -> None:
     docker = engine(stage)
-    build(docker, "valkey/valkey:9", "azimuth-valkey")
+    build(stage, "valkey/valkey:9", "azimuth-valkey")
     for words in ([], ["valkey-server", "--save", "60", "1"]):
         with container(docker, "--env=VALKEY_EXTRA_FLAGS=--maxmemory 100mb", "azimuth-valkey", *words) as valkey:
             assert b"valkey_version:9" in valkey.ask("INFO", "server")

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Builds the container image of examples/docker with buildah and runs it in front of a redis-server.
+"""Builds the images of examples/docker with buildah, and runs them with this machine's redis-server.
 
 Exits 77, saying why, where an image cannot be built (no root, no buildah, no way to make a base image or
 to reach package servers). Everything lives in a temporary directory, except the bare root file system
@@ -7,6 +7,7 @@ that base_root.sh keeps outside the repository.
 """
 # load: 60 s, 50 % of a core
 # run: release
+# full: release --with-server
 
 import argparse
 import atexit
@@ -14,6 +15,7 @@ import contextlib
 import json
 import os
 import pathlib
+import re
 import shutil
 import signal
 import socket
@@ -27,6 +29,8 @@ from harness import free_port
 
 BASE_IMAGE = "localhost/azimuth-test-base"
 IMAGE = "localhost/azimuth-test"
+SERVER_IMAGE = "localhost/azimuth-test-server"
+IMAGE_WITH_SERVER = "localhost/azimuth-test-redis"
 START_SECONDS_MAX = 120
 BUILD_SECONDS_MAX = 1500
 
@@ -106,6 +110,23 @@ def make_base_image(buildah, tar):
     buildah.run("rm", container)
 
 
+def make_server_image(buildah: Buildah) -> None:
+    """A stand-in for Redis's image: this machine's server and its libraries, with none of azimuth's."""
+    container = buildah.run("from", "scratch").stdout.strip()
+    root = buildah.run("mount", container).stdout.strip()
+    programs = [shutil.which(name) for name in ("redis-server", "sh", "cat", "chmod", "chown", "find", "grep", "id", "ln",
+                                                "mkdir", "setpriv", "true")]
+    libraries = {path for program in programs for path in re.findall(r"(/\S+) \(0x", run("ldd", program))}
+    run("cp", "--dereference", "--parents", *libraries, root)
+    for folder in ("bin", "data", "etc"):
+        os.makedirs(f"{root}/{folder}", exist_ok=True)
+    run("cp", "--dereference", *programs, f"{root}/bin")
+    pathlib.Path(root, "etc/passwd").write_text("root:x:0:0::/:/bin/sh\nredis:x:999:999::/data:/bin/sh\n")
+    pathlib.Path(root, "etc/group").write_text("root:x:0:\nredis:x:999:\n")
+    buildah.run("config", "--workingdir", "/data", "--env", "PATH=/usr/local/bin:/bin", container)
+    buildah.run("commit", "--rm", container, SERVER_IMAGE)
+
+
 def make_context(folder, binary):
     """What the ignore file lets into the build, with `binary` as the prebuilt one."""
     for line in (REPOSITORY / "examples/docker/Dockerfile.dockerignore").read_text().splitlines():
@@ -117,19 +138,19 @@ def make_context(folder, binary):
     return folder
 
 
-def build_image(buildah, context, stage):
+def build_image(buildah, context, tag, *options):
     started = time.monotonic()
     built = buildah.run(
         "bud", "--isolation", "chroot", "--format", "docker", "--pull-never", "--build-arg", f"BASE={BASE_IMAGE}",
         "--ignorefile", str(REPOSITORY / "examples/docker/Dockerfile.dockerignore"),
-        "-f", str(REPOSITORY / "examples/docker/Dockerfile"), "-t", IMAGE, "--build-arg", f"BINARY={stage}", str(context),
+        "-f", str(REPOSITORY / "examples/docker/Dockerfile"), "-t", tag, *options, str(context),
         check=False, timeout=BUILD_SECONDS_MAX)
     if built.returncode != 0:
         said = built.stdout + built.stderr
         print("\n".join(said.splitlines()[-40:]))
         if any(each in said for each in ("Unable to fetch", "Failed to fetch", "Temporary failure", "Connection timed out")):
             skip("package servers cannot be reached")
-    check(built.returncode == 0, f"the image builds ({time.monotonic() - started:.0f} s)")
+    check(built.returncode == 0, f"{tag} builds ({time.monotonic() - started:.0f} s)")
 
 
 def load_image(buildah, archive):
@@ -240,12 +261,35 @@ def check_drain(buildah, container, port, admin_port):
           "azimuth-drain ends when the last client has gone")
 
 
+def run_image_with_server(buildah: Buildah) -> None:
+    port, admin_port = free_port(), free_port()
+    container = buildah.run("from", "--pull-never", IMAGE_WITH_SERVER).stdout.strip()
+    config = json.loads(buildah.run("inspect", "--type", "image", IMAGE_WITH_SERVER).stdout)["Docker"]["config"]
+    # chroot isolation shares the host's network and its /dev/shm.
+    settings = f"AZIMUTH_SET=admin.address=localhost:{admin_port}\nredis.address=unix:/data/redis.sock"
+    inside = ["run", "--isolation", "chroot", "--env", settings, container, "--"]
+    running = subprocess.Popen(buildah.command(*inside, *config["Entrypoint"], *config["Cmd"], "--bind", "127.0.0.1",
+                                               "--port", str(port)), stdin=subprocess.DEVNULL)
+    atexit.register(end, running)
+    wait_until(lambda: redis_cli(port, "set", "greeting", "hello") == "OK", "the image with a server answers")
+    wait_until(lambda: buildah.run(*inside, *config["Healthcheck"]["Test"][1:], check=False).returncode == 0,
+               "its health check passes")
+    azimuth = process_listening_on(port)
+    check(azimuth is not None and os.stat(f"/proc/{azimuth}").st_uid == 999, "it runs as the server's user")
+    loaded = set(re.findall(r"/\S+\.so\S*", pathlib.Path(f"/proc/{azimuth}/maps").read_text()))
+    check(all("/usr/local/lib/azimuth/" in path for path in loaded), "azimuth loads no library of the server's image")
+    os.kill(azimuth, signal.SIGTERM)
+    check(running.wait(30) == 0, "SIGTERM ends it with exit code 0")
+    check(pathlib.Path(buildah.run("mount", container).stdout.strip(), "data/dump.rdb").exists(), "and Redis has saved")
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     source = parser.add_mutually_exclusive_group(required=True)
     source.add_argument("--azimuth", help="the binary to put into the image")
     source.add_argument("--archive", help="run this image of release.sh instead of building one")
     parser.add_argument("--compile", action="store_true", help="let the image compile its own instead (minutes)")
+    parser.add_argument("--with-server", action="store_true", help="with --azimuth: build and run azimuth-redis too")
     options = parser.parse_args()
     # SIGTERM (ctest's timeout) runs the exit handlers too.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
@@ -257,10 +301,19 @@ def main():
     else:
         make_base_image(buildah, provided_by("base_root.sh"))
         context = make_context(buildah.directory / "context", options.azimuth)
-        build_image(buildah, context, "build" if options.compile else "prebuilt")
+        arguments = ["--build-arg", "BINARY=" + ("build" if options.compile else "prebuilt")]
+        if options.with_server:
+            arguments.append("--layers")  # the second build begins with the first one's
+        build_image(buildah, context, IMAGE, *arguments)
         config = json.loads(buildah.run("inspect", "--type", "image", IMAGE).stdout)["Docker"]["config"]
     check_config(config)
     run_image(buildah, config)
+    if options.with_server and not options.archive:
+        make_server_image(buildah)
+        # AZIMUTH=bundle is the default, but buildah 1.28 skips a stage that only a default names.
+        build_image(buildah, context, IMAGE_WITH_SERVER, *arguments, "--target", "azimuth-redis",
+                    "--build-arg", f"SERVER={SERVER_IMAGE}", "--build-arg", "AZIMUTH=bundle")
+        run_image_with_server(buildah)
     print(f"{passed} passed, 0 failed")
 
 
