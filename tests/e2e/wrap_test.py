@@ -30,7 +30,8 @@ class Folder:
         words = [*(self.wrap if wrapped else []), "redis-server", *options]
         with open(self.path / "log", "wb") as log:
             process = spawn(words, log, stdout=log, cwd=self.path)
-        wait_until(lambda: ("event=started" if wrapped else "eady to accept") in self.log() or process.poll() is not None)
+        started = "event=started" if wrapped else "eady to accept"
+        wait_until(lambda: started in self.log() or process.poll() is not None)
         assert process.poll() is None, self.log()
         if wrapped:
             wait_until(lambda: self.ready().stdout == "ready\n", what="azimuth status --ready")
@@ -39,7 +40,8 @@ class Folder:
         sanitizer.check(self.log())
 
     def ready(self) -> "subprocess.CompletedProcess[str]":
-        return subprocess.run([self.stage.binary, "status", "--ready", self.admin], capture_output=True, text=True, timeout=20)
+        return subprocess.run([self.stage.binary, "status", "--ready", self.admin], capture_output=True, text=True,
+                              timeout=20)
 
     def log(self) -> str:
         return (self.path / "log").read_text(errors="replace")
@@ -52,13 +54,14 @@ class Folder:
 
 @only_azimuth
 def the_data_goes_from_the_plain_server_and_back(stage: Stage) -> None:
-    for persistence in ([], ["--appendonly", "yes"]):
+    for has_aof in (False, True):
         folder = Folder(stage)
-        options = ["--bind", "127.0.0.1", "--port", str(folder.port), *(persistence or ["--save", "3600", "1"])]
+        options = ["--bind", "127.0.0.1", "--port", str(folder.port), "--save", "3600", "1"]
+        options += ["--appendonly", "yes"] if has_aof else []
         for turn in range(1, 5):
             with folder.running(*options, wrapped=turn % 2 == 0):
                 assert folder.ask("INCR", "turns") == turn
-        assert any(folder.path.glob("appendonly*")) == bool(persistence)
+        assert any(folder.path.glob("appendonly*")) == has_aof
 
 
 @only_azimuth
@@ -68,8 +71,8 @@ def the_servers_ports_become_listeners(stage: Stage) -> None:
     TLS_PORTS[tls_port] = identity.client_context()
     (folder.path / "redis.conf").write_text(
         f"bind 127.0.0.1 -::1\nport {folder.port}\ndaemonize yes\nunixsocket {folder.path}/s\nunixsocketperm 770\n")
-    with folder.running("redis.conf", "--requirepass", password, "--save", "", "--tls-port", str(tls_port), "--tls-auth-clients",
-                        "no", "--tls-cert-file", identity.cert, "--tls-key-file", identity.key) as process:
+    with folder.running("redis.conf", "--requirepass", password, "--save", "", "--tls-port", str(tls_port),
+                        "--tls-auth-clients", "no", *identity.server_options()) as process:
         for address in (("127.0.0.1", folder.port), ("127.0.0.1", tls_port), f"{folder.path}/s"):
             assert folder.ask("GET", "a", address=address).startswith("NOAUTH")
             assert b"azimuth_version" in folder.ask("INFO", "azimuth", password=password, address=address)
@@ -83,20 +86,22 @@ def the_servers_ports_become_listeners(stage: Stage) -> None:
 @only_azimuth
 def protected_mode_keeps_a_server_without_a_password_on_loopback(stage: Stage) -> None:
     folder = Folder(stage)
-    for options in ([], ["--bind", "*", "--protected-mode", "yes"], ["--requirepass", "x", "--user", "default", "on", "nopass"]):
-        with folder.running("--port", str(folder.port), *options):
-            assert f"azimuth ready listen=127.0.0.1:{folder.port} " in folder.log() and "event=protected_mode" in folder.log()
+    for options in ("", "--bind * --protected-mode yes", "--requirepass x --user default on nopass"):
+        with folder.running("--port", str(folder.port), *options.split()):
+            assert f"azimuth ready listen=127.0.0.1:{folder.port} " in folder.log()
+            assert "event=protected_mode" in folder.log()
 
 
 @only_azimuth
 def what_cannot_work_is_refused_with_the_reason(stage: Stage) -> None:
     folder = Folder(stage)
-    for options, reason in (("--cluster-enabled yes", "cluster://"), ("--sentinel", "sentinel://"), ("--port 0", "give a port"),
-                            ("--port many", "bind and port"), ("--tls-port 1", "tls-port needs"), ("none.conf", "cannot read none.conf"),
+    for options, reason in (("--cluster-enabled yes", "cluster://"), ("--sentinel", "sentinel://"),
+                            ("--port 0", "give a port"), ("--port many", "bind and port"),
+                            ("--tls-port 1", "tls-port needs"), ("none.conf", "cannot read none.conf"),
                             (f"--port {folder.port} --requirpass s3cret", "requirpass ...")):
-        done = subprocess.run([*folder.wrap, "redis-server", *options.split(), "--requirepass", "s3cret"], cwd=folder.path,
-                              capture_output=True, text=True, timeout=30)
-        assert done.returncode in (1, 2) and reason in done.stderr and "s3cret" not in done.stderr, (options, done.stderr)
+        done = subprocess.run([*folder.wrap, "redis-server", *options.split(), "--requirepass", "s3cret"],
+                              cwd=folder.path, capture_output=True, text=True, timeout=30)
+        assert done.returncode in (1, 2) and reason in done.stderr and "s3cret" not in done.stderr, done
 
 
 if __name__ == "__main__":

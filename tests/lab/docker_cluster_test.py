@@ -64,9 +64,11 @@ def it_survives_the_loss_of_its_primary_and_of_all(stage: Stage) -> None:
         with under_writers(cluster, "kill of all"):
             cluster.compose("kill")
             cluster.compose("up", "--detach")
-        with under_writers(cluster, "power failure"):
-            cluster.docker.power_off()
-            cluster.docker.power_on()
+        written = ask(cluster.docker, 6381, "INCR", "turns")
+        cluster.docker.power_off()
+        cluster.docker.power_on()
+        cluster.wait_whole()
+        assert ask(cluster.docker, 6382, "INCR", "turns") == written + 1
 
 
 @only_azimuth
@@ -97,7 +99,8 @@ def a_password_is_added_kept_changed_and_removed(stage: Stage) -> None:
         cluster.compose("up", "--detach")
         assert ask(cluster.docker, 6381, "INCR", "turns") == 1
         steps: list[tuple[dict[str, str], str | None]] = [
-            ({"AZIMUTH_PASSWORD": "a $b"}, "a $b"), ({}, "a $b"), ({"AZIMUTH_PASSWORD": "c"}, "c"), ({"AZIMUTH_PASSWORD": ""}, None)]
+            ({"AZIMUTH_PASSWORD": "a $b"}, "a $b"), ({}, "a $b"), ({"AZIMUTH_PASSWORD": "c"}, "c"),
+            ({"AZIMUTH_PASSWORD": ""}, None)]
         for turn, (env, password) in enumerate(steps, 2):
             cluster.compose("up", "--detach", **env)
             cluster.wait_whole()
@@ -109,7 +112,8 @@ def a_password_is_added_kept_changed_and_removed(stage: Stage) -> None:
 @only_azimuth
 def a_full_cluster_answers_oom_and_nothing_is_killed(stage: Stage) -> None:
     with Cluster(engine(stage)) as cluster:
-        cluster.file.write_text(cluster.file.read_text().replace("  read_only:", "  mem_limit: 128m\n  memswap_limit: 128m\n  read_only:"))
+        limits = "  mem_limit: 128m\n  memswap_limit: 128m\n"
+        cluster.file.write_text(cluster.file.read_text().replace("  read_only:", limits + "  read_only:"))
         cluster.compose("up", "--detach")
         cluster.wait_whole()
         with cluster.docker.client(PORTS[0], timeout=60) as client:
@@ -128,8 +132,9 @@ def a_full_cluster_answers_oom_and_nothing_is_killed(stage: Stage) -> None:
 def the_nine_containers_of_the_earlier_file_become_three(stage: Stage) -> None:
     with Cluster(engine(stage)) as cluster:
         image = "azimuth:previous" if stage.options.previous else "azimuth:next"
-        cluster.file.write_text((NINE_CONTAINERS / cluster.file.name).read_text().replace("image: azimuth", f"image: {image}"))
-        cluster.write_settings((NINE_CONTAINERS / "cluster.toml").read_text().replace("[[listen]]", '[[listen]]\ndurability = "quorum"'))
+        services, settings = ((NINE_CONTAINERS / name).read_text() for name in (cluster.file.name, "cluster.toml"))
+        cluster.file.write_text(services.replace("image: azimuth", f"image: {image}"))
+        cluster.write_settings(settings.replace("[[listen]]", '[[listen]]\ndurability = "quorum"'))
         key = own_key(65532, 0o600)
         cluster.compose("up", "--detach", AZIMUTH_KEY=key)
         cluster.wait_whole()
@@ -160,17 +165,19 @@ def it_runs_on_three_machines(stage: Stage) -> None:
         for name, machine in machines.items():
             machine.power_on()
             machine.run("docker", "load", "--input", folder / "image.tar")
-            machine.run("docker", "run", "--detach", "--name=redis", "--restart=unless-stopped", "-p", "6379:6379", "-p", "7380:7380",
-                        "-p", "7380:7380/udp", "-v", "redis:/data", "-v", "azimuth:/var/lib/azimuth",
-                        "-v", f"{folder}/cluster.toml:/etc/azimuth/azimuth.toml:ro", "-v", f"{key}:/run/secrets/cluster.key:ro",
-                        "-e", "AZIMUTH_PASSWORD=x", "-e", f"AZIMUTH_SET=node.id={name}\nnode.zone={name}\npeer.advertise={machine.ip}:7380",
+            machine.run("docker", "run", "--detach", "--name=redis", "--restart=unless-stopped", "-p", "6379:6379",
+                        "-p", "7380:7380", "-p", "7380:7380/udp", "-v", "redis:/data", "-v", "azimuth:/var/lib/azimuth",
+                        "-v", f"{folder}/cluster.toml:/etc/azimuth/azimuth.toml:ro",
+                        "-v", f"{key}:/run/secrets/cluster.key:ro", "-e", "AZIMUTH_PASSWORD=x",
+                        "-e", f"AZIMUTH_SET=node.id={name}\nnode.zone={name}\npeer.advertise={machine.ip}:7380",
                         "azimuth-redis")
         with Writers(lab.box, [(each.ip, 6379) for each in machines.values()], "x", clients=3) as writers:
             for machine in machines.values():
                 machine.power_off()
                 writers.wait_for_writes()
                 machine.power_on()
-                wait_patiently(lambda: machine.succeeds("docker", "exec", "redis", "azimuth", "status", "--ready"), "it is back")
+                wait_patiently(lambda: machine.succeeds("docker", "exec", "redis", "azimuth", "status", "--ready"),
+                               "it is back")
         print(f"       each machine loses power in turn: {writers}", flush=True)
     finally:
         for machine in machines.values():

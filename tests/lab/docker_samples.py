@@ -24,7 +24,8 @@ def build(stage: harness.Stage, server: str, tag: str) -> None:
     binary is not static, so the server's image gets the libraries."""
     lab = Lab.shared(stage)
     files = lab.images.program("azimuth", Path(stage.binary))
-    lab.load(lab.images[server].derive(f"{server}-libraries", {path: file for path, file in files.items() if "/lib/" in path}))
+    libraries = {path: file for path, file in files.items() if "/lib/" in path}
+    lab.load(lab.images[server].derive(f"{server}-libraries", libraries))
     lab.docker().run("docker", "build", "--file", SAMPLES / "Dockerfile", "--target=azimuth-redis", "--tag", tag,
                      f"--build-arg=SERVER={server}-libraries", "--build-arg=AZIMUTH=azimuth:latest", REPOSITORY,
                      env={"DOCKER_BUILDKIT": 1})
@@ -76,7 +77,7 @@ class Container:
 
 @contextlib.contextmanager
 def container(docker: Docker, *words: str | Path, saves: bool = True) -> Iterator[Container]:
-    """`docker run -p 6379:6379 WORDS`. With `saves`, the block ends with a `docker stop` that must end in exit code 0."""
+    """`docker run -p 6379:6379 WORDS`. With `saves`, the block ends with `docker stop` and exit code 0."""
     made = Container(docker)
     try:
         docker.run("docker", "run", "--detach", "--name", made.name, "--publish=127.0.0.1:6379:6379", *words)
@@ -103,7 +104,8 @@ class Cluster:
 
     def copy_samples(self) -> None:
         shutil.copy(SAMPLES / self.file.name, self.file)
-        self.write_settings((SAMPLES / "cluster.toml").read_text().replace('durability = "async"', 'durability = "quorum"'))
+        settings = (SAMPLES / "cluster.toml").read_text()
+        self.write_settings(settings.replace('durability = "async"', 'durability = "quorum"'))
 
     def write_settings(self, text: str) -> None:
         """As git does: a running container keeps the file that it has mounted."""
@@ -128,7 +130,8 @@ class Cluster:
 
     def wait_whole(self) -> None:
         def synced() -> bool:
-            return all(self.docker.http_get(("127.0.0.1", port), "/readyz/synced", 2)[0] == 200 for port in (9381, 9382, 9383))
+            return all(self.docker.http_get(("127.0.0.1", port), "/readyz/synced", 2)[0] == 200
+                       for port in (9381, 9382, 9383))
         wait_patiently(synced, "all three members are in sync", 120)
 
     def primary(self) -> str:

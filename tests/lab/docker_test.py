@@ -17,11 +17,11 @@ MODULE = REPOSITORY / "tests/faults/tally_module.c"
 @only_azimuth
 def the_stock_images_volume_is_taken_over_and_given_back(stage: Stage) -> None:
     docker = engine(stage)
-    for options in ([], ["redis-server", "--appendonly", "yes"]):
+    for options in ("", "redis-server --appendonly yes"):
         data = new_folder()
         (data / "notes.txt").touch()
         for turn, image in enumerate(["azimuth-redis", "redis:8.8", "azimuth-redis"], 1):
-            with container(docker, f"--volume={data}:/data", image, *options) as redis:
+            with container(docker, f"--volume={data}:/data", image, *options.split()) as redis:
                 assert redis.ask("INCR", "turns") == turn
                 assert (b"azimuth_version" in redis.ask("INFO", "azimuth")) == (image == "azimuth-redis")
                 assert turn > 1 or (data / "notes.txt").stat().st_uid == 0
@@ -31,7 +31,8 @@ def the_stock_images_volume_is_taken_over_and_given_back(stage: Stage) -> None:
 @only_azimuth
 def a_full_redis_answers_oom_and_nothing_is_killed(stage: Stage) -> None:
     docker = engine(stage)
-    with container(docker, "--memory=128m", "--memory-swap=128m", "azimuth-redis", "--appendonly", "yes") as redis:
+    # Nothing is saved: where the lab's disks are a tmpfs, the file would count against the limit.
+    with container(docker, "--memory=128m", "--memory-swap=128m", "azimuth-redis", "--save", "") as redis:
         assert redis.ask("PING") == "PONG"
         with docker.client(("127.0.0.1", 6379), timeout=60) as client:
             count = 0
@@ -60,7 +61,8 @@ def a_password_the_clients_and_the_health_check_work(stage: Stage) -> None:
         assert redis.ask("GET", "a").startswith("NOAUTH")
         assert redis.run("redis-cli", "-a", password, "set", "a", "1") == "OK\n"
         address = redis.inspect()["NetworkSettings"]["IPAddress"]
-        assert docker.run("docker", "run", "--rm", "azimuth-redis", "redis-cli", "-h", address, "-a", password, "get", "a") == "1\n"
+        client = ["docker", "run", "--rm", "azimuth-redis", "redis-cli", "-h", address, "-a", password]
+        assert docker.run(*client, "get", "a") == "1\n"
         wait_patiently(lambda: redis.inspect()["State"]["Health"]["Status"] == "healthy", "the container is healthy")
         assert "$d" not in redis.log() + docker.run("docker", "top", redis.name)
         blocked = docker.client(("127.0.0.1", 6379), password)
@@ -88,7 +90,8 @@ def the_usual_ways_to_give_options_work(stage: Stage) -> None:
             assert redis.run("azimuth", "status", "--ready") == "ready\n"
     os.chown(folder, 1234, 1234)
     with container(docker, "--user=1234:1234", f"--volume={folder}:/data", "--env=AZIMUTH_PASSWORD=x",
-                   "--env=AZIMUTH_SET=admin.address=0.0.0.0:9390\nnode.id=mine", "--publish=9380:9390", "azimuth-redis") as redis:
+                   "--env=AZIMUTH_SET=admin.address=0.0.0.0:9390\nnode.id=mine", "--publish=9380:9390",
+                   "azimuth-redis") as redis:
         assert redis.ask("SET", "a", "1", password="x") == "OK"
         assert '"mine"' in docker.http_get(("127.0.0.1", 9380), "/status")[1]
         assert redis.run("azimuth", "status", "--ready") == "ready\n"
@@ -111,8 +114,9 @@ def bundled_modules_are_loaded_once(stage: Stage) -> None:
 def valkey_is_a_build_argument(stage: Stage) -> None:
     docker = engine(stage)
     build(stage, "valkey/valkey:9", "azimuth-valkey")
-    for words in ([], ["valkey-server", "--save", "60", "1"]):
-        with container(docker, "--env=VALKEY_EXTRA_FLAGS=--maxmemory 100mb", "azimuth-valkey", *words) as valkey:
+    for words in ("", "valkey-server --save 60 1"):
+        with container(docker, "--env=VALKEY_EXTRA_FLAGS=--maxmemory 100mb", "azimuth-valkey",
+                       *words.split()) as valkey:
             assert b"valkey_version:9" in valkey.ask("INFO", "server")
             assert "104857600" in valkey.run("valkey-cli", "config", "get", "maxmemory")
 
@@ -134,7 +138,8 @@ def azimuth_in_front_of_the_stock_image_keeps_its_data(stage: Stage) -> None:
     """compose.yaml, begun with the earlier release if there is one."""
     docker, file = Lab.shared(stage).docker(), SAMPLES / "compose.yaml"
     earlier = new_folder() / "compose.yaml"
-    earlier.write_text(file.read_text().replace("image: azimuth", "image: azimuth:" + ("previous" if stage.options.previous else "next")))
+    image = "azimuth:previous" if stage.options.previous else "azimuth:next"
+    earlier.write_text(file.read_text().replace("image: azimuth", f"image: {image}"))
     try:
         docker.compose(earlier, "up", "--detach")
         with Writers(docker, [("127.0.0.1", 6380)], clients=2) as writers:

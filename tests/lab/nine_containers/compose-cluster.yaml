@@ -1,3 +1,5 @@
+# examples/docker/compose-cluster.yaml of release 0.2.0, from which docker_cluster_test.py upgrades.
+#
 # Three zones on one machine: in each an azimuth and a redis-server. See README.md beside this file
 # for the key, which has to be made first.
 #   AZIMUTH_KEY=/etc/azimuth/cluster.key docker compose -f examples/docker/compose-cluster.yaml up --build
