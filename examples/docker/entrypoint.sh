@@ -67,7 +67,7 @@ if [ -z "${AZIMUTH_PREPARED:-}" ]; then
       # shellcheck disable=SC2093  # the loop only looks for a tool that works
       AZIMUTH_PREPARED=yes exec $become azimuth-entrypoint redis-server "$@"
     done
-    say "staying root: it takes the capabilities SETUID and SETGID to become $user"
+    say "staying root: to become $user takes the capabilities SETUID and SETGID, and setpriv or gosu"
   fi
 fi
 

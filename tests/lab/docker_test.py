@@ -64,6 +64,7 @@ def a_password_the_clients_and_the_health_check_work(stage: Stage) -> None:
         client = ["docker", "run", "--rm", "azimuth-redis", "redis-cli", "-h", address, "-a", password]
         assert docker.run(*client, "get", "a") == "1\n"
         wait_patiently(lambda: redis.inspect()["State"]["Health"]["Status"] == "healthy", "the container is healthy")
+        assert "0 problems" in redis.run("azimuth", "doctor")
         assert "$d" not in redis.log() + docker.run("docker", "top", redis.name)
         blocked = docker.client(("127.0.0.1", 6379), password)
         blocked.send_raw(b"BLPOP nothing 0\r\n")  # must not hold up the stop
