@@ -149,6 +149,7 @@ spec:
             - name: AZIMUTH_SET
               value: |
                 cluster.stateful_set={{ $name }}
+                cluster.users_dir=/run/users
                 node.id=$(POD_NAME)
                 peer.advertise=$(POD_IP):7380
                 {{- range $redis }}

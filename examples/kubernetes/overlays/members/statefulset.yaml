@@ -251,6 +251,7 @@ spec:
             - name: AZIMUTH_SET
               value: |
                 cluster.stateful_set=orders
+                cluster.users_dir=/run/users
                 node.id=$(POD_NAME)
                 peer.advertise=$(POD_IP):7380
                 redis.address=127.0.0.1:6379
