@@ -179,6 +179,9 @@ RedisConf default_directives(const RedisConf& users, const RedisPlan& plan) {
   if (as_stock) {
     offer({"save", "300", "100"});
     offer({"save", "60", "10000"});
+    // Its own port is 0, which a replica would tell its primary and the Sentinels.
+    const std::string port = value_in(users, "port", "6379");
+    offer({"replica-announce-port", port == "0" ? value_in(users, "tls-port", "0") : port});
   }
   if (plan.memory_bytes != 0) {
     const bool forks = plan.member || has_aof(users) || !value_in(users, "save", "unset").empty();

@@ -34,6 +34,9 @@ std::vector<std::string> bound_hosts(const RedisConf& conf, const std::string& o
 }
 
 Result<ListenerKeys> tls_keys_of(const RedisConf& conf) {
+  if (lower_case(value_in(conf, "tls-protocols", "TLSv1.2")).find("tlsv1.2") == std::string::npos) {
+    return system_fault("tls-protocols: azimuth's listeners take TLSv1.2 and TLSv1.3, not fewer");
+  }
   ListenerKeys keys;
   std::vector<std::pair<const char*, const char*>> files = {{"tls-cert-file", "tls_cert_file"},
                                                             {"tls-key-file", "tls_key_file"}};

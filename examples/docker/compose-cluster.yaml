@@ -3,11 +3,8 @@
 #   redis-cli -p 6381 set greeting hello;  redis-cli -p 6382 get greeting
 
 x-node: &node
-  build:
-    context: ../..
-    dockerfile: examples/docker/Dockerfile
-    target: azimuth-redis
-  image: azimuth-redis
+  image: azimuth-member                 # built once, by redis-a
+  pull_policy: never
   # Redis's options go here, as with the stock image.
   command: ["redis-server", "--appendonly", "yes"]
   configs: [{source: settings, target: /etc/azimuth/azimuth.toml}]
@@ -28,6 +25,11 @@ name: azimuth-cluster
 services:
   redis-a:
     <<: *node
+    build:
+      context: ../..
+      dockerfile: examples/docker/Dockerfile
+      target: azimuth-redis
+      args: {SERVER: "redis:8.8"}
     environment:
       AZIMUTH_PASSWORD:
       AZIMUTH_SET: |
@@ -59,7 +61,7 @@ services:
 
   # Release 0.2.0 had nine containers. These lines make `up` remove the six that would keep their ports and volumes.
   # A new installation does not need them.
-  zone-a: &removed {image: azimuth-redis, pull_policy: never, networks: [members], deploy: {replicas: 0}}
+  zone-a: &removed {image: azimuth-member, pull_policy: never, networks: [members], deploy: {replicas: 0}}
   zone-b: *removed
   zone-c: *removed
   azimuth-a: *removed

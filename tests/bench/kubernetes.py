@@ -178,11 +178,12 @@ def play(side: Side, row: str, results: Results) -> bool:
     clients = side.clients(min(side.kube.nodes.keys() - {node}))
     writers = {column: Writers(host, [address], side.password, may_lose=True, timeout=CLIENT_TIMEOUT_SECONDS)
                for column, (host, address) in clients.items()}
+    timed = {column: TimedAcknowledgements() for column in writers}
     whole = False
     try:
         with contextlib.ExitStack() as stack:
-            for each in writers.values():
-                each.acknowledged = TimedAcknowledgements()
+            for column, each in writers.items():
+                each.acknowledged = timed[column]
                 stack.enter_context(each)
             if row == "node":
                 side.kube.nodes[node].power_off()
@@ -200,7 +201,7 @@ def play(side: Side, row: str, results: Results) -> bool:
     for column, each in writers.items():
         results.add(row, column, each.longest_pause, each)
         if row == "all":
-            results.add("after", column, each.acknowledged.all_resumed_after(running))
+            results.add("after", column, timed[column].all_resumed_after(running))
     return whole
 
 

@@ -84,6 +84,14 @@ def the_servers_ports_become_listeners(stage: Stage) -> None:
 
 
 @only_azimuth
+def a_replica_announces_the_port_that_clients_use(stage: Stage) -> None:
+    folder, primary = Folder(stage), stage.redis("--repl-diskless-sync-delay", "0")
+    with folder.running("--bind", "127.0.0.1", "--port", str(folder.port),
+                        "--replicaof", "127.0.0.1", str(primary.port)), primary.connect() as client:
+        wait_until(lambda: f",port={folder.port},".encode() in client.cmd("INFO", "replication"))
+
+
+@only_azimuth
 def protected_mode_keeps_a_server_without_a_password_on_loopback(stage: Stage) -> None:
     folder = Folder(stage)
     for options in ("", "--bind * --protected-mode yes", "--requirepass x --user default on nopass"):
@@ -97,6 +105,7 @@ def what_cannot_work_is_refused_with_the_reason(stage: Stage) -> None:
     folder = Folder(stage)
     for options, reason in (("--cluster-enabled yes", "cluster://"), ("--sentinel", "sentinel://"),
                             ("--port 0", "give a port"), ("--port many", "bind and port"),
+                            ("--tls-port 1 --tls-protocols TLSv1.3", "not fewer"),
                             ("--tls-port 1", "tls-port needs"), ("none.conf", "cannot read none.conf"),
                             (f"--port {folder.port} --requirpass s3cret", "requirpass ...")):
         done = subprocess.run([*folder.wrap, "redis-server", *options.split(), "--requirepass", "s3cret"],

@@ -109,8 +109,8 @@ def a_password_is_added_by_a_rolling_update(stage: Any) -> None:
 @test
 def a_certificate_follows_its_secret(stage: Any) -> None:
     def put(identity: Identity) -> None:
-        put_secret(release.ns, "tls", {name: Path(path).read_text() for name, path in
-                                       (("tls.crt", identity.cert), ("tls.key", identity.key), ("ca.crt", identity.ca))})
+        files = {"tls.crt": identity.cert, "tls.key": identity.key, "ca.crt": identity.ca}
+        put_secret(release.ns, "tls", {name: Path(path).read_text() for name, path in files.items()})
 
     def all_accept(identity: Identity, anonymous: bool = False) -> bool:
         try:

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Data enters and leaves a release of the chart: scheduled backups, and a first start from one or from another Redis."""
+"""Data enters and leaves the chart: scheduled backups, and a first start from one or from another Redis."""
 import json
 from typing import Any
 
@@ -56,9 +56,9 @@ def a_new_release_takes_over_from_a_live_redis(stage: Any) -> None:
     with new_release(stage) as release:
         ns, node = release.ns, release.kube.nodes["n1"]
         put_secret(ns, "old-redis", {"redis-password": "secret"})
+        overrides = {"spec": {"containers": [{"name": "old", "securityContext": RESTRICTED}]}}
         ns.kubectl("run", "old", "--image=redis:8.8", "--expose", "--port=6379", "--override-type=strategic",
-                   "--overrides", json.dumps({"spec": {"containers": [{"name": "old", "securityContext": RESTRICTED}]}}),
-                   "--", "--requirepass", "secret")
+                   "--overrides", json.dumps(overrides), "--", "--requirepass", "secret")
         with Writers(node, [(ns.get("service", "old")["spec"]["clusterIP"], 6379)], "secret") as direct:
             release.helm("install", bootstrap={"redis": {"address": "old:6379"}},
                          auth={"existingSecret": "old-redis", "existingSecretPasswordKey": "redis-password"})

@@ -126,7 +126,8 @@ def the_service_prefers_the_zone_of_the_client(stage: Any) -> None:
         with contextlib.ExitStack() as clients:
             for _ in range(20):
                 clients.enter_context(release.client(password, node))
-            return bool(release.status(ordinal)["counters"]["clients"]["connected"] >= 20)
+            connected: int = release.status(ordinal)["counters"]["clients"]["connected"]
+        return connected >= 20
 
     with new_release(stage) as release:
         release.install()
@@ -138,13 +139,11 @@ def the_service_prefers_the_zone_of_the_client(stage: Any) -> None:
 @test
 def bad_values_are_refused_at_install(stage: Any) -> None:
     with new_release(stage) as release:
-        values: dict[str, Any]
-        for values, words in (({"replicas": 4}, "odd number"),
-                              ({"replica": 3}, "'replica' not allowed"),
-                              ({"redis": {"resources": {"limits": {"memory": "48Mi"}}}}, "too little for Redis"),
-                              ({"bootstrap": {"backup": {"claim": "none"}}}, "no such PersistentVolumeClaim"),
-                              ({"bootstrap": {"redis": {"address": "old:6379"}}}, "needs the password")):
-            assert words in release.refusal("install", **values)
+        assert "odd number" in release.refusal("install", replicas=4)
+        assert "'replica' not allowed" in release.refusal("install", replica=3)
+        assert "too little" in release.refusal("install", redis={"resources": {"limits": {"memory": "48Mi"}}})
+        assert "no such PersistentVolumeClaim" in release.refusal("install", bootstrap={"backup": {"claim": "none"}})
+        assert "needs the password" in release.refusal("install", bootstrap={"redis": {"address": "old:6379"}})
         assert not release.ns.get("secrets,statefulsets,pvc")["items"]
 
 

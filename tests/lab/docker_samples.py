@@ -35,6 +35,7 @@ def engine(stage: harness.Stage) -> Docker:
     docker = Lab.shared(stage).docker()
     if not docker.succeeds("docker", "image", "inspect", "azimuth-redis"):
         build(stage, "redis:8.8", "azimuth-redis")
+        docker.run("docker", "tag", "azimuth-redis", "azimuth-member")  # as Compose would build it
     return docker
 
 

@@ -9,7 +9,7 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-import yaml
+import yaml  # type: ignore[import]
 
 from common import EXAMPLES, provided_by, run
 import harness
@@ -18,7 +18,8 @@ from kubernetes_schema import Schema
 
 KUBERNETES = EXAMPLES / "kubernetes"
 CHART = KUBERNETES / "chart"
-CLIENTS = provided_by("../lab/tools.sh", "clients") / "bin"
+CLIENTS = provided_by("../lab/tools.sh", "clients")
+ENVIRONMENT = {"PATH": f"{CLIENTS}/bin:{os.environ['PATH']}", "HOME": harness.directory()}  # so no cluster is known
 SCHEMA = Schema(provided_by("tools.sh") / "usr/lib/python3/dist-packages/kubernetes/client/models")
 CUSTOM_KINDS = ("Certificate", "ServiceMonitor")  # the schema does not have them
 
@@ -30,16 +31,15 @@ FORMER_VALUES = {  # all that chart 0.1.0 had
 
 
 def helm_template(values: object, *options: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([CLIENTS / "helm", "template", "jobs", CHART, "--kube-version=1.31.0", "--values=-", *options],
-                          input=json.dumps(values), capture_output=True, text=True, timeout=120,
-                          env={**os.environ, "KUBECONFIG": os.devnull})
+    return subprocess.run(["helm", "template", "jobs", CHART, "--kube-version=1.31.0", "--values=-", *options],
+                          input=json.dumps(values), capture_output=True, text=True, timeout=120, env=ENVIRONMENT)
 
 
 def render(values: object, *options: str) -> dict[str, Any]:
     """The objects by "KIND/NAME", checked against the API's schema."""
     done = helm_template(values, *options)
     assert done.returncode == 0 and not done.stderr, done.stderr
-    objects = list(filter(None, yaml.safe_load_all(done.stdout)))
+    objects = [each for each in yaml.safe_load_all(done.stdout) if each]
     faults = [fault for each in objects if each["kind"] not in CUSTOM_KINDS for fault in SCHEMA.faults(each)]
     assert not faults, faults
     return {f"{each['kind']}/{each['metadata']['name']}": each for each in objects}
@@ -70,8 +70,8 @@ def argument(container: Any, option: str) -> str:
 
 @test
 def the_manifests_are_those_of_the_chart(_: Any) -> None:
-    run(CLIENTS / "helm", "lint", "--strict", CHART, "--kube-version=1.29.0")
-    generated = run(KUBERNETES / "generate.sh", env={"PATH": f"{CLIENTS}:{os.environ['PATH']}", "HOME": harness.directory()})
+    run("helm", "lint", "--strict", CHART, "--kube-version=1.29.0", env=ENVIRONMENT)
+    generated = run(KUBERNETES / "generate.sh", env=ENVIRONMENT)
     assert (KUBERNETES / "statefulset.yaml").read_text() == generated, "run examples/kubernetes/generate.sh"
 
 
@@ -127,11 +127,11 @@ def an_image_is_a_string_or_a_map(_: Any) -> None:
 @test
 def every_option_at_once_is_valid(stage: Any) -> None:
     mount = {"name": "extra", "mountPath": "/extra"}
-    values = {
-        "auth": {"password": 'a "b": $(c) #\n', "users": {"Job_1": {"permissions": "~a:* +get", "existingSecret": "s"}}},
+    values: dict[str, Any] = {
+        "auth": {"password": 'a "b": $(c) #\n', "users": {"Job_1": {"permissions": "+get", "existingSecret": "s"}}},
         "imagePullSecrets": ["a", {"name": "b"}], "storageClass": "fast", "storage": "3Gi",
         "service": {"type": "LoadBalancer", "port": 7000, "annotations": {"a": "b"}},
-        "backup": {"schedule": "@daily", "existingClaim": "c", "upload": {"image": "uploader", "volumeMounts": [mount]}},
+        "backup": {"schedule": "@daily", "existingClaim": "c", "upload": {"image": "up", "volumeMounts": [mount]}},
         "bootstrap": {"redis": {"address": "old:6379"}},
         "serviceMonitor": {"enabled": True, "labels": {"release": "prometheus"}},
         "networkPolicy": {"extraIngress": [{"ports": [{"port": 9121}]}]}, "serviceAccount": {"annotations": {"a": "b"}},
@@ -156,7 +156,7 @@ def every_option_at_once_is_valid(stage: Any) -> None:
 def mistakes_are_refused_with_their_cause(_: Any) -> None:
     for given, words in (("auth.enable=true", "'enable' not allowed"), ("replicas=0", "replicas"),
                          ("redis.storage=4GB", "redis/storage"), ("settings={quorum}", "settings"),
-                         ("auth.enabled=true", "existingSecret"), ("auth.password=a,auth.existingSecret=b", "one of them"),
+                         ("auth.enabled=true", "existingSecret"), ("auth.password=a,auth.existingSecret=b", "one of"),
                          ("auth.users.a.password=b", "permissions"), ("tls.enabled=true", "tls.existingSecret"),
                          ("tls.existingSecret=a", "tls.enabled"), ("redis.maxmemory=1Gi", "must be below"),
                          ("redis.resources.limits.memory=16Mi", "too little"),

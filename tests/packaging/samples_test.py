@@ -56,7 +56,7 @@ def check_compose():
 def check_cluster_compose(azimuth):
     services = yaml.safe_load((EXAMPLES / "docker/compose-cluster.yaml").read_text())["services"]
     settings = (EXAMPLES / "docker/cluster.toml").read_text()
-    nodes = {name: service for name, service in services.items() if "build" in service}
+    nodes = {name: service for name, service in services.items() if "ports" in service}
     expected = int(re.search(r"bootstrap_expect = (\d+)", settings)[1])
     check(len(nodes) == expected, "as many containers as bootstrap_expect says")
     for name, node in nodes.items():
@@ -66,6 +66,8 @@ def check_cluster_compose(azimuth):
         check_overrides(azimuth, "docker/cluster.toml", overrides)
     server = re.search(r"^ARG SERVER=(\S+)", (EXAMPLES / "docker/Dockerfile").read_text(), re.M)[1]
     check(f"image: {server}\n" in (EXAMPLES / "docker/compose.yaml").read_text(), "azimuth-redis holds the samples' Redis")
+    check([each["build"]["args"] for each in services.values() if "build" in each] == [{"SERVER": server}],
+          "one service builds the image, with that Redis")
 
 
 def check_overrides(azimuth, file, overrides):
