@@ -161,6 +161,7 @@ def a_failed_install_says_why_and_an_upgrade_mends_it(stage: Any) -> None:
         told('secret "absent" not found')
         release.helm("upgrade", auth=None, settings=["listen.0.durabilty=quorum"])
         told("write durability")
+        assert "no majority" in release.refusal("upgrade", replicas=1)
         release.upgrade(settings=["listen.0.durability=quorum"])
         with release.writers("a typo in a running release, and a rollback"):
             release.helm("upgrade", settings=["listen.0.durabilty=quorum"])

@@ -2,7 +2,7 @@
 
 replicas: 3                             # 1, 3, 5, 7 or 9
 fullnameOverride: ""                    # NAME below. Empty: the release's name. Set it in a subchart
-allowOutage: false                      # upgrade although a pod is down, and the next to be replaced would end the majority
+allowOutage: false                      # upgrade even if that would end the majority
 
 # Azimuth's image: "NAME:TAG", or {registry, repository, tag, digest, pullPolicy}. Empty: azimuth:latest.
 image:

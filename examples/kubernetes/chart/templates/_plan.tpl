@@ -48,6 +48,8 @@ logins:
     existing: {{ not (empty $login.existingSecret) }}
     password: {{ $login.password | default "" | toJson }}
     permissions: {{ $login.permissions | default "" | toJson }}
+    {{- /* A pod that still mounts another Secret must not pair that password with the new rules. */}}
+    rulesKey: {{ $user }}-{{ list $login.existingSecret $login.existingSecretPasswordKey | compact | join "/" | sha256sum | trunc 8 }}.rules
   {{- end }}
 {{- end }}
 

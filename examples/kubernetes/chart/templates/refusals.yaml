@@ -1,6 +1,7 @@
 {{- /* What the schema cannot see. This file makes no object. */}}
 {{- $plan := include "azimuth.plan" . | fromYaml }}
 {{- $replicas := int .Values.replicas }}
+{{- $had := int ((lookup "apps/v1" "StatefulSet" .Release.Namespace $plan.name).spec).replicas }}
 {{- $limit := int64 $plan.memoryLimit }}
 {{- $tls := .Values.tls | default dict }}
 {{- $backup := ((.Values.bootstrap).backup).claim }}
@@ -21,7 +22,6 @@
 
 {{- /* A rolling update begins at the last pod, whatever the state of those before it, and no disruption budget stops it. */}}
 {{- if and .Release.IsUpgrade (not $plan.broken) (not .Values.allowOutage) }}
-{{- $had := int ((lookup "apps/v1" "StatefulSet" .Release.Namespace $plan.name).spec).replicas }}
 {{- $down := list }}
 {{- $exposed := false }}
 {{- range until $had }}
@@ -34,6 +34,13 @@
 {{- end }}
 {{- if $exposed }}
 {{- fail (printf "%s is not ready, so replacing another pod would end the majority for a while: wait, or set allowOutage=true" (first $down)) }}
+{{- end }}
+{{- end }}
+
+{{- /* Without a primary, surplus pods cannot give up their votes. A last pod that never had a volume has none. */}}
+{{- if and $plan.broken (not .Values.allowOutage) (le (mul 2 $replicas) $had) }}
+{{- if include "azimuth.claimToKeep" (list . (printf "azimuth-data-%s-%d" $plan.name (sub $had 1))) }}
+{{- fail (printf "no pod is ready, and %d of %d would be no majority: mend the release first, and lower replicas then. If it has never run, set allowOutage=true" $replicas $had) }}
 {{- end }}
 {{- end }}
 

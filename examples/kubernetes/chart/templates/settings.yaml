@@ -43,6 +43,6 @@ data:
     drain_timeout_ms = 10000
   {{- range $login := $plan.logins }}
   {{- with .permissions }}
-  {{ $login.user }}.rules: {{ toJson . }}
+  {{ $login.rulesKey }}: {{ toJson . }}
   {{- end }}
   {{- end }}

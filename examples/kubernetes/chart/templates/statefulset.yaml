@@ -215,7 +215,8 @@ spec:
               {{- if .permissions }}
               - configMap:
                   name: {{ $name }}-cluster
-                  items: [{key: {{ .user }}.rules, path: {{ .user }}.rules}]
+                  items: [{key: {{ .rulesKey }}, path: {{ .user }}.rules}]
+                  optional: true        # the key goes with its user, before this pod is replaced
               {{- end }}
               {{- end }}
         {{- if $tls.enabled }}
