@@ -18,7 +18,7 @@ void insert_sorted(std::vector<std::string>& names, const std::string& name) {
 }  // namespace
 
 std::string Leadership::Machine::taken_out() const {
-  if (pods.replicas != 0) {
+  if (pods.replicas != 0 && pod_ordinal(settings.stateful_set, settings.node) >= pods.replicas) {
     return settings.node + " is out of the group until the replicas of the StatefulSet " +
            settings.stateful_set + " include it";
   }
@@ -51,7 +51,7 @@ Leadership::Machine::Objection Leadership::Machine::objection_to(Instant now,
         WishStanding::kRefused,
         "the StatefulSet " + settings.stateful_set + " has " + std::to_string(pods.replicas) +
             " replicas, and that says whether " + wish.node +
-            " is a member: change replicas instead; to replace a pod, delete it and its volumes"};
+            " is a member: change replicas instead"};
   }
   return wish.kind == Wish::Kind::kAdd ? objection_to_add(wish.node)
                                        : objection_to_removal(now, wish.node);

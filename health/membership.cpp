@@ -28,6 +28,12 @@ std::string Leadership::Machine::wait_for_pods() const {
   for (std::uint32_t i = 0; i < founders && missing.size() < kVotersMax; ++i) {
     if (!alive(pod_name(set, i))) missing.push_back(pod_name(set, i));
   }
+  // Pods that were scaled away before they could be removed still hold their majority.
+  for (const auto& [node, known] : peers) {
+    if (last_now < bootstrap_forced_until || !known.facts.has_state) continue;
+    return node + " is in a cluster and has gone: bring it back. AZIMUTH ELECT FORCE " +
+           pod_name(set, 0) + " founds a new one without its data";
+  }
   if (missing.empty()) return {};
   return "waiting for " + listed(missing) + ": a new cluster needs all " +
          std::to_string(founders) + " pods of " + set;
@@ -55,6 +61,10 @@ std::string Leadership::Machine::bootstrap_obstacle(std::vector<std::string>* vo
     if (settings.bootstrap_expect == 0) continue;
     const std::optional<std::uint32_t> ordinal = pod_ordinal(settings.stateful_set, node);
     if (ordinal && pods.founders != 0 && *ordinal >= pods.founders) continue;
+    // The pods of a further StatefulSet only join.
+    if (!settings.stateful_set.empty() && !ordinal && facts.member && facts.bootstrap_expect == 0) {
+      continue;
+    }
     if (!ordinal && facts.member && facts.bootstrap_expect != settings.bootstrap_expect) {
       return "bootstrap_expect is " + std::to_string(settings.bootstrap_expect) + " here and " +
              std::to_string(facts.bootstrap_expect) + " on " + node +

@@ -32,13 +32,14 @@ PodLife life_of(const PodLives& pods, std::uint32_t ordinal) {
 // that its successor is a member that stays.
 std::vector<std::string> pods_to_remove(std::string_view set, const ScaleAnswer& answer,
                                         PodLives pods, const GroupView& view) {
-  bool one_stays = false;
+  bool one_votes = false, one_stays = false;
   for (const std::string& voter : view.electorate.voters) {
     const std::optional<std::uint32_t> ordinal = pod_ordinal(set, voter);
     if (ordinal) pods.try_emplace(*ordinal);
+    one_votes = one_votes || ordinal;
     one_stays = one_stays || (ordinal && *ordinal < answer.replicas);
   }
-  if (!one_stays) return {};
+  if (one_votes && !one_stays) return {};
   std::vector<std::string> surplus;
   for (const auto& [ordinal, life] : pods) {
     const std::string node = pod_name(set, ordinal);

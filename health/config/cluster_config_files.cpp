@@ -50,10 +50,16 @@ void ClusterConfig::follow_files(Instant now) {
     // `default` goes first, since it decides whether the cluster is open.
     const std::string user = unsent_.contains("default") ? "default" : *unsent_.begin();
     const FiledUser& files = files_->at(user);
-    const FilesChange change{store_.memory.get(files_of(user)).filed, files.digest};
+    FilesChange change{store_.memory.get(files_of(user)).filed, files.digest};
     // The open request may yet take the cluster away from these files.
     if (sending_ && sending_->request.files->to != change.to) return;
-    if (change.from == change.to || is_current(record().find(files_of(user)), change.to)) {
+    const bool applied = is_current(record().find(files_of(user)), change.to);
+    // A rollback to a time without these files may have left the user open since.
+    const Item* const recorded = record().find({Kind::kUser, user});
+    const bool reopened = applied && !files.passwords.empty() && recorded != nullptr &&
+                          recorded->value && password_for(*recorded->value, {}, settings_.hash);
+    if (reopened) change.from = change.to;
+    if (!reopened && (change.from == change.to || applied)) {
       remember_files(user, change.to);
       unsent_.erase(user);
     } else if (change.from == 0 && files.passwords.empty() && user_.empty() && !password_.empty()) {

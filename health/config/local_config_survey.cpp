@@ -4,6 +4,7 @@
 
 #include "conf/defects.h"
 #include "health/config/local_config.h"
+#include "health/config/user_files.h"
 
 namespace azimuth::config {
 namespace {
@@ -170,8 +171,10 @@ void LocalConfig::judge_restart(const Name& name, const Item& item) {
   const bool unsaved = entry.filed != entry.seen || item.revised != item.ordered;
   // For a user of users_dir, Redis's arguments are one more copy of the files, of any age.
   const Name files{Kind::kUserFiles, name.text};
+  const Item* const history = record_.find(files);
   const bool has_files =
-      name.kind == Kind::kUser && (record_.find(files) != nullptr || memory_.get(files).filed != 0);
+      name.kind == Kind::kUser &&
+      ((history != nullptr && !is_current(history, 0)) || memory_.get(files).filed != 0);
   if (name.kind == Kind::kScript || unknown || has_files || (upgraded && unsaved)) {
     entry.applied = {};
   } else if (upgraded && entry.applied == item.ordered) {

@@ -10,7 +10,7 @@ namespace azimuth {
 
 void Group::scale(Instant now) {
   if (!stateful_set_) return;
-  if (has_left() || participation_.leaving()) return stateful_set_->close();
+  if (has_left() || participation_.leaving()) return stateful_set_->resign();
   stateful_set_->on_round(now, leadership_, random());
   // Members that copy from a source compare this number before they take over.
   const std::uint32_t founders = stateful_set_->machine().count(now).founders;

@@ -73,6 +73,11 @@ void StatefulSet::check_stop(Instant now) {
   std::exchange(go_on_, nullptr)();
 }
 
+void StatefulSet::resign() {
+  close();
+  if (go_on_) std::exchange(go_on_, nullptr)();
+}
+
 void StatefulSet::close() {
   closed_ = true;
   question_.close();

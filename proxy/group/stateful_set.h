@@ -28,6 +28,8 @@ class StatefulSet {
   // At the first call: returns true, and a later round calls `go_on` when the node may stop. Any
   // further call cancels that and returns false.
   bool delay_stop(Instant now, std::function<void()> go_on);
+  // The node has left its cluster. Like close(), and a stop that was delayed goes on.
+  void resign();
   void close();
 
  private:

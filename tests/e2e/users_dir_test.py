@@ -242,6 +242,16 @@ def a_password_is_added_and_taken_away_by_rolling_restarts(stage: Stage) -> None
 
 
 @only_azimuth
+def a_cluster_that_was_opened_meanwhile_gets_its_password_again_from_the_same_files(stage: Stage) -> None:
+    with Pods(stage, with_password(FIRST)) as pods:
+        pods.wait_passwords(APP[1], user=APP[0])
+        change(pods.wait_whole(), "ACL SETUSER default nopass", APP)
+        pods.wait_passwords()
+        pods.start_pod(replica_of(pods))
+        pods.wait_passwords(FIRST)
+
+
+@only_azimuth
 def a_secret_made_by_echo_works_and_an_empty_member_joins(stage: Stage) -> None:
     with Pods(stage, with_password(FIRST + "\n")) as pods:
         pods.wait_passwords(FIRST, FIRST + "\n")

@@ -90,6 +90,10 @@ TEST_CASE("nobody is removed for 0 replicas, by a stale answer, or if no voter w
   CHECK(due(1, living(3), view).empty());
 }
 
+TEST_CASE("a StatefulSet of members without a vote shrinks too") {
+  CHECK(due(1, living(2), view_of(3, "o-0"), "r") == Words{"-r-1"});
+}
+
 TEST_CASE("a full list of removed nodes forgets a pod that is gone") {
   const std::string set(52, 'x');
   GroupView view = view_of(0, pod_name(set, 0));
@@ -206,6 +210,20 @@ TEST_CASE("pods found a group by name, whatever their files say") {
   CHECK(world.machine("o-3").view().why.starts_with("waiting for o-1 and o-2"));
   start(1);
   start(2);
+  CHECK(world.run_until_settled());
+}
+
+TEST_CASE("a pod that has seen members of a group founds no second one, except by force") {
+  World world;
+  world.add("o-0", true, 1).settings.stateful_set = "o";
+  world.start("o-0");
+  PeerFacts gone;
+  gone.member = gone.wants_vote = gone.has_state = true;
+  world.node("o-0").machine->on_peer(Instant{world.now()}, "o-1", gone);
+  world.node("o-0").machine->on_pods(Instant{world.now()}, {1, 1});
+  world.run(5000);
+  CHECK(world.epoch() == 0);
+  REQUIRE(world.force("o-0", "o-0").ok());
   CHECK(world.run_until_settled());
 }
 
