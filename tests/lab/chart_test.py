@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """The chart is installed, and lives through the faults of a Kubernetes cluster under `quorum` writers."""
-# load: 110 s, 70 % of a core
+# load: 80 s, 75 % of a core
 # run: release --only smoke
 # full: release
 import contextlib
@@ -54,7 +54,7 @@ def one_node_without_labels_and_valkey(stage: Any) -> None:
         release.install(redis={"image": "valkey/valkey:9"})
         with release.writers("the primary's pod is deleted"):
             release.ns.kubectl("delete", "pod", release.primary())
-        assert "no problem" in release.azimuth("doctor")
+        assert "\n0 problems" in release.azimuth("doctor")
 
 
 @test

@@ -73,6 +73,7 @@ Volumes. Redis writes a new snapshot beside the old one. Azimuth needs twice the
 */}}
 {{- $redis := max 4294967296 (mul 2 (max $limit $maxmemory)) }}
 {{- $azimuth := add 1342177280 ($maxmemory | default (div $redis 4) | mul 2) }}
+{{- $needs := dict "azimuth-data" $azimuth "redis-data" (mul 2 $maxmemory) }}
 {{- $sized := or $new (hasKey $noted "azimuth/sized") }}
 {{- $sizes := dict "azimuth-data" "64Mi" "redis-data" "4Gi" }}
 {{- if $sized }}
@@ -87,6 +88,7 @@ claims:
   {{ $claim }}:
     size: {{ include "azimuth.text" ($size | default $hasSize | default (get $sizes $claim)) | quote }}
     class: {{ $.Values.storageClass | default (and (not $broken) $has.storageClassName) | default "" | quote }}
+    needs: "{{ get $needs $claim }}"
     {{- if $has }}
     has: {size: {{ quote $hasSize }}, class: {{ $has.storageClassName | default "" | quote }}}
     {{- end }}
