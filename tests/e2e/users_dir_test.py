@@ -3,7 +3,7 @@
 Each Redis starts with `--requirepass` from the Secret as it is then. `--previous` is an earlier release's binary.
 """
 # load: 20 s, 50 % of a core
-# run: dev --only twice faulty says_so
+# run: dev --only twice faulty opened says_so
 # run: release --server valkey-9 --only come_change stopped rolling echo
 # full: release --server redis-8.8
 import argparse
