@@ -51,10 +51,10 @@ def containers(objects: dict[str, Any]) -> tuple[Any, Any]:
     return pod["initContainers"][0], pod["containers"][0]
 
 
-def check_settings(stage: Any, objects: dict[str, Any]) -> None:
+def check_settings(stage: Any, objects: dict[str, Any], address: str = "192.0.2.9") -> None:
     """Azimuth accepts what a member is given, on a node without labels."""
     def expanded(text: str) -> str:
-        text = re.sub(r"\$\((\w+)\)", lambda name: {"POD_NAME": "jobs-1", "POD_IP": "192.0.2.9"}.get(name[1], ""), text)
+        text = re.sub(r"\$\((\w+)\)", lambda name: {"POD_NAME": "jobs-1", "POD_IP": address}.get(name[1], ""), text)
         return re.sub("/etc/azimuth|/run/users", harness.directory(), text)
 
     Path(harness.directory(), "azimuth.toml").write_text(objects["ConfigMap/jobs-cluster"]["data"]["azimuth.toml"])
@@ -141,6 +141,7 @@ def every_option_at_once_is_valid(stage: Any) -> None:
         "extraEnv": [{"name": "A", "value": "b"}], "extraVolumes": [{"name": "extra", "emptyDir": {}}],
         "extraVolumeMounts": [mount], "extraContainers": [{"name": "exporter", "image": "exporter"}]}
     check_settings(stage, render(values))
+    check_settings(stage, render({"ipv6": True}), "2001:db8::9")
     objects = render({**values, "tls": {"enabled": True, "certManager": {"issuerRef": {"name": "ca"}}}})
     assert objects["Secret/jobs-auth"]["data"] == {"password": "YSAiYiI6ICQoYykgIwo="}
     volumes = objects["StatefulSet/jobs"]["spec"]["template"]["spec"]["volumes"]

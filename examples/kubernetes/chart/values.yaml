@@ -47,6 +47,7 @@ tls:
     issuerRef: {}                       # such as {kind: ClusterIssuer, name: internal}: cert-manager fills NAME-tls
     dnsNames: []                        # beside the Service's names
 
+ipv6: false                             # true where a pod's first address is one of IPv6
 service:
   type: ClusterIP
   port: 6379

@@ -117,12 +117,15 @@ imagePullSecrets:
 {{- end }}
 {{- end }}
 
+{{- define "azimuth.anyHost" }}{{ .Values.ipv6 | default false | ternary "[::]" "0.0.0.0" }}{{ end }}
+{{- define "azimuth.podHost" }}{{ .Values.ipv6 | default false | ternary "[$(POD_IP)]" "$(POD_IP)" }}{{ end }}
+
 {{/* The arguments that make an azimuth a node of this cluster, and the variables that they use. */}}
 {{- define "azimuth.nodeArguments" -}}
 - run
 - --config=/etc/azimuth/azimuth.toml
 - --set=node.id=$(POD_NAME)
-- --set=peer.advertise=$(POD_IP):7380
+- --set=peer.advertise={{ include "azimuth.podHost" . }}:7380
 {{- range $key := list "zone" "region" }}
 {{- /* Kubernetes expands $(ZONE), to nothing on a node without the label. env:ZONE would be an error there. */}}
 - {{ regexReplaceAll "^env:(ZONE|REGION)$" (toString (get $.Values $key)) "$$($1)" | printf "--set=node.%s=%s" $key | quote }}

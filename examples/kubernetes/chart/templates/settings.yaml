@@ -27,11 +27,11 @@ data:
     address = "127.0.0.1:6380"
 
     [peer]
-    address = "0.0.0.0:7380"
+    address = "{{ include "azimuth.anyHost" . }}:7380"
     advertise = "192.0.2.1:7380"        # each pod gives its own
 
     [admin]
-    address = "0.0.0.0:9380"
+    address = "{{ include "azimuth.anyHost" . }}:9380"
 
     [cluster]
     name = "{{ $plan.name }}"

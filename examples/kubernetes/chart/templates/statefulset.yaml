@@ -116,7 +116,7 @@ spec:
           {{- include "azimuth.ownImage" . | nindent 10 }}
           args:
             {{- include "azimuth.nodeArguments" . | nindent 12 }}
-            - --set=listen.0.address=0.0.0.0:6380
+            - --set=listen.0.address={{ include "azimuth.anyHost" . }}:6380
             {{- range $redis }}
             - --set={{ . }}
             {{- end }}
@@ -151,7 +151,7 @@ spec:
                 cluster.stateful_set={{ $name }}
                 cluster.users_dir=/run/users
                 node.id=$(POD_NAME)
-                peer.advertise=$(POD_IP):7380
+                peer.advertise={{ include "azimuth.podHost" . }}:7380
                 {{- range $redis }}
                 {{ . }}
                 {{- end }}
