@@ -346,9 +346,15 @@ Choice choose_beside_unplaced(const Question& q, const Names& known) {
   });
   const std::string last = last_leader(q);
   const bool led_last = std::find(known.begin(), known.end(), last) != known.end();
-  const bool its_disk = std::find(unplaced.begin(), unplaced.end(), last) != unplaced.end() &&
-                        voters_where(q, is_whole).empty();
+  const bool last_is_unplaced = std::find(unplaced.begin(), unplaced.end(), last) != unplaced.end();
+  const bool its_disk = last_is_unplaced && voters_where(q, is_whole).empty();
   if (its_disk && all_restarted(q)) return choose_by_content(q);
+  // All were stopped at once, and one came back early enough to copy from the last leader. That
+  // leader's AOF has all, since it ended in an orderly way.
+  if (last_is_unplaced && has_rested(q, last) && promise_of(q, last).marked &&
+      unplaced.size() >= copies_for(q.electorate, members_of(q))) {
+    return choose_by_content(q);
+  }
   if (led_last && promise_of(q, last).rested) return {};
   // One AOF without a mark may hold more than all that have one.
   const auto marked = [&](const std::string& voter) {

@@ -193,6 +193,27 @@ def i5_mixed_the_primary_kept_nothing(stage):
 
 
 @only_azimuth
+def the_append_only_file_of_a_primary_that_stopped_in_order_wins_beside_one_intact_member(stage):
+    """As when all restart at once, and one is back and has copied before the primary stops."""
+    with Cluster(stage, redis=AOF) as cluster:
+        primary = cluster.wait_whole()
+        restarted, intact = (node for node in cluster.nodes if node is not primary)
+        cluster.write(primary, "key", "value")
+        wait_marked(cluster.nodes, primary)
+        restarted.kill(redis=True)
+        intact.kill()
+        primary.end()
+        primary.redis.kill()
+        for node in (primary, restarted):
+            node.redis.restart()
+        for node in cluster.nodes:
+            node.start()
+        with cluster.wait_whole().client() as client:
+            assert client.cmd("GET", "key") == b"value"
+        cluster.wait_same_data()
+
+
+@only_azimuth
 def a_majority_that_is_lost_for_good_is_replaced(stage):
     """Empty nodes under the old names, then an operator's word: /status leads there."""
     with Cluster(stage) as cluster:

@@ -76,6 +76,13 @@ TEST_CASE(
   const Choice disks = choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", unplaced}});
   CHECK(disks.winner.empty());
   CHECK_THAT(disks.why, Catch::Contains("a1 and c3 have restarted with data of unknown age"));
+  // Unless one of those led last, with an AOF, and ended in an orderly way.
+  Promise leader = unplaced;
+  leader.led = leader.accepted = 5;
+  leader.marked = true;
+  CHECK(choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", leader}}).winner.empty());
+  leader.rested = true;
+  CHECK(choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", leader}}).winner == "c3");
   CHECK(choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", empty_one()}}).winner ==
         "b2");
   // A majority that is whole need not wait for it.
