@@ -349,12 +349,6 @@ Choice choose_beside_unplaced(const Question& q, const Names& known) {
   const bool last_is_unplaced = std::find(unplaced.begin(), unplaced.end(), last) != unplaced.end();
   const bool its_disk = last_is_unplaced && voters_where(q, is_whole).empty();
   if (its_disk && all_restarted(q)) return choose_by_content(q);
-  // All were stopped at once, and one came back early enough to copy from the last leader. That
-  // leader's AOF has all, since it ended in an orderly way.
-  if (last_is_unplaced && has_rested(q, last) && promise_of(q, last).marked &&
-      unplaced.size() >= copies_for(q.electorate, members_of(q))) {
-    return choose_by_content(q);
-  }
   if (led_last && promise_of(q, last).rested) return {};
   // One AOF without a mark may hold more than all that have one.
   const auto marked = [&](const std::string& voter) {
@@ -364,6 +358,11 @@ Choice choose_beside_unplaced(const Question& q, const Names& known) {
     return choose_by_marks(q, known, unplaced);
   }
   if (unplaced.size() < copies_for(q.electorate, members_of(q)) && !its_disk) return {};
+  // All were stopped at once, and some came back early enough to copy from the last leader. Its AOF
+  // has all, since it ended in an orderly way.
+  if (last_is_unplaced && has_rested(q, last) && promise_of(q, last).marked) {
+    return choose_by_content(q);
+  }
   const std::string best = fullest(q, unplaced);
   return only_by_force("the Redis of " + listed(unplaced) +
                        " have restarted with data of unknown age, which may be more than that "

@@ -83,6 +83,9 @@ TEST_CASE(
   CHECK(choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", leader}}).winner.empty());
   leader.rested = true;
   CHECK(choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", leader}}).winner == "c3");
+  Promise copying = whole({5, 300});
+  copying.intact = false;
+  CHECK(choose_among({{"a1", copying}, {"b2", copying}, {"c3", leader}}).winner == "c3");
   CHECK(choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", empty_one()}}).winner ==
         "b2");
   // A majority that is whole need not wait for it.
