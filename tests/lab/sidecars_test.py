@@ -124,7 +124,9 @@ def in_front_of_a_redis_cluster(stage: Stage) -> None:
         ns.kubectl("apply", "--kustomize", EXAMPLES / "sidecar/redis-cluster")  # before there is a cluster
         servers = ready_pods(kube, ns, "redis-cluster", 6)
         for server in servers:
-            wait_patiently(lambda: "Ready to accept" in ns.kubectl("logs", server.name), f"{server.name} listens")
+            # The API server's first request to a node that was powered off may fail.
+            wait_patiently(lambda: "Ready to accept" in ns.kubectl("logs", server.name, check=False),
+                           f"{server.name} listens")
         ns.kubectl("exec", servers[0].name, "--", "redis-cli", "--cluster", "create", "--cluster-replicas", "1",
                    "--cluster-yes", *(f"{server.ip}:6379" for server in servers))
         pod = ready_pods(kube, ns, "shop", 3)[0]
