@@ -161,11 +161,15 @@ def it_runs_on_three_machines(stage: Stage) -> None:
     for name, machine in machines.items():
         settings = settings.replace(f"redis-{name}:", f"{machine.ip}:")
     (folder / "cluster.toml").write_text(settings)
+
+    def all_are_synced() -> bool:
+        return all(lab.box.http_get((each.ip, 9380), "/readyz/synced", 2)[0] == 200 for each in machines.values())
+
     try:
         for name, machine in machines.items():
             machine.power_on()
             machine.run("docker", "load", "--input", folder / "image.tar")
-            machine.run("docker", "run", "--detach", "--name=redis", "--restart=unless-stopped", "-p", "6379:6379",
+            machine.run("docker", "run", "--detach", "--restart=unless-stopped", "-p", "6379:6379", "-p", "9380:9380",
                         "-p", "7380:7380", "-p", "7380:7380/udp", "-v", "redis:/data", "-v", "azimuth:/var/lib/azimuth",
                         "-v", f"{folder}/cluster.toml:/etc/azimuth/azimuth.toml:ro",
                         "-v", f"{key}:/run/secrets/cluster.key:ro", "-e", "AZIMUTH_PASSWORD=x",
@@ -173,14 +177,16 @@ def it_runs_on_three_machines(stage: Stage) -> None:
                         "azimuth-redis")
         with Writers(lab.box, [(each.ip, 6379) for each in machines.values()], "x", clients=3) as writers:
             for machine in machines.values():
+                wait_patiently(all_are_synced, "all three members are in sync")
                 machine.power_off()
                 writers.wait_for_writes()
                 machine.power_on()
-                wait_patiently(lambda: machine.succeeds("docker", "exec", "redis", "azimuth", "status", "--ready"),
-                               "it is back")
+            wait_patiently(all_are_synced, "all three members are in sync")
         print(f"       each machine loses power in turn: {writers}", flush=True)
     finally:
         for machine in machines.values():
+            if machine.is_on:
+                machine.run("sh", "-c", "docker rm --force $(docker ps --all --quiet)", check=False)
             machine.power_off()
             shutil.rmtree(machine.folder, ignore_errors=True)
 
