@@ -1,0 +1,154 @@
+"""A cluster over several regions on one machine: each node in a network namespace, joined by lines (line.c).
+
+    with Regions(stage, voters=["eu1", "eu2", "eu3"], readers=["ap1"], sidecars=["ap1s"]) as cluster:
+        cluster.shape("ap", round_trip_ms=250, loss=0.05)
+        cluster["ap1"].client()
+
+A node's name is its region, the number of its zone and any letters. Lines begin without delay, so that a cluster forms
+quickly. Owned by the test's main thread; nothing of the machine's own network is touched.
+"""
+import argparse
+import contextlib
+import fcntl
+import functools
+import os
+import pathlib
+import re
+import struct
+import subprocess
+import sys
+from collections.abc import Callable, Sequence
+from typing import Any
+
+import netns
+import harness
+from cluster import Cluster
+from harness import Stage, wait_until
+
+SUBNET = "10.78.0"
+TUNSETIFF, IFF_TUN_NO_PI = 0x400454CA, 0x1001
+
+
+def zone_of(name: str) -> tuple[str, str]:
+    """("eu1", "eu") for "eu1" and for "eu1s"."""
+    found = re.fullmatch(r"(([a-z]+)\d+)[a-z]*", name)
+    assert found, name
+    return found[1], found[2]
+
+
+class Host:
+    """Where one node stands; what netns.Place is on a bridge. `congestion`: of its TCP, as the kernel names it."""
+
+    def __init__(self, name: str, index: int, congestion: str = "") -> None:
+        self.zone = zone_of(name)
+        self.address = f"{SUBNET}.{index + 1}"
+        self.net = netns.Namespace()
+        with self.net.inside():
+            self.device = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
+            fcntl.ioctl(self.device, TUNSETIFF, struct.pack("16sH", b"line", IFF_TUN_NO_PI))
+            netns.ip("address", "add", f"{self.address}/24", "dev", "line")
+            netns.ip("link", "set", "line", "txqueuelen", "10000", "up")
+            if congestion:
+                pathlib.Path("/proc/sys/net/ipv4/tcp_congestion_control").write_text(congestion)
+
+    def close(self) -> None:
+        os.close(self.device)
+        self.net.close()
+
+
+@functools.cache
+def line_program() -> str:
+    program = os.path.join(harness.directory(), "line")
+    subprocess.run(["cc", "-O2", "-o", program, pathlib.Path(__file__).with_name("line.c")], check=True, timeout=120)
+    return program
+
+
+class Regions(Cluster):
+    """With `start`, all nodes run and the first voter leads. Otherwise change their settings, then call up()."""
+
+    def __init__(self, stage: Stage, voters: Sequence[str], readers: Sequence[str] = (), sidecars: Sequence[str] = (),
+                 congestion: str = "", peer_text: str = "", start: bool = True, **options: Any) -> None:
+        super().__init__(stage, members=0, start=False, **options)
+        self.bootstrap, self.peer_text = len(voters), peer_text
+        self.hosts = {name: Host(name, index, congestion) for index, name in enumerate([*voters, *readers, *sidecars])}
+        self.regions = list(dict.fromkeys(host.zone[1] for host in self.hosts.values()))
+        devices = {host.device: self.regions.index(host.zone[1]) for host in self.hosts.values()}
+        self.line = subprocess.Popen([line_program(), *(f"{fd}:{region}" for fd, region in devices.items())], text=True,
+                                     pass_fds=list(devices), stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        with contextlib.suppress(OSError):  # a real line does not wait for the hosts' processors
+            os.setpriority(os.PRIO_PROCESS, self.line.pid, -5)
+        for name, host in self.hosts.items():
+            # A reader expects one more voter than there is, so that it never founds a cluster of its own.
+            self.nodes.append(netns.PlacedNode(self, name, host, member=name not in sidecars, voter=name in voters,
+                                               bootstrap=max(len(voters), 1 if name in voters else 2)))
+        if start:
+            self.up()
+
+    def __getitem__(self, name: str) -> netns.PlacedNode:
+        node: netns.PlacedNode = self.by_id(name)
+        return node
+
+    def seeds(self) -> list[str]:
+        return [f"{node.place.address}:{node.peer_port}" for node in self.nodes if node.member]
+
+    def up(self, but: Sequence[str] = ()) -> None:
+        """Starts all nodes that do not run, `but` those, and waits until they are in sync and the first voter leads."""
+        nodes = [node for node in self.nodes if node.id not in but]
+        for voter in (True, False):
+            starting = [node for node in nodes if node.voter == voter and not node.runs()]
+            for node in starting:
+                node.start()
+            for node in starting:
+                self.wait_synced(node)
+        if self.wait_primary() is not nodes[0]:
+            self.switch_over(nodes[0], nodes[0].id)
+            wait_until(lambda: self.wait_primary() is nodes[0], 30, f"{nodes[0].id} leads")
+            for node in nodes:
+                self.wait_synced(node)
+
+    def wait_synced(self, node: netns.PlacedNode, seconds: float = 60) -> None:
+        page = "/readyz/synced" if node.member else "/readyz"
+        wait_until(lambda: node.get(page)[0] == 200, seconds, f"{node.id} in sync")
+
+    def shape_way(self, source: str, target: str, delay_ms: float = 0, jitter_ms: float = 0, loss: float = 0,
+                  mbit: float = 0, queue_ms: float = 100) -> None:
+        """One direction between two regions. Jitter also reorders; `mbit` 0 is no limit; a full queue drops."""
+        self._ask("shape", source, target, delay_ms * 1e3, jitter_ms * 1e3, loss * 1e6, mbit * 125e3, queue_ms * 1e3)
+
+    def shape(self, region: str, round_trip_ms: float = 0, to: str = "", **way: float) -> None:
+        """Both directions between `region` and `to`, or all others. What is not given is as on a perfect line."""
+        for other in [to] if to else set(self.regions) - {region}:
+            self.shape_way(region, other, round_trip_ms / 2, **way)
+            self.shape_way(other, region, round_trip_ms / 2, **way)
+
+    def cut_off(self, region: str) -> None:
+        """Until the next shape()."""
+        self.shape(region, loss=1)
+
+    def carried(self, source: str, target: str) -> int:
+        """Bytes so far from one region to another, with the headers of IP and TCP."""
+        return self._ask("bytes", source, target)
+
+    def _ask(self, verb: str, source: str, target: str, *numbers: float) -> int:
+        assert self.line.stdin and self.line.stdout
+        way = self.regions.index(source), self.regions.index(target)
+        print(verb, *way, *map(int, numbers), file=self.line.stdin, flush=True)
+        return int(self.line.stdout.readline())
+
+    def stop(self) -> None:
+        try:
+            super().stop()
+        finally:
+            self.line.communicate(timeout=20)
+            for host in self.hosts.values():
+                host.close()
+
+
+def run(doc: str | None, add: Callable[[argparse.ArgumentParser], object] | None = None) -> None:
+    """harness.run() for a program whose tests all need regions."""
+    try:
+        Host("eu1", 0).close()
+    except OSError as error:
+        print(f"skipped: no network namespaces with TUN devices here: {error}")
+        sys.exit(harness.SKIP)
+    harness.run(doc, add)
