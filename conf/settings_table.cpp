@@ -893,8 +893,8 @@ constexpr SettingRow kRows[] = {
     {.section = "reads",
      .key = "lag_bytes_max",
      .field = field<&Settings::reads, &ReadSettings::lag_bytes_max>,
-     .doc = "... and neither is one that is more bytes behind than this, beyond what lag_ms_max "
-            "allows.",
+     .doc = "... and neither is one that is more bytes behind than this. Either limit is enough; "
+            "the level bounded-staleness obeys only its own bound.",
      .least = 0,
      .most = kConfiguredBytesMax},
     {.section = "reads",

@@ -404,6 +404,8 @@ void Leadership::on_message(Instant now, std::string_view from, const GroupMessa
     }
     void operator()(const Claim& got) { m.on_claim(now, from, got); }
     void operator()(const Unreached& got) { m.on_unreached(now, from, got); }
+    void operator()(const AskOffset&) {}
+    void operator()(const HasOffset&) {}
     void operator()(const Grant& got) { m.on_grant(now, from, got); }
     void operator()(const Refuse& got) { m.on_refuse(now, from, got); }
     void operator()(const Probe& got) { m.on_probe(now, from, got); }

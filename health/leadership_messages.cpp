@@ -173,6 +173,10 @@ void fields(Codec& codec, M& m) {
     codec(m.epoch);
   } else if constexpr (kIs<M, HasApplied>) {
     codec(m.position.epoch), codec(m.position.offset);
+  } else if constexpr (kIs<M, AskOffset>) {
+    codec(m.asked_ms);
+  } else if constexpr (kIs<M, HasOffset>) {
+    codec(m.asked_ms), codec(m.position.epoch), codec(m.position.offset);
   } else if constexpr (kIs<M, Claim>) {
     codec(m.promised), codec(m.base.epoch), codec(m.base.offset), codec(m.offset);
     codec(m.primary), codec(m.founding);

@@ -252,10 +252,26 @@ struct Unreached {
   friend bool operator==(const Unreached&, const Unreached&) = default;
 };
 
+// A member asks how far the primary is, to know how old its own replica is (proxy/group/proofs.h).
+struct AskOffset {
+  std::uint64_t asked_ms = 0;  // the member's clock; comes back in the answer
+
+  friend bool operator==(const AskOffset&, const AskOffset&) = default;
+};
+
+// All that was written before the question came lies below `position`.
+struct HasOffset {
+  std::uint64_t asked_ms = 0;
+  Position position;
+
+  friend bool operator==(const HasOffset&, const HasOffset&) = default;
+};
+
 // A release refuses kinds that it does not know, and nothing else.
 using GroupMessage =
     std::variant<Renew, Grant, Refuse, Probe, ProbeReply, Prepare, Promise, Reject, Elected, Wish,
-                 WishResult, BallotOver, TellApplied, HasApplied, Claim, SplitRenew, Unreached>;
+                 WishResult, BallotOver, TellApplied, HasApplied, Claim, SplitRenew, Unreached,
+                 AskOffset, HasOffset>;
 
 std::string encode(const GroupMessage& message);
 // Whether it can be encoded: all that a Renew may say at once does not always fit.

@@ -59,13 +59,19 @@ bool needs_own_connection(const SessionView& session, const CommandRow& row, boo
   return false;
 }
 
+bool holds_history(const Topology& topology, const Member& member) noexcept {
+  return member.readiness == Readiness::kReady ||
+         (member.readiness == Readiness::kDetached && topology.cut_off());
+}
+
 // The gate for one replica: which check failed, or nothing when it may answer.
 std::optional<Reason> gate(const Topology& topology, const SessionView& session,
                            const ReplicaSight& replica) noexcept {
   if (replica.member >= 0 && replica.denied) return Reason::kNoPermission;
   if (replica.member < 0 || !replica.reachable) return Reason::kNotReady;
   const Member& member = topology.members[static_cast<std::size_t>(replica.member)];
-  if (member.readiness != Readiness::kReady && session.consistency != Consistency::kEventual) {
+  if (topology.cut_off() && !needs_no_primary(session.consistency)) return Reason::kNotReady;
+  if (!holds_history(topology, member) && session.consistency != Consistency::kEventual) {
     return Reason::kNotReady;
   }
   GateMarks marks{replica.applied, replica.current, replica.bound, std::nullopt};
@@ -115,10 +121,9 @@ Route decide(const Topology& topology, const SessionView& session, const Command
 
   const Reason near = replica.member == topology.local ? Reason::kReadLocal : Reason::kReadRegion;
   if (topology.vacant()) {
-    const bool any_state_will_do = replica_may && !in_transaction && replica.member >= 0 &&
-                                   replica.reachable &&
-                                   session.consistency == Consistency::kEventual;
-    if (any_state_will_do) return {replica.member, near};
+    if (replica_may && !in_transaction && !gate(topology, session, replica)) {
+      return {replica.member, near};
+    }
     return {-1, Reason::kVacant};
   }
   const auto primary_because = [&](Reason reason) { return Route{topology.primary, reason}; };
@@ -146,7 +151,7 @@ std::vector<int> replicas_for(const Topology& topology, std::string_view zone,
     // Nothing says how far away the other servers of a followed group are.
     const bool near =
         topology.followed ? !zone.empty() && each.zone == zone : each.region == region;
-    return index != topology.primary && each.alive && each.readiness == Readiness::kReady &&
+    return index != topology.primary && each.alive && holds_history(topology, each) &&
            each.answers_alike && near;
   };
   // (While there is no primary nobody follows, and the one next door may still be asked.)
@@ -155,15 +160,16 @@ std::vector<int> replicas_for(const Topology& topology, std::string_view zone,
       (topology.vacant() ? member(topology.local).answers_alike : follows(topology.local))) {
     return {topology.local};
   }
-  if (topology.vacant()) return {};
-  if (topology.local == topology.primary) return {};  // it answers all reads itself
+  if (topology.vacant() && topology.followed) return {};
+  if (!topology.vacant() && topology.local == topology.primary) return {};  // it answers all itself
   std::vector<int> best;
   for (const bool in_zone : {true, false}) {
     for (int i = 0; i < static_cast<int>(topology.members.size()); ++i) {
       if (i != avoided && follows(i) && (!in_zone || member(i).zone == zone)) best.push_back(i);
     }
     // The primary of this zone, before a replica of another one.
-    const bool primary_is_near = !zone.empty() && member(topology.primary).zone == zone;
+    const bool primary_is_near =
+        !topology.cut_off() && !zone.empty() && member(topology.primary).zone == zone;
     if (best.empty() && primary_is_near) return {};
     if (best.empty()) continue;
     std::vector<int> some;

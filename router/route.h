@@ -4,7 +4,7 @@
 //
 // clang-format off
 //   if                                       then               reason
-//   the group is vacant, an eventual read    the replica        read-local, or read-region
+//   cut off, and the level needs no primary  the replica        read-local, or read-region
 //   the group is vacant                      nobody: hold it    vacant
 //   it has one member                        that one           only-node
 //   in MULTI, or watching                    the primary        in-transaction
@@ -24,9 +24,9 @@
 // Levels that promise less skip checks. An unknown command goes to the primary.
 //
 // Invariants: a write is never routed to anyone but the primary; with a vacant group no route but
-// that of an eventual read names a member; the channel depends on the command and the session only,
-// never on the topology. What the gate lets pass here is proved once more where it is read
-// (proxy/data/replica.h). Pure.
+// that of an eventual or bounded-staleness read names a member; the channel depends on the command
+// and the session only, never on the topology. What the gate lets pass here is proved once more
+// where it is read (proxy/data/replica.h). Pure.
 #pragma once
 
 #include <cstdint>
@@ -95,6 +95,10 @@ struct GateMarks {
   std::optional<std::uint64_t> bound;    // that bounded-staleness asks for
   std::optional<std::uint64_t> floor;    // that covers all that the session has done and seen
 };
+// Whether a replica may answer at this level while there is no primary.
+constexpr bool needs_no_primary(Consistency level) noexcept {
+  return level == Consistency::kEventual || level == Consistency::kBoundedStaleness;
+}
 // The check that a ready replica fails at this level; nothing: it may answer.
 std::optional<Reason> read_gate(Consistency level, const GateMarks& marks) noexcept;
 
@@ -113,7 +117,8 @@ Route decide(const Topology& topology, const SessionView& session, const Command
 // follows; else those that do in the zone; else, unless the primary is in this zone, those of the
 // region. At most kReplicasReadMax; nodes with different `salt` come to different ones. The primary
 // is none of them where others are as near: it has the writes, and the reads that only it may
-// answer. Its own node reads at no other. `avoided`: not that one, if it is not next door; -1: any.
+// answer. Its own node reads at no other. While the node is cut off, detached replicas count, too.
+// `avoided`: not that one, if it is not next door; -1: any.
 std::vector<int> replicas_for(const Topology& topology, std::string_view zone,
                               std::string_view region, std::size_t salt, int avoided = -1);
 

@@ -24,7 +24,8 @@ namespace azimuth {
 
 // What the first check of the gate found out about a replica when the snapshot was made: it follows
 // this epoch's primary, its link is up, its first sync is over, it is nearly current.
-enum class Readiness : std::uint8_t { kNotReady, kReady };
+// kDetached: it was all that and has lost its link, but still holds what it had applied.
+enum class Readiness : std::uint8_t { kNotReady, kReady, kDetached };
 
 struct Member {
   std::string id;
@@ -60,6 +61,8 @@ struct Topology {
   // Taken out of the group by an operator: their Redises get nothing from this node's.
   std::vector<std::string> removed = {};
   std::string why;       // there is no primary, for people; empty: not known
+  // A sidecar still takes the primary for alive, but no member of its region hears from it.
+  bool region_cut_off = false;
   bool holding = false;  // this node leads and is about to step down: nothing new is begun here
   // This node's Redis follows this epoch, and may feed the Redises of other members; 0: it may not.
   std::uint64_t fed_epoch = 0;
@@ -83,6 +86,8 @@ struct Topology {
   std::shared_ptr<const ShardMap> shards = {};
 
   bool vacant() const noexcept { return primary < 0; }
+  // Only a replica can answer a read now.
+  bool cut_off() const noexcept { return vacant() || region_cut_off; }
   // Null while vacant.
   const Member* primary_member() const noexcept {
     return vacant() ? nullptr : &members[static_cast<std::size_t>(primary)];

@@ -41,4 +41,19 @@ std::optional<std::uint64_t> Freshness::needed(std::uint64_t epoch, std::uint64_
   return at(young - 1).offset;
 }
 
+std::optional<std::uint64_t> Freshness::current(std::uint64_t epoch, std::uint64_t now_ms,
+                                                std::uint64_t ms_max,
+                                                std::uint64_t bytes_max) const noexcept {
+  const std::optional<std::uint64_t> by_age = needed(epoch, now_ms, ms_max);
+  if (!by_age) return std::nullopt;
+  return std::max(*by_age, at(0).offset - std::min(at(0).offset, bytes_max));
+}
+
+std::optional<Freshness::Proof> Freshness::reached(Position applied) const noexcept {
+  for (std::size_t age = 0; age < count_ && applied.epoch == epoch_; ++age) {
+    if (at(age).offset <= applied.offset) return at(age);
+  }
+  return std::nullopt;
+}
+
 }  // namespace azimuth

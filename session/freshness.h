@@ -18,18 +18,27 @@ namespace azimuth {
 
 class Freshness {
  public:
-  // The primary, asked at `asked_ms`, had got as far as `position`. In the order of questions.
+  struct Proof {
+    std::uint64_t asked_ms = 0;
+    std::uint64_t offset = 0;
+  };
+
+  // The primary, asked at `asked_ms`, had got as far as `position`. A proof that is not younger than
+  // those before it is dropped.
   void add(std::uint64_t asked_ms, Position position) noexcept;
   // The offset of `epoch` that must have been applied where a read at `now_ms` is to show nothing
   // older than `bound_ms`. Nothing: no proof is that young.
   std::optional<std::uint64_t> needed(std::uint64_t epoch, std::uint64_t now_ms,
                                       std::uint64_t bound_ms) const noexcept;
+  // The same for a replica that is nearly current: it is within both limits, `ms_max` of age and
+  // `bytes_max` behind the youngest proof.
+  std::optional<std::uint64_t> current(std::uint64_t epoch, std::uint64_t now_ms,
+                                       std::uint64_t ms_max,
+                                       std::uint64_t bytes_max) const noexcept;
+  // The youngest proof of which all is `applied`.
+  std::optional<Proof> reached(Position applied) const noexcept;
 
  private:
-  struct Proof {
-    std::uint64_t asked_ms = 0;
-    std::uint64_t offset = 0;
-  };
   const Proof& at(std::size_t age) const noexcept {  // 0: the youngest
     return proofs_[(next_ + proofs_.size() - 1 - age) % proofs_.size()];
   }

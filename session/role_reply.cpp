@@ -57,8 +57,9 @@ std::optional<ReplicaRole> replica_role(std::string_view role) noexcept {
   return found;
 }
 
-void ReadGate::require(std::uint64_t at_least, bool any_will_do) noexcept {
+void ReadGate::require(std::uint64_t at_least, bool any_will_do, bool detached_will_do) noexcept {
   offset = std::max(offset, at_least);
+  if (!any_will_do) detached = detached_will_do && (any || detached);
   any = any && any_will_do;
 }
 
@@ -69,7 +70,8 @@ GateVerdict judge(std::string_view role, const ReadGate& gate, std::uint16_t por
   if (!found) return {};
   const bool follows = found->connected && found->port == port && found->offset >= 0 &&
                        static_cast<std::uint64_t>(found->offset) >= gate.offset;
-  if (!follows) return {gate.any, std::nullopt};
+  const bool detached = !found->connected && found->port == port;
+  if (!follows) return {gate.any || (gate.detached && detached), std::nullopt};
   return {true, static_cast<std::uint64_t>(found->offset)};
 }
 

@@ -32,7 +32,10 @@ std::optional<ReplicaRole> replica_role(std::string_view role) noexcept;
 struct ReadGate {
   std::uint64_t offset = 0;  // applied at least
   bool any = true;           // whatever state it shows will do
-  void require(std::uint64_t at_least, bool any_will_do) noexcept;
+  // A replica of this epoch that has lost its link will do, too. Its ROLE names no offset then, so
+  // its node vouches for that (Readiness::kDetached).
+  bool detached = false;
+  void require(std::uint64_t at_least, bool any_will_do, bool detached_will_do = false) noexcept;
 };
 
 struct GateVerdict {

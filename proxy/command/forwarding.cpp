@@ -69,6 +69,22 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   return &worker.backend().pool().shared(*client.identity, role);
 }
 
+// Whether a write may follow in the pipeline of a client that has mixed reads and writes before.
+// Where a replica could answer the reads, that is worth a look at what has arrived.
+bool may_mix(Worker& worker, Client& client, const Request& request) {
+  if (!request.more || !worker.backend().replica().there()) return request.more;
+  RequestFrame frame;
+  ProtocolError error;
+  const char* const end = request.behind.data() + request.behind.size();
+  for (const char* p = request.behind.data(); p != end; p += frame.size) {
+    if (frame_request(p, end, kAuthenticatedLimits, frame, error) != FrameStatus::kComplete) break;
+    const CommandRow* const row = find_command(frame.args[0]);
+    if (row == nullptr || worker.backend().plain_role(*row) != Role::kReads) return true;
+  }
+  client.mixed_credit = 0;
+  return false;
+}
+
 // Tells a session, once, when it comes to a key where a merge has let a later write stand. A read
 // always gets the error; a write is treated as after any loss, since job queues do not retry it.
 std::optional<Step> tell_of_later_write(Worker& worker, Client& client, const Request& request,
@@ -153,7 +169,8 @@ Step forward_plain(Worker& worker, Client& client, const Request& request, const
   }
   if (upstream == nullptr || (client.inflight == 0 && !client.pinned())) {
     if (upstream != nullptr) worker.backend().pool().take_back(client);  // no longer pinned
-    upstream = pick(worker, client, row, request.bytes.size(), request.more);
+    const bool more = client.mixed_credit != 0 && may_mix(worker, client, request);
+    upstream = pick(worker, client, row, request.bytes.size(), more);
     if (upstream == nullptr) return Step::kWait;
   }
   if (client.inflight >= kClientInflightMax && !drained_or_wait(client)) return Step::kWait;
@@ -308,6 +325,8 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
     return passes ? StreamDecision::kStream : StreamDecision::kGather;
   }
   if (worker.backend().login().lets(client) != true || !may_stream(row))
+    return StreamDecision::kGather;
+  if (row != nullptr && worker.backend().replica().may_take(client, *row, needed))
     return StreamDecision::kGather;
   if (row == nullptr && !find_real_name(worker, client, args, row)) return StreamDecision::kWait;
   if (name_unclear() || !may_stream(row) || (row != nullptr && is_local_only(*row))) {

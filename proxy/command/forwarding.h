@@ -17,6 +17,7 @@ struct Request {
   std::string_view bytes;
   const BlockRef& block;  // holds `bytes`; empty if they lie elsewhere
   bool more;              // the client has sent more behind it
+  std::string_view behind = {};  // that, if it is at hand
 
   // The first few arguments; all_args() has the rest.
   std::span<const std::string_view> args() const { return {frame.args.data(), frame.stored}; }

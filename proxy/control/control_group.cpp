@@ -54,6 +54,11 @@ void Control::make_group(Membership membership) {
       worker.post([delay_us](Worker& each) { each.backend().pace().set_own(delay_us); });
     });
   };
+  hooks.on_proof = [this](Instant asked, Position position) {
+    for_each_live_worker([=](Worker& worker) {
+      worker.post([=](Worker& each) { each.backend().replica().on_proof(asked, position); });
+    });
+  };
   hooks.on_elsewhere = [this](const std::set<std::string>& nodes) {
     syncs_->on_elsewhere(clock_now(), nodes);
   };

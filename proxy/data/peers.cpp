@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "proxy/data/worker.h"
+#include "proxy/peer/proof_note.h"
 
 namespace azimuth {
 
@@ -17,6 +18,12 @@ Peers::Peers(Worker& worker) : worker_(worker) {
     relays_->set_on_copy([&](const CopyNews& news) { process.on_copy(worker.index(), news); });
     relays_->set_askers([this](const SocketAddress& redis) {
       return asker(redis, worker_.settings().redis->address);
+    });
+    relays_->set_proofs([&](std::string_view note) {
+      // The turn may have begun before the question was asked, and an age is rounded up.
+      const uint64_t now_ms = uv_hrtime() / 1'000'000 + 1;
+      return answer_proof_question(note, backend.replica().freshness(), process.applied.get(),
+                                   now_ms);
     });
     apply_settings();
   }
@@ -83,10 +90,11 @@ void Peers::set_topology(const Topology& topology, const Target& before, const T
   relays_->refuse(StreamKind::kCommands, ended);
   relays_->refuse(StreamKind::kTunnel, ended);
   relays_->refuse_tunnels_of(topology.removed);
-  const bool readable =
-      topology.local >= 0 && topology.local != topology.primary &&
-      topology.members[static_cast<size_t>(topology.local)].readiness == Readiness::kReady;
-  relays_->set_reads_epoch(readable ? topology.epoch : 0);
+  const Readiness own = topology.local >= 0 && topology.local != topology.primary
+                            ? topology.members[static_cast<size_t>(topology.local)].readiness
+                            : Readiness::kNotReady;
+  relays_->set_reads_epoch(own != Readiness::kNotReady ? topology.epoch : 0,
+                           own == Readiness::kDetached, topology.vacant());
 }
 
 void Peers::on_tick() {

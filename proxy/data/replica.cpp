@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <random>
 
+#include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/data/worker.h"
 #include "router/spread.h"
@@ -17,6 +18,8 @@ constexpr uint64_t kIdleAfterMs = 2000;
 constexpr uint64_t kEpochWaitMs = 1000;
 // How long a remote replica is avoided after it failed to answer.
 constexpr uint64_t kAvoidMs = 1000;
+// How long a read waits for a replica's first answer if the primary is in another region.
+constexpr uint64_t kFarPatienceMs = 500;
 // A primary that has owed a reply for this long is busy, and is sent no TOUCH.
 constexpr uint32_t kBusyUs = 20'000;
 // How long a user who may not TOUCH is not tried again.
@@ -34,6 +37,7 @@ Replica::Replica(Backend& backend)
     : worker_(backend.worker()), backend_(backend), sample_(std::random_device()()) {
   uv_timer_init(worker_.loop(), &timer_);
   timer_.data = this;
+  started_ms_ = uv_hrtime() / 1'000'000 + 1;
 }
 
 bool Replica::there() const {
@@ -91,22 +95,37 @@ void Replica::set_topology(const Topology& topology) {
     move(seat, std::move(next));
   }
   home_ = static_cast<uint8_t>(std::find(places_.begin(), places_.end(), first) - places_.begin());
-  on_applied();
+  on_news();
 }
 
 void Replica::move(uint8_t seat, Place place) {
   places_[seat] = std::move(place);
   reported_offsets_[seat] = 0;
   ++generation_;
+  generation_ms_ = uv_hrtime() / 1'000'000 + 1;
   const std::vector<ReplicaUpstream*> all = connections_;  // some may close
   for (ReplicaUpstream* each : all) {
     if (each->seat() == seat) each->leave();
   }
 }
 
-void Replica::on_lost(uint8_t seat, bool failed) {
+void Replica::on_proof(Instant asked, Position position) {
+  const auto age_ms = static_cast<uint64_t>((clock_now() - asked).ms) + 1;
+  if (age_ms < worker_.now_ms()) freshness_.add(worker_.now_ms() - age_ms, position);
+}
+
+void Replica::on_news() {
+  for (Waiter& each : waiters_) {
+    if (each.for_news) each.until_ms = 0;
+  }
+  on_applied();
+}
+
+void Replica::on_lost(uint8_t seat, bool failed, uint64_t heard_ms) {
   ++generation_;
-  if (!failed || places_[seat].near || !there(seat)) return;
+  generation_ms_ = std::max(generation_ms_, heard_ms + kTendMs);  // the turn's clock lags
+  on_news();
+  if (!failed || places_[seat].near || !there(seat) || backend_.topology().cut_off()) return;
   avoided_ = places_[seat].member;
   avoided_until_ms_ = worker_.now_ms() + kAvoidMs;
   choose_anew_ = true;  // on the timer: the caller is still closing a connection
@@ -140,13 +159,16 @@ ReplicaSight Replica::sight(const Client& client, uint8_t seat, const Scope::Sig
   if (places_[seat].near && now >= worker_.process().lease.reads_until_ms) [[unlikely]]
     sight.reachable = sight.reachable && backend_.topology().vacant();
   // A read must be retained, to be repeated at the primary if the replica fails.
-  sight.too_long = bytes > kRetainedRequestBytesMax;
+  sight.too_long = bytes > kReplicaReadBytesMax;
   if (!sight.too_long && sight.reachable) sight.reachable = upstream->can_retain(bytes);
   sight.applied = applied(seat);
   if (shared.replica == places_[seat].key) sight.applied = std::max(sight.applied, shared.applied);
-  if (upstream != nullptr && !upstream->vouched()) return sight;
-  sight.current = freshness_.needed(epoch_, now, settings.reads.lag_ms_max);
-  if (sight.current) *sight.current -= std::min(*sight.current, settings.reads.lag_bytes_max);
+  if (upstream != nullptr && !upstream->vouched() && !backend_.topology().cut_off()) {
+    if (!upstream->stamped_offset()) return sight;
+    sight.applied = *upstream->stamped_offset();
+  }
+  sight.current =
+      freshness_.current(epoch_, now, settings.reads.lag_ms_max, settings.reads.lag_bytes_max);
   // A bound in writes cannot be checked here: only the primary knows its current count.
   if (client.session.consistency == Consistency::kBoundedStaleness &&
       !client.session.bound_in_writes) {
@@ -196,8 +218,12 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   const bool in_flight = client.inflight != 0;
   // Replies are outstanding elsewhere (I7), perhaps on a connection retired for a slow reader.
   if (in_flight && client.upstream != connection(client, seat_of(*client.upstream))) return nullptr;
-  const Scope::Sight shared = Floors::shared_sight(client);
-  const SessionView view = backend_.floors().view_of(client, shared);
+  Scope::Sight shared = Floors::shared_sight(client);
+  SessionView view = backend_.floors().view_of(client, shared);
+  if (view.untagged && !in_flight && complete_floor(client)) [[unlikely]] {
+    shared = Floors::shared_sight(client);
+    view = backend_.floors().view_of(client, shared);
+  }
   const Pick pick = this->pick(client, &row, view, shared, false, bytes);
   const Reason reason = pick.route.reason;
   if (there() && row.place == azimuth::Place::kAnywhere) {
@@ -210,6 +236,7 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
                                : std::min(tightest_bound_ms_, client.session.staleness_bound);
     }
     start_timer();
+    if (!goes_to_replica(pick) && !in_flight && wait_for_replica(client, pick)) return nullptr;
   }
   // Adopt the scope's floor as of the read's arrival, so that a wait has a fixed goal.
   if (!view.untagged) client.session.floor = view.floor;
@@ -228,19 +255,85 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   ReplicaUpstream& upstream = *connection(client, pick.seat);
   if (in_flight && client.upstream != &upstream)
     return nullptr;  // a retired connection still owes it replies
+  require(client, pick, view.floor);
+  return &upstream;
+}
+
+void Replica::require(Client& client, const Pick& pick, const Position& floor) {
+  const Consistency level = client.session.consistency;
   // No floor records this read. Mark the floor incomplete, in case the client changes its level.
-  if (several() && !minds_floor(view.consistency)) client.sightings = 0;
+  if (several() && !minds_floor(level)) client.sightings = 0;
   client.seat = pick.seat;
-  const bool any = client.session.consistency == Consistency::kEventual;
+  const bool any = level == Consistency::kEventual;
   uint64_t offset = 0;
-  if (client.session.consistency == Consistency::kBoundedStaleness) {
+  if (level == Consistency::kBoundedStaleness) {
     offset = *pick.seen.bound;
   } else if (!any) {
-    const uint64_t floor = minds_floor(view.consistency) ? view.floor.offset : 0;
-    offset = std::max(floor, *pick.seen.current);
+    offset = std::max(minds_floor(level) ? floor.offset : 0, *pick.seen.current);
   }
-  upstream.require(offset, any);
-  return &upstream;
+  connection(client, pick.seat)->require(offset, any, backend_.topology().cut_off());
+}
+
+// A proof that was asked for after something was shown lies beyond it, as the primary's next
+// answer would. That covers the reads of earlier generations, and what this node had shown before
+// it was started anew. True: it has covered one of them.
+bool Replica::complete_floor(Client& client) {
+  if (!client.tagged || !there() || !minds_floor(client.session.consistency)) return false;
+  bool covered = false;
+  if (client.scope != nullptr && client.session.scope == SessionScope::kNode &&
+      !client.scope->sight().whole && client.scope->last() == 1) {
+    const std::optional<uint64_t> offset = freshness_.needed(epoch_, started_ms_, 0);
+    if (offset) client.scope->place({epoch_, *offset}, 0, 1);
+    covered = offset.has_value();
+  }
+  Position& floor = client.session.floor;
+  if (client.sightings == generation_ || client.sightings == 0) return covered;
+  const std::optional<uint64_t> offset = freshness_.needed(epoch_, generation_ms_, 0);
+  if (!offset || (floor != Position{} && floor.epoch != epoch_)) return covered;
+  floor = std::max(floor, Position{epoch_, *offset});
+  client.sightings = generation_;
+  return true;
+}
+
+// A connection to the replica, and its first answer, are nearer than the primary. Without a
+// primary they are all there is to wait for. True: the client waits.
+bool Replica::wait_for_replica(Client& client, const Pick& pick) {
+  const Topology& topology = backend_.topology();
+  const Consistency level = client.session.consistency;
+  if (!there(pick.seat) || pick.seen.too_long || pick.seen.denied || topology.followed ||
+      level == Consistency::kStrong || (minds_floor(level) && !client.tagged) ||
+      (topology.cut_off() && !needs_no_primary(level))) {
+    return false;
+  }
+  auto& upstream = static_cast<ReplicaUpstream&>(
+      backend_.pool().shared(*client.identity, Role::kReplica, pick.seat));
+  const std::optional<uint64_t> since_ms = upstream.prepare(topology.cut_off());
+  if (!since_ms) return false;
+  uint64_t patience_ms = worker_.settings().hold.timeout_ms;
+  if (!topology.cut_off()) {
+    const bool far = topology.primary_member()->region != worker_.settings().node.region;
+    patience_ms = far ? kFarPatienceMs : kReplicaSilenceMsMax;
+  }
+  if (worker_.now_ms() >= *since_ms + patience_ms) return false;
+  client.wait = Wait::kApplied;
+  waiters_.push_back({client.self, {}, *since_ms + patience_ms, pick.seat, true});
+  return true;
+}
+
+bool Replica::may_take(const Client& client, const CommandRow& row, uint64_t bytes) const {
+  return row.place == azimuth::Place::kAnywhere && bytes <= kReplicaReadBytesMax && there() &&
+         !client.pinned() && !backend_.is_strong(client);
+}
+
+ReplicaUpstream* Replica::substitute(Client& client, const CommandRow* row, size_t bytes) {
+  if (!there() || !needs_no_primary(client.session.consistency)) return nullptr;
+  last_read_ms_ = worker_.now_ms();  // so that the connection is made, and tended
+  last_reader_ = client.identity;
+  start_timer();
+  const Pick pick = this->pick(client, row, backend_.floors().view_of(client, {}), {}, false, bytes);
+  if (!goes_to_replica(pick)) return nullptr;
+  require(client, pick, {});
+  return connection(client, pick.seat);
 }
 
 void Replica::count_followers(const Client& client, const Upstream& primary, uint32_t reads) {
@@ -298,8 +391,8 @@ void Replica::on_applied() {
   std::erase_if(waiters_, [&](const Waiter& each) {
     Client* const waiting = worker_.client(each.client);
     if (waiting == nullptr || waiting->wait != Wait::kApplied) return true;
-    const bool over = now >= each.until_ms || each.floor.epoch < epoch_;
-    if (!over && !has_reached(each.seat, each.floor)) return false;
+    const bool may_go_on = each.floor.epoch < epoch_ || has_reached(each.seat, each.floor);
+    if (now < each.until_ms && (each.for_news || !may_go_on)) return false;
     worker_.clients().resume(*waiting);
     return true;
   });
@@ -381,13 +474,18 @@ void Replica::ask_for_proof() {
         static_cast<ReplicaUpstream&>(backend_.pool().shared(*reader, Role::kReplica, seat));
     if (!replica.ready()) replica.tend();
     // A remote replica's offset is not pushed, so poll it.
-    if (due && !places_[seat].near && replica.ready()) replica.require(0, true);
+    if (due && !places_[seat].near && replica.ready()) replica.ask_state();
   }
   if (!due) return;
-  Upstream& primary = backend_.pool().shared(*reader, Role::kReads);
-  if (!primary.ready()) return;
   asked_ms_ = now;
-  primary.ask_offset();
+  // The members' proofs will do if one of them lasts until the next has come.
+  uint32_t bound_ms = worker_.settings().reads.lag_ms_max;
+  if (tightest_bound_ms_ != 0) bound_ms = std::min(bound_ms, tightest_bound_ms_);
+  const bool proved = !backend_.topology().followed && every == kProofEveryMs &&
+                      freshness_.needed(epoch_, now + 2 * every, bound_ms);
+  if (proved) return;
+  Upstream& primary = backend_.pool().shared(*reader, Role::kReads);
+  if (primary.ready()) primary.ask_offset();
 }
 
 }  // namespace azimuth

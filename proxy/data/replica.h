@@ -10,8 +10,8 @@
 //   - How far it has applied the primary's history, at least. The tap pushes this
 //     (base/applied.h); other nodes' replicas say it with their answers. It decides where a read
 //     is worth trying, and wakes reads that wait for their floor.
-//   - How old that state is. The primary is asked for its offset while reads come in
-//     (session/freshness.h).
+//   - How old that state is (session/freshness.h). A member always has proofs of that, and passes
+//     them on to those who read there. Where they will not do, the primary is asked.
 //   - What the replica was when it read. A ROLE goes in front of each batch of reads, on the same
 //     connection. Its answer names the port from which the replica replicates, and each epoch has
 //     a port of its own. This proves that the reads behind it were answered by a replica that was
@@ -24,7 +24,8 @@
 // A session that reads here may have seen more than its floor says. That is harmless as long as it
 // keeps reading here, because a Redis process that follows one primary only moves forward.
 // `generation` counts the moments at which this may have ended; a floor from an older generation
-// is complete again after one answer from the primary. So a session of one connection keeps its
+// is complete again after one answer from the primary, or a later proof.
+// So a session of one connection keeps its
 // seat until the primary has answered it. A session of several connections, whose reads have
 // positions (scopes.h), may read wherever its floor has been applied.
 //
@@ -39,6 +40,7 @@
 #include <string>
 #include <vector>
 
+#include "conf/instant.h"
 #include "proxy/data/client.h"
 #include "proxy/net/socket.h"
 #include "router/read_sample.h"
@@ -50,6 +52,9 @@ namespace azimuth {
 
 class Backend;
 class ReplicaUpstream;
+
+// The longest read that goes to a replica. A copy is kept of each, to ask the primary instead.
+inline constexpr std::size_t kReplicaReadBytesMax = 1 * kMiB;
 
 // Reads of a user who may not TOUCH are not counted for eviction. Sets the time of the next try,
 // which is 0 at first, and logs that once.
@@ -90,6 +95,11 @@ class Replica {
   // Returns the connection for a read of `bytes`, and counts the reason. Null: the read goes to the
   // primary, or the client now waits briefly (Wait::kApplied) for a replica to reach its floor.
   Upstream* choose(Client& client, const CommandRow& row, std::size_t bytes);
+  // Whether a request of at least `bytes` is worth gathering, because a replica may answer it.
+  bool may_take(const Client& client, const CommandRow& row, std::uint64_t bytes) const;
+  // While the node is cut off: the connection that would now take a read which waits for the
+  // primary, with its gate in place; null if none would.
+  ReplicaUpstream* substitute(Client& client, const CommandRow* row, std::size_t bytes);
   // Counts `reads` that follow earlier requests of the client to the primary, without choose().
   void count_followers(const Client& client, const Upstream& primary, std::uint32_t reads);
   // Where a read would go right now. pick() changes nothing; `row` is null for an unknown command.
@@ -103,11 +113,16 @@ class Replica {
 
   Freshness& freshness() { return freshness_; }
   const Freshness& freshness() const { return freshness_; }
+  // A proof that this member's control thread has got (proxy/group/proofs.h).
+  void on_proof(Instant asked, Position position);
   // The reads that are reported to the primary by TOUCH, for its eviction policy.
   ReadSample& sample() { return sample_; }
   // A connection to the replica has ended, so the next may reach another process. If it `failed` to
   // answer, a remote replica is avoided for a second.
-  void on_lost(std::uint8_t seat, bool failed);
+  // `heard_ms`: when it last sent anything.
+  void on_lost(std::uint8_t seat, bool failed, std::uint64_t heard_ms);
+  // Resumes the clients that wait for a connection to a replica, or for its first answer.
+  void on_news();
   // The replica has reported its offset.
   void on_offset(std::uint8_t seat, std::uint64_t offset);
   // The primary has refused this user's TOUCH.
@@ -134,6 +149,9 @@ class Replica {
   }
   std::vector<Place> places_of(const Topology& topology) const;
   void move(std::uint8_t seat, Place place);
+  void require(Client& client, const Pick& pick, const Position& floor);
+  bool complete_floor(Client& client);
+  bool wait_for_replica(Client& client, const Pick& pick);
   bool has_reached(std::uint8_t seat, const Position& floor) const;
   void wait(Client& client, const CommandRow& row, const SessionView& view,
             const Scope::Sight& shared);
@@ -151,6 +169,9 @@ class Replica {
   // By seat: the highest offset that a remote replica has reported in this epoch.
   std::array<std::uint64_t, kReplicasReadMax> reported_offsets_{};
   std::uint32_t generation_ = 1;
+  // All that was read in earlier generations was read before this.
+  std::uint64_t generation_ms_ = 0;
+  std::uint64_t started_ms_ = 0;
   int avoided_ = -1;
   std::uint64_t avoided_until_ms_ = 0;
   bool choose_anew_ = false;
@@ -166,7 +187,8 @@ class Replica {
     ClientRef client;
     Position floor;
     std::uint64_t until_ms;
-    std::uint8_t seat;  // kNoSeat: any will do
+    std::uint8_t seat;      // kNoSeat: any will do
+    bool for_news = false;  // instead of for `floor`
   };
   std::vector<Waiter> waiters_;
   std::vector<ReplicaUpstream*> connections_;

@@ -5,12 +5,17 @@
 
 #include "proxy/base/log.h"
 #include "proxy/data/worker.h"
+#include "proxy/peer/proof_note.h"
 
 namespace azimuth {
 namespace {
 
 // Less than a redis-server takes to connect to another primary and load a copy from it.
 constexpr uint32_t kUngatedUsMax = 2000;
+
+SharedUpstream& reads_at_primary(Backend& backend, Identity& identity) {
+  return static_cast<SharedUpstream&>(backend.pool().shared(identity, Role::kReads));
+}
 
 }  // namespace
 
@@ -25,13 +30,48 @@ void ReplicaUpstream::dial() {
 void ReplicaUpstream::on_greeting(Greeting greeting, const std::string& reply) {
   greeting == Greeting::kAccepted ? become_ready() : lost(error_text(reply), false);
   denied_ = greeting == Greeting::kWrongPassword || greeting == Greeting::kNeedsLogin;
+  if (!ready()) return;
+  failed_ = false;
+  wanted_since_ms_ = 0;
+  backend_.replica().on_news();
+}
+
+std::optional<uint64_t> ReplicaUpstream::prepare(bool insist) {
+  const uint64_t now_ms = worker_.now_ms();
+  if (!ready()) {
+    if (wanted_since_ms_ == 0) wanted_since_ms_ = now_ms;
+    tend();
+    return failed_ && !insist ? std::nullopt : std::optional(wanted_since_ms_);
+  }
+  const bool pushed = place_.near && vouched();
+  if (!pushed && now_ms - state_asked_ms_ > 2 * kProofEveryMs) {
+    ask_state();
+    state_owed_ = true;
+  }
+  return state_owed_ ? std::optional(state_asked_ms_) : std::nullopt;
+}
+
+// The member answers the note at once, so that has arrived when the gate behind it is answered.
+void ReplicaUpstream::ask_state() {
+  if (!state_owed_) state_asked_ms_ = worker_.now_ms();
+  if (path_.stream() != nullptr) path_.stream()->note(proof_question(worker_.now_ms()));
+  require(0, true);
+}
+
+void ReplicaUpstream::on_proofs(std::string_view note) {
+  const std::optional<PassedProofs> passed = decode_proofs(note, worker_.now_ms());
+  if (!passed || passed->applied.epoch != place_.epoch || retired()) return;
+  for (const Freshness::Proof& each : {passed->reached, passed->youngest}) {
+    backend_.replica().freshness().add(each.asked_ms, {place_.epoch, each.offset});
+  }
+  backend_.replica().on_offset(seat_, passed->applied.offset);
 }
 
 // --- gates and positions -----------------------------------------------------------------------
 
-void ReplicaUpstream::require(uint64_t offset, bool any) {
+void ReplicaUpstream::require(uint64_t offset, bool any, bool detached) {
   if (needs_gate()) {
-    gates_.require(offset, any, worker_.now_us());
+    gates_.require(offset, any, worker_.now_us(), detached);
   } else if (!any) {
     ungated_series_ = vouched_series_;
     ungated_end_ = RequestQueue::kNoFence;  // until the batch ends
@@ -52,7 +92,7 @@ void ReplicaUpstream::flush() {
 
 void ReplicaUpstream::take_answer(const Entry& question, const std::string& text) {
   if (question.topic != Topic::kGate) return place_reads(text);
-  if (vouched_series_ != 0 && vouched_series_ != stamps_.series()) doubt();
+  if (stamped_offset_ && stamped_series_ != stamps_.series()) doubt();
   const std::optional<uint64_t> applied = check_gate(text);
   if (ready() && queue_.has_stand_in()) applied ? vouch(*applied, question.start_us) : doubt();
 }
@@ -63,10 +103,13 @@ std::optional<uint64_t> ReplicaUpstream::check_gate(std::string_view role) {
   if (verdict.applied && !retired()) backend_.replica().on_offset(seat_, *verdict.applied);
   if (verdict.open) {
     sample_reads();
+    if (std::exchange(state_owed_, false)) backend_.replica().on_news();
     return verdict.applied;
   }
   worker_.metrics().gates_closed.add();
-  lost("its gate is closed", role.starts_with("-NOPERM"));  // which is not the replica's fault
+  const bool denied = role.starts_with("-NOPERM");  // which is not the replica's fault
+  lost("its gate is closed", denied);
+  failed_ = !denied;
   return std::nullopt;
 }
 
@@ -129,6 +172,8 @@ void ReplicaUpstream::take_unstamped(const Entry& question, PositionStamps::Verd
 // had begun. So once the replica has applied that much, every report is true of it.
 void ReplicaUpstream::vouch(uint64_t applied, uint32_t asked_us) {
   gate_asked_us_ = asked_us;
+  stamped_offset_ = applied;
+  stamped_series_ = stamps_.series();
   if (following_since_ms_ == 0) following_since_ms_ = worker_.now_ms() + 1;
   if (vouched()) return;
   const auto written = backend_.replica().freshness().needed(place_.epoch, following_since_ms_, 0);
@@ -138,6 +183,7 @@ void ReplicaUpstream::vouch(uint64_t applied, uint32_t asked_us) {
 void ReplicaUpstream::doubt() {
   gates_.doubt();
   following_since_ms_ = vouched_series_ = 0;
+  stamped_offset_.reset();
 }
 
 void ReplicaUpstream::seek_vouching(uint64_t now_ms) {
@@ -176,22 +222,25 @@ const char* ReplicaUpstream::consume_next(const BlockRef& block, const char* p, 
 // --- falling back on the primary ---------------------------------------------------------------
 
 // The error may be the replica's own: a narrower ACL, an older release, data that is still loading.
-// Only WRONGTYPE follows from the data alone.
+// Only WRONGTYPE follows from the data alone. Where there is no primary to ask, a verdict on the
+// command stands, too.
 void ReplicaUpstream::judge_error(const std::string& error) {
   Client* const client = worker_.client(queue_.front().client);
   if (client == nullptr) return;
-  if (!error.starts_with("-WRONGTYPE ")) return move_to_primary(*client);
+  const bool stands =
+      backend_.topology().cut_off() && (error.starts_with("-ERR ") || error.starts_with("-NOPERM "));
+  if (!stands && !error.starts_with("-WRONGTYPE ")) return move_to_primary(*client);
   if (!queue_.front().silent) worker_.clients().reply(*client, error);
 }
 
 void ReplicaUpstream::move_to_primary(Client& client) {
-  Upstream& primary = backend_.pool().shared(*identity_, Role::kReads);
+  SharedUpstream& primary = reads_at_primary(backend_, *identity_);
   client.upstream = &primary;
   queue_.for_each([&](Entry& entry, std::string_view request) {
     if (entry.client != client.self) return;
     const Salvaged moved{entry, std::string(request)};
     entry.client = ClientRef();  // the reply that comes here is dropped
-    primary.take_over(moved);
+    primary.take_from_replica(moved);
   });
 }
 
@@ -218,15 +267,17 @@ void ReplicaUpstream::lost(std::string_view why, bool planned) {
   connector_.back_off(worker_.now_ms(), worker_.random());
   gates_.clear();
   doubt();
-  denied_ = false;
+  denied_ = state_owed_ = false;
+  failed_ = true;
+  state_asked_ms_ = 0;
   sampled_end_ = ungated_end_ = 0;
-  backend_.replica().on_lost(seat_, was_ready && !planned);
-  Upstream& primary = backend_.pool().shared(*identity_, Role::kReads);
+  backend_.replica().on_lost(seat_, was_ready && !planned, heard_ms_);
+  SharedUpstream& primary = reads_at_primary(backend_, *identity_);
   for (const Salvaged& each : salvage_outstanding(false)) {
     Client* const client = worker_.client(each.entry.client);
     if (client == nullptr) continue;
     client->upstream = &primary;
-    primary.take_over(each);
+    primary.take_from_replica(each);
   }
   primary.deliver_canned();
   resume_waiting();
@@ -239,8 +290,10 @@ void ReplicaUpstream::tend() {
   const uint64_t now_ms = worker_.now_ms();
   if (connector_.timed_out(now_ms)) return lost("connect timed out", false);
   if (connector_.may_retry(now_ms) && backend_.replica().there(seat_) && wanted()) return connect();
-  // Leaving in the middle of a reply would cut its client, so that gets more time.
-  const uint64_t silence_ms = in_reply() ? kLinkSilentMsMax : kReplicaSilenceMsMax;
+  // Leaving in the middle of a reply would cut its client, so that gets more time. So does a
+  // replica that no primary can stand in for.
+  const bool patient = in_reply() || backend_.topology().cut_off();
+  const uint64_t silence_ms = patient ? kLinkSilentMsMax : kReplicaSilenceMsMax;
   const bool owes = !paused() && front_age_us() > silence_ms * 1000;
   if (owes && now_ms - heard_ms_ > silence_ms) return lost("it is silent", false);
   seek_vouching(now_ms);
@@ -251,7 +304,7 @@ void ReplicaUpstream::on_tick(uint64_t now_ms) {
   // While reads come, Replica's own timer does this, and knows whether the worker itself was late.
   if (!backend_.replica().awake()) tend();
   if (!long_unused(now_ms)) return;
-  backend_.replica().on_lost(seat_, false);  // the next connection may reach another process
+  backend_.replica().on_lost(seat_, false, heard_ms_);  // the next may reach another process
   close();
 }
 

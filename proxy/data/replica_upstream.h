@@ -21,14 +21,24 @@ namespace azimuth {
 class ReplicaUpstream final : public SharedUpstream {
  public:
   ReplicaUpstream(Backend& backend, Identity& identity, uint8_t seat)
-      : SharedUpstream(backend, identity, Role::kReplica), seat_(seat) {}
+      : SharedUpstream(backend, identity, Role::kReplica), seat_(seat) {
+    queue_.set_copy_bytes_max(kReplicaReadBytesMax);
+  }
 
   uint8_t seat() const { return seat_; }
   const ReadGates& gates() const { return gates_; }
   // See ReadGates::require.
-  void require(uint64_t offset, bool any);
+  void require(uint64_t offset, bool any, bool detached = false);
+  // Asks how far the replica is, and another node's member for its proofs (peer/proof_note.h).
+  void ask_state();
+  // Connects, or asks for the state if that is not known. Returns since when one of these is under
+  // way; Replica::on_news() follows. Nothing: neither is, or the last attempt has failed and the
+  // caller does not `insist`.
+  std::optional<uint64_t> prepare(bool insist);
   // False while stamps have not shown that what is known of the replica holds for this process.
   bool vouched() const { return !queue_.has_stand_in() || vouched_series_ != 0; }
+  // What the last stamp has shown this very process to have applied.
+  std::optional<uint64_t> stamped_offset() const { return stamped_offset_; }
   // The replica refuses the user's login, or nobody may ask it for its position.
   bool denied() const { return denied_; }
   // Only a read of which a copy is kept may come here.
@@ -46,6 +56,7 @@ class ReplicaUpstream final : public SharedUpstream {
  private:
   void dial() override;
   void on_greeting(Greeting greeting, const std::string& reply) override;
+  void on_proofs(std::string_view note) override;
   void note_sent(const Entry& entry) override;
   Moment moment_for(const Entry&) override { return {.from_replica = true}; }
   void take_answer(const Entry& question, const std::string& text) override;
@@ -72,11 +83,17 @@ class ReplicaUpstream final : public SharedUpstream {
   Replica::Place place_;
   ReadGates gates_{queue_};
   bool denied_ = false;
+  bool failed_ = false;           // the last connection, or the attempt at one
+  uint64_t wanted_since_ms_ = 0;  // by a read, while there is no connection; else 0
+  uint64_t state_asked_ms_ = 0;   // on this connection; 0: never
+  bool state_owed_ = false;
   uint64_t sampled_end_ = 0;  // the place in the queue up to which reads have been sampled
 
   // With stamps.
   uint64_t following_since_ms_ = 0;  // when one first showed this epoch's port; 0: not yet
   uint64_t primary_asked_ms_ = 0;
+  std::optional<uint64_t> stamped_offset_;
+  uint64_t stamped_series_ = 0;  // of that stamp
   uint64_t vouched_series_ = 0;  // 0: not vouched()
   uint32_t gate_asked_us_ = 0;   // of the last gate that opened
   uint64_t ungated_series_ = 0;  // the series that must still last when ungated reads are answered

@@ -1,10 +1,76 @@
 #include "proxy/data/shared_upstream.h"
 
+#include <unordered_map>
 #include <unordered_set>
 
 #include "proxy/data/worker.h"
 
 namespace azimuth {
+namespace {
+
+// Of Entry::returns. A replica that keeps turning a read away will not answer it.
+constexpr uint8_t kReturnsMax = 3;
+
+bool may_return(const Client& client, const Entry& entry) {
+  return needs_no_primary(client.session.consistency) && entry.kind == EntryKind::kReply &&
+         entry.row() != nullptr && entry.row()->place == Place::kAnywhere && !entry.answered() &&
+         entry.returns < kReturnsMax;
+}
+
+}  // namespace
+
+void SharedUpstream::take_from_replica(const Salvaged& read) {
+  const Client* const client = worker_.client(read.entry.client);
+  if (client == nullptr || !may_return(*client, read.entry) || !connector_.failing_fast())
+    return take_over(read);
+  if (spared_since_ms_ == 0) spared_since_ms_ = worker_.now_ms();
+  requeue(read);
+}
+
+// Reads that wait here for a primary which is not there go to a replica that may answer them. A
+// client's reads move all or not at all, to keep their order (I7).
+void SharedUpstream::return_to_replica() {
+  struct Owed {
+    bool may = true;
+    size_t bytes = 0;
+    const CommandRow* row = nullptr;
+    Upstream* replica = nullptr;
+  };
+  std::unordered_map<Client*, Owed> clients;
+  for (size_t i = 0; i < queue_.size(); ++i) {
+    Client* const client = worker_.client(queue_[i].client);
+    if (client == nullptr) continue;
+    Owed& owed = clients[client];
+    owed.may = owed.may && client->identity == identity_ && may_return(*client, queue_[i]);
+    owed.bytes += queue_[i].size;
+    owed.row = queue_[i].row();
+  }
+  std::array<size_t, kReplicasReadMax> taken{};  // by seat, and not queued yet
+  bool any = false;
+  for (auto& [client, owed] : clients) {
+    if (!owed.may) continue;
+    ReplicaUpstream* const replica = backend_.replica().substitute(*client, owed.row, owed.bytes);
+    if (replica == nullptr || !replica->can_retain(taken[replica->seat()] + owed.bytes)) continue;
+    taken[replica->seat()] += owed.bytes;
+    owed.replica = replica;
+    any = true;
+  }
+  if (!any) return;
+  for (Salvaged& each : salvage_outstanding(false)) {
+    Client* const client = worker_.client(each.entry.client);
+    Upstream* const replica = client != nullptr ? clients[client].replica : nullptr;
+    if (replica == nullptr) {
+      requeue(each);
+      continue;
+    }
+    ++each.entry.returns;
+    each.entry.start_us = worker_.now_us();
+    client->upstream = replica;
+    replica->take_over(each);
+  }
+  deliver_canned();
+  resume_waiting();
+}
 
 void SharedUpstream::check_front_reads() {
   if (!ready()) return;
@@ -77,6 +143,11 @@ void SharedUpstream::retarget() {
 }
 
 void SharedUpstream::on_tick(uint64_t now_ms) {
+  const bool stranded = role() == Role::kReads && !ready() && !queue_.empty();
+  if (stranded && backend_.topology().cut_off()) return_to_replica();
+  if (queue_.empty() || !connector_.failing_fast()) spared_since_ms_ = 0;
+  if (spared_since_ms_ != 0 && now_ms - spared_since_ms_ > worker_.settings().hold.timeout_ms)
+    answer_all(Canned::kClusterDown);
   Upstream::on_tick(now_ms);
   // While the user reads at a replica, only this connection shows when the primary deletes it.
   const bool watches_user =

@@ -16,6 +16,10 @@ class SharedUpstream : public Upstream {
   SharedUpstream(Backend& backend, Identity& identity, Role role)
       : Upstream(backend, &identity, role) {}
 
+  // take_over() for a read that a replica has not answered. While the node is cut off it is not
+  // refused at once, since it may go back there.
+  void take_from_replica(const Salvaged& read);
+
   void check_front_reads() override;
   void on_redis_back() override;
   void retarget() override;
@@ -27,6 +31,10 @@ class SharedUpstream : public Upstream {
   virtual void move_others(const Client& staying);
 
  private:
+  void return_to_replica();
+
+  // Since when reads wait here although the connector fails fast; 0: none do.
+  uint64_t spared_since_ms_ = 0;
   // Since when a request that cannot be moved has been stuck behind a slow reader; 0: none is.
   uint64_t stuck_since_ms_ = 0;
 };

@@ -175,6 +175,8 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   void dial_far(const SocketAddress& address, const std::string& node, StreamKind kind,
                 uint64_t epoch);
   void on_greeting(Greeting greeting, const std::string& reply) override;
+  // A far node's note, which may hold proofs of freshness.
+  virtual void on_proofs(std::string_view) {}
   void become_ready();
   void fail_greeting(Greeting greeting, const std::string& reply);
   // Closes the path and leaves the queue as it is.

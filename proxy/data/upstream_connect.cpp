@@ -78,6 +78,7 @@ void Upstream::on_stream_writable() {
 void Upstream::on_stream_note(std::string_view payload) {
   if (std::optional<Stamp> stamp = decode_stamp(payload)) return on_stamp(std::move(*stamp));
   if (payload == kStampsFollowNote && stamps_.wanted()) return stamps_.begin();
+  on_proofs(payload);
   limit_noted_ = payload == kTooManyNote;
   if (!payload.starts_with(kRedisSaysNote)) return;
   connector_.set_refusal(error_line("-" + blame_own_login(payload.substr(kRedisSaysNote.size()))));

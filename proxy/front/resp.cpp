@@ -111,9 +111,9 @@ const char* RespFront::dispatch_all(Client& client, const BlockRef& block, const
     switch (frame_request(p, end, limits(client), frame_, error)) {
       case FrameStatus::kComplete: {
         const size_t size = frame_.size;
-        const Step step = frame_.rewritten ? dispatch_rewritten(client, p)
-                                           : dispatch(worker_, client,
-                                                      {frame_, {p, size}, block, p + size != end});
+        const Request request{frame_, {p, size}, block, p + size != end, {p + size, end}};
+        const Step step =
+            frame_.rewritten ? dispatch_rewritten(client, p) : dispatch(worker_, client, request);
         if (step == Step::kWait) return p;
         worker_.clients().add_to(client, Total::kCommands, 1);
         worker_.sampler().on_request(client, frame_, p);

@@ -94,6 +94,7 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       seeds_(settings.cluster->seeds, membership_.address),
       copies_(lease.safe, [this](const std::string& node,
                                  const GroupMessage& message) { messenger_.send(node, message); }),
+      proofs_(published_, lease, applied, redis_, messenger_, hooks_.on_proof),
       merges_(loop, settings, membership_, hooks_.pipe_to_primary),
       config_(loop, settings, *membership_.file, keys_, messenger_, redis_, lease,
               [this] {
@@ -159,6 +160,7 @@ void Group::run_round(Instant now) {
 // Passes the state of the local Redis to leadership, and updates this node's gossip record.
 void Group::share_facts(Instant now) {
   NodeRecord record = gossip_.self();
+  bool holds = false;
   if (redis_.started() && !has_left()) {
     if (const NodeRecord* leader = gossip_.find(published_.leader)) {
       redis_.control().on_primary(leader->replid, leader->offset);
@@ -190,11 +192,12 @@ void Group::share_facts(Instant now) {
     // Only a Redis whose data is complete enough for it to be elected may be read.
     const bool intact = leadership_.state().intact_run_id == facts.run_id;
     record.readable = intact && is_readable(facts, published_);
+    holds = record.readable || (intact && redis_.holds(published_.epoch));
     if (participation_.will_leave() && !published_.leading)
-      record.readable = record.redis_ready = false;
+      holds = record.readable = record.redis_ready = false;
   }
   record.replica_port =
-      published_.leading ? std::uint16_t{0} : redis_.tunnel_port(published_.epoch);
+      published_.leading || !holds ? std::uint16_t{0} : redis_.tunnel_port(published_.epoch);
   record.begin = record.after = 0;
   const std::vector<Fork>& forks = leadership_.state().forks;
   if (published_.leading && !forks.empty() && forks.back().epoch == published_.epoch) {
@@ -388,6 +391,7 @@ void Group::on_tick() {
   if (seeds_.on_tick(now, gossip_.nodes().empty())) gossip_.set_seeds(seeds_.addresses());
   if (!is_only_pod()) gossip_log_.warn_if_alone(now, seeds_);
   offer_wishes(now);
+  if (!has_left()) proofs_.on_tick(now);
   migration_.on_tick();
   turns_.run();
 }
@@ -401,7 +405,7 @@ Instant Group::next_wakeup(Instant now) const {
   if (has_left()) return next;
   next = earlier_of(next, leadership_.next_wakeup());
   next = earlier_of(next, participation_.next_wakeup());
-  next = earlier_of(next, ports_.next_wakeup());
+  next = earlier_of(next, earlier_of(ports_.next_wakeup(), proofs_.next_wakeup()));
   next = earlier_of(next, migration_.next_wakeup());
   next = earlier_of(next, merges_.next_wakeup(now));
   return earlier_of(next, back_pressure_.next_wakeup());

@@ -42,6 +42,7 @@
 #include "proxy/group/migration.h"
 #include "proxy/group/participation.h"
 #include "proxy/group/port_watch.h"
+#include "proxy/group/proofs.h"
 #include "proxy/group/reach_watch.h"
 #include "proxy/group/report.h"
 #include "proxy/group/seeds.h"
@@ -76,6 +77,7 @@ class Group {
     std::function<void(const ServerRelease& release)> on_release;
     Merges::PipeToPrimary pipe_to_primary = {};
     ConfigKeeper::Hooks config = {};
+    Proofs::Take on_proof = [](Instant, Position) {};
   };
 
   Group(uv_loop_t* loop, const Settings& settings, Membership membership, Lease& lease,
@@ -247,6 +249,7 @@ class Group {
   Wishes wishes_;
   MemberWishes member_wishes_;
   Copies copies_;
+  Proofs proofs_;
   Merges merges_;
   ConfigKeeper config_;
   Dissolver dissolver_;

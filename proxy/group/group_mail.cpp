@@ -92,6 +92,7 @@ bool Group::on_message(Instant now, std::string_view from, const Envelope& envel
     return true;
   }
   if (copies_.on_message(now, sender, *message)) return false;
+  if (proofs_.on_message(now, sender, *message)) return false;
   share_facts(now);  // so that a reply carries Redis's latest offset
   leadership_.on_message(now, envelope.sender, *message, random());
   return true;
@@ -170,6 +171,7 @@ void Group::describe(NodeReport& report) const {
   if (const auto clock = gossip_.clock_of(published_.leader); clock && redis_.started()) {
     report.cluster->clock_ahead_ms = -clock->by.ms;
   }
+  if (const auto lag = proofs_.lag(clock_now())) report.cluster->lag_ms = lag->ms;
   report.cluster->sources = leadership_.sources();
   const GroupView& view = leadership_.view();
   if (redis_.started() && !view.leading && !redis_.source().empty() &&

@@ -101,6 +101,11 @@ bool MemberRedis::follows(std::uint64_t epoch) const {
   return ordered_.kind == OrderKind::kFollow && ordered_.epoch == epoch && followed_epoch_ == epoch;
 }
 
+bool MemberRedis::holds(std::uint64_t epoch) const {
+  return follows(epoch) && control_->tap_attached() && reported_.alive && !reported_.loading &&
+         !reported_.master && reported_.replid == ordered_.replid;
+}
+
 void MemberRedis::on_tunnel_port(std::uint64_t epoch, std::uint16_t port) {
   tunnel_epoch_ = epoch;
   tunnel_port_ = port;

@@ -63,6 +63,9 @@ class MemberRedis {
   bool order(RedisOrder wanted);
   // Returns true if Redis is ordered to follow the primary of `epoch`, and has carried that out.
   bool follows(std::uint64_t epoch) const;
+  // Returns true if it also still holds what it has applied of that epoch, with or without its
+  // link. The tap shows that: it ends with the process, and before a full copy replaces the data.
+  bool holds(std::uint64_t epoch) const;
 
   void on_tunnel_port(std::uint64_t epoch, std::uint16_t port);
   // Returns the open tunnel port of `epoch`, or 0.

@@ -52,6 +52,7 @@ Tap::Hooks RedisControl::tap_hooks() {
   };
   hooks.on_detached = [this] {
     pilot_.on_tap(clock_now(), false);
+    tap_lost_ = true;
     carry_out();
   };
   hooks.on_applied = [this](std::uint64_t offset) {
@@ -124,6 +125,13 @@ void RedisControl::rewrite_config(std::function<void(const std::string& error)> 
   carry_out();
 }
 
+void RedisControl::ask_offset(TakeOffset take) {
+  if (!running_ || !client_.connected() || !pilot_.facts().alive) return take(std::nullopt);
+  take_offset_ = std::move(take);
+  before_offset_ = owed_;
+  client_.send({{"ROLE"}});
+}
+
 void RedisControl::leave() {
   pilot_.leave(clock_now());
   carry_out();
@@ -179,6 +187,7 @@ void RedisControl::carry_out() {
     if (outbox.close) drop_connection();
     if (outbox.connect) client_.connect(settings_.address, tls_);
     if (!outbox.commands.empty() && hooks_.before_commands) hooks_.before_commands();
+    if (client_.connected()) owed_ += outbox.commands.size();
     client_.send(outbox.commands);
     const LocalRedis& facts = pilot_.facts();
     if (outbox.facts_changed && !tap_.attached()) tap_.set_lineage(facts.replid, facts.offset);
@@ -192,7 +201,8 @@ void RedisControl::carry_out() {
     }
     if (outbox.rewritten && hooks_.on_rewritten)
       std::exchange(hooks_.on_rewritten, {})(*outbox.rewritten);
-    if (outbox.facts_changed && hooks_.on_facts) hooks_.on_facts();
+    const bool news = std::exchange(tap_lost_, false) || outbox.facts_changed;
+    if (news && hooks_.on_facts) hooks_.on_facts();
   }
   carrying_out_ = false;
   const Instant next = earlier_of(pilot_.next_wakeup(), stands_still_ ? kNever : look_at_);
@@ -216,6 +226,8 @@ void RedisControl::lost(std::string_view reason) {
 
 void RedisControl::drop_connection() {
   client_.close();
+  owed_ = 0;
+  if (take_offset_) std::exchange(take_offset_, {})(std::nullopt);
   process_.forget();
   look_at_ = kNever;
 }
@@ -229,6 +241,14 @@ void RedisControl::before_bytes() {
 }
 
 void RedisControl::on_reply(const ParsedReply& reply) {
+  if (take_offset_ && before_offset_-- == 0) {
+    const std::vector<ParsedReply>& role = reply.elements;
+    std::optional<std::uint64_t> offset;
+    if (role.size() >= 2 && role[0].text == "master" && role[1].integer >= 0)
+      offset = static_cast<std::uint64_t>(role[1].integer);
+    return std::exchange(take_offset_, {})(offset);
+  }
+  owed_ -= std::min<std::size_t>(owed_, 1);
   if (reply.text.starts_with("# Server")) process_.on_info(reply.text);
   pilot_.on_reply(clock_now(), flat_reply(reply));
   carry_out();

@@ -28,7 +28,7 @@ namespace azimuth {
 class RedisControl {
  public:
   struct Hooks {
-    // pilot().facts() have changed.
+    // pilot().facts() have changed, or the tap is lost.
     std::function<void()> on_facts;
     // In front of what Redis says: the process may have been stopped meanwhile, and its timers come
     // behind its sockets. An order that is over must be taken back first.
@@ -83,6 +83,10 @@ class RedisControl {
   void on_login_works();
   // Runs CONFIG REWRITE with the fence up. `done` gets Redis's error, or an empty text.
   void rewrite_config(std::function<void(const std::string& error)> done);
+  // Asks Redis for its offset as a primary, on the pilot's connection; one question at a time.
+  // `take` is called once, perhaps at once; with nothing if Redis is away or is no primary.
+  using TakeOffset = std::function<void(std::optional<std::uint64_t> offset)>;
+  void ask_offset(TakeOffset take);
   // Puts back what was changed; pilot().left() says when that is done (at most a second or so).
   void leave();
   // Stops controlling Redis, and leaves it as it is. The tap stays until close(). Idempotent.
@@ -125,7 +129,11 @@ class RedisControl {
   TlsTarget tls_;
   Tap tap_;
   std::string tap_replid_;
+  bool tap_lost_ = false;  // and on_facts has not said so
   std::uint64_t wanted_tunnel_ = 0;
+  std::size_t owed_ = 0;           // replies to the pilot
+  std::size_t before_offset_ = 0;  // those of them that come before the one for `take_offset_`
+  TakeOffset take_offset_;
 
   RedisProcess process_;
   Duration silence_ = seconds(1);

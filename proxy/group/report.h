@@ -87,6 +87,8 @@ struct ClusterReport {
   std::vector<WishOutcome> wishes;  // the most recent requests made by POST
   // How far this member's clock is ahead of the primary's. Unset if unknown, and on the primary.
   std::optional<int64_t> clock_ahead_ms;
+  // How old the state of this member's replica is at most. Unset in the same cases.
+  std::optional<int64_t> lag_ms;
   uint32_t write_delay_us = 0;  // on the primary: the delay of each write due to back-pressure
   // Pairs of a member and the node that it replicates from. The primary lists all members, a
   // replica only itself.

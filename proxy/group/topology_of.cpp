@@ -49,6 +49,25 @@ bool is_in_sync(const GroupSight& sight, const NodeRecord& record) {
          !is_foreign(sight.self.founding, record);
 }
 
+// (An older release names its port in any case, but lets nobody read there.)
+bool is_detached(const GroupSight& sight, const NodeRecord& record) {
+  return !record.readable && record.replica_port != 0 && record.epoch == sight.view.epoch &&
+         !is_foreign(sight.self.founding, record);
+}
+
+// Members miss the primary after a lease. Gossip takes several times as long to give up a node of
+// another region.
+bool is_region_cut_off(const GroupSight& sight) {
+  if (sight.self.member || sight.self.wants_vote) return false;
+  bool any = false;
+  for (const NodeRecord* each : sight.others) {
+    if (!each->member || each->region != sight.self.region || !lives(*each)) continue;
+    if (!each->leader.empty()) return false;
+    any = any || each->replica_port != 0;
+  }
+  return any;
+}
+
 // (Where one of them does not say, it is as it was before anybody did.)
 bool answers_alike(const NodeRecord& one, const NodeRecord& other) {
   return one.release == 0 || other.release == 0 || one.release == other.release;
@@ -103,6 +122,7 @@ Topology topology_of(const GroupSight& sight) {
   const auto primary = std::find_if(nodes.begin(), nodes.end(), leads);
   if (primary != nodes.end()) {
     topology.counted_reads = share_of_counted_reads(**primary, nodes.size());
+    topology.region_cut_off = is_region_cut_off(sight);
   }
   for (const NodeRecord* record : nodes) {
     const bool own = record == &sight.self;
@@ -118,11 +138,13 @@ Topology topology_of(const GroupSight& sight) {
     member.peer = record->address;
     member.alive = own || record->status == NodeStatus::kAlive;
     // Positions change all the time, and a snapshot would be stale at once: they are not in it.
-    const bool ready = is_in_sync(sight, *record);
-    member.readiness = ready ? Readiness::kReady : Readiness::kNotReady;
-    if (ready && index != topology.primary) member.replica_port = record->replica_port;
-    member.answers_alike = primary == nodes.end() || (answers_alike(**primary, *record) &&
-                                                      !record->hasty && !record->outdated);
+    if (is_in_sync(sight, *record)) member.readiness = Readiness::kReady;
+    if (is_detached(sight, *record)) member.readiness = Readiness::kDetached;
+    if (member.readiness != Readiness::kNotReady && index != topology.primary)
+      member.replica_port = record->replica_port;
+    const bool outdated = record->outdated && !topology.region_cut_off;
+    member.answers_alike = primary == nodes.end() ||
+                           (answers_alike(**primary, *record) && !record->hasty && !outdated);
     topology.members.push_back(std::move(member));
   }
   return topology;

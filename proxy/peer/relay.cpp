@@ -48,6 +48,10 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
 
   void on_stream_note(std::string_view payload) override {
+    if (kind == StreamKind::kReads && owner_.hooks_.answer_proofs) {
+      const std::string proofs = owner_.hooks_.answer_proofs(payload);
+      if (!proofs.empty()) return stream()->note(proofs);
+    }
     if (payload != kStampsWantedNote || sync_ || asker_ || !owner_.hooks_.find_asker) return;
     asker_ = owner_.hooks_.find_asker(redis_);
     stream()->note(kStampsFollowNote);
@@ -98,7 +102,8 @@ class Relays::Relay final : public Pipe, private StampListener {
   // A replica may read on while the lease is being renewed: what it gets is of its own epoch.
   bool may_write() override {
     if (kind == StreamKind::kReads) {
-      return owner_.reads_epoch_ == epoch && uv_now(owner_.loop_) < owner_.lease_.reads_until_ms;
+      return owner_.reads_epoch_ == epoch &&
+             (owner_.vacant_ || uv_now(owner_.loop_) < owner_.lease_.reads_until_ms);
     }
     return kind == StreamKind::kTunnel || (!owner_.broken_off_ && owner_.lease_.holds(epoch));
   }
@@ -196,7 +201,7 @@ bool Relays::takes(const Stream& stream) {
   }
   if (lease_.holds(stream.epoch())) return stream.kind() == StreamKind::kTunnel || !holding_;
   if (stream.kind() != StreamKind::kTunnel || stream.epoch() == 0) return false;
-  const bool follows = stream.epoch() == fed_epoch_ && stream.epoch() == reads_epoch_;
+  const bool follows = stream.epoch() == fed_epoch_ && stream.epoch() == reads_epoch_ && !detached_;
   return stream.epoch() == tunnel_epoch_ || follows;
 }
 
@@ -306,7 +311,9 @@ void Relays::set_login(std::string_view username, std::string_view password) {
   password_ = password;
 }
 
-void Relays::set_reads_epoch(std::uint64_t epoch) {
+void Relays::set_reads_epoch(std::uint64_t epoch, bool detached, bool vacant) {
+  detached_ = detached;
+  vacant_ = vacant;
   if (std::exchange(reads_epoch_, epoch) != epoch) refuse(StreamKind::kReads, UINT64_MAX);
 }
 

@@ -57,6 +57,9 @@ class Relays final : public StreamHost {
   // Finds the asker for a stream that wants stamps (redis/position_stamps.h). Unset: none gets any.
   using FindAsker = std::function<std::shared_ptr<PositionAsker>(const SocketAddress& redis)>;
   void set_askers(FindAsker find) { hooks_.find_asker = std::move(find); }
+  // Answers a note on a stream of reads (proof_note.h); empty: with nothing.
+  using AnswerNote = std::function<std::string(std::string_view note)>;
+  void set_proofs(AnswerNote answer) { hooks_.answer_proofs = std::move(answer); }
   // The epoch that this node leads or led last: tunnels of no other are let in. 0: none.
   void set_tunnel_epoch(std::uint64_t epoch) { tunnel_epoch_ = epoch; }
   // The epoch that the local Redis follows, and may hand on; 0: none. A tunnel is let in only while
@@ -67,8 +70,9 @@ class Relays final : public StreamHost {
   // Nodes that were taken out of the group: their Redises get nothing from this one.
   void refuse_tunnels_of(const std::vector<std::string>& nodes);
   // The epoch in which the local Redis is a replica that may be read; 0: it is none. Streams of
-  // reads of other epochs end.
-  void set_reads_epoch(std::uint64_t epoch);
+  // reads of other epochs end. `detached`: it has lost its link. `vacant`: this node knows of no
+  // primary, and so needs no permission of one to be read (I12).
+  void set_reads_epoch(std::uint64_t epoch, bool detached = false, bool vacant = false);
   // A planned hand-over: asks all command streams to close when they are answered, and refuses new
   // ones until hold(false).
   void hold(bool on);
@@ -127,10 +131,13 @@ class Relays final : public StreamHost {
   struct Hooks {
     std::function<void(const CopyNews&)> on_copy;
     FindAsker find_asker;
+    AnswerNote answer_proofs;
   } hooks_;
   std::size_t tunnels_ = 0;
   std::size_t most_ = kRelaysMax;
   std::uint64_t full_told_ms_ = 0;
+  bool detached_ = false;
+  bool vacant_ = false;
   bool holding_ = false;
   bool broken_off_ = false;
   bool closed_ = false;

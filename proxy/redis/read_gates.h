@@ -20,13 +20,13 @@ class ReadGates {
   explicit ReadGates(RequestQueue& queue) : queue_(queue) {}
 
   // Call this before a read is queued: its batch is only believed if the replica has applied
-  // `offset`. With `any`, this read accepts every state.
-  void require(uint64_t offset, bool any, uint32_t now_us) {
+  // `offset`. With `any`, this read accepts every state; for `detached`, see ReadGate.
+  void require(uint64_t offset, bool any, uint32_t now_us, bool detached = false) {
     if (!std::exchange(batch_open_, true)) {
       gates_.emplace_back();
       queue_.push(own_entry(Topic::kGate, now_us), {}, queue_.position_question(), false);
     }
-    gates_.back().require(offset, any);
+    gates_.back().require(offset, any, detached);
   }
   // The queue is about to be sent, so later reads need a gate of their own.
   void end_batch() { batch_open_ = false; }

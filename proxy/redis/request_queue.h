@@ -87,9 +87,10 @@ class RequestQueue {
 
   // --- in
   bool has_room_for_copy(size_t bytes) const {
-    return bytes <= kRetainedRequestBytesMax &&
-           copies_.size() + run_size_ + bytes < kRetainedBytesMax;
+    return bytes <= copy_bytes_max_ && copies_.size() + run_size_ + bytes < kRetainedBytesMax;
   }
+  // Of one request.
+  void set_copy_bytes_max(size_t bytes) { copy_bytes_max_ = bytes; }
   // Queues a request. `bytes` lie in `block`, or are copied if that is empty. `keep`: retain a
   // copy.
   Entry& push(const Entry& entry, const BlockRef& block, std::string_view bytes, bool keep);
@@ -160,6 +161,7 @@ class RequestQueue {
   Ring<Entry> entries_;
   OutQueue unsent_{OutQueue::kLongTailBytes};
   ByteRing copies_;  // of the entries that are `retained`
+  size_t copy_bytes_max_ = kRetainedRequestBytesMax;
   size_t run_size_ = 0;
   uint64_t begin_ = 0;  // of the front entry
   uint64_t sent_ = 0;   // Redis may have seen what is in front of it

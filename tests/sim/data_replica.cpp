@@ -54,8 +54,8 @@ ReplicaSight DataPath::sight(const Client& client) const {
   sight.member = place_.member;
   sight.reachable = place_.member >= 0 && replica_.link != nullptr;
   sight.applied = applied();
-  sight.current = freshness_.needed(topology_->epoch, now_ms(), kReads.lag_ms_max);
-  if (sight.current) *sight.current -= std::min(*sight.current, kReads.lag_bytes_max);
+  sight.current =
+      freshness_.current(topology_->epoch, now_ms(), kReads.lag_ms_max, kReads.lag_bytes_max);
   if (client.level == Consistency::kBoundedStaleness) {
     sight.bound = freshness_.needed(topology_->epoch, now_ms(), client.bound_ms);
   }
