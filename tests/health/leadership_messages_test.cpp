@@ -62,7 +62,9 @@ std::vector<GroupMessage> one_of_each() {
           HasApplied{{8, UINT64_MAX}},
           Claim{9, {8, 100}, UINT64_MAX, true, 7},
           SplitRenew{renew},
-          Unreached{largest_electorate().voters}};
+          Unreached{largest_electorate().voters},
+          AskOffset{UINT64_MAX},
+          HasOffset{77, {8, UINT64_MAX}}};
 }
 
 }  // namespace

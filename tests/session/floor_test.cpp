@@ -81,6 +81,16 @@ TEST_CASE("a replica's age is shown by the primary's offset and the asker's own 
   CHECK(freshness.needed(3, 1250, 5000) == 50);
   CHECK_FALSE(freshness.needed(3, 1250, 49).has_value());
   CHECK_FALSE(freshness.needed(4, 1250, 5000).has_value());
+  SECTION("either limit makes a replica lag") {
+    CHECK(freshness.current(3, 1250, 150, 1'000'000) == 60);
+    CHECK(freshness.current(3, 1250, 5000, 5) == 65);
+    CHECK_FALSE(freshness.current(3, 1250, 49, 1'000'000).has_value());
+  }
+  SECTION("a replica is as young as the last proof that it has reached") {
+    CHECK(freshness.reached({3, 69}).value_or(Freshness::Proof{}).asked_ms == 1100);
+    CHECK_FALSE(freshness.reached({3, 49}).has_value());
+    CHECK_FALSE(freshness.reached({4, 70}).has_value());
+  }
   SECTION("an offset of another epoch shows nothing of this one") {
     freshness.add(1300, {4, 10});
     CHECK_FALSE(freshness.needed(3, 1310, 5000).has_value());

@@ -230,7 +230,8 @@ void Node::feed_record() {
     record.readable = intact && is_readable(redis, seen);
     record.outdated = process_->keeper && process_->keeper->outdated;
   }
-  record.replica_port = !seen.leading && process_->tunnel_epoch == seen.epoch
+  // No replica is read detached here: the stand-in has no tap that outlasts the link.
+  record.replica_port = !seen.leading && record.readable && process_->tunnel_epoch == seen.epoch
                             ? process_->tunnel_port
                             : std::uint16_t{0};
   if (record == process_->told_record) return;

@@ -1,0 +1,90 @@
+"""Reads in a far region: at nodes that were quiet, behind a replica that lags, and while the region is cut off."""
+# load: 25 s, 20 % of a core
+import regions
+from cluster import ClusterNode
+from harness import Stage, only_azimuth, wait_until
+from reading import reads
+from regions import Regions
+from resp import Client
+
+# The long bound keeps a loaded machine from making the replica look old.
+PATIENT = "hold_timeout_ms = 30000\n[reads]\nlag_ms_max = 30000\n"
+
+
+def nearby(node: ClusterNode) -> int:
+    counts = reads(node)
+    return int(counts.get("read-local", 0) + counts.get("read-region", 0))
+
+
+def write_and_prove(cluster: Regions, value: str) -> None:
+    """Sets k, and waits until the reader has it and a proof, without a read through azimuth."""
+    cluster.write(cluster["eu1"], "k", value)
+    cluster.wait_same_data()
+    wait_until(lambda: "lag_ms" in cluster["ap1"].status()["cluster"], 30, "a proof at the reader")
+
+
+def at_level(node: ClusterNode, *level: str) -> Client:
+    client: Client = node.client(timeout=40)
+    assert client.cmd("AZIMUTH", "CONSISTENCY", *level) == "OK"
+    return client
+
+
+@only_azimuth
+def quiet_nodes_read_in_their_region(stage: Stage) -> None:
+    with Regions(stage, voters=["eu1"], readers=["ap1"], sidecars=["ap1s"], text=PATIENT) as cluster:
+        write_and_prove(cluster, "v")
+        member = cluster["ap1"]
+        with member.client() as client:
+            assert client.cmd("GET", "k") == b"v"
+            assert nearby(member) == 1, reads(member)
+            for count in (1000, 20000):
+                assert client.cmd("MGET", *(f"key:{i}" for i in range(count)), "k") == [None] * count + [b"v"]
+            for _ in range(3):
+                client.pipeline(("GET", "k"), ("SET", "other", "1"))
+
+            def pure_reads_are_local() -> bool:
+                before = nearby(member)
+                assert client.pipeline(("GET", "k"), ("GET", "k")) == [b"v", b"v"]
+                return nearby(member) == before + 2
+            assert "not-replica-safe" not in {reason for reason, count in reads(member).items() if count}
+            cluster.wait_same_data()
+            assert any(pure_reads_are_local() for _ in range(30)), reads(member)
+        with at_level(cluster["ap1s"], "consistent-prefix") as client:
+            # A sidecar may not have heard of the member yet.
+            wait_until(lambda: any(each["id"] == "ap1" and each["ready"] for each in cluster["ap1s"].status()["members"]),
+                       30, "the sidecar knows the reader")
+            assert client.cmd("GET", "k") == b"v"
+            assert nearby(cluster["ap1s"]) == 1, reads(cluster["ap1s"])
+
+
+@only_azimuth
+def a_region_that_is_cut_off_goes_on_reading(stage: Stage) -> None:
+    with Regions(stage, voters=["eu1"], readers=["ap1"], sidecars=["ap1s"], text=PATIENT) as cluster:
+        write_and_prove(cluster, "v")
+        nodes = cluster["ap1"], cluster["ap1s"]
+        wait_until(lambda: any(each["id"] == "ap1" and each["ready"] for each in nodes[1].status()["members"]),
+                   30, "the sidecar knows the reader")
+        levels = ("eventual",), ("bounded-staleness", "600000")
+        busy, idle = ([at_level(node, *level) for node in nodes for level in levels] for _ in range(2))
+        tight = [at_level(node, "bounded-staleness", "500") for node in nodes]
+        cluster.cut_off("ap")
+
+        def all_read_until_the_link_is_down() -> bool:
+            assert [client.cmd("GET", "k") for client in busy] == [b"v"] * 4
+            return bool(nodes[0].redis_info("master_link_status") == "down" and nodes[1].get("/readyz")[0] != 200)
+        wait_until(all_read_until_the_link_is_down, 60, "the replica has lost its link")
+        assert [client.cmd("GET", "k") for client in busy + idle] == [b"v"] * 8
+        cluster.write(cluster["eu1"], "k", "new")
+        for client in tight:
+            client.send("GET", "k")
+            assert client.silent(0.3), "a read beyond its bound was answered"
+        cluster.shape("ap")
+        assert [client.read() for client in tight] == [b"new"] * 2
+        for client in busy + idle:
+            wait_until(lambda client=client: client.cmd("GET", "k") == b"new", 30, "the new value")
+        for client in busy + idle + tight:
+            client.close()
+
+
+if __name__ == "__main__":
+    regions.run(__doc__)
