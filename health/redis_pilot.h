@@ -88,6 +88,8 @@ class RedisPilot {
   void on_connected(Instant now);  // and logged in
   void on_disconnected(Instant now, std::string_view reason, std::uint64_t random);
   void on_reply(Instant now, const RedisReply& reply);
+  // How many replies it waits for. Not each of its commands has one.
+  std::size_t unanswered() const;
   void on_tunnel_port(Instant now, const TunnelPort& port);  // it is open
   // The tap is attached, to the stream of this lineage (it has the same one until it ends); or has
   // ended.

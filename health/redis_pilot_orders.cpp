@@ -254,6 +254,8 @@ void RedisPilot::rewrite_config(Instant now) {
   if (lifted) set_fence(Machine::kLeadingCount);
 }
 
+std::size_t RedisPilot::unanswered() const { return machine_->asked.size(); }
+
 void RedisPilot::set_found(std::map<std::string, std::string> saved) {
   machine_->first_values = std::move(saved);
 }

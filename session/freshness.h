@@ -23,8 +23,8 @@ class Freshness {
     std::uint64_t offset = 0;
   };
 
-  // The primary, asked at `asked_ms`, had got as far as `position`. A proof that is not younger than
-  // those before it is dropped.
+  // The primary, asked at `asked_ms`, had got as far as `position`. A proof that is not younger
+  // than those before it is dropped.
   void add(std::uint64_t asked_ms, Position position) noexcept;
   // The offset of `epoch` that must have been applied where a read at `now_ms` is to show nothing
   // older than `bound_ms`. Nothing: no proof is that young.

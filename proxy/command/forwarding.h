@@ -15,8 +15,8 @@ namespace azimuth {
 struct Request {
   const RequestFrame& frame;
   std::string_view bytes;
-  const BlockRef& block;  // holds `bytes`; empty if they lie elsewhere
-  bool more;              // the client has sent more behind it
+  const BlockRef& block;         // holds `bytes`; empty if they lie elsewhere
+  bool more;                     // the client has sent more behind it
   std::string_view behind = {};  // that, if it is at hand
 
   // The first few arguments; all_args() has the rest.

@@ -330,7 +330,8 @@ ReplicaUpstream* Replica::substitute(Client& client, const CommandRow* row, size
   last_read_ms_ = worker_.now_ms();  // so that the connection is made, and tended
   last_reader_ = client.identity;
   start_timer();
-  const Pick pick = this->pick(client, row, backend_.floors().view_of(client, {}), {}, false, bytes);
+  const SessionView view = backend_.floors().view_of(client, {});
+  const Pick pick = this->pick(client, row, view, {}, false, bytes);
   if (!goes_to_replica(pick)) return nullptr;
   require(client, pick, {});
   return connection(client, pick.seat);

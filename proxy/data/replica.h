@@ -24,10 +24,9 @@
 // A session that reads here may have seen more than its floor says. That is harmless as long as it
 // keeps reading here, because a Redis process that follows one primary only moves forward.
 // `generation` counts the moments at which this may have ended; a floor from an older generation
-// is complete again after one answer from the primary, or a later proof.
-// So a session of one connection keeps its
-// seat until the primary has answered it. A session of several connections, whose reads have
-// positions (scopes.h), may read wherever its floor has been applied.
+// is complete again after one answer from the primary, or a later proof. So a session of one
+// connection keeps its seat until the primary has answered it. A session of several connections,
+// whose reads have positions (scopes.h), may read wherever its floor has been applied.
 //
 // Owned by one worker.
 #pragma once

@@ -227,8 +227,8 @@ const char* ReplicaUpstream::consume_next(const BlockRef& block, const char* p, 
 void ReplicaUpstream::judge_error(const std::string& error) {
   Client* const client = worker_.client(queue_.front().client);
   if (client == nullptr) return;
-  const bool stands =
-      backend_.topology().cut_off() && (error.starts_with("-ERR ") || error.starts_with("-NOPERM "));
+  const bool stands = backend_.topology().cut_off() &&
+                      (error.starts_with("-ERR ") || error.starts_with("-NOPERM "));
   if (!stands && !error.starts_with("-WRONGTYPE ")) return move_to_primary(*client);
   if (!queue_.front().silent) worker_.clients().reply(*client, error);
 }

@@ -128,7 +128,7 @@ void RedisControl::rewrite_config(std::function<void(const std::string& error)> 
 void RedisControl::ask_offset(TakeOffset take) {
   if (!running_ || !client_.connected() || !pilot_.facts().alive) return take(std::nullopt);
   take_offset_ = std::move(take);
-  before_offset_ = owed_;
+  before_offset_ = pilot_.unanswered();
   client_.send({{"ROLE"}});
 }
 
@@ -187,7 +187,6 @@ void RedisControl::carry_out() {
     if (outbox.close) drop_connection();
     if (outbox.connect) client_.connect(settings_.address, tls_);
     if (!outbox.commands.empty() && hooks_.before_commands) hooks_.before_commands();
-    if (client_.connected()) owed_ += outbox.commands.size();
     client_.send(outbox.commands);
     const LocalRedis& facts = pilot_.facts();
     if (outbox.facts_changed && !tap_.attached()) tap_.set_lineage(facts.replid, facts.offset);
@@ -226,7 +225,6 @@ void RedisControl::lost(std::string_view reason) {
 
 void RedisControl::drop_connection() {
   client_.close();
-  owed_ = 0;
   if (take_offset_) std::exchange(take_offset_, {})(std::nullopt);
   process_.forget();
   look_at_ = kNever;
@@ -248,7 +246,6 @@ void RedisControl::on_reply(const ParsedReply& reply) {
       offset = static_cast<std::uint64_t>(role[1].integer);
     return std::exchange(take_offset_, {})(offset);
   }
-  owed_ -= std::min<std::size_t>(owed_, 1);
   if (reply.text.starts_with("# Server")) process_.on_info(reply.text);
   pilot_.on_reply(clock_now(), flat_reply(reply));
   carry_out();

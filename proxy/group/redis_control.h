@@ -131,8 +131,7 @@ class RedisControl {
   std::string tap_replid_;
   bool tap_lost_ = false;  // and on_facts has not said so
   std::uint64_t wanted_tunnel_ = 0;
-  std::size_t owed_ = 0;           // replies to the pilot
-  std::size_t before_offset_ = 0;  // those of them that come before the one for `take_offset_`
+  std::size_t before_offset_ = 0;  // the pilot's replies in front of the one for `take_offset_`
   TakeOffset take_offset_;
 
   RedisProcess process_;

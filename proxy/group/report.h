@@ -93,7 +93,7 @@ struct ClusterReport {
   // Pairs of a member and the node that it replicates from. The primary lists all members, a
   // replica only itself.
   std::vector<std::pair<std::string, std::string>> sources;
-  uint64_t source_changes = 0;  // changes of source that this node ordered as the primary
+  uint64_t source_changes = 0;       // changes of source that this node ordered as the primary
   std::vector<config::Note> config;  // where members differ, and what is not shared
   DirectClients direct;              // at this node's Redis
   std::vector<std::string> bypass;   // warnings of who goes past azimuth, at any member

@@ -31,7 +31,7 @@ def at_level(node: ClusterNode, *level: str) -> Client:
 
 @only_azimuth
 def quiet_nodes_read_in_their_region(stage: Stage) -> None:
-    with Regions(stage, voters=["eu1"], readers=["ap1"], sidecars=["ap1s"], text=PATIENT) as cluster:
+    with Regions(stage, voters=["eu1", "eu2"], readers=["ap1"], sidecars=["ap1s"], text=PATIENT) as cluster:
         write_and_prove(cluster, "v")
         member = cluster["ap1"]
         with member.client() as client:
@@ -59,7 +59,7 @@ def quiet_nodes_read_in_their_region(stage: Stage) -> None:
 
 @only_azimuth
 def a_region_that_is_cut_off_goes_on_reading(stage: Stage) -> None:
-    with Regions(stage, voters=["eu1"], readers=["ap1"], sidecars=["ap1s"], text=PATIENT) as cluster:
+    with Regions(stage, voters=["eu1", "eu2"], readers=["ap1"], sidecars=["ap1s"], text=PATIENT) as cluster:
         write_and_prove(cluster, "v")
         nodes = cluster["ap1"], cluster["ap1s"]
         wait_until(lambda: any(each["id"] == "ap1" and each["ready"] for each in nodes[1].status()["members"]),
