@@ -160,7 +160,7 @@ std::vector<int> replicas_for(const Topology& topology, std::string_view zone,
       (topology.vacant() ? member(topology.local).answers_alike : follows(topology.local))) {
     return {topology.local};
   }
-  if (topology.vacant() && topology.followed) return {};
+  if (topology.vacant() && (topology.followed || topology.local >= 0)) return {};
   if (!topology.vacant() && topology.local == topology.primary) return {};  // it answers all itself
   std::vector<int> best;
   for (const bool in_zone : {true, false}) {

@@ -1,5 +1,5 @@
 """Reads in a far region: at nodes that were quiet, behind a replica that lags, and while the region is cut off."""
-# load: 25 s, 20 % of a core
+# load: 12 s, 30 % of a core
 import regions
 from cluster import ClusterNode
 from harness import Stage, only_azimuth, wait_until

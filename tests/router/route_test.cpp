@@ -289,7 +289,14 @@ TEST_CASE("the replica to read at: next door, else in the zone, else in the regi
   t.members[2].alive = t.members[3].alive = false;
   CHECK(chosen("z3") == -1);
   t.primary = -1;
+  CHECK(chosen("z7", "r2") == 4);  // a sidecar keeps its region's replicas
+  t.members[4].readiness = Readiness::kDetached;
+  CHECK(chosen("z7", "r2") == 4);
+  t.primary = 0;
   CHECK(chosen("z7", "r2") == -1);
+  t.region_cut_off = true;
+  CHECK(chosen("z7", "r2") == 4);
+  t.primary = -1;
   t.local = 1;
   CHECK(chosen("z2") == 1);
   t.members[1].answers_alike = false;
