@@ -102,8 +102,8 @@ class Relays::Relay final : public Pipe, private StampListener {
   // A replica may read on while the lease is being renewed: what it gets is of its own epoch.
   bool may_write() override {
     if (kind == StreamKind::kReads) {
-      return owner_.reads_epoch_ == epoch &&
-             (owner_.vacant_ || uv_now(owner_.loop_) < owner_.lease_.reads_until_ms);
+      return owner_.reads_.epoch == epoch &&
+             (owner_.reads_.vacant || uv_now(owner_.loop_) < owner_.lease_.reads_until_ms);
     }
     return kind == StreamKind::kTunnel || (!owner_.broken_off_ && owner_.lease_.holds(epoch));
   }
@@ -197,11 +197,12 @@ bool Relays::takes(const Stream& stream) {
   if (tunnel && is_removed(stream.peer_node())) return false;
   if (tunnel && tunnels_ >= kMembersMax) return false;
   if (stream.kind() == StreamKind::kReads) {
-    return stream.epoch() != 0 && stream.epoch() == reads_epoch_;
+    return stream.epoch() != 0 && stream.epoch() == reads_.epoch;
   }
   if (lease_.holds(stream.epoch())) return stream.kind() == StreamKind::kTunnel || !holding_;
   if (stream.kind() != StreamKind::kTunnel || stream.epoch() == 0) return false;
-  const bool follows = stream.epoch() == fed_epoch_ && stream.epoch() == reads_epoch_ && !detached_;
+  const bool follows =
+      stream.epoch() == fed_epoch_ && stream.epoch() == reads_.epoch && !reads_.detached;
   return stream.epoch() == tunnel_epoch_ || follows;
 }
 
@@ -312,9 +313,9 @@ void Relays::set_login(std::string_view username, std::string_view password) {
 }
 
 void Relays::set_reads_epoch(std::uint64_t epoch, bool detached, bool vacant) {
-  detached_ = detached;
-  vacant_ = vacant;
-  if (std::exchange(reads_epoch_, epoch) != epoch) refuse(StreamKind::kReads, UINT64_MAX);
+  reads_.detached = detached;
+  reads_.vacant = vacant;
+  if (std::exchange(reads_.epoch, epoch) != epoch) refuse(StreamKind::kReads, UINT64_MAX);
 }
 
 void Relays::hold(bool on) {

@@ -123,7 +123,10 @@ class Relays final : public StreamHost {
   std::string username_, password_;
   std::vector<char> scratch_;
   std::uint64_t tunnel_epoch_ = 0;
-  std::uint64_t reads_epoch_ = 0;
+  struct {
+    std::uint64_t epoch = 0;
+    bool detached = false, vacant = false;
+  } reads_;
   std::uint64_t fed_epoch_ = 0;
   std::vector<std::string> removed_;
   std::size_t commands_ = 0;
@@ -136,8 +139,6 @@ class Relays final : public StreamHost {
   std::size_t tunnels_ = 0;
   std::size_t most_ = kRelaysMax;
   std::uint64_t full_told_ms_ = 0;
-  bool detached_ = false;
-  bool vacant_ = false;
   bool holding_ = false;
   bool broken_off_ = false;
   bool closed_ = false;

@@ -21,6 +21,8 @@ def write_and_prove(cluster: Regions, value: str) -> None:
     cluster.write(cluster["eu1"], "k", value)
     cluster.wait_same_data()
     wait_until(lambda: "lag_ms" in cluster["ap1"].status()["cluster"], 30, "a proof at the reader")
+    wait_until(lambda: any(each["id"] == "ap1" and each["ready"] for each in cluster["ap1s"].status()["members"]),
+               30, "the sidecar knows the reader")
 
 
 def at_level(node: ClusterNode, *level: str) -> Client:
@@ -50,9 +52,6 @@ def quiet_nodes_read_in_their_region(stage: Stage) -> None:
             cluster.wait_same_data()
             assert any(pure_reads_are_local() for _ in range(30)), reads(member)
         with at_level(cluster["ap1s"], "consistent-prefix") as client:
-            # A sidecar may not have heard of the member yet.
-            wait_until(lambda: any(each["id"] == "ap1" and each["ready"] for each in cluster["ap1s"].status()["members"]),
-                       30, "the sidecar knows the reader")
             assert client.cmd("GET", "k") == b"v"
             assert nearby(cluster["ap1s"]) == 1, reads(cluster["ap1s"])
 
@@ -62,8 +61,6 @@ def a_region_that_is_cut_off_goes_on_reading(stage: Stage) -> None:
     with Regions(stage, voters=["eu1", "eu2"], readers=["ap1"], sidecars=["ap1s"], text=PATIENT) as cluster:
         write_and_prove(cluster, "v")
         nodes = cluster["ap1"], cluster["ap1s"]
-        wait_until(lambda: any(each["id"] == "ap1" and each["ready"] for each in nodes[1].status()["members"]),
-                   30, "the sidecar knows the reader")
         levels = ("eventual",), ("bounded-staleness", "600000")
         busy, idle = ([at_level(node, *level) for node in nodes for level in levels] for _ in range(2))
         tight = [at_level(node, "bounded-staleness", "500") for node in nodes]
