@@ -53,6 +53,17 @@ void Gossip::on_packet(Instant now, std::string_view from, std::string_view byte
 void Gossip::on_heard(Instant now, std::string_view id) {
   if (GossipNode* node = machine_->nodes.find(id)) node->heard = now;
 }
+PingRecord Gossip::pings_of(std::string_view id) const {
+  const GossipNode* const node = std::as_const(machine_->nodes).find(id);
+  return node == nullptr ? PingRecord() : node->pings;
+}
+void Gossip::ping(Instant now, std::string_view id) {
+  GossipNode* const node = machine_->nodes.find(id);
+  if (machine_->left || id_taken() || node == nullptr || !node->live()) return;
+  if (now - node->pinged < kNewsGap) return;
+  node->pinged = now;
+  machine_->ping(now, *node);
+}
 void Gossip::set_day(Duration since_1970) { machine_->since_1970 = since_1970; }
 std::optional<ClockSight::Ahead> Gossip::clock_of(std::string_view id) const {
   const GossipNode* const node = std::as_const(machine_->nodes).find(id);

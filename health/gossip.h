@@ -19,9 +19,11 @@
 #include "conf/endpoint.h"
 #include "conf/instant.h"
 #include "health/clock_sight.h"
+#include "health/round_trip.h"
 
 namespace azimuth {
 
+// The times for a node that is near. For one that is not, they grow with its round trip.
 struct GossipTimes {
   Duration probe_interval = milliseconds(200);  // one node is probed in each
   Duration probe_timeout = milliseconds(100);   // then others are asked to try (capped by RTT)
@@ -104,6 +106,7 @@ struct GossipOutbox {
     std::string address = {};  // kIdTaken: where the other node's packets come from
   };
   std::vector<Event> events;
+  std::vector<std::string> pinged;  // ids of the nodes whose pings_of() has changed
 };
 
 class Gossip {
@@ -124,6 +127,10 @@ class Gossip {
   void set_day(Duration since_1970);
   // How far that node's clock is ahead of ours; none: it does not say.
   std::optional<ClockSight::Ahead> clock_of(std::string_view id) const;
+  // Empty for a node that is unknown or has not answered yet. A dead one has no `answers`.
+  PingRecord pings_of(std::string_view id) const;
+  // Pings a living node out of turn, at most every 50 ms. Its silence raises no suspicion.
+  void ping(Instant now, std::string_view id);
   // Evidence from elsewhere that a node lives (an authenticated packet of any kind from it). It
   // excuses a few missing answers; a node that never answers is suspected all the same.
   void on_heard(Instant now, std::string_view id);

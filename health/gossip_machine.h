@@ -9,6 +9,7 @@
 // Pure; owned by its Gossip.
 #pragma once
 
+#include <deque>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -28,6 +29,12 @@ struct GossipProbe {
   Instant sent, ask_at, deadline;  // ask_at: when others are asked, kNever once that is over
   unsigned rounds = 0;             // of asking others
   unsigned nacks_due = 0, nacks = 0;
+};
+
+// A ping of our own. It outlasts its probe, since an answer that is too late tells the distance.
+struct GossipPing {
+  std::uint64_t number = 0;
+  Instant sent;
 };
 
 // A question of another node that we pass on.
@@ -80,6 +87,8 @@ struct Gossip::Machine {
   void worsen(unsigned by) { health = std::min(health + by, kHealthMost); }
 
   // gossip_probe.cpp
+  std::uint64_t ping(Instant now, const GossipNode& target);
+  void measure(Instant now, const GossipHead& ack, GossipNode& target);
   void probe_next(Instant now);
   void check_probes(Instant now);
   void check_relays(Instant now);
@@ -150,6 +159,7 @@ struct Gossip::Machine {
   bool news_due = false;
 
   std::vector<GossipProbe> probes;
+  std::deque<GossipPing> pings;  // by number
   std::vector<GossipRelay> relays;
   std::optional<GossipPull> pull;
   std::string page_after;  // where the slow round through everybody's records stands

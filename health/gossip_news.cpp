@@ -12,6 +12,9 @@
 namespace azimuth {
 namespace {
 
+// A suspect has time to be told and to refute, also when a few packets are lost.
+constexpr unsigned kSuspicionTrips = 4;
+
 std::string joined(const std::vector<std::string>& names) {
   std::string text;
   for (const std::string& name : names) text += (text.empty() ? "" : ", ") + name;
@@ -94,13 +97,15 @@ void Gossip::Machine::suspect(Instant now, GossipNode& node,
                               const std::vector<std::string>& accusers) {
   const bool fresh = node.record.status != NodeStatus::kSuspect;
   const unsigned far = remote(node.record) ? times.remote_region_factor : 1;
+  const RoundTrip& trip = node.pings.round_trip;
   if (fresh) {
     nodes.set_status(node, NodeStatus::kSuspect, now);
     const double crowd = std::log10(static_cast<double>(nodes.live() + 1));
     auto suspicion = std::make_unique<Suspicion>();
     suspicion->begun = now;
-    suspicion->least = milliseconds(static_cast<std::int64_t>(
-        static_cast<double>(times.suspicion.ms * far) * std::max(1.0, crowd)));
+    const Duration least = trip.deadline(milliseconds(times.suspicion.ms * far), kSuspicionTrips);
+    suspicion->least = milliseconds(
+        static_cast<std::int64_t>(static_cast<double>(least.ms) * std::max(1.0, crowd)));
     suspicion->most = milliseconds(suspicion->least.ms * times.suspicion_most_factor);
     // Of a group of three, one is left to confirm.
     suspicion->wanted = static_cast<unsigned>(
@@ -113,7 +118,7 @@ void Gossip::Machine::suspect(Instant now, GossipNode& node,
     if (accuser == self.id) news_due = true;
   }
   if (confirmed && !fresh) {
-    node.suspicion->not_before = now + milliseconds(times.probe_interval.ms * far);
+    node.suspicion->not_before = now + trip.deadline(milliseconds(times.probe_interval.ms * far), 1);
   }
   if (fresh || confirmed) nodes.enqueue(node);
   if (fresh) emit(News::kSuspect, node.record.id, joined(node.suspicion->accusers));
@@ -125,8 +130,7 @@ void Gossip::Machine::check_suspects(Instant now) {
     Suspicion& suspicion = *node->suspicion;
     if (now >= suspicion.next_question()) {
       ++suspicion.asked;
-      send(node->record.address, {GossipKind::kPing, ++numbers, node->record.id, {}}, node,
-           node->record.id);
+      ping(now, *node);
     }
     if (now < suspicion.deadline()) continue;
     declare(now, *node, NodeStatus::kDead);
@@ -138,6 +142,8 @@ void Gossip::Machine::check_suspects(Instant now) {
 void Gossip::Machine::declare(Instant now, GossipNode& node, NodeStatus status) {
   std::string text = node.suspicion ? joined(node.suspicion->accusers) : std::string();
   nodes.set_status(node, status, now);
+  node.pings.answers = 0;
+  outbox.pinged.push_back(node.record.id);
   emit(status == NodeStatus::kLeft ? News::kLeft : News::kDead, node.record.id, std::move(text));
   next_meet = earlier_of(next_meet, now + milliseconds(2 * times.probe_interval.ms));
 }

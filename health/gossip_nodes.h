@@ -46,7 +46,8 @@ struct GossipNode {
   Instant since;                         // it has this status
   Instant heard{-1};                     // a packet from itself, of any kind
   Instant told{-1};                      // it was last told what is wrongly believed of it
-  std::int64_t rtt_ms = -1;              // smoothed; not known yet
+  Instant pinged{-1};                    // out of turn
+  PingRecord pings;
   ClockSight clock;
   unsigned excused = 0;                  // probes in a row that only `heard` spoke against
   std::unique_ptr<Suspicion> suspicion;  // while kSuspect

@@ -18,8 +18,38 @@ constexpr std::int64_t kNackShare = 80;
 constexpr Duration kRelayKept = seconds(2);
 // On top of four round trips, before others are asked: a turn of a busy loop.
 constexpr Duration kTurn = milliseconds(20);
+// A probe has time for its first ping and for one round trip after each round of asking others.
+constexpr unsigned kProbeTrips = 1 + kRoundsMax;
+constexpr Duration kPingKept = seconds(3);
 
 }  // namespace
+
+// Returns its number. Lifeguard's buddy: a suspect hears of it from everybody who pings it.
+std::uint64_t Gossip::Machine::ping(Instant now, const GossipNode& target) {
+  while (!pings.empty() && now - pings.front().sent > kPingKept) pings.pop_front();
+  pings.push_back({++numbers, now});
+  const NodeRecord& record = target.record;
+  send(record.address, {GossipKind::kPing, numbers, record.id, {}},
+       record.status == NodeStatus::kSuspect ? &target : nullptr, record.id);
+  return numbers;
+}
+
+// Only what went straight there and back tells the distance.
+void Gossip::Machine::measure(Instant now, const GossipHead& ack, GossipNode& target) {
+  const auto asked = std::lower_bound(
+      pings.begin(), pings.end(), ack.number,
+      [](const GossipPing& each, std::uint64_t number) { return each.number < number; });
+  if (asked == pings.end() || asked->number != ack.number || !target.live()) return;
+  const Instant sent = asked->sent;
+  pings.erase(asked);
+  target.pings.round_trip.on_answer(sent, now);
+  ++target.pings.answers;
+  outbox.pinged.push_back(ack.target);
+  if (ack.day_ms == 0 || since_1970.ms == 0) return;
+  const auto there = static_cast<std::int64_t>(ack.day_ms & INT64_MAX);
+  target.clock.on_answer(sent, now, {there}, (now + since_1970) - Instant{});
+  if (ack.target == self.leader) update_self(NodeRecord(self));
+}
 
 void Gossip::Machine::probe_next(Instant now) {
   next_probe = now + milliseconds(times.probe_interval.ms * (health + 1));
@@ -34,20 +64,15 @@ void Gossip::Machine::probe_next(Instant now) {
   });
   if (target == nullptr) return;
   const NodeRecord& record = target->record;
+  const RoundTrip& trip = target->pings.round_trip;
   Duration patience = times.probe_timeout;
-  if (target->rtt_ms >= 0) {
-    patience = std::min(patience, milliseconds(4 * target->rtt_ms) + kTurn);
-  }
+  if (trip.known()) patience = std::min(patience, milliseconds(4 * trip.smoothed().ms) + kTurn);
   GossipProbe probe;
-  probe.number = ++numbers;
+  probe.number = ping(now, *target);
   probe.target = record.id;
   probe.sent = now;
-  probe.ask_at = now + scaled(patience, record);
-  probe.deadline = now + scaled(times.probe_interval, record);
-  // Lifeguard's buddy: a suspect hears of it from everybody who probes it.
-  const bool accused = record.status == NodeStatus::kSuspect;
-  send(record.address, {GossipKind::kPing, probe.number, record.id, {}}, accused ? target : nullptr,
-       record.id);
+  probe.ask_at = now + trip.deadline(scaled(patience, record), 1);
+  probe.deadline = now + trip.deadline(scaled(times.probe_interval, record), kProbeTrips);
   probes.push_back(std::move(probe));
 }
 
@@ -84,8 +109,7 @@ void Gossip::Machine::ask_others(Instant now, GossipProbe& probe, const GossipNo
   }
   probe.nacks_due += static_cast<unsigned>(helpers.size());
   // And once more ourselves: what was lost was a packet, more often than a node.
-  send(target.record.address, {GossipKind::kPing, probe.number, probe.target, {}},
-       target.record.status == NodeStatus::kSuspect ? &target : nullptr, target.record.id);
+  ping(now, target);
 }
 
 void Gossip::Machine::probe_failed(Instant now, const GossipProbe& probe, GossipNode& target) {
@@ -142,33 +166,22 @@ void Gossip::Machine::check_relays(Instant now) {
 
 void Gossip::Machine::on_ack(Instant now, const GossipPacket& packet) {
   const GossipHead& head = packet.head;
+  GossipNode* const target = nodes.find(head.target);
+  if (target != nullptr && packet.sender.id == head.target) measure(now, head, *target);
+  // The answer to any ping since a probe began will do for it.
   const auto probe = std::find_if(probes.begin(), probes.end(), [&](const GossipProbe& each) {
-    return each.number == head.number && each.target == head.target;
+    return each.number <= head.number && head.number <= numbers && each.target == head.target;
   });
   if (probe != probes.end()) {
-    if (GossipNode* target = nodes.find(head.target)) {
-      target->excused = 0;
-      // Only what went there and back, and was asked once, tells the distance.
-      if (packet.sender.id == head.target && probe->rounds == 0) {
-        const std::int64_t rtt_ms = (now - probe->sent).ms;
-        target->rtt_ms = target->rtt_ms < 0 ? rtt_ms : (7 * target->rtt_ms + rtt_ms) / 8;
-        if (head.day_ms != 0 && since_1970.ms != 0) {
-          const auto there = static_cast<std::int64_t>(head.day_ms & INT64_MAX);
-          target->clock.on_answer(probe->sent, now, {there}, (now + since_1970) - Instant{});
-          if (head.target == self.leader) update_self(NodeRecord(self));
-        }
-      }
-    }
+    if (target != nullptr) target->excused = 0;
     if (health > 0) --health;
     probes.erase(probe);
-    return;
   }
   const auto relay = std::find_if(relays.begin(), relays.end(), [&](const GossipRelay& each) {
     return each.number == head.number && each.target == head.target;
   });
   if (relay == relays.end()) return;
-  send(relay->asker, {GossipKind::kAck, relay->asked_number, relay->target, {}},
-       nodes.find(relay->target));
+  send(relay->asker, {GossipKind::kAck, relay->asked_number, relay->target, {}}, target);
   relays.erase(relay);
 }
 

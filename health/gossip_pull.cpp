@@ -83,7 +83,8 @@ void Gossip::Machine::start_pull(Instant now, GossipPull next) {
 }
 
 void Gossip::Machine::ask_page(Instant now) {
-  pull->number = ++numbers;
+  // A page that is asked for again keeps its number, since its answer may only be far away.
+  if (pull->asked == 0) pull->number = ++numbers;
   pull->ask_again = now + milliseconds(2 * times.probe_interval.ms);
   ++pull->asked;
   send(pull->to, {GossipKind::kPull, pull->number, pull->after, {}});

@@ -65,6 +65,9 @@ void Control::make_group(Membership membership) {
   hooks.on_too_old = [this](const std::set<std::string>& nodes) {
     syncs_->on_too_old(clock_now(), nodes);
   };
+  hooks.on_pinged = [this](const std::string& node, const PingRecord& record) {
+    process_.pings.set(node, record);
+  };
   hooks.want_tunnel = [this](std::uint64_t epoch) { want_tunnel(epoch); };
   hooks.set_tunnel_source = [this](std::uint64_t epoch, const SocketAddress& source,
                                    const std::string& node, const std::string& replid) {
@@ -97,6 +100,9 @@ void Control::make_group(Membership membership) {
   process_.await_copies = [this] { post([this] { group_->await_copies(); }); };
   process_.worker_quiet = [this](unsigned index, std::uint64_t hand_over) {
     post([this, index, hand_over] { on_worker_quiet(index, hand_over); });
+  };
+  process_.ping = [this](std::string node) {
+    post([this, node = std::move(node)] { group_->ping(node); });
   };
   process_.list_peers = [this](std::function<void(std::vector<PeerNode>)> take) {
     post([this, take = std::move(take)] { take(group_->peers()); });

@@ -282,6 +282,15 @@ void append_group_facts(Text& text, const NodeReport& node) {
                "How far this machine's clock is ahead of the primary's.",
                static_cast<double>(*node.cluster->clock_ahead_ms) / 1000);
   }
+  text.family("azimuth_member_round_trip_seconds", "gauge",
+              "The round trip from this node to a member or witness, as gossip measures it.");
+  const auto round_trip = [&](const auto& each) {
+    if (!each.round_trip_ms) return;
+    text.sample(static_cast<double>(*each.round_trip_ms) / 1000,
+                {{"member", each.id}, {"zone", each.zone}});
+  };
+  std::ranges::for_each(node.members, round_trip);
+  std::ranges::for_each(node.cluster->witnesses, round_trip);
   if (node.role == "primary") {
     text.family("azimuth_replica_counts", "gauge",
                 "As the primary has it: whether writes wait for that replica; 0 when it is "

@@ -41,6 +41,8 @@ Json latency_json(std::span<const uint64_t> buckets) {
           {"p999", quantile_us(buckets, 0.999)}};
 }
 
+Json or_null(std::optional<int64_t> number) { return number ? Json(*number) : Json(nullptr); }
+
 Json member_json(const MemberStatus& member) {
   return {{"id", member.id},
           {"zone", member.zone},
@@ -49,7 +51,8 @@ Json member_json(const MemberStatus& member) {
           {"alive", member.alive},
           {"ready", member.ready},
           {"position", {{"epoch", member.position.epoch}, {"offset", member.position.offset}}},
-          {"lag", member.lag_bytes}};
+          {"lag", member.lag_bytes},
+          {"round_trip_ms", or_null(member.round_trip_ms)}};
 }
 
 Json way_json(const WayReport& way) {
@@ -138,8 +141,11 @@ Json merge_json(const merge::MergeStatus& status) {
 Json cluster_json(const ClusterReport& cluster) {
   Json witnesses = Json::array();
   for (const WitnessStatus& each : cluster.witnesses) {
-    witnesses.push_back(
-        {{"id", each.id}, {"zone", each.zone}, {"region", each.region}, {"alive", each.alive}});
+    witnesses.push_back({{"id", each.id},
+                         {"zone", each.zone},
+                         {"region", each.region},
+                         {"alive", each.alive},
+                         {"round_trip_ms", or_null(each.round_trip_ms)}});
   }
   Json datagrams = Json::object(), links = Json::object();
   for (const NamedCount& each : cluster.datagrams) datagrams[each.name] = each.count;

@@ -154,13 +154,16 @@ void Backend::on_upstream_ready(Upstream& upstream) {
   if (upstream.role() == Role::kAuth && identity == &pool_.default_identity()) login_.on_answered();
   if (target_.kind == TargetKind::kNone) return;  // the Redis that it has reached is no primary
   end_pause();
-  if (const uint64_t since_ms = std::exchange(away_since_ms_, 0); since_ms != 0) {
-    losses_.drop_gone(worker_.now_ms() - since_ms);
-    login_.on_back();
-    pool_.forget_command_names();
-    pool_.for_each([](Upstream& each) { each.on_redis_back(); });
-  }
+  note_redis_back();
   if (upstream.role() == Role::kReads && identity->clients != 0) pool_.keep_spare(*identity);
+}
+
+void Backend::note_redis_back() {
+  if (away_since_ms_ == 0) return;
+  losses_.drop_gone(worker_.now_ms() - std::exchange(away_since_ms_, 0));
+  login_.on_back();
+  pool_.forget_command_names();
+  pool_.for_each([](Upstream& each) { each.on_redis_back(); });
 }
 
 // Redis may have restarted with other rules. A user's connection is no sign of that, because it
@@ -174,15 +177,18 @@ void Backend::on_upstream_lost(const Upstream& upstream) {
 void Backend::on_machine_gone(uint64_t silent_ms) {
   const uint64_t now_ms = worker_.now_ms();
   const uint64_t since_ms = now_ms - std::min(silent_ms, now_ms - 1);
-  if (target_.kind == TargetKind::kNear) away_since_ms_ = std::min(away_since_ms(), since_ms);
+  if (target_.kind == TargetKind::kNear) {
+    away_since_ms_ = reached_ms_ = std::min(away_since_ms(), since_ms);
+  }
   pool_.for_each([](Upstream& each) { each.on_machine_gone(); });
   if (Relays* const relays = worker_.peers().relays()) relays->on_machine_gone();
 }
 
 void Backend::note_redis_away() { away_since_ms_ = away_since_ms(); }
 
+// A connection that fails while others are ready begins no outage for them.
 uint64_t Backend::away_since_ms() const {
-  return away_since_ms_ != 0 ? away_since_ms_ : worker_.now_ms();
+  return away_since_ms_ != 0 ? std::max(away_since_ms_, reached_ms_) : worker_.now_ms();
 }
 
 // One connection may be lost long before the others, so the outage counts from the last of them.

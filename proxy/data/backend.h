@@ -105,6 +105,8 @@ class Backend {
   // The machine of this node's Redis has been silent for `silent_ms`, and is taken for gone.
   void on_machine_gone(uint64_t silent_ms);
   void note_redis_away();
+  // The primary has answered a new connection, if only to refuse its login.
+  void note_redis_back();
   // When Redis stopped accepting connections; now, if it has not. Requests that wait for a
   // connection time out counting from here.
   uint64_t away_since_ms() const;

@@ -35,7 +35,7 @@ void ChangeUpstream::lost(std::string_view why, bool) {
 
 void ChangeUpstream::on_tick(uint64_t now_ms) {
   check_deadline(now_ms, true);
-  if (front_age_us() / 1000 > worker_.settings().hold.timeout_ms) {
+  if (is_stuck(worker_.settings().hold.timeout_ms)) {
     lost("no answer within hold_timeout_ms", false);
   }
 }

@@ -130,7 +130,7 @@ void LoginRule::on_tick(uint64_t now_ms) {
   if (due) ask();
   // Replace a login connection that has stopped answering.
   LoginUpstream& judge = backend_.pool().login_judge();
-  if (judge.front_age_us() > kStuckMsMax * 1000) judge.reconnect();
+  if (judge.is_stuck(kStuckMsMax)) judge.reconnect();
 }
 
 }  // namespace azimuth

@@ -36,6 +36,7 @@ void LoginUpstream::on_greeting(Greeting greeting, const std::string& reply) {
   }
   // The connection that judges logins need not be logged in itself.
   if (accepted || (needs_login && identity_ == nullptr)) return become_ready();
+  const bool at_primary = backend_.target().kind != TargetKind::kNone;
   if (shows_rule) {
     disconnect();  // the expected answer where Redis has a password, and no failure
     connector_.set_refusal(std::string(kNoAuthReply));
@@ -47,6 +48,7 @@ void LoginUpstream::on_greeting(Greeting greeting, const std::string& reply) {
   asleep_ = true;
   answer_all(Canned::kHandshake);
   if (asks_login_rule()) backend_.login().on_answered();
+  if (at_primary) backend_.note_redis_back();
 }
 
 void LoginUpstream::on_given_up() {

@@ -2,12 +2,25 @@
 
 #include <utility>
 
+#include "proxy/net/silence_watch.h"
+
 namespace azimuth {
 
 void Path::open(uv_loop_t* loop, int fd, const TlsTarget& tls, uv_poll_cb on_event, void* owner) {
   socket_.open_dialed(loop, fd, tls, owner);
   on_event_ = on_event;
   on_full();
+}
+
+uint64_t Path::answer_ms(uint64_t floor_ms) const {
+  RoundTrip trip;
+  if (stream_ != nullptr) trip = stream_->round_trip();
+  if (wire() != nullptr) trip = RoundTrip::of(milliseconds(hearing_of(wire()->fd()).round_trip_ms));
+  return static_cast<uint64_t>(trip.deadline(milliseconds(static_cast<int64_t>(floor_ms)), 2).ms);
+}
+
+uint64_t Path::deadline_ms(uint64_t floor_ms) const {
+  return stream_ != nullptr ? stream_->deadline_ms(floor_ms) : answer_ms(floor_ms);
 }
 
 int Path::flush() {

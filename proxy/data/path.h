@@ -25,6 +25,11 @@ class Path {
 
   Wire* wire() const { return socket_.wire(); }
   Stream* stream() const { return stream_; }
+  // How long to wait for one answer where `floor_ms` would do next door. Of a socket this asks the
+  // kernel, so call it only once `floor_ms` have passed.
+  uint64_t answer_ms(uint64_t floor_ms) const;
+  // The same where nothing is gained by giving up: a stream waits through the line's losses.
+  uint64_t deadline_ms(uint64_t floor_ms) const;
   // -1 unless payload may be spliced.
   int splice_fd() const { return wire() ? wire()->splice_fd() : -1; }
 

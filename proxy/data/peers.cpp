@@ -34,6 +34,10 @@ Peers::Peers(Worker& worker) : worker_(worker) {
     }
     return std::nullopt;
   });
+  links_->set_gossip([&](const std::string& node, bool again) {
+    if (again && process.ping) process.ping(node);
+    return process.pings.of(node);
+  });
   links_->news().on_pace_changed([&] { backend.pace().renew(); });
   links_->news().set_quorum(process.lease.quorum);
   links_->news().set_safe(process.lease, [&] {

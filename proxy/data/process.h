@@ -18,6 +18,7 @@
 #include "proxy/base/directory.h"
 #include "proxy/base/lease.h"
 #include "proxy/base/load_samples.h"
+#include "proxy/base/ping_board.h"
 #include "proxy/base/read_log.h"
 #include "proxy/base/scopes.h"
 #include "proxy/base/shard_counts.h"
@@ -42,6 +43,7 @@ struct Process {
   // The local Redis's connections to its tunnel. Only a new one can replace its data.
   std::atomic<uint64_t> syncs_begun{0};
   DirectoryBoard directory;
+  PingBoard pings;
   Scopes scopes;
   ShardCounts shard_counts;
   LoadSamples load_samples;
@@ -83,6 +85,8 @@ struct Process {
         ask;
     std::function<void(std::string question, std::function<void(const std::string&)> take)> answer;
   } shared_config;
+  // Has gossip ping a node now. Its answer shows in `pings`.
+  std::function<void(std::string node)> ping;
   // Gives `take` the other living nodes, sidecars included. It runs on the control thread.
   std::function<void(std::function<void(std::vector<PeerNode>)> take)> list_peers;
 };

@@ -288,14 +288,18 @@ void ReplicaUpstream::lost(std::string_view why, bool planned) {
 
 void ReplicaUpstream::tend() {
   const uint64_t now_ms = worker_.now_ms();
-  if (connector_.timed_out(now_ms)) return lost("connect timed out", false);
+  if (timed_out(now_ms)) return lost("connect timed out", false);
   if (connector_.may_retry(now_ms) && backend_.replica().there(seat_) && wanted()) return connect();
   // Leaving in the middle of a reply would cut its client, so that gets more time. So does a
   // replica that no primary can stand in for.
   const bool patient = in_reply() || backend_.topology().cut_off();
-  const uint64_t silence_ms = patient ? kLinkSilentMsMax : kReplicaSilenceMsMax;
-  const bool owes = !paused() && front_age_us() > silence_ms * 1000;
-  if (owes && now_ms - heard_ms_ > silence_ms) return lost("it is silent", false);
+  const uint64_t owed_ms = paused() ? 0 : front_age_us() / 1000;
+  const uint64_t silent_ms = std::min(owed_ms, now_ms - heard_ms_);
+  if (silent_ms > kReplicaSilenceMsMax &&
+      silent_ms >
+          (patient ? path_.deadline_ms(kLinkSilentMsMax) : path_.answer_ms(kReplicaSilenceMsMax))) {
+    return lost("it is silent", false);
+  }
   seek_vouching(now_ms);
 }
 

@@ -41,16 +41,27 @@ void ServerConnection::dial_server(const SocketAddress& address, const Endpoint&
   path_.open(worker_.loop(), fd, worker_.process().tls.target(endpoint), on_poll, this);
 }
 
-void ServerConnection::start_deadline() {
+uint32_t ServerConnection::connect_timeout_ms() const {
   const auto& redis = worker_.settings().redis;
-  connector_.on_dialed(worker_.now_ms() + (redis ? redis->connect_timeout_ms : 1000));
+  return redis ? redis->connect_timeout_ms : kLinkMakeMsMax;
+}
+
+void ServerConnection::start_deadline() {
+  connector_.on_dialed(worker_.now_ms() + connect_timeout_ms());
+}
+
+// The round trip may not be known before the attempt is under way, so it is added here.
+bool ServerConnection::timed_out(uint64_t now_ms) {
+  if (!connector_.due(now_ms)) return false;
+  const uint64_t grace_ms = path_.deadline_ms(connect_timeout_ms()) - connect_timeout_ms();
+  return connector_.timed_out(now_ms - std::min(now_ms, grace_ms));
 }
 
 void ServerConnection::check_deadline(uint64_t now_ms, bool patient) {
   // A Redis that is slow at many TLS handshakes only gets slower if they all start again.
   const TlsSession* const tls = patient && path_.wire() ? path_.wire()->tls() : nullptr;
   const uint64_t grace_ms = tls != nullptr && tls->begun() ? worker_.settings().hold.timeout_ms : 0;
-  if (connector_.timed_out(now_ms - std::min(now_ms, grace_ms))) fail("connect timed out");
+  if (timed_out(now_ms - std::min(now_ms, grace_ms))) fail("connect timed out");
 }
 
 void ServerConnection::on_poll(uv_poll_t* handle, int status, int events) {

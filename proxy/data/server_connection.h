@@ -48,6 +48,8 @@ class ServerConnection {
   // `endpoint`: what `address` was resolved from. An address of size 0 fails.
   void dial_server(const SocketAddress& address, const Endpoint& endpoint);
   void start_deadline();
+  // Whether the attempt under way is late. Its deadline follows the round trip.
+  bool timed_out(uint64_t now_ms);
   // Fails an attempt that is late. If `patient`, a TLS handshake may take hold_timeout_ms longer.
   void check_deadline(uint64_t now_ms, bool patient);
   // Puts a listener's secret into `terms`. False: there is none, and await_secret() was called.
@@ -80,6 +82,8 @@ class ServerConnection {
 
  private:
   static void on_poll(uv_poll_t* handle, int status, int events);
+
+  uint32_t connect_timeout_ms() const;
 
   ConnectQueue* turns_ = nullptr;  // unless Turn::kNone
 };

@@ -104,6 +104,11 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   void connect() {
     if (connector_.idle()) dial();
   }
+  // Its oldest request has waited for longer than `floor_ms`, and than the line explains.
+  bool is_stuck(uint64_t floor_ms) {
+    const uint64_t age_ms = front_age_us() / 1000;
+    return age_ms > floor_ms && age_ms > path_.deadline_ms(floor_ms);
+  }
   // Another connection has reached Redis, so this one need not wait for its back-off.
   virtual void on_redis_back() {}
   // The machine of this node's Redis no longer answers.

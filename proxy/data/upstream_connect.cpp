@@ -101,7 +101,9 @@ void Upstream::on_stream_end(StreamEnd end, uint64_t delivered) {
   }
   // A refusal of a new stream usually means an election, which is logged where it is held.
   const bool turned_away = refused && !ready();
-  std::string refusal = turned_away ? connector_.refusal() : std::string();
+  // Redis's NOAUTH to an earlier attempt is not why this one has failed.
+  const bool has_reason = turned_away && connector_.refusal() != kNoAuthReply;
+  std::string refusal = has_reason ? connector_.refusal() : std::string();
   lost(why, turned_away);
   connector_.set_refusal(std::move(refusal));
 }
@@ -244,7 +246,7 @@ void Upstream::on_tick(uint64_t now_ms) {
     const uint64_t held_ms = hand_over_.held_for_ms(now_ms);
     if (held_ms >= kStragglersMsMax) break_off();
     // The far node must have given its hand-over up, or the epoch would be over by now.
-    if (held_ms > kHandOverMsMax && path_.stream() != nullptr && !blocks()) {
+    if (path_.stream() != nullptr && held_ms > path_.deadline_ms(kHandOverMsMax) && !blocks()) {
       release();
       return lost("its node did not hand over", false);
     }

@@ -225,6 +225,7 @@ void Group::take_gossip(Instant now) {
   for (const GossipOutbox::Packet& packet : outbox.packets) {
     messenger_.send(packet);
   }
+  for (const std::string& node : outbox.pinged) hooks_.on_pinged(node, gossip_.pings_of(node));
   for (const GossipOutbox::Event& event : outbox.events) on_gossip_event(now, event);
 }
 

@@ -78,6 +78,8 @@ class Group {
     Merges::PipeToPrimary pipe_to_primary = {};
     ConfigKeeper::Hooks config = {};
     Proofs::Take on_proof = [](Instant, Position) {};
+    // A node has answered a ping, or has died.
+    std::function<void(const std::string& node, const PingRecord&)> on_pinged = {};
   };
 
   Group(uv_loop_t* loop, const Settings& settings, Membership membership, Lease& lease,
@@ -91,6 +93,8 @@ class Group {
   Outcome open();
   void start(const TlsContexts& tls);
   std::vector<PeerNode> peers() const { return living_peers(sight()); }
+  // Pings a node out of turn; see Hooks::on_pinged.
+  void ping(const std::string& node);
   // Gossips where this node serves clients, and returns the same of the other living nodes.
   std::vector<DirectoryEntry> exchange_listings(const DirectoryEntry& own);
   // The tunnel port requested by `want_tunnel` is listening.

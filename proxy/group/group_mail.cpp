@@ -125,6 +125,12 @@ void Group::on_gossip_event(Instant now, const GossipOutbox::Event& event) {
   turns_.request_round();
 }
 
+void Group::ping(const std::string& node) {
+  if (turns_.closing()) return;
+  gossip_.ping(clock_now(), node);
+  turns_.run();
+}
+
 void Group::watch_ports(Instant now) {
   if (turns_.closing() || has_left()) return ports_.close();
   if (!ports_.on_round(turns_.loop(), now)) return;
@@ -180,7 +186,13 @@ void Group::describe(NodeReport& report) const {
   }
   report.cluster->source_changes = source_changes_;
   if (redis_.started()) report.cluster->merges = merges_.report();
+  const auto round_trip_ms = [this](const std::string& node) {
+    const PingRecord pings = gossip_.pings_of(node);
+    return pings.answers != 0 ? std::optional(pings.round_trip.smoothed().ms) : std::nullopt;
+  };
+  for (WitnessStatus& each : report.cluster->witnesses) each.round_trip_ms = round_trip_ms(each.id);
   for (MemberStatus& member : report.members) {
+    member.round_trip_ms = round_trip_ms(member.id);
     if (member.id == gossip_.self().id) member.not_counted = why_not_counted();
     const auto known = back_pressure_.replicas().find(member.id);
     if (known == back_pressure_.replicas().end()) continue;

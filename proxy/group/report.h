@@ -43,12 +43,15 @@ struct MemberStatus {
   std::optional<MemberPressure> pressure = {};  // set for replicas, on the primary's node only
   // Of the reporting node: why /readyz/synced fails even if its copy is whole.
   std::string not_counted = {};
+  // From the reporting node. Unset for that node itself, and for one that is dead or not measured.
+  std::optional<int64_t> round_trip_ms = {};
 };
 
 // A witness: a node that votes but has no Redis.
 struct WitnessStatus {
   std::string id, zone, region;
   bool alive = false;
+  std::optional<int64_t> round_trip_ms = {};  // as of a member
 };
 
 // One counter of the datagrams or links between nodes; see proxy/peer.

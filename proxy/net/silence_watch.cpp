@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <atomic>
 
+#include "health/round_trip.h"
 #include "proxy/base/log.h"
 #include "proxy/net/polled_socket.h"
 #include "proxy/net/socket.h"
@@ -55,7 +56,7 @@ Hearing hearing_of(int fd) {
   if (info.tcpi_state != TCP_ESTABLISHED) return {};
   // A segment that only carries data does not update the time of the last acknowledgement.
   return {std::min(info.tcpi_last_ack_recv, info.tcpi_last_data_recv), info.tcpi_last_data_sent,
-          info.tcpi_probes, info.tcpi_retransmits};
+          info.tcpi_probes, info.tcpi_retransmits, info.tcpi_rtt / 1000};
 }
 
 SilenceRule SilenceRule::of(const Settings& settings) {
@@ -69,7 +70,9 @@ bool SilenceRule::is_dead(const Hearing& hearing) const {
   // A kernel that is out of memory answers each retransmission without taking it.
   const bool ignored = hearing.sent_ms >= step_ms() && hearing.sent_ms < hearing.heard_ms;
   const unsigned unanswered = std::max(hearing.probes, ignored ? hearing.retransmits : 0);
-  return unanswered >= kUnansweredLeast && hearing.heard_ms >= limit_ms - step_ms();
+  const RoundTrip trip = RoundTrip::of(milliseconds(hearing.round_trip_ms));
+  return unanswered >= kUnansweredLeast &&
+         hearing.heard_ms >= trip.deadline(milliseconds(limit_ms - step_ms()), 2).ms;
 }
 
 void set_silence_rule(SilenceRule rule) { silence_rule.store(rule, std::memory_order_relaxed); }

@@ -20,6 +20,7 @@ struct Hearing {
   uint32_t sent_ms = 0;      // since data was last sent or retransmitted to it
   unsigned probes = 0;       // unanswered in a row
   unsigned retransmits = 0;  // of the oldest data that it has not acknowledged
+  uint32_t round_trip_ms = 0;
 };
 // All zero unless `fd` is an established TCP connection.
 Hearing hearing_of(int fd);

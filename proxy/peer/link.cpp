@@ -11,6 +11,7 @@
 #include <cstring>
 #include <utility>
 
+#include "proxy/net/silence_watch.h"
 #include "proxy/net/socket.h"
 #include "proxy/peer/links.h"
 
@@ -65,6 +66,7 @@ void Link::on_connected() {
 }
 
 void Link::secure() {
+  timeouts_.on_connected(milliseconds(hearing_of(socket_.fd()).round_trip_ms));
   maker_ = links_.channels_for(name_);
   channel_ = maker_->make(opener_);
   state_ = State::kSecuring;
@@ -193,6 +195,9 @@ void Link::update_poll() {
 
 void Link::on_tick(std::uint64_t now_ms) {
   if (packing_ != nullptr || unpacking_ != nullptr) tick_packing(now_ms);
+  if (!streams_.empty() && links_.gossip_ && (unfinished() || timeouts_.is_late(now_ms))) {
+    timeouts_.on_gossip(links_.gossip_(up() ? peer_.node : meant_, timeouts_.is_far()), now_ms);
+  }
   if (unfinished()) {
     if (timeouts_.handshake_overdue(now_ms)) die(LinkFault::kTimeout, "no answer in time");
     return;

@@ -99,6 +99,11 @@ class Stream {
   void await_safe();
   // Bytes that send() has taken so far.
   std::uint64_t sent() const { return sent_; }
+  // To the peer; not known() once the stream is gone.
+  RoundTrip round_trip() const;
+  // How long to wait for the far side where `floor_ms` would do next door. It may be long, since the
+  // stream ends sooner if the peer is dead.
+  std::uint64_t deadline_ms(std::uint64_t floor_ms) const;
 
   // --- for the side that was asked (StreamHost)
   // Its user speaks for many clients, as far as the peer says.
@@ -178,6 +183,8 @@ class Link {
   const std::string& name() const { return name_; }
   const HelloFrame& peer() const { return peer_; }
   std::size_t streams() const { return streams_.size(); }
+  // Known once TCP has connected. PINGs measure it anew about once a second, queues included.
+  const RoundTrip& round_trip() const { return timeouts_.round_trip(); }
   bool packs() const { return packing_ != nullptr; }  // what goes out
 
  private:
@@ -230,6 +237,7 @@ class Link {
 
   Links& links_;
   const std::string name_;  // the peer's address
+  std::string meant_;       // the node that the last stream was opened to
   const bool opener_;
   State state_ = State::kConnecting;
   bool dirty_ = false;

@@ -103,6 +103,13 @@ void Stream::note_consumed(std::size_t n) {
 
 const std::string& Stream::peer_node() const { return link_->peer().node; }
 
+RoundTrip Stream::round_trip() const { return gone_ ? RoundTrip() : link_->timeouts_.slower(); }
+
+std::uint64_t Stream::deadline_ms(std::uint64_t floor_ms) const {
+  const Duration floor = milliseconds(static_cast<std::int64_t>(floor_ms));
+  return static_cast<std::uint64_t>(round_trip().deadline_with_losses(floor).ms);
+}
+
 std::optional<std::uint16_t> Stream::quorum() const {
   return link_ != nullptr ? link_->news_.quorum() : std::nullopt;
 }
@@ -200,6 +207,7 @@ Stream& Link::open(std::string_view node, StreamKind kind, std::uint64_t epoch, 
                    bool shared) {
   AZIMUTH_CHECK(opener_ && !dead());
   if (streams_.empty()) timeouts_.on_first_stream(links_.now_ms());
+  if (unfinished()) meant_ = node;
   const std::uint32_t id = ++last_id_;
   std::unique_ptr<Stream> stream(new Stream(*this, id, kind, epoch, &user));
   Stream& opened = *stream;
@@ -283,7 +291,7 @@ void Link::on_frame(const FrameView& frame) {
   if (frame.type == FrameType::kAwait) return links_.news().on_await(*this);
   if (frame.type == FrameType::kSafe) return links_.news().on_safe(*this, frame.bytes);
   if (frame.type == FrameType::kPing) return put_frame(FrameType::kPong, 0, {});
-  if (frame.type == FrameType::kPong) return;
+  if (frame.type == FrameType::kPong) return timeouts_.on_pong(links_.now_ms());
   if (frame.type == FrameType::kPacked) return on_packed(frame.bytes);
   if (frame.type == FrameType::kKeys) {
     channel_->later_proofs() = frame.bytes;

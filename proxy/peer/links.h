@@ -2,7 +2,7 @@
 // it, closed when idle; and those that other nodes have made to this one.
 //
 // Invariants: at most one link to a peer; at most kLinkHandshakesMax unfinished accepted links and
-// kLinksMax in all (I8, I9); a stream that is asked for always ends or opens, within kLinkMakeMs.
+// kLinksMax in all (I8, I9); a stream that is asked for always ends or opens (link_timeouts.h).
 //
 // Owned by one worker, which calls flush() in each turn of its loop before it sleeps (uv_prepare).
 //
@@ -96,6 +96,10 @@ class Links {
   void set_places(std::function<std::optional<PeerPlace>(std::string_view node)> places) {
     places_ = std::move(places);
   }
+
+  // What gossip's pings have shown of a node. With `again`, gossip is to send it another one.
+  using AskGossip = std::function<PingRecord(const std::string& node, bool again)>;
+  void set_gossip(AskGossip gossip) { gossip_ = std::move(gossip); }
 
   // A stream to the node `node` ("": whoever is there) at `address`. Never null: what cannot be
   // opened ends a moment later with kRefused and nothing delivered.
@@ -196,6 +200,7 @@ class Links {
   std::vector<std::unique_ptr<Stream>> buried_streams_;
   std::vector<char> wire_;  // what a recv brings, before it is deciphered
   std::function<std::optional<PeerPlace>(std::string_view)> places_;
+  AskGossip gossip_;
   std::vector<Link*> waiting_;  // that hold replication back
   ReceiveBuffer receive_buffer_;
 };

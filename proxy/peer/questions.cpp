@@ -47,10 +47,11 @@ class Asker::Call final : public StreamUser {
 
   void start(std::list<Call>::iterator self) {
     self_ = self;
-    deadline_ms_ = asker_.links_.now_ms() + kQuestionWaitMsMax;
+    begun_ms_ = asker_.links_.now_ms();
     stream_ = asker_.links_.open(link_address(node_), node_.id, StreamKind::kQuestion, 0, *this);
   }
-  bool overdue() const { return asker_.links_.now_ms() >= deadline_ms_; }
+  std::uint64_t age_ms() const { return asker_.links_.now_ms() - begun_ms_; }
+  bool overdue() const { return age_ms() >= stream_->deadline_ms(kQuestionWaitMsMax); }
 
   // Destroys this call.
   void finish(bool answered) {
@@ -94,7 +95,7 @@ class Asker::Call final : public StreamUser {
   PeerNode node_;
   std::list<Call>::iterator self_;  // in started_
   Stream* stream_ = nullptr;
-  std::uint64_t deadline_ms_ = 0;
+  std::uint64_t begun_ms_ = 0;
   std::string answer_;
 };
 
@@ -142,7 +143,12 @@ void Asker::on_tick() {
   starts_in_tick_ = 0;
   start_calls();
   if (started_.empty()) uv_timer_stop(tick_);
-  while (!started_.empty() && started_.front().overdue()) started_.front().finish(false);
+  // The oldest calls come first, and far nodes among them have more time.
+  for (auto next = started_.begin(); next != started_.end();) {
+    Call& call = *next++;
+    if (call.age_ms() < kQuestionWaitMsMax) break;
+    if (call.overdue()) call.finish(false);
+  }
 }
 
 // --- answering ---------------------------------------------------------------------------------

@@ -41,7 +41,7 @@ void Connector::on_disconnected() {
 }
 
 bool Connector::timed_out(uint64_t now_ms) {
-  if (!opening() || now_ms < deadline_ms_) return false;
+  if (!due(now_ms)) return false;
   if (now_ms - deadline_ms_ <= kLateMs || std::exchange(deadline_extended_, true)) return true;
   deadline_ms_ = now_ms + 1;
   return false;

@@ -41,6 +41,7 @@ class Connector {
   Handshake& handshake() { return *handshake_; }
   // Redis's id for the connection; 0 unless it is ready.
   uint64_t client_id() const { return client_id_; }
+  bool due(uint64_t now_ms) const { return opening() && now_ms >= deadline_ms_; }
   // Whether the attempt under way has missed its deadline. A caller that is itself late gets one
   // more turn, because the answer may be waiting in the socket.
   bool timed_out(uint64_t now_ms);

@@ -42,7 +42,9 @@ def three_members_become_one_group(stage):
             for each in status["members"]:
                 assert each["alive"] and each["ready"], each
                 assert each["role"] == ("primary" if each["id"] == primary.id else "replica"), each
-                assert set(each) == {"id", "zone", "region", "role", "alive", "ready", "position", "lag"}
+                assert set(each) == {
+                    "id", "zone", "region", "role", "alive", "ready", "position", "lag", "round_trip_ms"
+                }
             assert sorted(status["cluster"]["voters"]) == ["a1", "b1", "c1"]
             assert node.redis_role() == ("master" if node is primary else "slave"), node.name
             assert node.get("/readyz")[0] == 200
