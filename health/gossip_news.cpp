@@ -118,7 +118,8 @@ void Gossip::Machine::suspect(Instant now, GossipNode& node,
     if (accuser == self.id) news_due = true;
   }
   if (confirmed && !fresh) {
-    node.suspicion->not_before = now + trip.deadline(milliseconds(times.probe_interval.ms * far), 1);
+    const Duration interval = milliseconds(times.probe_interval.ms * far);
+    node.suspicion->not_before = now + trip.deadline(interval, 1);
   }
   if (fresh || confirmed) nodes.enqueue(node);
   if (fresh) emit(News::kSuspect, node.record.id, joined(node.suspicion->accusers));

@@ -1,0 +1,117 @@
+"""Long and lossy lines: clients are slower, but stay connected and read nothing stale (I4), with default settings."""
+# load: 20 s, 20 % of a core
+# run: dev --only at_600_ms
+# full: release --seconds 120
+import argparse
+import concurrent.futures
+import os
+import threading
+from collections.abc import Callable
+
+import regions
+from harness import Stage, only_azimuth, wait_until
+from netns import PlacedNode
+from regions import Regions
+from resp import Client
+
+PATIENCE_S = 90
+
+
+def round_trip_ms(node: PlacedNode, to: str) -> int:
+    return next((each["round_trip_ms"] or 0 for each in node.status()["members"] if each["id"] == to), 0)
+
+
+def write_and_read(client: Client, key: str, turn: int) -> None:
+    assert client.cmd("INCR", key) == turn
+    assert int(client.cmd("GET", key)) == turn, "a stale read"
+
+
+def transact(client: Client, key: str, turn: int) -> None:
+    assert client.pipeline(["MULTI"], ["INCR", key], ["EXEC"])[-1] == [turn]
+
+
+def read_onward() -> Callable[[Client, str, int], None]:
+    latest = 0
+
+    def read(client: Client, _key: str, _turn: int) -> None:
+        nonlocal latest
+        seen = int(client.cmd("GET", "clock") or 0)
+        assert seen >= latest, "a read went back in time"
+        latest = seen
+    return read
+
+
+def replicate(client: Client, _key: str, turn: int) -> None:
+    """Random bytes, so that compression leaves the line something to lose."""
+    assert client.pipeline(["INCR", "clock"], ["SET", "bulk", os.urandom(1000)]) == [turn, "OK"]
+
+
+def under_load(cluster: Regions, seconds: float, begin: Callable[[], None]) -> None:
+    """Each client keeps its one connection from before `begin` to the end, and the primary stays."""
+    epoch = cluster["eu1"].status()["epoch"]
+    far = [cluster["ap1"], cluster["ap1s"]]
+    jobs = [(node, step) for node in far for step in (write_and_read, transact, read_onward())]
+    jobs.append((cluster["eu1"], replicate))
+    turns, over = [0] * len(jobs), threading.Event()
+
+    def play(index: int, client: Client) -> None:
+        with client:
+            while not over.wait(0.05):
+                jobs[index][1](client, f"key{index}", turns[index] + 1)
+                turns[index] += 1
+
+    with concurrent.futures.ThreadPoolExecutor(len(jobs)) as threads:
+        players = [threads.submit(play, index, node.client(timeout=PATIENCE_S)) for index, (node, _) in enumerate(jobs)]
+        try:
+            wait_until(lambda: all(turns) or any(each.done() for each in players), 60, "every client is answered")
+            begin()
+            concurrent.futures.wait(players, seconds, concurrent.futures.FIRST_EXCEPTION)
+        finally:
+            over.set()
+        for each in players:
+            each.result()
+    assert [node.status()["epoch"] for node in cluster.nodes] == [epoch] * len(cluster.nodes), "an election"
+    print(f"     turns of each client: {turns}")
+
+
+def two_regions(stage: Stage) -> Regions:
+    return Regions(stage, voters=["eu1", "eu2", "eu3"], readers=["ap1"], sidecars=["ap1s"], congestion="reno")
+
+
+@only_azimuth
+def a_reader_and_a_sidecar_join_write_and_read_at_600_ms(stage: Stage) -> None:
+    with Regions(stage, voters=["eu1", "eu2"], readers=["ap1"], sidecars=["ap1s"], start=False) as cluster:
+        cluster.shape("ap", round_trip_ms=600)
+        cluster.up()
+        for name in ("ap1", "ap1s"):
+            node = cluster[name]
+            cluster.write(node, name, "far", seconds=60)
+            with node.client() as client:
+                assert client.cmd("GET", name) == b"far"
+            wait_until(lambda: round_trip_ms(node, "eu1") >= 590, what=f"{name} has measured the line")
+        assert 'azimuth_member_round_trip_seconds{member="eu1"' in cluster["ap1"].get("/metrics")[1]
+
+
+@only_azimuth
+def five_percent_loss_disconnects_nobody(stage: Stage) -> None:
+    with two_regions(stage) as cluster:
+        line = {"round_trip_ms": stage.options.round_trip}
+        cluster.shape("ap", **line)
+        under_load(cluster, stage.options.seconds, lambda: cluster.shape("ap", loss=0.05, **line))
+
+
+@only_azimuth
+def a_round_trip_that_jumps_breaks_nothing(stage: Stage) -> None:
+    with two_regions(stage) as cluster:
+        cluster.shape("ap", round_trip_ms=80)
+        under_load(cluster, 15, lambda: cluster.shape("ap", round_trip_ms=400))
+        wait_until(lambda: round_trip_ms(cluster["ap1"], "eu1") > 350, 60, "the new round trip is measured")
+
+
+def options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--seconds", type=float, default=20, help="how long the line loses packets")
+    parser.add_argument("--round-trip", type=float, default=250, help="of that line, in milliseconds")
+
+
+if __name__ == "__main__":
+    regions.run(__doc__, options)

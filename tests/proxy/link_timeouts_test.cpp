@@ -1,0 +1,59 @@
+// When a link is given up, on short lines and on long ones; in virtual time.
+#include "proxy/peer/link_timeouts.h"
+
+#include "tests/catch.h"
+
+namespace azimuth::link_timeouts_test {
+namespace {
+
+using Due = LinkTimeouts::Due;
+
+// A link whose peer has answered every PING for a minute, and whose TCP is silent from then on.
+// Returns how long that lasts. Gossip's pings are answered for `vouched_ms` of it.
+std::uint64_t silence_borne_ms(std::uint64_t round_trip_ms, std::uint64_t vouched_ms) {
+  constexpr std::uint64_t kSilentFromMs = 60'000;
+  LinkTimeouts timeouts;
+  timeouts.start(true, 1);
+  timeouts.on_connected(milliseconds(static_cast<std::int64_t>(round_trip_ms)));
+  PingRecord gossip;
+  std::uint64_t pong_ms = 0;
+  for (std::uint64_t now_ms = 2;; ++now_ms) {
+    if (now_ms <= kSilentFromMs) timeouts.on_bytes(now_ms);
+    if (now_ms <= kSilentFromMs && now_ms == pong_ms) timeouts.on_pong(now_ms);
+    if (now_ms % 100 != 0) continue;
+    if (now_ms < kSilentFromMs + vouched_ms) ++gossip.answers;
+    if (timeouts.is_late(now_ms)) timeouts.on_gossip(gossip, now_ms);
+    const Due due = timeouts.on_tick(now_ms, true);
+    if (due == Due::kPing) pong_ms = now_ms + round_trip_ms;
+    if (due == Due::kCloseSilent) return now_ms - kSilentFromMs;
+  }
+}
+
+}  // namespace
+
+TEST_CASE("a near link is lost after its usual silence, whatever gossip says") {
+  CHECK(silence_borne_ms(1, 0) == kLinkSilentMsMax);
+  CHECK(silence_borne_ms(1, 100'000) == kLinkSilentMsMax);
+}
+
+TEST_CASE("a far link outlasts TCP's back-off only while its peer answers gossip") {
+  CHECK(silence_borne_ms(250, 0) == kLinkSilentMsMax);
+  CHECK(silence_borne_ms(600, 0) == 3000);
+  CHECK(silence_borne_ms(250, 5100) == 5000 + kLinkSilentMsMax);
+  CHECK(silence_borne_ms(250, 100'000) == 16'000);
+  CHECK(silence_borne_ms(600, 100'000) == 30'000);
+}
+
+TEST_CASE("a handshake has its usual time on a short line, and three round trips on any") {
+  for (const bool opener : {true, false}) {
+    LinkTimeouts timeouts;
+    timeouts.start(opener, 0);
+    timeouts.on_connected(milliseconds(1));
+    CHECK(timeouts.handshake_overdue(opener ? kLinkMakeMsMax : kLinkAcceptMsMax));
+    timeouts.on_connected(milliseconds(900));
+    CHECK_FALSE(timeouts.handshake_overdue(2700));
+    CHECK(timeouts.handshake_overdue(30'000));
+  }
+}
+
+}  // namespace azimuth::link_timeouts_test
