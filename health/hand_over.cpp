@@ -179,7 +179,7 @@ void Leadership::Machine::hand_over_progress(Instant now) {
       plan.stage = HandOver::Stage::kDemoting;
       plan.stage_since = now;
       plan.next_ask = now;
-    } else if (now >= plan.stage_since + times.lease) {
+    } else if (now >= plan.stage_since + successor.round_trip.deadline(times.lease, 3)) {
       abandon_hand_over(now, plan.to + " did not catch up in time");
     }
     return;

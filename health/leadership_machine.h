@@ -35,6 +35,7 @@
 #include "conf/split_epoch.h"
 #include "health/choice.h"
 #include "health/leadership.h"
+#include "health/round_trip.h"
 #include "health/split_history.h"
 #include "health/tunnel_tree.h"
 
@@ -76,6 +77,7 @@ struct Leadership::Machine {
     std::optional<Grant> grant;
     Instant granted{};  // when that was asked
     Instant heard{};
+    RoundTrip round_trip;  // of its grants
     Instant hastened = kLongAgo;  // was last written to out of turn
     bool refuses = false;
     // A boot that has lost its state, and since when that is known here.

@@ -361,6 +361,7 @@ void Leadership::Machine::on_grant(Instant now, std::string_view from, const Gra
   Peer* known = peer(from);
   if (!known) return;
   if (known->heard > asked) return;  // an older answer came later
+  if (known->heard < asked) known->round_trip.on_answer(asked, now);
   known->heard = asked;
   known->grant = grant;
   if (grant.granted) {

@@ -58,6 +58,9 @@ bool has_shared_config(Worker& worker) {
 }
 
 void ask_leader(Worker& worker, config::Request request, Duration within, OnVerdict then) {
+  // A link to a far primary may have to be made first, and each question takes two round trips.
+  const PingRecord pings = worker.process().pings.of(worker.backend().target().node);
+  within = pings.round_trip.deadline(within, 16);
   worker.process().shared_config.ask(
       std::move(request), within, [&worker, then = std::move(then)](const ChangeVerdict& verdict) {
         worker.post([=](Worker& home) { then(home, verdict); });

@@ -110,7 +110,7 @@ void DedicatedUpstream::unblock() {
 }
 
 void DedicatedUpstream::on_tick(uint64_t now_ms) {
-  if (parked() && now_ms - parked_since_ms_ > kHandOverMsMax) {
+  if (parked() && now_ms - parked_since_ms_ > path_.deadline_ms(kHandOverMsMax)) {
     return lost("its redis leads no longer, and is silent", false);
   }
   // As long as other connections get through, waiting for one's turn is no outage.

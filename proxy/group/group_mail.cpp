@@ -133,7 +133,7 @@ void Group::ping(const std::string& node) {
 
 void Group::watch_ports(Instant now) {
   if (turns_.closing() || has_left()) return ports_.close();
-  if (!ports_.on_round(turns_.loop(), now)) return;
+  if (!ports_.on_round(turns_.loop(), now, gossip_)) return;
   leadership_.on_reach(now, ports_.unreached(), ports_.all_tried());
 }
 

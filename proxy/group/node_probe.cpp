@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "health/gossip_packet.h"
+#include "health/round_trip.h"
 #include "proxy/base/clock.h"
 #include "proxy/group/blocking_socket.h"
 #include "proxy/group/membership.h"
@@ -128,10 +129,10 @@ std::vector<NodeAnswer> probe_nodes(const std::vector<Endpoint>& nodes, const Pe
     sockets[i].emplace(loop.get(), answers[i].address, access);
   }
   const Instant soon = clock_now() + milliseconds(patience.ms / 4);
-  loop.run_until(patience, [&] {
+  loop.run_until(RoundTrip::kDeadlineMost, [&] {
     bool done = true;
     for (std::size_t i = 0; i < nodes.size(); ++i) {
-      if (!links[i]) continue;
+      if (!links[i] || links[i]->overdue(clock_now(), patience)) continue;
       // A machine that has refused TCP is there, and would not be slow to answer by UDP.
       const NodeAnswer::Tcp tcp = links[i]->answer().tcp;
       const bool hopeless = tcp == NodeAnswer::Tcp::kOtherKey ||
@@ -152,7 +153,8 @@ std::string ask_primary(const std::string& address, std::uint64_t epoch, std::st
                         const PeerAccess& access) {
   BlockingLoop loop;
   const LinkProbe link(loop.get(), address, access, {epoch, std::move(commands)});
-  loop.run_until(kProbePatience, [&] { return link.done(); });
+  loop.run_until(RoundTrip::kDeadlineMost,
+                 [&] { return link.done() || link.overdue(clock_now(), kProbePatience); });
   return link.replies();
 }
 
@@ -170,10 +172,15 @@ LinkProbe::LinkProbe(uv_loop_t* loop, std::string address, PeerAccess access, Er
     : access_(std::move(access)),
       errand_(std::move(errand)),
       answer_{std::move(address)},
+      began_(clock_now()),
       socket_(loop, {.on_open = [this] { on_open(); },
                      .on_bytes = [this](std::string_view bytes) { on_bytes(bytes); },
                      .on_lost = [this](std::string_view) { on_lost(); }}) {
   connect();
+}
+
+bool LinkProbe::overdue(Instant now, Duration patience) const {
+  return now - began_ >= RoundTrip::of(connecting_took_).deadline(patience, 4);
 }
 
 void LinkProbe::connect() {
@@ -189,6 +196,7 @@ void LinkProbe::connect() {
 }
 
 void LinkProbe::on_open() {
+  if (key_ == 0) connecting_took_ = clock_now() - began_;
   answer_.tcp = NodeAnswer::Tcp::kSilent;
   const std::string_view psk = access_.keys[key_].link.view();
   maker_ = access_.plaintext      ? make_plaintext(psk)

@@ -36,12 +36,12 @@ struct PeerAccess {
 inline constexpr Duration kProbePatience = seconds(3);
 
 // Tries all `nodes` at once, and returns their answers in the same order. Blocks for name lookups,
-// and then for at most `patience`.
+// and then for at most `patience`, or a dozen round trips to a node that is far away.
 std::vector<NodeAnswer> probe_nodes(const std::vector<Endpoint>& nodes, const PeerAccess& access,
                                     Duration patience = kProbePatience);
 
 // Sends RESP `commands`, which end with QUIT, to the Redis of the node that leads `epoch`, and
-// returns the replies that came within kProbePatience. Blocks.
+// returns the replies that came in time, as above. Blocks.
 std::string ask_primary(const std::string& address, std::uint64_t epoch, std::string commands,
                         const PeerAccess& access);
 
@@ -60,6 +60,8 @@ class LinkProbe {
   LinkProbe(uv_loop_t* loop, std::string address, PeerAccess access, Errand errand);
 
   bool done() const { return socket_.closed(); }
+  // It has lasted for `patience`, and for as long as the round trip explains.
+  bool overdue(Instant now, Duration patience) const;
   const NodeAnswer& answer() const { return answer_; }
   const std::string& replies() const { return replies_; }
 
@@ -77,6 +79,8 @@ class LinkProbe {
   NodeAnswer answer_;
   std::size_t key_ = 0;  // of access_.keys
   bool heard_ = false;
+  const Instant began_;
+  Duration connecting_took_;  // the first time: one round trip
   std::unique_ptr<SecureChannelMaker> maker_;
   std::unique_ptr<SecureChannel> channel_;
   FrameReader frames_;

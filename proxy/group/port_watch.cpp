@@ -55,7 +55,7 @@ void PortWatch::begin_attempt(uv_loop_t* loop, Target& target) {
   target.outcome = error != 0 ? error : ETIMEDOUT;
 }
 
-bool PortWatch::on_round(uv_loop_t* loop, Instant now) {
+bool PortWatch::on_round(uv_loop_t* loop, Instant now, const Gossip& gossip) {
   for (auto& [id, target] : targets_) {
     // After a stall of this thread the deadline comes before the loop's news of the socket.
     const bool overdue = now >= target.due && target.socket && !target.socket->closed();
@@ -73,7 +73,8 @@ bool PortWatch::on_round(uv_loop_t* loop, Instant now) {
       target.error = target.failures == kReachFailures ? target.outcome : 0;
       changed_ = true;
     }
-    target.due = now + kReachAttempt;
+    // On a long line that leaves time for a lost SYN to be sent again.
+    target.due = now + gossip.pings_of(id).round_trip.deadline(kReachAttempt, 4);
     begin_attempt(loop, target);
   }
   return std::exchange(changed_, false);

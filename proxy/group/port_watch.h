@@ -24,7 +24,7 @@ class PortWatch {
   // Call with each change of another node's record.
   void on_node(const NodeRecord& record);
   // Begins and ends attempts. Returns true if there is something to tell leadership.
-  bool on_round(uv_loop_t* loop, Instant now);
+  bool on_round(uv_loop_t* loop, Instant now, const Gossip& gossip);
   Instant next_wakeup() const;
   void close() { targets_.clear(); }
 

@@ -91,7 +91,7 @@ void ReachWatch::on_tick(Instant now, const GroupView& view, const std::vector<s
       finish(target, {address, NodeAnswer::Tcp::kUnreachable, std::strerror(error)});
       continue;
     }
-    if (target.probe && (target.probe->done() || now >= target.began + kProbePatience)) {
+    if (target.probe && (target.probe->done() || target.probe->overdue(now, kProbePatience))) {
       finish(target, target.probe->answer());
     }
     if (target.probe || now < target.began + kReachAgainEvery) continue;
