@@ -300,13 +300,6 @@ void ReplicaUpstream::tend() {
           (patient ? path_.deadline_ms(kLinkSilentMsMax) : path_.answer_ms(kReplicaSilenceMsMax))) {
     return lost("it is silent", false);
   }
-  const uint64_t owed_ms = paused() ? 0 : front_age_us() / 1000;
-  const uint64_t silent_ms = std::min(owed_ms, now_ms - heard_ms_);
-  if (silent_ms > kReplicaSilenceMsMax &&
-      silent_ms >
-          (patient ? path_.deadline_ms(kLinkSilentMsMax) : path_.answer_ms(kReplicaSilenceMsMax))) {
-    return lost("it is silent", false);
-  }
   seek_vouching(now_ms);
 }
 
