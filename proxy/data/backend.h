@@ -3,6 +3,8 @@
 //
 // Invariant: target() follows from the topology alone, and when it changes every connection
 // follows. Owned by one worker.
+//
+// Large because it is the one door to a worker's parts for Redis, and keeps their common outage.
 #pragma once
 
 #include <uv.h>

@@ -12,6 +12,8 @@
 //        connected     TLS or proof    HELLO, both ways
 //
 // Owned by one worker. The format: proxy/peer/README.md.
+//
+// Large because a link joins its socket, channel, streams, timeouts and packing.
 #pragma once
 
 #include <sys/uio.h>
