@@ -191,12 +191,13 @@ std::string Control::why_not_forwarding() const {
 
 void Control::append_links(ClusterReport& report) const {
   uint64_t up = 0, streams = 0, made = 0, accepted = 0, lost = 0, failed = 0, refused = 0;
-  uint64_t relays = 0, in = 0, out = 0, corrupt = 0;
+  uint64_t relays = 0, in = 0, out = 0, corrupt = 0, windows = 0;
   for (const auto& worker : process_.workers) {
     const LinkMetrics& each = worker->peers().metrics();
     up += static_cast<uint64_t>(std::max<int64_t>(each.links.get(), 0));
     streams += static_cast<uint64_t>(std::max<int64_t>(each.streams.get(), 0));
     relays += static_cast<uint64_t>(std::max<int64_t>(each.relays.get(), 0));
+    windows += static_cast<uint64_t>(std::max<int64_t>(each.window_bytes.get(), 0));
     made += each.links_made.get();
     accepted += each.links_accepted.get();
     lost += each.links_lost.get();
@@ -210,7 +211,7 @@ void Control::append_links(ClusterReport& report) const {
   report.links = {{"up", up},         {"streams", streams},   {"relays", relays},
                   {"made", made},     {"accepted", accepted}, {"lost", lost},
                   {"failed", failed}, {"refused", refused},   {"corrupt", corrupt},
-                  {"bytes_in", in},   {"bytes_out", out}};
+                  {"bytes_in", in},   {"bytes_out", out},     {"window_bytes", windows}};
   report.certificate_ends_unix_s = certificates_.ends_unix_s();
 }
 

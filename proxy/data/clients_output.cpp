@@ -8,6 +8,15 @@
 #include "proxy/data/worker.h"
 
 namespace azimuth {
+namespace {
+
+// What a wide window may still bring for a client after its stream was paused.
+uint64_t under_way(Worker& worker) {
+  const auto grown = static_cast<uint64_t>(worker.peers().metrics().window_bytes.get());
+  return std::min<uint64_t>(grown, kStreamWindowBytesMax);
+}
+
+}  // namespace
 
 void Clients::mark_dirty(Client& client) {
   if (client.dirty) return;
@@ -129,7 +138,7 @@ void Clients::after_flush(Client& client) {
     client.output->settle();
   }
   unread_.note(client, left);
-  if (left > unread_.most_for(client)) {
+  if (left > unread_.most_for(client) + under_way(worker_)) {
     log_warning("client_cut", {{"reason", "output-limit"}, {"id", client.id}, {"bytes", left}});
     return cut(client, CutReason::kOutputLimit);
   }

@@ -6,16 +6,17 @@
 
 #include "conf/result.h"
 #include "health/wire.h"
+#include "proxy/peer/stream_window.h"
 
 namespace azimuth {
 namespace {
 
 bool known(std::uint8_t type) {
   return type >= static_cast<std::uint8_t>(FrameType::kHello) &&
-         type <= static_cast<std::uint8_t>(FrameType::kKeys);
+         type <= static_cast<std::uint8_t>(FrameType::kUnused);
 }
 
-// WINDOW, PACKED, PACE, QUORUM: one number.
+// WINDOW, UNUSED, PACKED, PACE, QUORUM: one number.
 std::string encode_number(std::uint64_t value) {
   WireWriter out;
   out.number(value);
@@ -44,6 +45,7 @@ std::string encode(const HelloFrame& frame) {
   out.text(frame.zone);
   out.number(frame.packs);
   out.text(frame.region);
+  out.number(frame.window_bytes_max);
   return out.take();
 }
 
@@ -60,6 +62,7 @@ std::optional<HelloFrame> decode_hello(std::string_view payload) {
   if (in.at_end()) return frame;  // of a release that does not pack
   frame.packs = static_cast<std::uint32_t>(in.number(UINT32_MAX));
   frame.region = in.text(kNameBytesMax);
+  if (in.ok() && !in.at_end()) frame.window_bytes_max = in.number();
   if (!in.ok()) return std::nullopt;
   return frame;
 }
@@ -115,7 +118,7 @@ std::string encode_safe(Position safe) {
 }
 
 std::optional<std::uint64_t> decode_window(std::string_view payload) {
-  return decode_number<std::uint64_t>(payload, kTunnelWindowBytes);
+  return decode_number<std::uint64_t>(payload, kTunnelWindowBytesMax);
 }
 
 std::optional<std::uint32_t> decode_packed(std::string_view payload) {

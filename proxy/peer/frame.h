@@ -40,6 +40,7 @@ enum class FrameType : std::uint8_t {
   kAwait = 14,  // `quorum` writes are under way: SAFE is to come as soon as it changes; of the link
   kSafe = 15,   // how far enough voters hold the primary's history; of the link
   kKeys = 16,   // proofs of the cluster keys that the sender accepts (link_keys.cpp); of the link
+  kUnused = 17,  // so much credit is given back (stream_window.h)
 };
 
 // What a stream is for; said when it is opened.
@@ -61,8 +62,9 @@ struct HelloFrame {
   std::uint32_t version_least = kLinkVersionLeast, version_most = kLinkVersionMost;
   std::uint64_t boot = 0;
   std::string cluster, node, zone;
-  std::uint32_t packs = 0;  // the formats of packing that its sender reads, as bits
-  std::string region;       // of a release that packs
+  std::uint32_t packs = 0;             // the formats of packing that its sender reads, as bits
+  std::string region;                  // of a release that packs
+  std::uint64_t window_bytes_max = 0;  // the most credit that it takes; 0: windows do not grow
 };
 
 struct OpenFrame {
@@ -86,6 +88,7 @@ struct EndFrame {
 std::string encode(const HelloFrame& frame);
 std::string encode(const OpenFrame& frame);
 std::string encode(const EndFrame& frame);
+// Of WINDOW and UNUSED.
 std::string encode_window(std::uint64_t credit);
 std::string encode_packed(std::uint32_t format);
 std::string encode_pace(std::uint32_t delay_us);

@@ -27,8 +27,8 @@ void set_unsent_mark(int fd) {
 
 }  // namespace
 
-Link::Link(Links& links, std::string name, bool opener)
-    : links_(links), name_(std::move(name)), opener_(opener) {}
+Link::Link(Links& links, std::string name, bool opener, bool for_tunnels)
+    : links_(links), name_(std::move(name)), opener_(opener), for_tunnels_(for_tunnels) {}
 
 void Link::start(int fd, std::uint64_t now_ms) {
   tune(fd, 0);  // the link's own heartbeat is quicker than the kernel's
@@ -115,6 +115,7 @@ void Link::after_channel() {
         hello.node = own.node;
         hello.zone = own.zone;
         hello.region = own.region;
+        hello.window_bytes_max = kTunnelWindowBytesMax;
         offered_ = offers_packing();
         hello.packs = offered_ ? kPackFormat : 0;
         // Straight to the channel: what waits in plain_ waits for the answer to this.
@@ -214,6 +215,7 @@ void Link::on_tick(std::uint64_t now_ms) {
       break;
   }
   if (!opener_) links_.news().tell_pace(*this);
+  give_back_credit(now_ms);
   if (plain_.empty() && timeouts_.fell_quiet(now_ms)) {
     plain_.shrink();
     channel_->shrink();
@@ -231,6 +233,7 @@ void Link::die(LinkFault fault, std::string_view why) {
   for (auto& [id, stream] : streams_) {
     stream->gone_ = true;
     stream->link_ = nullptr;
+    count_window(stream->window_.grown(), 0);
     // What never was on a link that stood has reached nobody.
     links_.end_later(std::move(stream), was_up ? StreamEnd::kLost : StreamEnd::kRefused,
                      was_up ? kDeliveredUnknown : 0);

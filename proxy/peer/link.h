@@ -4,7 +4,7 @@
 // alone, without encryption.
 //
 // Invariants: nothing is sent or believed before the handshake has shown that the peer knows the
-// cluster key and is of this cluster (I9); each stream has a window (kStreamWindowBytes), so that
+// cluster key and is of this cluster (I9); each stream has a window (stream_window.h), so that
 // one that is not read stops nobody else and costs bounded memory (I8); bytes of one stream arrive
 // in order, or the stream ends. Only the side that made the link opens streams on it.
 //
@@ -35,6 +35,7 @@
 #include "proxy/peer/link_timeouts.h"
 #include "proxy/peer/link_traffic.h"
 #include "proxy/peer/primary_news.h"
+#include "proxy/peer/stream_window.h"
 #include "proxy/peer/tls.h"
 
 namespace azimuth {
@@ -126,23 +127,22 @@ class Stream {
   Stream(Link& link, std::uint32_t id, StreamKind kind, std::uint64_t epoch, StreamUser* user);
   // One that is refused at once.
   Stream(StreamKind kind, std::uint64_t epoch, StreamUser& user);
-  void note_consumed(std::size_t n);
+  void refill_window();
 
   Link* link_;
   StreamUser* user_;
   const std::uint32_t id_;
   const StreamKind kind_;
   bool shared_ = false;
-  bool gone_ = false;  // closed or ended: its user hears nothing more
-  bool paused_ = false;
+  bool gone_ = false;     // closed or ended: its user hears nothing more
   bool waiting_ = false;  // wants on_stream_writable()
   bool starved_ = false;  // stands in the link's list of those that want room in its buffer
   const std::uint64_t epoch_;
-  std::int64_t send_window_;     // what the peer still takes
-  std::int64_t receive_window_;  // what the peer may still send
-  std::uint32_t consumed_ = 0;   // taken by the user, and not yet given back to the peer's window
+  ReceiveWindow window_;
+  std::size_t credit_;  // what the peer still takes
   std::uint64_t sent_ = 0;
-  std::uint64_t turn_ = 0;  // of the link, to which turn_bytes_ belongs
+  std::uint64_t sent_before_ = 0;  // when unused credit was last looked for
+  std::uint64_t turn_ = 0;         // of the link, to which turn_bytes_ belongs
   std::size_t turn_bytes_ = 0;
 };
 
@@ -162,7 +162,8 @@ enum class LinkFault : std::uint8_t {
 
 class Link {
  public:
-  Link(Links& links, std::string name, bool opener);
+  // `for_tunnels`: made here, for replication alone.
+  Link(Links& links, std::string name, bool opener, bool for_tunnels = false);
   Link(const Link&) = delete;
   Link& operator=(const Link&) = delete;
 
@@ -206,7 +207,6 @@ class Link {
   void on_hello(std::string_view payload);
   void on_open(std::uint32_t id, std::string_view payload);
   void on_end(Stream& stream, std::string_view payload);
-  void on_window(Stream& stream, std::string_view payload);
   void pass_quorum_to_streams(std::uint16_t replicas);
   void on_data(const BlockRef& block, std::uint32_t id, std::string_view bytes);
   void feed_starved();
@@ -221,6 +221,12 @@ class Link {
   void update_poll();
   void protocol_error(std::string_view why) { die(LinkFault::kProtocol, why); }
 
+  // --- flow control: link_windows.cpp
+  void on_window(Stream& stream, std::string_view payload);
+  void on_unused(Stream& stream, std::string_view payload);
+  void give_back_credit(std::uint64_t now_ms);
+  void count_window(std::size_t grown_before, std::size_t grown);
+
   // --- while the cluster key changes: link_keys.cpp
   void prove_keys();
   void check_keys();
@@ -230,6 +236,7 @@ class Link {
   void meet_peer();
   void on_packed(std::string_view payload);
   bool holds_back();
+  void go_with(const Link& other);
   void pack_turn();
   void tick_packing(std::uint64_t now_ms);
   void note_tunnel();
@@ -241,6 +248,7 @@ class Link {
   const std::string name_;  // the peer's address
   std::string meant_;       // the node that the last stream was opened to
   const bool opener_;
+  const bool for_tunnels_;
   State state_ = State::kConnecting;
   bool dirty_ = false;
   bool want_write_ = false;
@@ -256,6 +264,7 @@ class Link {
   Stream* last_found_ = nullptr;
   std::vector<std::uint32_t> starving_;
   std::uint32_t last_id_ = 0;  // the highest stream number so far
+  std::uint64_t credit_looked_ms_ = 0;
   LinkTimeouts timeouts_;
   LinkNews news_;
   LinkMeter meter_;

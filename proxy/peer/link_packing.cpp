@@ -145,6 +145,7 @@ void LinkUnpacking::carry_replication() {
 void LinkUnpacking::give(std::string_view wire) {
   // Frames that are much alike shrink to little, by themselves to hardly less than this.
   by_wire_ = kPackUnpaidRatioMax * static_cast<std::int64_t>(wire.size());
+  given_ = true;
   unpacker_.give(wire);
 }
 
@@ -166,8 +167,9 @@ bool LinkUnpacking::cover(std::size_t unpaid) {
 }
 
 // What was allowed for streams that this side has closed is forgotten little by little: what was on
-// its way has come by then.
+// its way has come by then. A line that stands still has brought none of it.
 void LinkUnpacking::on_tick() {
+  if (!std::exchange(given_, false)) return;
   const std::int64_t above = std::max(unpaid_left_ - kPackUnpaidBytesMax, std::int64_t{0});
   unpaid_left_ = kPackUnpaidBytesMax + above - above / 32;
 }

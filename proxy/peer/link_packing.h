@@ -47,6 +47,8 @@ class LinkPacking {
 
   // Replication leaves this way from here on.
   void carry_replication() { purpose_ = PackFor::kReplication; }
+  // What waits for more of its kind goes with the next flush.
+  void hurry() { urgent_ = true; }
   // `taken` bytes of a stream were put at the end of `plain`.
   void note(StreamKind kind, std::uint64_t now_ms, std::string_view plain, std::size_t taken);
   // Whether a turn's `bytes`, by kind in `turn`, wait for more until due_ms(): replication alone,
@@ -98,7 +100,7 @@ class LinkUnpacking {
   // So many of the bytes that were read are counted by no stream's window. False: too many.
   bool cover(std::size_t unpaid);
   // A stream was closed here: what was on its way to it is counted by none any more.
-  void allow(std::int64_t bytes) { unpaid_left_ += bytes; }
+  void allow(std::size_t bytes) { unpaid_left_ += static_cast<std::int64_t>(bytes); }
   void on_tick();
   // The link is dead, and reads nothing more.
   void let_go();
@@ -110,6 +112,7 @@ class LinkUnpacking {
   std::int64_t by_wire_ = 0;  // what may be unpacked uncounted of what was given
   // ... and of all, filled up at each tick.
   std::int64_t unpaid_left_ = kPackUnpaidBytesMax;
+  bool given_ = false;  // anything, since the last tick
 };
 
 }  // namespace azimuth

@@ -10,8 +10,11 @@
 namespace azimuth {
 namespace {
 
-std::int64_t window_of(StreamKind kind) {
-  return kind == StreamKind::kTunnel ? kTunnelWindowBytes : kStreamWindowBytes;
+ReceiveWindow first_window(StreamKind kind, bool opener) {
+  if (kind == StreamKind::kTunnel) {
+    return {kTunnelWindowBytes, opener ? Taker::kReplica : Taker::kRedis};
+  }
+  return {kStreamWindowBytes, opener ? Taker::kClient : Taker::kRedis};
 }
 
 LinkKind counted_as(StreamKind kind) {
@@ -37,8 +40,8 @@ Stream::Stream(Link& link, std::uint32_t id, StreamKind kind, std::uint64_t epoc
       id_(id),
       kind_(kind),
       epoch_(epoch),
-      send_window_(window_of(kind)),
-      receive_window_(window_of(kind)) {}
+      window_(first_window(kind, link.opener())),
+      credit_(window_.first()) {}
 
 Stream::Stream(StreamKind kind, std::uint64_t epoch, StreamUser& user)
     : link_(nullptr),
@@ -47,13 +50,13 @@ Stream::Stream(StreamKind kind, std::uint64_t epoch, StreamUser& user)
       kind_(kind),
       gone_(true),
       epoch_(epoch),
-      send_window_(0),
-      receive_window_(0) {}
+      window_(first_window(kind, true)),
+      credit_(0) {}
 
 std::size_t Stream::room() const {
-  if (gone_ || send_window_ <= 0) return 0;
+  if (gone_ || credit_ == 0) return 0;
   const std::size_t used = turn_ == link_->turn_ ? turn_bytes_ : 0;
-  return std::min({static_cast<std::size_t>(send_window_), kStreamTurnBytes - used, link_->room()});
+  return std::min({credit_, kStreamTurnBytes - used, link_->room()});
 }
 
 std::size_t Stream::send(const iovec* pieces, int count) {
@@ -73,7 +76,7 @@ std::size_t Stream::send(const iovec* pieces, int count) {
       turn_bytes_ = 0;
     }
     turn_bytes_ += n;
-    send_window_ -= static_cast<std::int64_t>(n);
+    credit_ -= n;
     sent_ += n;
     link_->put_data(*this, pieces, count, n);
   }
@@ -84,21 +87,7 @@ std::size_t Stream::send(const iovec* pieces, int count) {
 void Stream::await_room() {
   if (gone_) return;
   waiting_ = true;
-  if (send_window_ > 0) link_->starve(*this);
-}
-
-void Stream::pause_reading(bool paused) {
-  paused_ = paused;
-  if (!paused) note_consumed(0);
-}
-
-void Stream::note_consumed(std::size_t n) {
-  if (gone_) return;
-  consumed_ += static_cast<std::uint32_t>(n);
-  // Given back in large parts: a frame for each small reply would cost more than the reply.
-  if (paused_ || consumed_ < window_of(kind_) / 4) return;
-  receive_window_ += consumed_;
-  link_->put_frame(FrameType::kWindow, id_, encode_window(std::exchange(consumed_, 0)));
+  if (credit_ != 0) link_->starve(*this);
 }
 
 const std::string& Stream::peer_node() const { return link_->peer().node; }
@@ -144,7 +133,7 @@ void Stream::end(StreamEnd end, std::uint64_t delivered) {
   frame.delivered = delivered;
   link_->put_frame(FrameType::kEnd, id_, encode(frame));
   // What the peer may have sent meanwhile is passed over, and no window counts it any more.
-  if (link_->unpacking_ != nullptr) link_->unpacking_->allow(receive_window_);
+  if (link_->unpacking_ != nullptr) link_->unpacking_->allow(window_.open());
   link_->forget(*this);
 }
 
@@ -234,6 +223,7 @@ Stream* Link::find(std::uint32_t id) {
 // The stream's memory stays until the turn is over: its user may be inside one of its calls.
 void Link::forget(Stream& stream) {
   stream.gone_ = true;
+  count_window(stream.window_.grown(), 0);
   if (last_found_ == &stream) last_found_ = nullptr;
   const auto at = streams_.find(stream.id_);
   AZIMUTH_CHECK(at != streams_.end());
@@ -273,11 +263,11 @@ void Link::on_data(const BlockRef& block, std::uint32_t id, std::string_view byt
     if (id == 0 || id > last_id_) protocol_error("DATA on a stream that was never opened");
     return;
   }
-  stream->receive_window_ -= static_cast<std::int64_t>(bytes.size());
-  if (stream->receive_window_ < 0) return protocol_error("DATA beyond the window");
+  if (!stream->window_.admit(bytes.size())) return protocol_error("DATA beyond the window");
   meter_.count_in(counted_as(stream->kind_), bytes.size());
   stream->user_->on_stream_data(block, bytes);
-  stream->note_consumed(bytes.size());
+  stream->window_.on_given(bytes.size());
+  if (stream->window_.refill_due()) stream->refill_window();
 }
 
 void Link::on_frame(const FrameView& frame) {
@@ -314,6 +304,8 @@ void Link::on_frame(const FrameView& frame) {
       break;
     case FrameType::kWindow:
       return on_window(*stream, frame.bytes);
+    case FrameType::kUnused:
+      return on_unused(*stream, frame.bytes);
     case FrameType::kEnd:
       return on_end(*stream, frame.bytes);
     case FrameType::kPace:
@@ -390,15 +382,6 @@ void Link::on_open(std::uint32_t id, std::string_view payload) {
     links_.answerer().accept(offered);
   }
   AZIMUTH_CHECK(offered.gone_ || offered.user_ != nullptr);
-}
-
-void Link::on_window(Stream& stream, std::string_view payload) {
-  const auto credit = decode_window(payload);
-  if (!credit) return protocol_error("a WINDOW that makes no sense");
-  const bool was_shut = stream.send_window_ <= 0;
-  stream.send_window_ += static_cast<std::int64_t>(*credit);
-  if (stream.send_window_ > window_of(stream.kind_)) return protocol_error("a WINDOW too wide");
-  if (was_shut && stream.waiting_) starve(stream);
 }
 
 void Link::on_end(Stream& stream, std::string_view payload) {

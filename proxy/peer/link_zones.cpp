@@ -74,6 +74,15 @@ bool Link::holds_back() {
   return waits;
 }
 
+// A reply to a write has left on `other`. Its client may read next, so the replication of that
+// write is to reach the same node with it.
+void Link::go_with(const Link& other) {
+  if (!up() || !other.up() || other.opener_ || other.tunnels_ || plain_.empty()) return;
+  if (other.peer_.node != peer_.node) return;
+  packing_->hurry();
+  flush();
+}
+
 void Link::pack_turn() {
   std::string& out = links_.pack_.packed_out;
   out.clear();

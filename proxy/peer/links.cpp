@@ -15,6 +15,10 @@ namespace {
 constexpr std::uint64_t kTickMs = 100;
 constexpr std::size_t kAcceptsPerTurnMax = 64;
 
+std::string peer_key(const std::string& address, bool for_tunnels) {
+  return for_tunnels ? address + " tunnels" : address;
+}
+
 std::string_view fault_name(LinkFault fault) {
   switch (fault) {
     case LinkFault::kConnect:
@@ -80,7 +84,8 @@ Stream* Links::open(const SocketAddress& address, std::string_view node, StreamK
                     std::uint64_t epoch, StreamUser& user, bool shared) {
   if (closed_) return refused(kind, epoch, user);
   const std::string name = address_text(address, false);
-  Peer& peer = peers_[name];
+  const bool for_tunnels = kind == StreamKind::kTunnel;
+  Peer& peer = peers_[peer_key(name, for_tunnels)];
   if (peer.link != nullptr && peer.link->streams() >= kStreamsPerLinkMax)
     return refused(kind, epoch, user);
   if (peer.link == nullptr) {
@@ -90,7 +95,7 @@ Stream* Links::open(const SocketAddress& address, std::string_view node, StreamK
       note_failure(peer, name, std::strerror(-fd));
       return refused(kind, epoch, user);
     }
-    peer.link = std::make_unique<Link>(*this, name, true);
+    peer.link = std::make_unique<Link>(*this, name, true, for_tunnels);
     peer.link->start(fd, now_ms());
     want_tick();
   }
@@ -115,7 +120,7 @@ void Links::on_link_up(Link& link) {
   metrics_.links.add(1);
   (link.opener() ? metrics_.links_made : metrics_.links_accepted).add();
   if (link.opener()) {
-    const auto at = peers_.find(link.name());
+    const auto at = peers_.find(peer_key(link.name(), link.for_tunnels_));
     if (at != peers_.end()) at->second.backoff.reset();
   }
   log_event(LogLevel::kDebug, "link_up",
@@ -123,6 +128,11 @@ void Links::on_link_up(Link& link) {
              {"node", link.peer().node},
              {"made", link.opener()},
              {"packed", link.packs()}});
+  if (link.peer().window_bytes_max == 0 && is_news(link, "fixed windows")) {
+    log_info("link_windows_fixed",
+             {{"node", link.peer().node},
+              {"reason", "its release keeps windows small, which limits the rate on a long line"}});
+  }
 }
 
 void Links::on_link_dead(Link& link, bool was_up, LinkFault fault, std::string_view why) {
@@ -145,7 +155,7 @@ void Links::on_link_dead(Link& link, bool was_up, LinkFault fault, std::string_v
              {"fault", fault_name(fault)},
              {"reason", why}});
   if (link.opener()) {
-    const auto at = peers_.find(link.name());
+    const auto at = peers_.find(peer_key(link.name(), link.for_tunnels_));
     AZIMUTH_CHECK(at != peers_.end() && at->second.link.get() == &link);
     if (!was_up) note_failure(at->second, link.name(), why);
     buried_links_.push_back(std::move(at->second.link));
@@ -251,6 +261,9 @@ void Links::flush() {
   if (host_ != nullptr) host_->flush();
   // A link that dies here tells nobody before the next turn, so the list does not grow.
   for (Link* link : dirty_) link->flush();
+  for (Link* held : waiting_) {
+    for (const Link* link : dirty_) held->go_with(*link);
+  }
   dirty_.clear();
   if (!buried_links_.empty()) std::erase_if(waiting_, [](Link* link) { return link->dead(); });
   buried_links_.clear();

@@ -1,7 +1,8 @@
 // The links of one worker: made when a stream is first opened to a peer, shared by all streams to
-// it, closed when idle; and those that other nodes have made to this one.
+// it, closed when idle; and those that other nodes have made to this one. Tunnels have a link of
+// their own, so that no command waits behind replication, or for a lost packet of it.
 //
-// Invariants: at most one link to a peer; at most kLinkHandshakesMax unfinished accepted links and
+// Invariants: at most two links to a peer; at most kLinkHandshakesMax unfinished accepted links and
 // kLinksMax in all (I8, I9); a stream that is asked for always ends or opens (link_timeouts.h).
 //
 // Owned by one worker, which calls flush() in each turn of its loop before it sleeps (uv_prepare).
@@ -70,8 +71,9 @@ class StreamHost {
 
 // One writer, the worker; read by anyone.
 struct LinkMetrics {
-  Gauge links;    // that are up, both ways
-  Gauge streams;  // open on them, both ways
+  Gauge links;         // that are up, both ways
+  Gauge streams;       // open on them, both ways
+  Gauge window_bytes;  // by which their windows have grown
   Counter links_made, links_accepted;
   Counter links_unsafe, links_foreign, links_lost, links_failed, links_crowded, links_corrupt;
   Counter bytes_in, bytes_out;  // on the wire
@@ -191,7 +193,7 @@ class Links {
   PolledSocket listener_;
   bool closed_ = false;
   std::uint64_t ticked_ms_ = 0;
-  std::unordered_map<std::string, Peer> peers_;  // by address
+  std::unordered_map<std::string, Peer> peers_;  // by address, and whether for tunnels
   std::vector<std::unique_ptr<Link>> accepted_;
   std::unordered_map<std::string, std::uint64_t> warned_;  // who and why, and when: is_news()
   std::vector<Link*> dirty_;

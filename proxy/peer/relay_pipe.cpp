@@ -28,7 +28,7 @@ void Pipe::join(Stream& stream) {
   update_poll();
 }
 
-std::size_t Pipe::window() const {
+std::size_t Pipe::first_window() const {
   return stream_ != nullptr && stream_->kind() == StreamKind::kTunnel ? kTunnelWindowBytes
                                                                       : kStreamWindowBytes;
 }
@@ -53,7 +53,7 @@ void Pipe::queue_copy(std::string_view bytes) {
 }
 
 void Pipe::pause_when_full() {
-  if (paused_ || stream_ == nullptr || queue_.size() <= window() / 4) return;
+  if (paused_ || stream_ == nullptr || queue_.size() <= first_window() / 4) return;
   paused_ = true;
   stream_->pause_reading(true);
 }
@@ -79,7 +79,7 @@ void Pipe::flush() {
     queue_.consume(static_cast<std::size_t>(n));
   }
   if (ending_ && !want_write_) return finish(StreamEnd::kDone);
-  if (paused_ && queue_.size() <= window() / 8) {
+  if (paused_ && queue_.size() <= first_window() / 8) {
     paused_ = false;
     if (stream_ != nullptr) stream_->pause_reading(false);
   }

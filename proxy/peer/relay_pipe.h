@@ -83,7 +83,7 @@ class Pipe : public StreamUser {
   void pass_on(std::string_view bytes);
   void update_poll();
   void pause_when_full();
-  std::size_t window() const;
+  std::size_t first_window() const;
 
   uv_loop_t* loop_;
   std::vector<char>& scratch_;

@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "proxy/peer/frame.h"
+#include "proxy/peer/stream_window.h"
 #include "tests/fuzz/pieces.h"
 
 namespace {
@@ -48,7 +49,7 @@ void check_payload(std::string_view bytes) {
     AGREE(end->end == StreamEnd::kDone || end->end == StreamEnd::kRefused ||
           end->end == StreamEnd::kLost);
   }
-  if (const auto credit = decode_window(bytes)) AGREE(*credit <= kTunnelWindowBytes);
+  if (const auto credit = decode_window(bytes)) AGREE(*credit <= kTunnelWindowBytesMax);
   if (const auto replicas = decode_quorum(bytes)) {
     AGREE(decode_quorum(encode_quorum(*replicas)) == *replicas);
   }

@@ -126,8 +126,8 @@ TEST_CASE("payloads read back; what a newer release appends is skipped, what is 
   CHECK_FALSE(decode_open(said.substr(0, said.size() - 1))->shared);  // of an older release
   CHECK_FALSE(decode_open(""));
 
-  CHECK(decode_window(encode_window(kTunnelWindowBytes)) == kTunnelWindowBytes);
-  CHECK_FALSE(decode_window(encode_window(kTunnelWindowBytes + 1)));
+  CHECK(decode_window(encode_window(kTunnelWindowBytesMax)) == kTunnelWindowBytesMax);
+  CHECK_FALSE(decode_window(encode_window(kTunnelWindowBytesMax + 1)));
 
   CHECK(decode_pace(encode_pace(0)) == 0U);
   CHECK(decode_pace(encode_pace(123'456) + "more") == 123'456U);
