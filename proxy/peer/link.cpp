@@ -18,10 +18,10 @@
 namespace azimuth {
 namespace {
 
-void set_unsent_mark(int fd) {
+void set_unsent_mark(int fd, const TurnShare& share) {
   // The kernel takes no more than this beyond what is on its way: what waits waits here, where
   // streams take turns.
-  const int bytes = static_cast<int>(kLinkUnsentBytesMax);
+  const int bytes = static_cast<int>(kLinkUnsentBytesMax / kStreamTurnBytes * share.bytes());
   ::setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof(bytes));
 }
 
@@ -32,7 +32,7 @@ Link::Link(Links& links, std::string name, bool opener, bool for_tunnels)
 
 void Link::start(int fd, std::uint64_t now_ms) {
   tune(fd, 0);  // the link's own heartbeat is quicker than the kernel's
-  set_unsent_mark(fd);
+  set_unsent_mark(fd, share_);
   socket_.open(links_.loop(), fd, this);
   timeouts_.start(opener_, now_ms);
   if (!opener_) {
@@ -153,6 +153,7 @@ void Link::flush() {
     links_.metrics().writes.add();
     links_.metrics().bytes_out.add(static_cast<std::uint64_t>(n));
     channel_->sent(static_cast<std::size_t>(n));
+    share_.on_written(static_cast<std::size_t>(n));
   }
   const std::size_t unsent = plain_.size() + channel_->wire().size();
   if (reading_stopped_ && unsent < kLinkAnswerBytesMax / 2) reading_stopped_ = false;
@@ -216,6 +217,9 @@ void Link::on_tick(std::uint64_t now_ms) {
   }
   if (!opener_) links_.news().tell_pace(*this);
   give_back_credit(now_ms);
+  if (share_.on_tick(want_write_ && !tunnels_, round_trip().smoothed())) {
+    set_unsent_mark(socket_.fd(), share_);
+  }
   if (plain_.empty() && timeouts_.fell_quiet(now_ms)) {
     plain_.shrink();
     channel_->shrink();

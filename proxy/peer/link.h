@@ -260,6 +260,7 @@ class Link {
   HelloFrame peer_;
   FrameWriter plain_;  // frames of this turn
   std::uint64_t turn_ = 1;
+  TurnShare share_;
   std::unordered_map<std::uint32_t, std::unique_ptr<Stream>> streams_;
   Stream* last_found_ = nullptr;
   std::vector<std::uint32_t> starving_;

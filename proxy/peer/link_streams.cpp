@@ -56,7 +56,8 @@ Stream::Stream(StreamKind kind, std::uint64_t epoch, StreamUser& user)
 std::size_t Stream::room() const {
   if (gone_ || credit_ == 0) return 0;
   const std::size_t used = turn_ == link_->turn_ ? turn_bytes_ : 0;
-  return std::min({credit_, kStreamTurnBytes - used, link_->room()});
+  const std::size_t share = link_->share_.bytes();
+  return std::min({credit_, share - std::min(share, used), link_->room()});
 }
 
 std::size_t Stream::send(const iovec* pieces, int count) {

@@ -7,6 +7,7 @@
 #pragma once
 
 #include <algorithm>
+#include <bit>
 #include <cstddef>
 #include <cstdint>
 #include <utility>
@@ -44,6 +45,27 @@ inline std::size_t unused_credit(std::size_t credit, std::size_t first, std::uin
   const std::uint64_t kept = first - first / 4 + sent;
   return credit <= kept ? 0 : (credit - kept) / first * first;
 }
+
+// What a stream may put on its link in one turn, and the kernel may hold unsent twice over. A small
+// frame waits behind about four times this, so on a full, thin line it follows the rate.
+class TurnShare {
+ public:
+  std::size_t bytes() const { return bytes_; }
+  void on_written(std::size_t n) { written_ += n; }
+  // Every 100 ms. `full`: the line does not take what there is. True if bytes() has changed.
+  bool on_tick(bool full, Duration round_trip) {
+    const bool follows = full && round_trip >= kWindowRoundTripLeast;
+    const std::size_t fits = std::clamp(std::bit_floor(written_ / 32), kLeast, kStreamTurnBytes);
+    written_ -= written_ / 4;
+    const std::size_t before = std::exchange(bytes_, follows ? fits : kStreamTurnBytes);
+    return bytes_ != before;
+  }
+
+ private:
+  static constexpr std::size_t kLeast = 8 * kKiB;
+  std::size_t bytes_ = kStreamTurnBytes;
+  std::size_t written_ = 0;  // in about the last 400 ms
+};
 
 // The receiver's account of one stream.
 class ReceiveWindow {

@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "proxy/peer/stream_window.h"
 #include "tests/catch.h"
 
 namespace azimuth::frame_test {
@@ -89,6 +90,7 @@ TEST_CASE("payloads read back; what a newer release appends is skipped, what is 
   hello.zone = "use1-az1";
   hello.packs = 5;
   hello.region = "us-east-1";
+  hello.window_bytes_max = 100;
   const std::string text = encode(hello);
   const auto back = decode_hello(text + "more");
   REQUIRE(back);
@@ -99,13 +101,17 @@ TEST_CASE("payloads read back; what a newer release appends is skipped, what is 
   CHECK(back->version_most == kLinkVersionMost);
   CHECK(back->packs == 5);
   CHECK(back->region == "us-east-1");
-  // What an older release says ends before that.
-  const std::size_t older = text.size() - 2 - hello.region.size();
+  CHECK(back->window_bytes_max == 100);
+  // What older releases say ends before that.
+  const std::size_t fixed = text.size() - 1;
+  REQUIRE(decode_hello(text.substr(0, fixed)));
+  CHECK(decode_hello(text.substr(0, fixed))->window_bytes_max == 0);
+  const std::size_t older = fixed - 2 - hello.region.size();
   REQUIRE(decode_hello(text.substr(0, older)));
   CHECK(decode_hello(text.substr(0, older))->zone == "use1-az1");
   CHECK(decode_hello(text.substr(0, older))->packs == 0);
   for (std::size_t n = 0; n < text.size(); ++n) {
-    if (n != older) CHECK_FALSE(decode_hello(text.substr(0, n)));
+    if (n != older && n != fixed) CHECK_FALSE(decode_hello(text.substr(0, n)));
   }
   CHECK(decode_packed(encode_packed(300)) == 300);
   CHECK_FALSE(decode_packed(""));

@@ -113,7 +113,7 @@ TEST_CASE("a peer that knows nothing of packing, or another format of it, is sen
   HelloFrame hello;
   hello.cluster = "orders";
   std::string payload = encode(hello);
-  payload.resize(payload.size() - 2);
+  payload.resize(payload.size() - 3);
   REQUIRE(decode_hello(payload));
   CHECK(decode_hello(payload)->packs == 0);
 }
@@ -207,7 +207,7 @@ TEST_CASE("replication waits for more of its kind, not when a write waits for it
   };
   const std::string getack = "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";
   CHECK(skips_delay([&] { return waits_for(write + getack); }));
-  // Nor does it wait when something else goes the same way.
+  // Nor does it wait when a reply goes to the same node, on the link for commands.
   pair.near.open(other, primary.address);
   REQUIRE(pair.loop.until([&] { return other.opens == 1; }));
   CHECK(skips_delay([&] {
@@ -217,7 +217,7 @@ TEST_CASE("replication waits for more of its kind, not when a write waits for it
     said += write.size();
     host.users[1]->say("+OK\r\n");
     REQUIRE(pair.loop.until([&] { return other.heard == "+OK\r\n"; }));
-    CHECK(tunnel.heard_bytes == said);
+    REQUIRE(pair.loop.until([&] { return tunnel.heard_bytes == said; }));
     return now() - began;
   }));
 }
@@ -302,7 +302,7 @@ TEST_CASE("streams that are closed while much is on its way are no bomb") {
   CHECK(pair.near.metrics.links.get() == 1);
 }
 
-TEST_CASE("replication has a wide window, on a link that was made for something else as well") {
+TEST_CASE("replication has a wide window, on a link of its own") {
   Pair pair(stands_elsewhere);
   User commands, tunnel;
   pair.open(commands);
@@ -312,6 +312,7 @@ TEST_CASE("replication has a wide window, on a link that was made for something 
   pair.open(tunnel, StreamKind::kTunnel);
   tunnel.keep = false;
   REQUIRE(pair.loop.until([&] { return tunnel.opens == 1; }));
+  CHECK(pair.near.metrics.links_made.get() == 2);
   // What was said a megabyte ago is found again: letters that are drawn, and drawn only once.
   std::string noise = random_text(1 << 20, 5);
   for (char& c : noise) c = static_cast<char>('@' + (c & 31));

@@ -110,7 +110,7 @@ TEST_CASE("a command is not stuck behind bulk transfers") {
     if (pair.host.users.size() == 4) echo(user);
   };
   const std::string much(64 << 20, 'm');
-  for (User& user : bulk) pair.open(user, StreamKind::kTunnel);
+  for (User& user : bulk) pair.open(user);
   pair.open(command);
   REQUIRE(pair.loop.until([&] { return command.opens == 1; }));
   for (User& user : bulk) user.say(much);
