@@ -121,6 +121,7 @@ TEST_CASE("a peer that breaks the protocol loses its link, and nobody else anyth
       hello + framed(FrameType::kOpen, 0, "\x01"),             // cut short, and number 0
       hello + stream + framed(FrameType::kWindow, 1, "\x01"),  // wider than it was
       hello + stream + framed(FrameType::kEnd, 1, ""),         // says nothing
+      hello + stream + framed(FrameType::kUnused, 1, "\x01"),  // it has not grown
       hello + lying,                                           // a length that lies
   };
   for (std::size_t i = 0; i < cases.size(); ++i) {
@@ -151,6 +152,30 @@ TEST_CASE("a peer that breaks the protocol loses its link, and nobody else anyth
   }
   honest.say("still here");
   REQUIRE(pair.loop.until([&] { return honest.heard == "still here"; }));
+}
+
+TEST_CASE("I8: a peer that announces a huge window and reads nothing makes nobody buffer more") {
+  Pair pair;
+  Rogue rogue(pair.far.address);
+  REQUIRE(pair.loop.until([&] { return rogue.open(); }));
+  HelloFrame hello;
+  hello.cluster = "orders";
+  hello.window_bytes_max = UINT64_MAX;
+  const std::string credit = encode_window(kTunnelWindowBytesMax - kStreamWindowBytes);
+  rogue.channel->write(framed(FrameType::kHello, 0, encode(hello)) + Rogue::open_stream(1) +
+                       framed(FrameType::kWindow, 1, credit));
+  REQUIRE(rogue.push());
+  REQUIRE(pair.loop.until([&] { return pair.host.users.size() == 1; }));
+  User& far = *pair.host.users[0];
+  far.say(std::string(16 * kMiB, 'm'));
+  REQUIRE(pair.loop.until([&] { return far.sent > kStreamWindowBytes; }));
+  for (int i = 0; i < 50; ++i) pair.loop.turn();
+  CHECK(far.sent <= pair.far.metrics.bytes_out.get() + kLinkOutBytesMax);
+  CHECK(pair.far.metrics.window_bytes.get() == 0);
+  // More credit than any window has ends the link.
+  rogue.channel->write(framed(FrameType::kWindow, 1, credit));
+  REQUIRE(rogue.push());
+  REQUIRE(pair.loop.until([&] { return far.ends == 1; }));
 }
 
 TEST_CASE("a frame that breaks off in the middle is not acted upon") {
