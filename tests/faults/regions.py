@@ -89,7 +89,7 @@ class Regions(Cluster):
         return node
 
     def seeds(self) -> list[str]:
-        return [f"{node.place.address}:{node.peer_port}" for node in self.nodes if node.member]
+        return [f"{node.place.address}:{node.peer_port}" for node in self.nodes if node.voter]
 
     def up(self, but: Sequence[str] = ()) -> None:
         """Starts all nodes that do not run, `but` those, and waits until they are in sync and the first voter leads."""
