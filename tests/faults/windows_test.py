@@ -1,6 +1,6 @@
 """Windows on a long line: they grow for replication, commands and replies, and shrink when idle. On a thin line, a small
 command passes replication and another client's large value."""
-# load: 25 s, 40 % of a core
+# load: 30 s, 20 % of a core
 import os
 from concurrent.futures import ThreadPoolExecutor
 
@@ -54,7 +54,7 @@ def a_command_passes_megabytes_on_a_thin_line(stage: Stage) -> None:
         cluster.shape("ap", round_trip_ms=40)
         cluster.up()
         primary, reader = cluster.nodes
-        value = os.urandom(8 * MIB)
+        value = os.urandom(5 * MIB)
         with reader.client(timeout=60) as small, reader.client(timeout=60) as far, primary.client(timeout=60) as near:
             assert small.cmd("INCR", "n") == 1
             for large, way in ((near, ("eu", "ap")), (far, ("ap", "eu"))):

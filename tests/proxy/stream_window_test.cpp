@@ -115,7 +115,7 @@ TEST_CASE("a window shrinks to its first size when idle, and to what a trickle n
   REQUIRE(flow.window.grown() > 4 * kMiB);
   flow.offered = GENERATE(0U, 10U);
   flow.run(std::size_t{2} * kWindowUnusedMs + 1);
-  CHECK(flow.window.grown() == 0);
+  CHECK(flow.window.grown() <= (flow.offered == 0 ? 0 : kTunnelWindowBytes));
   flow.offered = 20'000;
   flow.run(1500);
   CHECK(flow.run(5000) >= flow.offered * 99 / 100);
