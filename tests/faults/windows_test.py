@@ -1,5 +1,5 @@
-"""Windows on a long line: they grow for replication, commands and replies, and shrink when idle. On a thin line, a small
-command passes replication and another client's large value."""
+"""Windows on a long line: they grow for replication, commands and replies, and shrink when idle. On a thin line, a
+small command passes replication and another client's large value."""
 # load: 30 s, 20 % of a core
 import os
 from concurrent.futures import ThreadPoolExecutor
@@ -35,7 +35,7 @@ def windows_grow_on_a_long_line_and_shrink_when_idle(stage: Stage) -> None:
 
             wait_until(write, 60, "wide windows for commands and for replication")
             wait_until(read, 60, "a wide window for replies")
-            wait_until(lambda: not any(links(node, "window_bytes") for node in cluster.nodes), 60, "first windows again")
+            wait_until(lambda: not any(links(node, "window_bytes") for node in cluster.nodes), 60, "small windows")
             assert client.cmd("APPEND", "large", value) == 2 * len(value)
         cluster.wait_same_data()
         assert not [line for node in cluster.nodes for line in node.events("link_lost") if "fault=protocol" in line]
@@ -64,7 +64,7 @@ def a_command_passes_megabytes_on_a_thin_line(stage: Stage) -> None:
                     written = thread.submit(large.cmd, "SET", "large", value)
                     try:
                         wait_until(lambda: cluster.carried(*way) - before > MIB // 2, 20, "a full line")
-                        wait_until(lambda: passes(cluster, small, *way) and passes(cluster, small, *way), 15, "short waits")
+                        wait_until(lambda: all(passes(cluster, small, *way) for _ in range(2)), 15, "short waits")
                     finally:
                         cluster.shape("ap", round_trip_ms=40)
                     assert written.result() == "OK"
