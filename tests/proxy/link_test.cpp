@@ -68,6 +68,7 @@ TEST_CASE("large transfers both ways arrive as they were sent") {
   pair.host.on_new = echo;
   User user, tunnel;
   const std::string text = random_text(20 << 20, 1), other = random_text(20 << 20, 2);
+  uv_update_time(&pair.loop.loop);  // drawing them must not count against the handshakes
   pair.open(user);
   pair.open(tunnel, StreamKind::kTunnel);
   REQUIRE(pair.loop.until([&] { return user.opens == 1 && tunnel.opens == 1; }));
