@@ -154,7 +154,7 @@ TEST_CASE("a peer that breaks the protocol loses its link, and nobody else anyth
   REQUIRE(pair.loop.until([&] { return honest.heard == "still here"; }));
 }
 
-TEST_CASE("I8: a peer that announces a huge window and reads nothing makes nobody buffer more") {
+TEST_CASE("I8: a peer that announces a huge window and stops reading makes nobody buffer more") {
   Pair pair;
   Rogue rogue(pair.far.address);
   REQUIRE(pair.loop.until([&] { return rogue.open(); }));
@@ -167,8 +167,21 @@ TEST_CASE("I8: a peer that announces a huge window and reads nothing makes nobod
   REQUIRE(rogue.push());
   REQUIRE(pair.loop.until([&] { return pair.host.users.size() == 1; }));
   User& far = *pair.host.users[0];
+  const auto listen = [&] {
+    rogue.channel->write(framed(FrameType::kPong, 0, ""));  // so that it is not silent
+    rogue.pull();
+  };
+  // Credit that is not used comes back.
+  REQUIRE(pair.loop.until([&] {
+    listen();
+    return rogue.heard.find(framed(FrameType::kUnused, 1, credit)) != std::string::npos;
+  }));
+  rogue.channel->write(framed(FrameType::kWindow, 1, credit));
   far.say(std::string(16 * kMiB, 'm'));
-  REQUIRE(pair.loop.until([&] { return far.sent > kStreamWindowBytes; }));
+  REQUIRE(pair.loop.until([&] {
+    listen();
+    return far.sent > 2 * kStreamWindowBytes;
+  }));
   for (int i = 0; i < 50; ++i) pair.loop.turn();
   CHECK(far.sent <= pair.far.metrics.bytes_out.get() + kLinkOutBytesMax);
   CHECK(pair.far.metrics.window_bytes.get() == 0);
