@@ -85,6 +85,27 @@ bool may_mix(Worker& worker, Client& client, const Request& request) {
   return false;
 }
 
+// Puts a client with much in flight to a distant primary on the bulk connection beside `picked`.
+// Null: the client waits.
+Upstream* by_load(Pool& pool, Client& client, Upstream& picked, const Request& request) {
+  const auto total = [&](Total which) { return client.totals[static_cast<size_t>(which)]; };
+  const size_t arrived = request.bytes.size() + request.behind.size();
+  const Load::Now now{
+      total(Total::kCommands),
+      total(Total::kBytesIn) - static_cast<uint32_t>(arrived) + total(Total::kBytesOut),
+      client.last_command, arrived};
+  if (!picked.traits().shares_primary()) {
+    client.load.end(now);
+  } else if (client.inflight == 0) {
+    if (client.load.begins_bulk(now)) return &pool.bulk(picked);
+  } else if (client.load.outgrows(now, client.inflight) && !picked.bulk) {
+    client.load.move_with(now.command);
+    client.wait = Wait::kDrain;
+    return nullptr;
+  }
+  return &picked;
+}
+
 // Tells a session, once, when it comes to a key where a merge has let a later write stand. A read
 // always gets the error; a write is treated as after any loss, since job queues do not retry it.
 std::optional<Step> tell_of_later_write(Worker& worker, Client& client, const Request& request,
@@ -171,6 +192,9 @@ Step forward_plain(Worker& worker, Client& client, const Request& request, const
     if (upstream != nullptr) worker.backend().pool().take_back(client);  // no longer pinned
     const bool more = client.mixed_credit != 0 && may_mix(worker, client, request);
     upstream = pick(worker, client, row, request.bytes.size(), more);
+    if (upstream != nullptr && worker.backend().distant()) {
+      upstream = by_load(worker.backend().pool(), client, *upstream, request);
+    }
     if (upstream == nullptr) return Step::kWait;
   }
   if (client.inflight >= kClientInflightMax && !drained_or_wait(client)) return Step::kWait;
@@ -260,6 +284,7 @@ bool own_connection(Worker& worker, Client& client) {
   if (!there && !drained_or_wait(client)) return false;
   if (client.dedicated == nullptr) worker.backend().pool().lend(client);
   client.dedicated->wear_name();
+  client.load.forget();
   return true;
 }
 

@@ -7,6 +7,13 @@
 #include "proxy/data/worker.h"
 
 namespace azimuth {
+namespace {
+
+bool is_distant(const Target& target, const Topology& topology, const NodeSettings& self) {
+  return target.kind == TargetKind::kFar && topology.primary_member()->region != self.region;
+}
+
+}  // namespace
 
 Backend::Backend(Worker& worker, std::shared_ptr<const Topology> topology,
                  const SocketAddress& redis_address)
@@ -14,6 +21,7 @@ Backend::Backend(Worker& worker, std::shared_ptr<const Topology> topology,
       lease_(worker.process().lease),
       topology_(std::move(topology)),
       target_(target_of(*topology_)),
+      distant_(is_distant(target_, *topology_, worker.settings().node)),
       redis_address_(redis_address) {
   uv_timer_init(worker.loop(), &retry_);
   retry_.data = this;
@@ -69,6 +77,7 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   floors_.carry_scopes();
   set_holding(topology_->holding || hold_.for_name);
   const Target before = std::exchange(target_, target_of(*topology_));
+  distant_ = is_distant(target_, *topology_, worker_.settings().node);
   worker_.peers().set_topology(*topology_, before, target_);
   if (!target_.same_place(before)) {
     login_.doubt();

@@ -76,6 +76,8 @@ class Backend {
   bool clustered() const { return topology_->epoch != 0; }
   // This node's Redis is the primary, and the lease holds at this moment (I2).
   bool leads() const { return target_.kind == TargetKind::kNear && lease_.holds(target_.epoch); }
+  // The primary is reached by a link to another region.
+  bool distant() const { return distant_; }
   // This node is a sidecar. It may be one of thousands, so it keeps no connections in store.
   bool sparing() const;
   // A hand-over is under way, and nothing new is sent.
@@ -126,6 +128,7 @@ class Backend {
   const Lease& lease_;
   std::shared_ptr<const Topology> topology_;
   Target target_;
+  bool distant_;
   SocketAddress redis_address_;
   std::array<Role, kCommandIdCount> plain_roles_{};
 

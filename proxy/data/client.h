@@ -17,6 +17,7 @@
 
 #include "proxy/base/buffer.h"
 #include "proxy/base/scopes.h"
+#include "proxy/data/load.h"
 #include "proxy/data/role.h"
 #include "proxy/net/wire.h"
 #include "proxy/redis/entry.h"
@@ -178,6 +179,7 @@ struct Client {
   bool stateless : 1 = false;   // it comes and goes with each request (Floors::begin_request)
 
   Totals totals{};  // the low 32 bits; Clients has the others
+  Load load;        // towards a distant primary
 
   ClientExtra& extra() {
     if (!extra_) extra_ = std::make_unique<ClientExtra>();

@@ -46,9 +46,11 @@ struct Identity : std::enable_shared_from_this<Identity> {
                        [](const Upstream* each) { return each != nullptr; });
   }
   std::array<Upstream*, static_cast<size_t>(Role::kReplica) + kReplicasReadMax> slots{};
-  std::vector<DedicatedUpstream*> idle;  // ready to be lent; the longest unused first
+  // By role: a second shared connection to a distant primary, for clients with much in flight.
+  std::array<Upstream*, static_cast<size_t>(Role::kDedicated)> bulk{};
+  std::vector<DedicatedUpstream*> idle;          // ready to be lent; the longest unused first
   std::map<std::string, Upstream*> for_changes;  // by the address of a followed server
-  std::shared_ptr<shards::Account> account;  // its connections to the shards of a Redis Cluster
+  std::shared_ptr<shards::Account> account;      // its connections to the shards of a Redis Cluster
   uint32_t clients = 0;
   uint64_t unused_since_ms = 0;
   // The primary's last verdict on the login, and when the connection that got it was dialed.

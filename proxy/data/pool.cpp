@@ -8,6 +8,10 @@
 namespace azimuth {
 namespace {
 
+// Replies from a distant primary come in waves, so that many dedicated connections are idle for a
+// moment. Those beyond the limit are kept for this long.
+constexpr uint32_t kSurplusIdleMsMax = 2'000;
+
 bool is_lent(Upstream& upstream) {
   return upstream.role() == Role::kDedicated &&
          static_cast<DedicatedUpstream&>(upstream).owner() != nullptr;
@@ -132,6 +136,15 @@ DedicatedUpstream& Pool::make_dedicated(Identity& identity) {
   return static_cast<DedicatedUpstream&>(make(&identity, Role::kDedicated));
 }
 
+Upstream& Pool::bulk(const Upstream& shared) {
+  Upstream*& slot = shared.identity()->bulk[static_cast<size_t>(shared.role())];
+  if (slot == nullptr || slot->retired()) {
+    slot = &make(shared.identity(), shared.role());
+    slot->bulk = true;
+  }
+  return *slot;
+}
+
 LoginUpstream& Pool::login_judge() {
   if (login_judge_ == nullptr)
     login_judge_ = &static_cast<LoginUpstream&>(make(nullptr, Role::kAuth));
@@ -166,8 +179,12 @@ void Pool::take_back(Client& client) {
   DedicatedUpstream* const own = client.dedicated;
   if (own == nullptr) return;
   auto& idle = own->identity()->idle;
-  const size_t most = worker_.process().tls.redis ? kTlsDedicatedIdleMax : kDedicatedIdleMax;
-  if (own->take_back(idle.size() < most && !own->is_old())) idle.push_back(own);
+  const bool room = idle.size() < idle_max() || backend_.distant();  // see expire()
+  if (own->take_back(room && !own->is_old())) idle.push_back(own);
+}
+
+size_t Pool::idle_max() const {
+  return worker_.process().tls.redis ? kTlsDedicatedIdleMax : kDedicatedIdleMax;
 }
 
 void Pool::keep_spare(Identity& identity) {
@@ -216,6 +233,7 @@ void Pool::bury(Upstream& upstream) {
     std::erase_if(identity->for_changes,
                   [&](const auto& each) { return each.second == &upstream; });
     for (Upstream*& slot : identity->slots) slot = slot == &upstream ? nullptr : slot;
+    for (Upstream*& slot : identity->bulk) slot = slot == &upstream ? nullptr : slot;
   }
   closed_.push_back(std::move(open_.extract(&upstream).mapped()));
 }
@@ -240,6 +258,8 @@ void Pool::retire_stuck() {
     if (retired >= kRetiredConnectionsMax) return;
     if (!each->traits().shares_primary() || each->retired()) continue;
     if (each->front_age_us() <= kStuckMsMax * 1000) continue;
+    // Megabytes take their time, and a fresh connection would not be faster.
+    if (each->bulk && worker_.now_ms() - each->heard_ms() <= kStuckMsMax) continue;
     each->retire();
     ++retired;
   }
@@ -264,7 +284,8 @@ void Pool::publish_counts() {
 bool Pool::expire(Identity& identity, uint64_t now_ms) {
   const size_t spares = backend_.sparing() ? 0 : 1;
   while (identity.idle.size() > spares &&
-         now_ms - identity.idle.front()->idle_since_ms() > kDedicatedIdleMsMax) {
+         now_ms - identity.idle.front()->idle_since_ms() >
+             (identity.idle.size() > idle_max() ? kSurplusIdleMsMax : kDedicatedIdleMsMax)) {
     identity.idle.front()->close();
   }
   if (identity.clients != 0 || &identity == &default_identity()) {

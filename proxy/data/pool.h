@@ -64,6 +64,8 @@ class Pool {
     if (slot == nullptr || slot->retired()) slot = &make(&identity, role, seat);
     return *slot;
   }
+  // The one beside `shared`, a shared connection to the primary, for clients with much in flight.
+  Upstream& bulk(const Upstream& shared);
   // The connection that judges every client's AUTH.
   LoginUpstream& login_judge();
   // The identity's connection to that followed server, for changes of users and settings.
@@ -96,6 +98,7 @@ class Pool {
  private:
   Upstream& make(Identity* identity, Role role, uint8_t seat = 0);
   DedicatedUpstream& make_dedicated(Identity& identity);
+  size_t idle_max() const;
   void retire_stuck();
   void publish_counts();
   bool expire(Identity& identity, uint64_t now_ms);

@@ -152,7 +152,7 @@ void SharedUpstream::on_tick(uint64_t now_ms) {
   // While the user reads at a replica, only this connection shows when the primary deletes it.
   const bool watches_user =
       role() == Role::kReads && identity_->logged_in && identity_->reads_at_replica();
-  if (!watches_user && long_unused(now_ms)) return close();
+  if ((bulk || !watches_user) && long_unused(now_ms)) return close();
   // The clock is not reset: if the next client at the front is slow too, it is cut at once.
   const bool overdue = stuck_since_ms_ != 0 && now_ms - stuck_since_ms_ > kHeldUpMsMax;
   if (overdue && paused() && !queue_.empty()) {

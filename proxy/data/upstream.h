@@ -54,6 +54,8 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   size_t outstanding() const { return queue_.size(); }
   // How long Redis has owed the oldest reply; 0 if it owes none.
   uint32_t front_age_us();
+  // When Redis last sent something, by the worker's clock; 0: never.
+  uint64_t heard_ms() const { return heard_ms_; }
 
   // --- requests
   bool full() const {
@@ -130,6 +132,7 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   bool quiet() { return !ready() || hand_over_.quiet(quorum_); }
 
   bool dirty = false;  // in the pool's list of connections to flush
+  bool bulk = false;   // made by Pool::bulk()
 
  protected:
   Upstream(Backend& backend, Identity* identity, Role role);
@@ -198,7 +201,7 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   // `recheck`: requests that were waiting for a connection are checked against the new history.
   // `eager`: connect even though nothing is queued.
   void follow_primary(bool recheck, bool eager);
-  // A sidecar has not used it for so long that it should be closed.
+  // It is a sidecar's or a bulk connection, and unused for so long that it should be closed.
   bool long_unused(uint64_t now_ms) const;
   // No client waits for any outstanding reply, and none of the requests needs to run.
   bool forsaken();

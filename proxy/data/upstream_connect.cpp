@@ -273,7 +273,7 @@ void Upstream::schedule_connect() {
 // --- ending ------------------------------------------------------------------------------------
 
 bool Upstream::long_unused(uint64_t now_ms) const {
-  return backend_.sparing() && !worker_.draining() && ready() && queue_.empty() &&
+  return (backend_.sparing() || bulk) && !worker_.draining() && ready() && queue_.empty() &&
          waiting_.empty() && !hand_over_.held() && now_ms - heard_ms_ > kSparingIdleMsMax;
 }
 
