@@ -1,0 +1,87 @@
+"""Connections to a primary in another region: a client's megabytes get one apart, and transactions keep theirs."""
+# load: 20 s, 10 % of a core
+import contextlib
+import itertools
+import re
+
+import regions
+from harness import Stage, only_azimuth, wait_until
+from netns import PlacedNode
+from regions import Regions
+from resp import Client
+
+IDLE_MAX = 16  # dedicated connections that a worker keeps for long
+
+
+def connections(primary: PlacedNode, flags: str = "") -> set[str]:
+    """The addresses of the connections at that node's Redis; of all, or of those with these flags."""
+    with primary.redis.connect() as redis:
+        lines = [line.split() for line in redis.cmd("CLIENT", "LIST").decode().splitlines()]
+    return {fields[1].removeprefix("addr=") for fields in lines if not flags or f"flags={flags}" in fields}
+
+
+def push(client: Client, monitor: Client, key: str, sizes: list[int]) -> str:
+    """Runs one pipeline, which must keep its order. Returns the address of the connection that its end took."""
+    replies = client.pipeline(*(("RPUSH", key, b"x" * size) for size in sizes))
+    assert replies == list(range(1, len(sizes) + 1)), replies
+    addresses: list[str] = []
+    while len(addresses) < len(sizes):
+        addresses += re.findall(rf'\[0 (\S+)\] "RPUSH" "{key}"', monitor.read_raw().decode())
+    return addresses[-1]
+
+
+def megabytes_go_apart(primary: PlacedNode, far: PlacedNode) -> str:
+    """Returns the address of the bulk connection."""
+    with far.client(timeout=60) as heavy, far.client(timeout=60) as small, primary.redis.connect(timeout=60) as monitor:
+        assert monitor.cmd("MONITOR") == "OK"
+        keys = (f"list{number}" for number in itertools.count())
+
+        def apart(sizes: list[int]) -> bool:
+            before = push(small, monitor, next(keys), [10])
+            taken = push(heavy, monitor, next(keys), sizes)
+            return before == push(small, monitor, next(keys), [10]) != taken
+
+        wait_until(lambda: not apart([10] * 20), 30, "small pipelines share a connection")
+        wait_until(lambda: apart([10] * 50 + [10_000] * 100), 30, "a pipeline that grows goes apart")
+        bulk = push(heavy, monitor, next(keys), [10_000] * 100)
+        wait_until(lambda: not apart([10] * 20), 30, "its client comes back")
+        for client in (heavy, small):
+            assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
+        wait_until(lambda: apart([10_000] * 100), 30, "writes that wait for a quorum go apart")
+        return bulk
+
+
+def transactions_keep_their_connections(primary: PlacedNode, far: PlacedNode) -> None:
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(far.client(timeout=60)) for _ in range(IDLE_MAX + 14)]
+
+        def all_run(*command: str) -> None:
+            for client in clients:
+                client.send(*command)
+            assert all(client.read() in ("OK", []) for client in clients)
+
+        def reused() -> set[str] | None:
+            all_run("MULTI")
+            known = connections(primary)
+            all_run("EXEC")
+            all_run("MULTI")
+            used = connections(primary, "x")
+            all_run("EXEC")
+            return used if len(used) == len(clients) and used <= known else None
+
+        used = wait_until(reused, 60, "transactions on the connections of those before")
+        wait_until(lambda: len(used & connections(primary)) <= IDLE_MAX, 20, "the surplus is closed")
+
+
+@only_azimuth
+def a_far_node_keeps_connections_apart_and_ready_and_closes_them(stage: Stage) -> None:
+    with Regions(stage, voters=["eu1"], readers=["ap1"]) as cluster:
+        primary, far = cluster.nodes
+        cluster.shape("ap", round_trip_ms=40)
+        bulk = megabytes_go_apart(primary, far)
+        transactions_keep_their_connections(primary, far)
+        wait_until(lambda: bulk not in connections(primary), 40, "the unused bulk connection is closed")
+
+
+if __name__ == "__main__":
+    regions.run(__doc__)
