@@ -102,11 +102,14 @@ bool DedicatedUpstream::blocks() {
 // element that is pushed in that turn. So CLIENT UNBLOCK goes in front of this worker's next
 // writes.
 void DedicatedUpstream::unblock() {
-  Upstream* const writes = identity_->slot(Role::kWrites);
-  if (connector_.client_id() == 0 || writes == nullptr || !writes->ready()) return;
+  if (connector_.client_id() == 0) return;
   const std::string id = std::to_string(connector_.client_id());
-  writes->send(own_entry(), {},
-               own_request(std::vector<std::string_view>{"CLIENT", "UNBLOCK", id}));
+  Upstream* const bulk_writes = identity_->bulk[static_cast<size_t>(Role::kWrites)];
+  for (Upstream* writes : {identity_->slot(Role::kWrites), bulk_writes}) {
+    if (writes == nullptr || !writes->ready()) continue;
+    writes->send(own_entry(), {},
+                 own_request(std::vector<std::string_view>{"CLIENT", "UNBLOCK", id}));
+  }
 }
 
 void DedicatedUpstream::on_tick(uint64_t now_ms) {
