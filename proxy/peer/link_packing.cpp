@@ -171,7 +171,7 @@ bool LinkUnpacking::cover(std::size_t unpaid) {
 void LinkUnpacking::on_tick() {
   if (!std::exchange(given_, false)) return;
   const std::int64_t above = std::max(unpaid_left_ - kPackUnpaidBytesMax, std::int64_t{0});
-  unpaid_left_ = kPackUnpaidBytesMax + above - above / 32;
+  unpaid_left_ = kPackUnpaidBytesMax + above - above / 128;
 }
 
 void LinkUnpacking::let_go() {

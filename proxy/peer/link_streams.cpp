@@ -56,7 +56,8 @@ Stream::Stream(StreamKind kind, std::uint64_t epoch, StreamUser& user)
 std::size_t Stream::room() const {
   if (gone_ || credit_ == 0) return 0;
   const std::size_t used = turn_ == link_->turn_ ? turn_bytes_ : 0;
-  const std::size_t share = link_->share_.bytes();
+  // A handshake is written in one piece, however thin the line is.
+  const std::size_t share = sent_ == 0 ? kStreamTurnBytes : link_->share_.bytes();
   return std::min({credit_, share - std::min(share, used), link_->room()});
 }
 
@@ -134,7 +135,8 @@ void Stream::end(StreamEnd end, std::uint64_t delivered) {
   frame.delivered = delivered;
   link_->put_frame(FrameType::kEnd, id_, encode(frame));
   // What the peer may have sent meanwhile is passed over, and no window counts it any more.
-  if (link_->unpacking_ != nullptr) link_->unpacking_->allow(window_.open());
+  // The allowance fades, so it is doubled: it covers the window for about nine seconds of traffic.
+  if (link_->unpacking_ != nullptr) link_->unpacking_->allow(2 * window_.open());
   link_->forget(*this);
 }
 
