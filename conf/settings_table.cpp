@@ -940,9 +940,9 @@ constexpr SettingRow kRows[] = {
     {.section = "back_pressure",
      .key = "give_up_ms",
      .field = field<&Settings::back_pressure, &BackPressureSettings::give_up_ms>,
-     .doc = "A replica that has been at the end of that ramp for so long counts as out of sync: "
-            "the log says replica_hopeless, and writes are slowed for the others alone until it is "
-            "up to date again.",
+     .doc = "A voter that has been in the last tenth of that ramp for so long counts as out of "
+            "sync: the log says replica_hopeless, and writes are slowed for the others alone until "
+            "it is up to date again. Members without a vote never slow writes.",
      .least = 1000,
      .most = kConfiguredMsMax},
 

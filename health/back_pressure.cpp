@@ -15,6 +15,10 @@ constexpr double kLeastUs = 100;
 // What lags less than this is a pause, however long it takes, and no lack of speed.
 constexpr std::uint64_t kLagBytesLeast = 64 * kKiB;
 
+// Writers settle just short of the ramp's very end, where the delay makes them slow enough.
+constexpr double kEndOfRamp = 0.9;
+constexpr std::size_t kLacksKeptMax = 256;
+
 constexpr Duration kStep = milliseconds(20);      // between two looks
 constexpr Duration kAskAgain = milliseconds(50);  // while writes are slowed
 constexpr Duration kHeardWithin = seconds(1);
@@ -41,6 +45,19 @@ std::string size_in_words(std::uint64_t bytes) {
   return std::to_string((bytes + kMiB / 2) / kMiB) + " MiB";
 }
 
+// Adds what the primary had at a question, and drops what the replica has `applied`. Returns how
+// long it has lacked the oldest of the rest.
+Duration note_lack(std::vector<BackPressure::Sample>& lacks, BackPressure::Sample own,
+                   std::uint64_t applied) {
+  if (lacks.empty() || lacks.back().offset != own.offset) lacks.push_back(own);
+  std::size_t index = 0;
+  const bool thin_out = lacks.size() > kLacksKeptMax;
+  std::erase_if(lacks, [&](const BackPressure::Sample& each) {
+    return each.offset <= applied || (thin_out && index++ % 2 == 1);
+  });
+  return lacks.empty() ? Duration{} : own.at - lacks.front().at;
+}
+
 }  // namespace
 
 std::string_view to_string(ReplicaStanding standing) {
@@ -49,6 +66,8 @@ std::string_view to_string(ReplicaStanding standing) {
       return "away";
     case ReplicaStanding::kCatchingUp:
       return "catching-up";
+    case ReplicaStanding::kNoVote:
+      return "no-vote";
     case ReplicaStanding::kCounts:
       return "counts";
     case ReplicaStanding::kDrowned:
@@ -142,6 +161,7 @@ void BackPressure::hear(Instant now, const ReplicaProgress& told) {
   replica.asked = told.asked;
   replica.heard = now;
   replica.ready = told.in_sync && told.whole;
+  replica.votes = told.votes;
   if (!told.whole) {
     replica.current = false;
     replica.strain = Duration{};
@@ -153,6 +173,7 @@ void BackPressure::hear(Instant now, const ReplicaProgress& told) {
   replica.offset = told.offset;
   const std::uint64_t own = own_offset_at(told.asked);
   replica.lag_bytes = own > told.offset ? own - told.offset : 0;
+  replica.age = note_lack(replica.lacks, {told.asked, own}, told.offset);
   const bool known_rate = now >= *first_ + kRateKnown;
   const double behind_ms =
       known_rate ? static_cast<double>(replica.lag_bytes) / std::max(rate_, 1e-3) : 0.0;
@@ -164,20 +185,21 @@ void BackPressure::judge(Instant now, Duration passed, std::string_view id, Repl
   if (!replica.ready || now > replica.heard + kHeardWithin) {
     replica.standing = ReplicaStanding::kAway;
     replica.position = 0;
-    replica.weight = replica.hopeless ? 0 : 1;
+    replica.weight = replica.hopeless || !replica.votes ? 0 : 1;
     return;
   }
   replica.position = ramp_position(ramp_, replica.lag_bytes, replica.behind);
   const bool up_to_date = replica.position <= 0;
   if (!up_to_date) replica.current_since = now;
-  replica.current = replica.current || up_to_date;
-  if (!replica.current) {
-    replica.standing = ReplicaStanding::kCatchingUp;
+  // One that is given a vote while it lags has to catch up first, like one that was copied.
+  replica.current = up_to_date || (replica.current && replica.votes);
+  if (!replica.current || !replica.votes) {
+    replica.standing = replica.votes ? ReplicaStanding::kCatchingUp : ReplicaStanding::kNoVote;
     replica.weight = 0;
     return;
   }
   const bool stands_still = !up_to_date && now > replica.moved + kStandsStill;
-  const bool strains = replica.position >= 1 || stands_still;
+  const bool strains = replica.position >= kEndOfRamp || stands_still;
   const Duration strain = strains ? replica.strain + passed : replica.strain - passed;
   replica.strain = std::max(strain, Duration{});
   give_up_or_take_back(now, id, replica);

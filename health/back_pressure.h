@@ -8,11 +8,11 @@
 // them: health/README.md has the curve and the reasons.
 //
 // Invariants: the delay is at most `delay_ms_max`, and 0 with no replica that counts above a
-// threshold. A replica counts while it is in sync, whole and heard from, and has once been up to
-// date since it was copied. One that is at the end of the ramp for `give_up_ms`, or on the ramp
-// without taking anything, is hopeless: its weight goes to 0, and comes back when it has been up to
-// date for a second. Time that it is away neither adds to that nor takes from it. One that has four
-// times `full_bytes` to take is drowned as long as it has: no delay would help it, so nobody waits.
+// threshold. A replica counts while it votes, is in sync, whole and heard from, and has once been
+// up to date since it was copied. One that is in the last tenth of the ramp for `give_up_ms`, or on
+// the ramp without taking anything, is hopeless: its weight goes to 0, and comes back when it has
+// been up to date for a second. Time that it is away neither adds to that nor takes from it. One
+// that has four times `full_bytes` to take is drowned as long as it has: no delay would help it.
 // The pressure moves by at most 2 a second. Pure; owned by the control thread.
 #pragma once
 
@@ -37,6 +37,7 @@ struct ReplicaProgress {
   bool whole = false;    // ... and has caught up with it once since its data set was copied
   std::uint64_t offset = 0;
   Instant asked{};
+  bool votes = true;
 };
 
 // Where a lag stands on the ramp: at most 0 up to its start, 1 at its end, more beyond.
@@ -48,6 +49,7 @@ std::uint32_t delay_us_at(const BackPressureSettings& ramp, double pressure);
 enum class ReplicaStanding : std::uint8_t {
   kAway,        // not in sync, or in its first copy, or not heard from: left out
   kCatchingUp,  // has been copied and was never up to date since: left out
+  kNoVote,      // no election counts on its copy: left out
   kCounts,
   kDrowned,   // lags by more than any delay could mend: left out as long as it does
   kHopeless,  // did not keep up for too long: left out
@@ -56,10 +58,15 @@ std::string_view to_string(ReplicaStanding standing);
 
 class BackPressure {
  public:
+  struct Sample {
+    Instant at{};
+    std::uint64_t offset = 0;  // of the primary
+  };
   struct Replica {
     ReplicaStanding standing = ReplicaStanding::kAway;
     std::uint64_t lag_bytes = 0;
     Duration behind{};    // the time in which the primary writes that much, as it did lately
+    Duration age{};       // of the oldest write that it lacks, at least
     double position = 0;  // on the ramp
     double weight = 1;
 
@@ -68,7 +75,9 @@ class BackPressure {
     Instant asked{}, heard{};  // of the last answer, and when it came
     bool ready = false;        // in sync and whole, by that answer
     bool current = true;       // has been up to date since it was copied
+    bool votes = true;
     bool hopeless = false;
+    std::vector<Sample> lacks;  // at earlier questions, oldest first: what it has not reached yet
     std::uint64_t offset = 0;
     Instant moved{};          // when it last had taken something more
     Duration strain{};        // how long it has been of no use to wait for it, less how long it was
@@ -101,11 +110,6 @@ class BackPressure {
   std::vector<Event> take_events();
 
  private:
-  struct Sample {
-    Instant at{};
-    std::uint64_t offset = 0;
-  };
-
   void sample(Instant now, std::uint64_t own_offset);
   std::uint64_t own_offset_at(Instant at) const;
   void hear(Instant now, const ReplicaProgress& told);

@@ -546,7 +546,8 @@ std::vector<ReplicaProgress> Leadership::replicas() const {
   for (const auto& [node, known] : m.peers) {
     if (!known.grant || !known.grant->has_redis || m.state.electorate.removes(node)) continue;
     const Grant& grant = *known.grant;
-    told.push_back({node, grant.in_sync, grant.intact, grant.offset, known.heard});
+    told.push_back({node, grant.in_sync, grant.intact, grant.offset, known.heard,
+                    m.state.electorate.has(node)});
   }
   return told;
 }

@@ -294,7 +294,7 @@ void append_group_facts(Text& text, const NodeReport& node) {
   if (node.role == "primary") {
     text.family("azimuth_replica_counts", "gauge",
                 "As the primary has it: whether writes wait for that replica; 0 when it is "
-                "hopeless, drowned, away or has yet to catch up.");
+                "hopeless, drowned, away, without a vote or has yet to catch up.");
     for (const MemberStatus& each : node.members) {
       if (!each.pressure) continue;
       text.sample(each.pressure->standing == "counts" ? 1 : 0,

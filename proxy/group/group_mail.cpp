@@ -197,8 +197,12 @@ void Group::describe(NodeReport& report) const {
     const auto known = back_pressure_.replicas().find(member.id);
     if (known == back_pressure_.replicas().end()) continue;
     const BackPressure::Replica& replica = known->second;
-    member.pressure = MemberPressure{std::string(to_string(replica.standing)), replica.lag_bytes,
-                                     replica.behind.ms, replica.position, replica.weight};
+    member.pressure = MemberPressure{std::string(to_string(replica.standing)),
+                                     replica.lag_bytes,
+                                     replica.behind.ms,
+                                     replica.position,
+                                     replica.weight,
+                                     replica.age.ms};
   }
   messenger_.describe(*report.cluster);
   migration_.describe(report);

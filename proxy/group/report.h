@@ -26,11 +26,12 @@ namespace azimuth {
 // The primary's view of a replica for back-pressure: the lag that the replica reported, and how
 // much that delays writes (health/back_pressure.h).
 struct MemberPressure {
-  std::string standing;  // "counts", "drowned", "hopeless", "catching-up", "away"
+  std::string standing;  // to_string(ReplicaStanding)
   uint64_t lag_bytes = 0;
   int64_t lag_ms = 0;
   double position = 0;  // on the ramp from no delay (0) to the full delay (1)
   double weight = 1;
+  int64_t age_ms = 0;  // of the oldest write that it lacks
 };
 
 struct MemberStatus {

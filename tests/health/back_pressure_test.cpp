@@ -27,6 +27,7 @@ std::vector<std::string> names(const std::vector<BackPressure::Event>& events) {
 struct Loop {
   double clients = 50, bytes = 200, writes_max = 40'000;  // a second, without a delay
   double round_trip_us = 300;
+  bool votes = true;
   std::function<double(double t_s)> applies = [](double) { return 1e12; };  // bytes a second
   std::function<bool(double t_s)> in_sync = [](double) { return true; };
   std::function<bool(double t_s)> whole = [](double) { return true; };
@@ -47,7 +48,7 @@ struct Loop {
       applied = std::min(own, applied + applies(t_s) / 1000);
       if (now.ms % 200 == 0 || asked) {
         asked = false;
-        told = {"b1", in_sync(t_s), whole(t_s), static_cast<std::uint64_t>(applied), now};
+        told = {"b1", in_sync(t_s), whole(t_s), static_cast<std::uint64_t>(applied), now, votes};
       }
       if (!pressure.due(now)) continue;
       pressure.on_progress(now, static_cast<std::uint64_t>(own), std::vector{told});
@@ -221,6 +222,52 @@ TEST_CASE(
   CHECK(loop.events.back().name == "replica_back");
   CHECK(loop.points.back().standing == ReplicaStanding::kCounts);
   CHECK(loop.points.back().delay_ms == 0);
+}
+
+TEST_CASE("a voter that holds writers just short of the full delay is given up") {
+  Loop loop;
+  loop.clients = 2;
+  loop.bytes = 10'000;
+  loop.writes_max = 50;
+  loop.applies = [](double t) { return t < at(5) ? 1e12 : 225e3; };  // enough at 89 ms a write
+  loop.run(at(60));
+  CHECK(Loop::most(loop.points, &Loop::Point::delay_ms) > 50);
+  CHECK(loop.points.back().standing == ReplicaStanding::kHopeless);
+  CHECK(loop.points.back().delay_ms == 0);
+}
+
+TEST_CASE(
+    "I14: a replica without a vote slows nobody, nor does a vote that it gets while it lags") {
+  Loop loop;
+  loop.votes = false;
+  loop.applies = [](double t) { return t < at(5) || t >= at(20) ? 1e12 : 4e6; };
+  loop.run(at(15));
+  CHECK(loop.points.back().standing == ReplicaStanding::kNoVote);
+  CHECK(loop.pressure.replicas().at("b1").position > 0.5);
+  loop.votes = true;
+  loop.run(at(19));
+  CHECK(loop.points.back().standing == ReplicaStanding::kCatchingUp);
+  loop.run(at(25));
+  CHECK(loop.points.back().standing == ReplicaStanding::kCounts);
+  CHECK(Loop::most(loop.points, &Loop::Point::delay_ms) == 0);
+  CHECK(loop.events.empty());
+}
+
+TEST_CASE("the age of a replica's state is that of the oldest write that it lacks") {
+  Loop loop;
+  loop.votes = false;
+  loop.applies = [](double t) { return t < at(5) ? 1e12 : t < at(205) ? 2e6 : 1e12; };  // of 8e6
+  const auto age_s = [&] {
+    return static_cast<double>(loop.pressure.replicas().at("b1").age.ms) / 1000;
+  };
+  loop.run(at(5));
+  CHECK(age_s() == 0);
+  loop.run(at(13));
+  CHECK(age_s() == Approx(6).margin(0.5));
+  loop.run(at(205));
+  CHECK(age_s() == Approx(150).epsilon(0.15));
+  loop.run(at(206));
+  CHECK(age_s() == 0);
 }
 
 TEST_CASE("one that is several ramps behind holds nobody, and is given up after the bound") {
