@@ -201,6 +201,7 @@ Json back_pressure_json(const NodeReport& node) {
     replicas[each.id] = {{"standing", each.pressure->standing},
                          {"lag", each.pressure->lag_bytes},
                          {"lag_ms", each.pressure->lag_ms},
+                         {"age_ms", each.pressure->age_ms},
                          {"position", each.pressure->position},
                          {"weight", each.pressure->weight}};
   }

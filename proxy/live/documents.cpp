@@ -65,6 +65,13 @@ json card_json(const Card& card) {
   return object;
 }
 
+json region_json(const Region& region) {
+  json object = {{"name", region.name}, {"has_primary", region.has_primary}, {"here", region.here}};
+  if (region.round_trip_ms) object["round_trip_ms"] = *region.round_trip_ms;
+  if (region.lag_ms) object["lag_ms"] = *region.lag_ms;
+  return object;
+}
+
 void put_rankings(json& document, const Picture& picture, Viewer viewer) {
   bool any_hidden = false;
   for (size_t list = 0; list < picture.rankings.size(); ++list) {
@@ -111,6 +118,8 @@ std::string now_json(Instant now, const NodeReport& node, const Picture& picture
   document["revisions"] = {{"history", revisions.history}, {"events", revisions.events}};
   json& cards = document["cards"] = json::array();
   for (const Card& card : picture.cards) cards.push_back(card_json(card));
+  json& regions = document["regions"] = json::array();
+  for (const Region& region : picture.regions) regions.push_back(region_json(region));
   return dumped(document);
 }
 

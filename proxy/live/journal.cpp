@@ -8,8 +8,6 @@ namespace {
 
 // Offsets are sampled at different moments, so a smaller difference means little.
 constexpr uint64_t kOffsetsFarApart = 4 * kMiB;
-// When writes stop, the lag as time grows without bound and says nothing.
-constexpr int64_t kMeaningfulLagMs = 600'000;
 
 Activity activity_of(const RedisFacts& redis, CatchUpState sync) {
   if (redis.status == "down") return Activity::kGone;
@@ -48,9 +46,8 @@ ReplicaLag lag_of(const MemberStatus& member) {
   if (!member.pressure)
     return {member.id, member.lag_bytes, 0, member.lag_bytes > kOffsetsFarApart};
   const MemberPressure& measured = *member.pressure;
-  const bool too_far = measured.position > 0;
-  const int64_t ms = too_far && measured.lag_ms < kMeaningfulLagMs ? measured.lag_ms : 0;
-  return {member.id, measured.lag_bytes, static_cast<uint64_t>(ms), too_far};
+  return {member.id, measured.lag_bytes, static_cast<uint64_t>(measured.age_ms),
+          measured.position > 0};
 }
 
 void Journal::observe(const NodeReport& node) {

@@ -17,7 +17,7 @@ namespace azimuth::live {
 struct ReplicaLag {
   std::string id;
   uint64_t bytes = 0;
-  uint64_t ms = 0;  // how long writing that much takes at the present rate; 0: unknown
+  uint64_t ms = 0;  // the age of the oldest write that it lacks; 0: small or unknown
   bool too_far = false;
 };
 

@@ -248,6 +248,28 @@ class Painter {
     }
     if (node_.role == "sidecar") add_self("sidecar");
     add_sidecars();
+    add_regions();
+  }
+
+  void add_regions() {
+    std::map<std::string, Region> regions;
+    for (const Card& card : picture_.cards) {
+      if (card.region.empty()) continue;
+      Region& region = regions[card.region];
+      region.name = card.region;
+      region.has_primary |= card.role == "primary";
+      region.here = card.region == node_.region;
+      if (card.lag) region.lag_ms = std::max(region.lag_ms.value_or(0), card.lag->ms);
+    }
+    for (const MemberStatus& member : node_.members) {
+      const auto found = regions.find(member.region);
+      if (found == regions.end() || found->second.here || !member.alive) continue;
+      std::optional<double>& least = found->second.round_trip_ms;
+      if (member.round_trip_ms && (!least || *member.round_trip_ms < *least))
+        least = member.round_trip_ms;
+    }
+    if (regions.size() < 2) return;
+    for (auto& [name, region] : regions) picture_.regions.push_back(std::move(region));
   }
 
   void add_sidecars() {

@@ -31,12 +31,21 @@ struct Card {
   std::optional<RedisUsage> usage;
 };
 
+struct Region {
+  std::string name;
+  bool has_primary = false;
+  bool here = false;                    // the node that shows the picture is in it
+  std::optional<double> round_trip_ms;  // from here to its nearest member; not for here
+  std::optional<uint64_t> lag_ms;       // of its slowest replica, beyond the way there
+};
+
 struct Picture {
   std::string name;  // of the cluster, or else of this node
   Tone tone = Tone::kGood;
   std::string headline;
   std::vector<std::string> notes;
   std::vector<Card> cards;  // by region and zone; within a zone, sources first. Or by shard
+  std::vector<Region> regions;  // by name; none where a cluster has only one
   Load total;
   std::optional<uint64_t> pause_ms;  // how long writes waited for the present primary
   Rankings rankings;

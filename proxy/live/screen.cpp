@@ -154,6 +154,22 @@ std::string cell_of(std::string text, size_t width, bool numeric = false) {
   return text.insert(numeric ? 0 : text.size(), width - std::min(width, text.size()), ' ');
 }
 
+void add_regions(std::vector<Line>& lines, const json& regions) {
+  if (regions.empty()) return;
+  size_t width = 6;
+  for (const json& region : regions) width = std::max(width, text_at(region, "name").size());
+  lines.emplace_back();
+  lines.push_back({{cell_of("REGION", width) + "  ROUND TRIP       LAG", kFaint}});
+  for (const json& region : regions) {
+    const auto time = [&region](const char* key) {
+      return as_time(region.value(key, 0.0) * 1000);
+    };
+    const std::string trip = region.value("here", false) ? "here" : time("round_trip_ms");
+    lines.push_back({{cell_of(text_at(region, "name"), width), kBold},
+                     {cell_of(trip, 12, true) + cell_of(time("lag_ms"), 10, true)}});
+  }
+}
+
 void add_usage(std::vector<Line>& lines, const json& cards) {
   size_t width = 0;
   for (const json& card : cards) {
@@ -322,6 +338,7 @@ std::vector<Line> lay_out(const Snapshot& snapshot, const Screen& screen,
   const json history = json::parse(snapshot.history);
   lines.emplace_back();
   add_nodes(lines, now.at("cards"), screen.columns);
+  add_regions(lines, now.value("regions", json::array()));
   add_rankings(lines, now, screen);
   add_usage(lines, now.at("cards"));
   // On a short screen the blank lines and the charts give way to the latest events.

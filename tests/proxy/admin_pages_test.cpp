@@ -393,7 +393,7 @@ TEST_CASE("a primary tells what it makes of its replicas' lag") {
   Node node;
   node.status.role = "primary";
   MemberStatus replica{"b1", "z2", "r1", "replica", true, true, {7, 1000}, 234};
-  replica.pressure = MemberPressure{"hopeless", 500, 1500, 1.25, 0.5};
+  replica.pressure = MemberPressure{"hopeless", 500, 1500, 1.25, 0.5, 1800};
   node.status.members.push_back(replica);
   node.status.cluster.emplace().write_delay_us = 2500;
   node.first->writes_delayed.add(3);
@@ -405,6 +405,7 @@ TEST_CASE("a primary tells what it makes of its replicas' lag") {
         nlohmann::json({{"standing", "hopeless"},
                         {"lag", 500},
                         {"lag_ms", 1500},
+                        {"age_ms", 1800},
                         {"position", 1.25},
                         {"weight", 0.5}}));
   CHECK(status["cluster"]["back_pressure"]["replicas"].size() == 1);

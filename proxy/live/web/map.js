@@ -1,4 +1,4 @@
-// The picture: zones (or a Redis Cluster's shards) as areas, a card for each node, and the streams between them.
+// The picture: regions, zones (or a Redis Cluster's shards) as areas, a card for each node, and the streams between them.
 import {byId, bytes, count, dot, dotted, duration, h, isolated, plural, READ_PLACES, sum, update} from './common.js';
 
 // In pixels. They fit the gaps in style.css.
@@ -72,12 +72,21 @@ function node(card, self) {
 /** @type {(members: Card[], self: string) => Element} */
 function zone(members, self) {
   const [first] = members;
-  const regions = new Set(cards.map((card) => card.region).filter(Boolean));
   const unnamed = first.role === 'proxy' ? 'Proxy' : 'Redis';
   const title = 'shard' in first ? `Shard ${first.shard}` : first.zone || unnamed;
   return h('div', { class: 'zone' },
-    h('h3', { class: 'row' }, isolated(title), regions.size > 1 && isolated(first.region)),
+    h('h3', { class: 'row' }, isolated(title)),
     h('ul', {}, members.map((card) => node(card, self))));
+}
+
+// The heading above the zones of one region.
+/** @type {(each: Region) => Element} */
+function region(each) {
+  const facts = dotted(
+      each.has_primary && 'Primary region', each.here && 'This node is here',
+      each.round_trip_ms && `Round trip ${duration(each.round_trip_ms * 1000)}`,
+      'lag_ms' in each && (each.lag_ms ? `Lag ${duration(each.lag_ms * 1000)}` : 'No lag'));
+  return h('div', {class: 'region'}, h('h3', {}, isolated(each.name)), h('p', {class: 'facts'}, facts));
 }
 
 // The corners on the way from the top of a card to the lane above its zone.
@@ -147,7 +156,12 @@ export function showMap(now) {
     const key = card.shard ?? (card.zone ? `${card.region}/${card.zone}` : card.role === 'proxy');
     zones.set(key, [...(zones.get(key) ?? []), card]);
   }
-  update(byId('zones'), [...zones.values()].map((members) => zone(members, now.node)));
+  const headings = new Map(now.regions.map((each) => [each.name, region(each)]));
+  update(byId('zones'), [...zones.values()].map((members) => {
+    const heading = headings.get(members[0].region);
+    headings.delete(members[0].region);
+    return [heading, zone(members, now.node)];
+  }));
   drawStreams();
 }
 

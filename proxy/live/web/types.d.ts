@@ -43,6 +43,14 @@ interface Card {
   redis?: Usage;
 }
 
+interface Region {
+  name: string;
+  has_primary: boolean;
+  here: boolean;
+  round_trip_ms?: number;
+  lag_ms?: number;
+}
+
 interface Now {
   now: number;
   node: string;
@@ -56,6 +64,7 @@ interface Now {
   can_switch: boolean;
   revisions: Revisions;
   cards: Card[];
+  regions: Region[];
   pause_ms?: number;
   rankings: Rankings;
   ranking_notes: string[];
