@@ -198,12 +198,9 @@ Json back_pressure_json(const NodeReport& node) {
   Json replicas = Json::object();
   for (const MemberStatus& each : node.members) {
     if (!each.pressure) continue;
-    replicas[each.id] = {{"standing", each.pressure->standing},
-                         {"lag", each.pressure->lag_bytes},
-                         {"lag_ms", each.pressure->lag_ms},
-                         {"age_ms", each.pressure->age_ms},
-                         {"position", each.pressure->position},
-                         {"weight", each.pressure->weight}};
+    replicas[each.id] = {{"standing", each.pressure->standing}, {"lag", each.pressure->lag_bytes},
+                         {"lag_ms", each.pressure->lag_ms},     {"age_ms", each.pressure->age_ms},
+                         {"position", each.pressure->position}, {"weight", each.pressure->weight}};
   }
   return {{"write_delay_us", node.cluster->write_delay_us}, {"replicas", replicas}};
 }

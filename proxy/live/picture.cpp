@@ -264,7 +264,7 @@ class Painter {
     for (const MemberStatus& member : node_.members) {
       const auto found = regions.find(member.region);
       if (found == regions.end() || found->second.here || !member.alive) continue;
-      std::optional<double>& least = found->second.round_trip_ms;
+      std::optional<int64_t>& least = found->second.round_trip_ms;
       if (member.round_trip_ms && (!least || *member.round_trip_ms < *least))
         least = member.round_trip_ms;
     }

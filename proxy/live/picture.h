@@ -34,9 +34,9 @@ struct Card {
 struct Region {
   std::string name;
   bool has_primary = false;
-  bool here = false;                    // the node that shows the picture is in it
-  std::optional<double> round_trip_ms;  // from here to its nearest member; not for here
-  std::optional<uint64_t> lag_ms;       // of its slowest replica, beyond the way there
+  bool here = false;                     // the node that shows the picture is in it
+  std::optional<int64_t> round_trip_ms;  // from here to its nearest member; not for here
+  std::optional<uint64_t> lag_ms;        // of its slowest replica, beyond the way there
 };
 
 struct Picture {
@@ -44,7 +44,7 @@ struct Picture {
   Tone tone = Tone::kGood;
   std::string headline;
   std::vector<std::string> notes;
-  std::vector<Card> cards;  // by region and zone; within a zone, sources first. Or by shard
+  std::vector<Card> cards;      // by region and zone; within a zone, sources first. Or by shard
   std::vector<Region> regions;  // by name; none where a cluster has only one
   Load total;
   std::optional<uint64_t> pause_ms;  // how long writes waited for the present primary

@@ -161,9 +161,7 @@ void add_regions(std::vector<Line>& lines, const json& regions) {
   lines.emplace_back();
   lines.push_back({{cell_of("REGION", width) + "  ROUND TRIP       LAG", kFaint}});
   for (const json& region : regions) {
-    const auto time = [&region](const char* key) {
-      return as_time(region.value(key, 0.0) * 1000);
-    };
+    const auto time = [&region](const char* key) { return as_time(region.value(key, 0.0) * 1000); };
     const std::string trip = region.value("here", false) ? "here" : time("round_trip_ms");
     lines.push_back({{cell_of(text_at(region, "name"), width), kBold},
                      {cell_of(trip, 12, true) + cell_of(time("lag_ms"), 10, true)}});

@@ -114,6 +114,26 @@ def a_replica_shows_the_cluster_lag_and_a_failover(stage):
 
 
 @only_azimuth
+@needs((6, 2))
+def regions_show_their_round_trip_and_lag(stage):
+    with cluster_in(stage, "ab", members=2, text="lease_ms = 3000") as cluster:
+        cluster.wait_whole()
+        reader = cluster.add("far1", voter=False)
+        reader.region, reader.zone = "ap-south-1", "ap-south-1a"
+        reader.start()
+        primary = cluster.wait_whole()
+        with page_at(primary.admin_port) as page, reader.redis.connect() as redis:
+            page.wait_text("#zones", "Primary region")
+            page.wait_text(".region", "Round trip")
+            redis.cmd("CLIENT", "PAUSE", 120_000, "WRITE")
+            cluster.write(primary, "large", "x" * 200_000)
+            page.wait_text(".region", "Lag ")
+            photograph(stage, page, "regions")
+            assert_fits_a_phone(stage, page, "regions-phone")
+            assert not primary.events("writes_slowed")
+
+
+@only_azimuth
 def a_sidecar_with_a_password_switches_over_by_keyboard(stage):
     with cluster_in(stage, "abbc", witnesses=1, text="lease_ms = 3000") as cluster:
         cluster.lead_by("a1")

@@ -120,6 +120,30 @@ TEST_CASE("a node that never answers is rarely asked, and is shown without figur
   CHECK(picture.cards.at(1).lag.value().bytes == 800);
 }
 
+TEST_CASE("a region shows the round trip to its nearest member, and the lag of its slowest") {
+  TwoNodes two;
+  NodeReport node = report_of_two();
+  node.region = "r";
+  node.primary = "viewer";
+  std::swap(node.members[0].role, node.members[1].role);
+  CHECK(picture_of(two.now, node, two.roster, two.viewer).regions.empty());
+  for (const int each : {1, 2}) {
+    MemberStatus& member = node.members.emplace_back(node.members[0]);
+    member.id += std::to_string(each);
+    member.region = "far";
+    member.round_trip_ms = 250 + each;
+    member.pressure = MemberPressure{"no-vote", 800, 1, 0, 0, int64_t{600} * each};
+  }
+  two.viewer.record(node, {two.now});
+  const std::vector<Region> regions = picture_of(two.now, node, two.roster, two.viewer).regions;
+  REQUIRE(regions.size() == 2);
+  CHECK(regions[0].name == "far");
+  CHECK(regions[0].round_trip_ms == 251);
+  CHECK(regions[0].lag_ms == 1200U);
+  CHECK_FALSE(regions[0].has_primary);
+  CHECK((regions[1].has_primary && regions[1].here && !regions[1].round_trip_ms));
+}
+
 TEST_CASE("sidecars are asked only for a viewer, and thousands of them are one card") {
   TwoNodes two;
   std::deque<NodeRecord> sidecars;

@@ -84,7 +84,7 @@ function zone(members, self) {
 function region(each) {
   const facts = dotted(
       each.has_primary && 'Primary region', each.here && 'This node is here',
-      each.round_trip_ms && `Round trip ${duration(each.round_trip_ms * 1000)}`,
+      each.round_trip_ms !== undefined && `Round trip ${duration(Math.max(each.round_trip_ms, 1) * 1000)}`,
       'lag_ms' in each && (each.lag_ms ? `Lag ${duration(each.lag_ms * 1000)}` : 'No lag'));
   return h('div', {class: 'region'}, h('h3', {}, isolated(each.name)), h('p', {class: 'facts'}, facts));
 }
