@@ -28,9 +28,10 @@ class RoundTrip {
   // An answer has come `now` to what was sent at `asked`. One answer counts for each round trip,
   // and no more than the one before it: a machine that stood still is not far away.
   void on_answer(Instant asked, Instant now) {
+    const std::int64_t taken_us = std::clamp(now - asked, Duration{}, kDeadlineMost).ms * 1000;
+    if (8 * (taken_us + 1000) < smoothed_us_) *this = RoundTrip();  // no long line is so quick
     if (known() && asked < answered_) return;
     answered_ = now;
-    const std::int64_t taken_us = std::clamp(now - asked, Duration{}, kDeadlineMost).ms * 1000;
     const std::int64_t sample_us = std::min(taken_us, std::exchange(last_us_, taken_us));
     if (!known()) {
       smoothed_us_ = taken_us;

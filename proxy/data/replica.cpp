@@ -121,9 +121,9 @@ void Replica::on_news() {
   on_applied();
 }
 
-void Replica::on_lost(uint8_t seat, bool failed, uint64_t heard_ms) {
+void Replica::on_lost(uint8_t seat, bool failed, uint64_t read_by_ms) {
   ++generation_;
-  generation_ms_ = std::max(generation_ms_, heard_ms + kTendMs);  // the turn's clock lags
+  on_earlier_read(read_by_ms);
   on_news();
   if (!failed || places_[seat].near || !there(seat) || backend_.topology().cut_off()) return;
   avoided_ = places_[seat].member;

@@ -33,6 +33,7 @@
 
 #include <uv.h>
 
+#include <algorithm>
 #include <array>
 #include <cstdint>
 #include <optional>
@@ -118,8 +119,11 @@ class Replica {
   ReadSample& sample() { return sample_; }
   // A connection to the replica has ended, so the next may reach another process. If it `failed` to
   // answer, a remote replica is avoided for a second.
-  // `heard_ms`: when it last sent anything.
-  void on_lost(std::uint8_t seat, bool failed, std::uint64_t heard_ms);
+  void on_lost(std::uint8_t seat, bool failed, std::uint64_t read_by_ms);
+  // A connection of an earlier generation has answered reads, which ran before `read_by_ms`.
+  void on_earlier_read(std::uint64_t read_by_ms) {
+    generation_ms_ = std::max(generation_ms_, read_by_ms);
+  }
   // Resumes the clients that wait for a connection to a replica, or for its first answer.
   void on_news();
   // The replica has reported its offset.

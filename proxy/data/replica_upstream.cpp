@@ -92,6 +92,9 @@ void ReplicaUpstream::flush() {
 
 void ReplicaUpstream::take_answer(const Entry& question, const std::string& text) {
   if (question.topic != Topic::kGate) return place_reads(text);
+  // A new series may stand for a copy that has emptied the replica.
+  const uint64_t series = std::exchange(gated_series_, stamps_.series());
+  if (series != 0 && series != gated_series_) gates_.refuse_detached();
   if (stamped_offset_ && stamped_series_ != stamps_.series()) doubt();
   const std::optional<uint64_t> applied = check_gate(text);
   if (ready() && queue_.has_stand_in()) applied ? vouch(*applied, question.start_us) : doubt();
@@ -270,8 +273,8 @@ void ReplicaUpstream::lost(std::string_view why, bool planned) {
   denied_ = state_owed_ = false;
   failed_ = true;
   state_asked_ms_ = 0;
-  sampled_end_ = ungated_end_ = 0;
-  backend_.replica().on_lost(seat_, was_ready && !planned, heard_ms_);
+  sampled_end_ = ungated_end_ = gated_series_ = 0;
+  backend_.replica().on_lost(seat_, was_ready && !planned, read_by_ms_);
   SharedUpstream& primary = reads_at_primary(backend_, *identity_);
   for (const Salvaged& each : salvage_outstanding(false)) {
     Client* const client = worker_.client(each.entry.client);
@@ -308,7 +311,7 @@ void ReplicaUpstream::on_tick(uint64_t now_ms) {
   // While reads come, Replica's own timer does this, and knows whether the worker itself was late.
   if (!backend_.replica().awake()) tend();
   if (!long_unused(now_ms)) return;
-  backend_.replica().on_lost(seat_, false, heard_ms_);  // the next may reach another process
+  backend_.replica().on_lost(seat_, false, read_by_ms_);  // the next may reach another process
   close();
 }
 

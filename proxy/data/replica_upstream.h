@@ -94,6 +94,7 @@ class ReplicaUpstream final : public SharedUpstream {
   uint64_t primary_asked_ms_ = 0;
   std::optional<uint64_t> stamped_offset_;
   uint64_t stamped_series_ = 0;  // of that stamp
+  uint64_t gated_series_ = 0;    // at the last answer to a gate; 0: none yet
   uint64_t vouched_series_ = 0;  // 0: not vouched()
   uint32_t gate_asked_us_ = 0;   // of the last gate that opened
   uint64_t ungated_series_ = 0;  // the series that must still last when ungated reads are answered

@@ -231,7 +231,8 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   uint8_t protocol_;
   bool needs_lease_;
   size_t queue_high_bytes_ = kUpstreamQueueHighBytes;
-  uint64_t heard_ms_ = 0;  // when Redis last sent something
+  uint64_t heard_ms_ = 0;    // when Redis last sent something
+  uint64_t read_by_ms_ = 0;  // at a replica: whatever it has answered ran before this
 
   RequestQueue queue_;
   ReplyIntake intake_;

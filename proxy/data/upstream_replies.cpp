@@ -54,6 +54,10 @@ void Upstream::on_readable() {
 void Upstream::receive(const BlockRef& block, std::string_view bytes) {
   worker_.metrics().upstream_bytes_in.add(bytes.size());
   heard_ms_ = worker_.now_ms();
+  if (role() == Role::kReplica) {
+    read_by_ms_ = uv_hrtime() / 1'000'000 + 1;  // the turn's clock lags
+    if (retired()) backend_.replica().on_earlier_read(read_by_ms_);
+  }
   if (intake_.has_undecided()) [[unlikely]] {
     const std::string joined = intake_.take_undecided().append(bytes);
     const BlockRef copy(Block::make(static_cast<uint32_t>(joined.size())));

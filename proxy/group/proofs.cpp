@@ -9,6 +9,8 @@ namespace azimuth {
 namespace {
 
 constexpr unsigned kUnansweredProofsTold = 50;
+// A primary of an older release counts each question as a refused message.
+constexpr Duration kAskOlderEvery = seconds(2);
 
 }  // namespace
 
@@ -16,7 +18,8 @@ constexpr unsigned kUnansweredProofsTold = 50;
 
 void Proofs::on_tick(Instant now) {
   if (now < next_wakeup()) return;
-  ask_at_ = now + milliseconds(kProofEveryMs);
+  const bool older = answered_epoch_ != view_.epoch && unanswered_ >= kUnansweredProofsTold;
+  ask_at_ = now + (older ? kAskOlderEvery : milliseconds(kProofEveryMs));
   messenger_.send(view_.leader, AskOffset{static_cast<std::uint64_t>(now.ms)});
   if (answered_epoch_ == view_.epoch || ++unanswered_ != kUnansweredProofsTold) return;
   log_info("proofs_unanswered",

@@ -47,6 +47,11 @@ class ReadGates {
     for (ReadGate& each : gates_) each.require(each.any ? 0 : UINT64_MAX, true);
   }
 
+  // None of the batches that are owed will be believed of a replica that has lost its link.
+  void refuse_detached() {
+    for (ReadGate& each : gates_) each.detached = false;
+  }
+
   // The queue has been emptied, or is about to be.
   void clear() {
     gates_.clear();

@@ -59,6 +59,14 @@ TEST_CASE("a machine that stood still and then answers everything is not taken f
   CHECK(line.trip.timeout() <= milliseconds(2));
 }
 
+TEST_CASE("one quick answer undoes what stalls have made of the round trip") {
+  Line line;
+  line.answer(2000, 3);
+  REQUIRE(line.trip.timeout() > seconds(2));
+  line.answer(1);
+  CHECK(line.trip.deadline(milliseconds(200), 3) == milliseconds(200));
+}
+
 TEST_CASE("gossip keeps nodes alive over 600 ms with loss, and still finds the dead") {
   Network network(31);
   network.delay = milliseconds(300);  // and all claim to be in one region
