@@ -134,7 +134,8 @@ TEST_CASE("a region shows the round trip to its nearest member, and the lag of i
     member.round_trip_ms = 250 + each;
     member.pressure = MemberPressure{"no-vote", 800, 1, 0, 0, int64_t{600} * each};
   }
-  two.viewer.record(node, {two.now});
+  two.at_viewer.at = two.now;
+  two.viewer.record(node, two.at_viewer);
   const std::vector<Region> regions = picture_of(two.now, node, two.roster, two.viewer).regions;
   REQUIRE(regions.size() == 2);
   CHECK(regions[0].name == "far");
