@@ -484,9 +484,13 @@ void Replica::ask_for_proof() {
   if (tightest_bound_ms_ != 0) bound_ms = std::min(bound_ms, tightest_bound_ms_);
   const bool proved = !backend_.topology().followed && every == kProofEveryMs &&
                       freshness_.needed(epoch_, now + 2 * every, bound_ms);
-  if (proved) return;
+  // The reader's connection to the primary stays in use even so: once its password has changed, no
+  // new one can be made.
+  if (proved && now - polled_ms_ < kSparingIdleMsMax / 4) return;
   Upstream& primary = backend_.pool().shared(*reader, Role::kReads);
   if (primary.ready()) primary.ask_offset();
+  if (proved && !primary.ready()) primary.connect();
+  polled_ms_ = now;
 }
 
 }  // namespace azimuth

@@ -184,7 +184,8 @@ class Replica {
   std::uint64_t ticked_ms_ = 0;
   std::uint64_t last_read_ms_ = 0;       // of a read that a replica could have answered
   Identity* last_reader_ = nullptr;      // that read's identity
-  std::uint64_t asked_ms_ = 0;           // when the primary was last asked for its offset
+  std::uint64_t asked_ms_ = 0;           // when proofs were last due
+  std::uint64_t polled_ms_ = 0;          // when this worker last turned to the primary for one
   std::uint32_t tightest_bound_ms_ = 0;  // of recent bounded-staleness reads; 0: none
   struct Waiter {
     ClientRef client;
