@@ -168,7 +168,10 @@ void Leadership::Machine::ballot_progress(Instant now) {
               unreached_counts(electorate)});
   // Members without a vote have a say where the voters have lost what they held.
   const bool waits = !choice.whole && !others_to_hear().empty();
-  const Instant latest = ballot->since + (waits ? times.hearing : times.grace);
+  // So has the successor of a hand-over, whose promise may have to cross an ocean.
+  const bool far = !ballot->preferred.empty() && region_of(ballot->preferred) != settings.region &&
+                   !ballot->promises.contains(ballot->preferred);
+  const Instant latest = ballot->since + (waits || far ? times.hearing : times.grace);
   if (!choice.winner.empty()) {
     if (ballot->restores && !ballot->promises.at(choice.winner).restored)
       return fail_ballot(now, choice.winner + " no longer holds the backup");

@@ -36,6 +36,7 @@ constexpr Flag kFlags[] = {
     {16384, &NodeRecord::has_left},
     {262144, &NodeRecord::tries_tcp},
     {524288, &NodeRecord::redis_loading},
+    {1048576, &NodeRecord::knows_regions},
     {32768, &NodeRecord::forwards},
 };
 

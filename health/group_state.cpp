@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <utility>
 
 #include "conf/limits.h"
 #include "health/numbers.h"
@@ -11,6 +12,13 @@ namespace {
 
 constexpr std::string_view kTitle = "azimuth group state 1";
 constexpr std::string_view kNobody = "-";  // no name: one is never empty, and none is this
+constexpr char kRegionMark = '@';
+
+bool fit_as_removed(const std::vector<std::string>& names) {
+  std::size_t bytes = 0;
+  for (const std::string& each : names) bytes += each.size();
+  return names.size() <= kRemovedMax && bytes <= kRemovedBytesMax;
+}
 
 // FNV-1a: against a torn write, not against malice.
 std::uint64_t checksum(std::string_view text) noexcept {
@@ -67,11 +75,9 @@ bool read_electorate(const std::vector<std::string_view>& words, Electorate& ele
 }
 
 bool read_removed(const std::vector<std::string_view>& words, Electorate& electorate) {
-  electorate.removed.assign(words.begin() + 1, words.end());
-  std::size_t bytes = 0;
-  for (const std::string& node : electorate.removed) bytes += node.size();
-  return electorate.removed.size() <= kRemovedMax && bytes <= kRemovedBytesMax &&
-         electorate.well_formed();
+  const std::vector<std::string> names(words.begin() + 1, words.end());
+  electorate.set_removed_and_region(names);
+  return fit_as_removed(names) && electorate.well_formed();
 }
 
 bool read_fork(const std::vector<std::string_view>& words, std::vector<Fork>& forks) {
@@ -173,10 +179,35 @@ bool Electorate::removes(std::string_view node) const noexcept {
   return std::find(removed.begin(), removed.end(), node) != removed.end();
 }
 
-bool Electorate::has_room_to_remove(std::string_view node) const noexcept {
-  std::size_t bytes = node.size();
-  for (const std::string& each : removed) bytes += each.size();
-  return removed.size() < kRemovedMax && bytes <= kRemovedBytesMax;
+bool Electorate::has_room_to_remove(std::string_view node) const {
+  std::vector<std::string> names = removed_and_region();
+  names.emplace_back(node);
+  return fit_as_removed(names);
+}
+
+bool Electorate::has_room_for_region(std::string_view name) const {
+  Electorate next = *this;
+  next.region = name;
+  return name.size() < kNameBytesMax && fit_as_removed(next.removed_and_region());
+}
+
+std::vector<std::string> Electorate::removed_and_region() const {
+  std::vector<std::string> names = removed;
+  if (region.empty()) return names;
+  const std::string marked = kRegionMark + region;
+  names.insert(std::upper_bound(names.begin(), names.end(), marked), marked);
+  return names;
+}
+
+void Electorate::set_removed_and_region(std::vector<std::string> names) {
+  const auto marked = std::ranges::find_if(
+      names, [](const std::string& each) { return each.size() > 1 && each[0] == kRegionMark; });
+  region.clear();
+  if (marked != names.end()) {
+    region = marked->substr(1);
+    names.erase(marked);
+  }
+  removed = std::move(names);
 }
 
 bool Electorate::well_formed() const {
@@ -189,7 +220,7 @@ bool Electorate::well_formed() const {
            std::is_sorted(list.begin(), list.end()) &&
            std::adjacent_find(list.begin(), list.end()) == list.end();
   };
-  return names(voters) && names(removed) &&
+  return names(voters) && names(removed_and_region()) &&
          std::none_of(removed.begin(), removed.end(),
                       [&](const std::string& node) { return has(node); });
 }
@@ -205,9 +236,9 @@ std::string encode(const GroupState& state) {
          std::to_string(state.electorate.version);
   for (const std::string& voter : state.electorate.voters) out += " " + voter;
   out += '\n';
-  if (!state.electorate.removed.empty()) {
+  if (const auto removed = state.electorate.removed_and_region(); !removed.empty()) {
     out += "removed";
-    for (const std::string& node : state.electorate.removed) out += " " + node;
+    for (const std::string& node : removed) out += " " + node;
     out += '\n';
   }
   for (const Fork& fork : state.forks) append_fork(out, "fork", fork);

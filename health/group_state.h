@@ -36,11 +36,19 @@ struct Electorate {
   // Taken out by an operator, and kept out until an operator takes them in again. Sorted; at most
   // kRemovedMax with kRemovedBytesMax of names.
   std::vector<std::string> removed = {};
+  // The primary region, by an operator's command: its members are to vote and no others, whatever
+  // their cluster.voter says. Empty: that setting decides.
+  std::string region = {};
 
   std::size_t majority() const noexcept { return voters.size() / 2 + 1; }
   bool has(std::string_view node) const noexcept;
   bool removes(std::string_view node) const noexcept;
-  bool has_room_to_remove(std::string_view node) const noexcept;
+  bool has_room_to_remove(std::string_view node) const;
+  bool has_room_for_region(std::string_view name) const;
+  // `removed` as it is saved and sent: with the region as one more name, which no node can have. So
+  // a release without regions keeps it and passes it on. The limits of `removed` hold for this.
+  std::vector<std::string> removed_and_region() const;
+  void set_removed_and_region(std::vector<std::string> names);
   // Sorted, each once, no one both in and out, and names that a file's words can hold.
   bool well_formed() const;
   // A leader whose predecessor's last change did not reach a majority may overrule it.

@@ -30,15 +30,23 @@ std::string Leadership::Machine::unfit(Instant now, const std::string& node) con
   const Peer& known = found->second;
   if (!known.facts.member) return node + " has no Redis";
   if (state.electorate.removes(node)) return node + " was taken out of the group";
-  if (!state.electorate.has(node)) return node + " does not vote";
+  if (state.electorate.has(node)) return unready(now, node);
+  if (!is_outside(node)) return node + " does not vote";
+  return node + " does not vote, as the primary region is " + state.electorate.region +
+         "; azimuth region move changes that";
+}
+
+// Why a member that is known could not take over even with a vote; empty if it could.
+std::string Leadership::Machine::unready(Instant now, const std::string& node) const {
+  const Peer& known = peers.at(node);
   if (!known.facts.alive) return node + " has left, or does not answer";
   if (!known.grant || now - known.heard > times.lease) return node + " does not answer";
   if (known.grant->leaving) return node + " is about to leave";
   if (known.grant->forgetful) return node + " has lost its state";
   if (std::string unreached = why_unreached(node); !unreached.empty()) return unreached;
   if (!known.grant->in_sync || !known.grant->intact) return node + " is not in sync yet";
-  const std::uint64_t behind =
-      redis.offset > known.grant->offset ? redis.offset - known.grant->offset : 0;
+  const std::uint64_t due = offset_due_at(node);
+  const std::uint64_t behind = due > known.grant->offset ? due - known.grant->offset : 0;
   if (behind > kHandOverLagBytesMax)
     return node + " is " + std::to_string(behind) + " bytes behind";
   return {};
@@ -267,7 +275,7 @@ std::string Leadership::Machine::not_the_primary() const {
 }
 
 void Leadership::Machine::on_wish(Instant now, std::string_view from, const Wish& wish) {
-  if (wish.kind == Wish::Kind::kRemove || wish.kind == Wish::Kind::kAdd)
+  if (wish.kind == Wish::Kind::kRemove || wish.kind == Wish::Kind::kAdd || wish.is_about_region())
     return on_member_wish(now, from, wish);
   WishResult result;
   result.id = wish.id;

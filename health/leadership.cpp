@@ -128,6 +128,7 @@ void Leadership::Machine::settle(Instant now) {
   split_progress(now);
   lead_progress(now);
   reach_progress(now);
+  region_progress(now);
   placing_progress(now);
   hand_over_progress(now);
   restore_progress(now);
@@ -513,8 +514,9 @@ void Leadership::change_members(Instant now, Wish::Kind kind, std::string_view n
                                 std::uint64_t id) {
   Machine& m = *machine_;
   const Wish wish{kind, id, std::string(node)};
-  if (node.empty() || node.size() > kNameBytesMax)
-    m.results.push_back({id, false, "no node has such a name", WishStanding::kRefused});
+  const std::string what = wish.is_about_region() ? "region" : "node";
+  if ((node.empty() && kind != Wish::Kind::kResetRegion) || node.size() > kNameBytesMax)
+    m.results.push_back({id, false, "no " + what + " has such a name", WishStanding::kRefused});
   else if (m.lead)
     m.on_member_wish(now, m.settings.node, wish);
   else if (m.view.leader.empty())

@@ -66,6 +66,7 @@ struct PeerFacts {
   std::string zone, region;
   bool tries_tcp = true;       // as in NodeRecord
   bool redis_loading = false;  // likewise
+  bool knows_regions = true;   // likewise
 
   friend bool operator==(const PeerFacts&, const PeerFacts&) = default;
 };
@@ -179,10 +180,12 @@ class Leadership {
   // view(). Asked of any node: a node that does not lead passes the wish on.
   Outcome switch_over(Instant now, std::string_view to);
   Outcome force(Instant now, std::string_view node);
-  // `node` is taken out of the group, or let in again (kRemove, kAdd). Asked of any node, and again
-  // with the same id until the answer comes by the outbox, from whoever leads by then: that it is
-  // done, or why not.
+  // `node` is taken out of the group, or let in again (kRemove, kAdd); or the wish is about the
+  // primary region. Asked of any node, and again with the same id until the answer comes by the
+  // outbox, from whoever leads by then: that it is done, or why not.
   void change_members(Instant now, Wish::Kind kind, std::string_view node, std::uint64_t id);
+  // What this node tells the others: its setting, unless an operator has named the primary region.
+  bool wants_vote() const;
 
   // A restore (restore.h). Only a replica that votes and is in sync can begin one.
   Outcome begin_restore(Instant now);

@@ -8,6 +8,7 @@
 //   members.cpp     members that an operator takes out, and lets in again
 //   hand_over.cpp   planned hand-overs, and an operator's word
 //   placing.cpp     the primary moves to where it is preferred (placement.h)
+//   primary_region.cpp  the votes and the primary move to the region that an operator names
 //   reach.cpp       members that others cannot reach by TCP
 //   restore.cpp     a replica that loads a backup, and is elected with it
 //   sources.cpp     from whom each replica takes the stream (tunnel_tree.h)
@@ -266,6 +267,14 @@ struct Leadership::Machine {
   std::optional<HandOver> hand_over;
   Placement placement;
 
+  struct Move {
+    Instant try_at = kLongAgo;  // the next hand-over into the primary region
+    unsigned attempts = 0;
+    bool overruled = false;  // cluster.voter, as was last logged
+    // Of this leader's Redis over the last lease, the oldest first.
+    std::deque<std::pair<Instant, std::uint64_t>> offsets;
+  } move;
+
   struct Reach {
     std::vector<std::string> unreached;  // by this node
     bool all_tried = true;
@@ -512,6 +521,29 @@ struct Leadership::Machine {
   void placing_progress(Instant now);
   Outcome switch_by_hand(Instant now, std::string_view to);
 
+  // --- primary_region.cpp ---
+
+  std::string_view region_of(std::string_view node) const;  // empty: none, or not known
+  // Whether `node` is known as a member of another region than Electorate::region, if that is set.
+  bool is_outside(std::string_view node) const;
+  // Whether `node` is to vote: by Electorate::region, or else by its own setting.
+  bool is_to_vote(std::string_view node) const;
+  std::vector<std::string> members_in(std::string_view region) const;  // by id, the dead too
+  std::vector<std::string> voters_outside() const;
+  std::vector<std::string> awaiting_votes() const;  // in the primary region
+  // Whether a voter outside the primary region is still needed.
+  bool keeps_vote_for_now(std::string_view node) const;
+  // Why no primary region can be named; empty if all members' releases obey one.
+  std::string older_members() const;
+  Objection objection_to_move(Instant now, const Wish& wish) const;
+  Objection objection_to_reset() const;
+  Objection move_standing(Instant now, const std::string& region) const;
+  // The voter of the primary region that is to take over; empty: none, and `obstacle` says why.
+  std::string successor_inside(Instant now, std::string* obstacle) const;
+  // The offset of this leader's Redis that the last Grant of `node` is to be compared with.
+  std::uint64_t offset_due_at(const std::string& node) const;
+  void region_progress(Instant now);
+
   // --- reach.cpp ---
 
   void on_unreached(Instant now, std::string_view from, const Unreached& told);
@@ -526,6 +558,7 @@ struct Leadership::Machine {
 
   Outcome begin_hand_over(Instant now, std::string_view to);
   std::string unfit(Instant now, const std::string& node) const;
+  std::string unready(Instant now, const std::string& node) const;
   // Members whose Redis is too old to load a full copy of that node's.
   std::vector<std::string> too_old_for(const std::string& node) const;
   static std::string why_too_old(const std::vector<std::string>& older, const std::string& node);

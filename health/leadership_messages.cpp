@@ -79,11 +79,12 @@ void electorate_fields(Codec& codec, M& electorate) {
 template <class Codec, class M>
 void removed_fields(Codec& codec, M& electorate) {
   if (!codec.more()) return;
-  codec.list(electorate.removed, kRemovedMax,
-             [](auto& inner, auto& node) { inner.name(node, kNameBytesMax); });
+  std::vector<std::string> names = electorate.removed_and_region();
+  codec.list(names, kRemovedMax, [](auto& inner, auto& node) { inner.name(node, kNameBytesMax); });
   std::size_t bytes = 0;
-  for (const std::string& node : electorate.removed) bytes += node.size();
+  for (const std::string& node : names) bytes += node.size();
   codec.check(bytes <= kRemovedBytesMax);
+  if constexpr (!std::is_const_v<M>) electorate.set_removed_and_region(std::move(names));
   codec.judge(electorate);
 }
 
@@ -166,7 +167,7 @@ void fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.founding);
     if (codec.more()) codec(m.by_hand);
   } else if constexpr (kIs<M, Wish>) {
-    codec.choice(m.kind, Wish::Kind::kRestore), codec(m.id), codec.name(m.node, kNameBytesMax);
+    codec.choice(m.kind, Wish::Kind::kResetRegion), codec(m.id), codec.name(m.node, kNameBytesMax);
   } else if constexpr (kIs<M, BallotOver>) {
     codec(m.epoch), codec.name(m.why, kReasonBytesMax);
   } else if constexpr (kIs<M, TellApplied>) {

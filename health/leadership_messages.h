@@ -184,11 +184,25 @@ struct BallotOver {
 struct Wish {
   // kRemove, kAdd: take a node out of the group for good; let it in again.
   // kRestore: the sender has loaded a backup, and is to be elected with it (restore.h).
-  enum class Kind : std::uint8_t { kSwitchOver, kForce, kRemove, kAdd, kRestore };
+  // kMove: `node` is to be the primary region; kMoveToFewer: even if fewer members vote then. Both
+  // are done when a majority knows; kAwaitMove when the votes and the primary are there.
+  // kResetRegion: cluster.voter is to decide again.
+  enum class Kind : std::uint8_t {
+    kSwitchOver,
+    kForce,
+    kRemove,
+    kAdd,
+    kRestore,
+    kMove,
+    kMoveToFewer,
+    kAwaitMove,
+    kResetRegion,
+  };
   Kind kind = Kind::kSwitchOver;
   std::uint64_t id = 0;  // of a change of members: the same when it is asked again
   std::string node;      // empty: the best one
 
+  bool is_about_region() const { return kind >= Kind::kMove && kind <= Kind::kResetRegion; }
   friend bool operator==(const Wish&, const Wish&) = default;
 };
 

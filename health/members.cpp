@@ -30,7 +30,9 @@ Electorate Leadership::Machine::electorate_by(const Wish& wish) const {
   Electorate next = state.electorate;
   if (lead) next.epoch = lead->epoch;
   ++next.version;
-  if (wish.kind == Wish::Kind::kAdd) {
+  if (wish.is_about_region()) {
+    next.region = wish.node;
+  } else if (wish.kind == Wish::Kind::kAdd) {
     std::erase(next.removed, wish.node);
   } else {
     std::erase(next.voters, wish.node);
@@ -41,6 +43,8 @@ Electorate Leadership::Machine::electorate_by(const Wish& wish) const {
 
 Leadership::Machine::Objection Leadership::Machine::objection_to(Instant now,
                                                                  const Wish& wish) const {
+  if (wish.kind == Wish::Kind::kResetRegion) return objection_to_reset();
+  if (wish.is_about_region()) return objection_to_move(now, wish);
   // The StatefulSet would undo it. A removed pod that is gone may still be forgotten.
   const std::optional<std::uint32_t> ordinal = pod_ordinal(settings.stateful_set, wish.node);
   const bool is_out = state.electorate.removes(wish.node);
@@ -145,6 +149,11 @@ void Leadership::Machine::on_member_wish(Instant now, std::string_view from, con
   if (in_split())
     return answer_wish(from, {wish.id, false, std::string(kNotInSplit), WishStanding::kRefused});
   if (!leading(now) || !lead->ready) return not_yet("the primary is not ready yet");
+  if (wish.kind == Wish::Kind::kAwaitMove) {
+    const Objection left = move_standing(now, wish.node);
+    const bool done = left.standing == WishStanding::kDone;
+    return answer_wish(from, {wish.id, done, left.why.substr(0, kReasonBytesMax), left.standing});
+  }
   if (hand_over) return not_yet("a switchover to " + hand_over->to + " is under way");
   if (wished) return not_yet("the members are being changed: " + wished->wish.node);
   if (!committed()) return not_yet("a majority does not know of the last change of voters yet");
@@ -208,10 +217,13 @@ void Leadership::Machine::answer_wished(WishStanding standing, const std::string
   WishResult result{done.wish.id, standing == WishStanding::kDone, text.substr(0, kReasonBytesMax),
                     standing};
   const char* const what = done.wish.kind == Wish::Kind::kAdd ? "member_added" : "member_removed";
-  if (result.accepted)
+  if (done.wish.is_about_region()) {
+    if (result.accepted) event("primary_region", done.wish.node.empty() ? "none" : done.wish.node);
+  } else if (result.accepted) {
     event(what, done.wish.node);
-  else if (std::ranges::none_of(answered, [&](auto& past) { return past.result.text == text; }))
+  } else if (std::ranges::none_of(answered, [&](auto& past) { return past.result.text == text; })) {
     event("member_change_refused", done.wish.node + ": " + text);
+  }
   if (answered.size() >= kWishesMax) answered.pop_front();
   answered.push_back({done.by, result});
   answer_wish(done.by, std::move(result));

@@ -148,19 +148,22 @@ std::optional<Leadership::Machine::Change> Leadership::Machine::wanted_change(In
   };
   const bool full = state.electorate.voters.size() >= kVotersMax;
   std::string again;  // was given up before
-  if (settings.wants_vote && !state.electorate.has(settings.node) && !removed() && !full)
+  if (is_to_vote(settings.node) && !state.electorate.has(settings.node) && !removed() && !full)
     return change_by(settings.node);  // an operator's choice
   for (const auto& [node, known] : peers) {
     const bool voter = state.electorate.has(node);
     const PeerFacts& facts = known.facts;
-    if (!facts.alive || facts.wants_vote == voter || state.electorate.removes(node)) continue;
+    if (is_to_vote(node) == voter || state.electorate.removes(node)) continue;
+    if (is_outside(node) ? keeps_vote_for_now(node) : !facts.alive) continue;
     if (voter) {
       // From when it is begun on its copy counts no more: so it must be possible.
       const Change wanted = change_by(node);
       if (!objection_to_voters(now, wanted.next, node).why.empty()) continue;
     } else {
-      const bool heard =
-          known.grant && known.grant->granted && now - known.heard < times.renew + times.renew;
+      // `heard` is when it was asked: from another region that is a long round trip ago.
+      const Duration lately =
+          facts.region == settings.region ? times.renew + times.renew : times.lease;
+      const bool heard = known.grant && known.grant->granted && now - known.heard < lately;
       const bool fit =
           !facts.member || (known.grant && known.grant->in_sync && known.grant->intact);
       if (!heard || !fit || full) continue;
@@ -193,7 +196,7 @@ void Leadership::Machine::membership_progress(Instant now) {
     lead->next_change = now + times.patience;
     if (!lead->given_up.insert(change->node).second) lead->given_up = {change->node};
   }
-  if (late || !alive(change->node)) return change.reset();
+  if (late || !(alive(change->node) || is_outside(change->node))) return change.reset();
   if (copies_are_there(now)) write_change(now);
 }
 
@@ -231,7 +234,7 @@ void Leadership::Machine::write_change(Instant now) {
 bool Leadership::Machine::has_forgotten(std::string_view node, const Peer& known) const {
   if (!known.grant || !known.grant->forgetful) return false;
   return state.electorate.has(node) ||
-         (known.facts.alive && known.facts.wants_vote && !state.electorate.removes(node));
+         (known.facts.alive && is_to_vote(node) && !state.electorate.removes(node));
 }
 
 // A forgetful voter may have promised what nobody but the coordinator of that ballot knows. A

@@ -5,17 +5,21 @@
 
 namespace azimuth {
 
+// Lower is better: the region that an operator has named, then cluster.prefer, then the region of
+// the last primary.
 std::size_t Leadership::Machine::place_rank(const std::string& node) const {
-  if (is_self(node)) return settings.prefer.rank(node, settings.zone, settings.region);
   const auto found = peers.find(node);
-  if (found == peers.end()) return settings.prefer.rank(node, {}, {});
-  return settings.prefer.rank(node, found->second.facts.zone, found->second.facts.region);
+  std::string_view zone = found == peers.end() ? std::string_view() : found->second.facts.zone;
+  if (is_self(node)) zone = settings.zone;
+  std::size_t rank = settings.prefer.rank(node, zone, region_of(node));
+  if (is_outside(node)) rank += settings.prefer.names.size() + 1;
+  const std::string_view home = region_of(state.leader);
+  return 2 * rank + (home.empty() || region_of(node) == home ? 0 : 1);
 }
 
 std::map<std::string, std::size_t> Leadership::Machine::place_ranks(
     const Electorate& electorate) const {
   std::map<std::string, std::size_t> ranks;
-  if (settings.prefer.names.empty()) return ranks;
   for (const std::string& voter : electorate.voters) ranks[voter] = place_rank(voter);
   return ranks;
 }
@@ -24,6 +28,7 @@ void Leadership::Machine::placing_progress(Instant now) {
   if (follows(now) && !lead) placement.release();
   if (!is_free_to_move(now) || in_split() || settings.prefer.names.empty())
     return placement.on_rest();
+  if (is_outside(settings.node)) return placement.on_rest();  // region_progress() moves it
   const std::size_t own_rank = place_rank(settings.node);
   std::vector<Placement::Candidate> better;
   for (const std::string& node : other_voters(state.electorate)) {

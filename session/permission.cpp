@@ -41,6 +41,7 @@ constexpr Row kRows[] = {
     // no such port to replicate from.)
     {"azimuth", "switchover", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
     {"azimuth", "elect", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
+    {"azimuth", "region", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
     {"azimuth", "member", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
     // Who has logged in, and is still somebody to Redis. Whoever may not ask INFO is told less.
     // (BUSY comes to those who may.) No section is named: an ACL may allow just that one.

@@ -24,6 +24,8 @@ void add_doctor_command(Commands& commands);
 
 void add_cluster_commands(Commands& commands);
 
+void add_region_commands(Commands& commands);
+
 void add_data_commands(Commands& commands);
 
 void add_leave_command(Commands& commands);
@@ -42,6 +44,7 @@ inline constexpr std::array kFamilies = {
     add_doctor_command,
 
     add_cluster_commands,  // switchover, elect, member, align
+    add_region_commands,
 
     add_data_commands,  // backup, restore, losers
     add_leave_command,    add_keygen_command,

@@ -243,14 +243,27 @@ constexpr std::string_view kHelp[] = {
     "    Takes a node out of the group for good, a dead one too; the primary hands over first.",
     "MEMBER ADD <node>",
     "    Lets a node that was taken out in again. A new one joins by itself.",
+    "REGION MOVE <region> [FEWER-VOTERS]",
+    "    Moves the votes and the primary to that region's members; answers when it is done.",
+    "REGION RESET",
+    "    Lets each member's cluster.voter say again whether it votes.",
     "HELP",
     "    This text.",
 };
+
+// What AZIMUTH REGION asks for; nothing if its words are wrong.
+std::optional<Wish::Kind> region_wish(std::span<const std::string_view> args) {
+  if (args.size() == 3 && same_word(args[2], "reset")) return Wish::Kind::kResetRegion;
+  if (args.size() < 4 || !same_word(args[2], "move")) return std::nullopt;
+  if (args.size() == 5 && same_word(args[4], "fewer-voters")) return Wish::Kind::kMoveToFewer;
+  return args.size() == 4 ? std::optional(Wish::Kind::kMove) : std::nullopt;
+}
 
 // True for the subcommands that Redis's ACL must allow first (session/permission.h).
 bool needs_right(std::span<const std::string_view> args) {
   const std::string_view sub = args.size() > 1 ? args[1] : std::string_view();
   if (same_word(sub, "status") || same_word(sub, "members")) return args.size() == 2;
+  if (same_word(sub, "region")) return region_wish(args).has_value();
   if (same_word(sub, "slowlog")) {
     return args.size() >= 3 &&
            (same_word(args[2], "get") || same_word(args[2], "len") || same_word(args[2], "reset"));
@@ -262,7 +275,8 @@ bool needs_right(std::span<const std::string_view> args) {
 }
 
 bool is_group_wish(std::string_view sub) {
-  return same_word(sub, "switchover") || same_word(sub, "elect") || same_word(sub, "member");
+  return same_word(sub, "switchover") || same_word(sub, "elect") || same_word(sub, "member") ||
+         same_word(sub, "region");
 }
 
 // Asks the primary's Redis for permission, or the local Redis if there is no primary.
@@ -340,7 +354,11 @@ void perform_group_wish(Worker& worker, Client& client, std::span<const std::str
     kind = Wish::Kind::kForce;
   else if (same_word(args[1], "member"))
     kind = same_word(args[2], "add") ? Wish::Kind::kAdd : Wish::Kind::kRemove;
-  const std::string node(args.size() > 2 ? args.back() : std::string_view());
+  std::string node(args.size() > 2 ? args.back() : std::string_view());
+  if (const auto wish = same_word(args[1], "region") ? region_wish(args) : std::nullopt) {
+    kind = *wish;
+    node = args.size() > 3 ? args[3] : std::string_view();
+  }
   client.wait = Wait::kAnswer;
   const auto tell = [&worker, ref = client.self](const std::string& why_not) {
     worker.post([ref, why_not](Worker& home) {

@@ -47,7 +47,7 @@ HttpResponse perform(const AdminServer::Action& action, const HttpRequest& reque
     }
     if (auto done = action(request.path, request.query)) {
       std::string node;
-      for (const char* name : {"to", "force", "add", "remove"}) {
+      for (const char* name : {"to", "force", "add", "remove", "move", "reset"}) {
         const std::string value = query_value(request.query, name);
         if (!value.empty()) node = std::string(name) + " " + value;
       }

@@ -29,6 +29,12 @@ const char* name_of(Wish::Kind kind) {
       return "member_remove";
     case Wish::Kind::kAdd:
       return "member_add";
+    case Wish::Kind::kMove:
+    case Wish::Kind::kMoveToFewer:
+    case Wish::Kind::kAwaitMove:
+      return "region_move";
+    case Wish::Kind::kResetRegion:
+      return "region_reset";
     case Wish::Kind::kRestore:
       break;
   }
@@ -218,6 +224,10 @@ void Control::ask_group(Wish::Kind kind, const std::string& node, const Wishes::
       return group_->force(node, told);
     case Wish::Kind::kRemove:
     case Wish::Kind::kAdd:
+    case Wish::Kind::kMove:
+    case Wish::Kind::kMoveToFewer:
+    case Wish::Kind::kAwaitMove:
+    case Wish::Kind::kResetRegion:
       return group_->change_members(kind, node, told);
     case Wish::Kind::kRestore:
       return told("a restore needs a file");
@@ -236,7 +246,7 @@ void Control::take_over(std::string_view query, const Wishes::Answer& answer) {
 }
 
 // What POST asks for: /switchover[?to=NODE], /elect?force=NODE, /member?remove=NODE or ?add=NODE,
-// /align, /takeover.
+// /region?move=REGION[&fewer_voters=yes] or ?reset=yes, /align, /takeover.
 std::optional<AdminResponse> Control::admin_action(std::string_view path, std::string_view query) {
   using Kind = Wish::Kind;
   Kind kind = Kind::kSwitchOver;
@@ -252,6 +262,12 @@ std::optional<AdminResponse> Control::admin_action(std::string_view path, std::s
     kind = node.empty() ? Kind::kRemove : Kind::kAdd;
     if (node.empty()) node = query_value(query, "remove");
     if (node.empty()) return text_page(400, "POST /member?remove=NODE, or /member?add=NODE");
+  } else if (path == "/region") {
+    node = query_value(query, "move");
+    kind = query_value(query, "fewer_voters") == "yes" ? Kind::kMoveToFewer : Kind::kMove;
+    if (node.empty()) kind = Kind::kResetRegion;
+    if (node.empty() && query_value(query, "reset") != "yes")
+      return text_page(400, "POST /region?move=REGION, or /region?reset=yes");
   } else if (path != "/align" && path != "/takeover") {
     return std::nullopt;
   }

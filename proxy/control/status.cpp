@@ -177,6 +177,7 @@ Json cluster_json(const ClusterReport& cluster) {
                         {"fails", source->fails},
                         {"obstacle", source->obstacle}};
   }
+  if (!cluster.primary_region.empty()) object["primary_region"] = cluster.primary_region;
   if (!cluster.placing.empty()) object["prefer"] = cluster.placing;
   if (cluster.clock_ahead_ms) object["clock_ahead_ms"] = *cluster.clock_ahead_ms;
   if (cluster.lag_ms) object["lag_ms"] = *cluster.lag_ms;

@@ -27,6 +27,7 @@ using Clock = std::chrono::steady_clock;
 
 constexpr uint32_t kTimeoutMs = 5000;
 constexpr uint32_t kWishTimeoutMs = 15'000;  // longer than the node itself waits
+constexpr uint32_t kMoveTimeoutMs = 75'000;  // likewise
 constexpr useconds_t kWishPollUs = 30'000;
 
 }  // namespace
@@ -107,9 +108,13 @@ std::string percent_encoded(std::string_view text) {
   return out;
 }
 
-// Asks for something, and looks at /status until that is done or refused.
+using TakeStatus = std::function<void(const Json& status)>;
+
+// Asks for something, and looks at /status until that is done or refused. `print_steps` sees each
+// look.
 int run_wish(const char* command, const std::string& address, const std::string& target,
-             const std::function<void(const Json& status)>& print_done) {
+             const TakeStatus& print_done, const TakeStatus& print_steps = {},
+             uint32_t timeout_ms = kWishTimeoutMs) {
   const auto node = asking(command, address);
   if (!node) return 2;
   const auto asked = http_request(node->endpoint, "POST", target, kTimeoutMs);
@@ -117,14 +122,16 @@ int run_wish(const char* command, const std::string& address, const std::string&
   if (asked->status == 401) return node->no(why_unauthorized());
   std::string body = asked->body;
   while (body.ends_with('\n')) body.pop_back();
+  if (asked->status == 405) return node->no("that node runs an older azimuth, which cannot do it");
   if (asked->status != 202) return node->no(body);
   const std::string wish = body.substr(body.rfind(' ') + 1);
-  const auto deadline = Clock::now() + std::chrono::milliseconds(kWishTimeoutMs);
+  const auto deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
   while (Clock::now() < deadline) {
     const auto reply = http_request(node->endpoint, "GET", "/status", kTimeoutMs);
     if (!reply.ok()) return node->no_answer(reply.error().message);
     const Json status = Json::parse(reply->body, nullptr, false);
     const std::string how = text_of(member(member(status, "cluster"), "wishes"), wish.c_str());
+    if (print_steps) print_steps(status);
     if (how == "done") {
       print_done(status);
       return std::fflush(stdout) == 0 ? 0 : 1;
@@ -141,19 +148,40 @@ void print_primary(const Json& status) {
               text_of(status, "epoch").c_str());
 }
 
-// What clients would meet at another primary. The request that follows reports any fault.
-void warn_of_differences(const std::string& address) {
+// Null if there is none to be had. The request that follows reports any fault.
+Json status_before(const std::string& address) {
   const auto endpoint = admin_endpoint(address);
-  if (!endpoint.ok()) return;
+  if (!endpoint.ok()) return {};
   const auto reply = http_request(*endpoint, "GET", "/status", kTimeoutMs);
-  if (!reply.ok()) return;
-  const Json status = Json::parse(reply->body, nullptr, false);
+  return reply.ok() ? Json::parse(reply->body, nullptr, false) : Json();
+}
+
+// What has changed since `seen`, in the order of a move: new votes, the primary, votes that went.
+void print_move_steps(Json& seen, const Json& status) {
+  const auto print_only_in = [](const Json& one, const Json& other, const char* what) {
+    const Json& others = member(member(other, "cluster"), "voters");
+    for (const Json& each : member(member(one, "cluster"), "voters")) {
+      if (!each.is_string() || std::find(others.begin(), others.end(), each) != others.end())
+        continue;
+      std::printf("%s %s\n", without_controls(each.get<std::string>()).c_str(), what);
+    }
+  };
+  if (!member(status, "primary").is_string()) return;
+  print_only_in(status, seen, "votes");
+  if (member(status, "primary") != member(seen, "primary")) print_primary(status);
+  print_only_in(seen, status, "votes no more");
+  std::fflush(stdout);
+  seen = status;
+}
+
+// What clients would meet at another primary.
+void warn_of_differences(const char* command, const Json& status) {
   const Json& cluster = member(status, "cluster");
   for (const Json* warnings :
        {&member(member(cluster, "config"), "differences"), &member(cluster, "bypass")}) {
     for (const Json& each : *warnings) {
       if (!each.is_string()) continue;
-      std::fprintf(stderr, "azimuth switchover: warning: %s\n",
+      std::fprintf(stderr, "azimuth %s: warning: %s\n", command,
                    without_controls(each.get<std::string>()).c_str());
     }
   }
@@ -162,7 +190,7 @@ void warn_of_differences(const std::string& address) {
 }  // namespace
 
 int run_switchover(const std::string& address, const std::string& node) {
-  warn_of_differences(address);
+  warn_of_differences("switchover", status_before(address));
   const std::string query = node.empty() ? "" : "?to=" + percent_encoded(node);
   return run_wish("switchover", address, "/switchover" + query, print_primary);
 }
@@ -179,6 +207,28 @@ int run_member_change(const std::string& address, bool add, const std::string& n
     // (A sidecar does not know who votes.)
     if (!member(cluster, "voters").empty()) text += "; voters: " + names_of(cluster, "voters");
     std::printf("%s\n", text.c_str());
+  });
+}
+
+int run_region_move(const std::string& address, const std::string& region, bool fewer_voters) {
+  Json seen = status_before(address);
+  warn_of_differences("region", seen);
+  const auto print_done = [&](const Json& status) {
+    const Json& cluster = member(status, "cluster");
+    std::string text = without_controls(region) + " is the primary region";
+    if (!member(cluster, "voters").empty()) text += "; voters: " + names_of(cluster, "voters");
+    std::puts(text.c_str());
+  };
+  const std::string target =
+      "/region?move=" + percent_encoded(region) + (fewer_voters ? "&fewer_voters=yes" : "");
+  return run_wish(
+      "region", address, target, print_done,
+      [&](const Json& status) { print_move_steps(seen, status); }, kMoveTimeoutMs);
+}
+
+int run_region_reset(const std::string& address) {
+  return run_wish("region", address, "/region?reset=yes", [](const Json&) {
+    std::puts("each member's cluster.voter says whether it votes");
   });
 }
 

@@ -43,6 +43,11 @@ int run_switchover(const std::string& address, const std::string& node);
 int run_elect_force(const std::string& address, const std::string& node);
 // `azimuth member remove` and `member add`, alike: 0 when a majority knows.
 int run_member_change(const std::string& address, bool add, const std::string& node);
+// `azimuth region move`, alike: it prints each step, and 0 when the votes and the primary are
+// there.
+int run_region_move(const std::string& address, const std::string& region, bool fewer_voters);
+// `azimuth region reset`, alike: 0 when a majority knows.
+int run_region_reset(const std::string& address);
 // `azimuth align`, alike: 0 when all members have the primary's users and settings.
 int run_align(const std::string& address);
 // `azimuth takeover`, alike: 0 when the cluster has its first primary.

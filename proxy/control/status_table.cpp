@@ -271,6 +271,10 @@ Result<std::string> status_table(std::string_view document) {
     rows.push_back({"cluster", text_of(cluster, "name") + ", voters " +
                                    names_of(cluster, "voters") + ", sidecars " +
                                    text_of(cluster, "sidecars")});
+    if (cluster.contains("primary_region")) {
+      rows.push_back({"votes", "the members in " + text_of(cluster, "primary_region") +
+                                   ", by command; cluster.voter does not count"});
+    }
     if (names_of(cluster, "removed") != "-")
       rows.push_back({"taken out", names_of(cluster, "removed")});
     const std::string former = names_of(cluster, "former_keys");

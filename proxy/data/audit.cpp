@@ -37,7 +37,7 @@ bool is_operators(const CommandRow& row) {
 
 bool changes_cluster(std::span<const std::string_view> args) {
   return args.size() > 1 && (same_word(args[1], "switchover") || same_word(args[1], "elect") ||
-                             same_word(args[1], "member"));
+                             same_word(args[1], "member") || same_word(args[1], "region"));
 }
 
 // The row of a command that Redis knows under another name; null if it is none.

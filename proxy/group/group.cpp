@@ -33,6 +33,7 @@ NodeRecord first_record(const Settings& settings, const Membership& membership) 
   self.shares_config = true;
   self.can_leave = true;
   self.tries_tcp = true;
+  self.knows_regions = true;
   self.has_state = membership.saved && membership.saved->electorate.version > 0;
   self.founding = membership.saved ? membership.saved->founding : 0;
   self.bootstrap_expect = founding_members(settings, *membership.file);
@@ -206,6 +207,7 @@ void Group::share_facts(Instant now) {
   }
   record.epoch = published_.epoch;
   record.leader = published_.leader;
+  record.wants_vote = leadership_.wants_vote();
   record.has_state = leadership_.state().electorate.version > 0;
   if (!is_sidecar()) {
     record.founding = leadership_.state().founding;

@@ -122,7 +122,8 @@ class Group {
   void switch_over(const std::string& to, Wishes::Answer answer,
                    Duration within = Wishes::kOfferWithin);
   void force(const std::string& node, Wishes::Answer answer);
-  // Removes a node from the group or readmits it. It has succeeded once a majority knows.
+  // Removes a node from the group or readmits it. It has succeeded once a majority knows. A move of
+  // the primary region has once the votes and the primary are there.
   void change_members(Wish::Kind kind, const std::string& node, MemberWishes::Answer answer);
   // Ends the copying from a source, and founds the cluster with those copies.
   void take_over(const TakeoverTerms& terms, Wishes::Answer answer);

@@ -51,7 +51,14 @@ void Group::force(const std::string& node, Wishes::Answer answer) {
 
 void Group::change_members(Wish::Kind kind, const std::string& node, MemberWishes::Answer answer) {
   const Instant now = clock_now();
-  member_wishes_.add(now, {kind, random() | 1, node}, std::move(answer));
+  const Wish wish{kind, random() | 1, node};
+  // An older primary would not even answer.
+  const NodeRecord* const primary = gossip_.find(published_.leader);
+  if (wish.is_about_region() && primary != nullptr && !primary->knows_regions) {
+    return answer("the primary " + primary->id +
+                  " runs an older azimuth: upgrade all members first");
+  }
+  member_wishes_.add(now, wish, std::move(answer));
   offer_wishes(now);
   turns_.run();
 }

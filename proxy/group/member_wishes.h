@@ -2,8 +2,8 @@
 // asked again and again, under the same id, until it answers: the primary may be another one by
 // then, since one that is to be taken out itself hands over first.
 //
-// Invariants: each wish is answered once, within kMemberWishPatience; at most kWishesMax wait.
-// Pure; owned by one thread.
+// Invariants: each wish is answered once, within kMemberWishPatience, and a move that has begun
+// within kMovePatience more; at most kWishesMax wait. Pure; owned by one thread.
 #pragma once
 
 #include <cstdint>
@@ -19,6 +19,8 @@ namespace azimuth {
 
 // A hand-over, an election and the copies that are waited for, together.
 inline constexpr Duration kMemberWishPatience = seconds(12);
+// Ten changes of voters and a hand-over, each of several long round trips.
+inline constexpr Duration kMovePatience = seconds(60);
 
 class MemberWishes {
  public:

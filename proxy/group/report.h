@@ -86,6 +86,7 @@ struct ClusterReport {
   std::string name;
   std::vector<std::string> voters;
   std::vector<std::string> removed;  // taken out by an operator
+  std::string primary_region;        // named by an operator; empty: none
   std::vector<WitnessStatus> witnesses;
   uint64_t sidecars = 0;            // known other nodes that do not vote
   std::string switchover;           // outcome of the last switchover requested at this node

@@ -288,6 +288,7 @@ PeerFacts peer_facts(const NodeRecord& record) {
   facts.zone = record.zone;
   facts.region = record.region;
   facts.tries_tcp = record.tries_tcp;
+  facts.knows_regions = record.knows_regions;
   facts.redis_loading = record.redis_loading;
   return facts;
 }
@@ -325,6 +326,7 @@ void describe(const GroupSight& sight, NodeReport& report) {
   ClusterReport& cluster = report.cluster.emplace();
   cluster.voters = view.electorate.voters;
   cluster.removed = view.electorate.removed;
+  cluster.primary_region = view.electorate.region;
   std::vector<std::string> unseen = view.electorate.voters;
   for (const NodeRecord* record : nodes_of(sight)) {
     std::erase(unseen, record->id);

@@ -56,6 +56,7 @@ void Node::start() {
   record.boot = world_.random.next() | 1;
   record.member = setup_.member;
   record.wants_vote = setup_.votes;
+  record.knows_regions = true;
   record.shares_config = world_.plan.changes_users;
   record.bootstrap_expect = setup_.bootstrap_expect;
 
@@ -221,6 +222,7 @@ void Node::feed_record() {
   }
   record.epoch = seen.epoch;
   record.leader = seen.leader;
+  record.wants_vote = process_->leadership.wants_vote();
   record.redis_ready = redis.alive && !redis.loading;
   record.redis_empty = redis.empty;
   record.replid = redis.replid;

@@ -1,0 +1,37 @@
+// The commands about the primary region.
+#include "proxy/cli/families.h"
+#include "proxy/cli/settings_options.h"
+#include "proxy/control/status_client.h"
+
+namespace azimuth::cli {
+namespace {
+
+void add_region_move(Commands& commands) {
+  Command& command = commands.add(
+      "region move", "Move the votes and the primary to a region, without loss or an error");
+  command.examples = {"region move us"};
+  command.notes =
+      "From then on that region's members vote and no others, whatever cluster.voter says.";
+  auto& region = command.keep<std::string>();
+  auto& fewer_voters = command.keep<bool>();
+  command.text("", "REGION", "The node.region of the members that are to vote", region).required();
+  command.flag("--fewer-voters", "Even if it has fewer members than vote now", fewer_voters);
+  ask_node(command, [&](const std::string& address) {
+    return run_region_move(address, region, fewer_voters);
+  });
+}
+
+}  // namespace
+
+void add_region_commands(Commands& commands) {
+  Command& region = commands.add("region", "Change the primary region");
+  region.examples = {"region move us"};
+  add_region_move(commands);
+
+  Command& reset =
+      commands.add("region reset", "Let each member's cluster.voter say again whether it votes");
+  reset.examples = {"region reset"};
+  ask_node(reset, run_region_reset);
+}
+
+}  // namespace azimuth::cli
