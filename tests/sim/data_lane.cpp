@@ -54,7 +54,7 @@ void pump_hop(World& world, const LinkRef& link, bool up) {
 
 void push_hop(World& world, const LinkRef& link, bool up, std::function<void()> happen) {
   Link::Hop& hop = up ? link->up : link->down;
-  Time due = world.scheduler.now() + world.network.delay();
+  Time due = world.scheduler.now() + world.network.delay(link->near, link->far);
   if (hop.queue.empty()) {
     link->heard = world.scheduler.now();
   } else {

@@ -185,6 +185,7 @@ void Faults::heal() {
   ++healed_;
   world_.network.heal();
   world_.network.weather.loss = 0;
+  world_.network.weather.far_loss = 0;
   world_.network.weather.straggle = 0;
   for (std::size_t i = 0; i < world_.size(); ++i) {
     world_.node(i).fill_disk(false);

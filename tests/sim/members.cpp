@@ -15,8 +15,10 @@ constexpr Time kPatience = seconds_of(15);
 
 std::uint64_t Members::ask(std::size_t machine, Wish::Kind kind, const std::string& node) {
   const std::uint64_t id = ++last_;
-  world_.trace(machine,
-               (kind == Wish::Kind::kAdd ? "is asked to let in " : "is asked to take out ") + node);
+  const char* const what = kind == Wish::Kind::kAdd      ? "is asked to let in "
+                           : kind == Wish::Kind::kRemove ? "is asked to take out "
+                                                         : "is asked for the region ";
+  world_.trace(machine, what + node);
   if (kind == Wish::Kind::kAdd) {
     out_.erase(node);
     adds_[node].push_back(id);

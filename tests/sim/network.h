@@ -19,6 +19,9 @@ struct NetworkWeather {
   double loss = 0;
   double duplicate = 0;
   double straggle = 0;  // of the datagrams are late by up to a second
+  // Between two regions, on top of the above.
+  Time far_round_trip = 0;
+  double far_loss = 0;
 };
 
 class Network {
@@ -27,6 +30,7 @@ class Network {
       : scheduler_(scheduler), random_(random), cut_(nodes, std::vector<bool>(nodes, false)) {}
 
   NetworkWeather weather;
+  std::vector<std::string> regions;  // by node; empty: all are in one
 
   void cut(std::size_t from, std::size_t to, bool is_cut) { cut_[from][to] = is_cut; }
   void heal() {
@@ -34,19 +38,27 @@ class Network {
   }
   bool open(std::size_t from, std::size_t to) const { return !cut_[from][to]; }
   Time delay() { return weather.delay + random_.mostly_little(0, weather.jitter); }
+  Time delay(std::size_t from, std::size_t to) {
+    return delay() + (is_far(from, to) ? weather.far_round_trip / 2 : 0);
+  }
 
   void send(std::size_t from, std::size_t to, const std::string& bytes,
             const std::function<void(const std::string&)>& deliver) {
     if (!open(from, to) || random_.chance(weather.loss)) return;
+    if (is_far(from, to) && weather.far_loss > 0 && random_.chance(weather.far_loss)) return;
     const int copies = random_.chance(weather.duplicate) ? 2 : 1;
     for (int copy = 0; copy < copies; ++copy) {
-      Time late = delay();
+      Time late = delay(from, to);
       if (random_.chance(weather.straggle)) late += random_.between(0, ms(1000));
       scheduler_.after(late, [bytes, deliver] { deliver(bytes); });
     }
   }
 
  private:
+  bool is_far(std::size_t from, std::size_t to) const {
+    return from < regions.size() && to < regions.size() && regions[from] != regions[to];
+  }
+
   Scheduler& scheduler_;
   Random& random_;
   std::vector<std::vector<bool>> cut_;

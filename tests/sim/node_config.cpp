@@ -148,7 +148,7 @@ void Node::ask_node(const config::Outbox::Send& question) {
     const bool lost = !world_.network.open(from, towards) || world_.node(from).links_down_ ||
                       world_.node(towards).links_down_ ||
                       world_.random.chance(world_.network.weather.loss / 4);
-    if (!lost) world_.scheduler.after(world_.network.delay(), std::move(arrive));
+    if (!lost) world_.scheduler.after(world_.network.delay(from, towards), std::move(arrive));
   };
   world_.scheduler.after(kQuestionFailsAfter, [answer] { answer({}); });
   carry(index_, to, [this, to, answer, carry, bytes = question.bytes] {

@@ -21,9 +21,9 @@ void Node::write(const WriteRequest& request) {
     const auto told = process_->told_quorum.find({to, seen.epoch});
     if (told != process_->told_quorum.end()) request.asked = told->second;
     if (defective(Defect::kQuorumByOwnView)) request.asked = quorum_by_own_view();
-    world_.scheduler.after(world_.network.delay(), [this, to, request, epoch = seen.epoch] {
-      world_.node(to).on_forwarded(request, epoch);
-    });
+    world_.scheduler.after(
+        world_.network.delay(index_, to),
+        [this, to, request, epoch = seen.epoch] { world_.node(to).on_forwarded(request, epoch); });
   });
 }
 
@@ -38,7 +38,7 @@ void Node::on_forwarded(const WriteRequest& request, std::uint64_t epoch) {
 
 void Node::execute(const WriteRequest& request, std::uint64_t epoch) {
   const auto refuse = [this, request] {
-    world_.scheduler.after(world_.network.delay() + ms(20),
+    world_.scheduler.after(world_.network.delay(index_, request.origin) + ms(20),
                            [this, request] { world_.node(request.origin).write(request); });
   };
   // The moment of the flush: the lease is read right before the bytes go to Redis (I2).
@@ -88,9 +88,9 @@ void Node::await_copies(const Awaited& awaited) {
       const std::size_t to = awaited.request.origin;
       if (to == index_) return on_copied(awaited, needed);
       if (!world_.network.open(index_, to)) return;  // the link is lost with what was on it
-      world_.scheduler.after(world_.network.delay(), [&world = world_, to, awaited, needed] {
-        world.node(to).on_copied(awaited, needed);
-      });
+      world_.scheduler.after(
+          world_.network.delay(index_, to),
+          [&world = world_, to, awaited, needed] { world.node(to).on_copied(awaited, needed); });
     });
   };
   world_.server(index_).redis()->wait(awaited.offset, awaited.replicas, held);
@@ -114,7 +114,8 @@ void Node::look_at_safe() {
     }
     const std::size_t to = each.request.origin;
     if (to != index_ && !world_.network.open(index_, to)) continue;  // the link is lost
-    const Time delay = to == index_ ? world_.random.between(us(5), us(80)) : world_.network.delay();
+    const Time delay =
+        to == index_ ? world_.random.between(us(5), us(80)) : world_.network.delay(index_, to);
     world_.scheduler.after(delay, [&world = world_, to, each] {
       world.node(to).turn(each.request.boot,
                           [&world, each] { world.on_acked(each.leader, each.request.id, true); });
@@ -141,7 +142,7 @@ void Node::on_copied(const Awaited& awaited, std::size_t needed) {
       return world_.on_acked(awaited.leader, awaited.request.id, true);
     Awaited again = awaited;
     again.replicas = wanted;
-    world_.scheduler.after(world_.network.delay(), [&world = world_, again] {
+    world_.scheduler.after(world_.network.delay(index_, again.leader), [&world = world_, again] {
       Node& leader = world.node(again.leader);
       leader.turn(leader.generation_, [&leader, &world, again] {
         const bool same = again.reign == leader.process_->reign;
@@ -170,7 +171,7 @@ void Node::on_executed(const WriteRequest& request, std::uint64_t epoch, WriteRe
     return;
   }
   (void)epoch;
-  world_.scheduler.after(world_.network.delay() + ms(20),
+  world_.scheduler.after(world_.network.delay(index_, request.origin) + ms(20),
                          [this, request] { world_.node(request.origin).write(request); });
 }
 

@@ -99,7 +99,7 @@ void Operators::repeat(std::uint64_t number, const std::string& why) {
 void Operators::pass_on(std::size_t from, std::size_t to, std::uint64_t boot,
                         std::function<void()> happen) {
   if (!world_.network.open(from, to)) return;
-  world_.scheduler.after(from == to ? us(20) : world_.network.delay(),
+  world_.scheduler.after(from == to ? us(20) : world_.network.delay(from, to),
                          [this, to, boot, happen = std::move(happen)] {
                            Node& node = world_.node(to);
                            if (node.boot() == boot) node.work([happen](DataPath&) { happen(); });

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "tests/sim/member_scenarios.h"
+#include "tests/sim/region_scenarios.h"
 #include "tests/sim/split_scenarios.h"
 #include "tests/sim/tree_scenarios.h"
 #include "tests/sim/user_scenarios.h"
@@ -365,6 +366,10 @@ const std::vector<Scenario>& scenarios() {
       {"chained_one_takes_over", 4, two_and_two, chained_one_takes_over},
       {"head_restarts", 4, two_and_two, head_restarts},
       {"copies_break_off", 4, slow_copies, copies_break_off},
+      {"far_readers", 6, three_and_three_far_readers, far_readers},
+      {"primary_stays_in_its_region", 6, voters_in_two_regions, primary_stays_in_its_region},
+      {"region_moves", 6, three_and_three_far_readers, region_moves},
+      {"region_moves_under_faults", 6, three_and_three_far_readers, region_moves_under_faults},
       {"two_against_two", 4, with_splits, two_against_two},
       {"three_sides", 3, with_splits, three_sides},
       {"one_changes_sides", 5, with_splits, one_changes_sides},

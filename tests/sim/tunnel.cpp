@@ -105,7 +105,7 @@ void Tunnel::push(Hop hop, std::optional<StreamMessage> message) {
   Queue& queue = queues_[hop];
   Time due = world_.scheduler.now();
   if (hop == kUpNet || hop == kDownNet) {
-    due += world_.network.delay();
+    due += world_.network.delay(near_, far_);
     if (message && message->snapshot)
       due += world_.plan.copies_take + world_.random.between(ms(1), ms(300));
   } else {

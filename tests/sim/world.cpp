@@ -19,6 +19,7 @@ World::World(const Plan& of, bool verbose)
   network.weather = of.weather;
   for (std::size_t i = 0; i < of.machines.size(); ++i) {
     const MachinePlan& machine = of.machines[i];
+    network.regions.push_back(machine.node.region);
     servers_.push_back(std::make_unique<RedisServer>(*this, i, machine.redis));
     nodes_.push_back(std::make_unique<Node>(*this, i, machine.node, machine.clock));
   }

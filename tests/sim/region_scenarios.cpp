@@ -1,0 +1,135 @@
+#include "tests/sim/region_scenarios.h"
+
+#include <string>
+#include <vector>
+
+namespace azimuth::sim {
+
+namespace {
+
+// The first `first_count` machines are in `first`, the others in `second`.
+void place_in_regions(Plan& plan, Random& random, const char* first, std::size_t first_count,
+                      const char* second) {
+  plan.changes_members = false;
+  plan.weather.far_round_trip = random.between(ms(80), ms(600));
+  for (std::size_t i = 0; i < plan.machines.size(); ++i) {
+    NodeSetup& node = plan.machines[i].node;
+    node.region = i < first_count ? first : second;
+    node.zone = node.region + std::to_string(i % 3);
+  }
+}
+
+// Whether the primary is there, and exactly that region's members vote.
+bool is_primary_region(const World& world, const std::string& region) {
+  const auto leader = world.leader();
+  if (!leader || world.node(*leader).setup().region != region) return false;
+  std::vector<std::string> members;
+  for (std::size_t i = 0; i < world.size(); ++i) {
+    if (world.node(i).setup().region == region) members.push_back(world.node(i).setup().id);
+  }
+  return world.node(*leader).view().electorate.voters == members && world.whole();
+}
+
+void expect_primary_region(Stage& stage, const std::string& region) {
+  const auto is_there = [&] { return is_primary_region(stage.world, region); };
+  if (!stage.wait_for(seconds_of(60), is_there) && stage.going())
+    stage.world.fail(0, "liveness", "the votes and the primary are not in " + region);
+}
+
+void ask_to_move(World& world, const std::string& region) {
+  world.members.ask(world.random.below(world.size()), Wish::Kind::kMove, region);
+}
+
+// An operator who is refused because a far member is suspected for a moment asks again.
+void move_region(Stage& stage, const std::string& region) {
+  const auto is_recorded = [&] {
+    const auto leader = stage.world.leader();
+    return leader && stage.world.node(*leader).view().electorate.region == region;
+  };
+  for (int attempt = 0; attempt < 4; ++attempt) {
+    ask_to_move(stage.world, region);
+    if (stage.wait_for(seconds_of(5), is_recorded)) break;
+  }
+  expect_primary_region(stage, region);
+}
+
+}  // namespace
+
+void three_and_three_far_readers(Plan& plan, Random& random) {
+  place_in_regions(plan, random, "eu", 3, "us");
+  plan.weather.far_loss = random.chance(0.3) ? 0 : random.unit() * 0.05;
+  plan.write_every = random.between(ms(30), ms(60));
+  for (MachinePlan& each : plan.machines) {
+    each.node.bootstrap_expect = 3;
+    each.node.votes = each.node.region == "eu";
+  }
+}
+
+// Neither the line nor a cut of it concerns the voters.
+void far_readers(Stage& stage) {
+  if (!stage.cast()) return;
+  const std::uint64_t elections = stage.world.checker.elections();
+  stage.pass(seconds_of(10));
+  for (std::size_t voter = 0; voter < 3; ++voter) {
+    for (std::size_t reader = 3; reader < 6; ++reader) stage.part(voter, reader);
+  }
+  stage.pass(seconds_of(5));
+  stage.world.network.heal();
+  stage.pass(seconds_of(5));
+  if (stage.going() && stage.world.checker.elections() != elections)
+    stage.world.fail(0, "calm", "an election, because of far readers");
+}
+
+// No acknowledged write is lost, and the settings do not bring the votes back.
+void region_moves(Stage& stage) {
+  if (!stage.cast()) return;
+  stage.world.checker.expect_no_loss({});
+  move_region(stage, "us");
+  stage.world.checker.stop_expecting();
+  for (std::size_t i = 0; i < stage.world.size(); ++i) stage.faults.crash_node(i, ms(5));
+  stage.pass(seconds_of(5));
+  expect_primary_region(stage, "us");
+}
+
+void region_moves_under_faults(Stage& stage) {
+  if (!stage.cast()) return;
+  const Time end = stage.now() + seconds_of(12);
+  stage.faults.set_end(end);
+  ask_to_move(stage.world, "us");
+  while (stage.going() && stage.now() < end) {
+    stage.pass(stage.world.random.between(ms(100), seconds_of(3)));
+    if (stage.now() < end) stage.faults.any();
+    if (stage.world.random.chance(0.1)) ask_to_move(stage.world, "eu");
+  }
+  stage.faults.heal();
+  stage.world.members.let_all_in();  // which ends the wishes that are open
+  // The run judges a group that is not whole: the faults may have left it to an operator.
+  if (stage.cast()) move_region(stage, "us");
+}
+
+// The lowest ids are in us. The last machine does not vote.
+void voters_in_two_regions(Plan& plan, Random& random) {
+  place_in_regions(plan, random, "us", 2, "eu");
+  plan.weather.far_round_trip = random.between(ms(80), ms(250));
+  plan.sessions = 0;
+  for (MachinePlan& each : plan.machines) each.node.bootstrap_expect = 6;
+  plan.machines[5].node.votes = false;
+}
+
+// The writes go to a node that is down, so that all replicas are equal.
+void primary_stays_in_its_region(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stage.origin = 5;
+  stage.faults.crash_node(5, seconds_of(60));
+  stage.pass(seconds_of(2));
+  (void)world.node(cast->leader).switch_over(world.node(4).setup().id);
+  if (!stage.wait_for(seconds_of(10), [&] { return world.leader() == 4U; })) return;
+  stage.pass(seconds_of(4));
+  stage.faults.crash_machine(4, seconds_of(60), false);
+  if (stage.other_leads(4, seconds_of(10)) && world.node(*world.leader()).setup().region != "eu")
+    world.fail(*world.leader(), "calm", "leads, though the last primary's region has its equals");
+}
+
+}  // namespace azimuth::sim
