@@ -31,9 +31,7 @@ NodeRecord first_record(const Settings& settings, const Membership& membership) 
   self.member = settings.redis.has_value();
   self.wants_vote = votes(settings);
   self.shares_config = true;
-  self.can_leave = true;
-  self.tries_tcp = true;
-  self.knows_regions = true;
+  self.can_leave = self.tries_tcp = self.knows_regions = true;
   self.has_state = membership.saved && membership.saved->electorate.version > 0;
   self.founding = membership.saved ? membership.saved->founding : 0;
   self.bootstrap_expect = founding_members(settings, *membership.file);
