@@ -41,7 +41,9 @@ void Gossip::Machine::learn(Instant now, const GossipItem& item, bool direct, bo
     const bool dropped =
         record.listing.empty() && record.boot == known.boot && record.address == known.address;
     std::string listing = dropped ? known.listing : record.listing;
+    const bool knew_regions = record.boot == known.boot && known.knows_regions;  // and that flag
     node->record = record;
+    node->record.knows_regions |= knew_regions;
     node->record.listing = std::move(listing);
     node->record.status = status;
   } else if (direct) {
@@ -49,6 +51,8 @@ void Gossip::Machine::learn(Instant now, const GossipItem& item, bool direct, bo
     if (record.version == known.version && record.address == known.address) {
       node->record.listing = record.listing;
     }
+    if (record.knows_regions && !std::exchange(node->record.knows_regions, true))
+      emit(News::kUpdated, record.id);
   }
   if (learn_status(now, *node, item, refuted, facts) && tell_on) nodes.enqueue(*node);
 }

@@ -154,7 +154,7 @@ std::optional<Leadership::Machine::Change> Leadership::Machine::wanted_change(In
     const bool voter = state.electorate.has(node);
     const PeerFacts& facts = known.facts;
     if (is_to_vote(node) == voter || state.electorate.removes(node)) continue;
-    if (is_outside(node) ? keeps_vote_for_now(node) : !facts.alive) continue;
+    if (voter && is_outside(node) ? keeps_vote_for_now(node) : !facts.alive) continue;
     if (voter) {
       // From when it is begun on its copy counts no more: so it must be possible.
       const Change wanted = change_by(node);

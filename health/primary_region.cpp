@@ -34,10 +34,14 @@ bool Leadership::Machine::is_outside(std::string_view node) const {
 
 bool Leadership::Machine::is_to_vote(std::string_view node) const {
   const bool named = !state.electorate.region.empty();
-  if (is_self(node)) return named && settings.has_redis ? !is_outside(node) : settings.wants_vote;
+  // A primary outside votes, and so does its region once the named one has no member left.
+  const bool stands_in = lead && is_outside(settings.node) && region_of(node) == settings.region &&
+                         (is_self(node) || members_in(state.electorate.region).empty());
+  const bool inside = !is_outside(node) || stands_in;
+  if (is_self(node)) return named && settings.has_redis ? inside : settings.wants_vote;
   const auto found = peers.find(node);
   if (found == peers.end()) return false;
-  return named && found->second.facts.member ? !is_outside(node) : found->second.facts.wants_vote;
+  return named && found->second.facts.member ? inside : found->second.facts.wants_vote;
 }
 
 bool Leadership::wants_vote() const {
@@ -111,6 +115,10 @@ Leadership::Machine::Objection Leadership::Machine::objection_to_move(Instant no
                         : "there are members in " + listed({regions.begin(), regions.end()})));
   }
   if (std::string older = older_members(); !older.empty()) return refused(std::move(older));
+  for (const auto& [node, known] : peers) {
+    if (present.has(node) && known.facts.member && !known.facts.knows_regions)
+      return refused(node + " last ran an older azimuth: upgrade and start it, or take it out");
+  }
   if (!present.has_room_for_region(region)) {
     return refused(
         "there is no room to record it: it takes a name of at most 63 bytes, or `azimuth member "
