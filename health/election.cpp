@@ -52,6 +52,8 @@ void Leadership::Machine::on_probe_reply(Instant now, std::string_view from,
   const bool other_group = is_foreign(from, reply.founding);
   if (!other_group) see(std::max(reply.promised, reply.accepted));
   if (Peer* const known = peer(from)) known->forgetful = reply.forgetful;
+  if (!other_group && now <= survey.asked + times.lease && peers.contains(from))
+    survey.answers.insert_or_assign(std::string(from), Surveyed{reply, now});
   if (ballot && reply.epoch == ballot->epoch && !ballot->electorate.has(from)) {
     // (Where another group is says nothing here.)
     const Holding holding{reply.position, reply.unplaced, reply.restarted};
@@ -389,6 +391,9 @@ void Leadership::Machine::on_ballot_over(Instant now, std::string_view from,
 
 bool Leadership::Machine::adopt(const Electorate& electorate) {
   if (electorate.version == 0 || !electorate.newer_than(state.electorate)) return false;
+  // Until it is in a group, a node goes by all that it hears, of whatever era.
+  const std::uint64_t own = std::max(state.promised, electorate.epoch);
+  if (!in_group() && era_of(highest) > era_of(own)) highest = own, followed = 0;
   const bool is_pod = !settings.stateful_set.empty();
   // A pod may have been removed before it had that setting.
   if (is_pod && removed() && !state.intact_run_id.empty()) state.adopted = true;

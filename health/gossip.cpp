@@ -124,6 +124,7 @@ void Gossip::Machine::on_tick(Instant now, std::uint64_t bits) {
   check_relays(now);
   check_contest(now);
   check_pull(now);
+  if (!silent_leader.empty()) probe_region_of(now, std::exchange(silent_leader, {}));
   if (now >= next_probe) probe_next(now);
   if (now >= next_meet) meet(now);
   if (now >= next_pull) pull_some(now);
@@ -259,6 +260,7 @@ void Gossip::Machine::update_self(const NodeRecord& facts) {
   next.status = self.status;
   judge_clock(next);
   if (next == self) return;
+  if (next.leader.empty() && self.member && !left) silent_leader = self.leader;
   self.offset = next.offset;
   const bool only_offset = next == self;
   self = std::move(next);

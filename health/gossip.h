@@ -49,9 +49,9 @@ struct NodeRecord {
   bool wants_vote = true;
   bool has_state = false;
   bool redis_ready = false, redis_empty = true;
-  bool readable = false;  // a replica that is in sync: may serve reads
-  bool counts_reads = false;  // its Redis evicts what is read least (LocalRedis)
-  bool hasty = false;         // by its clock keys expire before they do at the primary's Redis
+  bool readable = false;        // a replica that is in sync: may serve reads
+  bool counts_reads = false;    // its Redis evicts what is read least (LocalRedis)
+  bool hasty = false;           // by its clock keys expire before they do at the primary's Redis
   bool shares_config = false;   // its release keeps users and settings alike (health/config)
   bool outdated = false;        // its Redis may lack the cluster's latest users, and is not read
   bool direct_clients = false;  // are connected to its Redis (direct_clients.h)
@@ -64,10 +64,10 @@ struct NodeRecord {
   bool tries_tcp = false;      // its release tries other members by TCP, and expects to be tried
   bool redis_loading = false;  // its Redis is reading its data at this moment
   bool knows_regions = false;  // its release obeys Electorate::region
-  std::uint64_t epoch = 0;   // that it follows, or leads
-  std::string leader;        // of that epoch, as it knows
-  std::string replid;        // of its Redis
-  std::uint64_t offset = 0;  // applied by its Redis
+  std::uint64_t epoch = 0;     // that it follows, or leads
+  std::string leader;          // of that epoch, as it knows
+  std::string replid;          // of its Redis
+  std::uint64_t offset = 0;    // applied by its Redis
   // As a replica it follows the primary of `epoch` through this port of its node's; 0: it does not.
   std::uint16_t replica_port = 0;
   // Of the epoch that it leads: the offset where its history begins, and the epoch that it goes on

@@ -90,6 +90,9 @@ struct Gossip::Machine {
   std::uint64_t ping(Instant now, const GossipNode& target);
   void measure(Instant now, const GossipHead& ack, GossipNode& target);
   void probe_next(Instant now);
+  bool probed(const GossipNode& node) const;
+  void probe_region_of(Instant now, const std::string& leader);
+  void start_probe(Instant now, const GossipNode* target);
   void check_probes(Instant now);
   void check_relays(Instant now);
   void ask_others(Instant now, GossipProbe& probe, const GossipNode& target);
@@ -159,6 +162,7 @@ struct Gossip::Machine {
   bool news_due = false;
 
   std::vector<GossipProbe> probes;
+  std::string silent_leader;     // that this member has just lost; its region is yet to be probed
   std::deque<GossipPing> pings;  // by number
   std::vector<GossipRelay> relays;
   std::optional<GossipPull> pull;

@@ -54,15 +54,32 @@ void Gossip::Machine::measure(Instant now, const GossipHead& ack, GossipNode& ta
 void Gossip::Machine::probe_next(Instant now) {
   next_probe = now + milliseconds(times.probe_interval.ms * (health + 1));
   if (probes.size() >= kGossipProbesMax) return;
-  const auto probed = [&](const GossipNode& node) {
-    return std::any_of(probes.begin(), probes.end(),
-                       [&](const GossipProbe& probe) { return probe.target == node.record.id; });
-  };
   // Other regions get their share, a smaller one; where there is nothing else, all of it.
   GossipNode* target = nodes.next_turn(random, [&](const GossipNode& node) {
     return !probed(node) && (!remote(node.record) || random.below(times.remote_region_factor) == 0);
   });
-  if (target == nullptr) return;
+  if (target != nullptr) start_probe(now, target);
+}
+
+bool Gossip::Machine::probed(const GossipNode& node) const {
+  return std::ranges::find(probes, node.record.id, &GossipProbe::target) != probes.end();
+}
+
+// The turn of a node in another region comes seldom, and each probe that fails makes the next one
+// wait longer. So where a primary falls silent there, all of its region are asked at once.
+void Gossip::Machine::probe_region_of(Instant now, const std::string& leader) {
+  const GossipNode* const lost = nodes.find(leader);
+  if (lost == nullptr || !remote(lost->record)) return;
+  for (const auto& [id, node] : nodes.all()) {
+    const NodeRecord& record = node.record;
+    const bool matters =
+        record.region == lost->record.region && (record.member || record.wants_vote);
+    if (matters && node.live() && !probed(node) && probes.size() < kGossipProbesMax)
+      start_probe(now, &node);
+  }
+}
+
+void Gossip::Machine::start_probe(Instant now, const GossipNode* target) {
   const NodeRecord& record = target->record;
   const RoundTrip& trip = target->pings.round_trip;
   Duration patience = times.probe_timeout;

@@ -125,6 +125,7 @@ void Leadership::Machine::settle(Instant now) {
   note_rejoined();
   tell_sync();
   answer_pending(now);
+  era_progress(now);
   split_progress(now);
   lead_progress(now);
   reach_progress(now);
@@ -293,8 +294,7 @@ std::string Leadership::Machine::reason(Instant now) const {
     return "no majority of the voters " + listed(state.electorate.voters) + ": no word from " +
            listed(missing) +
            "; if they are lost for good, start empty ones under their names, and then AZIMUTH "
-           "ELECT "
-           "FORCE <node> with the data";
+           "ELECT FORCE <node> with the data, or go on without them by `azimuth region lost`";
   }
   std::vector<std::string> forgetful;
   for (const auto& [node, known] : peers) {
@@ -360,6 +360,7 @@ Instant Leadership::Machine::wakeup() const {
     if (hand_over) at(last_now + milliseconds(5));
   }
   at(news.valid_until);
+  at(next_era_news);
   if (side.claims_since != kNever && !lead) at(side.next_claim);
   if (pending && !pending->answer) at(pending->since + times.fence_wait);
   if (ballot) {
@@ -392,7 +393,7 @@ void Leadership::on_message(Instant now, std::string_view from, const GroupMessa
                             std::uint64_t random) {
   Machine& m = *machine_;
   m.random ^= random;
-  if (m.is_self(from)) return;
+  if (m.is_self(from) || !m.meets_era(now, from, message)) return;
   struct {
     Machine& m;
     Instant now;
@@ -428,6 +429,7 @@ void Leadership::on_message(Instant now, std::string_view from, const GroupMessa
     // Copies are counted beside this machine (safe_offset.h).
     void operator()(const TellApplied&) {}
     void operator()(const HasApplied&) {}
+    void operator()(const NewEra&) {}  // meets_era() has taken it
   } take{m, now, from};
   std::visit(take, message);
   m.settle(now);
@@ -473,7 +475,7 @@ void Leadership::on_drained(Instant now) {
 }
 
 void Leadership::on_followed(Instant now, std::uint64_t epoch) {
-  if (epoch <= machine_->followed) return;
+  if (epoch <= machine_->followed || machine_->is_beyond_era(epoch)) return;
   // Two sides that one sidecar hears would outbid each other for ever.
   if (machine_->in_split() && is_split_epoch(epoch)) return machine_->see(epoch);
   machine_->followed = epoch;
@@ -515,7 +517,9 @@ void Leadership::change_members(Instant now, Wish::Kind kind, std::string_view n
   Machine& m = *machine_;
   const Wish wish{kind, id, std::string(node)};
   const std::string what = wish.is_about_region() ? "region" : "node";
-  if ((node.empty() && kind != Wish::Kind::kResetRegion) || node.size() > kNameBytesMax)
+  if (wish.gives_up_voters())
+    m.on_loss_wish(now, wish);
+  else if ((node.empty() && kind != Wish::Kind::kResetRegion) || node.size() > kNameBytesMax)
     m.results.push_back({id, false, "no " + what + " has such a name", WishStanding::kRefused});
   else if (m.lead)
     m.on_member_wish(now, m.settings.node, wish);

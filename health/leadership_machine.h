@@ -6,6 +6,7 @@
 //   election.cpp    the loss of a leader; ballots; the winner
 //   membership.cpp  the first ballot of all; voters that join, leave or have lost their state
 //   members.cpp     members that an operator takes out, and lets in again
+//   lost_voters.cpp voters that an operator gives up; eras
 //   hand_over.cpp   planned hand-overs, and an operator's word
 //   placing.cpp     the primary moves to where it is preferred (placement.h)
 //   primary_region.cpp  the votes and the primary move to the region that an operator names
@@ -35,6 +36,7 @@
 #include "conf/instant.h"
 #include "conf/split_epoch.h"
 #include "health/choice.h"
+#include "health/era.h"
 #include "health/leadership.h"
 #include "health/round_trip.h"
 #include "health/split_history.h"
@@ -78,14 +80,14 @@ struct Leadership::Machine {
     std::optional<Grant> grant;
     Instant granted{};  // when that was asked
     Instant heard{};
-    RoundTrip round_trip;  // of its grants
+    RoundTrip round_trip;         // of its grants
     Instant hastened = kLongAgo;  // was last written to out of turn
     bool refuses = false;
     // A boot that has lost its state, and since when that is known here.
     std::uint64_t forgetful_boot = 0;
     Instant forgetful_since{};
     std::uint64_t readmitted = 0;
-    bool forgetful = false;  // so it said when it was last asked for the leader
+    bool forgetful = false;              // so it said when it was last asked for the leader
     std::vector<std::string> unreached;  // by it, as it has said
     Instant unreached_until{};
   };
@@ -108,6 +110,7 @@ struct Leadership::Machine {
   std::string copying_run_id;  // of a Redis that was intact until a copy began
   bool copied_nearby = false;  // ... of another replica's Redis
   Position leader_at;          // the last offset that a leader told of, and its epoch
+  Instant leader_heard{};      // ... and when
   std::uint64_t random = 0;
   Instant last_now;
 
@@ -116,7 +119,7 @@ struct Leadership::Machine {
   struct Held {
     std::uint64_t epoch = 0;
     Instant until{};
-  } held;            // the lease granted to state.leader
+  } held;  // the lease granted to state.leader
   std::uint64_t pledged_epoch = 0;
   bool is_pledged() const { return pledged_epoch != 0 && pledged_epoch == state.promised; }
   struct BootLeft {  // a former life of this epoch's leader
@@ -228,7 +231,7 @@ struct Leadership::Machine {
     std::uint64_t released = 0;
     bool bootstrap = false;
     std::string preferred, forced;
-    bool by_hand = false;  // an operator has asked for the hand-over to `preferred`
+    bool by_hand = false;   // an operator has asked for the hand-over to `preferred`
     bool restores = false;  // `forced` wins only if it still holds the backup
     Electorate electorate;
     Instant since{};
@@ -310,6 +313,20 @@ struct Leadership::Machine {
     std::uint64_t joined = 0;         // the split's epoch that its Redis may follow
   } side;
 
+  // --- a survivor of lost voters ---
+
+  struct Surveyed {
+    ProbeReply reply;
+    Instant at{};
+  };
+  struct Survey {
+    Instant since = kLongAgo, asked = kLongAgo;
+    std::map<std::string, Surveyed, std::less<>> answers;  // this node's own, too
+    std::uint64_t granted_wish = 0;                        // that began this era
+    Instant granted_at{};
+  } survey;
+  Instant next_era_news = kLongAgo;
+
   // --- what comes out ---
 
   std::string why;  // of the last failure, or of waiting
@@ -351,7 +368,12 @@ struct Leadership::Machine {
   void send(std::string_view to, GroupMessage message);
   void event(std::string name, std::string text);
   Duration jitter(Duration most);
-  void see(std::uint64_t epoch) { highest = std::max(highest, epoch); }
+  std::uint64_t era() const { return era_of(state.promised); }
+  // Voters that were given up must not outbid those that have replaced them (I1).
+  bool is_beyond_era(std::uint64_t epoch) const { return in_group() && era_of(epoch) > era(); }
+  void see(std::uint64_t epoch) {
+    if (!is_beyond_era(epoch)) highest = std::max(highest, epoch);
+  }
   RedisOrder wanted_order(Instant now);
   // Voters without a Redis, as far as is known, and those with one.
   std::vector<std::string> witnesses_of(const Electorate& electorate) const;
@@ -441,6 +463,7 @@ struct Leadership::Machine {
   void watch_intactness();
   bool may_adopt();
   bool spares_redis() const;
+  ProbeReply reply_to(Instant now, std::string_view from, const Probe& probe) const;
   void on_probe(Instant now, std::string_view from, const Probe& probe);
   void on_prepare(Instant now, std::string_view from, const Prepare& prepare);
   std::optional<Reject> objection(Instant now, std::string_view from, const Prepare& prepare) const;
@@ -510,6 +533,20 @@ struct Leadership::Machine {
   void answer_wished(WishStanding standing, const std::string& text);
   void answer_wish(std::string_view by, WishResult result);
   std::string taken_out() const;
+
+  // --- lost_voters.cpp ---
+
+  using NodeSet = std::set<std::string>;
+  void on_loss_wish(Instant now, const Wish& wish);
+  Objection find_lost(std::string_view names, NodeSet& lost) const;
+  void ask_survivors(Instant now);
+  Objection objection_to_loss(Instant now, const NodeSet& lost) const;
+  // Fills `next`, and `outlook` for the operator.
+  Objection choose_survivors(Instant now, Electorate& next, std::string& outlook) const;
+  void enter_era(Instant now, const Electorate& electorate);
+  // Enters the era that `message` tells of, if that is a later one. False: it is to be dropped.
+  bool meets_era(Instant now, std::string_view from, const GroupMessage& message);
+  void era_progress(Instant now);
 
   // --- placing.cpp ---
 

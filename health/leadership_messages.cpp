@@ -140,6 +140,7 @@ void fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.forgetful);
     if (codec.more()) codec(m.founding);
     if (codec.more()) codec(m.restarted);
+    if (codec.more()) codec(m.leader_at.epoch), codec(m.leader_at.offset), codec(m.leader_heard_ms);
   } else if constexpr (kIs<M, Prepare>) {
     codec(m.epoch), codec(m.released), codec(m.forced), codec(m.bootstrap);
     electorate_fields(codec, m.electorate), removed_fields(codec, m.electorate);
@@ -183,6 +184,8 @@ void fields(Codec& codec, M& m) {
     codec(m.primary), codec(m.founding);
   } else if constexpr (kIs<M, SplitRenew>) {
     fields(codec, m.renew);
+  } else if constexpr (kIs<M, NewEra>) {
+    codec(m.founding), electorate_fields(codec, m.electorate), removed_fields(codec, m.electorate);
   } else if constexpr (kIs<M, Unreached>) {
     codec.list(m.nodes, kVotersMax,
                [](auto& inner, auto& node) { inner.name(node, kNameBytesMax); });

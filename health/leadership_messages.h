@@ -97,7 +97,9 @@ struct ProbeReply {
   std::string why;         // for an asker without a vote: why there is no leader
   bool forgetful = false;  // it has lost its state, and promises nothing
   std::uint32_t founding = 0;
-  bool restarted = false;  // its Redis: as in a Promise
+  bool restarted = false;             // its Redis: as in a Promise
+  Position leader_at = {};            // likewise
+  std::uint64_t leader_heard_ms = 0;  // how long ago that was
 
   friend bool operator==(const ProbeReply&, const ProbeReply&) = default;
 };
@@ -136,7 +138,7 @@ struct Promise {
   Position appended;
   // 1 + the bytes that a split wrote behind `position`; 0: its history does not end in a split.
   std::uint64_t apart = 0;
-  bool restored = false;  // its Redis holds a backup that an operator is restoring
+  bool restored = false;       // its Redis holds a backup that an operator is restoring
   Provenance provenance = {};  // of a node that is in no group yet
 
   friend bool operator==(const Promise&, const Promise&) = default;
@@ -187,6 +189,8 @@ struct Wish {
   // kMove: `node` is to be the primary region; kMoveToFewer: even if fewer members vote then. Both
   // are done when a majority knows; kAwaitMove when the votes and the primary are there.
   // kResetRegion: cluster.voter is to decide again.
+  // kLose: what if the nodes or regions in `node`, with spaces between them, were given up?
+  // kLoseConfirmed: they are. Both are for the node that is asked, and are never sent.
   enum class Kind : std::uint8_t {
     kSwitchOver,
     kForce,
@@ -197,12 +201,15 @@ struct Wish {
     kMoveToFewer,
     kAwaitMove,
     kResetRegion,
+    kLose,
+    kLoseConfirmed,
   };
   Kind kind = Kind::kSwitchOver;
   std::uint64_t id = 0;  // of a change of members: the same when it is asked again
   std::string node;      // empty: the best one
 
   bool is_about_region() const { return kind >= Kind::kMove && kind <= Kind::kResetRegion; }
+  bool gives_up_voters() const { return kind == Kind::kLose || kind == Kind::kLoseConfirmed; }
   friend bool operator==(const Wish&, const Wish&) = default;
 };
 
@@ -215,6 +222,10 @@ enum class WishStanding : std::uint8_t {
   kAlready,  // it was so before; nothing was changed
   kNotYet,   // nobody can say at this moment: ask again
 };
+
+// How the answer to Wish::Kind::kLose begins, if nothing speaks against it. What would happen
+// follows.
+inline constexpr std::string_view kNotConfirmed = "not confirmed, so nothing was changed: ";
 
 struct WishResult {
   std::uint64_t id = 0;
@@ -281,11 +292,18 @@ struct HasOffset {
   friend bool operator==(const HasOffset&, const HasOffset&) = default;
 };
 
+// An operator has given up the voters that the receiver knows (lost_voters.md).
+struct NewEra {
+  Electorate electorate;
+  std::uint32_t founding = 0;
+
+  friend bool operator==(const NewEra&, const NewEra&) = default;
+};
+
 // A release refuses kinds that it does not know, and nothing else.
-using GroupMessage =
-    std::variant<Renew, Grant, Refuse, Probe, ProbeReply, Prepare, Promise, Reject, Elected, Wish,
-                 WishResult, BallotOver, TellApplied, HasApplied, Claim, SplitRenew, Unreached,
-                 AskOffset, HasOffset>;
+using GroupMessage = std::variant<Renew, Grant, Refuse, Probe, ProbeReply, Prepare, Promise, Reject,
+                                  Elected, Wish, WishResult, BallotOver, TellApplied, HasApplied,
+                                  Claim, SplitRenew, Unreached, AskOffset, HasOffset, NewEra>;
 
 std::string encode(const GroupMessage& message);
 // Whether it can be encoded: all that a Renew may say at once does not always fit.

@@ -351,7 +351,10 @@ bool Leadership::Machine::learn(Instant now, std::string_view from, const Renew&
   news.offset = renew.offset;
   news.quorum_copies = renew.quorum_copies;
   take_source(now, renew);
-  if (renew.ready && !in_split()) leader_at = {renew.epoch, renew.offset};
+  if (renew.ready && !in_split()) {
+    leader_at = {renew.epoch, renew.offset};
+    leader_heard = now;
+  }
   return true;
 }
 

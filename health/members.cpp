@@ -51,11 +51,10 @@ Leadership::Machine::Objection Leadership::Machine::objection_to(Instant now,
   if (ordinal && pods.replicas != 0 &&
       (wish.kind == Wish::Kind::kAdd ? *ordinal >= pods.replicas && is_out && alive(wish.node)
                                      : *ordinal < pods.replicas && !is_out)) {
-    return {
-        WishStanding::kRefused,
-        "the StatefulSet " + settings.stateful_set + " has " + std::to_string(pods.replicas) +
-            " replicas, and that says whether " + wish.node +
-            " is a member: change replicas instead"};
+    return {WishStanding::kRefused, "the StatefulSet " + settings.stateful_set + " has " +
+                                        std::to_string(pods.replicas) +
+                                        " replicas, and that says whether " + wish.node +
+                                        " is a member: change replicas instead"};
   }
   return wish.kind == Wish::Kind::kAdd ? objection_to_add(wish.node)
                                        : objection_to_removal(now, wish.node);

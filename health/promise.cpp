@@ -104,6 +104,11 @@ Duration Leadership::Machine::busy(Instant now, std::string_view asker,
 
 void Leadership::Machine::on_probe(Instant now, std::string_view from, const Probe& probe) {
   see(probe.epoch);
+  send(from, reply_to(now, from, probe));
+}
+
+ProbeReply Leadership::Machine::reply_to(Instant now, std::string_view from,
+                                         const Probe& probe) const {
   ProbeReply reply;
   reply.epoch = probe.epoch;
   reply.accepted = state.accepted;
@@ -119,11 +124,14 @@ void Leadership::Machine::on_probe(Instant now, std::string_view from, const Pro
     reply.position = base_of(history(), own_position().value_or(Position{}));
   reply.unplaced = holds_unplaced();
   reply.restarted = settings.has_redis && restarted();
+  reply.leader_at = leader_at;
+  if (leader_at != Position{})
+    reply.leader_heard_ms = static_cast<std::uint64_t>((now - leader_heard).ms);
   if (!state.electorate.has(from)) {
     const GroupView seen = present_view(now);
     if (seen.leader.empty()) reply.why = seen.why.substr(0, kReasonBytesMax);
   }
-  send(from, reply);
+  return reply;
 }
 
 std::optional<Reject> Leadership::Machine::objection(Instant now, std::string_view from,

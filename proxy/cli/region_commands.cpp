@@ -21,12 +21,31 @@ void add_region_move(Commands& commands) {
   });
 }
 
+void add_region_lost(Commands& commands) {
+  Command& command = commands.add(
+      "region lost", "Go on without voters that are lost for good; writes may be lost");
+  command.examples = {"region lost eu", "region lost eu-1 eu-2 --yes"};
+  command.notes =
+      "Ask a member that has survived. It says what may be missing, and then asks whether to go "
+      "on.";
+  auto& names = command.keep<std::vector<std::string>>();
+  auto& confirmed = command.keep<bool>();
+  command.list("", "NAME", "A region or a node that is lost", names).required().not_empty();
+  command.flag("--yes", "Do not ask", confirmed);
+  ask_node(command, [&](const std::string& address) {
+    std::string all;
+    for (const std::string& name : names) all.append(all.empty() ? "" : " ").append(name);
+    return run_region_lost(address, all, confirmed);
+  });
+}
+
 }  // namespace
 
 void add_region_commands(Commands& commands) {
   Command& region = commands.add("region", "Change the primary region");
   region.examples = {"region move us"};
   add_region_move(commands);
+  add_region_lost(commands);
 
   Command& reset =
       commands.add("region reset", "Let each member's cluster.voter say again whether it votes");

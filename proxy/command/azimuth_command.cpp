@@ -7,6 +7,7 @@
 #include "proxy/command/ask_all.h"
 #include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
+#include "proxy/command/region_wish.h"
 #include "router/slots.h"
 #include "session/reply_writer.h"
 #include "session/strict_integer.h"
@@ -245,19 +246,13 @@ constexpr std::string_view kHelp[] = {
     "    Lets a node that was taken out in again. A new one joins by itself.",
     "REGION MOVE <region> [FEWER-VOTERS]",
     "    Moves the votes and the primary to that region's members; answers when it is done.",
+    "REGION LOST <region or node> ... [YES]",
+    "    Says what may be missing without those voters; with YES the others go on without them.",
     "REGION RESET",
     "    Lets each member's cluster.voter say again whether it votes.",
     "HELP",
     "    This text.",
 };
-
-// What AZIMUTH REGION asks for; nothing if its words are wrong.
-std::optional<Wish::Kind> region_wish(std::span<const std::string_view> args) {
-  if (args.size() == 3 && same_word(args[2], "reset")) return Wish::Kind::kResetRegion;
-  if (args.size() < 4 || !same_word(args[2], "move")) return std::nullopt;
-  if (args.size() == 5 && same_word(args[4], "fewer-voters")) return Wish::Kind::kMoveToFewer;
-  return args.size() == 4 ? std::optional(Wish::Kind::kMove) : std::nullopt;
-}
 
 // True for the subcommands that Redis's ACL must allow first (session/permission.h).
 bool needs_right(std::span<const std::string_view> args) {
@@ -356,8 +351,8 @@ void perform_group_wish(Worker& worker, Client& client, std::span<const std::str
     kind = same_word(args[2], "add") ? Wish::Kind::kAdd : Wish::Kind::kRemove;
   std::string node(args.size() > 2 ? args.back() : std::string_view());
   if (const auto wish = same_word(args[1], "region") ? region_wish(args) : std::nullopt) {
-    kind = *wish;
-    node = args.size() > 3 ? args[3] : std::string_view();
+    kind = wish->kind;
+    node = wish->node;
   }
   client.wait = Wait::kAnswer;
   const auto tell = [&worker, ref = client.self](const std::string& why_not) {

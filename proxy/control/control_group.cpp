@@ -35,6 +35,9 @@ const char* name_of(Wish::Kind kind) {
       return "region_move";
     case Wish::Kind::kResetRegion:
       return "region_reset";
+    case Wish::Kind::kLose:
+    case Wish::Kind::kLoseConfirmed:
+      return "region_lost";
     case Wish::Kind::kRestore:
       break;
   }
@@ -204,7 +207,7 @@ void Control::step_down() {
 void Control::ask_group(Wish::Kind kind, const std::string& node, const Wishes::Answer& answer) {
   const char* const what = name_of(kind);
   const bool members = kind == Wish::Kind::kRemove || kind == Wish::Kind::kAdd;
-  const char* const key = members ? "node" : "to";
+  const char* const key = members || Wish{kind, 0, {}}.gives_up_voters() ? "node" : "to";
   log_info(what, {{key, node}});
   const auto told = [what, key, node, answer](const std::string& why_not) {
     if (!why_not.empty()) {
@@ -228,6 +231,8 @@ void Control::ask_group(Wish::Kind kind, const std::string& node, const Wishes::
     case Wish::Kind::kMoveToFewer:
     case Wish::Kind::kAwaitMove:
     case Wish::Kind::kResetRegion:
+    case Wish::Kind::kLose:
+    case Wish::Kind::kLoseConfirmed:
       return group_->change_members(kind, node, told);
     case Wish::Kind::kRestore:
       return told("a restore needs a file");
@@ -246,7 +251,8 @@ void Control::take_over(std::string_view query, const Wishes::Answer& answer) {
 }
 
 // What POST asks for: /switchover[?to=NODE], /elect?force=NODE, /member?remove=NODE or ?add=NODE,
-// /region?move=REGION[&fewer_voters=yes] or ?reset=yes, /align, /takeover.
+// /region?move=REGION[&fewer_voters=yes] or ?lost=NAMES[&confirmed=yes] or ?reset=yes, /align,
+// /takeover.
 std::optional<AdminResponse> Control::admin_action(std::string_view path, std::string_view query) {
   using Kind = Wish::Kind;
   Kind kind = Kind::kSwitchOver;
@@ -262,12 +268,15 @@ std::optional<AdminResponse> Control::admin_action(std::string_view path, std::s
     kind = node.empty() ? Kind::kRemove : Kind::kAdd;
     if (node.empty()) node = query_value(query, "remove");
     if (node.empty()) return text_page(400, "POST /member?remove=NODE, or /member?add=NODE");
+  } else if (path == "/region" && !query_value(query, "lost").empty()) {
+    node = query_value(query, "lost");
+    kind = query_value(query, "confirmed") == "yes" ? Kind::kLoseConfirmed : Kind::kLose;
   } else if (path == "/region") {
     node = query_value(query, "move");
     kind = query_value(query, "fewer_voters") == "yes" ? Kind::kMoveToFewer : Kind::kMove;
     if (node.empty()) kind = Kind::kResetRegion;
     if (node.empty() && query_value(query, "reset") != "yes")
-      return text_page(400, "POST /region?move=REGION, or /region?reset=yes");
+      return text_page(400, "POST /region?move=REGION, /region?lost=NAMES, or /region?reset=yes");
   } else if (path != "/align" && path != "/takeover") {
     return std::nullopt;
   }

@@ -13,6 +13,7 @@
 
 #include "conf/settings_url.h"
 #include "conf/url.h"
+#include "health/leadership_messages.h"
 #include "proxy/control/admin_login.h"
 #include "proxy/control/brief_question.h"
 #include "proxy/control/status.h"
@@ -111,19 +112,24 @@ std::string percent_encoded(std::string_view text) {
 using TakeStatus = std::function<void(const Json& status)>;
 
 // Asks for something, and looks at /status until that is done or refused. `print_steps` sees each
-// look.
+// look. `refusal` takes the reason of a refusal, which is then not printed.
 int run_wish(const char* command, const std::string& address, const std::string& target,
              const TakeStatus& print_done, const TakeStatus& print_steps = {},
-             uint32_t timeout_ms = kWishTimeoutMs) {
+             uint32_t timeout_ms = kWishTimeoutMs, std::string* refusal = nullptr) {
   const auto node = asking(command, address);
   if (!node) return 2;
+  const auto refused = [&](const std::string& why) {
+    if (refusal == nullptr) return node->no(why);
+    *refusal = why;
+    return 1;
+  };
   const auto asked = http_request(node->endpoint, "POST", target, kTimeoutMs);
   if (!asked.ok()) return node->no_answer(asked.error().message);
   if (asked->status == 401) return node->no(why_unauthorized());
   std::string body = asked->body;
   while (body.ends_with('\n')) body.pop_back();
   if (asked->status == 405) return node->no("that node runs an older azimuth, which cannot do it");
-  if (asked->status != 202) return node->no(body);
+  if (asked->status != 202) return refused(body);
   const std::string wish = body.substr(body.rfind(' ') + 1);
   const auto deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
   while (Clock::now() < deadline) {
@@ -136,7 +142,7 @@ int run_wish(const char* command, const std::string& address, const std::string&
       print_done(status);
       return std::fflush(stdout) == 0 ? 0 : 1;
     }
-    if (how.starts_with(kWishRefused)) return node->no(how.substr(kWishRefused.size()));
+    if (how.starts_with(kWishRefused)) return refused(how.substr(kWishRefused.size()));
     if (how == "-") return node->no("it was started anew meanwhile; azimuth status shows what is");
     ::usleep(kWishPollUs);
   }
@@ -224,6 +230,26 @@ int run_region_move(const std::string& address, const std::string& region, bool 
   return run_wish(
       "region", address, target, print_done,
       [&](const Json& status) { print_move_steps(seen, status); }, kMoveTimeoutMs);
+}
+
+int run_region_lost(const std::string& address, const std::string& names, bool confirmed) {
+  const auto node = asking("region", address);
+  if (!node) return 2;
+  const std::string target = "/region?lost=" + percent_encoded(names);
+  std::string outlook;
+  const int code = run_wish("region", address, target, print_primary, {}, kWishTimeoutMs, &outlook);
+  if (outlook.empty()) return code;
+  if (!outlook.starts_with(kNotConfirmed)) return node->no(outlook);
+  std::puts(without_controls(outlook.substr(kNotConfirmed.size())).c_str());
+  std::fflush(stdout);
+  if (!confirmed) {
+    if (::isatty(STDIN_FILENO) != 1) return node->no("nothing was changed; --yes goes on");
+    std::fputs("Go on without them? Type yes: ", stderr);
+    char typed[8] = {};
+    if (std::fgets(typed, sizeof typed, stdin) == nullptr || std::string_view(typed) != "yes\n")
+      return node->no("nothing was changed");
+  }
+  return run_wish("region", address, target + "&confirmed=yes", print_primary);
 }
 
 int run_region_reset(const std::string& address) {

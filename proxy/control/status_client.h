@@ -48,6 +48,9 @@ int run_member_change(const std::string& address, bool add, const std::string& n
 int run_region_move(const std::string& address, const std::string& region, bool fewer_voters);
 // `azimuth region reset`, alike: 0 when a majority knows.
 int run_region_reset(const std::string& address);
+// `azimuth region lost`, alike: `names` have spaces between them. It prints what may be missing
+// and, unless `confirmed`, asks on the terminal. 0 when the survivors have a primary.
+int run_region_lost(const std::string& address, const std::string& names, bool confirmed);
 // `azimuth align`, alike: 0 when all members have the primary's users and settings.
 int run_align(const std::string& address);
 // `azimuth takeover`, alike: 0 when the cluster has its first primary.

@@ -52,6 +52,8 @@ void Group::force(const std::string& node, Wishes::Answer answer) {
 void Group::change_members(Wish::Kind kind, const std::string& node, MemberWishes::Answer answer) {
   const Instant now = clock_now();
   const Wish wish{kind, random() | 1, node};
+  if (wish.gives_up_voters() && is_sidecar())
+    return answer("this node is a sidecar: ask a member that has survived");
   // An older primary would not even answer.
   const NodeRecord* const primary = gossip_.find(published_.leader);
   if (wish.is_about_region() && primary != nullptr && !primary->knows_regions) {

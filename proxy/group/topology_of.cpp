@@ -86,6 +86,18 @@ std::string role_of(const GroupSight& sight) {
   return sight.view.leading && is_primary(sight.view, sight.self.id) ? "primary" : "replica";
 }
 
+// A suspect in another region is declared dead only after many seconds. It has the benefit of the
+// doubt only as a follower of a primary that is itself above suspicion.
+bool is_shown_alive(const GroupSight& sight, const NodeRecord& record) {
+  if (&record == &sight.self || record.status == NodeStatus::kAlive) return true;
+  const std::string& leader = sight.view.leader;
+  const auto leads = [&](const NodeRecord* each) {
+    return each->id == leader && each->status == NodeStatus::kAlive;
+  };
+  return lives(record) && record.epoch == sight.view.epoch &&
+         (leader == sight.self.id || std::ranges::any_of(sight.others, leads));
+}
+
 MemberStatus member_status(const GroupSight& sight, const NodeRecord& record) {
   const bool primary = is_primary(sight.view, record.id);
   MemberStatus member;
@@ -95,7 +107,7 @@ MemberStatus member_status(const GroupSight& sight, const NodeRecord& record) {
   // Its own lease may have run out before the others have noticed.
   const bool own = &record == &sight.self;
   member.role = own ? role_of(sight) : primary ? "primary" : "replica";
-  member.alive = own || lives(record);
+  member.alive = is_shown_alive(sight, record);
   member.ready =
       member.alive && record.redis_ready && (member.role == "primary" || is_in_sync(sight, record));
   member.position = {record.epoch, record.offset};
@@ -335,7 +347,7 @@ void describe(const GroupSight& sight, NodeReport& report) {
       report.members.push_back(member_status(sight, *record));
     } else if (record->wants_vote) {
       cluster.witnesses.push_back(
-          {record->id, record->zone, record->region, record == &sight.self || lives(*record)});
+          {record->id, record->zone, record->region, is_shown_alive(sight, *record)});
     } else if (record != &sight.self && lives(*record)) {
       ++cluster.sidecars;
     }

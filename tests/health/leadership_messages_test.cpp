@@ -21,12 +21,13 @@ Electorate largest_electorate() {
 // appended.
 const std::map<std::size_t, std::set<std::size_t>> kAppended{{0, {5, 4, 2, 1}},
                                                              {1, {10, 9, 5, 3, 2}},
-                                                             {4, {7, 5, 4, 3, 2, 1}},
+                                                             {4, {10, 8, 7, 6, 5, 4, 3}},
                                                              {5, {2, 1}},
                                                              {6, {6, 7, 8, 11, 12, 13, 14}},
                                                              {8, {3, 2, 1}},
                                                              {10, {1}},
-                                                             {15, {5, 4, 2, 1}}};
+                                                             {15, {5, 4, 2, 1}},
+                                                             {19, {1}}};
 
 std::vector<GroupMessage> one_of_each() {
   Renew renew{UINT64_MAX, UINT64_MAX, UINT64_MAX, UINT64_MAX, true, UINT64_MAX,
@@ -64,7 +65,8 @@ std::vector<GroupMessage> one_of_each() {
           SplitRenew{renew},
           Unreached{largest_electorate().voters},
           AskOffset{UINT64_MAX},
-          HasOffset{77, {8, UINT64_MAX}}};
+          HasOffset{77, {8, UINT64_MAX}},
+          NewEra{largest_electorate(), UINT32_MAX}};
 }
 
 }  // namespace

@@ -559,6 +559,15 @@ TEST_CASE("a sidecar is no member, and has none of its own") {
   CHECK(report.primary == "b1");
 }
 
+TEST_CASE("/status shows a suspect as alive only beside a primary that is above suspicion") {
+  Scene scene;
+  scene.c1.status = NodeStatus::kSuspect;
+  CHECK(scene.report().members[2].alive);
+  scene.b1.status = NodeStatus::kSuspect;
+  CHECK_FALSE(scene.report().members[1].alive);
+  CHECK_FALSE(scene.report().members[2].alive);
+}
+
 TEST_CASE("/status tells members, witnesses and voters that nobody has seen") {
   Scene scene;
   scene.c1.status = NodeStatus::kDead;

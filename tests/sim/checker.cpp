@@ -1,6 +1,7 @@
 #include "tests/sim/checker.h"
 
 #include "conf/split_epoch.h"
+#include "health/era.h"
 #include "tests/sim/world.h"
 
 namespace azimuth::sim {
@@ -119,6 +120,7 @@ void Checker::on_turn(std::size_t index) {
   for (std::size_t other = 0; other < world_.size(); ++other) {
     if (other == index || !world_.node(other).running()) continue;
     if (is_split_epoch(world_.node(other).view().epoch)) continue;
+    if (era_of(world_.node(other).view().epoch) != era_of(view.epoch)) continue;
     if (world_.node(other).lease_holds(world_.node(other).view().epoch)) {
       world_.fail(index, "I2", "its lease lives beside that of " + world_.node(other).setup().id);
     }
@@ -172,7 +174,7 @@ void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
   for (WriteId id = 1; id < writes_.size(); ++id) {
     Write& write = writes_[id];
     write.carried |= redis->data().holds(id) && epoch > write.epoch;
-    if (redis->data().holds(id) || write.forgiven) continue;
+    if (redis->data().holds(id) || write.forgiven || era_of(write.epoch) > era_of(epoch)) continue;
     if (write.quorum_acked && intact_holder(write, id, world_.node(index).view().electorate)) {
       return world_.fail(index, "I3",
                          "leads epoch " + std::to_string(epoch) + " without quorum write " +
@@ -242,6 +244,7 @@ void Checker::on_acked(std::size_t node, WriteId id, bool quorum) {
   // (What was carried on, and is lost since, was lost with the memory of all that held it.)
   const bool later = !ready_.empty() && *ready_.rbegin() > write.epoch;
   if (!later || newest_.holds(id) || write.carried) return;
+  if (era_of(write.epoch) < era_of(*ready_.rbegin())) return;  // its voters were given up
   world_.fail(node, "I3",
               "acknowledges quorum write " + std::to_string(id) + " of epoch " +
                   std::to_string(write.epoch) + ", which the leader of epoch " +

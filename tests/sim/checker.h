@@ -3,8 +3,8 @@
 //
 //   I1  one leader an epoch; epochs grow; what was promised is on the disk before it is said
 //   I2  no write reaches a Redis without the lease, and none is opened for writes without it;
-//       no two leases of majorities live at one true instant
-//   I3  what was acknowledged with `quorum` is in every later primary of a majority
+//       no two leases of majorities live at one true instant in one era (health/era.h)
+//   I3  what was acknowledged with `quorum` is in every later primary of a majority, in its era
 //   I4  no read shows a session less than it must see (history.h)
 //   I4  ... and tunnels of one epoch make no ring, in which all would be connected and stale
 //   I5  no full sync from a lineage that is no leader's; none wipes a quorum write

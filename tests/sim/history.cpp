@@ -29,7 +29,7 @@ void History::on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
   made.epoch = epoch;
   made.depth = version(made.before).depth + 1;
   // (Of a leader whose epoch is over, nobody will read it.)
-  if (begins_.empty() || begins_.rbegin()->first <= epoch || world_.plan.splits) {
+  if (begins_.empty() || begins_.rbegin()->first <= epoch || world_.plan.has_sides()) {
     truth_[key].emplace_back(world_.scheduler.now(), id);
   }
   const auto sent = sent_.find(id);
@@ -47,7 +47,7 @@ void History::on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
 
 void History::on_leader(std::uint64_t epoch, const DataSet& data) {
   begins_[epoch] = data;
-  if (begins_.rbegin()->first != epoch || world_.plan.splits) return;
+  if (begins_.rbegin()->first != epoch || world_.plan.has_sides()) return;
   for (auto& versions : truth_) {
     while (!versions.empty() && !data.holds(versions.back().second)) versions.pop_back();
   }
@@ -85,8 +85,8 @@ WriteId History::missing(std::size_t machine, WriteId value, Known& known, std::
   if (!at_least(value, known.written[key])) return known.written[key];
   if (at_least(value, known.read[key])) return 0;
   // In a split, the newest epoch may be another side's.
-  auto newest =
-      world_.plan.splits ? begins_.upper_bound(world_.node(machine).view().epoch) : begins_.end();
+  auto newest = world_.plan.has_sides() ? begins_.upper_bound(world_.node(machine).view().epoch)
+                                        : begins_.end();
   if (newest == begins_.begin() || !cut_back(known.read, (--newest)->first)) return known.read[key];
   ++lost_reads_;
   return at_least(value, known.read[key]) ? 0 : known.read[key];
@@ -99,7 +99,7 @@ void History::on_bounded_read(std::size_t machine, std::size_t key, WriteId valu
   const auto& versions = truth_[key];
   auto due = versions.rbegin();
   const auto of_other_side = [&](WriteId id) {
-    return world_.plan.splits && version(id).epoch != world_.node(machine).view().epoch;
+    return world_.plan.has_sides() && version(id).epoch != world_.node(machine).view().epoch;
   };
   while (due != versions.rend() && (due->first > invoked - bound || of_other_side(due->second)))
     ++due;

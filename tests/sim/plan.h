@@ -45,7 +45,10 @@ struct Plan {
   bool changes_users = false;    // nodes share users and settings, and operators change them
   double disk_loss = 0;          // of the crashes of a machine
   bool splits = false;           // partition = "merge"
+  bool loses_region = false;     // an operator gives up voters, which may be alive
   const Scenario* scenario = nullptr;
+
+  bool has_sides() const { return splits || loses_region; }
 };
 
 // `nodes`: how many machines; 0: as the seed will have it.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "tests/sim/lost_scenarios.h"
 #include "tests/sim/member_scenarios.h"
 #include "tests/sim/region_scenarios.h"
 #include "tests/sim/split_scenarios.h"
@@ -376,6 +377,9 @@ const std::vector<Scenario>& scenarios() {
       {"side_fails_over", 5, with_splits, side_fails_over},
       {"cut_again_while_healing", 5, with_splits, cut_again_while_healing},
       {"chaos_with_splits", 0, chaos_with_splits, nullptr},
+      {"primary_region_dies", 6, three_vote_and_the_others_read_afar, primary_region_dies},
+      {"region_is_given_up_alive", 5, three_vote_and_the_others_read_afar,
+       region_is_given_up_alive},
       {"users_and_restarts", 4, with_users, users_and_restarts},
       {"one_lacks_a_user", 4, with_users, one_lacks_a_user},
       {"user_is_on_one_disk", 4, with_users, user_is_on_one_disk},
