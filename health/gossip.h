@@ -54,6 +54,7 @@ struct NodeRecord {
   bool hasty = false;           // by its clock keys expire before they do at the primary's Redis
   bool shares_config = false;   // its release keeps users and settings alike (health/config)
   bool outdated = false;        // its Redis may lack the cluster's latest users, and is not read
+  bool users_alike = false;     // the leader has found its Redis's users to be the primary's
   bool direct_clients = false;  // are connected to its Redis (direct_clients.h)
   bool sentinels = false;       // likewise
   bool members_differ = false;  // it leads, and has found members with other users or settings

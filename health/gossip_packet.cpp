@@ -29,6 +29,7 @@ constexpr Flag kFlags[] = {
     {128, &NodeRecord::hasty},
     {256, &NodeRecord::shares_config},
     {512, &NodeRecord::outdated},
+    {16777216, &NodeRecord::users_alike},
     {1024, &NodeRecord::members_differ},
     {2048, &NodeRecord::direct_clients},
     {4096, &NodeRecord::sentinels},

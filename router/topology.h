@@ -42,6 +42,8 @@ struct Member {
   // other words for the same (ZSCORE 0.1), or find keys expired that are there. Nor may it lack
   // a change of users (I12).
   bool answers_alike = true;
+  // The leader has found its users to be the primary's, so it may judge logins.
+  bool users_alike = false;
 
   friend bool operator==(const Member&, const Member&) = default;
 };

@@ -96,6 +96,10 @@ class ClusterConfig {
   bool may_lead() const;
   // While there is a primary, the local Redis may answer reads as a replica before this instant.
   Instant reads_until() const;
+  // The leader has last said that the local Redis has the primary's users, and gets every change.
+  bool users_alike() const {
+    return follows() && notice_ && notice_->users_alike && local_.why_no_users().empty();
+  }
   // The local Redis lacks some of the cluster's users, so others should rather be elected.
   bool reluctant() const { return local_.lacks_users(); }
   // With which azimuth logs in at Redis.
@@ -126,6 +130,7 @@ class ClusterConfig {
     Stamp stamp = {};         // of the change, once it is in the record
     Instant captured = {};    // ... and when
     Instant not_before = {};  // the earliest answer
+    bool opens_or_shuts = false;  // it changes the default user, which sidecars remember
   };
   // A request of this node's clients.
   struct Pending {

@@ -39,9 +39,15 @@ void ClusterConfig::send_notice(Instant now, const std::string& to, std::uint64_
                                 bool may_read) {
   follower(to).notice_at = now + kNoticeAgainAfter;
   const bool ready = gathered_ && store_.saved() == record().version();
+  const Follower& each = follower(to);
+  const auto is_of_user = [](const Name& name) { return name.kind == Kind::kUser; };
+  const bool users_alike = each.compared.first != 0 &&
+                           std::ranges::none_of(each.differences, is_of_user) &&
+                           why_alone().empty() && local_.why_no_users().empty() &&
+                           sight_.older_sidecar.empty();
   out_.datagrams.push_back(
       {to, encode(Datagram(Notice{sight_.view.epoch, asked_ms, ready, record().version(),
-                                  record().digest(), may_read, group_notes(now)}))});
+                                  record().digest(), may_read, group_notes(now), users_alike}))});
 }
 
 // Every change that was answered is on a majority's disks, and a voter that has reported in this

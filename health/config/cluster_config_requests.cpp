@@ -108,6 +108,11 @@ Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& reque
   }
   Job& job = found->second;
   job.expires = now + kJobTimeout;
+  // A sidecar may have asked a replica just before that applied the change.
+  if (job.opens_or_shuts && has_spread(now, job)) {
+    job.opens_or_shuts = false;
+    job.not_before = now + kLoginRuleExpires;
+  }
   if (job.stamp != Stamp{} && (now < job.not_before || !has_spread(now, job))) {
     return {Verdict::Kind::kWait, "no majority was seen to have it on disk"};
   }
@@ -199,7 +204,7 @@ void ClusterConfig::capture(Job& job, const LocalConfig::Values& values) {
     if (is_user(name) ? !local_.why_no_users().empty() : !value) continue;
     name == local_.own_user() ? capture_own_user(job, value) : order(name, value, true);
     if (is_user(name) && name.text == "default" && sight_.has_outsiders) {
-      job.not_before = now_ + kLoginRuleExpires;
+      job.opens_or_shuts = true;
     }
   }
   for (const Name& name : change.names) {

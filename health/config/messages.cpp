@@ -67,6 +67,7 @@ std::string encode(const Datagram& datagram) {
     out.number(notice->digest);
     out.boolean(notice->may_read);
     write_notes(out, notice->notes);
+    if (notice->users_alike) out.boolean(true);
   }
   return out.take();
 }
@@ -79,7 +80,8 @@ std::optional<Datagram> decode_datagram(std::string_view bytes) {
                    read_stamp(in), in.number(), read_notes(in), in.boolean()});
   }
   return if_read<Datagram>(in, Notice{in.number(), in.number(), in.boolean(), read_stamp(in),
-                                      in.number(), in.boolean(), read_notes(in)});
+                                      in.number(), in.boolean(), read_notes(in),
+                                      !in.at_end() && in.boolean()});
 }
 
 bool is_question(std::string_view bytes) { return bytes.starts_with(kQuestionPrefix); }

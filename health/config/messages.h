@@ -53,6 +53,7 @@ struct Notice {
   std::uint64_t digest = 0;
   bool may_read = false;  // the receiver may answer reads, for a time that counts from `asked_ms`
   std::vector<Note> notes;
+  bool users_alike = false;  // the receiver's users are the primary's; an older leader does not say
 };
 
 using Datagram = std::variant<Report, Notice>;

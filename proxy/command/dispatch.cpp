@@ -8,6 +8,7 @@
 #include "proxy/command/sentinel_command.h"
 #include "proxy/command/unfamiliar.h"
 #include "proxy/data/front.h"
+#include "proxy/data/nearby_upstream.h"
 #include "router/pose.h"
 #include "session/reply_writer.h"
 #include "session/words.h"
@@ -210,7 +211,7 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   Entry entry = entry_for(client, &row);
   entry.repeatable = true;
   worker.record_command(&row, CommandRoute::kReads);
-  await_reply(client, worker.backend().pool().shared(there, Role::kReads), entry, request.bytes,
+  await_reply(client, NearbyUpstream::for_session(worker.backend(), there), entry, request.bytes,
               finish_select, Topic::kSessionChange);
   return Step::kDone;
 }

@@ -4,6 +4,7 @@
 #include "proxy/command/permission.h"
 #include "proxy/command/unfamiliar.h"
 #include "proxy/data/canned.h"
+#include "proxy/data/nearby_upstream.h"
 #include "session/own_command.h"
 
 namespace azimuth {
@@ -28,6 +29,12 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   const bool quorum = worker.backend().wants_quorum(client);
   const bool strong = worker.backend().is_strong(client);
   if (quorum && (!reads || strong)) role = Role::kQuorum;
+  if (reads && row->place != Place::kAnywhere && worker.backend().clustered()) [[unlikely]] {
+    // Behind a request that is on its way to the primary, it goes there too.
+    const bool follows = client.inflight != 0 && !client.upstream->traits().at_replica;
+    Upstream* const near = follows ? nullptr : NearbyUpstream::find(worker.backend(), client, *row);
+    if (near != nullptr) return client.upstream == near || drained_or_wait(client) ? near : nullptr;
+  }
   const bool mixes = reads && more && client.mixed_credit != 0 && !quorum;
   if (counts_as_read && worker.backend().clustered() && !mixes) {
     Upstream* const replica = worker.backend().replica().choose(client, *row, size);

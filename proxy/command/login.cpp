@@ -1,5 +1,6 @@
 // AUTH, HELLO and RESET: the commands that change a client's user or protocol.
 #include "proxy/command/handlers.h"
+#include "proxy/data/nearby_upstream.h"
 #include "router/pose.h"
 #include "session/hello.h"
 #include "session/reply_writer.h"
@@ -39,7 +40,7 @@ void answer_login(Worker& worker, Client& client, std::string_view user, std::st
 Step ask_login(Worker& worker, Client& client, std::string_view bytes, Continuation then) {
   Entry entry = entry_on_behalf(client);
   entry.repeatable = true;  // logging in is idempotent
-  await_reply(client, worker.backend().pool().login_judge(), entry, bytes, then,
+  await_reply(client, NearbyUpstream::for_login(worker.backend()), entry, bytes, then,
               Topic::kSessionChange);
   return Step::kDone;
 }
@@ -63,6 +64,14 @@ void keep_database(Worker& worker, Client& client, std::string_view user) {
   client.keep_dedicated = true;
 }
 
+// A replica may have answered HELLO, but the client's commands reach the primary.
+std::string as_primary(Worker& worker, std::string reply) {
+  constexpr std::string_view kReplica = "\nrole\r\n$7\r\nreplica\r\n";
+  const size_t at = worker.process().link ? reply.find(kReplica) : std::string::npos;
+  if (at != std::string::npos) reply.replace(at, kReplica.size(), "\nrole\r\n$6\r\nmaster\r\n");
+  return reply;
+}
+
 // Handles HELLO's reply. If HELLO ran on the client's own connection, the session adopts its
 // effect.
 void finish_server_info(Worker& worker, Client& client, const std::string& reply) {
@@ -83,7 +92,7 @@ void finish_server_info(Worker& worker, Client& client, const std::string& reply
     }
   }
   const Pose pose = pose_of(worker.settings(), client.listener);
-  answer(worker, client, posed_hello(with_client_id(reply, "id", client.id), pose));
+  answer(worker, client, posed_hello(as_primary(worker, with_client_id(reply, "id", client.id)), pose));
 }
 
 Step hello_on_own(Client& client, const Request& request) {
@@ -105,7 +114,7 @@ void switch_protocol(Worker& worker, Client& client, const HelloRequest& hello) 
   worker.backend().pool().renew_identity(client);
   Entry entry = entry_on_behalf(client);
   entry.repeatable = true;
-  await_reply(client, worker.backend().pool().shared(*client.identity, Role::kReads), entry,
+  await_reply(client, NearbyUpstream::for_session(worker.backend(), *client.identity), entry,
               hello_again(client.session.protocol), finish_server_info, Topic::kSessionChange);
 }
 
@@ -165,6 +174,8 @@ void finish_auth(Worker& worker, Client& client, const std::string& reply) {
   Upstream& reads = worker.backend().pool().shared(*client.identity, Role::kReads);
   // Without a primary the local Redis has checked the password, and there is nothing to connect to.
   if (reads.ready() || worker.backend().topology().vacant()) return answer(worker, client, reply);
+  // A replica has checked it, and the connection to the primary is made meanwhile.
+  if (client.upstream->traits().at_replica) return answer(worker, client, reply);
   // Answer only when the new identity has a connection. The password may change right afterwards,
   // and a client that has logged in must stay logged in.
   Entry entry = entry_on_behalf(client);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "proxy/base/log.h"
+#include "proxy/data/nearby_upstream.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {
@@ -47,6 +48,7 @@ void Backend::close() {
 
 void Backend::on_tick(uint64_t now_ms) {
   listener_logins_.on_tick(now_ms);
+  NearbyUpstream::take_stranded(*this);
   pool_.on_tick(now_ms);
   refusals_.on_tick();
   measure_outage(now_ms);
@@ -158,7 +160,7 @@ void Backend::leave(Client& client) {
 
 void Backend::on_upstream_ready(Upstream& upstream) {
   pool_.connects().served_ms = worker_.now_ms();
-  if (upstream.role() == Role::kReplica) return;
+  if (upstream.traits().at_replica) return;
   Identity* const identity = upstream.identity();
   if (upstream.role() == Role::kAuth && identity == &pool_.default_identity()) login_.on_answered();
   if (target_.kind == TargetKind::kNone) return;  // the Redis that it has reached is no primary
@@ -202,7 +204,7 @@ uint64_t Backend::away_since_ms() const {
 
 // One connection may be lost long before the others, so the outage counts from the last of them.
 void Backend::measure_outage(uint64_t now_ms) {
-  const auto reaches = [](Upstream& each) { return each.ready() && each.role() != Role::kReplica; };
+  const auto reaches = [](Upstream& each) { return each.ready() && !each.traits().at_replica; };
   if (away_since_ms_ == 0 || pool_.any_of(reaches)) reached_ms_ = now_ms;
   const uint64_t away_ms = now_ms - std::max(away_since_ms_, reached_ms_);
   worker_.metrics().upstream_away_ms.set(static_cast<int64_t>(away_ms));
@@ -214,7 +216,7 @@ uint64_t Backend::stalled_since_ms() {
   uint64_t since_ms = holding_ ? hold_.since_ms : now_ms;
   if (away_since_ms_ != 0) since_ms = std::min(since_ms, std::max(away_since_ms_, reached_ms_));
   pool_.for_each([&](Upstream& each) {
-    if (!each.traits().shared || each.role() == Role::kReplica || each.paused()) return;
+    if (!each.traits().shared || each.traits().at_replica || each.paused()) return;
     since_ms = std::min(since_ms, now_ms - std::min<uint64_t>(now_ms, each.front_age_us() / 1000));
   });
   return since_ms;

@@ -48,7 +48,7 @@ ListenerLogin* Upstream::listener_login() const {
 
 // The requests are held as in an outage, but of this connection alone: Redis is there.
 void Upstream::await_secret(const std::string& why) {
-  if (role_ == Role::kReplica) return lost(why, true);
+  if (traits_.at_replica) return lost(why, true);
   worker_.metrics().upstream_connect_failures.add();
   disconnect();
   if (!connector_.down()) connector_.count_outage_from(worker_.now_ms());

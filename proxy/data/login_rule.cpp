@@ -3,12 +3,14 @@
 #include <utility>
 
 #include "proxy/data/canned.h"
+#include "proxy/data/nearby_upstream.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {
 namespace {
 
 constexpr uint64_t kAskEveryMs = 800;  // renews the answer before kAnswerMsMax expires it
+constexpr uint64_t kNearbyAgainMs = 100;
 
 }  // namespace
 
@@ -54,11 +56,32 @@ void LoginRule::begin(Client& client) {
 
 bool LoginRule::awaits(Client& client) {
   if (lets(client)) return false;
-  ask();
-  if (given_up_) return false;
+  if (!ask_nearby_now()) {
+    ask();
+    if (given_up_) return false;
+  }
   client.wait = Wait::kAnswer;
   waiting_.push_back(client.self);
   return true;
+}
+
+bool LoginRule::ask_nearby_now() {
+  if (worker_.now_ms() < nearby_again_ms_) return false;
+  NearbyUpstream* const judge =
+      NearbyUpstream::find(backend_, backend_.pool().default_identity(), Role::kNearbyLogin);
+  if (judge == nullptr) return false;
+  if (!judge->connector().opening()) judge->reconnect();
+  return judge->connector().opening();
+}
+
+void LoginRule::heard_nearby(bool open, uint64_t changes) {
+  adopt(open, changes);
+  tell_known();  // if users have changed since, they ask again
+}
+
+void LoginRule::on_nearby_lost() {
+  nearby_again_ms_ = worker_.now_ms() + kNearbyAgainMs;
+  tell_known();  // they ask the primary
 }
 
 // Asking means reconnecting as the default user. The connection rests between questions.
@@ -69,12 +92,16 @@ void LoginRule::ask() {
 }
 
 void LoginRule::heard(bool open) {
+  asking_ = false;
+  on_back();
+  adopt(open, changes_at_question_);
+}
+
+void LoginRule::adopt(bool open, uint64_t changes) {
   const bool first = heard_ms_ == 0;
   const bool changed = std::exchange(open_, open) != open;
   heard_ms_ = worker_.now_ms();
-  changes_at_answer_ = changes_at_question_;
-  asking_ = false;
-  on_back();
+  changes_at_answer_ = changes;
   if (!first && !changed) return;
   worker_.clients().for_each([&](Client& each) {
     if (each.identity->logged_in) return;

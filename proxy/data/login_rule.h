@@ -56,6 +56,13 @@ class LoginRule {
   void heard(bool open);
   // The handshake is over: waiting clients continue, or the question is repeated.
   void on_answered();
+  // Asks a replica of the region for the clients that wait.
+  void ask_nearby() {
+    if (!waiting_.empty()) ask_nearby_now();
+  }
+  // That replica's answer, to a question that was asked at `changes`; or it gives none.
+  void heard_nearby(bool open, uint64_t changes);
+  void on_nearby_lost();
   // Resumes all waiting clients, with or without a valid answer.
   void tell_known();
   // No answer is to be expected soon. Clients do not wait until on_back().
@@ -83,6 +90,8 @@ class LoginRule {
  private:
   LoginUpstream& asker();
   void ask();
+  bool ask_nearby_now();  // false: no replica may be asked
+  void adopt(bool open, uint64_t changes);
 
   static void set_why_shut(std::string why);
 
@@ -98,6 +107,7 @@ class LoginRule {
   uint64_t changes_at_answer_ = 0;
   uint64_t heard_ms_ = 0;  // 0: no valid answer
   uint64_t asked_ms_ = 0;
+  uint64_t nearby_again_ms_ = 0;
   std::vector<ClientRef> waiting_;
 };
 

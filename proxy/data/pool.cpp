@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "proxy/data/change_upstream.h"
+#include "proxy/data/nearby_upstream.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {
@@ -119,6 +120,8 @@ Upstream& Pool::make(Identity* identity, Role role, uint8_t seat) {
     fresh = std::make_unique<LoginUpstream>(backend_, identity);
   } else if (role == Role::kDedicated) {
     fresh = std::make_unique<DedicatedUpstream>(backend_, *identity);
+  } else if (role == Role::kNearby || role == Role::kNearbyLogin) {
+    fresh = std::make_unique<NearbyUpstream>(backend_, *identity, role);
   } else if (role == Role::kReplica) {
     auto replica = std::make_unique<ReplicaUpstream>(backend_, *identity, seat);
     backend_.replica().connections().push_back(replica.get());

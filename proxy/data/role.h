@@ -14,7 +14,17 @@
 namespace azimuth {
 
 // kReplica stays last: an identity has one such connection for each seat.
-enum class Role : uint8_t { kReads, kWrites, kScripts, kQuorum, kDedicated, kAuth, kReplica };
+enum class Role : uint8_t {
+  kReads,
+  kWrites,
+  kScripts,
+  kQuorum,
+  kDedicated,
+  kAuth,
+  kNearby,
+  kNearbyLogin,
+  kReplica,
+};
 
 struct RoleTraits {
   CommandRoute route = CommandRoute::kWrites;  // the label of its commands in the metrics
@@ -22,6 +32,7 @@ struct RoleTraits {
   bool leased = true;          // leads to the primary, and is only used under its lease (I2)
   bool quorum = false;         // every reply waits for the voters
   bool one_at_a_time = false;  // a request leaves only when the one before it is answered
+  bool at_replica = false;     // says nothing of the primary, and needs no hand-over
 
   bool reads_only() const { return route == CommandRoute::kReads; }
   bool shares_primary() const { return shared && leased; }
@@ -41,8 +52,12 @@ constexpr RoleTraits traits_of(Role role) {
     case Role::kAuth:
       // Redis 8.0.2 and Valkey 8.1.1 do not answer a failed AUTH behind a reply that has not left.
       return {.shared = false, .leased = false, .one_at_a_time = true};
+    case Role::kNearby:
+      return {.route = CommandRoute::kLocal, .leased = false, .at_replica = true};
+    case Role::kNearbyLogin:
+      return {.shared = false, .leased = false, .one_at_a_time = true, .at_replica = true};
     case Role::kReplica:
-      return {.route = CommandRoute::kReads, .leased = false};
+      return {.route = CommandRoute::kReads, .leased = false, .at_replica = true};
   }
   return {};
 }

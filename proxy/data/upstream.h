@@ -16,6 +16,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <set>
 #include <string>
@@ -78,6 +79,8 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   void send(const Entry& entry, const BlockRef& block, std::string_view bytes);
   // Queues a request that was refused, or that another connection has lost.
   void take_over(const Salvaged& request);
+  // Moves each request that is its client's only one to the connection that `taker` names, if any.
+  void give_away(const std::function<Upstream*(const Client&, const Entry&)>& taker);
   // Queues SCRIPT LOAD if Redis may have forgotten the script that the request `evalsha` names.
   // Waiting for NOSCRIPT and repeating the command would let later commands overtake it.
   void load_lost_script(std::string_view evalsha);

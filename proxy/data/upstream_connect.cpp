@@ -64,7 +64,7 @@ void Upstream::on_machine_gone() {
   // A connection that is not ready yet has its own deadline.
   if (path_.wire() != nullptr && ready()) lost("its machine does not answer any more", false);
   // It may have noticed the silence by itself, and its requests have waited since that began.
-  if (role_ != Role::kReplica) connector_.backdate_outage(backend_.away_since_ms());
+  if (!traits_.at_replica) connector_.backdate_outage(backend_.away_since_ms());
 }
 
 void Upstream::on_stream_open() {
@@ -118,7 +118,7 @@ void Upstream::start_handshake() {
   Stream* const stream = path_.stream();
   // A far node asks for the proof itself, and a replica proves itself in front of each batch.
   const bool near_primary =
-      stream == nullptr && role_ != Role::kReplica && backend_.target().kind == TargetKind::kNear;
+      stream == nullptr && !traits_.at_replica && backend_.target().kind == TargetKind::kNear;
   std::optional<RedisProof> proof;
   if (near_primary && (backend_.topology().provable || !worker_.process().lease.any_process())) {
     proof.emplace(worker_.settings().redis->username, worker_.settings().redis->password,
@@ -182,7 +182,7 @@ void Upstream::become_ready() {
     log_info("upstream_back", {{"after_ms", heard_ms_ - connector_.down_since_ms()}});
   }
   connector_.on_ready();
-  may_load_ = role_ != Role::kReplica;  // the primary answers for a replica that is loading
+  may_load_ = !traits_.at_replica;  // the primary answers for a replica that is loading
   // The time spent waiting for a connection is not Redis's latency.
   for (size_t i = 0; i < queue_.size(); ++i) queue_[i].start_us = worker_.now_us();
   worker_.metrics().upstream_connects.add();
@@ -193,7 +193,7 @@ void Upstream::become_ready() {
 // --- a primary that moves ----------------------------------------------------------------------
 
 void Upstream::hold() {
-  if (hand_over_.held() || role_ == Role::kReplica) return;
+  if (hand_over_.held() || traits_.at_replica) return;
   hand_over_.hold(worker_.now_ms());
   find_fence();
   mark_dirty();

@@ -74,6 +74,7 @@ class ConfigKeeper {
   bool may_lead() const { return standing_.may_lead; }
   // As a replica it must not answer reads.
   bool outdated() const { return standing_.outdated; }
+  bool users_alike() const { return standing_.users_alike; }
   bool reluctant() const { return standing_.reluctant; }
   bool members_differ() const { return standing_.members_differ; }
   std::vector<config::Note> notes() const;
@@ -81,6 +82,7 @@ class ConfigKeeper {
  private:
   struct Standing {
     bool may_lead = false, outdated = false, reluctant = false, members_differ = false;
+    bool users_alike = false;
     friend bool operator==(const Standing&, const Standing&) = default;
   };
 

@@ -185,6 +185,7 @@ void Group::share_facts(Instant now) {
     record.release = release_number(facts.release);
     record.counts_reads = facts.counts_reads;
     record.outdated = config_.outdated();
+    record.users_alike = config_.users_alike();
     record.direct_clients = !redis_.bypass().found().clients.empty();
     record.sentinels = !redis_.bypass().found().sentinels.empty();
     record.members_differ = config_.members_differ();
@@ -217,6 +218,7 @@ void Group::share_facts(Instant now) {
   topology_stale_ |= record.readable != known.readable || record.epoch != known.epoch ||
                      record.replica_port != known.replica_port || record.release != known.release ||
                      record.counts_reads != known.counts_reads || record.outdated != known.outdated;
+  topology_stale_ |= record.users_alike != known.users_alike;
   if (record != known) gossip_.update_self(record);
 }
 

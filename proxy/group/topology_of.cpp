@@ -157,6 +157,7 @@ Topology topology_of(const GroupSight& sight) {
     const bool outdated = record->outdated && !topology.region_cut_off;
     member.answers_alike = primary == nodes.end() ||
                            (answers_alike(**primary, *record) && !record->hasty && !outdated);
+    member.users_alike = record->users_alike;
     topology.members.push_back(std::move(member));
   }
   return topology;

@@ -1,0 +1,234 @@
+#include "proxy/data/nearby_upstream.h"
+
+#include <utility>
+
+#include "proxy/data/replies.h"
+#include "proxy/data/worker.h"
+
+namespace azimuth {
+namespace {
+
+// How long a replica may owe an answer while the primary could give it.
+constexpr uint64_t kNearbySilentMsMax = 200;
+// How long the primary is asked after a connection has failed. A Redis that has restarted with
+// older users is noticed meanwhile.
+constexpr uint64_t kNearbyPauseMs = 1000;
+
+// The replica that may judge users now; null if there is none.
+const Replica::Place* nearby_place(Backend& backend) {
+  const Topology& topology = backend.topology();
+  if (topology.followed) return nullptr;  // nobody spreads its users
+  Worker& worker = backend.worker();
+  for (uint8_t seat = 0; seat < kReplicasReadMax; ++seat) {
+    if (!backend.replica().there(seat)) continue;
+    const Replica::Place& place = backend.replica().place(seat);
+    // Another node's relay checks its own permission.
+    const bool permitted = !place.near || worker.now_ms() < worker.process().lease.reads_until_ms;
+    const auto member = static_cast<size_t>(place.member);
+    const bool alike = member < topology.members.size() && topology.members[member].users_alike;
+    if (topology.cut_off() || (permitted && alike)) return &place;
+  }
+  return nullptr;
+}
+
+// PING fails where the session's reads would.
+bool ping_stays_near(Backend& backend, const Client& client) {
+  const Session& session = client.session;
+  if (!backend.topology().cut_off()) return session.consistency != Consistency::kStrong;
+  if (session.consistency == Consistency::kEventual) return true;
+  return session.consistency == Consistency::kBoundedStaleness && !session.bound_in_writes &&
+         backend.replica().freshness().needed(backend.topology().epoch, backend.worker().now_ms(),
+                                              session.staleness_bound);
+}
+
+// INFO describes the primary. After a mere failover the next one answers it, unless the session
+// reads without a primary.
+bool info_stays_near(Backend& backend, const Client& client) {
+  Worker& worker = backend.worker();
+  return backend.topology().cut_off() &&
+         (needs_no_primary(client.session.consistency) ||
+          worker.now_ms() - backend.away_since_ms() >= worker.settings().hold.timeout_ms / 2);
+}
+
+bool stays_near(Backend& backend, const Client& client, const CommandRow& row) {
+  switch (static_cast<CommandId>(row.id)) {
+    case CommandId::kPing:
+      return ping_stays_near(backend, client);
+    case CommandId::kInfo:
+      return info_stays_near(backend, client);
+    case CommandId::kCommand:
+    case CommandId::kCommandCount:
+    case CommandId::kCommandDocs:
+    case CommandId::kCommandInfo:
+    case CommandId::kReadonly:
+      return backend.topology().cut_off();
+    case CommandId::kEcho:
+    case CommandId::kSelect:
+    case CommandId::kClientCapa:
+    case CommandId::kClientGetname:
+    case CommandId::kClientId:
+    case CommandId::kClientSetinfo:
+    case CommandId::kClientSetname:
+      return true;
+    default:
+      return false;
+  }
+}
+
+// An error that follows from the request and the release, which is the primary's.
+bool is_said_everywhere(std::string_view error) {
+  return error.starts_with("-ERR ") && !error.starts_with("-ERR unknown command") &&
+         !error.starts_with("-ERR DB index");
+}
+
+}  // namespace
+
+NearbyUpstream* NearbyUpstream::find(Backend& backend, Identity& identity, Role role) {
+  const Replica::Place* const place = nearby_place(backend);
+  if (place == nullptr) return nullptr;
+  auto& upstream = static_cast<NearbyUpstream&>(backend.pool().shared(identity, role));
+  const uint64_t now_ms = backend.worker().now_ms();
+  if (backend.topology().cut_off()) upstream.connector_.retry_at(0);
+  if (upstream.connector_.idle()) return upstream.connector_.may_retry(now_ms) ? &upstream : nullptr;
+  if (upstream.place_ != *place) upstream.reconnect();
+  return &upstream;
+}
+
+NearbyUpstream* NearbyUpstream::find(Backend& backend, const Client& client,
+                                     const CommandRow& row) {
+  return stays_near(backend, client, row) ? find(backend, *client.identity) : nullptr;
+}
+
+Upstream& NearbyUpstream::for_login(Backend& backend) {
+  Upstream* const near = find(backend, backend.pool().default_identity(), Role::kNearbyLogin);
+  return near != nullptr ? *near : backend.pool().login_judge();
+}
+
+Upstream& NearbyUpstream::for_session(Backend& backend, Identity& identity) {
+  Upstream* const near = find(backend, identity);
+  return near != nullptr ? *near : backend.pool().shared(identity, Role::kReads);
+}
+
+void NearbyUpstream::take_stranded(Backend& backend) {
+  if (!backend.topology().cut_off() || nearby_place(backend) == nullptr) return;
+  backend.login().ask_nearby();
+  backend.pool().for_each([&](Upstream& from) {
+    const bool logins = from.identity() == nullptr;
+    if (from.ready() || (!logins && from.role() != Role::kReads)) return;
+    from.give_away([&](const Client& client, const Entry& entry) -> Upstream* {
+      if (logins) return find(backend, backend.pool().default_identity(), Role::kNearbyLogin);
+      const bool hello = entry.row() == nullptr && entry.topic == Topic::kSessionChange;
+      const bool stays = hello || (entry.row() && stays_near(backend, client, *entry.row()));
+      return stays ? find(backend, *from.identity()) : nullptr;
+    });
+  });
+}
+
+void Upstream::give_away(const std::function<Upstream*(const Client&, const Entry&)>& taker) {
+  queue_.for_each([&](Entry& entry, std::string_view request) {
+    Client* const client = entry.injected ? nullptr : worker_.client(entry.client);
+    if (client == nullptr || client->inflight != 1 || !entry.retained || entry.moved) return;
+    Upstream* const other = taker(*client, entry);
+    if (other == nullptr) return;
+    entry.moved = true;
+    client->upstream = other;
+    other->send(entry, {}, request);
+    entry.client = ClientRef();  // the reply that comes here is dropped
+  });
+}
+
+// --- the connection ----------------------------------------------------------------------------
+
+void NearbyUpstream::dial() {
+  const Replica::Place* const place = nearby_place(backend_);
+  if (place == nullptr) return lost("no replica may judge users", true);
+  place_ = *place;
+  changes_ = LoginRule::changes();
+  heard_ms_ = worker_.now_ms();
+  if (place_.near) return dial_near();
+  dial_far(place_.address, place_.node, StreamKind::kReads, place_.epoch);
+}
+
+void NearbyUpstream::reconnect() {
+  if (!connector_.idle()) {
+    disconnect();
+    requeue_outstanding();
+  }
+  connect();
+}
+
+void NearbyUpstream::on_greeting(Greeting greeting, const std::string& reply) {
+  const bool accepted = greeting == Greeting::kAccepted;
+  if (judges_logins() && (accepted || greeting == Greeting::kNeedsLogin)) {
+    become_ready();
+    return backend_.login().heard_nearby(accepted, changes_);
+  }
+  if (accepted) return become_ready();
+  if (judges_logins() || greeting == Greeting::kUnavailable || !backend_.topology().cut_off())
+    return lost(reply, false);
+  fail_greeting(greeting, reply);
+  connector_.on_refused();
+  answer_all(Canned::kHandshake);
+}
+
+void NearbyUpstream::on_tick(uint64_t now_ms) {
+  if ((retired() && forsaken()) || long_unused(now_ms)) return close();
+  const bool patient = backend_.topology().cut_off() || intake_.partly_delivered();
+  const uint64_t silent_ms = patient ? kLinkSilentMsMax : kNearbySilentMsMax;
+  const bool owes = connector_.opening() || (!paused() && front_age_us() > silent_ms * 1000);
+  if (owes && now_ms - heard_ms_ > silent_ms) lost("it is silent", false);
+}
+
+// An AUTH must never move to a connection that is lent to others afterwards.
+void NearbyUpstream::check_front_reads() {
+  if (!judges_logins()) SharedUpstream::check_front_reads();
+}
+
+// --- falling back on the primary ---------------------------------------------------------------
+
+Upstream& NearbyUpstream::primary() {
+  Pool& pool = backend_.pool();
+  return judges_logins() ? pool.login_judge() : pool.shared(*identity_, Role::kReads);
+}
+
+Moment NearbyUpstream::moment_for(const Entry&) {
+  return {.from_replica = !backend_.topology().cut_off()};
+}
+
+void NearbyUpstream::judge_error(const std::string& error) {
+  const Entry front = queue_.front();
+  Client* const client = worker_.client(front.client);
+  if (client == nullptr) return;
+  if (!judges_logins() && is_said_everywhere(error)) {
+    queue_[0].client = ClientRef();
+    return on_whole_reply(worker_, front, error);
+  }
+  Upstream& asked = primary();
+  client->upstream = &asked;
+  std::vector<Salvaged> moved;
+  queue_.for_each([&](Entry& entry, std::string_view request) {
+    if (entry.client != front.client) return;
+    moved.push_back({entry, std::string(request)});
+    entry.client = ClientRef();  // the reply that comes here is dropped
+  });
+  for (const Salvaged& each : moved) asked.take_over(each);
+}
+
+void NearbyUpstream::lost(std::string_view, bool) {
+  if (closed()) return;
+  disconnect();
+  connector_.retry_at(worker_.now_ms() + kNearbyPauseMs);
+  Upstream& asked = primary();
+  for (const Salvaged& each : salvage_outstanding(false)) {
+    Client* const client = worker_.client(each.entry.client);
+    if (client == nullptr) continue;
+    client->upstream = &asked;
+    asked.take_over(each);
+  }
+  asked.deliver_canned();
+  resume_waiting();
+  if (judges_logins()) backend_.login().on_nearby_lost();
+  if (retired()) close();
+}
+
+}  // namespace azimuth

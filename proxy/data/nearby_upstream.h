@@ -1,0 +1,57 @@
+// Logins, and what libraries send when they connect, answered by the replica that this node reads.
+//
+// Invariants (I9, I12): a replica is asked only while its users are known to be the cluster's, or
+// while this node is cut off. Whatever it refuses or leaves unanswered is asked of the primary;
+// while cut off, its refusal is the answer. No data is read here. Owned by one worker.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "proxy/data/replica.h"
+#include "proxy/data/shared_upstream.h"
+
+namespace azimuth {
+
+// Role::kNearby speaks for its identity. Role::kNearbyLogin judges everybody's AUTH, and its
+// handshake shows whether the default user is open (login_rule.h).
+class NearbyUpstream final : public SharedUpstream {
+ public:
+  using SharedUpstream::SharedUpstream;
+
+  // The identity's connection of that role; null if the primary has to be asked.
+  static NearbyUpstream* find(Backend& backend, Identity& identity, Role role = Role::kNearby);
+  // The same for a client's command; null as well if that is not one for a replica to answer.
+  static NearbyUpstream* find(Backend& backend, const Client& client, const CommandRow& row);
+  // Where a login is judged, and where an identity's HELLO and SELECT go: nearby, or the primary.
+  static Upstream& for_login(Backend& backend);
+  static Upstream& for_session(Backend& backend, Identity& identity);
+  // While cut off: takes over the questions that were left waiting for the primary.
+  static void take_stranded(Backend& backend);
+
+  // Makes a new connection, on which the outstanding requests are sent again.
+  void reconnect();
+
+  void check_front_reads() override;
+  void on_redis_back() override {}
+  void retarget() override {}
+  void on_tick(uint64_t now_ms) override;
+
+ private:
+  void dial() override;
+  void on_greeting(Greeting greeting, const std::string& reply) override;
+  void note_sent(const Entry&) override {}
+  bool wanted() const override { return false; }
+  Moment moment_for(const Entry& entry) override;
+  void judge_error(const std::string& error) override;
+  void lost(std::string_view why, bool planned) override;
+
+  bool judges_logins() const { return role() == Role::kNearbyLogin; }
+  Upstream& primary();
+
+  Replica::Place place_;  // that was dialed
+  uint64_t changes_ = 0;  // LoginRule::changes() then
+};
+
+}  // namespace azimuth
