@@ -174,6 +174,10 @@ AdminResponse admin_page(std::string_view path, const AdminSources& sources) {
     response.body = "ok\n";
   } else if (path == "/readyz" || path == "/readyz/synced") {
     response = readiness_page(sources.status(), path != "/readyz");
+  } else if (path == "/readyz/reads") {
+    const NodeReport node = sources.status();
+    const bool only_reads = node.ready_for_reads && !node.ready;
+    response = only_reads ? AdminResponse{.body = "reads only\n"} : readiness_page(node, false);
   } else if (path == "/status") {
     response.content_type = "application/json";
     response.body = status_json(sources.status(), sources.workers) + "\n";

@@ -44,6 +44,17 @@ void add_reason(std::string& why, const std::string& reason) {
   why += (why.empty() ? "" : "; ") + reason;
 }
 
+// Whether a replica that has been in sync in this epoch answers `eventual` reads here.
+bool reads_while_cut_off(const Topology& topology, const NodeReport& node) {
+  if (!topology.cut_off() || node.draining || node.role == "removed" || node.role == "witness")
+    return false;
+  if (node.redis && (node.redis->loading || node.redis->status != to_string(RedisStatus::kUp)))
+    return false;
+  const int replica = replica_for(topology, node.zone, node.region, 0, -1);
+  return replica >= 0 &&
+         topology.members[static_cast<size_t>(replica)].readiness != Readiness::kNotReady;
+}
+
 }  // namespace
 
 AdminResponse Control::admin_response(std::string_view path) {
@@ -88,7 +99,7 @@ NodeReport Control::status_without_secrets() {
   node.certificates = certificates_.expiries(*settings_);
   node.draining = shutdown_.begun();
   node.not_ready_reason = why_not_ready();
-  node.ready = node.not_ready_reason.empty();
+  node.ready = node.ready_for_reads = node.not_ready_reason.empty();
   node.process = board_.facts();
   if (const auto redis = watched_redis()) node.redis = redis_facts(*redis, watch_.get());
   if (following_) {
@@ -103,6 +114,8 @@ NodeReport Control::status_without_secrets() {
     syncs_->describe(clock_now(), group_->pilot(), *node.cluster);
     append_links(*node.cluster);
     add_reason(node.why, trouble_with_login());
+    node.ready_for_reads |= reads_while_cut_off(*topology_, node) &&
+                            listener_secrets_.why_not_ready().empty();
     return node;
   }
   // A single Redis takes the writes, unless it is itself somebody's replica.

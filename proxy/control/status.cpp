@@ -403,6 +403,7 @@ std::string status_json_without_info(const NodeReport& node) {
   told.version = node.version;
   told.workers = node.workers;
   told.ready = node.ready;
+  told.ready_for_reads = node.ready_for_reads;
   told.draining = node.draining;
   told.not_ready_reason = "the reason is shown to users who may run INFO";
   if (node.redis) told.redis.emplace();
@@ -415,6 +416,7 @@ std::string status_json(const NodeReport& node, WorkerMetricsView workers) {
       {"region", node.region},     {"role", node.role},
       {"epoch", node.epoch},       {"primary", node.primary ? Json(*node.primary) : Json(nullptr)},
       {"isolated", node.isolated}, {"ready", node.ready}};
+  document["ready_for_reads"] = node.ready_for_reads;
   if (!node.ready) document["not_ready_reason"] = node.not_ready_reason;
   if (!node.why.empty()) document["why"] = node.why;
   if (!node.findings.empty()) document["findings"] = findings_json(node.findings);

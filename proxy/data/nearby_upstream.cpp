@@ -89,7 +89,8 @@ NearbyUpstream* NearbyUpstream::find(Backend& backend, Identity& identity, Role 
   auto& upstream = static_cast<NearbyUpstream&>(backend.pool().shared(identity, role));
   const uint64_t now_ms = backend.worker().now_ms();
   if (backend.topology().cut_off()) upstream.connector_.retry_at(0);
-  if (upstream.connector_.idle()) return upstream.connector_.may_retry(now_ms) ? &upstream : nullptr;
+  if (upstream.connector_.idle())
+    return upstream.connector_.may_retry(now_ms) ? &upstream : nullptr;
   if (upstream.place_ != *place) upstream.reconnect();
   return &upstream;
 }

@@ -167,6 +167,7 @@ struct NodeReport {
   std::string why;  // why there is no primary, or another problem for operators
   bool ready = false;
   std::string not_ready_reason;  // for /readyz and people
+  bool ready_for_reads = false;  // it is ready, or cut off with a replica to read
   bool draining = false;
   uint32_t workers = 0;
   uint64_t uptime_s = 0;

@@ -1,0 +1,39 @@
+"""Logins, and what libraries send first, are answered in the region (I9, I12), also while it is cut off."""
+# load: 20 s, 30 % of a core
+import regions
+from harness import Stage, only_azimuth, wait_until
+from regions import Regions
+from resp import RespError
+
+OPENING = ["HELLO 2 AUTH app one", "CLIENT SETNAME app", "CLIENT ID", "SELECT 1", "ECHO x", "PING", "INFO server", "COMMAND COUNT"]
+
+
+@only_azimuth
+def a_region_that_is_cut_off_lets_libraries_connect(stage: Stage) -> None:
+    with Regions(stage, voters=["eu1"], readers=["ap1"], sidecars=["ap1s"]) as cluster:
+        far = [cluster["ap1"], cluster["ap1s"]]
+        with cluster["eu1"].client() as admin:
+            assert admin.cmd(*"ACL SETUSER app on >old ~* +@all".split()) == "OK"
+            for node in far:
+                with node.client() as client:
+                    assert client.cmd("AUTH", "app", "old") == "OK"
+            assert admin.cmd(*"ACL SETUSER app resetpass >one".split()) == "OK"
+        for node in far:
+            with node.client() as client:
+                assert isinstance(client.cmd("AUTH", "app", "old"), RespError)
+        cluster.cut_off("ap")
+        for node in far:
+            wait_until(lambda: node.get("/readyz")[0] == 503, 60, f"{node.id} has no primary")
+            wait_until(lambda: node.get("/readyz/reads")[0] == 200, 30, f"{node.id} reads")
+            with node.client() as client:
+                assert isinstance(client.cmd("AUTH", "app", "old"), RespError)
+                assert client.cmd("AUTH", "app", "one") == "OK"
+                assert client.cmd("AZIMUTH", "CONSISTENCY", "eventual") == "OK"
+                for command in OPENING:
+                    assert not isinstance(client.cmd(*command.split()), RespError), command
+                assert isinstance(client.cmd("SELECT", "40"), RespError)
+        cluster.shape("ap")
+
+
+if __name__ == "__main__":
+    regions.run(__doc__)
