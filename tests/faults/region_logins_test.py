@@ -10,7 +10,7 @@ OPENING = ["HELLO 2 AUTH app one", "CLIENT SETNAME app", "CLIENT ID", "SELECT 1"
 
 @only_azimuth
 def a_region_that_is_cut_off_lets_libraries_connect(stage: Stage) -> None:
-    with Regions(stage, voters=["eu1"], readers=["ap1"], sidecars=["ap1s"]) as cluster:
+    with Regions(stage, voters=["eu1", "eu2", "eu3"], readers=["ap1"], sidecars=["ap1s"]) as cluster:
         far = [cluster["ap1"], cluster["ap1s"]]
         with cluster["eu1"].client() as admin:
             assert admin.cmd(*"ACL SETUSER app on >old ~* +@all".split()) == "OK"
