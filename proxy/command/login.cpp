@@ -92,7 +92,8 @@ void finish_server_info(Worker& worker, Client& client, const std::string& reply
     }
   }
   const Pose pose = pose_of(worker.settings(), client.listener);
-  answer(worker, client, posed_hello(as_primary(worker, with_client_id(reply, "id", client.id)), pose));
+  const std::string told = as_primary(worker, with_client_id(reply, "id", client.id));
+  answer(worker, client, posed_hello(told, pose));
 }
 
 Step hello_on_own(Client& client, const Request& request) {

@@ -295,7 +295,7 @@ def status_keeps_what_info_tells_from_who_may_not_ask_it(stage):
                 assert weak.cmd("AUTH", "weak", "weak") == "OK"
                 told, whole = (json.loads(each.cmd("AZIMUTH", "STATUS")) for each in (weak, boss))
                 assert whole["role"] and whole["redis"]["address"] and whole["counters"]["clients"]["bytes_in"]
-                for field in ("node", "zone", "region", "version", "workers", "ready"):
+                for field in ("node", "zone", "region", "version", "workers", "ready", "ready_for_reads"):
                     assert told.pop(field) == whole[field]
                 assert values(told) <= {"", 0, -1, None}, told
 

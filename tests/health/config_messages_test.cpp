@@ -19,7 +19,9 @@ config::Report report() {
   return {3, 4000, {5, 6}, 7, {8, 9}, {10, 11}, 12, {{Note::Kind::kSettings, "differs"}}, true};
 }
 
-config::Notice notice() { return {3, 4000, true, {5, 6}, 7, false, {{Note::Kind::kUsers, "a"}}}; }
+config::Notice notice() {
+  return {3, 4000, true, {5, 6}, 7, false, {{Note::Kind::kUsers, "a"}}, true};
+}
 
 config::Question question() {
   const config::Change change{{{Kind::kUser, "ann"}}, {"on", ">pw"}, "return 1", true, true, false};
@@ -83,6 +85,10 @@ TEST_CASE("a report and a notice about users come back as they were sent") {
   CHECK((told.epoch == 3 && told.asked_ms == 4000 && told.ready && !told.may_read));
   CHECK((told.version == Stamp{5, 6} && told.digest == 7 &&
          same(told.notes.at(0), notice().notes[0])));
+  std::string older = encode(notice());
+  older.pop_back();
+  CHECK(told.users_alike);
+  CHECK_FALSE(std::get<config::Notice>(config::decode_datagram(older).value()).users_alike);
 }
 
 TEST_CASE("a datagram about users leaves out the notes that do not fit") {
@@ -136,7 +142,7 @@ TEST_CASE("a question with an empty rule is refused") {
 
 TEST_CASE("every decoder of messages about users survives cut and altered bytes") {
   try_bytes(encode(Datagram(report())), config::decode_datagram);
-  try_bytes(encode(Datagram(notice())), config::decode_datagram);
+  try_bytes(encode(Datagram(notice())), config::decode_datagram, 1);
   try_bytes(encode(question()), config::decode_question, 3);
   try_bytes(encode(delta()), config::decode_delta);
   try_bytes(encode(survey()), config::decode_survey);
