@@ -1,11 +1,30 @@
 """Logins, and what libraries send first, are answered in the region (I9, I12), also while it is cut off."""
 # load: 20 s, 30 % of a core
+import re
+
 import regions
 from harness import Stage, only_azimuth, wait_until
+from netns import PlacedNode
 from regions import Regions
 from resp import RespError
 
-OPENING = ["HELLO 2 AUTH app one", "CLIENT SETNAME app", "CLIENT ID", "SELECT 1", "ECHO x", "PING", "INFO server", "COMMAND COUNT"]
+OPENING = ["HELLO 2 AUTH app one", "CLIENT SETNAME app", "CLIENT ID", "SELECT 1", "ECHO x", "PING", "INFO server",
+           "COMMAND COUNT"]
+
+
+def calls(member: PlacedNode, command: str) -> int:
+    with member.redis.connect(timeout=20) as client:
+        found = re.search(rf"cmdstat_{command}:calls=(\d+)", client.cmd("INFO", "commandstats").decode())
+    return int(found[1]) if found else 0
+
+
+def is_answered_by(member: PlacedNode, node: PlacedNode, *command: str) -> bool:
+    """Whether `member`'s Redis runs the command that a client of `node` sends."""
+    before = calls(member, command[0].lower())
+    with node.client() as client:
+        for _ in range(20):
+            assert not isinstance(client.cmd(*command), RespError)
+    return calls(member, command[0].lower()) >= before + 20
 
 
 @only_azimuth
@@ -15,8 +34,9 @@ def a_region_that_is_cut_off_lets_libraries_connect(stage: Stage) -> None:
         with cluster["eu1"].client() as admin:
             assert admin.cmd(*"ACL SETUSER app on >old ~* +@all".split()) == "OK"
             for node in far:
-                with node.client() as client:
-                    assert client.cmd("AUTH", "app", "old") == "OK"
+                for words in (["AUTH", "app", "old"], ["ECHO", "x"]):
+                    wait_until(lambda: is_answered_by(cluster["ap1"], node, *words), 60, f"{words[0]} stays in ap")
+            assert is_answered_by(cluster["eu1"], cluster["eu2"], "ECHO", "x")
             assert admin.cmd(*"ACL SETUSER app resetpass >one".split()) == "OK"
         for node in far:
             with node.client() as client:
