@@ -27,6 +27,19 @@ bool is_worth_asking(const Topology& topology, const Settings& settings) {
          std::ranges::any_of(settings.listen, reads_alone);
 }
 
+// Whether more is missing than a primary: every other region, or half of the members. In a mere
+// failover another node's replica may lack a change of users that has been answered (I12).
+bool is_left_alone(const Topology& topology, const std::string& region) {
+  size_t alive = 0, far = 0, far_alive = 0;
+  for (const Member& each : topology.members) {
+    if (each.alive) ++alive;
+    if (each.region != region) ++far;
+    if (each.region != region && each.alive) ++far_alive;
+  }
+  return topology.region_cut_off || (far != 0 && far_alive == 0) ||
+         alive * 2 <= topology.members.size();
+}
+
 // The replica that may judge users now; null if there is none.
 const Replica::Place* nearby_place(Backend& backend) {
   const Topology& topology = backend.topology();
@@ -36,11 +49,17 @@ const Replica::Place* nearby_place(Backend& backend) {
   for (uint8_t seat = 0; seat < kReplicasReadMax; ++seat) {
     if (!backend.replica().there(seat)) continue;
     const Replica::Place& place = backend.replica().place(seat);
-    // Another node's relay checks its own permission.
-    const bool permitted = !place.near || worker.now_ms() < worker.process().lease.reads_until_ms;
+    if (topology.cut_off()) {
+      if (place.near || is_left_alone(topology, worker.settings().node.region)) return &place;
+      continue;
+    }
+    // Another node's relay checks its own permission. A member does not ask there, since a change
+    // of the default user waits only for what sidecars remember of it.
+    const bool permitted =
+        place.near ? worker.now_ms() < worker.process().lease.reads_until_ms : topology.local < 0;
     const auto member = static_cast<size_t>(place.member);
     const bool alike = member < topology.members.size() && topology.members[member].users_alike;
-    if (topology.cut_off() || (permitted && alike)) return &place;
+    if (permitted && alike) return &place;
   }
   return nullptr;
 }
