@@ -242,9 +242,8 @@ void Group::take_leadership(Instant now) {
     log_event(is_warning ? LogLevel::kWarn : LogLevel::kInfo, event.name,
               {{"epoch", leadership_.view().epoch}, {"text", event.text}});
     source_changes_ += event.name == kTunnelSourceEvent;
-    if (event.name == kWishRefusedEvent || event.name == kHandOverFailedEvent) {
+    if (event.name == kWishRefusedEvent || event.name == kHandOverFailedEvent)
       wishes_.refuse(now, event.text);
-    }
   }
   if (has_say()) {
     for (const WishResult& result : outbox.results) {
