@@ -35,9 +35,10 @@ struct Stage {
   Stage(const Stage&) = delete;
   Stage& operator=(const Stage&) = delete;
 
-  void next_round() { watch.on_round(&loop, watch.next_wakeup()); }
+  void next_round() { watch.on_round(&loop, watch.next_wakeup(), gossip); }
 
   uv_loop_t loop{};
+  Gossip gossip{NodeRecord{}, GossipTimes{}, Instant{}};  // has measured no round trip
   const OwnedFd port{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
   PortWatch watch;
 };
