@@ -134,8 +134,8 @@ Leadership::Machine::Objection Leadership::Machine::objection_to_move(Instant no
   for (const std::string& node : members) {
     if (is_self(node)) continue;
     if (!alive(node)) {
-      return refused(node + " has left, or does not answer: start it, or take it out by `azimuth " +
-                     "member remove " + node + "`");
+      std::string text = node + " has left, or does not answer: start it, or take it out by ";
+      return refused(text.append("`azimuth member remove ").append(node).append("`"));
     }
     if (std::string flaw = unready(now, node); !flaw.empty()) return {WishStanding::kNotYet, flaw};
   }
