@@ -1,6 +1,6 @@
 """Three regions, 80 and 250 ms from the primary: azimuth beside plain REPLICAOF and direct clients, on the same lines.
 
-Needs root. About six minutes; `--only WORD` runs the parts whose names hold it. Not part of CI.
+Needs root. About five minutes; `--only WORD` runs the parts whose names hold it. Not part of CI.
 
     /usr/bin/python3 tests/bench/oceans.py --azimuth build/release/azimuth
 """
