@@ -24,9 +24,9 @@ struct Server;
 // The kind of connection that a call takes. kOwn stays last: the others are shared.
 enum class Via : uint8_t {
   kShared,
-  kBell,       // RESP3, and reports changes of the keys that were read on it (bells.h)
+  kBell,       // RESP3, and reports changes of the keys that were read on it (key_notifier.h)
   kQuestions,  // azimuth's own to a primary, which must not wait behind a paused write (copies.h)
-  kReplica,    // to a replica, with READONLY (nearby.h)
+  kReplica,    // to a replica, with READONLY (read_router.h)
   kPublish,    // to the home server, and given up soon after that has changed
   kOwn,        // the client's own
 };

@@ -22,7 +22,7 @@
 #include <string_view>
 
 #include "proxy/shards/interest.h"
-#include "proxy/shards/lane.h"
+#include "proxy/shards/shard_connection.h"
 #include "proxy/shards/overlap.h"
 
 namespace azimuth::shards {

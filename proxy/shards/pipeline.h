@@ -22,7 +22,7 @@
 #include <vector>
 
 #include "proxy/data/client.h"
-#include "proxy/shards/lanes.h"
+#include "proxy/shards/connection_pool.h"
 #include "router/extra_commands.h"
 #include "router/route.h"
 

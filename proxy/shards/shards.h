@@ -15,11 +15,11 @@
 #include <vector>
 
 #include "proxy/data/worker.h"
-#include "proxy/shards/audience.h"
-#include "proxy/shards/bells.h"
-#include "proxy/shards/guest.h"
+#include "proxy/shards/push_clients.h"
+#include "proxy/shards/key_notifier.h"
+#include "proxy/shards/client_context.h"
 #include "proxy/shards/lost_shards.h"
-#include "proxy/shards/nearby.h"
+#include "proxy/shards/read_router.h"
 #include "proxy/shards/output.h"
 
 namespace azimuth::shards {

@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "proxy/shards/commands.h"
-#include "proxy/shards/lane.h"
+#include "proxy/shards/shard_connection.h"
 #include "session/tracking.h"
 
 namespace azimuth::shards {

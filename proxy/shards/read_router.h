@@ -12,7 +12,7 @@
 #include "proxy/data/client.h"
 #include "proxy/data/shard_path.h"
 #include "proxy/shards/call.h"
-#include "proxy/shards/shown.h"
+#include "proxy/shards/slot_floors.h"
 #include "router/route.h"
 
 namespace azimuth::shards {

@@ -1,8 +1,8 @@
-#include "proxy/shards/bells.h"
+#include "proxy/shards/key_notifier.h"
 
 #include <array>
 
-#include "proxy/shards/lane.h"
+#include "proxy/shards/shard_connection.h"
 #include "proxy/shards/waiter.h"
 
 namespace azimuth::shards {

@@ -1,4 +1,4 @@
-#include "proxy/shards/nearby.h"
+#include "proxy/shards/read_router.h"
 
 #include <algorithm>
 #include <array>

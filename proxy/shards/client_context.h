@@ -25,7 +25,7 @@ struct Guest {
   Client& client;
   Pipeline pipeline;
   CopyCount copy_count{*this};
-  uint64_t read_came_ns = 0;                 // of a read that waits for a proof (nearby.h); else 0
+  uint64_t read_came_ns = 0;                 // of a read that waits for a proof (read_router.h); else 0
   std::unique_ptr<Transaction> transaction;  // from its first WATCH or MULTI on
   std::unique_ptr<Waiter> waiter;            // of its last BLPOP or the like over several slots
   std::unique_ptr<Inbox> inbox;              // from when it joins the audience

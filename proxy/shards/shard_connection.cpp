@@ -1,4 +1,4 @@
-#include "proxy/shards/lane.h"
+#include "proxy/shards/shard_connection.h"
 
 #include <algorithm>
 #include <array>

@@ -13,7 +13,7 @@
 
 #include "proxy/data/identity.h"
 #include "proxy/shards/copies.h"
-#include "proxy/shards/lane.h"
+#include "proxy/shards/shard_connection.h"
 #include "proxy/shards/servers.h"
 
 namespace azimuth::shards {

@@ -1,4 +1,4 @@
-#include "proxy/shards/audience.h"
+#include "proxy/shards/push_clients.h"
 
 #include <memory>
 #include <utility>

@@ -1,4 +1,4 @@
-#include "proxy/shards/lanes.h"
+#include "proxy/shards/connection_pool.h"
 
 #include <utility>
 
