@@ -161,12 +161,12 @@ int run_node(const RunOptions& options, const std::shared_ptr<const Settings>& s
   const bool has_redis = has_own_redis(*settings);
   const SocketAddress redis = has_redis ? redis_address(*settings->redis) : SocketAddress{};
   const bool reads_in_zone = settings->shards && !settings->node.zone.empty();
-  const auto shown = reads_in_zone ? std::make_shared<shards::Shown>() : nullptr;
+  const auto floors = reads_in_zone ? std::make_shared<shards::SlotFloors>() : nullptr;
   for (unsigned i = 0; i < settings->node.workers; ++i) {
     process.workers.push_back(
         std::make_unique<Worker>(process, i, settings, control.topology(), redis));
     Worker& worker = *process.workers.back();
-    if (settings->shards) worker.set_shards(std::make_unique<shards::Shards>(worker, shown));
+    if (settings->shards) worker.set_shards(std::make_unique<shards::Shards>(worker, floors));
     for (size_t j = 0; j < endpoints.size(); ++j) {
       worker.add_listener(listening[j].sockets[i], j, make_front(worker, settings->listen[j]));
     }

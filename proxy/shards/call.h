@@ -24,7 +24,7 @@ struct Server;
 // The kind of connection that a call takes. kOwn stays last: the others are shared.
 enum class Via : uint8_t {
   kShared,
-  kBell,       // RESP3, and reports changes of the keys that were read on it (key_notifier.h)
+  kNotifying,  // RESP3, and reports changes of the keys that were read on it (key_notifier.h)
   kQuestions,  // azimuth's own to a primary, which must not wait behind a paused write (copies.h)
   kReplica,    // to a replica, with READONLY (read_router.h)
   kPublish,    // to the home server, and given up soon after that has changed
@@ -52,8 +52,8 @@ struct CallTerms {
   bool pinned = false;     // it goes to `server`, once, and is not redirected
   bool keyless = false;    // it may concern any slot of its shard
   bool publishes = false;  // it goes to the home server, where subscribers are counted
-  bool nearby = false;     // a read that a replica may answer
-  bool held = false;       // its reply waits until the shard's replicas have what it saw
+  bool replica_may_answer = false;
+  bool held = false;  // its reply waits until the shard's replicas have what it saw
 };
 
 // What has become of the call so far.

@@ -15,7 +15,7 @@ std::optional<Step> refuse_machine_setting(const Command& command) {
   if (!is(command.row, CommandId::kConfigSet)) return std::nullopt;
   for (size_t i = 2; i < command.args.size(); i += 2) {
     if (!config::is_machine_setting(command.args[i])) continue;
-    return refuse_command(command.guest,
+    return refuse_command(command.context,
                           error_line("azimuth: '" + std::string(command.args[i].substr(0, 64)) +
                                      "' describes one server: connect to a node of the cluster to "
                                      "set it"));
@@ -25,17 +25,17 @@ std::optional<Step> refuse_machine_setting(const Command& command) {
 
 void name_missed_servers(const Command& command, const std::vector<Call*>& calls) {
   MissedServers absent(command.row, command.args);
-  for (const auto& [id, server] : command.guest.shards.servers().all()) {
+  for (const auto& [id, server] : command.context.shards.servers().all()) {
     if (server.shard != nullptr && !server.online && !server.has_slots) {
       absent.add_absent(server.endpoint);
     }
   }
   Then& then = calls.back()->then;
-  then = [&guest = command.guest, calls, absent, go_on = std::move(then)](const Call& last,
-                                                                          std::string_view reply) {
+  then = [&context = command.context, calls, absent, go_on = std::move(then)](
+             const Call& last, std::string_view reply) {
     const auto failed = [](const Call* call) { return call->reply.starts_with('-'); };
     if (std::ranges::all_of(calls, failed)) return go_on(last, reply);
-    note_configured(guest.shards.worker(), guest.client);
+    note_configured(context.shards.worker(), context.client);
     MissedServers missed = absent;
     for (const Call* call : calls) {
       if (failed(call) && call->server != nullptr) {
@@ -46,7 +46,8 @@ void name_missed_servers(const Command& command, const std::vector<Call*>& calls
   };
 }
 
-// A lane that was open at the client's first change shows that the server has not restarted since.
+// A connection that was open at the client's first change shows that the server has not restarted
+// since.
 void note_new_primaries(Shards& shards, const ShardMap& map) {
   auto& servers = shards.servers().all();
   for (const Shard& shard : map.shards) {
@@ -54,9 +55,10 @@ void note_new_primaries(Shards& shards, const ShardMap& map) {
     if (shard.slots.empty() || (known != servers.end() && known->second.has_slots)) continue;
     shards.worker().backend().losses().on_new_primary([&](Client& client) {
       if (known == servers.end()) return false;
-      const auto& lanes = Account::of(*client.identity)->at(known->second).shared;
-      const Lane* const lane = lanes[static_cast<size_t>(Via::kShared)];
-      return lane != nullptr && lane->ready() && lane->made_ms() <= client.extra().configured_ms;
+      const auto& connections = Account::of(*client.identity)->at(known->second).shared;
+      const ShardConnection* const connection = connections[static_cast<size_t>(Via::kShared)];
+      return connection != nullptr && connection->ready() &&
+             connection->made_ms() <= client.extra().configured_ms;
     });
   }
 }

@@ -15,8 +15,8 @@
 
 namespace azimuth::shards {
 
-struct Guest {
-  Guest(Shards& all, Client& one) : shards(all), client(one), pipeline(all, one) {}
+struct ClientContext {
+  ClientContext(Shards& all, Client& one) : shards(all), client(one), pipeline(all, one) {}
 
   // There is news of replicas that the client may be waiting for.
   void on_copies();
@@ -25,10 +25,10 @@ struct Guest {
   Client& client;
   Pipeline pipeline;
   CopyCount copy_count{*this};
-  uint64_t read_came_ns = 0;                 // of a read that waits for a proof (read_router.h); else 0
+  uint64_t read_came_ns = 0;  // of a read that waits for a proof (read_router.h); else 0
   std::unique_ptr<Transaction> transaction;  // from its first WATCH or MULTI on
   std::unique_ptr<Waiter> waiter;            // of its last BLPOP or the like over several slots
-  std::unique_ptr<Inbox> inbox;              // from when it joins the audience
+  std::unique_ptr<Inbox> inbox;              // from when it joins PushClients
   std::unique_ptr<Subscriber> subscriber;
   std::unique_ptr<Tracker> tracker;
 };

@@ -21,17 +21,18 @@ void count_shared(const Command& command) {
 }
 
 Step run_at_slot(const Command& command, uint16_t slot) {
-  Pipeline& pipeline = command.guest.pipeline;
-  Nearby& nearby = command.guest.shards.nearby();
+  Pipeline& pipeline = command.context.pipeline;
+  ReadRouter& read_router = command.context.shards.read_router();
   // While their slot moves, a replica may have only some of several keys.
-  const bool near = command.keys.size() == 1 && nearby.may_serve(command.guest, command.row);
+  const bool replica_may_answer =
+      command.keys.size() == 1 && read_router.may_serve(command.context, command.row);
   if (!pipeline.room_or_wait() ||
-      !pipeline.unfenced_or_wait(slot, !repeatable(command.row), near) ||
-      (near && !nearby.proved_or_wait(command.guest, command.keys))) {
+      !pipeline.unfenced_or_wait(slot, !repeatable(command.row), replica_may_answer) ||
+      (replica_may_answer && !read_router.proved_or_wait(command.context, command.keys))) {
     return Step::kWait;
   }
   Call& call = pipeline.make(command.row, slot, command.request.bytes);
-  if (near) nearby.route(command.guest, call, command.keys[0]);
+  if (replica_may_answer) read_router.route(command.context, call, command.keys[0]);
   if (command.row.handling != Handling::kForward) note_script(command, call.scripts);
   if (command.keys.size() > 1) pipeline.fence(call);
   count_shared(command);
@@ -40,29 +41,30 @@ Step run_at_slot(const Command& command, uint16_t slot) {
 }
 
 // For a command that blocks, or whose error might pass for two replies (may_forge).
-Step run_on_own_lane(const Command& command, uint16_t slot, bool blocks) {
-  Pipeline& pipeline = command.guest.pipeline;
-  if (!alone_or_wait(command.guest)) return Step::kWait;
-  command.guest.client.wait = blocks ? Wait::kBlocked : Wait::kAnswer;
+Step run_on_own_connection(const Command& command, uint16_t slot, bool blocks) {
+  Pipeline& pipeline = command.context.pipeline;
+  if (!alone_or_wait(command.context)) return Step::kWait;
+  command.context.client.wait = blocks ? Wait::kBlocked : Wait::kAnswer;
   command.worker.record_command(&command.row, CommandRoute::kDedicated);
   Call& call = pipeline.make(command.row, slot, command.request.bytes);
   call.via = Via::kOwn;
   call.blocks = blocks;
   call.then = [&pipeline](const Call& last, std::string_view reply) {
-    if (!last.blocks) pipeline.close_own_lanes();
+    if (!last.blocks) pipeline.close_own_connections();
     pipeline.finish(reply);
   };
   pipeline.send(call);
   return Step::kDone;
 }
 
-// A message keeps its place among the client's commands for all shards. It takes a lane, because
-// the ordinary connection to the home server gives up what is under way when that server changes.
+// A message keeps its place among the client's commands for all shards. It takes a connection,
+// because the ordinary connection to the home server gives up what is under way when that server
+// changes.
 Step publish(const Command& command) {
-  Guest& guest = command.guest;
-  Pipeline& pipeline = guest.pipeline;
-  if (!guest.shards.audience().may_publish_or_wait(guest) ||
-      !(pipeline.only_publishes() ? pipeline.room_or_wait() : alone_or_wait(guest))) {
+  ClientContext& context = command.context;
+  Pipeline& pipeline = context.pipeline;
+  if (!context.shards.push_clients().may_publish_or_wait(context) ||
+      !(pipeline.only_publishes() ? pipeline.room_or_wait() : alone_or_wait(context))) {
     return Step::kWait;
   }
   Call& call = pipeline.make(command.row, Call::kNoSlot, command.request.bytes);
@@ -108,20 +110,22 @@ Join join_of_split(const CommandRow& row) {
 // Each key gets the same command by itself. Random keys rarely share a slot, and a single key is
 // never told to try again.
 Step split_by_key(const Command& command, Join join) {
-  Pipeline& pipeline = command.guest.pipeline;
+  Pipeline& pipeline = command.context.pipeline;
   const auto step = static_cast<size_t>(command.row.key_step);
   if ((command.args.size() - 1) % step != 0) {
-    return refuse_command(command.guest, wrong_arity(command.row));
+    return refuse_command(command.context, wrong_arity(command.row));
   }
   if (command.keys.size() > kSplitKeysMax) {
-    return refuse_command(command.guest, too_many_keys(kSplitKeysMax));
+    return refuse_command(command.context, too_many_keys(kSplitKeysMax));
   }
-  Nearby& nearby = command.guest.shards.nearby();
-  const bool near = nearby.may_serve(command.guest, command.row);
+  ReadRouter& read_router = command.context.shards.read_router();
+  const bool replica_may_answer = read_router.may_serve(command.context, command.row);
   if (!pipeline.room_or_wait()) return Step::kWait;
-  if (near && !nearby.proved_or_wait(command.guest, command.keys)) return Step::kWait;
+  if (replica_may_answer && !read_router.proved_or_wait(command.context, command.keys))
+    return Step::kWait;
   for (size_t i = 0; i < command.keys.size() && !pipeline.empty(); ++i) {
-    if (!pipeline.unfenced_or_wait(slot_of(command.keys[i]), !repeatable(command.row), near)) {
+    if (!pipeline.unfenced_or_wait(slot_of(command.keys[i]), !repeatable(command.row),
+                                   replica_may_answer)) {
       return Step::kWait;
     }
   }
@@ -133,7 +137,7 @@ Step split_by_key(const Command& command, Join join) {
     for (const std::string_view arg : command.args.subspan(i, step)) append_bulk(call.request, arg);
     call.last = i + step == command.args.size();
     call.join = join;
-    if (near) nearby.route(command.guest, call, command.args[i]);
+    if (replica_may_answer) read_router.route(command.context, call, command.args[i]);
     pipeline.send(call);
   }
   count_shared(command);
@@ -141,7 +145,7 @@ Step split_by_key(const Command& command, Join join) {
 }
 
 Step run_with_keys(const Command& command) {
-  Client& client = command.guest.client;
+  Client& client = command.context.client;
   const CommandRow& row = command.row;
   const auto keys = command.keys;
   const bool blocks = row.handling != Handling::kForward && asks_to_block(row, command.args);
@@ -156,7 +160,7 @@ Step run_with_keys(const Command& command) {
     if (slot_of(keys[i]) == slot) continue;
     if (const Join join = join_of_split(row)) return split_by_key(command, join);
     if (is_search(row) && !caps_all_streams(command)) return Waiter::begin(command);
-    return refuse_command(command.guest, cross_slot_reply(keys[0], keys[i]));
+    return refuse_command(command.context, cross_slot_reply(keys[0], keys[i]));
   }
   // Sent again after a redirect, "$" would skip the entries that came in between.
   if (blocks && is(row, CommandId::kXread) && reads_from_now(command.args.last(keys.size())) &&
@@ -164,36 +168,36 @@ Step run_with_keys(const Command& command) {
     return Waiter::begin(command);
   }
   const bool own = blocks || (has_flag(row, kNoScript) && may_forge(row, command.args));
-  return own ? run_on_own_lane(command, slot, blocks) : run_at_slot(command, slot);
+  return own ? run_on_own_connection(command, slot, blocks) : run_at_slot(command, slot);
 }
 
 }  // namespace
 
 std::optional<Step> run_command(const Command& command) {
-  Guest& guest = command.guest;
+  ClientContext& context = command.context;
   const Handling handling = command.row.handling;
   if (handling == Handling::kQuit) return std::nullopt;
   if (handling == Handling::kReset) {
-    if (guest.pipeline.empty()) guest.shards.forget(guest.client);
+    if (context.pipeline.empty()) context.shards.forget(context.client);
     return std::nullopt;
   }
-  if (guest.subscriber) [[unlikely]] {
-    if (const std::optional<Step> step = guest.subscriber->intercept(command)) return step;
+  if (context.subscriber) [[unlikely]] {
+    if (const std::optional<Step> step = context.subscriber->intercept(command)) return step;
   }
-  if (!guest.transaction && (handling == Handling::kMulti || handling == Handling::kWatch)) {
-    guest.transaction = std::make_unique<Transaction>(guest);
+  if (!context.transaction && (handling == Handling::kMulti || handling == Handling::kWatch)) {
+    context.transaction = std::make_unique<Transaction>(context);
   }
-  if (guest.transaction) {
-    if (const std::optional<Step> step = guest.transaction->take(command)) return step;
+  if (context.transaction) {
+    if (const std::optional<Step> step = context.transaction->take(command)) return step;
   }
-  if (handling == Handling::kWait) return guest.copy_count.begin(command);
+  if (handling == Handling::kWait) return context.copy_count.begin(command);
   // Whatever a token stands for has happened by now.
   if (handling == Handling::kAzimuth && command.args.size() == 3 &&
       same_word(command.args[1], "token")) {
-    guest.shards.nearby().note_all_shown();
+    context.shards.read_router().raise_all_floors();
   }
   if (handling != Handling::kForward) {
-    if (const std::optional<Step> step = guest.shards.audience().take(command)) return step;
+    if (const std::optional<Step> step = context.shards.push_clients().take(command)) return step;
   }
   if (command.keys.empty() && has_flag(command.row, kExtra)) {
     if (handling == Handling::kBlocking) return run_with_keys(command);
@@ -207,21 +211,21 @@ std::optional<Step> run_command(const Command& command) {
   return run_with_keys(command);
 }
 
-bool alone_or_wait(Guest& guest) {
-  return drained_or_wait(guest.client) && guest.pipeline.room_or_wait();
+bool alone_or_wait(ClientContext& context) {
+  return drained_or_wait(context.client) && context.pipeline.room_or_wait();
 }
 
-Step refuse_command(Guest& guest, std::string_view reply) {
-  if (!guest.pipeline.room_or_wait()) return Step::kWait;
-  guest.shards.worker().metrics().count_error(ErrorKind::kRefused);
-  guest.pipeline.answer(reply);
+Step refuse_command(ClientContext& context, std::string_view reply) {
+  if (!context.pipeline.room_or_wait()) return Step::kWait;
+  context.shards.worker().metrics().count_error(ErrorKind::kRefused);
+  context.pipeline.answer(reply);
   return Step::kDone;
 }
 
 Step answer_command(const Command& command, std::string_view reply) {
-  if (!command.guest.pipeline.room_or_wait()) return Step::kWait;
+  if (!command.context.pipeline.room_or_wait()) return Step::kWait;
   command.worker.record_command(&command.row, CommandRoute::kLocal);
-  command.guest.pipeline.answer(reply);
+  command.context.pipeline.answer(reply);
   return Step::kDone;
 }
 

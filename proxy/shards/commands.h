@@ -12,11 +12,11 @@
 
 namespace azimuth::shards {
 
-struct Guest;
+struct ClientContext;
 
 // A known command with the right number of arguments. The spans end with the call of run_command().
 struct Command {
-  Guest& guest;
+  ClientContext& context;
   Worker& worker;
   const Request& request;
   const CommandRow& row;
@@ -36,7 +36,8 @@ Step scan(const Command& command);
 // newer.cpp
 // Goes in front of run_command() for a `row` that is null, a container or outside the table, and
 // gives it one if the shards are to judge. Nothing: the command may go on.
-std::optional<Step> admit_extra(Guest& guest, const Request& request, const CommandRow*& row);
+std::optional<Step> admit_extra(ClientContext& context, const Request& request,
+                                const CommandRow*& row);
 // For a command outside the table in which no key was found.
 Step run_without_keys(const Command& command);
 // HIMPORT PREPARE, DISCARD and DISCARDALL.
@@ -44,9 +45,9 @@ Step change_fieldsets(const Command& command);
 
 // --- steps that commands share
 // For a command that the client's next one must wait for. False: replies are still outstanding.
-bool alone_or_wait(Guest& guest);
+bool alone_or_wait(ClientContext& context);
 // Answers with an error of azimuth's, in the command's turn.
-Step refuse_command(Guest& guest, std::string_view reply);
+Step refuse_command(ClientContext& context, std::string_view reply);
 // The same for a reply that is no error.
 Step answer_command(const Command& command, std::string_view reply);
 std::string too_many_keys(size_t most);

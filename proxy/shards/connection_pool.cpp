@@ -7,11 +7,13 @@
 namespace azimuth::shards {
 namespace {
 
-// Where its account keeps the lane for new calls; null for one that is lent or has been replaced.
-Lane** sharing(const Lane& lane) {
-  if (lane.via() == Via::kOwn) return nullptr;
-  Lane*& place = lane.account().at(lane.server()).shared[static_cast<size_t>(lane.via())];
-  return place == &lane ? &place : nullptr;
+// Where its account keeps the connection for new calls; null for one that is lent or has been
+// replaced.
+ShardConnection** sharing(const ShardConnection& connection) {
+  if (connection.via() == Via::kOwn) return nullptr;
+  ShardConnection*& place =
+      connection.account().at(connection.server()).shared[static_cast<size_t>(connection.via())];
+  return place == &connection ? &place : nullptr;
 }
 
 }  // namespace
@@ -30,7 +32,7 @@ Account& Account::own(Worker& worker) {
   return *of(identity);
 }
 
-Lane* Lanes::make(Account& account, Server& server, Via via) {
+ShardConnection* ConnectionPool::make(Account& account, Server& server, Via via) {
   if (shards_.worker().now_ms() < server.retry_at_ms) return nullptr;
   // No client waits for a connection that is unlikely to come. LostShards finds out if it does.
   if (via != Via::kQuestions && server.unreachable() && shards_.lost().past_hold(server)) {
@@ -39,80 +41,83 @@ Lane* Lanes::make(Account& account, Server& server, Via via) {
   if (const ListenerLogin* const login = account.identity->listener_login) {
     if (!login->may_connect(account.at(server).login, shards_.worker().now_ms())) return nullptr;
   }
-  auto fresh = std::make_unique<Lane>(shards_, account.shared_from_this(), server, via);
-  Lane* const lane = fresh.get();
-  open_.emplace(lane, std::move(fresh));
-  if (via == Via::kBell) shards_.bells().attach(*lane);
-  return lane;
+  auto fresh = std::make_unique<ShardConnection>(shards_, account.shared_from_this(), server, via);
+  ShardConnection* const connection = fresh.get();
+  open_.emplace(connection, std::move(fresh));
+  if (via == Via::kNotifying) shards_.key_notifier().attach(*connection);
+  return connection;
 }
 
-Lane* Lanes::lend(Account& account, Server& server, Pipeline& borrower) {
-  std::vector<Lane*>& idle = account.at(server).idle;
-  Lane* const lane = idle.empty() ? make(account, server, Via::kOwn) : idle.back();
+ShardConnection* ConnectionPool::lend(Account& account, Server& server, Pipeline& borrower) {
+  std::vector<ShardConnection*>& idle = account.at(server).idle;
+  ShardConnection* const connection = idle.empty() ? make(account, server, Via::kOwn) : idle.back();
   if (!idle.empty()) idle.pop_back();
-  if (lane != nullptr) lane->borrower = &borrower;
-  return lane;
+  if (connection != nullptr) connection->borrower = &borrower;
+  return connection;
 }
 
-Lane* Lanes::open_feed(Account& account, Server& server, LaneListener& listener) {
-  Lane* const lane = make(account, server, Via::kOwn);
-  if (lane != nullptr) lane->listener = &listener;
-  return lane;
+ShardConnection* ConnectionPool::open_feed(Account& account, Server& server,
+                                           ConnectionListener& listener) {
+  ShardConnection* const connection = make(account, server, Via::kOwn);
+  if (connection != nullptr) connection->listener = &listener;
+  return connection;
 }
 
-void Lanes::take_back(Lane& lane) {
-  lane.borrower = nullptr;
-  if (lane.single_use || lane.is_old()) return lane.close();
-  std::vector<Lane*>& idle = lane.account().at(lane.server()).idle;
+void ConnectionPool::take_back(ShardConnection& connection) {
+  connection.borrower = nullptr;
+  if (connection.single_use || connection.is_old()) return connection.close();
+  std::vector<ShardConnection*>& idle = connection.account().at(connection.server()).idle;
   const bool tls = shards_.worker().settings().redis->tls;
-  idle.size() < (tls ? kTlsDedicatedIdleMax : kDedicatedIdleMax) ? idle.push_back(&lane)
-                                                                 : lane.close();
+  idle.size() < (tls ? kTlsDedicatedIdleMax : kDedicatedIdleMax) ? idle.push_back(&connection)
+                                                                 : connection.close();
 }
 
-void Lanes::on_paused(Lane& lane) {
-  std::erase(paused_, &lane);
-  paused_.push_back(&lane);
-  stop_sharing(lane);
+void ConnectionPool::on_paused(ShardConnection& connection) {
+  std::erase(paused_, &connection);
+  paused_.push_back(&connection);
+  stop_sharing(connection);
 }
 
-void Lanes::stop_sharing(Lane& lane) {
-  if (Lane** const place = sharing(lane)) {
+void ConnectionPool::stop_sharing(ShardConnection& connection) {
+  if (ShardConnection** const place = sharing(connection)) {
     *place = nullptr;
     shards_.servers().note_new_route();
   }
 }
 
-void Lanes::bury(Lane& lane) {
-  if (Lane** const place = sharing(lane)) *place = nullptr;
-  std::erase(lane.account().at(lane.server()).idle, &lane);
-  std::erase(dirty_, &lane);
-  std::erase(paused_, &lane);
-  closed_.push_back(std::move(open_.extract(&lane).mapped()));
+void ConnectionPool::bury(ShardConnection& connection) {
+  if (ShardConnection** const place = sharing(connection)) *place = nullptr;
+  std::erase(connection.account().at(connection.server()).idle, &connection);
+  std::erase(dirty_, &connection);
+  std::erase(paused_, &connection);
+  closed_.push_back(std::move(open_.extract(&connection).mapped()));
 }
 
-void Lanes::flush() {
+void ConnectionPool::flush() {
   while (!dirty_.empty()) {
-    Lane& lane = *dirty_.back();
+    ShardConnection& connection = *dirty_.back();
     dirty_.pop_back();
-    lane.flush();
-    lane.dirty = false;
+    connection.flush();
+    connection.dirty = false;
   }
-  for (Lane* each : std::exchange(paused_, {})) each->check_pause();
+  for (ShardConnection* each : std::exchange(paused_, {})) each->check_pause();
 }
 
-// A shared lane stays as long as its identity: after a change of password no new one could be made.
-bool Lanes::is_needless(Lane& lane, uint64_t now_ms) const {
-  if (lane.outstanding() != 0 || lane.borrower != nullptr || lane.is_feed()) return false;
-  if (lane.via() == Via::kOwn && lane.is_old()) return true;
-  if (lane.via() == Via::kOwn) return now_ms - lane.heard_ms() > kDedicatedIdleMsMax;
-  return sharing(lane) == nullptr || !lane.account().identity->account;
+// A shared connection stays as long as its identity: after a change of password no new one could be
+// made.
+bool ConnectionPool::is_needless(ShardConnection& connection, uint64_t now_ms) const {
+  if (connection.outstanding() != 0 || connection.borrower != nullptr || connection.is_feed())
+    return false;
+  if (connection.via() == Via::kOwn && connection.is_old()) return true;
+  if (connection.via() == Via::kOwn) return now_ms - connection.heard_ms() > kDedicatedIdleMsMax;
+  return sharing(connection) == nullptr || !connection.account().identity->account;
 }
 
-void Lanes::on_tick(uint64_t now_ms) {
-  std::vector<Lane*> all;
+void ConnectionPool::on_tick(uint64_t now_ms) {
+  std::vector<ShardConnection*> all;
   all.reserve(open_.size());
   for (const auto& each : open_) all.push_back(each.first);
-  for (Lane* each : all) {
+  for (ShardConnection* each : all) {
     // The other kinds carry only what can be sent again.
     const bool writes = each->via() == Via::kShared || each->via() == Via::kPublish;
     if (writes && each->is_old()) stop_sharing(*each);
@@ -130,7 +135,7 @@ void Lanes::on_tick(uint64_t now_ms) {
   }
 }
 
-void Lanes::close() {
+void ConnectionPool::close() {
   while (!open_.empty()) open_.begin()->first->close();
 }
 

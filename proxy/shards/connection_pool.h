@@ -1,5 +1,6 @@
-// A worker's lanes. Each is made when a call first needs it, so a worker holds one connection to
-// each primary for each account in use, however many clients it has. Owned by one worker.
+// A worker's connections to the shards. Each is made when a call first needs it, so a worker holds
+// one connection to each primary for each account in use, however many clients it has. Owned by one
+// worker.
 #pragma once
 
 #include <algorithm>
@@ -13,12 +14,12 @@
 
 #include "proxy/data/identity.h"
 #include "proxy/shards/copies.h"
-#include "proxy/shards/shard_connection.h"
 #include "proxy/shards/servers.h"
+#include "proxy/shards/shard_connection.h"
 
 namespace azimuth::shards {
 
-// The lanes of an Identity. Two users never share one (I9).
+// The connections of an Identity. Two users never share one (I9).
 struct Account : std::enable_shared_from_this<Account> {
   explicit Account(Identity& owner) : identity(owner.shared_from_this()), user(owner.user) {}
   // The identity's account, which is made when it is first needed.
@@ -28,16 +29,16 @@ struct Account : std::enable_shared_from_this<Account> {
   Handshake::Terms terms() const { return identity->terms(); }
 
   struct AtServer {
-    std::array<Lane*, static_cast<size_t>(Via::kOwn)> shared{};  // by Via
-    std::vector<Lane*> idle;                                     // ready to be lent
-    std::unique_ptr<Copies> copies;                              // of a primary
+    std::array<ShardConnection*, static_cast<size_t>(Via::kOwn)> shared{};  // by Via
+    std::vector<ShardConnection*> idle;                                     // ready to be lent
+    std::unique_ptr<Copies> copies;                                         // of a primary
     uint64_t lost_ns = 0;    // when the primary was last found gone or replaced
     uint64_t failed_ms = 0;  // when the replica was last lost or silent
-    LoginState login;        // of the last lane that had to wait for a listener's secret
+    LoginState login;        // of the last connection that had to wait for a listener's secret
   };
   AtServer& at(const Server& server) {
-    if (server.index >= lanes.size()) lanes.resize(server.index + 1);
-    return lanes[server.index];
+    if (server.index >= connections.size()) connections.resize(server.index + 1);
+    return connections[server.index];
   }
   // What the primary had at that time of uv_hrtime() may be gone, whatever its replicas say now.
   bool lost_since(const Server& primary, uint64_t moment_ns) {
@@ -46,7 +47,7 @@ struct Account : std::enable_shared_from_this<Account> {
 
   const std::shared_ptr<Identity> identity;  // has no account any more once it has left the pool
   const std::string& user;
-  std::vector<AtServer> lanes;  // by Server::index
+  std::vector<AtServer> connections;  // by Server::index
   // When Redis last let the user run MULTI, and LoginRule::changes() at that time.
   uint64_t multi_ms = 0, multi_changes = 0;
   uint64_t touch_denied_until_ms = 0;
@@ -55,30 +56,31 @@ struct Account : std::enable_shared_from_this<Account> {
   bool refusal_logged = false;  // of the login
 };
 
-class Lanes {
+class ConnectionPool {
  public:
-  explicit Lanes(Shards& shards) : shards_(shards) {}
+  explicit ConnectionPool(Shards& shards) : shards_(shards) {}
 
-  // These return null if a new lane is needed and the server has just failed to accept one.
-  Lane* shared(Account& account, Server& server, Via via) {
-    Lane*& lane = account.at(server).shared[static_cast<size_t>(via)];
-    if (lane == nullptr) lane = make(account, server, via);
-    return lane;
+  // These return null if a new connection is needed and the server has just failed to accept one.
+  ShardConnection* shared(Account& account, Server& server, Via via) {
+    ShardConnection*& connection = account.at(server).shared[static_cast<size_t>(via)];
+    if (connection == nullptr) connection = make(account, server, via);
+    return connection;
   }
-  Lane* lend(Account& account, Server& server, Pipeline& borrower);
-  Lane* open_feed(Account& account, Server& server, LaneListener& listener);
-  // The lane must have no state left in Redis.
-  void take_back(Lane& lane);
+  ShardConnection* lend(Account& account, Server& server, Pipeline& borrower);
+  ShardConnection* open_feed(Account& account, Server& server, ConnectionListener& listener);
+  // The connection must have no state left in Redis.
+  void take_back(ShardConnection& connection);
 
-  // --- called by lanes
-  void mark_dirty(Lane& lane) {
-    if (!lane.dirty) dirty_.push_back(&lane);
-    lane.dirty = true;
+  // --- called by connections
+  void mark_dirty(ShardConnection& connection) {
+    if (!connection.dirty) dirty_.push_back(&connection);
+    connection.dirty = true;
   }
   ConnectQueue& connects(const Server& server) { return connects_[&server]; }
-  // The lane takes no further clients, and check_pause() is called in each turn while it pauses.
-  void on_paused(Lane& lane);
-  void bury(Lane& lane);
+  // The connection takes no further clients, and check_pause() is called in each turn while it
+  // pauses.
+  void on_paused(ShardConnection& connection);
+  void bury(ShardConnection& connection);
 
   void flush();
   void free_closed() { closed_.clear(); }
@@ -86,15 +88,15 @@ class Lanes {
   void close();
 
  private:
-  void stop_sharing(Lane& lane);
-  Lane* make(Account& account, Server& server, Via via);
-  bool is_needless(Lane& lane, uint64_t now_ms) const;
+  void stop_sharing(ShardConnection& connection);
+  ShardConnection* make(Account& account, Server& server, Via via);
+  bool is_needless(ShardConnection& connection, uint64_t now_ms) const;
 
   Shards& shards_;
-  std::unordered_map<Lane*, std::unique_ptr<Lane>> open_;
-  std::vector<std::unique_ptr<Lane>> closed_;
+  std::unordered_map<ShardConnection*, std::unique_ptr<ShardConnection>> open_;
+  std::vector<std::unique_ptr<ShardConnection>> closed_;
   std::unordered_map<const Server*, ConnectQueue> connects_;
-  std::vector<Lane*> dirty_, paused_;
+  std::vector<ShardConnection*> dirty_, paused_;
 };
 
 }  // namespace azimuth::shards

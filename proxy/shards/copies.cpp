@@ -14,7 +14,7 @@ constexpr uint64_t kCopiesUnusedMsMax = 2000;
 // A server that has failed to answer is not asked again sooner.
 constexpr uint64_t kAskAgainMs = 50;
 
-Lane* replica_lane(Account& account, const Server& replica) {
+ShardConnection* replica_connection(Account& account, const Server& replica) {
   return account.at(replica).shared[static_cast<size_t>(Via::kReplica)];
 }
 
@@ -35,9 +35,9 @@ void note_denied(Account& account, std::string_view advice) {
 size_t Copies::count(uint64_t moment_ns) const {
   return static_cast<size_t>(
       std::count_if(primary_.replicas.begin(), primary_.replicas.end(), [&](const Server* each) {
-        const Lane* const lane = replica_lane(account_, *each);
-        return lane != nullptr && lane->replica->primary == &primary_ &&
-               lane->replica->proof.proved_ns() >= moment_ns;
+        const ShardConnection* const connection = replica_connection(account_, *each);
+        return connection != nullptr && connection->replica->primary == &primary_ &&
+               connection->replica->proof.proved_ns() >= moment_ns;
       }));
 }
 
@@ -51,26 +51,26 @@ bool Copies::denied() const { return shards_.worker().now_ms() < denied_until_ms
 
 // --- asking ------------------------------------------------------------------------------------
 
-Lane* Copies::lane_to(Server& replica) {
-  Lane* lane = replica_lane(account_, replica);
-  if (lane == nullptr &&
+ShardConnection* Copies::connection_to(Server& replica) {
+  ShardConnection* connection = replica_connection(account_, replica);
+  if (connection == nullptr &&
       shards_.worker().now_ms() >= account_.at(replica).failed_ms + kAskAgainMs) {
-    lane = shards_.lanes().shared(account_, replica, Via::kReplica);
+    connection = shards_.connections().shared(account_, replica, Via::kReplica);
   }
-  if (lane == nullptr) return nullptr;
-  if (!lane->replica) lane->replica = std::make_unique<Lane::Replica>();
-  if (lane->replica->primary != &primary_) {
-    lane->replica->primary = &primary_;
-    lane->replica->since_ns = uv_hrtime();
-    lane->replica->proof = {};
-    lane->replica->asking = false;
-    want(lane->replica->since_ns);
+  if (connection == nullptr) return nullptr;
+  if (!connection->replica) connection->replica = std::make_unique<ShardConnection::Replica>();
+  if (connection->replica->primary != &primary_) {
+    connection->replica->primary = &primary_;
+    connection->replica->since_ns = uv_hrtime();
+    connection->replica->proof = {};
+    connection->replica->asking = false;
+    want(connection->replica->since_ns);
   }
-  return lane;
+  return connection;
 }
 
 void Copies::reach_all_replicas() {
-  for (Server* each : primary_.replicas) lane_to(*each);
+  for (Server* each : primary_.replicas) connection_to(*each);
 }
 
 void Copies::want(uint64_t moment_ns) {
@@ -91,29 +91,31 @@ void Copies::await(uint64_t moment_ns, ClientRef client) {
 
 Account& Copies::asker() { return account_.lacks_info ? Account::own(shards_.worker()) : account_; }
 
-// For a callback on another account's lane, which may outlive this one's.
+// For a callback on another account's connection, which may outlive this one's.
 std::shared_ptr<Copies> Copies::shared() { return {account_.shared_from_this(), this}; }
 
 void Copies::tend() {
   const uint64_t now_ns = uv_hrtime();
   if (!asking_ && wanted_ns_ > latest_.asked_ns && now_ns >= failed_ns_ + kAskAgainMs * kNsPerMs &&
       !denied()) {
-    Lane* const lane = shards_.lanes().shared(asker(), primary_, Via::kQuestions);
-    if (lane == nullptr) return;
+    ShardConnection* const connection =
+        shards_.connections().shared(asker(), primary_, Via::kQuestions);
+    if (connection == nullptr) return;
     asking_ = true;
-    lane->say(kAskReplication,
-              [self = shared(), now_ns, as_user = !account_.lacks_info](std::string_view info) {
-                self->on_primary(info, now_ns, as_user);
-              });
+    connection->say(kAskReplication,
+                    [self = shared(), now_ns, as_user = !account_.lacks_info](
+                        std::string_view info) { self->on_primary(info, now_ns, as_user); });
   }
   for (const Server* each : primary_.replicas) {
-    Lane* const lane = replica_lane(account_, *each);
-    if (lane == nullptr || lane->replica->primary != &primary_ || lane->replica->asking) continue;
-    if (lane->replica->proof.is_due(latest_, now_ns)) ask_replica(*lane);
+    ShardConnection* const connection = replica_connection(account_, *each);
+    if (connection == nullptr || connection->replica->primary != &primary_ ||
+        connection->replica->asking)
+      continue;
+    if (connection->replica->proof.is_due(latest_, now_ns)) ask_replica(*connection);
   }
 }
 
-// `info` is empty if the lane has ended.
+// `info` is empty if the connection has ended.
 void Copies::on_primary(std::string_view info, uint64_t asked_ns, bool as_user) {
   asking_ = false;
   const uint64_t now_ns = uv_hrtime();
@@ -140,54 +142,57 @@ void Copies::on_primary(std::string_view info, uint64_t asked_ns, bool as_user) 
   tell_waiting();
 }
 
-void Copies::ask_replica(Lane& lane) {
-  lane.replica->asking = true;
+void Copies::ask_replica(ShardConnection& connection) {
+  connection.replica->asking = true;
   const bool as_user = !account_.lacks_info;
-  if (!lane.replica->readable) {
-    const auto on_reply = [this, &lane, as_user](std::string_view reply) {
-      lane.replica->readable = reply.starts_with('+');
-      lane.replica->denied = reply.starts_with("-NOPERM");
-      if (lane.replica->denied) note_denied(account_, "give this user +readonly");
-      if (!as_user) reply.empty() ? on_replica(lane, {}, false) : ask_replica_as_azimuth(lane);
+  if (!connection.replica->readable) {
+    const auto on_reply = [this, &connection, as_user](std::string_view reply) {
+      connection.replica->readable = reply.starts_with('+');
+      connection.replica->denied = reply.starts_with("-NOPERM");
+      if (connection.replica->denied) note_denied(account_, "give this user +readonly");
+      if (!as_user)
+        reply.empty() ? on_replica(connection, {}, false) : ask_replica_as_azimuth(connection);
     };
-    lane.say(own_request(std::array<std::string_view, 1>{"READONLY"}), on_reply);
+    connection.say(own_request(std::array<std::string_view, 1>{"READONLY"}), on_reply);
   } else if (!as_user) {
-    ask_replica_as_azimuth(lane);
+    ask_replica_as_azimuth(connection);
   }
   if (!as_user) return;
-  lane.say(kAskReplication, [this, &lane](std::string_view info) { on_replica(lane, info, true); });
+  connection.say(kAskReplication, [this, &connection](std::string_view info) {
+    on_replica(connection, info, true);
+  });
 }
 
-// The user's lane has answered before this question leaves. So the answer is of that lane's
-// process, or that process has ended and will answer no read.
-void Copies::ask_replica_as_azimuth(Lane& lane) {
-  Server& replica = lane.server();
-  Lane* const own = shards_.lanes().shared(asker(), replica, Via::kQuestions);
-  if (own == nullptr) return on_replica(lane, {}, false);
+// The user's connection has answered before this question leaves. So the answer is of that
+// connection's process, or that process has ended and will answer no read.
+void Copies::ask_replica_as_azimuth(ShardConnection& connection) {
+  Server& replica = connection.server();
+  ShardConnection* const own = shards_.connections().shared(asker(), replica, Via::kQuestions);
+  if (own == nullptr) return on_replica(connection, {}, false);
   const auto on_reply = [self = shared(), &replica,
-                         since_ns = lane.replica->since_ns](std::string_view info) {
-    Lane* const still = replica_lane(self->account_, replica);
+                         since_ns = connection.replica->since_ns](std::string_view info) {
+    ShardConnection* const still = replica_connection(self->account_, replica);
     if (still == nullptr || still->replica->since_ns != since_ns) return;
     self->on_replica(*still, info, false);
   };
   own->say(kAskReplication, on_reply);
 }
 
-// `info` is empty if a lane has ended.
-void Copies::on_replica(Lane& lane, std::string_view info, bool as_user) {
-  lane.replica->asking = false;
+// `info` is empty if a connection has ended.
+void Copies::on_replica(ShardConnection& connection, std::string_view info, bool as_user) {
+  connection.replica->asking = false;
   Worker& worker = shards_.worker();
-  if (info.empty()) account_.at(lane.server()).failed_ms = worker.now_ms();
-  if (lane.closed() || lane.replica->primary != &primary_) return;
+  if (info.empty()) account_.at(connection.server()).failed_ms = worker.now_ms();
+  if (connection.closed() || connection.replica->primary != &primary_) return;
   const bool refused = info.starts_with("-NOPERM");
   if (refused && as_user) {
     account_.lacks_info = true;
     return tend();
   }
   if (refused) note_denied(account_, kInfoAdvice);
-  if (lane.replica->readable) lane.replica->denied = refused;
+  if (connection.replica->readable) connection.replica->denied = refused;
   const uint64_t patience_ns = worker.settings().reads.wait_ms * kNsPerMs;
-  if (!lane.replica->proof.take(info, latest_, uv_hrtime(), patience_ns)) return;
+  if (!connection.replica->proof.take(info, latest_, uv_hrtime(), patience_ns)) return;
   tell_waiting();
   tend();
 }
@@ -195,8 +200,8 @@ void Copies::on_replica(Lane& lane, std::string_view info, bool as_user) {
 void Copies::tell_waiting() {
   for (const ClientRef ref : std::exchange(waiting_, {})) {
     const Client* const client = shards_.worker().client(ref);
-    if (Guest* const guest = client != nullptr ? shards_.find(*client) : nullptr) {
-      guest->on_copies();
+    if (ClientContext* const context = client != nullptr ? shards_.find(*client) : nullptr) {
+      context->on_copies();
     }
   }
 }

@@ -1,4 +1,4 @@
-// How far the replicas of one primary are. Reads next door, `quorum` and WAIT all ask the same
+// How far the replicas of one primary are. Reads at replicas, `quorum` and WAIT all ask the same
 // thing: which replicas have everything that the primary had at some moment?
 //
 // Copies asks the primary and then the replicas for INFO replication (proof.h), as the user of its
@@ -19,7 +19,7 @@
 
 namespace azimuth::shards {
 
-class Lane;
+class ShardConnection;
 class Shards;
 struct Account;
 struct Server;
@@ -39,15 +39,16 @@ class Copies {
   bool denied() const;
 
   // --- asking
-  // The account's lane to one of the primary's replicas, which is asked from now on. Null: it has
-  // just failed.
-  Lane* lane_to(Server& replica);
+  // The account's connection to one of the primary's replicas, which is asked from now on. Null: it
+  // has just failed.
+  ShardConnection* connection_to(Server& replica);
   void reach_all_replicas();
   // Has the replicas compared with the primary as it was at `moment_ns` or later.
   void want(uint64_t moment_ns);
   // The same, if the primary has not just been asked. A stream of reads may call it for each.
   void want_soon(uint64_t moment_ns);
-  // want() for a client that waits. It gets Guest::on_copies() once, at the next news or tick.
+  // want() for a client that waits. It gets ClientContext::on_copies() once, at the next news or
+  // tick.
   void await(uint64_t moment_ns, ClientRef client);
 
  private:
@@ -57,9 +58,9 @@ class Copies {
   Account& asker();
   std::shared_ptr<Copies> shared();
   void on_primary(std::string_view info, uint64_t asked_ns, bool as_user);
-  void ask_replica(Lane& lane);
-  void ask_replica_as_azimuth(Lane& lane);
-  void on_replica(Lane& lane, std::string_view info, bool as_user);
+  void ask_replica(ShardConnection& connection);
+  void ask_replica_as_azimuth(ShardConnection& connection);
+  void on_replica(ShardConnection& connection, std::string_view info, bool as_user);
   void tell_waiting();
 
   Shards& shards_;

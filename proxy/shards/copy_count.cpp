@@ -17,35 +17,35 @@ constexpr std::string_view kWrittenShardLost =
 
 // Redis is sent WAIT 0, which returns at once, so that it checks the user's right and the timeout.
 Step CopyCount::begin(const Command& command) {
-  if (!alone_or_wait(guest_)) return Step::kWait;
+  if (!alone_or_wait(context_)) return Step::kWait;
   const std::optional<int64_t> copies = parse_integer(command.args[1]);
   const auto timeout_ms = static_cast<uint64_t>(parse_integer(command.args[2]).value_or(0));
   const Question question{static_cast<size_t>(std::max<int64_t>(copies.value_or(0), 0)),
                           timeout_ms != 0 ? command.worker.now_ms() + timeout_ms : UINT64_MAX};
-  guest_.client.wait = Wait::kBlocked;
+  context_.client.wait = Wait::kBlocked;
   command.worker.record_command(&command.row, CommandRoute::kLocal);
   const std::vector<std::string_view> words = {command.args[0], copies ? "0" : command.args[1],
                                                command.args[2]};
-  Call& call = guest_.pipeline.make(command.row, Call::kNoSlot, encode_request(words));
+  Call& call = context_.pipeline.make(command.row, Call::kNoSlot, encode_request(words));
   call.writes = false;
   call.then = [this, question](const Call&, std::string_view reply) {
-    if (reply.starts_with('-')) return guest_.pipeline.finish(reply);
+    if (reply.starts_with('-')) return context_.pipeline.finish(reply);
     question_ = question;
     check();
   };
-  guest_.pipeline.send(call);
+  context_.pipeline.send(call);
   return Step::kDone;
 }
 
 bool CopyCount::may_have_lost_a_write(const Server& server) const {
   return written(server) == Written::kUnconfirmed &&
-         guest_.pipeline.account().lost_since(server, unconfirmed_ns_);
+         context_.pipeline.account().lost_since(server, unconfirmed_ns_);
 }
 
 // A server with an unconfirmed write counts even without slots: it may be receiving its first one,
 // or have been replaced. Without a write, the home server counts.
 std::vector<Server*> CopyCount::primaries() const {
-  Servers& servers = guest_.shards.servers();
+  Servers& servers = context_.shards.servers();
   std::vector<Server*> found;
   for (auto& [id, server] : servers.all()) {
     const Written state = written(server);
@@ -64,15 +64,15 @@ void CopyCount::settle(Written state) {
 
 void CopyCount::check() {
   if (!question_) return;
-  Shards& shards = guest_.shards;
+  Shards& shards = context_.shards;
   const Question question = *question_;
   size_t fewest = SIZE_MAX;
   bool denied = false, lost = false;
   for (Server* each : primaries()) {
-    Copies& copies = shards.copies().of(guest_.pipeline.account(), *each);
+    Copies& copies = shards.copies().of(context_.pipeline.account(), *each);
     copies.reach_all_replicas();
     const size_t count = copies.count(last_write_ns_);
-    if (count < question.copies) copies.await(last_write_ns_, guest_.client.self);
+    if (count < question.copies) copies.await(last_write_ns_, context_.client.self);
     fewest = std::min(fewest, count);
     denied = denied || copies.denied();
     lost = lost || may_have_lost_a_write(*each);
@@ -80,13 +80,13 @@ void CopyCount::check() {
   const uint64_t now_ms = shards.worker().now_ms();
   if (!lost && !denied && fewest < question.copies && now_ms < question.deadline_ms) {
     if (question.deadline_ms - now_ms > kAlarmAheadMs) return;  // the next tick comes first
-    return shards.wake_at(question.deadline_ms, guest_.client,
-                          [](Guest& guest) { guest.copy_count.check(); });
+    return shards.wake_at(question.deadline_ms, context_.client,
+                          [](ClientContext& context) { context.copy_count.check(); });
   }
   question_.reset();
   if (lost || fewest != 0) settle(lost ? Written::kNothing : Written::kConfirmed);
-  guest_.pipeline.finish(lost ? std::string(kWrittenShardLost)
-                              : ":" + std::to_string(fewest) + "\r\n");
+  context_.pipeline.finish(lost ? std::string(kWrittenShardLost)
+                                : ":" + std::to_string(fewest) + "\r\n");
 }
 
 }  // namespace azimuth::shards

@@ -14,7 +14,7 @@ namespace azimuth::shards {
 
 class CopyCount {
  public:
-  explicit CopyCount(Guest& guest) : guest_(guest) {}
+  explicit CopyCount(ClientContext& context) : context_(context) {}
 
   void note_write(const Server& server, uint64_t now_ns) {
     if (server.index >= written_.size()) written_.resize(server.index + 1);
@@ -41,7 +41,7 @@ class CopyCount {
   void settle(Written state);
   std::vector<Server*> primaries() const;
 
-  Guest& guest_;
+  ClientContext& context_;
   std::vector<Written> written_;  // by Server::index
   uint64_t unconfirmed_ns_ = 0;   // of the first unconfirmed write; 0: there is none
   uint64_t last_write_ns_ = 1;    // before any, every proof will do

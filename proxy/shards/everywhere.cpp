@@ -56,10 +56,10 @@ constexpr auto kBroadcasts = std::to_array<Broadcast>({
 });
 
 std::vector<Call*> calls_for(const Command& command, Reach reach) {
-  Pipeline& pipeline = command.guest.pipeline;
-  Servers& servers = command.guest.shards.servers();
+  Pipeline& pipeline = command.context.pipeline;
+  Servers& servers = command.context.shards.servers();
   std::vector<Call*> calls;
-  const LostShards& lost = command.guest.shards.lost();
+  const LostShards& lost = command.context.shards.lost();
   for (const uint16_t slot :
        reach == Reach::kLiving ? lost.living_slots() : servers.first_slots()) {
     calls.push_back(&pipeline.make(command.row, slot, command.request.bytes));
@@ -87,21 +87,22 @@ void note_broadcast(Worker& worker, const Call& call, std::string_view reply) {
 }
 
 Step broadcast(const Command& command, const Broadcast& rule) {
-  Guest& guest = command.guest;
-  if (!alone_or_wait(guest)) return Step::kWait;
-  if (const auto step = keep_local(command.worker, guest.client, command.request, &command.row)) {
+  ClientContext& context = command.context;
+  if (!alone_or_wait(context)) return Step::kWait;
+  if (const auto step = keep_local(command.worker, context.client, command.request, &command.row)) {
     return *step;
   }
   if (const std::optional<Step> step = refuse_machine_setting(command)) return *step;
-  guest.client.wait = Wait::kAnswer;
+  context.client.wait = Wait::kAnswer;
   command.worker.record_command(&command.row, CommandRoute::kDedicated);
   std::vector<Call*> calls = calls_for(command, rule.reach);
   // RANDOMKEY takes the first key that it is given.
   std::swap(calls.front(), calls[command.worker.random() % calls.size()]);
   const bool forges = may_forge(command.row, command.args);
-  calls.back()->then = [&guest, forges](const Call& last, std::string_view reply) {
-    forges ? guest.pipeline.close_own_lanes() : note_broadcast(guest.shards.worker(), last, reply);
-    guest.pipeline.finish(reply);
+  calls.back()->then = [&context, forges](const Call& last, std::string_view reply) {
+    forges ? context.pipeline.close_own_connections()
+           : note_broadcast(context.shards.worker(), last, reply);
+    context.pipeline.finish(reply);
   };
   if (command.row.handling == Handling::kAclChange) name_missed_servers(command, calls);
   // SCRIPT KILL and CLIENT UNPAUSE must not queue behind what they are to end.
@@ -112,7 +113,7 @@ Step broadcast(const Command& command, const Broadcast& rule) {
     call->last = call == calls.back();
     call->join = rule.join;
     call->keyless = true;
-    guest.pipeline.send(*call);
+    context.pipeline.send(*call);
   }
   return Step::kDone;
 }
@@ -139,7 +140,7 @@ std::optional<Step> run_everywhere(const Command& command) {
       !is(command.row, CommandId::kWaitaof)) {
     return std::nullopt;
   }
-  return refuse_command(command.guest,
+  return refuse_command(command.context,
                         "-ERR azimuth: '" + std::string(command.row.name) +
                             "' acts on one server: connect to a node of the cluster for it\r\n");
 }

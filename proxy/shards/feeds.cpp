@@ -55,14 +55,14 @@ size_t Feeds::bytes_held() const {
 // --- changes -----------------------------------------------------------------------------------
 
 size_t Feeds::requests_for(std::span<const Interest> interests) const {
-  const size_t primaries = std::max<size_t>(1, guest_.shards.audience().primaries().size());
+  const size_t primaries = std::max<size_t>(1, context_.shards.push_clients().primaries().size());
   size_t requests = 0;
   for (const Interest& each : interests) requests += needs_all_primaries(each) ? primaries : 1;
   return requests;
 }
 
 void Feeds::follow_login() {
-  Account& account = guest_.pipeline.account();
+  Account& account = context_.pipeline.account();
   const bool other_user = account_ && account_->user != account.user;
   account_ = account.shared_from_this();
   if (other_user) {  // the former user's rights must not decide (I9)
@@ -72,7 +72,7 @@ void Feeds::follow_login() {
 }
 
 void Feeds::add(std::span<const Interest> interests, std::string_view verb) {
-  Worker& worker = guest_.shards.worker();
+  Worker& worker = context_.shards.worker();
   follow_login();
   change_ = std::make_unique<Change>();
   change_->adds = true;
@@ -97,13 +97,14 @@ void Feeds::remove(std::span<const Interest> interests) {
 // May disconnect the client.
 void Feeds::check_change() {
   if (!change_ || change_->awaited != 0) return;
-  Worker& worker = guest_.shards.worker();
+  Worker& worker = context_.shards.worker();
   const auto placed = [this](const Interest& each) { return is_placed(each); };
   if (change_->adds && change_->error.empty() &&
       !std::all_of(change_->interests.begin(), change_->interests.end(), placed)) {
     if (worker.now_ms() < change_->deadline_ms || tries_ < 2) return arrange_later();
     worker.metrics().count_error(ErrorKind::kClusterDown);
-    if (!worker.backend().losses().hears_errors(guest_.client)) return guest_.inbox->disconnect();
+    if (!worker.backend().losses().hears_errors(context_.client))
+      return context_.inbox->disconnect();
     change_->error =
         "-CLUSTERDOWN azimuth: the server to listen at has been out of reach for longer than "
         "hold_timeout_ms; the command did not run\r\n";
@@ -112,19 +113,20 @@ void Feeds::check_change() {
   if (!done->error.empty()) {
     for (const Interest& each : done->interests) withdraw(each);
   }
-  guest_.subscriber->on_changed(done->error);
+  context_.subscriber->on_changed(done->error);
 }
 
 // --- where interests are -----------------------------------------------------------------------
 
 Server* Feeds::main_server(const Interest& interest) const {
-  if (interest.kind != Interest::Kind::kShard) return guest_.shards.audience().home();
-  return guest_.shards.servers().owner(slot_of(interest.name));
+  if (interest.kind != Interest::Kind::kShard) return context_.shards.push_clients().home();
+  return context_.shards.servers().owner(slot_of(interest.name));
 }
 
 bool Feeds::belongs(const Interest& interest, Server& server) const {
   return &server == main_server(interest) || (&server == source_ && is_published(interest)) ||
-         (needs_all_primaries(interest) && guest_.shards.audience().primaries().contains(&server));
+         (needs_all_primaries(interest) &&
+          context_.shards.push_clients().primaries().contains(&server));
 }
 
 // A primary that is away has no events, so only the main server is waited for.
@@ -137,15 +139,16 @@ void Feeds::place(const Interest& interest) {
   place_at(interest, main_server(interest));
   if (source_ != nullptr && is_published(interest)) place_at(interest, source_);
   if (!needs_all_primaries(interest)) return;
-  for (Server* each : guest_.shards.audience().primaries()) place_at(interest, each);
+  for (Server* each : context_.shards.push_clients().primaries()) place_at(interest, each);
 }
 
 void Feeds::place_at(const Interest& interest, Server* server) {
   if (server == nullptr) return arrange_later();
   if (!feeds_.contains(server)) {
-    Lane* const lane = guest_.shards.lanes().open_feed(*account_, *server, *this);
-    if (lane == nullptr) return arrange_later();
-    feeds_[server].lane = lane;
+    ShardConnection* const connection =
+        context_.shards.connections().open_feed(*account_, *server, *this);
+    if (connection == nullptr) return arrange_later();
+    feeds_[server].connection = connection;
   }
   Feed& feed = feeds_[server];
   if (!feed.interests.try_emplace(interest, Stage::kAsked).second) return;
@@ -169,7 +172,7 @@ void Feeds::ask(Feed& feed, const Interest& interest, bool subscribes) {
       subscribes ? verbs_[static_cast<size_t>(interest.kind)] : verb_of(interest.kind, false);
   std::vector<std::string_view> words = {verb};
   if (!monitors) words.emplace_back(interest.name);
-  feed.lane->say(encode_request(words).append(kFeedHello));
+  feed.connection->say(encode_request(words).append(kFeedHello));
   const bool awaited = change_ && change_->interests.contains(interest);
   if (awaited) ++change_->awaited;
   feed.asks.push_back({interest, subscribes, awaited});
@@ -198,41 +201,41 @@ void Feeds::arrange() {
 
 void Feeds::arrange_later() {
   const uint64_t pause_ms = (uint64_t{1} << std::min(tries_, kPauseDoublingsMax)) - 1;
-  const uint64_t due_ms = guest_.shards.worker().now_ms() + pause_ms;
+  const uint64_t due_ms = context_.shards.worker().now_ms() + pause_ms;
   if (alarm_ms_ != 0 && alarm_ms_ <= due_ms) return;
   alarm_ms_ = due_ms;
-  guest_.shards.wake_at(due_ms, guest_.client, [](Guest& guest) {
-    if (guest.subscriber) guest.subscriber->feeds().on_alarm();
+  context_.shards.wake_at(due_ms, context_.client, [](ClientContext& context) {
+    if (context.subscriber) context.subscriber->feeds().on_alarm();
   });
 }
 
 void Feeds::on_alarm() {
-  if (alarm_ms_ == 0 || guest_.shards.worker().now_ms() < alarm_ms_) return;
+  if (alarm_ms_ == 0 || context_.shards.worker().now_ms() < alarm_ms_) return;
   alarm_ms_ = 0;
   ++tries_;
   check_change();  // before the next try gives it something to wait for again
-  if (guest_.shards.find(guest_.client) == &guest_) arrange();
+  if (context_.shards.find(context_.client) == &context_) arrange();
 }
 
 void Feeds::on_moved(Server* former_home) {
-  if (former_home != guest_.shards.audience().home()) on_new_home(former_home);
+  if (former_home != context_.shards.push_clients().home()) on_new_home(former_home);
   tries_ = 0;
   arrange();
 }
 
 // --- what servers send -------------------------------------------------------------------------
 
-void Feeds::on_frame(Lane& lane, std::string_view frame) {
-  Feed& feed = feeds_.at(&lane.server());
+void Feeds::on_frame(ShardConnection& connection, std::string_view frame) {
+  Feed& feed = feeds_.at(&connection.server());
   feed.worked = true;
   if (frame.starts_with('>')) return on_push(feed, frame);
   if (frame.starts_with('+')) {
     const bool shown = !frame.starts_with("+OK") && MonitorFilter().next(frame).shown &&
-                       guest_.shards.audience().primaries().contains(&lane.server());
-    if (shown) guest_.subscriber->on_message({Interest::Kind::kMonitor, {}}, frame);
+                       context_.shards.push_clients().primaries().contains(&connection.server());
+    if (shown) context_.subscriber->on_message({Interest::Kind::kMonitor, {}}, frame);
     return;
   }
-  if (feed.asks.empty()) return lane.close();
+  if (feed.asks.empty()) return connection.close();
   if (frame.starts_with('-')) return on_error(feed, frame);
   if (feed.asks.front().awaited) --change_->awaited;
   feed.asks.pop_front();
@@ -261,12 +264,12 @@ void Feeds::on_message(Feed& feed, Interest::Kind kind, std::string_view frame) 
   if (!reader.next(element) || !reader.skip() || !reader.next(element)) return;
   const Interest interest{kind, std::string(element.text)};
   if (kind == Interest::Kind::kPattern && !reader.next(element)) return;
-  const Audience& audience = guest_.shards.audience();
-  Server* const server = &feed.lane->server();
+  const PushClients& push_clients = context_.shards.push_clients();
+  Server* const server = &feed.connection->server();
   const bool sharded = kind == Interest::Kind::kShard;
   bool passes = false;
   if (!sharded && is_event_channel(element.text)) {
-    passes = audience.primaries().contains(server);  // a replica repeats its primary's events
+    passes = push_clients.primaries().contains(server);  // a replica repeats its primary's events
   } else {
     // A client that unsubscribes still gets what was published before.
     const auto found = feed.interests.find(interest);
@@ -274,12 +277,12 @@ void Feeds::on_message(Feed& feed, Interest::Kind kind, std::string_view frame) 
                                            : !wanted_.contains(interest);
     passes = passes && (sharded || passes_published(*server, interest, frame));
   }
-  if (passes) guest_.subscriber->on_message(interest, frame);
+  if (passes) context_.subscriber->on_message(interest, frame);
 }
 
 void Feeds::on_error(Feed& feed, std::string_view error) {
   const Ask& asked = feed.asks.front();
-  Server& server = feed.lane->server();
+  Server& server = feed.connection->server();
   const Redirect redirect = redirect_of(error);
   const bool moved = redirect.kind == Redirect::Kind::kMoved;
   if (!asked.subscribes) {
@@ -295,34 +298,34 @@ void Feeds::on_error(Feed& feed, std::string_view error) {
     if (change_->error.empty()) change_->error = error;
     return;
   }
-  if (lasting) return guest_.inbox->disconnect();  // or it would wait for messages in vain
-  Servers& servers = guest_.shards.servers();
+  if (lasting) return context_.inbox->disconnect();  // or it would wait for messages in vain
+  Servers& servers = context_.shards.servers();
   if (Server* const to = moved ? servers.named_by(redirect, server) : nullptr) {
     servers.move(redirect.slot, *to);
   }
-  guest_.shards.doubt_map();
+  context_.shards.doubt_map();
   arrange_later();
 }
 
 // --- ending ------------------------------------------------------------------------------------
 
-void Feeds::on_closed(Lane& lane) {
-  if (feeds_.at(&lane.server()).worked) on_server_lost();
-  if (!lane.refusal().empty()) {
+void Feeds::on_closed(ShardConnection& connection) {
+  if (feeds_.at(&connection.server()).worked) on_server_lost();
+  if (!connection.refusal().empty()) {
     if (change_ && change_->adds) {
-      change_->error = lane.refusal();
-      Pool& pool = guest_.shards.worker().backend().pool();
-      if (lane.login_expired()) pool.on_request_refused(guest_.client);
+      change_->error = connection.refusal();
+      Pool& pool = context_.shards.worker().backend().pool();
+      if (connection.login_expired()) pool.on_request_refused(context_.client);
     } else {
-      guest_.inbox->disconnect();
+      context_.inbox->disconnect();
     }
   }
-  drop(&lane.server());
+  drop(&connection.server());
   arrange_later();
 }
 
 void Feeds::on_server_lost() {
-  if (std::any_of(wanted_.begin(), wanted_.end(), is_celery_control)) guest_.inbox->disconnect();
+  if (std::any_of(wanted_.begin(), wanted_.end(), is_celery_control)) context_.inbox->disconnect();
 }
 
 void Feeds::drop(Server* server) {
@@ -331,8 +334,8 @@ void Feeds::drop(Server* server) {
     if (each.awaited) --change_->awaited;
   }
   if (server == source_) leave_source();
-  feed.lane->listener = nullptr;
-  feed.lane->close();
+  feed.connection->listener = nullptr;
+  feed.connection->close();
 }
 
 void Feeds::on_tick() {

@@ -1,5 +1,6 @@
-// Keeps one client's interests subscribed at the right servers, each on a *feed*: a RESP3 lane that
-// carries no calls. Feeds are not shared, so Redis counts subscribers and judges their rights.
+// Keeps one client's interests subscribed at the right servers, each on a *feed*: a RESP3
+// connection that carries no calls. Feeds are not shared, so Redis counts subscribers and judges
+// their rights.
 //
 //   channels and patterns       at the home server, where every azimuth sends PUBLISH
 //   keyspace events, MONITOR    there and at every primary
@@ -22,16 +23,16 @@
 #include <string_view>
 
 #include "proxy/shards/interest.h"
-#include "proxy/shards/shard_connection.h"
 #include "proxy/shards/overlap.h"
+#include "proxy/shards/shard_connection.h"
 
 namespace azimuth::shards {
 
-struct Guest;
+struct ClientContext;
 
-class Feeds final : private LaneListener {
+class Feeds final : private ConnectionListener {
  public:
-  explicit Feeds(Guest& guest) : guest_(guest) {}
+  explicit Feeds(ClientContext& context) : context_(context) {}
 
   // One change at a time. It ends in Subscriber::on_changed(), possibly before these return. If
   // one interest is refused, none is added. `verb`: the command's name, which may be a secret one.
@@ -58,7 +59,7 @@ class Feeds final : private LaneListener {
     bool awaited = false;  // by the change
   };
   struct Feed {
-    Lane* lane = nullptr;
+    ShardConnection* connection = nullptr;
     std::map<Interest, Stage> interests;
     std::list<Ask> asks;  // unanswered, the oldest first
     size_t bytes = 0;     // of `interests`
@@ -87,8 +88,8 @@ class Feeds final : private LaneListener {
   void on_alarm();
   void check_change();
 
-  void on_frame(Lane& lane, std::string_view frame) override;
-  void on_closed(Lane& lane) override;
+  void on_frame(ShardConnection& connection, std::string_view frame) override;
+  void on_closed(ShardConnection& connection) override;
   void on_push(Feed& feed, std::string_view frame);
   void on_message(Feed& feed, Interest::Kind kind, std::string_view frame);
   void on_error(Feed& feed, std::string_view error);
@@ -102,7 +103,7 @@ class Feeds final : private LaneListener {
   void leave_source();
   void watch_source();
 
-  Guest& guest_;
+  ClientContext& context_;
   std::shared_ptr<Account> account_;
   std::set<Interest> wanted_;
   std::array<std::string, Interest::kKinds> verbs_;

@@ -21,7 +21,7 @@ constexpr size_t kUnmatchedMax = 65'536;
 
 void Feeds::on_new_home(Server* former) {
   if (source_ == nullptr && feeds_.contains(former) && feeds_.at(former).worked) source_ = former;
-  if (source_ == guest_.shards.audience().home()) source_ = nullptr;
+  if (source_ == context_.shards.push_clients().home()) source_ = nullptr;
   match_anew();
 }
 
@@ -31,7 +31,7 @@ void Feeds::match_anew() {
 }
 
 void Feeds::on_subscribed() {
-  if (source_ != nullptr) overlap_ms_ = guest_.shards.worker().now_ms() + kSpreadMs;
+  if (source_ != nullptr) overlap_ms_ = context_.shards.worker().now_ms() + kSpreadMs;
 }
 
 bool Feeds::passes_published(Server& server, const Interest& interest, std::string_view frame) {
@@ -39,31 +39,32 @@ bool Feeds::passes_published(Server& server, const Interest& interest, std::stri
     overlap_->on_passed(frame);
     return true;
   }
-  if (&server != guest_.shards.audience().home()) return false;
+  if (&server != context_.shards.push_clients().home()) return false;
   if (source_ == nullptr) return !overlap_ || !overlap_->repeats(frame);
-  const uint64_t sure_ms = std::min(overlap_ms_, feeds_.at(source_).lane->heard_ms() + kSpreadMs);
-  overlap_->on_copy(interest, frame, guest_.shards.worker().now_ms() >= sure_ms);
+  const uint64_t sure_ms =
+      std::min(overlap_ms_, feeds_.at(source_).connection->heard_ms() + kSpreadMs);
+  overlap_->on_copy(interest, frame, context_.shards.worker().now_ms() >= sure_ms);
   if (overlap_->copied_bytes() > kCopiedBytesMax) leave_source();
   return false;
 }
 
 void Feeds::leave_source() {
   source_ = nullptr;
-  overlap_ms_ = guest_.shards.worker().now_ms() + kSourceSilentMs;
+  overlap_ms_ = context_.shards.worker().now_ms() + kSourceSilentMs;
   for (const Overlap::Copy& each : overlap_->take_copies()) {
-    guest_.subscriber->on_message(each.interest, each.frame);
+    context_.subscriber->on_message(each.interest, each.frame);
   }
   arrange_later();
 }
 
 void Feeds::watch_source() {
-  const uint64_t now_ms = guest_.shards.worker().now_ms();
+  const uint64_t now_ms = context_.shards.worker().now_ms();
   if (source_ == nullptr) {
     if (now_ms >= overlap_ms_) overlap_.reset();
     return;
   }
   if (!source_->online) return leave_source();
-  const auto home = feeds_.find(guest_.shards.audience().home());
+  const auto home = feeds_.find(context_.shards.push_clients().home());
   if (overlap_->unmatched() > kUnmatchedMax) {  // the home server is far behind
     if (home != feeds_.end()) drop(home->first);
     match_anew();
@@ -71,7 +72,7 @@ void Feeds::watch_source() {
   }
   const Feed& source = feeds_.at(source_);
   if (home == feeds_.end() || !home->second.asks.empty() || now_ms < overlap_ms_ ||
-      now_ms - source.lane->heard_ms() < kSourceSilentMs) {
+      now_ms - source.connection->heard_ms() < kSourceSilentMs) {
     return;
   }
   const bool deaf = overlap_->copied_bytes() != 0 || !source.asks.empty();

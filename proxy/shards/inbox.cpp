@@ -8,20 +8,20 @@
 namespace azimuth::shards {
 
 void Inbox::add(std::string_view frames) {
-  if (frames_.empty()) guest_.shards.audience().mark_due(guest_);
+  if (frames_.empty()) context_.shards.push_clients().mark_due(context_);
   frames_ += frames;
 }
 
 void Inbox::disconnect() {
   disconnects_ = true;
-  guest_.shards.audience().mark_due(guest_);
+  context_.shards.push_clients().mark_due(context_);
 }
 
 bool Inbox::deliver() {
-  Worker& worker = guest_.shards.worker();
-  Client& client = guest_.client;
+  Worker& worker = context_.shards.worker();
+  Client& client = context_.client;
   const bool home_replies = client.inflight != 0 && client.upstream != nullptr;
-  if (!frames_.empty() && !home_replies && guest_.pipeline.between_replies()) {
+  if (!frames_.empty() && !home_replies && context_.pipeline.between_replies()) {
     const std::string frames = std::exchange(frames_, {});
     if (!client.close_after_flush) worker.clients().reply(client, frames);
   }

@@ -11,14 +11,14 @@
 
 namespace azimuth::shards {
 
-struct Guest;
+struct ClientContext;
 
 class Inbox {
  public:
-  explicit Inbox(Guest& guest) : guest_(guest) {}
+  explicit Inbox(ClientContext& context) : context_(context) {}
 
   size_t bytes_held() const { return frames_.size(); }
-  // Neither acts before deliver(), so lanes may call them at any time.
+  // Neither acts before deliver(), so connections may call them at any time.
   void add(std::string_view frames);
   void disconnect();
 
@@ -26,7 +26,7 @@ class Inbox {
   bool deliver();
 
  private:
-  Guest& guest_;
+  ClientContext& context_;
   std::string frames_;
   bool disconnects_ = false;
 };

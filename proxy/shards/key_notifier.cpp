@@ -7,16 +7,18 @@
 
 namespace azimuth::shards {
 
-void Bells::attach(Lane& lane) {
-  lane.say(own_request(std::array<std::string_view, 3>{"CLIENT", "TRACKING", "ON"}));
-  lane.on_push = [this, &lane](std::string_view frame) { on_invalidation(lane.account(), frame); };
+void KeyNotifier::attach(ShardConnection& connection) {
+  connection.say(own_request(std::array<std::string_view, 3>{"CLIENT", "TRACKING", "ON"}));
+  connection.on_push = [this, &connection](std::string_view frame) {
+    on_invalidation(connection.account(), frame);
+  };
 }
 
-void Bells::enter(const Account& account, const std::string& key, Waiter& waiter) {
+void KeyNotifier::enter(const Account& account, const std::string& key, Waiter& waiter) {
   lines_[{&account, key}].push_back(&waiter);
 }
 
-void Bells::leave(const Account& account, const std::string& key, Waiter& waiter) {
+void KeyNotifier::leave(const Account& account, const std::string& key, Waiter& waiter) {
   const auto found = lines_.find({&account, key});
   if (found == lines_.end()) return;
   Line& line = found->second;
@@ -30,7 +32,7 @@ void Bells::leave(const Account& account, const std::string& key, Waiter& waiter
 }
 
 // An element of a queue is for one waiter, an entry of a stream for all.
-void Bells::on_invalidation(const Account& account, std::string_view frame) {
+void KeyNotifier::on_invalidation(const Account& account, std::string_view frame) {
   ReplyReader reader(frame);
   ReplyElement element;
   if (!reader.next(element) || !reader.skip() || !reader.next(element)) return;

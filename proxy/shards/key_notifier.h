@@ -1,5 +1,5 @@
-// Wakes waiters when one of their keys changes. A bell lane has CLIENT TRACKING on, so its server
-// reports the next change of each key that was read on it. Owned by one worker.
+// Wakes waiters when one of their keys changes. A kNotifying connection has CLIENT TRACKING on, so
+// its server reports the next change of each key that was read on it. Owned by one worker.
 #pragma once
 
 #include <list>
@@ -10,14 +10,14 @@
 
 namespace azimuth::shards {
 
-class Lane;
+class ShardConnection;
 class Waiter;
 struct Account;
 
-class Bells {
+class KeyNotifier {
  public:
-  // Makes a new lane report changes.
-  void attach(Lane& lane);
+  // Makes a new connection report changes.
+  void attach(ShardConnection& connection);
 
   void enter(const Account& account, const std::string& key, Waiter& waiter);
   // The next waiter for a queue is woken, since it may hold more elements.

@@ -51,16 +51,16 @@ void LostShards::on_tick() {
 }
 
 void LostShards::ping(Server& server) {
-  Lane* const lane =
-      shards_.lanes().shared(Account::own(shards_.worker()), server, Via::kQuestions);
-  if (lane == nullptr || lane->outstanding() != 0) return;
-  const auto on_reply = [lane, &server](std::string_view reply) {
+  ShardConnection* const connection =
+      shards_.connections().shared(Account::own(shards_.worker()), server, Via::kQuestions);
+  if (connection == nullptr || connection->outstanding() != 0) return;
+  const auto on_reply = [connection, &server](std::string_view reply) {
     // A server that refuses azimuth's own login may still accept the clients'.
-    if (reply.empty() && lane->refusal().empty()) return;
+    if (reply.empty() && connection->refusal().empty()) return;
     server.retry_at_ms = 0;
     if (server.online && transient_of(reply, false) != Transient::kLoading) server.lost_ms = 0;
   };
-  lane->say(own_request(std::array<std::string_view, 1>{"PING"}), on_reply);
+  connection->say(own_request(std::array<std::string_view, 1>{"PING"}), on_reply);
 }
 
 }  // namespace azimuth::shards

@@ -16,18 +16,19 @@ namespace {
 // Of one client's HIMPORT PREPARE requests.
 constexpr size_t kFieldsetBytesMax = kMiB;
 
-bool apart_or_wait(Guest& guest) {
-  if (guest.pipeline.apart()) return true;
-  if (!alone_or_wait(guest)) return false;
-  guest.pipeline.keep_apart();
+bool apart_or_wait(ClientContext& context) {
+  if (context.pipeline.apart()) return true;
+  if (!alone_or_wait(context)) return false;
+  context.pipeline.keep_apart();
   return true;
 }
 
 }  // namespace
 
-std::optional<Step> admit_extra(Guest& guest, const Request& request, const CommandRow*& row) {
-  Worker& worker = guest.shards.worker();
-  Client& client = guest.client;
+std::optional<Step> admit_extra(ClientContext& context, const Request& request,
+                                const CommandRow*& row) {
+  Worker& worker = context.shards.worker();
+  Client& client = context.client;
   const std::string_view name = request.args()[0];
   if (hides_a_name(request.args(), row)) return std::nullopt;
   bool unnamed = false;  // it may be any command, renamed
@@ -36,7 +37,7 @@ std::optional<Step> admit_extra(Guest& guest, const Request& request, const Comm
     if (is_unnamed(client, name)) {
       if (const auto step = keep_local(worker, client, request, nullptr)) return step;
       unnamed = !is_familiar(lower_case(name));
-    } else if (guest.subscriber || (guest.transaction && guest.transaction->open())) {
+    } else if (context.subscriber || (context.transaction && context.transaction->open())) {
       return std::nullopt;
     }
     row = &unlisted_row(!unnamed);
@@ -46,17 +47,17 @@ std::optional<Step> admit_extra(Guest& guest, const Request& request, const Comm
     if (!unknown || worker.extra_commands() != nullptr) return std::nullopt;
     row = &unlisted_row(false);
   }
-  const bool goes = guest.pipeline.keeps_rows_or_wait(worker.extra_commands()) &&
-                    (!(unnamed || keeps_apart(worker, *row, name)) || apart_or_wait(guest));
+  const bool goes = context.pipeline.keeps_rows_or_wait(worker.extra_commands()) &&
+                    (!(unnamed || keeps_apart(worker, *row, name)) || apart_or_wait(context));
   return goes ? std::nullopt : std::optional(Step::kWait);
 }
 
 // Its slot is learnt from a redirect, if it has keys after all. Until it is back, only its like may
 // follow it.
 Step run_without_keys(const Command& command) {
-  Pipeline& pipeline = command.guest.pipeline;
+  Pipeline& pipeline = command.context.pipeline;
   if (!pipeline.room_or_wait()) return Step::kWait;
-  if (!pipeline.all_fenced() && !drained_or_wait(command.guest.client)) return Step::kWait;
+  if (!pipeline.all_fenced() && !drained_or_wait(command.context.client)) return Step::kWait;
   pipeline.fence_all();
   command.worker.record_command(&command.row, CommandRoute::kWrites);
   Call& call = pipeline.make(command.row, Call::kNoSlot, command.request.bytes);
@@ -65,12 +66,12 @@ Step run_without_keys(const Command& command) {
   return Step::kDone;
 }
 
-// One server judges the command. The client's other lanes are closed, and each new one begins with
-// the fieldsets as they are then, so they also reach a shard that is new or has failed over.
+// One server judges the command. The client's other connections are closed, and each new one begins
+// with the fieldsets as they are then, so they also reach a shard that is new or has failed over.
 Step change_fieldsets(const Command& command) {
-  Guest& guest = command.guest;
-  if (!alone_or_wait(guest)) return Step::kWait;
-  Fieldsets next = guest.pipeline.fieldsets();
+  ClientContext& context = command.context;
+  if (!alone_or_wait(context)) return Step::kWait;
+  Fieldsets next = context.pipeline.fieldsets();
   if (is(command.row, CommandId::kHimportPrepare)) {
     next[std::string(command.args[2])] = command.request.bytes;
   } else if (is(command.row, CommandId::kHimportDiscard)) {
@@ -79,19 +80,19 @@ Step change_fieldsets(const Command& command) {
     next.clear();
   }
   if (bytes_of(next) > kFieldsetBytesMax) {
-    return refuse_command(guest, error_line("azimuth: over shards, the fieldsets of a connection "
-                                            "may take 1 MiB at most; discard some"));
+    return refuse_command(context, error_line("azimuth: over shards, the fieldsets of a connection "
+                                              "may take 1 MiB at most; discard some"));
   }
-  guest.pipeline.keep_apart();
-  guest.client.wait = Wait::kAnswer;
+  context.pipeline.keep_apart();
+  context.client.wait = Wait::kAnswer;
   command.worker.record_command(&command.row, CommandRoute::kDedicated);
-  Call& call = guest.pipeline.make(command.row, Call::kNoSlot, command.request.bytes);
+  Call& call = context.pipeline.make(command.row, Call::kNoSlot, command.request.bytes);
   call.writes = false;
-  call.then = [&guest, wanted = std::move(next)](const Call& last, std::string_view reply) {
-    if (!reply.starts_with('-')) guest.pipeline.set_fieldsets(wanted, *last.server);
-    guest.pipeline.finish(reply);
+  call.then = [&context, wanted = std::move(next)](const Call& last, std::string_view reply) {
+    if (!reply.starts_with('-')) context.pipeline.set_fieldsets(wanted, *last.server);
+    context.pipeline.finish(reply);
   };
-  guest.pipeline.send(call);
+  context.pipeline.send(call);
   return Step::kDone;
 }
 
@@ -113,7 +114,7 @@ void Pipeline::set_fieldsets(const Fieldsets& fieldsets, const Server& informed)
   if (fieldsets == kept_.fieldsets) return;
   kept_.fieldsets = fieldsets;
   kept_.fieldset_bytes = bytes_of(fieldsets);
-  for (Lane* each : std::vector(own_lanes_)) {
+  for (ShardConnection* each : std::vector(own_connections_)) {
     if (&each->server() != &informed) each->close();
   }
 }
@@ -121,7 +122,7 @@ void Pipeline::set_fieldsets(const Fieldsets& fieldsets, const Server& informed)
 // A second slot means that the keys are in both.
 bool Pipeline::learn_slot(Call& call, uint16_t slot) {
   if (call.pinned || std::exchange(call.slot_learnt, true)) return false;
-  const bool counted = shards_.nearby().on();
+  const bool counted = shards_.read_router().on();
   if (counted) leave_underway(call);
   call.slot = slot;
   if (counted) enter_underway(call);

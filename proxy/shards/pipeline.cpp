@@ -33,10 +33,10 @@ void record_latency(Worker& worker, const Client& client, const Call& call) {
 Pipeline::~Pipeline() {
   while (front_ != nullptr) {
     Call& call = *std::exchange(front_, front_->next);
-    if (call.row != nullptr && shards_.nearby().on()) leave_underway(call);
+    if (call.row != nullptr && shards_.read_router().on()) leave_underway(call);
     call.pipeline = nullptr;
     call.then = nullptr;
-    if (call.state != Call::State::kSent) shards_.calls().give(call);  // else its lane does
+    if (call.state != Call::State::kSent) shards_.calls().give(call);  // else its connection does
   }
 }
 
@@ -44,13 +44,14 @@ void Pipeline::abandon() {
   gone_ = true;
   // Redis would still give an element to a closed connection within the same turn of its loop. So
   // CLIENT UNBLOCK goes in front of this worker's next writes.
-  for (const Lane* own : own_lanes_) {
-    Lane* const shared = account_->at(own->server()).shared[static_cast<size_t>(Via::kShared)];
+  for (const ShardConnection* own : own_connections_) {
+    ShardConnection* const shared =
+        account_->at(own->server()).shared[static_cast<size_t>(Via::kShared)];
     if (empty() || !front_->blocks || !own->ready() || shared == nullptr) continue;
     const std::string id = std::to_string(own->client_id());
     shared->say(own_request(std::array<std::string_view, 3>{"CLIENT", "UNBLOCK", id}));
   }
-  close_own_lanes();
+  close_own_connections();
 }
 
 void Pipeline::mark_dirty() {
@@ -73,12 +74,13 @@ bool Pipeline::room_or_wait() {
 void Pipeline::follow_login() {
   Identity& identity = *client_.identity;
   if (account_ == Account::of(identity)) return;
-  close_own_lanes();
+  close_own_connections();
   account_ = identity.account;
 }
 
-bool Pipeline::unfenced_or_wait(uint16_t slot, bool writes, bool nearby) {
-  if (reads_at_replica(slot) && (!nearby || shards_.nearby().underway(client_, slot).spoiled)) {
+bool Pipeline::unfenced_or_wait(uint16_t slot, bool writes, bool replica_may_answer) {
+  if (reads_at_replica(slot) &&
+      (!replica_may_answer || shards_.read_router().underway(client_, slot).spoiled)) {
     return drained_or_wait(client_);
   }
   const uint64_t fences = write_fences_ | (writes ? read_fences_ : 0);
@@ -107,12 +109,13 @@ void Pipeline::append(Call& call) {
 }
 
 void Pipeline::send(Call& call) {
-  if (tracker_ != nullptr && call.via != Via::kBell && call.via != Via::kQuestions) [[unlikely]] {
+  if (tracker_ != nullptr && call.via != Via::kNotifying && call.via != Via::kQuestions)
+      [[unlikely]] {
     call.via = Via::kOwn;
     call.untracked = tracker_->skips(*call.row);
   }
   call.held = needs_copies(call);
-  if (shards_.nearby().on()) enter_underway(call);
+  if (shards_.read_router().on()) enter_underway(call);
   append(call);
   launch(call);
 }
@@ -120,15 +123,16 @@ void Pipeline::send(Call& call) {
 void Pipeline::launch(Call& call) {
   const bool addressed = call.asking || call.pinned || call.via == Via::kReplica;
   if (!addressed) call.server = shards_.servers().owner(call.slot);
-  if (call.publishes) call.server = shards_.audience().home();
+  if (call.publishes) call.server = shards_.push_clients().home();
   call.state = Call::State::kSent;
   ++sent_;
   if (call.server == nullptr) return on_lost(call, false);
   const bool own = call.via == Via::kOwn || (alone_ && call.via == Via::kShared);
   Account& account = call.via == Via::kQuestions ? Account::own(shards_.worker()) : *account_;
-  Lane* const lane =
-      own ? own_lane(*call.server) : shards_.lanes().shared(account, *call.server, call.via);
-  lane != nullptr ? lane->send(call) : on_lost(call, false);
+  ShardConnection* const connection =
+      own ? own_connection(*call.server)
+          : shards_.connections().shared(account, *call.server, call.via);
+  connection != nullptr ? connection->send(call) : on_lost(call, false);
 }
 
 void Pipeline::answer(std::string_view reply) {
@@ -145,28 +149,28 @@ void Pipeline::finish(std::string_view reply) {
   shards_.worker().clients().answered(client_);
 }
 
-// --- own lanes ---------------------------------------------------------------------------------
+// --- own connections ---------------------------------------------------------------------------
 
-Lane* Pipeline::own_lane(Server& server) {
-  for (Lane* each : own_lanes_) {
+ShardConnection* Pipeline::own_connection(Server& server) {
+  for (ShardConnection* each : own_connections_) {
     if (&each->server() == &server) return each;
   }
-  Lane* const lane = shards_.lanes().lend(*account_, server, *this);
-  if (lane == nullptr) return nullptr;
-  own_lanes_.push_back(lane);
-  for (const auto& [name, request] : kept_.fieldsets) lane->say(request);
-  if (tracker_ == nullptr || tracker_->attach(*lane)) return lane;
-  lane->close();
+  ShardConnection* const connection = shards_.connections().lend(*account_, server, *this);
+  if (connection == nullptr) return nullptr;
+  own_connections_.push_back(connection);
+  for (const auto& [name, request] : kept_.fieldsets) connection->say(request);
+  if (tracker_ == nullptr || tracker_->attach(*connection)) return connection;
+  connection->close();
   return nullptr;
 }
 
-void Pipeline::close_own_lanes() {
-  while (!own_lanes_.empty()) own_lanes_.back()->close();
+void Pipeline::close_own_connections() {
+  while (!own_connections_.empty()) own_connections_.back()->close();
 }
 
-void Pipeline::on_own_lane_lost(Lane& lane) {
-  std::erase(own_lanes_, &lane);
-  ++own_lanes_lost_;
+void Pipeline::on_own_connection_lost(ShardConnection& connection) {
+  std::erase(own_connections_, &connection);
+  ++own_connections_lost_;
 }
 
 void Pipeline::go_alone() {
@@ -186,7 +190,7 @@ void Pipeline::on_reply(Call& call, std::string_view queue_error) {
   if (call.via == Via::kReplica) return on_replica_reply(call);
   --sent_;
   call.state = Call::State::kAnswered;
-  note_shown(call);
+  raise_floor(call);
   if (call.reply.starts_with('-') && !is_torn(call)) [[unlikely]] {
     on_error(call, queue_error);
   }
@@ -208,7 +212,7 @@ bool Pipeline::has_room_for(const Call& call) const {
 void Pipeline::advance() {
   dirty_ = false;
   if (gone_) return;
-  if (empty()) return shards_.guest_of(client_).copy_count.check();
+  if (empty()) return shards_.context_of(client_).copy_count.check();
   if (bounced_ != 0 && sent_ == 0) retry();
   while (!gone_ && open_ != nullptr && open_->state == Call::State::kAnswered && release(*open_)) {
     Call& call = *std::exchange(open_, open_->next);
@@ -265,7 +269,7 @@ void Pipeline::pass_command(Call& last) {
 void Pipeline::pass_partial() {
   Call& call = *front_;
   if (!call.plain() || call.held || call.reply.size() < kStreamThresholdBytes) return;
-  if (!torn_) note_shown(call);
+  if (!torn_) raise_floor(call);
   torn_ = true;
   passed_bytes_ += call.reply.size();
   if (!call.silent) shards_.output().add(client_, call.reply);
@@ -275,7 +279,7 @@ void Pipeline::pass_partial() {
 void Pipeline::drop_through(const Call& last) {
   for (const Call* const end = last.next; front_ != end && front_ != nullptr;) {
     Call& call = *std::exchange(front_, front_->next);
-    if (call.row != nullptr && shards_.nearby().on()) leave_underway(call);
+    if (call.row != nullptr && shards_.read_router().on()) leave_underway(call);
     request_bytes_ -= cost_of(call);
     reply_bytes_ -= call.reply.size();
     shards_.calls().give(call);
@@ -287,12 +291,12 @@ void Pipeline::on_empty() {
   redirected_ = false;
   trouble_ = {};
   if (kept_.apart && client_.translated) [[unlikely]] {
-    close_own_lanes();
+    close_own_connections();
     alone_ = kept_.apart = false;
   }
-  for (; !kept_.lanes && !kept_.apart && tracker_ == nullptr && !own_lanes_.empty();
-       own_lanes_.pop_back()) {
-    shards_.lanes().take_back(*own_lanes_.back());
+  for (; !kept_.connections && !kept_.apart && tracker_ == nullptr && !own_connections_.empty();
+       own_connections_.pop_back()) {
+    shards_.connections().take_back(*own_connections_.back());
   }
   on_drained(shards_.worker(), client_);
 }

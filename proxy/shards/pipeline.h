@@ -1,16 +1,16 @@
-// One client's outstanding calls, in the order of its requests. They travel on several lanes at
-// once, and each reply waits here until those in front of it have left (I7).
+// One client's outstanding calls, in the order of its requests. They travel on several connections
+// at once, and each reply waits here until those in front of it have left (I7).
 //
 // A call that a server turns away has *bounced*. Until it is answered the client sends nothing new,
 // and it is sent again only when all other calls are back, so that a slot's calls run in order.
 //
-// Lanes only record what has happened. All that reaches the client happens in advance(), at the end
-// of the turn. Owned by one worker.
+// Connections only record what has happened. All that reaches the client happens in advance(), at
+// the end of the turn. Owned by one worker.
 //
 //   pipeline.cpp         calls out, replies in order
 //   pipeline_retry.cpp   redirects and losses
 //   pipeline_copies.cpp  reads at replicas, and replies that wait for them
-//   newer.cpp            commands outside the table, and state on own lanes
+//   newer.cpp            commands outside the table, and state on own connections
 #pragma once
 
 #include <cstddef>
@@ -50,7 +50,7 @@ class Pipeline {
   Account& account() const { return *account_; }
   // Takes the account of the client's present login. Nothing may be outstanding.
   void follow_login();
-  bool shares_lanes() const { return !alone_ && tracker_ == nullptr; }
+  bool shares_connections() const { return !alone_ && tracker_ == nullptr; }
   // Its last call is a PUBLISH, and so are all in front of that.
   bool only_publishes() const { return !empty() && back_->publishes; }
   // Some of its calls for the slot are at a replica. kNoSlot stands for any.
@@ -61,8 +61,8 @@ class Pipeline {
   bool room_or_wait();
   // Must precede a call with keys. While a slot moves, a call with several keys may be told to try
   // again although later ones succeed. So it sets a fence, which only a read behind a read passes.
-  // Reads at a replica are a fence for all but another `nearby` read.
-  bool unfenced_or_wait(uint16_t slot, bool writes, bool nearby = false);
+  // Reads at a replica are a fence for all but another read that a replica may answer.
+  bool unfenced_or_wait(uint16_t slot, bool writes, bool replica_may_answer = false);
   void fence(const Call& call) { (call.writes ? write_fences_ : read_fences_) |= bit(call.slot); }
   // For a call whose slot is not known.
   void fence_all() { write_fences_ = UINT64_MAX; }
@@ -77,36 +77,36 @@ class Pipeline {
   // Ends a command that has set the client's wait to kAnswer or kBlocked.
   void finish(std::string_view reply);
 
-  // --- the client's own lanes, which return to the pool when nothing is outstanding
+  // --- the client's own connections, which return to the pool when nothing is outstanding
   // Borrows one if need be. Null: the server is away.
-  Lane* own_lane(Server& server);
-  const std::vector<Lane*>& own_lanes() const { return own_lanes_; }
+  ShardConnection* own_connection(Server& server);
+  const std::vector<ShardConnection*>& own_connections() const { return own_connections_; }
   // While there is a tracker, all calls take them, and they stay. There must be none yet.
   void set_tracker(Tracker* tracker) { tracker_ = tracker; }
   // They stay while they hold state, such as watched keys.
-  void keep_own_lanes(bool keep) { kept_.lanes = keep; }
+  void keep_own_connections(bool keep) { kept_.connections = keep; }
   // Redis forgets their state.
-  void close_own_lanes();
+  void close_own_connections();
   // Counts those that have ended.
-  uint32_t own_lanes_lost() const { return own_lanes_lost_; }
-  // The client reads too slowly to share lanes. Its later calls take its own.
+  uint32_t own_connections_lost() const { return own_connections_lost_; }
+  // The client reads too slowly to share connections. Its later calls take its own.
   void go_alone();
   // All later calls take them, they stay, and nobody else ever gets them; over REST, until nothing
   // is outstanding. Nothing may be outstanding now.
   void keep_apart() { alone_ = kept_.apart = true; }
   bool apart() const { return kept_.apart; }
   const Fieldsets& fieldsets() const { return kept_.fieldsets; }
-  // Each own lane has them from now on. The one to `informed` has them already.
+  // Each own connection has them from now on. The one to `informed` has them already.
   void set_fieldsets(const Fieldsets& fieldsets, const Server& informed);
 
-  // --- called by lanes
+  // --- called by connections
   void on_piece(Call& call, std::string_view bytes);
   // `queue_error`: why a transaction's command was not queued; else empty.
   void on_reply(Call& call, std::string_view queue_error);
   void on_lost(Call& call, bool may_have_run);
-  // The lane's server has refused the login.
-  void on_shut_out(Call& call, const Lane& lane);
-  void on_own_lane_lost(Lane& lane);
+  // The connection's server has refused the login.
+  void on_shut_out(Call& call, const ShardConnection& connection);
+  void on_own_connection_lost(ShardConnection& connection);
   // Whether more of this call's reply should be read now (I8).
   bool has_room_for(const Call& call) const;
 
@@ -149,14 +149,14 @@ class Pipeline {
   void on_replica_reply(Call& call);
   void ask_primary(Call& call, Reason why);
   bool needs_copies(const Call& call) const;
-  void note_shown(const Call& call);
+  void raise_floor(const Call& call);
   void on_primary_reply(Call& call);
   bool release(Call& call);
 
   Shards& shards_;
   Client& client_;
   std::shared_ptr<Account> account_;
-  std::vector<Lane*> own_lanes_;
+  std::vector<ShardConnection*> own_connections_;
   Tracker* tracker_ = nullptr;
 
   // What lasts when nothing is outstanding.
@@ -164,8 +164,8 @@ class Pipeline {
     std::shared_ptr<const ExtraCommands> rows;
     Fieldsets fieldsets;
     size_t fieldset_bytes = 0;
-    bool lanes = false;  // keep_own_lanes()
-    bool apart = false;  // keep_apart()
+    bool connections = false;  // keep_own_connections()
+    bool apart = false;        // keep_apart()
   } kept_;
 
   Call* front_ = nullptr;
@@ -179,7 +179,7 @@ class Pipeline {
   uint32_t bounced_ = 0;
   uint32_t at_replicas_ = 0;  // of those that are sent
   uint32_t version_ = 0;      // of Servers, when the first outstanding call left
-  uint32_t own_lanes_lost_ = 0;
+  uint32_t own_connections_lost_ = 0;
 
   struct Trouble {
     uint64_t since_ms = 0;  // when a call bounced and none has been answered since; 0: no such call

@@ -1,4 +1,5 @@
-// Calls that concern replicas: reads next door, and replies that wait until replicas have the data.
+// Calls that concern replicas: reads at replicas, and replies that wait until replicas have the
+// data.
 #include "proxy/shards/pipeline.h"
 #include "proxy/shards/shards.h"
 
@@ -25,20 +26,20 @@ bool changes_data(const Call& call) {
 }
 
 bool shows_data(const Call& call) {
-  return call.via != Via::kBell && (has_flag(*call.row, kReadonly) || is_exec(call));
+  return call.via != Via::kNotifying && (has_flag(*call.row, kReadonly) || is_exec(call));
 }
 
 }  // namespace
 
-// --- reads next door ---------------------------------------------------------------------------
+// --- reads at replicas -------------------------------------------------------------------------
 
 bool Pipeline::reads_at_replica(uint16_t slot) const {
   if (at_replicas_ == 0) return false;
-  return slot == Call::kNoSlot || shards_.nearby().underway(client_, slot).at_replica != 0;
+  return slot == Call::kNoSlot || shards_.read_router().underway(client_, slot).at_replica != 0;
 }
 
 void Pipeline::enter_underway(const Call& call) {
-  Underway& underway = shards_.nearby().underway(client_, call.slot);
+  Underway& underway = shards_.read_router().underway(client_, call.slot);
   if (call.via == Via::kReplica) {
     ++underway.at_replica;
     ++at_replicas_;
@@ -50,7 +51,7 @@ void Pipeline::enter_underway(const Call& call) {
 // A call counts as at the replica until its reply arrives, and as at the primary until the client
 // has the reply.
 void Pipeline::leave_underway(const Call& call) {
-  Underway& underway = shards_.nearby().underway(client_, call.slot);
+  Underway& underway = shards_.read_router().underway(client_, call.slot);
   if (call.via != Via::kReplica) {
     --underway.at_primary;
   } else if (call.state == Call::State::kSent) {
@@ -62,7 +63,7 @@ void Pipeline::leave_underway(const Call& call) {
 // Decided at the reply's first byte, since a large one may pass to the client in pieces.
 bool Pipeline::drops_piece(Call& call) {
   if (call.reply.empty() && !is_torn(call)) {
-    call.unwanted = call.unwanted || shards_.nearby().underway(client_, call.slot).spoiled;
+    call.unwanted = call.unwanted || shards_.read_router().underway(client_, call.slot).spoiled;
   }
   return call.unwanted;
 }
@@ -82,7 +83,7 @@ void Pipeline::on_replica_reply(Call& call) {
 // The slot's later reads follow, or their replies could be older than this one's.
 void Pipeline::ask_primary(Call& call, Reason why) {
   shards_.worker().metrics().count_read(why);
-  shards_.nearby().underway(client_, call.slot).spoiled = true;
+  shards_.read_router().underway(client_, call.slot).spoiled = true;
   leave_underway(call);
   --sent_;
   set_reply(call, {});
@@ -100,18 +101,19 @@ bool Pipeline::needs_copies(const Call& call) const {
   return changes_data(call) || (strong && shows_data(call));
 }
 
-void Pipeline::note_shown(const Call& call) {
-  if (call.via == Via::kReplica || call.via == Via::kBell || !shards_.nearby().on()) return;
+void Pipeline::raise_floor(const Call& call) {
+  if (call.via == Via::kReplica || call.via == Via::kNotifying || !shards_.read_router().on())
+    return;
   if (call.slot == Call::kNoSlot && !changes_data(call) && !shows_data(call)) return;
-  const bool by_read = call.nearby && shows_a_key(call.reply);
-  shards_.nearby().note_shown(call.keyless ? Call::kNoSlot : call.slot,
-                              {shards_.heard_ns(), by_read});
+  const bool by_read = call.replica_may_answer && shows_a_key(call.reply);
+  shards_.read_router().raise_floor(call.keyless ? Call::kNoSlot : call.slot,
+                                    {shards_.heard_ns(), by_read});
 }
 
 void Pipeline::on_primary_reply(Call& call) {
   if (changes_data(call)) {
     if (!call.reply.starts_with('-')) call.server->refusing = {};
-    shards_.guest_of(client_).copy_count.note_write(*call.server, shards_.heard_ns());
+    shards_.context_of(client_).copy_count.note_write(*call.server, shards_.heard_ns());
   }
   if (!call.held) return;
   call.answered_ns = shards_.heard_ns();

@@ -1,4 +1,4 @@
-// What becomes of a call that a server turns away, or whose lane ends.
+// What becomes of a call that a server turns away, or whose connection ends.
 #include <algorithm>
 #include <bitset>
 #include <string>
@@ -102,7 +102,8 @@ void Pipeline::on_error(Call& call, std::string_view queue_error) {
   if (redirect.kind == Kind::kMoved && to != nullptr) servers.move(call.slot, *to);
   if (!call.asking && transient != Transient::kTryAgain) shards_.doubt_map();
   bounce(call);
-  if (call.blocks && error.starts_with("-UNBLOCKED")) close_own_lanes();  // as Redis is about to
+  if (call.blocks && error.starts_with("-UNBLOCKED"))
+    close_own_connections();  // as Redis is about to
 }
 
 bool Pipeline::refuses_past_hold(Server& server, Transient refusal) {
@@ -129,16 +130,16 @@ void Pipeline::fail(Call& call, const std::string& why) {
   shards_.worker().metrics().count_error(ErrorKind::kClusterDown);
 }
 
-void Pipeline::on_shut_out(Call& call, const Lane& lane) {
+void Pipeline::on_shut_out(Call& call, const ShardConnection& connection) {
   if (call.via == Via::kReplica) return on_lost(call, false);
   --sent_;
   mark_dirty();
   call.state = Call::State::kAnswered;
   redirected_ = true;
   call.refused = !call.pinned;
-  set_reply(call, lane.refusal());
+  set_reply(call, connection.refusal());
   // Questions go under azimuth's own login, which says nothing of the client's.
-  if (lane.login_expired() && !gone_ && call.via != Via::kQuestions) {
+  if (connection.login_expired() && !gone_ && call.via != Via::kQuestions) {
     shards_.worker().backend().pool().on_request_refused(client_);
   }
   shards_.worker().metrics().count_error(ErrorKind::kRedis);
@@ -216,7 +217,8 @@ void Pipeline::retry() {
   trouble_.due_ms = now_ms;
   if (++trouble_.tries < kPromptTries) return;
   trouble_.due_ms += std::min(1 + held_ms / 2, kRetryDelayMsMax);
-  shards_.wake_at(trouble_.due_ms, client_, [](Guest& guest) { guest.pipeline.mark_dirty(); });
+  shards_.wake_at(trouble_.due_ms, client_,
+                  [](ClientContext& context) { context.pipeline.mark_dirty(); });
 }
 
 // A server may refuse one call and accept the next, as it finishes loading or finds the cluster up
@@ -243,7 +245,7 @@ void Pipeline::give_up_overtaken() {
   log_warning("command_overtaken", {{"id", client_.id}, {"slot", overtaken->slot}});
 }
 
-// A slot's first bounced call leaves, and with it those behind it that take the same lane.
+// A slot's first bounced call leaves, and with it those behind it that take the same connection.
 void Pipeline::resend() {
   std::unordered_map<uint16_t, const Server*> destinations;  // null: no further call may follow
   bool behind_loss = false;

@@ -14,61 +14,62 @@ constexpr uint64_t kPublishPauseMs = 100;
 
 }  // namespace
 
-std::optional<Step> Audience::take(const Command& command) {
-  Guest& guest = command.guest;
+std::optional<Step> PushClients::take(const Command& command) {
+  ClientContext& context = command.context;
   if (Subscriber::serves(command.row)) {
-    enter(guest);
-    if (!guest.subscriber) guest.subscriber = std::make_unique<Subscriber>(guest);
-    return guest.subscriber->take(command);
+    enter(context);
+    if (!context.subscriber) context.subscriber = std::make_unique<Subscriber>(context);
+    return context.subscriber->take(command);
   }
-  if (is(command.row, CommandId::kClientTracking) && !guest.tracker) {
-    enter(guest);
-    guest.tracker = std::make_unique<Tracker>(guest);
+  if (is(command.row, CommandId::kClientTracking) && !context.tracker) {
+    enter(context);
+    context.tracker = std::make_unique<Tracker>(context);
   }
-  return guest.tracker ? guest.tracker->take(command) : std::nullopt;
+  return context.tracker ? context.tracker->take(command) : std::nullopt;
 }
 
-std::optional<Step> Audience::catch_up(Guest& guest) {
-  const bool settled = !guest.tracker || guest.tracker->settle();
-  const bool delivered = guest.inbox->deliver();
-  if (shards_.find(guest.client) == nullptr) return Step::kDone;  // it was disconnected
-  if ((settled && delivered) || drained_or_wait(guest.client)) return std::nullopt;
+std::optional<Step> PushClients::catch_up(ClientContext& context) {
+  const bool settled = !context.tracker || context.tracker->settle();
+  const bool delivered = context.inbox->deliver();
+  if (shards_.find(context.client) == nullptr) return Step::kDone;  // it was disconnected
+  if ((settled && delivered) || drained_or_wait(context.client)) return std::nullopt;
   return Step::kWait;
 }
 
-bool Audience::may_publish_or_wait(Guest& guest) {
+bool PushClients::may_publish_or_wait(ClientContext& context) {
   if (shards_.worker().now_ms() >= publish_from_ms_) return true;
-  if (!drained_or_wait(guest.client)) return false;
-  guest.client.wait = Wait::kApplied;
-  shards_.wake_at(publish_from_ms_, guest.client, [](Guest& waiting) { waiting.on_copies(); });
+  if (!drained_or_wait(context.client)) return false;
+  context.client.wait = Wait::kApplied;
+  shards_.wake_at(publish_from_ms_, context.client,
+                  [](ClientContext& waiting) { waiting.on_copies(); });
   return false;
 }
 
-Inbox& Audience::enter(Guest& guest) {
-  if (guest.inbox) return *guest.inbox;
-  guest.inbox = std::make_unique<Inbox>(guest);
-  members_.insert(&guest);
+Inbox& PushClients::enter(ClientContext& context) {
+  if (context.inbox) return *context.inbox;
+  context.inbox = std::make_unique<Inbox>(context);
+  members_.insert(&context);
   if (members_.size() == 1) follow_map();
-  return *guest.inbox;
+  return *context.inbox;
 }
 
-void Audience::leave(Guest& guest) {
-  members_.erase(&guest);
-  if (guest.subscriber) guest.subscriber->feeds().close();
+void PushClients::leave(ClientContext& context) {
+  members_.erase(&context);
+  if (context.subscriber) context.subscriber->feeds().close();
 }
 
-void Audience::mark_due(const Guest& guest) { due_.push_back(guest.client.self); }
+void PushClients::mark_due(const ClientContext& context) { due_.push_back(context.client.self); }
 
-void Audience::deliver() {
+void PushClients::deliver() {
   if (due_.empty()) return;
   for (const ClientRef ref : std::exchange(due_, {})) {
     const Client* const client = shards_.worker().client(ref);
-    Guest* const guest = client != nullptr ? shards_.find(*client) : nullptr;
-    if (guest != nullptr && guest->inbox && !guest->inbox->deliver()) due_.push_back(ref);
+    ClientContext* const context = client != nullptr ? shards_.find(*client) : nullptr;
+    if (context != nullptr && context->inbox && !context->inbox->deliver()) due_.push_back(ref);
   }
 }
 
-Server* Audience::find_home() const {
+Server* PushClients::find_home() const {
   const Member* const home = shards_.worker().backend().topology().primary_member();
   Server* found = nullptr;
   for (auto& [id, server] : shards_.servers().all()) {
@@ -78,7 +79,7 @@ Server* Audience::find_home() const {
   return found;
 }
 
-void Audience::follow_map() {
+void PushClients::follow_map() {
   Servers& servers = shards_.servers();
   Server* const former_home = std::exchange(home_, find_home());
   if (former_home != nullptr && home_ != former_home) {
@@ -92,15 +93,15 @@ void Audience::follow_map() {
   primaries_.clear();
   for (const uint16_t slot : servers.first_slots()) primaries_.insert(servers.owner(slot));
   primaries_.erase(nullptr);
-  for (Guest* each : members_) {
+  for (ClientContext* each : members_) {
     if (each->subscriber) each->subscriber->feeds().on_moved(former_home);
     if (each->tracker && slots_moved) each->tracker->on_slots_moved();
   }
 }
 
-void Audience::on_tick() {
+void PushClients::on_tick() {
   follow_map();
-  for (Guest* each : members_) {
+  for (ClientContext* each : members_) {
     if (each->client.inflight == 0) {  // it may have logged in again
       each->pipeline.follow_login();
       if (each->subscriber) each->subscriber->feeds().follow_login();

@@ -16,20 +16,20 @@ class Inbox;
 class Shards;
 struct Server;
 
-class Audience {
+class PushClients {
  public:
-  explicit Audience(Shards& shards) : shards_(shards) {}
+  explicit PushClients(Shards& shards) : shards_(shards) {}
 
   // For a command outside MULTI. Nothing: it is none of those that this class serves.
   std::optional<Step> take(const Command& command);
-  // Precedes each request of a guest that has an inbox. Nothing: the request may go on.
-  std::optional<Step> catch_up(Guest& guest);
+  // Precedes each request of a client that has an inbox. Nothing: the request may go on.
+  std::optional<Step> catch_up(ClientContext& context);
   // Precedes PUBLISH, which pauses when the home server changes, so that it overtakes no earlier
   // one.
-  bool may_publish_or_wait(Guest& guest);
-  // Gives the guest an inbox, if it has none.
-  Inbox& enter(Guest& guest);
-  void leave(Guest& guest);
+  bool may_publish_or_wait(ClientContext& context);
+  // Gives the client an inbox, if it has none.
+  Inbox& enter(ClientContext& context);
+  void leave(ClientContext& context);
 
   // Where PUBLISH goes; null while there is no such server.
   Server* home() const { return home_; }
@@ -37,7 +37,7 @@ class Audience {
   const std::set<Server*>& primaries() const { return primaries_; }
 
   // Its inbox is tried at the end of each turn, until it is empty.
-  void mark_due(const Guest& guest);
+  void mark_due(const ClientContext& context);
   void deliver();
   void follow_map();
   void on_tick();
@@ -46,7 +46,7 @@ class Audience {
   Server* find_home() const;
 
   Shards& shards_;
-  std::unordered_set<Guest*> members_;
+  std::unordered_set<ClientContext*> members_;
   std::vector<ClientRef> due_;
   // As the members know them.
   Server* home_ = nullptr;

@@ -1,4 +1,4 @@
-// Reads at a shard's replica in this node's zone. README.md, "Reads next door", has the rules.
+// Reads at a shard's replica in this node's zone. README.md, "Reads at replicas", has the rules.
 // Owned by one worker.
 #pragma once
 
@@ -17,9 +17,9 @@
 
 namespace azimuth::shards {
 
-class Lane;
+class ShardConnection;
 class Shards;
-struct Guest;
+struct ClientContext;
 
 // Where one client's outstanding calls for one slot are.
 struct Underway {
@@ -28,34 +28,34 @@ struct Underway {
   uint32_t spoiled : 1 = 0;  // all that are at the replica will be asked again at the primary
 };
 
-class Nearby {
+class ReadRouter {
  public:
-  // `shown` is null for a node without a zone, which reads at primaries only.
-  Nearby(Shards& shards, std::shared_ptr<Shown> shown);
+  // `floors` is null for a node without a zone, which reads at primaries only.
+  ReadRouter(Shards& shards, std::shared_ptr<SlotFloors> floors);
 
-  bool on() const { return shown_ != nullptr; }
+  bool on() const { return floors_ != nullptr; }
   // Whether the command and the session allow a replica to answer for one key.
-  bool may_serve(const Guest& guest, const CommandRow& row) const {
-    return on() && allows(guest, row);
+  bool may_serve(const ClientContext& context, const CommandRow& row) const {
+    return on() && allows(context, row);
   }
 
   // --- a read that may_serve(), after Pipeline::room_or_wait()
   // False: the client waits for a proof that is about to come.
-  bool proved_or_wait(Guest& guest, std::span<const std::string_view> keys);
+  bool proved_or_wait(ClientContext& context, std::span<const std::string_view> keys);
   // Addresses the call to the replica, or leaves it for the primary.
-  void route(Guest& guest, Call& call, std::string_view key);
+  void route(ClientContext& context, Call& call, std::string_view key);
   // What route() would choose now.
-  ShardPath::NearbyRoute foresee(Guest& guest, uint16_t slot);
+  ShardPath::NearbyRoute foresee(ClientContext& context, uint16_t slot);
 
   // --- only while on()
-  void note_shown(uint16_t slot, Shown::Moment moment) { shown_->note(slot, moment); }
+  void raise_floor(uint16_t slot, SlotFloors::Moment moment) { floors_->note(slot, moment); }
   // Pairs of client and slot may share an entry, which costs a read at the primary or a short wait.
   Underway& underway(const Client& client, uint16_t slot) {
     return underway_[(client.self.index * kClientStride + slot) % kUnderwayEntries];
   }
 
   // No replica is read until it has caught up with the present.
-  void note_all_shown();
+  void raise_all_floors();
   void on_tick();
 
  private:
@@ -63,19 +63,19 @@ class Nearby {
   static constexpr size_t kClientStride = 20251;  // odd, and near the golden section of the table
 
   struct Verdict {
-    Lane* lane = nullptr;  // to the replica
+    ShardConnection* connection = nullptr;  // to the replica
     Reason reason = Reason::kNotReady;
     uint64_t needs_ns = 0;  // the proof that is missing or will soon be; 0: none
 
     bool passes() const { return reason == Reason::kReadRegion; }
   };
-  static bool allows(const Guest& guest, const CommandRow& row);
-  Verdict judge(Guest& guest, uint16_t slot);
-  uint64_t floor_of(const Guest& guest, uint16_t slot) const;
-  void count_at_primary(Guest& guest, Server& primary, std::string_view key);
+  static bool allows(const ClientContext& context, const CommandRow& row);
+  Verdict judge(ClientContext& context, uint16_t slot);
+  uint64_t floor_of(const ClientContext& context, uint16_t slot) const;
+  void count_at_primary(ClientContext& context, Server& primary, std::string_view key);
 
   Shards& shards_;
-  const std::shared_ptr<Shown> shown_;
+  const std::shared_ptr<SlotFloors> floors_;
   std::vector<Underway> underway_;
 };
 

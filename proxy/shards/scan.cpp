@@ -27,15 +27,15 @@ constexpr std::string_view kWideCursorReply =
 class Scan : public std::enable_shared_from_this<Scan> {
  public:
   Scan(const Command& command, uint64_t number)
-      : guest_(command.guest),
+      : context_(command.context),
         row_(command.row),
         args_(command.args.begin(), command.args.end()),
         begins_(number == 0),
         cursor_(ScanCursor::decode(number)) {}
 
   void run() {
-    const Shards::KeptRoute& kept = guest_.shards.scan_route();
-    if (guest_.shards.worker().now_ms() < kept.until_ms) route_ = kept.route;
+    const Shards::KeptRoute& kept = context_.shards.scan_route();
+    if (context_.shards.worker().now_ms() < kept.until_ms) route_ = kept.route;
     const bool known = route_ && (begins_ || route_->server(cursor_.stop) != nullptr);
     known ? ask_server() : renew_route(&Scan::ask_server);
   }
@@ -45,9 +45,9 @@ class Scan : public std::enable_shared_from_this<Scan> {
   void renew_route(void (Scan::*then)()) {
     const std::string request = own_request(std::array<std::string_view, 2>{"CLUSTER", "NODES"});
     // The others list a lost primary, so the walk still stops there.
-    const std::vector<uint16_t> slots = guest_.shards.lost().living_slots();
+    const std::vector<uint16_t> slots = context_.shards.lost().living_slots();
     for (const uint16_t slot : slots) {
-      Call& call = guest_.pipeline.make(row_, slot, request);
+      Call& call = context_.pipeline.make(row_, slot, request);
       call.via = Via::kQuestions;
       call.keyless = true;
       call.last = slot == slots.back();
@@ -55,7 +55,7 @@ class Scan : public std::enable_shared_from_this<Scan> {
       call.then = [self = shared_from_this(), then](const Call&, std::string_view replies) {
         if (self->take_route(replies)) ((*self).*then)();
       };
-      guest_.pipeline.send(call);
+      context_.pipeline.send(call);
     }
   }
 
@@ -63,11 +63,11 @@ class Scan : public std::enable_shared_from_this<Scan> {
     const bool failed = replies.starts_with('-');
     std::optional<ScanRoute> route = failed ? std::nullopt : ScanRoute::read(replies);
     if (!route) {
-      guest_.pipeline.finish(failed ? replies : kOddPartReply);
+      context_.pipeline.finish(failed ? replies : kOddPartReply);
       return false;
     }
     route_ = std::make_shared<const ScanRoute>(std::move(*route));
-    Shards& shards = guest_.shards;
+    Shards& shards = context_.shards;
     const uint64_t kept_ms = kRouteKeptMsPerShard * shards.servers().first_slots().size();
     shards.scan_route() = {route_, shards.worker().now_ms() + kept_ms};
     return true;
@@ -75,19 +75,19 @@ class Scan : public std::enable_shared_from_this<Scan> {
 
   void ask_server() {
     if (begins_) cursor_ = {route_->age(), route_->first(), 0};
-    if (route_->has_outrun(cursor_.began)) return guest_.pipeline.finish(kOutrunReply);
+    if (route_->has_outrun(cursor_.began)) return context_.pipeline.finish(kOutrunReply);
     const std::string* const id = route_->server(cursor_.stop);
     if (id == nullptr) return leave_stop();
-    Servers& servers = guest_.shards.servers();
+    Servers& servers = context_.shards.servers();
     const auto found = servers.all().find(*id);
     if (found == servers.all().end()) {  // it has just joined
-      guest_.shards.doubt_map();
+      context_.shards.doubt_map();
       return answer();
     }
     Server* const server = &found->second;
     args_[1] = std::to_string(cursor_.own);
     const std::vector<std::string_view> words(args_.begin(), args_.end());
-    Call& call = guest_.pipeline.make(row_, Call::kNoSlot, encode_request(words));
+    Call& call = context_.pipeline.make(row_, Call::kNoSlot, encode_request(words));
     // A call for a slot waits for a failover, as a pinned one does not.
     for (const uint16_t slot : servers.first_slots()) {
       if (servers.owner(slot) == server) call.slot = slot;
@@ -100,22 +100,22 @@ class Scan : public std::enable_shared_from_this<Scan> {
       self->refusal_ = last.refused ? reply : std::string_view();
       self->renew_route(&Scan::on_server_missed);
     };
-    guest_.pipeline.send(call);
+    context_.pipeline.send(call);
   }
 
   // The server was away, or another one has answered for its slot.
   void on_server_missed() {
     if (route_->server(cursor_.stop) == nullptr) return leave_stop();
-    refusal_.empty() ? answer() : guest_.pipeline.finish(refusal_);
+    refusal_.empty() ? answer() : context_.pipeline.finish(refusal_);
   }
 
   void on_keys(std::string_view reply) {
-    if (reply.starts_with('-')) return guest_.pipeline.finish(reply);
+    if (reply.starts_with('-')) return context_.pipeline.finish(reply);
     ReplyReader reader(reply);
     ReplyElement element;
     if (!reader.next(element) || element.children != 2 || !reader.next(element) ||
         !read_number(element.text, cursor_.own)) {
-      return guest_.pipeline.finish(kOddPartReply);
+      return context_.pipeline.finish(kOddPartReply);
     }
     keys_ = reader.rest();
     if (cursor_.own != 0) return answer();
@@ -132,16 +132,16 @@ class Scan : public std::enable_shared_from_this<Scan> {
 
   void answer() {
     const std::optional<uint64_t> number = cursor_.encode();
-    number ? answer_with(*number) : guest_.pipeline.finish(kWideCursorReply);
+    number ? answer_with(*number) : context_.pipeline.finish(kWideCursorReply);
   }
 
   void answer_with(uint64_t number) {
     std::string out = "*2\r\n";
     append_bulk(out, std::to_string(number));
-    guest_.pipeline.finish(out.append(keys_));
+    context_.pipeline.finish(out.append(keys_));
   }
 
-  Guest& guest_;
+  ClientContext& context_;
   const CommandRow& row_;
   std::vector<std::string> args_;
   const bool begins_;
@@ -156,10 +156,10 @@ class Scan : public std::enable_shared_from_this<Scan> {
 Step scan(const Command& command) {
   uint64_t number = 0;
   if (!read_number(command.args[1], number)) {
-    return refuse_command(command.guest, "-ERR invalid cursor\r\n");
+    return refuse_command(command.context, "-ERR invalid cursor\r\n");
   }
-  if (!alone_or_wait(command.guest)) return Step::kWait;
-  command.guest.client.wait = Wait::kAnswer;
+  if (!alone_or_wait(command.context)) return Step::kWait;
+  command.context.client.wait = Wait::kAnswer;
   command.worker.record_command(&command.row, CommandRoute::kReads);
   std::make_shared<Scan>(command, number)->run();
   return Step::kDone;

@@ -10,7 +10,7 @@ void Servers::set_map(std::shared_ptr<const ShardMap> map, uint64_t now_ms) {
   for (auto& [id, server] : servers_) {
     server.shard = nullptr;
     server.replicas.clear();
-    server.nearby = nullptr;
+    server.read_replica = nullptr;
   }
   map_ = std::move(map);
   for (const Shard& shard : map_->shards) {
@@ -55,7 +55,7 @@ void Servers::link_replicas(const Shard& shard) {
     primary.replicas.push_back(&servers_.at(listed.id));
     if (!zone_.empty() && listed.zone == zone_) in_zone.push_back(primary.replicas.back());
   }
-  if (!in_zone.empty()) primary.nearby = in_zone[salt_ % in_zone.size()];
+  if (!in_zone.empty()) primary.read_replica = in_zone[salt_ % in_zone.size()];
 }
 
 void Servers::assign_slots() {

@@ -25,12 +25,12 @@ struct Server : ShardServer {
   const Shard* shard = nullptr;  // in the present map; null: it has left the cluster
   bool primary = false;
   bool has_slots = false;
-  std::vector<Server*> replicas;  // of a primary: those that are online
-  Server* nearby = nullptr;       // the one of them that this node reads at
-  uint64_t deposed_ms = 0;        // when it last failed, moved, or lost all its slots
-  uint64_t moved_ms = 0;          // when it last changed its address
-  uint64_t retry_at_ms = 0;       // no connection is tried before; 0: the last one stood
-  uint64_t lost_ms = 0;           // since when it has slots and cannot serve (lost_shards.h); or 0
+  std::vector<Server*> replicas;   // of a primary: those that are online
+  Server* read_replica = nullptr;  // the one of them that this node reads at
+  uint64_t deposed_ms = 0;         // when it last failed, moved, or lost all its slots
+  uint64_t moved_ms = 0;           // when it last changed its address
+  uint64_t retry_at_ms = 0;        // no connection is tried before; 0: the last one stood
+  uint64_t lost_ms = 0;            // since when it has slots and cannot serve (lost_shards.h); or 0
   Outage refusing;
   ShardCounts::Counts counts;  // since the last tick
 

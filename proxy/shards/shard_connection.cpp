@@ -12,16 +12,17 @@
 namespace azimuth::shards {
 namespace {
 
-// Calls beyond so many unwritten bytes stay unsent, and can go elsewhere if the lane ends.
+// Calls beyond so many unwritten bytes stay unsent, and can go elsewhere if the connection ends.
 constexpr size_t kStagedBytesMax = 64 * kKiB;
-constexpr size_t kLaneScriptsMax = 1024;
+constexpr size_t kConnectionScriptsMax = 1024;
 // A former primary that is alive redirects what it was sent well within this time.
 constexpr uint64_t kDeposedSilenceMsMax = 1000;
 constexpr uint64_t kRedialMs = 50;
 
 }  // namespace
 
-Lane::Lane(Shards& shards, std::shared_ptr<Account> account, Server& server, Via via)
+ShardConnection::ShardConnection(Shards& shards, std::shared_ptr<Account> account, Server& server,
+                                 Via via)
     : ServerConnection(shards.worker()),
       shards_(shards),
       account_(std::move(account)),
@@ -32,36 +33,36 @@ Lane::Lane(Shards& shards, std::shared_ptr<Account> account, Server& server, Via
 
 // --- connecting --------------------------------------------------------------------------------
 
-void Lane::dial() {
-  // Lanes that waited behind one that has failed would each take as long to fail.
+void ShardConnection::dial() {
+  // Connections that waited behind one that has failed would each take as long to fail.
   if (turn_ == Turn::kMakes && worker_.now_ms() < server_.retry_at_ms) return close();
-  if (via_ == Via::kOwn && !take_turn(shards_.lanes().connects(server_))) return;
+  if (via_ == Via::kOwn && !take_turn(shards_.connections().connects(server_))) return;
   const Result<Endpoint> endpoint = parse_endpoint(server_.address);
   const auto address = endpoint.ok() ? numeric_address(*endpoint) : std::nullopt;
   dial_server(address.value_or(SocketAddress()), server_.endpoint);
 }
 
-void Lane::mark_dirty() { shards_.lanes().mark_dirty(*this); }
+void ShardConnection::mark_dirty() { shards_.connections().mark_dirty(*this); }
 
-void Lane::on_writable() {
+void ShardConnection::on_writable() {
   path_.on_writable();
   if (const int error = path_.flush(); error != 0) return on_socket_error(error);
   flush();
   path_.update_watch();
 }
 
-void Lane::start_handshake() {
+void ShardConnection::start_handshake() {
   Handshake::Terms terms = account_->terms();
-  if (via_ == Via::kBell || is_feed()) terms.protocol = 3;
+  if (via_ == Via::kNotifying || is_feed()) terms.protocol = 3;
   if (find_secret(terms)) shake_hands(Handshake(terms, std::nullopt));
 }
 
-void Lane::on_greeting(Greeting greeting, const std::string& reply) {
+void ShardConnection::on_greeting(Greeting greeting, const std::string& reply) {
   if (greeting == Greeting::kAccepted) {
     connector_.on_ready();
     server_.retry_at_ms = 0;
     shards_.worker().metrics().upstream_connects.add();
-    shards_.lanes().mark_dirty(*this);
+    shards_.connections().mark_dirty(*this);
   } else if (greeting == Greeting::kUnavailable) {
     fail(error_text(reply));
   } else {
@@ -79,7 +80,7 @@ void Lane::on_greeting(Greeting greeting, const std::string& reply) {
 
 // Either the password has expired, or this server lacks the user, as a new one does. The home
 // server knows which. Its verdict is looked for once a tick, which also paces the failed logins.
-void Lane::settle_refusal() {
+void ShardConnection::settle_refusal() {
   Worker& worker = shards_.worker();
   const std::optional<bool> accepted =
       worker.backend().pool().still_accepts(*account_->identity, refused_ms_);
@@ -96,25 +97,25 @@ void Lane::settle_refusal() {
 
 // --- requests ----------------------------------------------------------------------------------
 
-void Lane::send(Call& call) {
+void ShardConnection::send(Call& call) {
   if (outstanding() == 0) heard_ms_ = shards_.worker().now_ms();
   unsent_.push(&call);
-  shards_.lanes().mark_dirty(*this);
+  shards_.connections().mark_dirty(*this);
 }
 
-void Lane::say(std::string_view request, OnReply then) {
+void ShardConnection::say(std::string_view request, OnReply then) {
   if (outstanding() == 0) heard_ms_ = shards_.worker().now_ms();
   out_.append(request);
   sent_.push(nullptr);
   ++said_.asked;
   if (then) said_.hearers.emplace_back(said_.asked, std::move(then));
-  shards_.lanes().mark_dirty(*this);
+  shards_.connections().mark_dirty(*this);
 }
 
-void Lane::stage(Call& call) {
+void ShardConnection::stage(Call& call) {
   // Waiting for NOSCRIPT and repeating the call would let later ones overtake it.
   for (const ScriptCache::Body& body : call.scripts) {
-    if (scripts_.size() >= kLaneScriptsMax) scripts_.clear();
+    if (scripts_.size() >= kConnectionScriptsMax) scripts_.clear();
     if (!scripts_.insert(body).second) continue;
     say(own_request(std::array<std::string_view, 3>{"SCRIPT", "LOAD", *body}));
   }
@@ -126,7 +127,7 @@ void Lane::stage(Call& call) {
   ++server_.counts.requests;
 }
 
-void Lane::flush() {
+void ShardConnection::flush() {
   if (connector_.idle()) return dial();
   if (listener != nullptr && !unsent_.empty() && listener->holds_calls(*this)) return;
   while (ready() && !path_.full()) {
@@ -144,7 +145,7 @@ void Lane::flush() {
 }
 
 // Clients that give up on a silent server and reconnect must not pile up calls here.
-void Lane::drop_abandoned() {
+void ShardConnection::drop_abandoned() {
   for (size_t left = unsent_.size(); left != 0; --left) {
     Call* const call = unsent_.front();
     unsent_.pop();
@@ -158,7 +159,7 @@ void Lane::drop_abandoned() {
 
 // --- replies -----------------------------------------------------------------------------------
 
-void Lane::on_readable() {
+void ShardConnection::on_readable() {
   Worker& worker = shards_.worker();
   const ReceiveBuffer::Space space = worker.receive_buffer().space();
   const ssize_t n = path_.wire()->read(space.data, space.size);
@@ -176,7 +177,7 @@ void Lane::on_readable() {
   if (!sent_.empty()) check_pause();
 }
 
-const char* Lane::consume(const char* p, const char* end) {
+const char* ShardConnection::consume(const char* p, const char* end) {
   Call* const call = sent_.empty() ? nullptr : sent_.front();
   const bool begins = cursor_.at_start();
   if (begins ? call == nullptr || *p == '>' || queued_ != call->queued : !aside_.empty()) {
@@ -191,7 +192,7 @@ const char* Lane::consume(const char* p, const char* end) {
 }
 
 // A push, the reply to say(), or one to a command that a transaction queues.
-const char* Lane::consume_aside(const char* p, const char* end) {
+const char* ShardConnection::consume_aside(const char* p, const char* end) {
   bool whole = false;
   const size_t size = cursor_.feed(p, static_cast<size_t>(end - p), whole);
   aside_.append(p, size);
@@ -220,7 +221,7 @@ const char* Lane::consume_aside(const char* p, const char* end) {
   return p + size;
 }
 
-void Lane::finish_said(std::string_view reply) {
+void ShardConnection::finish_said(std::string_view reply) {
   ++said_.answered;
   if (said_.hearers.empty() || said_.hearers.front().first != said_.answered) return;
   const OnReply then = std::move(said_.hearers.front().second);
@@ -228,7 +229,7 @@ void Lane::finish_said(std::string_view reply) {
   then(reply);
 }
 
-void Lane::finish_front() {
+void ShardConnection::finish_front() {
   Call& call = *sent_.front();
   sent_.pop();
   if (!call.scripts.empty() && call.reply.starts_with("-NOSCRIPT")) scripts_.clear();
@@ -239,8 +240,8 @@ void Lane::finish_front() {
 }
 
 // Replies that a client has no room for stay in Redis. Other clients' replies wait behind them for
-// at most kHeldUpMsMax; then the lane reads on, and the slow client meets its output limit.
-void Lane::check_pause() {
+// at most kHeldUpMsMax; then the connection reads on, and the slow client meets its output limit.
+void ShardConnection::check_pause() {
   const Call* const front = sent_.empty() ? nullptr : sent_.front();
   Pipeline* const slow = front != nullptr ? front->pipeline : nullptr;
   if (slow == nullptr || slow->has_room_for(*front)) return path_.pause(false);
@@ -259,18 +260,18 @@ void Lane::check_pause() {
   heard_ms_ = now_ms;
   path_.pause(true);
   slow->go_alone();
-  shards_.lanes().on_paused(*this);
+  shards_.connections().on_paused(*this);
 }
 
 // --- ending ------------------------------------------------------------------------------------
 
-bool Lane::is_late(uint64_t now_ms) const {
+bool ShardConnection::is_late(uint64_t now_ms) const {
   const bool may_be_held_up = !cursor_.at_start() || paused_ms_ != 0;
   const uint64_t most_ms = may_be_held_up ? kLinkSilentMsMax : kReplicaSilenceMsMax;
   return outstanding() != 0 && now_ms - heard_ms_ > most_ms;
 }
 
-void Lane::on_tick(uint64_t now_ms) {
+void ShardConnection::on_tick(uint64_t now_ms) {
   if (refused_ms_ != 0) return settle_refusal();
   check_deadline(now_ms, via_ == Via::kOwn);
   if (closed()) return;
@@ -281,7 +282,7 @@ void Lane::on_tick(uint64_t now_ms) {
     return close();
   }
   // Everybody publishes, so nobody should wait until the cluster gives a frozen server up (I14).
-  if (via_ == Via::kPublish && &server_ != shards_.audience().home() && outstanding() != 0 &&
+  if (via_ == Via::kPublish && &server_ != shards_.push_clients().home() && outstanding() != 0 &&
       now_ms - heard_ms_ > kDeposedSilenceMsMax) {
     return fail("it is silent, and no longer the home server");
   }
@@ -293,7 +294,7 @@ void Lane::on_tick(uint64_t now_ms) {
   outstanding() != 0 ? fail("it is silent, and the cluster has given it up") : close();
 }
 
-void Lane::fail(std::string_view why) {
+void ShardConnection::fail(std::string_view why) {
   if (closed()) return;
   Worker& worker = shards_.worker();
   if (has_calls() && server_.retry_at_ms == 0) {
@@ -310,14 +311,14 @@ void Lane::fail(std::string_view why) {
   close();
 }
 
-void Lane::close() {
+void ShardConnection::close() {
   if (closed()) return;
   end_turn();
   path_.close();
   connector_.close();
-  shards_.lanes().bury(*this);
+  shards_.connections().bury(*this);
   if (listener != nullptr) std::exchange(listener, nullptr)->on_closed(*this);
-  if (borrower != nullptr) std::exchange(borrower, nullptr)->on_own_lane_lost(*this);
+  if (borrower != nullptr) std::exchange(borrower, nullptr)->on_own_connection_lost(*this);
   for (Ring<Call*>* calls : {&sent_, &unsent_}) {
     for (; !calls->empty(); calls->pop()) {
       Call* const call = calls->front();

@@ -1,8 +1,8 @@
-// A lane is one connection to one server of the cluster, for one account. It writes calls in the
+// One connection to one server of the cluster, for one account. It writes calls in the
 // order in which they were queued, and hands each reply to the call's pipeline.
 //
-// A lane never reconnects: when it ends, its calls return to their pipelines, which know where the
-// slots are by then. Owned by one worker, through Lanes.
+// It never reconnects: when it ends, its calls return to their pipelines, which know where the
+// slots are by then. Owned by one worker, through ConnectionPool.
 #pragma once
 
 #include <cstddef>
@@ -21,29 +21,29 @@
 
 namespace azimuth::shards {
 
-class Lane;
+class ShardConnection;
 class Shards;
 struct Account;
 
 // A request that no server refuses, and whose reply is a map.
 inline constexpr std::string_view kFeedHello = "*2\r\n$5\r\nhellO\r\n$1\r\n3\r\n";
 
-// Hears a lane that belongs to one client. It may close the lane in either callback.
-class LaneListener {
+// Hears a connection that belongs to one client. It may close the connection in either callback.
+class ConnectionListener {
  public:
   // A whole frame that answers no call: a push, the reply to say(), or anything on a feed.
-  virtual void on_frame(Lane& lane, std::string_view frame) = 0;
-  virtual void on_closed(Lane& lane) = 0;
-  // The lane writes no call yet. The next say() makes it ask again.
-  virtual bool holds_calls(const Lane&) const { return false; }
+  virtual void on_frame(ShardConnection& connection, std::string_view frame) = 0;
+  virtual void on_closed(ShardConnection& connection) = 0;
+  // The connection writes no call yet. The next say() makes it ask again.
+  virtual bool holds_calls(const ShardConnection&) const { return false; }
 
  protected:
-  ~LaneListener() = default;
+  ~ConnectionListener() = default;
 };
 
-class Lane final : public ServerConnection {
+class ShardConnection final : public ServerConnection {
  public:
-  Lane(Shards& shards, std::shared_ptr<Account> account, Server& server, Via via);
+  ShardConnection(Shards& shards, std::shared_ptr<Account> account, Server& server, Via via);
 
   Account& account() const { return *account_; }
   Server& server() const { return server_; }
@@ -58,7 +58,7 @@ class Lane final : public ServerConnection {
   bool is_feed() const { return listener != nullptr && borrower == nullptr; }
   size_t outstanding() const { return unsent_.size() + sent_.size(); }
   uint64_t made_ms() const { return made_ms_; }
-  // When the server last sent something, or the lane was made or left its idle state.
+  // When the server last sent something, or the connection was made or left its idle state.
   uint64_t heard_ms() const { return heard_ms_; }
   // The server has owed a reply for longer than a healthy one does.
   bool is_late(uint64_t now_ms) const;
@@ -66,7 +66,7 @@ class Lane final : public ServerConnection {
   // Neither writes or fails at once: that happens in flush(), at the end of the turn.
   void send(Call& call);
   // A request of azimuth's own with one reply. It goes in front of the calls that are not written
-  // yet. `then` gets the reply, or an empty text if the lane ends first.
+  // yet. `then` gets the reply, or an empty text if the connection ends first.
   using OnReply = std::function<void(std::string_view reply)>;
   void say(std::string_view request, OnReply then = nullptr);
   void flush();
@@ -80,7 +80,7 @@ class Lane final : public ServerConnection {
   // The object stays until the end of the turn.
   void close();
 
-  // What Copies knows of the server of a kReplica lane.
+  // What Copies knows of the server of a kReplica connection.
   struct Replica {
     const Server* primary = nullptr;  // with which it is compared
     uint64_t since_ns = 0;            // when that began
@@ -91,10 +91,10 @@ class Lane final : public ServerConnection {
   };
   std::unique_ptr<Replica> replica;
   std::function<void(std::string_view frame)> on_push;  // gets whole RESP3 pushes
-  Pipeline* borrower = nullptr;                         // of a kOwn lane that is not idle
-  LaneListener* listener = nullptr;
+  Pipeline* borrower = nullptr;                         // of a kOwn connection that is not idle
+  ConnectionListener* listener = nullptr;
   bool single_use = false;  // it is not lent again
-  bool dirty = false;       // in the list of lanes to flush
+  bool dirty = false;       // in the list of connections to flush
 
  private:
   void dial();
@@ -131,11 +131,12 @@ class Lane final : public ServerConnection {
   Ring<Call*> sent_;  // in `out_` or beyond, so they may have run; null stands for say()
   struct Said {
     uint64_t asked = 0, answered = 0;
-    uint64_t login = 0;  // `asked` at the last renew_login()
+    uint64_t login = 0;                               // `asked` at the last renew_login()
     std::list<std::pair<uint64_t, OnReply>> hearers;  // by the count of `asked`
   } said_;
   OutQueue out_{OutQueue::kLongTailBytes};
-  std::set<std::weak_ptr<const std::string>, std::owner_less<>> scripts_;  // loaded by this lane
+  std::set<std::weak_ptr<const std::string>, std::owner_less<>>
+      scripts_;  // loaded by this connection
 
   ReplyCursor cursor_;
   std::string aside_;        // a partial frame that is not the front call's own reply

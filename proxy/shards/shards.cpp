@@ -20,16 +20,16 @@ bool has_arguments_for(const CommandRow& row, size_t argc) {
 
 }  // namespace
 
-void Guest::on_copies() {
+void ClientContext::on_copies() {
   if (client.wait == Wait::kApplied) shards.worker().clients().resume(client);
   pipeline.mark_dirty();
 }
 
-Shards::Shards(Worker& worker, std::shared_ptr<Shown> shown)
+Shards::Shards(Worker& worker, std::shared_ptr<SlotFloors> floors)
     : worker_(worker),
       servers_(worker.settings().node.zone, std::hash<std::string>{}(worker.settings().node.id)),
       output_(worker.clients()),
-      nearby_(*this, std::move(shown)) {
+      read_router_(*this, std::move(floors)) {
   uv_timer_init(worker.loop(), &timer_);
   timer_.data = this;
   set_topology(worker.backend().topology());
@@ -37,7 +37,7 @@ Shards::Shards(Worker& worker, std::shared_ptr<Shown> shown)
 
 void Shards::close() {
   gone_.clear();
-  lanes_.close();
+  connections_.close();
   copies_.close();
   uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr);
 }
@@ -45,34 +45,34 @@ void Shards::close() {
 void Shards::set_topology(const Topology& topology) {
   if (topology.shards) note_new_primaries(*this, *topology.shards);
   servers_.set_map(topology.shards, worker_.now_ms());
-  nearby_.note_all_shown();  // another replica may be read from now on
+  read_router_.raise_all_floors();  // another replica may be read from now on
   if (topology.vacant()) return;
   for (const uint16_t slot : servers_.first_slots()) {
     const Server* const owner = servers_.owner(slot);
     if (owner != nullptr && owner->address == topology.primary_member()->peer)
       servers_.set_home(slot);
   }
-  audience_.follow_map();
+  push_clients_.follow_map();
 }
 
 // --- clients -----------------------------------------------------------------------------------
 
-Guest* Shards::find(const Client& client) const {
-  return client.self.index < guests_.size() ? guests_[client.self.index].get() : nullptr;
+ClientContext* Shards::find(const Client& client) const {
+  return client.self.index < contexts_.size() ? contexts_[client.self.index].get() : nullptr;
 }
 
-Guest& Shards::guest_of(Client& client) {
-  if (client.self.index >= guests_.size()) guests_.resize(client.self.index + 1);
-  std::unique_ptr<Guest>& place = guests_[client.self.index];
-  if (!place) place = std::make_unique<Guest>(*this, client);
+ClientContext& Shards::context_of(Client& client) {
+  if (client.self.index >= contexts_.size()) contexts_.resize(client.self.index + 1);
+  std::unique_ptr<ClientContext>& place = contexts_[client.self.index];
+  if (!place) place = std::make_unique<ClientContext>(*this, client);
   return *place;
 }
 
 std::optional<Step> Shards::take(Client& client, const Request& request, const CommandRow* row) {
-  Guest* const known = find(client);
-  Guest& guest = known != nullptr ? *known : guest_of(client);
-  if (guest.inbox) [[unlikely]] {
-    if (const std::optional<Step> step = audience_.catch_up(guest)) return step;
+  ClientContext* const known = find(client);
+  ClientContext& context = known != nullptr ? *known : context_of(client);
+  if (context.inbox) [[unlikely]] {
+    if (const std::optional<Step> step = push_clients_.catch_up(context)) return step;
   }
 
   std::span<const std::string_view> args = request.args();
@@ -80,7 +80,7 @@ std::optional<Step> Shards::take(Client& client, const Request& request, const C
     return Step::kWait;
   }
   if (row == nullptr || row->has_subcommands || has_flag(*row, kExtra)) [[unlikely]] {
-    if (const std::optional<Step> step = admit_extra(guest, request, row)) return step;
+    if (const std::optional<Step> step = admit_extra(context, request, row)) return step;
   }
   const bool valid = row != nullptr && has_arguments_for(*row, request.frame.argc) &&
                      !(row->has_subcommands && args.size() > 1) &&
@@ -94,40 +94,40 @@ std::optional<Step> Shards::take(Client& client, const Request& request, const C
       args = args_;
     }
     find_keys(*row, args, keys_);
-    step = run_command({guest, worker_, request, *row, args, keys_});
-  } else if (guest.transaction && guest.transaction->open()) {
-    step = guest.transaction->reject(row, request);
+    step = run_command({context, worker_, request, *row, args, keys_});
+  } else if (context.transaction && context.transaction->open()) {
+    step = context.transaction->reject(row, request);
   }
-  if (step != Step::kWait) guest.read_came_ns = 0;
-  if (!step && !guest.pipeline.empty() && !drained_or_wait(client)) return Step::kWait;
-  if (guest.tracker && step != Step::kWait) guest.tracker->end_request(row);
+  if (step != Step::kWait) context.read_came_ns = 0;
+  if (!step && !context.pipeline.empty() && !drained_or_wait(client)) return Step::kWait;
+  if (context.tracker && step != Step::kWait) context.tracker->end_request(row);
   return step;
 }
 
 void Shards::forget(Client& client) {
-  Guest* const guest = find(client);
-  if (guest == nullptr) return;
-  guest->pipeline.abandon();
-  if (guest->waiter) guest->waiter->stop();
-  if (guest->inbox) audience_.leave(*guest);
-  gone_.push_back(std::move(guests_[client.self.index]));
+  ClientContext* const context = find(client);
+  if (context == nullptr) return;
+  context->pipeline.abandon();
+  if (context->waiter) context->waiter->stop();
+  if (context->inbox) push_clients_.leave(*context);
+  gone_.push_back(std::move(contexts_[client.self.index]));
 }
 
 ShardPath::NearbyRoute Shards::nearby_replica(Client& client, const CommandRow& row,
                                               uint16_t slot) {
-  Guest& guest = guest_of(client);
-  if (!nearby_.may_serve(guest, row)) return {};
-  guest.pipeline.follow_login();
-  return nearby_.foresee(guest, slot);
+  ClientContext& context = context_of(client);
+  if (!read_router_.may_serve(context, row)) return {};
+  context.pipeline.follow_login();
+  return read_router_.foresee(context, slot);
 }
 
 size_t Shards::bytes_held(const Client& client) const {
-  const Guest* const guest = find(client);
-  if (guest == nullptr) return 0;
-  return guest->pipeline.bytes_held() +
-         (guest->transaction ? guest->transaction->bytes_held() : 0) +
-         (guest->inbox ? guest->inbox->bytes_held() : 0) +
-         (guest->subscriber ? guest->subscriber->bytes_held() : 0);
+  const ClientContext* const context = find(client);
+  if (context == nullptr) return 0;
+  return context->pipeline.bytes_held() +
+         (context->transaction ? context->transaction->bytes_held() : 0) +
+         (context->inbox ? context->inbox->bytes_held() : 0) +
+         (context->subscriber ? context->subscriber->bytes_held() : 0);
 }
 
 // --- time --------------------------------------------------------------------------------------
@@ -140,20 +140,20 @@ void Shards::end_turn() {
       for (Pipeline* each : advancing_) each->advance();
       advancing_.clear();
     }
-    audience_.deliver();
-    gone_.clear();  // before the lanes write, so that these clients' unsent calls do not run
-    lanes_.flush();
+    push_clients_.deliver();
+    gone_.clear();  // before the connections write, so that these clients' unsent calls do not run
+    connections_.flush();
   } while (!dirty_.empty());
-  lanes_.free_closed();
+  connections_.free_closed();
   if (std::exchange(doubts_map_, false)) worker_.process().doubt_shards();
 }
 
 void Shards::on_tick() {
-  audience_.on_tick();
-  lanes_.on_tick(worker_.now_ms());
+  push_clients_.on_tick();
+  connections_.on_tick(worker_.now_ms());
   lost_.on_tick();
   copies_.on_tick();
-  nearby_.on_tick();
+  read_router_.on_tick();
   for (auto& [id, server] : servers_.all()) {
     if (server.counts == ShardCounts::Counts()) continue;
     worker_.process().shard_counts.add(id, std::exchange(server.counts, {}));
@@ -163,7 +163,7 @@ void Shards::on_tick() {
   std::vector<std::string_view>().swap(keys_);
 }
 
-void Shards::wake_at(uint64_t when_ms, const Client& client, void (*wake)(Guest&)) {
+void Shards::wake_at(uint64_t when_ms, const Client& client, void (*wake)(ClientContext&)) {
   alarms_.emplace(when_ms, Alarm{client.self, wake});
   arm_timer();
 }
@@ -180,7 +180,8 @@ void Shards::on_timer() {
   while (!alarms_.empty() && alarms_.begin()->first <= worker_.now_ms()) {
     const Alarm alarm = alarms_.extract(alarms_.begin()).mapped();
     const Client* const client = worker_.client(alarm.client);
-    if (Guest* const guest = client != nullptr ? find(*client) : nullptr) alarm.wake(*guest);
+    if (ClientContext* const context = client != nullptr ? find(*client) : nullptr)
+      alarm.wake(*context);
   }
   arm_timer();
 }

@@ -15,12 +15,12 @@
 #include <vector>
 
 #include "proxy/data/worker.h"
-#include "proxy/shards/push_clients.h"
-#include "proxy/shards/key_notifier.h"
 #include "proxy/shards/client_context.h"
+#include "proxy/shards/key_notifier.h"
 #include "proxy/shards/lost_shards.h"
-#include "proxy/shards/read_router.h"
 #include "proxy/shards/output.h"
+#include "proxy/shards/push_clients.h"
+#include "proxy/shards/read_router.h"
 
 namespace azimuth::shards {
 
@@ -31,8 +31,8 @@ class ScanRoute;
 
 class Shards final : public ShardPath {
  public:
-  // `shown` is the same for all workers, or null if the node has no zone.
-  Shards(Worker& worker, std::shared_ptr<Shown> shown);
+  // `floors` is the same for all workers, or null if the node has no zone.
+  Shards(Worker& worker, std::shared_ptr<SlotFloors> floors);
 
   std::optional<Step> take(Client& client, const Request& request, const CommandRow* row) override;
   void forget(Client& client) override;
@@ -51,25 +51,26 @@ class Shards final : public ShardPath {
 
   Worker& worker() { return worker_; }
   Servers& servers() { return servers_; }
-  Lanes& lanes() { return lanes_; }
+  ConnectionPool& connections() { return connections_; }
   const LostShards& lost() const { return lost_; }
   CallPool& calls() { return calls_; }
   Output& output() { return output_; }
-  Bells& bells() { return bells_; }
-  Audience& audience() { return audience_; }
+  KeyNotifier& key_notifier() { return key_notifier_; }
+  PushClients& push_clients() { return push_clients_; }
   CopiesInUse& copies() { return copies_; }
-  Nearby& nearby() { return nearby_; }
+  ReadRouter& read_router() { return read_router_; }
   // The latest that a SCAN has asked for, and until when others may use it.
   struct KeptRoute {
     std::shared_ptr<const ScanRoute> route;
     uint64_t until_ms = 0;
   };
   KeptRoute& scan_route() { return scan_route_; }
-  Guest& guest_of(Client& client);
+  ClientContext& context_of(Client& client);
   // Null for a client that has sent no command.
-  Guest* find(const Client& client) const;
+  ClientContext* find(const Client& client) const;
 
-  // A lane has just read. Whatever its replies show had happened by heard_ns(), of uv_hrtime().
+  // A connection has just read. Whatever its replies show had happened by heard_ns(), of
+  // uv_hrtime().
   void note_heard() { heard_ns_ = uv_hrtime(); }
   uint64_t heard_ns() const { return heard_ns_; }
   // Has the control thread read the cluster's map again.
@@ -78,12 +79,12 @@ class Shards final : public ShardPath {
   void mark_dirty(Pipeline& pipeline) { dirty_.push_back(&pipeline); }
   // Calls `wake` at that time of the worker's clock, if the client is still there. It cannot be
   // cancelled, so `wake` must check that there is still something to do.
-  void wake_at(uint64_t when_ms, const Client& client, void (*wake)(Guest&));
+  void wake_at(uint64_t when_ms, const Client& client, void (*wake)(ClientContext&));
 
  private:
   struct Alarm {
     ClientRef client;
-    void (*wake)(Guest&);
+    void (*wake)(ClientContext&);
   };
   void arm_timer();
   void on_timer();
@@ -91,16 +92,16 @@ class Shards final : public ShardPath {
   Worker& worker_;
   Servers servers_;
   CallPool calls_;
-  Lanes lanes_{*this};
+  ConnectionPool connections_{*this};
   LostShards lost_{*this};
   Output output_;
-  Bells bells_;
-  Audience audience_{*this};
+  KeyNotifier key_notifier_;
+  PushClients push_clients_{*this};
   CopiesInUse copies_{*this};
-  Nearby nearby_;
+  ReadRouter read_router_;
   KeptRoute scan_route_;
-  std::vector<std::unique_ptr<Guest>> guests_;  // by ClientRef::index
-  std::vector<std::unique_ptr<Guest>> gone_;
+  std::vector<std::unique_ptr<ClientContext>> contexts_;  // by ClientRef::index
+  std::vector<std::unique_ptr<ClientContext>> gone_;
   std::vector<Pipeline*> dirty_, advancing_;
   std::vector<std::string_view> args_, keys_;  // of the request that is being taken
   std::multimap<uint64_t, Alarm> alarms_;

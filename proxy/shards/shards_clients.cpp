@@ -8,43 +8,44 @@
 namespace azimuth::shards {
 
 bool Shards::holds_state(const Client& client) const {
-  const Guest* const guest = find(client);
-  if (guest == nullptr) return false;
-  const Subscriber* const subscriber = guest->subscriber.get();
-  const Transaction* const transaction = guest->transaction.get();
+  const ClientContext* const context = find(client);
+  if (context == nullptr) return false;
+  const Subscriber* const subscriber = context->subscriber.get();
+  const Transaction* const transaction = context->transaction.get();
   return (subscriber != nullptr && (subscriber->subscribed() || subscriber->monitors())) ||
          (transaction != nullptr && (transaction->open() || transaction->watching())) ||
-         (guest->tracker && guest->tracker->state().on);
+         (context->tracker && context->tracker->state().on);
 }
 
 void Shards::describe(const Client& client, ClientDescription& line) const {
-  const Guest* const guest = find(client);
-  if (guest == nullptr) return;
-  if (guest->transaction && guest->transaction->open()) {
+  const ClientContext* const context = find(client);
+  if (context == nullptr) return;
+  if (context->transaction && context->transaction->open()) {
     line.flags |= kClientMulti;
-    line.multi = static_cast<int>(guest->transaction->queued());
+    line.multi = static_cast<int>(context->transaction->queued());
   }
-  if (const Subscriber* const subscriber = guest->subscriber.get()) {
+  if (const Subscriber* const subscriber = context->subscriber.get()) {
     line.sub = subscriber->count(Interest::Kind::kChannel);
     line.psub = subscriber->count(Interest::Kind::kPattern);
     line.ssub = subscriber->count(Interest::Kind::kShard);
     if (subscriber->subscribed()) line.flags |= kClientPubsub;
     if (subscriber->monitors()) line.flags |= kClientMonitor;
   }
-  if (guest->tracker && guest->tracker->state().on) {
+  if (context->tracker && context->tracker->state().on) {
     line.flags |= kClientTracking;
-    if (guest->tracker->state().bcast) line.flags |= kClientBcast;
-    line.redir = tracking_redirect(guest->tracker->state());
+    if (context->tracker->state().bcast) line.flags |= kClientBcast;
+    line.redir = tracking_redirect(context->tracker->state());
   }
   line.tot_mem += bytes_held(client);
 }
 
-// A line names a server and its id for a blocked lane. An empty line: the client is unblocked.
+// A line names a server and its id for a blocked connection. An empty line: the client is
+// unblocked.
 std::string Shards::begin_unblock(Client& blocked, bool with_error) {
-  Guest& guest = guest_of(blocked);
-  if (guest.waiter && guest.waiter->unblock(with_error)) return "\n";
+  ClientContext& context = context_of(blocked);
+  if (context.waiter && context.waiter->unblock(with_error)) return "\n";
   std::string lines;
-  for (Lane* each : guest.pipeline.own_lanes()) {
+  for (ShardConnection* each : context.pipeline.own_connections()) {
     if (!each->ready() || each->outstanding() == 0) continue;
     each->single_use = true;  // no other client gets it while its id travels
     lines += each->server().id + ' ' + std::to_string(each->client_id()) + '\n';
@@ -55,7 +56,7 @@ std::string Shards::begin_unblock(Client& blocked, bool with_error) {
 // Only the server knows whether an element is on its way, and only the asker has the right to ask.
 void Shards::finish_unblock(Client& asker, std::span<const std::string_view> command,
                             std::string_view lines) {
-  Pipeline& pipeline = guest_of(asker).pipeline;
+  Pipeline& pipeline = context_of(asker).pipeline;
   pipeline.room_or_wait();  // succeeds, since nothing is outstanding
   std::vector<std::string_view> words(command.begin(), command.end());
   std::vector<Call*> calls;

@@ -1,5 +1,6 @@
-// When a primary last showed this node's clients something of each slot. A replica may answer for
-// a slot once it is known to have all that its primary had at that time (copies.h).
+// The floor of each slot: when a primary last showed this node's clients something of it. A replica
+// may answer for the slot once it is known to have all that its primary had at that time
+// (copies.h).
 //
 // Invariant (I4): a reply is noted here before its bytes leave, and a read looks here after its
 // bytes have arrived. Times are nanoseconds of uv_hrtime(). All workers share it, without a lock.
@@ -14,7 +15,7 @@
 
 namespace azimuth::shards {
 
-class Shown {
+class SlotFloors {
  public:
   struct Moment {
     uint64_t ns = 0;

@@ -32,11 +32,11 @@ bool changes_subscriptions(const CommandRow& row) {
   return row.handling == Handling::kSubscribe || row.handling == Handling::kUnsubscribe;
 }
 
-Monitors::Shown show_to_guest(Worker& worker, Client& client, std::string_view lines) {
-  const Guest* const guest = static_cast<Shards*>(worker.shards())->find(client);
-  if (guest == nullptr || !guest->subscriber || !guest->subscriber->monitors())
+Monitors::Shown show_to_client(Worker& worker, Client& client, std::string_view lines) {
+  const ClientContext* const context = static_cast<Shards*>(worker.shards())->find(client);
+  if (context == nullptr || !context->subscriber || !context->subscriber->monitors())
     return Monitors::Shown::kEnded;
-  if (!lines.empty()) guest->subscriber->on_message({Interest::Kind::kMonitor, {}}, lines);
+  if (!lines.empty()) context->subscriber->on_message({Interest::Kind::kMonitor, {}}, lines);
   return Monitors::Shown::kYes;
 }
 
@@ -47,7 +47,7 @@ bool Subscriber::serves(const CommandRow& row) {
 }
 
 Step Subscriber::take(const Command& command) {
-  if (!alone_or_wait(guest_)) return Step::kWait;
+  if (!alone_or_wait(context_)) return Step::kWait;
   const Interest::Kind kind = kind_of_command(command.row);
   const bool subscribes = command.row.handling != Handling::kUnsubscribe;
   std::vector<Interest> interests;
@@ -61,11 +61,11 @@ Step Subscriber::take(const Command& command) {
   }
   if (subscribes && feeds_.requests_for(interests) > kSubscribedAtOnceMax) {
     return refuse_command(
-        guest_, "-ERR azimuth: one command may make " + std::to_string(kSubscribedAtOnceMax) +
-                    " subscriptions at most; keyspace events take one for each shard\r\n");
+        context_, "-ERR azimuth: one command may make " + std::to_string(kSubscribedAtOnceMax) +
+                      " subscriptions at most; keyspace events take one for each shard\r\n");
   }
   command.worker.record_command(&command.row, CommandRoute::kDedicated);
-  guest_.client.wait = Wait::kAnswer;
+  context_.client.wait = Wait::kAnswer;
   pending_ = {kind, subscribes, std::move(interests), {}};
   subscribes ? feeds_.add(pending_.interests, command.args[0]) : feeds_.remove(pending_.interests);
   return Step::kDone;
@@ -75,38 +75,38 @@ std::optional<Step> Subscriber::intercept(const Command& command) {
   const CommandRow& row = command.row;
   if (monitors() && (row.flags & (kReadonly | kWrite | kMayReplicate)) != 0) {
     constexpr std::string_view kReply = "-ERR Replica can't interact with the keyspace\r\n";
-    const bool queues = guest_.transaction && guest_.transaction->open();
-    return queues ? guest_.transaction->reject(&row, command.request)
-                  : refuse_command(guest_, kReply);
+    const bool queues = context_.transaction && context_.transaction->open();
+    return queues ? context_.transaction->reject(&row, command.request)
+                  : refuse_command(context_, kReply);
   }
-  if (!subscribed() || guest_.client.session.protocol != 2 || changes_subscriptions(row) ||
+  if (!subscribed() || context_.client.session.protocol != 2 || changes_subscriptions(row) ||
       row.handling == Handling::kAzimuth) {
     return std::nullopt;
   }
   if (row.handling != Handling::kPing) {
-    return refuse_command(guest_, "-ERR Can't execute '" + std::string(row.name) +
-                                      "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / "
-                                      "RESET are allowed in this context\r\n");
+    return refuse_command(context_, "-ERR Can't execute '" + std::string(row.name) +
+                                        "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / "
+                                        "RESET are allowed in this context\r\n");
   }
-  if (command.args.size() > 2) return refuse_command(guest_, wrong_arity(row));
+  if (command.args.size() > 2) return refuse_command(context_, wrong_arity(row));
   std::string pong = "*2\r\n$4\r\npong\r\n";
   append_bulk(pong, command.args.size() == 2 ? command.args[1] : "");
   return answer_command(command, pong);
 }
 
 void Subscriber::on_message(const Interest& interest, std::string_view frame) {
-  const bool as_array = frame.starts_with('>') && guest_.client.session.protocol == 2;
+  const bool as_array = frame.starts_with('>') && context_.client.session.protocol == 2;
   const std::string_view type = as_array ? "*" : frame.substr(0, 1);
   if (confirmed_.contains(interest)) {
-    guest_.inbox->add(type);
-    guest_.inbox->add(frame.substr(1));
+    context_.inbox->add(type);
+    context_.inbox->add(frame.substr(1));
   } else if (feeds_.wants(interest)) {
     pending_.early.append(type).append(frame.substr(1));
   }
 }
 
 void Subscriber::on_changed(std::string_view error) {
-  Inbox& inbox = *guest_.inbox;
+  Inbox& inbox = *context_.inbox;
   if (error.empty()) {
     if (pending_.interests.empty()) inbox.add(confirmation(nullptr));
     for (const Interest& each : pending_.interests) {
@@ -115,14 +115,14 @@ void Subscriber::on_changed(std::string_view error) {
     }
     inbox.add(pending_.early);
     if (pending_.kind == Interest::Kind::kMonitor)
-      guest_.shards.worker().monitors().add(guest_.client, show_to_guest);
-  } else if (reply_wanted(guest_.client.session)) {
-    guest_.shards.worker().audit().on_error(guest_.client, guest_.client.last_command, error);
+      context_.shards.worker().monitors().add(context_.client, show_to_client);
+  } else if (reply_wanted(context_.client.session)) {
+    context_.shards.worker().audit().on_error(context_.client, context_.client.last_command, error);
     inbox.add(error);
   }
   std::exchange(pending_, {});  // an assignment would keep the memory
   inbox.deliver();
-  guest_.shards.worker().clients().answered(guest_.client);
+  context_.shards.worker().clients().answered(context_.client);
 }
 
 // The name is kept here and in Feeds.
@@ -141,7 +141,7 @@ void Subscriber::record(const Interest& interest) {
 std::string Subscriber::confirmation(const Interest* interest) const {
   using Kind = Interest::Kind;
   if (pending_.kind == Kind::kMonitor) return std::string(kOkReply);
-  const int protocol = guest_.client.session.protocol;
+  const int protocol = context_.client.session.protocol;
   std::string out = protocol == 3 ? ">3\r\n" : "*3\r\n";
   append_bulk(out, verb_of(pending_.kind, pending_.subscribes));
   interest != nullptr ? append_bulk(out, interest->name) : append_null(out, protocol);

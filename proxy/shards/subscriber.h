@@ -17,7 +17,7 @@ namespace azimuth::shards {
 
 class Subscriber {
  public:
-  explicit Subscriber(Guest& guest) : guest_(guest), feeds_(guest) {}
+  explicit Subscriber(ClientContext& context) : context_(context), feeds_(context) {}
 
   // SUBSCRIBE, UNSUBSCRIBE, their kin, and MONITOR.
   static bool serves(const CommandRow& row);
@@ -49,7 +49,7 @@ class Subscriber {
   void record(const Interest& interest);
   std::string confirmation(const Interest* interest) const;
 
-  Guest& guest_;
+  ClientContext& context_;
   Feeds feeds_;
   std::set<Interest> confirmed_;
   std::array<int, Interest::kKinds> counts_{};

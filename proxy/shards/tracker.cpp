@@ -17,15 +17,15 @@ constexpr std::string_view kInvalidateHead = ">2\r\n$10\r\ninvalidate\r\n";
 constexpr std::string_view kInvalidateAll = ">2\r\n$10\r\ninvalidate\r\n_\r\n";
 
 // Null if the client has gone.
-Guest* guest_at(Worker& worker, ClientRef ref) {
+ClientContext* context_at(Worker& worker, ClientRef ref) {
   Client* const client = worker.client(ref);
-  return client != nullptr ? &static_cast<Shards*>(worker.shards())->guest_of(*client) : nullptr;
+  return client != nullptr ? &static_cast<Shards*>(worker.shards())->context_of(*client) : nullptr;
 }
 
 // As in Redis, a RESP2 client hears of it only while it has some subscription.
-void pass_redirected(Guest& to, std::string_view frame) {
+void pass_redirected(ClientContext& to, std::string_view frame) {
   if (to.client.translated) return;
-  if (to.client.session.protocol == 3) return to.shards.audience().enter(to).add(frame);
+  if (to.client.session.protocol == 3) return to.shards.push_clients().enter(to).add(frame);
   if (!to.subscriber || !to.subscriber->subscribed()) return;
   to.inbox->add("*3\r\n$7\r\nmessage\r\n$20\r\n__redis__:invalidate\r\n");
   to.inbox->add(frame == kInvalidateAll ? "$-1\r\n" : frame.substr(kInvalidateHead.size()));
@@ -45,16 +45,16 @@ std::optional<Step> Tracker::take(const Command& command) {
 }
 
 Step Tracker::ask_right(const Command& command) {
-  Pipeline& pipeline = guest_.pipeline;
-  if (!alone_or_wait(guest_)) return Step::kWait;
+  Pipeline& pipeline = context_.pipeline;
+  if (!alone_or_wait(context_)) return Step::kWait;
   command.worker.record_command(&command.row, CommandRoute::kDedicated);
-  guest_.client.wait = Wait::kAnswer;
+  context_.client.wait = Wait::kAnswer;
   Call& call =
       pipeline.make(command.row, Call::kNoSlot, own_request(question_for(command.args).words));
   call.writes = false;
   call.then = [this, words = std::vector<std::string>(command.args.begin(), command.args.end())](
                   const Call&, std::string_view reply) {
-    says_yes(views(words), reply) ? find_recipient(words) : guest_.pipeline.finish(reply);
+    says_yes(views(words), reply) ? find_recipient(words) : context_.pipeline.finish(reply);
   };
   pipeline.send(call);
   return Step::kDone;
@@ -63,44 +63,44 @@ Step Tracker::ask_right(const Command& command) {
 void Tracker::find_recipient(const std::vector<std::string>& words) {
   const auto request =
       parse_client_tracking(views(words), state_, [](int64_t id) { return id > 0; });
-  if (!request) return guest_.pipeline.finish(request.error().message);
+  if (!request) return context_.pipeline.finish(request.error().message);
   verb_ = words[0];
   if (request->redirect == 0) return apply(*request, {});
-  Worker& worker = guest_.shards.worker();
+  Worker& worker = context_.shards.worker();
   const auto found = std::make_shared<Recipient>();  // ids are unique, so one thread writes it
   const auto look = [found, id = request->redirect](Worker& each, const Tell& tell) {
     if (const Client* const client = each.clients().find_by_id(id)) *found = {&each, client->self};
     tell({});
   };
-  const auto go_on = [&worker, ref = guest_.client.self, found,
+  const auto go_on = [&worker, ref = context_.client.self, found,
                       wanted = *request](const std::string&) {
-    Guest* const guest = guest_at(worker, ref);
-    if (guest == nullptr) return;
-    if (found->worker != nullptr) return guest->tracker->apply(wanted, *found);
-    guest->pipeline.finish("-ERR The client ID you want redirect to does not exist\r\n");
+    ClientContext* const context = context_at(worker, ref);
+    if (context == nullptr) return;
+    if (found->worker != nullptr) return context->tracker->apply(wanted, *found);
+    context->pipeline.finish("-ERR The client ID you want redirect to does not exist\r\n");
   };
   gather_from_workers(worker, look, go_on);
 }
 
-// Other options take new lanes, which do not know what the client has read.
+// Other options take new connections, which do not know what the client has read.
 void Tracker::apply(const TrackingRequest& request, Recipient recipient) {
-  Pipeline& pipeline = guest_.pipeline;
+  Pipeline& pipeline = context_.pipeline;
   const TrackingState before = state_;
   apply_tracking(state_, request);
   if (state_ == before) return pipeline.finish(kOkReply);
   recipient_ = recipient;
   caching_ = broken_ = false;
   starting_ = true;
-  pipeline.close_own_lanes();
+  pipeline.close_own_connections();
   pipeline.set_tracker(state_.on ? this : nullptr);
   const auto finish = [this, was_on = before.on] {
     starting_ = false;
     if (was_on) invalidate(kInvalidateAll);
-    guest_.pipeline.finish(kOkReply);
+    context_.pipeline.finish(kOkReply);
   };
   if (!state_.bcast) return finish();
   // Every change after the +OK must be reported, so each primary has to answer first.
-  const std::vector<uint16_t> slots = guest_.shards.servers().first_slots();
+  const std::vector<uint16_t> slots = context_.shards.servers().first_slots();
   for (const uint16_t slot : slots) {
     Call& call = pipeline.make(command_row(CommandId::kPing), slot, "*1\r\n$4\r\npinG\r\n");
     call.last = slot == slots.back();
@@ -112,12 +112,12 @@ void Tracker::apply(const TrackingRequest& request, Recipient recipient) {
 Step Tracker::set_caching(const Command& command) {
   const bool yes = same_word(command.args[2], "yes");
   if (!yes && !same_word(command.args[2], "no")) {
-    return refuse_command(guest_, "-ERR syntax error\r\n");
+    return refuse_command(context_, "-ERR syntax error\r\n");
   }
   if (!(yes ? state_.optin : state_.optout)) {
-    return refuse_command(guest_, std::string("-ERR CLIENT CACHING ") + (yes ? "YES" : "NO") +
-                                      " is only valid when tracking is enabled in " +
-                                      (yes ? "OPTIN" : "OPTOUT") + " mode.\r\n");
+    return refuse_command(context_, std::string("-ERR CLIENT CACHING ") + (yes ? "YES" : "NO") +
+                                        " is only valid when tracking is enabled in " +
+                                        (yes ? "OPTIN" : "OPTOUT") + " mode.\r\n");
   }
   caching_ = true;
   return answer_command(command, kOkReply);
@@ -130,7 +130,7 @@ bool Tracker::skips(const CommandRow& row) const {
 }
 
 void Tracker::end_request(const CommandRow* row) {
-  const bool queues = guest_.transaction && guest_.transaction->open();
+  const bool queues = context_.transaction && context_.transaction->open();
   if (!queues && (row == nullptr || row->handling != Handling::kClient)) caching_ = false;
 }
 
@@ -151,7 +151,7 @@ std::string Tracker::info() const {
     append_bulk(names, name);
     ++count;
   }
-  const int protocol = guest_.client.session.protocol;
+  const int protocol = context_.client.session.protocol;
   std::string out;
   append_map(out, protocol, 3);
   append_bulk(out, "flags");
@@ -164,21 +164,24 @@ std::string Tracker::info() const {
   return out;
 }
 
-// --- lanes -------------------------------------------------------------------------------------
+// --- connections -------------------------------------------------------------------------------
 
-bool Tracker::attach(Lane& lane) {
-  Lane* feed = nullptr;
-  if (state_.redirect != 0 && lane.account().identity->protocol == 2) {
-    feed = guest_.shards.lanes().open_feed(lane.account(), lane.server(), *this);
+bool Tracker::attach(ShardConnection& connection) {
+  ShardConnection* feed = nullptr;
+  if (state_.redirect != 0 && connection.account().identity->protocol == 2) {
+    feed =
+        context_.shards.connections().open_feed(connection.account(), connection.server(), *this);
     if (feed == nullptr) return false;
   }
-  lane.listener = this;
-  Tracked& tracked = tracked_[&lane.server()] = {&lane, feed};
+  connection.listener = this;
+  Tracked& tracked = tracked_[&connection.server()] = {&connection, feed};
   feed != nullptr ? feed->say(kFeedHello) : turn_on(tracked);
   return true;
 }
 
-bool Tracker::holds_calls(const Lane& lane) const { return !tracked_.at(&lane.server()).asked; }
+bool Tracker::holds_calls(const ShardConnection& connection) const {
+  return !tracked_.at(&connection.server()).asked;
+}
 
 // OPTIN becomes OPTOUT with the opposite choices. ASKING cancels a CLIENT CACHING in front of it,
 // and that must not leave a cached key untracked.
@@ -192,40 +195,40 @@ void Tracker::turn_on(Tracked& tracked) {
   }
   const std::string id = tracked.feed != nullptr ? std::to_string(tracked.feed->client_id()) : "";
   if (!id.empty()) words.insert(words.end(), {"REDIRECT", id});
-  tracked.lane->say(own_request(words));
+  tracked.connection->say(own_request(words));
   tracked.asked = true;
 }
 
-void Tracker::on_frame(Lane& lane, std::string_view frame) {
+void Tracker::on_frame(ShardConnection& connection, std::string_view frame) {
   if (frame.starts_with(kInvalidateHead)) return invalidate(frame);
-  Tracked& tracked = tracked_.at(&lane.server());
+  Tracked& tracked = tracked_.at(&connection.server());
   if (frame.starts_with('>') || tracked.confirmed) return;
-  if (&lane == tracked.feed) return turn_on(tracked);
+  if (&connection == tracked.feed) return turn_on(tracked);
   tracked.confirmed = true;
   if (frame != kOkReply) {
-    guest_.inbox->disconnect();
-    return lane.close();
+    context_.inbox->disconnect();
+    return connection.close();
   }
-  // With BCAST, the client may have read through other connections while this lane was missing.
+  // With BCAST, the client may have read elsewhere while this connection was missing.
   if (state_.bcast && !starting_) invalidate(kInvalidateAll);
 }
 
-void Tracker::on_closed(Lane& lane) {
-  const Tracked tracked = tracked_.extract(&lane.server()).mapped();
-  for (Lane* each : {tracked.lane, tracked.feed}) {
+void Tracker::on_closed(ShardConnection& connection) {
+  const Tracked tracked = tracked_.extract(&connection.server()).mapped();
+  for (ShardConnection* each : {tracked.connection, tracked.feed}) {
     if (each == nullptr) continue;
     each->listener = nullptr;
     each->close();
   }
   if (tracked.confirmed && !starting_) invalidate(kInvalidateAll);
-  if (!lane.refusal().empty()) guest_.inbox->disconnect();
+  if (!connection.refusal().empty()) context_.inbox->disconnect();
 }
 
 void Tracker::on_tick() {
   settle();
   if (!state_.bcast) return;
-  for (Server* each : guest_.shards.audience().primaries()) {
-    if (!tracked_.contains(each)) guest_.pipeline.own_lane(*each);
+  for (Server* each : context_.shards.push_clients().primaries()) {
+    if (!tracked_.contains(each)) context_.pipeline.own_connection(*each);
   }
 }
 
@@ -235,16 +238,17 @@ void Tracker::on_tick() {
 void Tracker::on_slots_moved() {
   if (tracked_.empty()) return;
   invalidate(kInvalidateAll);
-  unsettled_ = !guest_.pipeline.empty();
+  unsettled_ = !context_.pipeline.empty();
   for (auto next = tracked_.begin(); next != tracked_.end();) {
-    Lane& lane = *(next++)->second.lane;
-    const bool leads = guest_.shards.audience().primaries().contains(&lane.server());
-    if (!leads && lane.outstanding() == 0) lane.close();  // a replica would repeat invalidations
+    ShardConnection& connection = *(next++)->second.connection;
+    const bool leads = context_.shards.push_clients().primaries().contains(&connection.server());
+    if (!leads && connection.outstanding() == 0)
+      connection.close();  // a replica would repeat invalidations
   }
 }
 
 bool Tracker::settle() {
-  if (guest_.pipeline.empty() && std::exchange(unsettled_, false)) invalidate(kInvalidateAll);
+  if (context_.pipeline.empty() && std::exchange(unsettled_, false)) invalidate(kInvalidateAll);
   return !unsettled_;
 }
 
@@ -252,28 +256,29 @@ void Tracker::invalidate(std::string_view frame) {
   if (!state_.on || broken_) return;
   // The client may read the key again on another connection, which must avoid older replicas.
   if (state_.bcast || state_.redirect != 0) {
-    guest_.shards.worker().process().scopes.told.tell(guest_.pipeline.account().user,
-                                                      uv_hrtime() / 1'000'000 + 1);
+    context_.shards.worker().process().scopes.told.tell(context_.pipeline.account().user,
+                                                        uv_hrtime() / 1'000'000 + 1);
   }
   if (state_.redirect == 0) {
-    if (guest_.client.session.protocol == 3) guest_.inbox->add(frame);
+    if (context_.client.session.protocol == 3) context_.inbox->add(frame);
     return;
   }
-  const auto report_gone = [from = guest_.client.self, id = state_.redirect](Worker& here) {
-    Guest* const guest = guest_at(here, from);
-    if (guest != nullptr && guest->tracker) guest->tracker->on_recipient_gone(id);
+  const auto report_gone = [from = context_.client.self, id = state_.redirect](Worker& here) {
+    ClientContext* const context = context_at(here, from);
+    if (context != nullptr && context->tracker) context->tracker->on_recipient_gone(id);
   };
-  recipient_.worker->post([&origin = guest_.shards.worker(), report_gone, to = recipient_.client,
+  recipient_.worker->post([&origin = context_.shards.worker(), report_gone, to = recipient_.client,
                            text = std::string(frame)](Worker& there) {
-    if (Guest* const guest = guest_at(there, to)) return pass_redirected(*guest, text);
+    if (ClientContext* const context = context_at(there, to))
+      return pass_redirected(*context, text);
     origin.post(report_gone);
   });
 }
 
 void Tracker::on_recipient_gone(uint64_t id) {
   if (id != state_.redirect || std::exchange(broken_, true)) return;
-  if (guest_.client.session.protocol != 3) return;
-  guest_.inbox->add(">2\r\n$21\r\ntracking-redir-broken\r\n:" + std::to_string(id) + "\r\n");
+  if (context_.client.session.protocol != 3) return;
+  context_.inbox->add(">2\r\n$21\r\ntracking-redir-broken\r\n:" + std::to_string(id) + "\r\n");
 }
 
 }  // namespace azimuth::shards

@@ -1,8 +1,8 @@
-// A client's CLIENT TRACKING. While it is on, the client's calls take lanes of its own, and each of
-// those tracks at its server. If a lane is lost or a slot moves, changes may go unreported, so the
-// client is told to drop its whole cache, as after FLUSHALL.
+// A client's CLIENT TRACKING. While it is on, the client's calls take connections of its own, and
+// each of those tracks at its server. If a connection is lost or a slot moves, changes may go
+// unreported, so the client is told to drop its whole cache, as after FLUSHALL.
 //
-// A RESP2 lane cannot carry invalidations: for REDIRECT it sends them to a feed beside it.
+// A RESP2 connection cannot carry invalidations: for REDIRECT it sends them to a feed beside it.
 // Owned by one worker.
 #pragma once
 
@@ -20,9 +20,9 @@
 
 namespace azimuth::shards {
 
-class Tracker final : private LaneListener {
+class Tracker final : private ConnectionListener {
  public:
-  explicit Tracker(Guest& guest) : guest_(guest) {}
+  explicit Tracker(ClientContext& context) : context_(context) {}
 
   const TrackingState& state() const { return state_; }
   // CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO. Nothing: another command, or one that the
@@ -32,8 +32,8 @@ class Tracker final : private LaneListener {
   void end_request(const CommandRow* row);
 
   // --- called by the pipeline
-  // Turns tracking on for a lane that it has just borrowed. False: the server is away.
-  bool attach(Lane& lane);
+  // Turns tracking on for a connection that it has just borrowed. False: the server is away.
+  bool attach(ShardConnection& connection);
   // By OPTIN or OPTOUT, the client will not cache what its present command reads.
   bool skips(const CommandRow& row) const;
 
@@ -44,8 +44,8 @@ class Tracker final : private LaneListener {
 
  private:
   struct Tracked {
-    Lane* lane = nullptr;
-    Lane* feed = nullptr;
+    ShardConnection* connection = nullptr;
+    ShardConnection* feed = nullptr;
     bool asked = false;
     bool confirmed = false;
   };
@@ -64,11 +64,11 @@ class Tracker final : private LaneListener {
   void invalidate(std::string_view frame);
   void on_recipient_gone(uint64_t id);
 
-  void on_frame(Lane& lane, std::string_view frame) override;
-  void on_closed(Lane& lane) override;
-  bool holds_calls(const Lane& lane) const override;
+  void on_frame(ShardConnection& connection, std::string_view frame) override;
+  void on_closed(ShardConnection& connection) override;
+  bool holds_calls(const ShardConnection& connection) const override;
 
-  Guest& guest_;
+  ClientContext& context_;
   TrackingState state_;
   std::string verb_;  // CLIENT, or its secret name
   Recipient recipient_;

@@ -10,7 +10,8 @@
 namespace azimuth::shards {
 namespace {
 
-// The transaction will share a lane, so it must leave no state there and have one reply a command.
+// The transaction will share a connection, so it must leave no state there and have one reply a
+// command.
 bool may_queue(const Command& command) {
   switch (command.row.handling) {
     case Handling::kForward:
@@ -26,9 +27,9 @@ bool may_queue(const Command& command) {
       return !needs_look(command.row, command.args) && !concerns_all_shards(command.row) &&
              !is(command.row, CommandId::kReadonly) && !is(command.row, CommandId::kAsking);
     case Handling::kSelect:
-      return command.args[1] == std::to_string(command.guest.client.session.db);
+      return command.args[1] == std::to_string(command.context.client.session.db);
     default:
-      return has_flag(command.row, kUnfamiliar);  // its client shares no lane (newer.cpp)
+      return has_flag(command.row, kUnfamiliar);  // its client shares no connection (newer.cpp)
   }
 }
 
@@ -49,9 +50,9 @@ std::optional<Step> Transaction::take(const Command& command) {
   }
   switch (handling) {
     case Handling::kMulti:
-      return refuse_command(guest_, "-ERR MULTI calls can not be nested\r\n");
+      return refuse_command(context_, "-ERR MULTI calls can not be nested\r\n");
     case Handling::kWatch:
-      return refuse_command(guest_, "-ERR WATCH inside MULTI is not allowed\r\n");
+      return refuse_command(context_, "-ERR WATCH inside MULTI is not allowed\r\n");
     case Handling::kExec:
       return execute(command);
     case Handling::kDiscard:
@@ -63,14 +64,14 @@ std::optional<Step> Transaction::take(const Command& command) {
 
 // Without the right to MULTI the commands would run one by one, so an empty transaction asks first.
 Step Transaction::begin(const Command& command) {
-  Pipeline& pipeline = guest_.pipeline;
+  Pipeline& pipeline = context_.pipeline;
   Worker& worker = command.worker;
   if (!pipeline.room_or_wait()) return Step::kWait;
   Account& account = pipeline.account();
   const uint64_t changes = LoginRule::changes();
   const bool allowed = account.multi_ms != 0 && account.multi_changes == changes &&
                        worker.now_ms() - account.multi_ms < kAnswerMsMax;
-  if (!allowed && !drained_or_wait(guest_.client)) return Step::kWait;
+  if (!allowed && !drained_or_wait(context_.client)) return Step::kWait;
   worker.record_command(&command.row, CommandRoute::kLocal);
   queue_.requests = command.request.bytes;
   queue_.count = 1;
@@ -78,23 +79,24 @@ Step Transaction::begin(const Command& command) {
     pipeline.answer(kOkReply);
     return Step::kDone;
   }
-  guest_.client.wait = Wait::kAnswer;
+  context_.client.wait = Wait::kAnswer;
   Call& call =
       pipeline.make(command.row, Call::kNoSlot, "*1\r\n$5\r\nmultI\r\n*1\r\n$4\r\nexeC\r\n");
   call.queued = 1;
   call.writes = false;
-  call.via = watching() ? Via::kBell : Via::kShared;  // EXEC on its own lane would end the WATCH
+  call.via = watching() ? Via::kNotifying
+                        : Via::kShared;  // EXEC on its own connection would end the WATCH
   call.then = [this, &account, changes](const Call& last, std::string_view reply) {
     // What the client has pipelined behind MULTI must not run by itself.
-    if (last.lost) return guest_.shards.worker().backend().losses().end(guest_.client);
-    if (last.refused) guest_.shards.worker().clients().close_when_flushed(guest_.client);
+    if (last.lost) return context_.shards.worker().backend().losses().end(context_.client);
+    if (last.refused) context_.shards.worker().clients().close_when_flushed(context_.client);
     if (reply.starts_with('-') && !reply.starts_with("-EXECABORT")) {
       queue_ = {};
-      return guest_.pipeline.finish(reply);
+      return context_.pipeline.finish(reply);
     }
-    account.multi_ms = guest_.shards.worker().now_ms();
+    account.multi_ms = context_.shards.worker().now_ms();
     account.multi_changes = changes;
-    guest_.pipeline.finish(kOkReply);
+    context_.pipeline.finish(kOkReply);
   };
   pipeline.send(call);
   return Step::kDone;
@@ -110,7 +112,7 @@ std::string Transaction::check_slot(const Command& command) const {
 }
 
 Step Transaction::enqueue(const Command& command) {
-  if (!guest_.pipeline.room_or_wait()) return Step::kWait;
+  if (!context_.pipeline.room_or_wait()) return Step::kWait;
   if (!may_queue(command)) return spoil(not_in_transaction(command.row));
   if (const std::string error = check_slot(command); !error.empty()) return spoil(error);
   for (const std::string_view key : command.keys) {
@@ -122,13 +124,13 @@ Step Transaction::enqueue(const Command& command) {
   queue_.writes = queue_.writes || !repeatable(command.row);
   ++queue_.count;
   command.worker.record_command(&command.row, CommandRoute::kWrites);
-  guest_.pipeline.answer("+QUEUED\r\n");
+  context_.pipeline.answer("+QUEUED\r\n");
   return Step::kDone;
 }
 
 Step Transaction::spoil(std::string_view reply) {
   queue_.spoiled = true;
-  return refuse_command(guest_, reply);
+  return refuse_command(context_, reply);
 }
 
 Step Transaction::reject(const CommandRow* row, const Request& request) {
@@ -142,62 +144,64 @@ Step Transaction::reject(const CommandRow* row, const Request& request) {
 }
 
 Step Transaction::watch(const Command& command) {
-  Pipeline& pipeline = guest_.pipeline;
-  if (!alone_or_wait(guest_)) return Step::kWait;
+  Pipeline& pipeline = context_.pipeline;
+  if (!alone_or_wait(context_)) return Step::kWait;
   if (const std::string error = check_slot(command); !error.empty()) {
-    return refuse_command(guest_, error);
+    return refuse_command(context_, error);
   }
-  guest_.client.wait = Wait::kAnswer;
+  context_.client.wait = Wait::kAnswer;
   command.worker.record_command(&command.row, CommandRoute::kDedicated);
   Call& call = pipeline.make(command.row, slot_of(command.keys[0]), command.request.bytes);
   call.via = Via::kOwn;
   call.writes = false;
-  call.then = [this, key = std::string(command.keys[0]), lanes_lost = pipeline.own_lanes_lost()](
-                  const Call& last, std::string_view reply) {
+  call.then = [this, key = std::string(command.keys[0]),
+               connections_lost = pipeline.own_connections_lost()](const Call& last,
+                                                                   std::string_view reply) {
     // A transaction that the client has pipelined behind WATCH must not run without it.
-    if (last.lost) return guest_.shards.worker().backend().losses().end(guest_.client);
-    if (last.refused) guest_.shards.worker().clients().close_when_flushed(guest_.client);
+    if (last.lost) return context_.shards.worker().backend().losses().end(context_.client);
+    if (last.refused) context_.shards.worker().clients().close_when_flushed(context_.client);
     if (!reply.starts_with('-')) {
-      if (!watching()) watch_ = {last.server, lanes_lost, last.asking};
+      if (!watching()) watch_ = {last.server, connections_lost, last.asking};
       if (!first_key_) first_key_ = key;
       watch_.scattered = watch_.scattered || watch_.server != last.server;
-      guest_.pipeline.keep_own_lanes(true);
+      context_.pipeline.keep_own_connections(true);
     }
-    guest_.pipeline.finish(reply);
+    context_.pipeline.finish(reply);
   };
   pipeline.send(call);
   return Step::kDone;
 }
 
 bool Transaction::watch_holds() const {
-  return !watch_.scattered && watch_.lanes_lost == guest_.pipeline.own_lanes_lost();
+  return !watch_.scattered && watch_.connections_lost == context_.pipeline.own_connections_lost();
 }
 
 void Transaction::send_to_watched(Call& call, Then then) {
-  guest_.client.wait = Wait::kAnswer;
+  context_.client.wait = Wait::kAnswer;
   call.via = Via::kOwn;
   call.pinned = true;
   call.server = watch_.server;
   call.asking = watch_.asking;
   call.then = [this, go_on = std::move(then)](const Call& last, std::string_view reply) {
-    if (reply.starts_with('-')) guest_.pipeline.close_own_lanes();  // keys may still be watched
+    if (reply.starts_with('-'))
+      context_.pipeline.close_own_connections();  // keys may still be watched
     go_on(last, reply);
   };
-  guest_.pipeline.send(call);
+  context_.pipeline.send(call);
 }
 
 Step Transaction::execute(const Command& command) {
-  Pipeline& pipeline = guest_.pipeline;
+  Pipeline& pipeline = context_.pipeline;
   if (queue_.spoiled) {
     return end_with("-EXECABORT Transaction discarded because of previous errors.\r\n");
   }
   const uint16_t slot = first_key_ ? slot_of(*first_key_) : Call::kNoSlot;
-  const bool may_go = watching() ? alone_or_wait(guest_) : pipeline.room_or_wait();
+  const bool may_go = watching() ? alone_or_wait(context_) : pipeline.room_or_wait();
   if (!may_go || !pipeline.unfenced_or_wait(slot, queue_.writes)) return Step::kWait;
   // Behind ASKING, a key that has yet to arrive would be created a second time.
   const bool astray = watch_.asking && queue_.several_keys;
   if (watching() && (!watch_holds() || astray))
-    return end_with(std::string(nil_array(guest_.client)));
+    return end_with(std::string(nil_array(context_.client)));
   command.worker.record_command(&command.row, CommandRoute::kWrites);
   Call& call = pipeline.make(command.row, slot, queue_.requests);
   call.request += command.request.bytes;
@@ -206,7 +210,7 @@ Step Transaction::execute(const Command& command) {
   call.scripts = std::move(queue_.scripts);
   if (watching()) {
     send_to_watched(call, [this](const Call& last, std::string_view reply) {
-      guest_.pipeline.finish(last.refused ? nil_array(guest_.client) : reply);
+      context_.pipeline.finish(last.refused ? nil_array(context_.client) : reply);
     });
   } else {
     if (queue_.several_keys) pipeline.fence(call);
@@ -219,8 +223,8 @@ Step Transaction::execute(const Command& command) {
 
 // Ends the transaction and the WATCH without running anything.
 Step Transaction::end_with(std::string reply) {
-  Pipeline& pipeline = guest_.pipeline;
-  if (!(watching() ? alone_or_wait(guest_) : pipeline.room_or_wait())) return Step::kWait;
+  Pipeline& pipeline = context_.pipeline;
+  if (!(watching() ? alone_or_wait(context_) : pipeline.room_or_wait())) return Step::kWait;
   if (watching() && watch_holds()) {
     Call& call =
         pipeline.make(command_row(CommandId::kUnwatch), Call::kNoSlot, "*1\r\n$7\r\nUNWATCH\r\n");
@@ -229,7 +233,7 @@ Step Transaction::end_with(std::string reply) {
       pipeline.finish(text);
     });
   } else {
-    if (watching()) pipeline.close_own_lanes();
+    if (watching()) pipeline.close_own_connections();
     pipeline.answer(reply);
   }
   clear();
@@ -240,7 +244,7 @@ void Transaction::clear() {
   std::exchange(queue_, {});  // an assignment would keep a large transaction's memory
   watch_ = {};
   first_key_.reset();
-  guest_.pipeline.keep_own_lanes(false);
+  context_.pipeline.keep_own_connections(false);
 }
 
 }  // namespace azimuth::shards

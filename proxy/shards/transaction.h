@@ -1,7 +1,7 @@
 // A client's WATCH and MULTI. The shard is not known before the first key, so azimuth answers MULTI
-// and +QUEUED itself, and sends the whole transaction as one call at EXEC. That call shares a lane
-// and follows redirects like any other. Only watched keys take a lane of the client's own; if it
-// is lost or the slot moves, EXEC answers nil. Owned by one worker.
+// and +QUEUED itself, and sends the whole transaction as one call at EXEC. That call shares a
+// connection and follows redirects like any other. Only watched keys take a connection of the
+// client's own; if it is lost or the slot moves, EXEC answers nil. Owned by one worker.
 #pragma once
 
 #include <cstddef>
@@ -18,7 +18,7 @@ namespace azimuth::shards {
 
 class Transaction {
  public:
-  explicit Transaction(Guest& guest) : guest_(guest) {}
+  explicit Transaction(ClientContext& context) : context_(context) {}
 
   bool open() const { return queue_.count != 0; }
   // While open: the commands behind MULTI.
@@ -42,7 +42,7 @@ class Transaction {
   };
   struct Watch {
     Server* server = nullptr;
-    uint32_t lanes_lost = 0;  // Pipeline::own_lanes_lost() when it began
+    uint32_t connections_lost = 0;  // Pipeline::own_connections_lost() when it began
     bool asking = false;
     bool scattered = false;  // its keys are on two servers, because their slot is moving
   };
@@ -58,7 +58,7 @@ class Transaction {
   void send_to_watched(Call& call, Then then);
   void clear();
 
-  Guest& guest_;
+  ClientContext& context_;
   Queue queue_;
   Watch watch_;
   std::optional<std::string> first_key_;  // watched or queued

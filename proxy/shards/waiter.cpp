@@ -15,43 +15,43 @@ constexpr size_t kSearchedKeysMax = 10'000;
 }  // namespace
 
 Step Waiter::begin(const Command& command) {
-  Guest& guest = command.guest;
-  if (!alone_or_wait(guest)) return Step::kWait;
+  ClientContext& context = command.context;
+  if (!alone_or_wait(context)) return Step::kWait;
   if (command.keys.size() > kSearchedKeysMax) {
-    return refuse_command(guest, too_many_keys(kSearchedKeysMax));
+    return refuse_command(context, too_many_keys(kSearchedKeysMax));
   }
   Result<Search> search = Search::parse(command.row, command.args, command.keys);
-  if (!search) return refuse_command(guest, search.error().message);
+  if (!search) return refuse_command(context, search.error().message);
   command.worker.record_command(&command.row, CommandRoute::kWrites);
-  guest.client.wait = search->timeout_ms ? Wait::kBlocked : Wait::kAnswer;
-  guest.waiter = std::make_unique<Waiter>(guest, command.row, std::move(*search));
-  guest.waiter->start();
+  context.client.wait = search->timeout_ms ? Wait::kBlocked : Wait::kAnswer;
+  context.waiter = std::make_unique<Waiter>(context, command.row, std::move(*search));
+  context.waiter->start();
   return Step::kDone;
 }
 
-Waiter::Waiter(Guest& guest, const CommandRow& row, Search search)
-    : guest_(guest),
+Waiter::Waiter(ClientContext& context, const CommandRow& row, Search search)
+    : context_(context),
       row_(row),
       search_(std::move(search)),
       deadline_ms_(search_.timeout_ms == 0U
                        ? UINT64_MAX
-                       : guest.shards.worker().now_ms() + search_.timeout_ms.value_or(0)) {}
+                       : context.shards.worker().now_ms() + search_.timeout_ms.value_or(0)) {}
 
 void Waiter::ask_each(const CommandRow& row, Via via,
                       const std::function<std::string(size_t)>& request, Join join, Next next) {
   for (size_t i = 0; i < search_.keys.size(); ++i) {
-    Call& call = guest_.pipeline.make(row, slot_of(search_.keys[i]), request(i));
+    Call& call = context_.pipeline.make(row, slot_of(search_.keys[i]), request(i));
     call.via = via;
     call.join = join;
     call.last = i + 1 == search_.keys.size();
     if (call.last) call.then = [this, next](const Call&, auto reply) { (this->*next)(reply); };
-    guest_.pipeline.send(call);
+    context_.pipeline.send(call);
   }
 }
 
 void Waiter::start() {
   for (const std::string& key : search_.keys) {
-    guest_.shards.bells().enter(guest_.pipeline.account(), key, *this);
+    context_.shards.key_notifier().enter(context_.pipeline.account(), key, *this);
   }
   const bool from_now = std::find(search_.ids.begin(), search_.ids.end(), "$") != search_.ids.end();
   if (!from_now || !is(row_, CommandId::kXread)) return look();
@@ -85,7 +85,7 @@ void Waiter::look() {
   const auto exists = [this](size_t i) {
     return own_request(std::array<std::string_view, 2>{"EXISTS", search_.keys[i]});
   };
-  ask_each(command_row(CommandId::kExists), Via::kBell, exists, join_raw, &Waiter::on_looked);
+  ask_each(command_row(CommandId::kExists), Via::kNotifying, exists, join_raw, &Waiter::on_looked);
 }
 
 void Waiter::on_looked(std::string_view replies) {
@@ -112,29 +112,29 @@ void Waiter::on_streams(std::string_view reply) { is_nil(reply) ? sleep() : fini
 void Waiter::take_from(size_t index) {
   while (index < worth_a_try_.size() && !worth_a_try_[index]) ++index;
   if (index == worth_a_try_.size()) return sleep();
-  Call& call = guest_.pipeline.make(row_, slot_of(search_.keys[index]), search_.request(index));
+  Call& call = context_.pipeline.make(row_, slot_of(search_.keys[index]), search_.request(index));
   call.via = Via::kOwn;  // so that it ends with the client, if the server has not run it yet
   call.then = [this, index](const Call&, std::string_view reply) {
     const std::optional<std::string> result = search_.result(index, reply);
     result ? finish(*result) : take_from(index + 1);
   };
-  guest_.pipeline.send(call);
+  context_.pipeline.send(call);
 }
 
 void Waiter::sleep() {
-  const uint64_t now_ms = guest_.shards.worker().now_ms();
+  const uint64_t now_ms = context_.shards.worker().now_ms();
   if (fails_) return finish("-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n");
-  if (now_ms >= deadline_ms_) return finish(nil_array(guest_.client));
+  if (now_ms >= deadline_ms_) return finish(nil_array(context_.client));
   if (rung_) return look();
   state_ = State::kAsleep;
   alarm_ms_ = std::min(deadline_ms_, now_ms + kLookEveryMs);
-  guest_.shards.wake_at(alarm_ms_, guest_.client, [](Guest& guest) {
-    if (guest.waiter) guest.waiter->on_alarm();
+  context_.shards.wake_at(alarm_ms_, context_.client, [](ClientContext& context) {
+    if (context.waiter) context.waiter->on_alarm();
   });
 }
 
 void Waiter::on_alarm() {
-  if (state_ == State::kAsleep && guest_.shards.worker().now_ms() >= alarm_ms_) look();
+  if (state_ == State::kAsleep && context_.shards.worker().now_ms() >= alarm_ms_) look();
 }
 
 void Waiter::ring() {
@@ -152,13 +152,13 @@ bool Waiter::unblock(bool with_error) {
 void Waiter::stop() {
   if (std::exchange(state_, State::kDone) == State::kDone) return;
   for (const std::string& key : search_.keys) {
-    guest_.shards.bells().leave(guest_.pipeline.account(), key, *this);
+    context_.shards.key_notifier().leave(context_.pipeline.account(), key, *this);
   }
 }
 
 void Waiter::finish(std::string_view reply) {
   stop();
-  guest_.pipeline.finish(reply);
+  context_.pipeline.finish(reply);
 }
 
 }  // namespace azimuth::shards

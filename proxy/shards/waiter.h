@@ -1,7 +1,7 @@
 // Runs a search (search.h) whose keys are in several slots. Blocking at two servers could take an
 // element from both, so the waiter blocks at none: it looks at all keys, takes from one at a time,
-// and sleeps until a bell rings. It also looks twice a second, because a bell stays silent if its
-// lane was lost or the user may not turn tracking on. Owned by one worker.
+// and sleeps until KeyNotifier wakes it. It also looks twice a second, because no notification
+// comes if its connection was lost or the user may not turn tracking on. Owned by one worker.
 #pragma once
 
 #include <cstddef>
@@ -20,14 +20,14 @@ namespace azimuth::shards {
 class Waiter {
  public:
   static Step begin(const Command& command);
-  Waiter(Guest& guest, const CommandRow& row, Search search);
+  Waiter(ClientContext& context, const CommandRow& row, Search search);
 
   bool reads_streams() const { return search_.reads_streams(); }
   // One of its keys may have changed.
   void ring();
   // CLIENT UNBLOCK. A look that is under way may still find an element. False: it has ended.
   bool unblock(bool with_error);
-  // Leaves the bells, without an answer.
+  // Leaves the KeyNotifier, without an answer.
   void stop();
 
  private:
@@ -46,7 +46,7 @@ class Waiter {
   void on_alarm();
   void finish(std::string_view reply);
 
-  Guest& guest_;
+  ClientContext& context_;
   const CommandRow& row_;
   Search search_;
   std::vector<bool> worth_a_try_;  // by key
