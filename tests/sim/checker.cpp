@@ -155,6 +155,9 @@ bool Checker::intact_holder(const Write& write, WriteId id, const Electorate& vo
 bool Checker::held_elsewhere(std::size_t node, WriteId id) const {
   for (std::size_t other = 0; other < world_.size(); ++other) {
     if (other == node || failed_ == other) continue;
+    // An election does not wait for what is still on its way to a reader.
+    const bool votes = world_.node(node).view().electorate.has(world_.node(other).setup().id);
+    if (world_.plan.has_far_regions && !votes) continue;
     const FakeRedis* redis = world_.server(other).redis();
     if (redis != nullptr && redis->data().holds(id)) return true;
   }
@@ -174,7 +177,7 @@ void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
   for (WriteId id = 1; id < writes_.size(); ++id) {
     Write& write = writes_[id];
     write.carried |= redis->data().holds(id) && epoch > write.epoch;
-    if (redis->data().holds(id) || write.forgiven || era_of(write.epoch) > era_of(epoch)) continue;
+    if (redis->data().holds(id) || write.forgiven || era_of(write.epoch) != era_of(epoch)) continue;
     if (write.quorum_acked && intact_holder(write, id, world_.node(index).view().electorate)) {
       return world_.fail(index, "I3",
                          "leads epoch " + std::to_string(epoch) + " without quorum write " +
@@ -259,6 +262,7 @@ void Checker::on_full_sync(std::size_t node, const DataSet& old, const Snapshot&
   for (WriteId id = 1; id < writes_.size(); ++id) {
     if (writes_[id].quorum_acked && !writes_[id].forgiven && old.holds(id) &&
         !incoming.data.holds(id) &&
+        era_of(writes_[id].epoch) == era_of(world_.node(node).view().epoch) &&
         intact_holder(writes_[id], id, world_.node(node).view().electorate)) {
       world_.fail(node, "I5", "a full sync wipes quorum write " + std::to_string(id));
     }

@@ -10,7 +10,6 @@ namespace azimuth::sim {
 
 namespace {
 
-constexpr Time kLinkSilence = seconds_of(2);
 constexpr Time kHold = seconds_of(5);
 
 // `copy` is what the queue has kept: every session's request, and nothing of the worker's own ROLE.
@@ -38,7 +37,8 @@ void pump_hop(World& world, const LinkRef& link, bool up) {
   const Time now = world.scheduler.now();
   while (!hop.queue.empty() && hop.queue.front().first <= now) {
     if (!world.network.open(up ? link->near : link->far, up ? link->far : link->near)) {
-      if (now - link->heard > kLinkSilence) return world.break_link(link);
+      if (now - link->heard > world.network.silence_max(link->near, link->far))
+        return world.break_link(link);
       hop.queue.front().first = now + ms(20);
       break;
     }
@@ -288,7 +288,7 @@ void DataPath::relay(const LinkRef& link, const Command& command) {
   if (!commands) {
     const int local = topology_->local;
     may = topology_->epoch == link->epoch && local >= 0 && local != topology_->primary &&
-          topology_->members[static_cast<std::size_t>(local)].readiness == Readiness::kReady;
+          topology_->members[static_cast<std::size_t>(local)].readiness != Readiness::kNotReady;
   }
   const RedisServer& server = world_.server(index_);
   const bool fit = server.redis() != nullptr &&

@@ -167,6 +167,7 @@ void DataPath::finish(Client& client, const Request& request, const Answer& answ
     if (answer.value) out.kind = Reply::Kind::kValue;
     out.value = answer.value.value_or(0);
     out.replica = client.lane == &replica_;
+    out.cut_off = out.replica && topology_->cut_off();
   } else if (request.kind == Request::Kind::kWrite && answer.written == WriteResult::kDone) {
     out.kind = Reply::Kind::kDone;
     world_.on_acked(index_, request.id, false);

@@ -20,7 +20,7 @@ void DataPath::place_replica() {
   if (now_ms() >= avoided_until_ms_) avoided_ = -1;
   Place place;
   place.epoch = topology_->epoch;
-  place.member = replica_for(*topology_, self.zone, "r", index_, avoided_);
+  place.member = replica_for(*topology_, self.zone, self.region, index_, avoided_);
   if (place.member >= 0) {
     const Member& member = topology_->members[static_cast<std::size_t>(place.member)];
     place.near = place.member == topology_->local;
@@ -102,7 +102,7 @@ Lane* DataPath::choose(Client& client) {
 }
 
 void DataPath::require(std::uint64_t offset, bool any) {
-  gates_.require(offset, any, now_us());
+  gates_.require(offset, any, now_us(), world_.plan.has_far_regions && topology_->cut_off());
   flush_due_ = true;
 }
 

@@ -87,6 +87,16 @@ void Faults::cut_links(std::size_t machine, Time how_long) {
 void Faults::split(Time how_long) {
   std::vector<bool> side;
   for (std::size_t i = 0; i < world_.size(); ++i) side.push_back(world_.random.chance(0.5));
+  part_sides(side, how_long);
+}
+
+void Faults::cut_off_region(const std::string& region, Time how_long) {
+  std::vector<bool> side(world_.size());
+  for (std::size_t i = 0; i < side.size(); ++i) side[i] = world_.node(i).setup().region == region;
+  part_sides(side, how_long);
+}
+
+void Faults::part_sides(const std::vector<bool>& side, Time how_long) {
   const auto cut = [this, side](bool is_cut) {
     for (std::size_t a = 0; a < side.size(); ++a) {
       for (std::size_t b = 0; b < side.size(); ++b) {

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstddef>
+#include <string>
 #include <vector>
 
 #include "tests/sim/world.h"
@@ -27,6 +28,7 @@ class Faults {
   // Questions to and from it are lost. Datagrams and replication go on.
   void cut_links(std::size_t machine, Time how_long);
   void split(Time how_long);
+  void cut_off_region(const std::string& region, Time how_long);
   void fill_disk(std::size_t machine, Time how_long);
   void crash_at_save(std::size_t machine, Time down);
   // One voter no longer hears the leader, and another one restarts, at once.
@@ -40,6 +42,7 @@ class Faults {
 
  private:
   void mend_after(Time how_long, std::function<void()> mend);
+  void part_sides(const std::vector<bool>& side, Time how_long);
   void restart(std::size_t machine);
   std::size_t a_machine();
 

@@ -55,6 +55,7 @@ struct Reply {
   Position token{};
   std::uint64_t epoch = 0;  // kLost: the node's
   bool replica = false;     // a replica has answered
+  bool cut_off = false;     // ... while the node had no primary
 };
 
 // One request on its way to Redis. The worker's own ROLE travels as kToken, which is a ROLE too.

@@ -31,7 +31,7 @@ std::uint64_t number(const char* text) {
 struct Totals {
   std::uint64_t runs = 0, failures = 0, events = 0, elections = 0, acked = 0, quorum = 0,
                 full_syncs = 0, forced = 0, lost_all = 0, reads = 0, replica_reads = 0, told = 0,
-                told_in_vain = 0, lost_reads = 0;
+                told_in_vain = 0, lost_reads = 0, lost_region = 0;
 };
 
 void print_failure(const RunOptions& options, const RunResult& result) {
@@ -61,6 +61,7 @@ void run_one(const RunOptions& options, Totals& totals) {
   totals.told += result.told;
   totals.lost_reads += result.lost_reads;
   totals.told_in_vain += result.told_in_vain;
+  totals.lost_region += result.lost_region ? 1 : 0;
   totals.forced += result.forced ? 1 : 0;
   totals.lost_all += result.lost_all ? 1 : 0;
   if (options.verbose) {
@@ -92,11 +93,12 @@ int run_all(const std::vector<RunOptions>& runs) {
       "(%llu by quorum), %llu reads of sessions (%llu at a replica), %llu told of a loss (%llu "
       "where nothing of theirs was lost), %llu not told that what they had read was, %llu full "
       "syncs over data, %llu runs needed an operator, %llu "
-      "runs lost all holders of a write\n",
+      "runs lost all holders of a write, %llu runs gave up a region\n",
       count(totals.runs), count(totals.failures), count(totals.events), count(totals.elections),
       count(totals.acked), count(totals.quorum), count(totals.reads), count(totals.replica_reads),
       count(totals.told), count(totals.told_in_vain), count(totals.lost_reads),
-      count(totals.full_syncs), count(totals.forced), count(totals.lost_all));
+      count(totals.full_syncs), count(totals.forced), count(totals.lost_all),
+      count(totals.lost_region));
   return totals.failures > 0 ? 1 : 0;
 }
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "health/era.h"
 #include "tests/sim/world.h"
 
 namespace azimuth::sim {
@@ -15,9 +16,10 @@ constexpr Time kPatience = seconds_of(15);
 
 std::uint64_t Members::ask(std::size_t machine, Wish::Kind kind, const std::string& node) {
   const std::uint64_t id = ++last_;
-  const char* const what = kind == Wish::Kind::kAdd      ? "is asked to let in "
-                           : kind == Wish::Kind::kRemove ? "is asked to take out "
-                                                         : "is asked for the region ";
+  const char* const what = kind == Wish::Kind::kAdd             ? "is asked to let in "
+                           : kind == Wish::Kind::kRemove        ? "is asked to take out "
+                           : kind == Wish::Kind::kLoseConfirmed ? "is asked to give up "
+                                                                : "is asked for the region ";
   world_.trace(machine, what + node);
   if (kind == Wish::Kind::kAdd) {
     out_.erase(node);
@@ -68,7 +70,8 @@ void Members::on_results(std::size_t machine, const WishResult& result) {
   const bool settled = std::all_of(adds.begin(), adds.end(), [&](std::uint64_t add) {
     return add < wish.id && answers_.contains(add);
   });
-  if (wish.kind == Wish::Kind::kRemove && settled) out_.insert(wish.node);
+  if (wish.kind == Wish::Kind::kRemove && settled)
+    out_[wish.node] = era_of(world_.node(machine).state()->electorate.version);
 }
 
 void Members::on_done(std::size_t leader) {
@@ -86,8 +89,8 @@ void Members::on_done(std::size_t leader) {
 void Members::on_lease(std::size_t leader) {
   if (out_.empty() || world_.checker.majority_forgot()) return;
   const Electorate& electorate = world_.node(leader).view().electorate;
-  for (const std::string& node : out_) {
-    if (electorate.has(node))
+  for (const auto& [node, era] : out_) {
+    if (electorate.has(node) && era == era_of(electorate.version))
       world_.fail(leader, "I1", "leads with the vote of " + node + ", which was taken out");
   }
 }

@@ -1,7 +1,7 @@
 // Operators who take nodes out of the group and let them in again: who was asked asks on, as
 // proxy/group/wishes does, until there is an answer.
 //
-// Invariants: a removal that was answered holds until somebody is asked to let that node in again;
+// Invariants: a removal that was answered holds in its era until that node is to be let in again;
 // an answer is given only when a majority of the new voters has the change on the disk. Owned by
 // one simulation.
 #pragma once
@@ -9,7 +9,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
-#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -31,6 +30,7 @@ class Members {
   std::uint64_t add(std::size_t machine, std::size_t whom);
   // Null: not yet, or never.
   const WishResult* answer(std::uint64_t id) const;
+  bool has_open_wishes() const { return !open_.empty(); }
   // One node is taken out or let in, somewhere.
   void any();
   // From now on whoever is out is let in again, and emptied if it would stay outside.
@@ -55,7 +55,7 @@ class Members {
   World& world_;
   std::map<std::uint64_t, Asked> open_;
   std::map<std::uint64_t, WishResult> answers_;
-  std::set<std::string, std::less<>> out_;                  // for certain
+  std::map<std::string, std::uint64_t> out_;                // for certain, in that era
   std::map<std::string, std::vector<std::uint64_t>> adds_;  // of a node: all wishes to let it in
   std::uint64_t last_ = 0;
 };

@@ -1,9 +1,11 @@
 // The network between nodes: which pairs can talk, how long it takes, what it does to datagrams.
 //
 // Invariants: cuts are directed; what was under way when a cut fell still arrives, as on a real
-// wire. Owned by one simulation.
+// wire. Between regions a lost packet of a connection comes late, and one of a datagram never.
+// Owned by one simulation.
 #pragma once
 
+#include <algorithm>
 #include <functional>
 #include <string>
 #include <vector>
@@ -38,23 +40,40 @@ class Network {
   }
   bool open(std::size_t from, std::size_t to) const { return !cut_[from][to]; }
   Time delay() { return weather.delay + random_.mostly_little(0, weather.jitter); }
+  // Over TCP, which sends a lost packet again and doubles its wait with each loss in a row. The
+  // caller keeps the order, so that one loss delays all that is behind it.
   Time delay(std::size_t from, std::size_t to) {
-    return delay() + (is_far(from, to) ? weather.far_round_trip / 2 : 0);
+    Time taken = travel(from, to);
+    for (int losses = 0; losses < kLossesInRowMax && loses_afar(from, to); ++losses)
+      taken += (weather.far_round_trip + kRetransmitLeast) << losses;
+    return taken;
+  }
+  // A connection that is cut ends after this long, as in proxy/peer/link_timeouts.h.
+  Time silence_max(std::size_t from, std::size_t to) const {
+    return std::max(seconds_of(2), is_far(from, to) ? 5 * weather.far_round_trip : 0);
   }
 
   void send(std::size_t from, std::size_t to, const std::string& bytes,
             const std::function<void(const std::string&)>& deliver) {
-    if (!open(from, to) || random_.chance(weather.loss)) return;
-    if (is_far(from, to) && weather.far_loss > 0 && random_.chance(weather.far_loss)) return;
+    if (!open(from, to) || random_.chance(weather.loss) || loses_afar(from, to)) return;
     const int copies = random_.chance(weather.duplicate) ? 2 : 1;
     for (int copy = 0; copy < copies; ++copy) {
-      Time late = delay(from, to);
+      Time late = travel(from, to);
       if (random_.chance(weather.straggle)) late += random_.between(0, ms(1000));
       scheduler_.after(late, [bytes, deliver] { deliver(bytes); });
     }
   }
 
  private:
+  static constexpr Time kRetransmitLeast = ms(200);  // Linux's
+  static constexpr int kLossesInRowMax = 4;          // 12 s on the longest line
+
+  Time travel(std::size_t from, std::size_t to) {
+    return delay() + (is_far(from, to) ? weather.far_round_trip / 2 : 0);
+  }
+  bool loses_afar(std::size_t from, std::size_t to) {
+    return is_far(from, to) && weather.far_loss > 0 && random_.chance(weather.far_loss);
+  }
   bool is_far(std::size_t from, std::size_t to) const {
     return from < regions.size() && to < regions.size() && regions[from] != regions[to];
   }

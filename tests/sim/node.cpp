@@ -227,13 +227,14 @@ void Node::feed_record() {
   record.redis_empty = redis.empty;
   record.replid = redis.replid;
   record.offset = redis.offset;
+  bool holds = false;
   if (process_->pilot) {
     const bool intact = state.intact_run_id == redis.run_id;
     record.readable = intact && is_readable(redis, seen);
+    holds = record.readable || (intact && world_.plan.has_far_regions && holds_detached());
     record.outdated = process_->keeper && process_->keeper->outdated;
   }
-  // No replica is read detached here: the stand-in has no tap that outlasts the link.
-  record.replica_port = !seen.leading && record.readable && process_->tunnel_epoch == seen.epoch
+  record.replica_port = !seen.leading && holds && process_->tunnel_epoch == seen.epoch
                             ? process_->tunnel_port
                             : std::uint16_t{0};
   if (record == process_->told_record) return;

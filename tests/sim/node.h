@@ -150,6 +150,8 @@ class Node {
   void ack_tap();
   void mind_tunnel();
   void mind_source();
+  // Its Redis still holds what it has applied of this epoch, as in proxy/group/member_redis.h.
+  bool holds_detached() const;
 
   void start_config();
   void tell_config(std::function<void(Keeper&)> happen);

@@ -218,6 +218,12 @@ bool Node::feeds(std::uint64_t epoch, bool anew) const {
   return !anew || process_->told_record.readable;
 }
 
+bool Node::holds_detached() const {
+  const LocalRedis& redis = facts();
+  return feeds(view().epoch, false) && process_->tap == Process::Tap::kAttached && redis.alive &&
+         !redis.loading && !redis.master && redis.replid == process_->told_order.replid;
+}
+
 std::uint64_t Node::tunnel_epoch(std::uint16_t port) const {
   return process_ && process_->tunnel_port == port ? process_->tunnel_epoch : 0;
 }

@@ -53,25 +53,7 @@ void place_in_zones(Plan& plan) {
   }
 }
 
-}  // namespace
-
-std::string_view to_string(Trouble trouble) {
-  switch (trouble) {
-    case Trouble::kCalm:
-      return "calm";
-    case Trouble::kMild:
-      return "mild";
-    case Trouble::kSingle:
-      return "single";
-    case Trouble::kChaos:
-      return "chaos";
-    case Trouble::kStaged:
-      return "staged";
-  }
-  return "?";
-}
-
-Plan draw_plan(std::uint64_t seed, unsigned nodes) {
+Plan draw_one_site(std::uint64_t seed, unsigned nodes) {
   Random random(seed * 2 + 1);
   Plan plan;
   plan.seed = seed;
@@ -117,9 +99,58 @@ Plan draw_plan(std::uint64_t seed, unsigned nodes) {
   return plan;
 }
 
+}  // namespace
+
+std::string_view to_string(Trouble trouble) {
+  switch (trouble) {
+    case Trouble::kCalm:
+      return "calm";
+    case Trouble::kMild:
+      return "mild";
+    case Trouble::kSingle:
+      return "single";
+    case Trouble::kChaos:
+      return "chaos";
+    case Trouble::kStaged:
+      return "staged";
+  }
+  return "?";
+}
+
+void add_far_regions(Plan& plan) {
+  Random random(~plan.seed);
+  plan.has_far_regions = true;
+  plan.loses_region = plan.trouble == Trouble::kChaos && random.chance(0.6);
+  plan.weather.far_round_trip = random.chance(0.2) ? ms(600) : random.between(ms(80), ms(600));
+  plan.weather.far_loss = std::clamp(random.unit() * 0.1 - 0.025, 0.0, 0.05);
+  plan.write_every = random.between(ms(30), ms(60));
+  for (MachinePlan& machine : plan.machines) machine.node.region = NodeSetup().region;
+  const MachinePlan first = plan.machines[0];
+  const auto add = [&](const std::string& region, std::uint64_t readers) {
+    const std::uint64_t sidecars = random.below(2);
+    for (std::uint64_t i = 0; i < readers + sidecars; ++i) {
+      MachinePlan machine = draw_machine(random, plan.machines.size(), first.redis.persistence);
+      machine.node.region = region;
+      machine.node.zone = region + std::to_string(random.below(2));
+      machine.node.bootstrap_expect = first.node.bootstrap_expect;
+      machine.node.member = i < readers;
+      machine.node.votes = false;
+      plan.machines.push_back(machine);
+    }
+  };
+  add("us", std::array<std::uint64_t, 4>{1, 2, 3, 3}[random.below(4)]);
+  if (random.chance(0.3)) add("ap", 1);
+}
+
+Plan draw_plan(std::uint64_t seed, unsigned nodes) {
+  Plan plan = draw_one_site(seed, nodes);
+  if (nodes == 0 && seed % 10 == 8) add_far_regions(plan);
+  return plan;
+}
+
 // A bare stage: nothing goes wrong but what the scenario does.
 Plan draw_plan(std::uint64_t seed, const Scenario& scenario) {
-  Plan plan = draw_plan(seed, scenario.members);
+  Plan plan = draw_one_site(seed, scenario.members);
   Random random(seed * 2 + 1);
   plan.trouble = Trouble::kStaged;
   plan.scenario = &scenario;
@@ -138,6 +169,7 @@ std::string describe(const Plan& plan) {
   for (const MachinePlan& machine : plan.machines) {
     text += " " + machine.node.id;
     if (!machine.node.member) text += machine.node.votes ? "(witness)" : "(sidecar)";
+    if (plan.has_far_regions) text.append("@").append(machine.node.region);
     if (machine.joins_late) text += "(late)";
   }
   if (plan.changes_members) text += ", members change";
@@ -148,6 +180,9 @@ std::string describe(const Plan& plan) {
   text += ", delay " + std::to_string(plan.weather.delay) + "+" +
           std::to_string(plan.weather.jitter) + " us, loss " +
           std::to_string(static_cast<int>(plan.weather.loss * 100)) + " %";
+  if (plan.weather.far_round_trip == 0) return text;
+  text += ", between regions " + std::to_string(plan.weather.far_round_trip / 1000) + " ms and " +
+          std::to_string(static_cast<int>(plan.weather.far_loss * 100)) + " %";
   return text;
 }
 

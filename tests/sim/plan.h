@@ -46,12 +46,16 @@ struct Plan {
   double disk_loss = 0;          // of the crashes of a machine
   bool splits = false;           // partition = "merge"
   bool loses_region = false;     // an operator gives up voters, which may be alive
+  bool has_far_regions = false;  // which are cut off, and to which operators move the primary
   const Scenario* scenario = nullptr;
 
   bool has_sides() const { return splits || loses_region; }
 };
 
-// `nodes`: how many machines; 0: as the seed will have it.
+// Adds one or two regions of readers and sidecars, 80 to 600 ms away, with up to 5 % loss.
+void add_far_regions(Plan& plan);
+
+// `nodes`: how many machines; 0: as the seed will have it. A seed that ends in 8 has far regions.
 Plan draw_plan(std::uint64_t seed, unsigned nodes);
 Plan draw_plan(std::uint64_t seed, const Scenario& scenario);
 std::string describe(const Plan& plan);

@@ -1,7 +1,6 @@
 #include "tests/sim/region_scenarios.h"
 
 #include <string>
-#include <vector>
 
 namespace azimuth::sim {
 
@@ -19,15 +18,17 @@ void place_in_regions(Plan& plan, Random& random, const char* first, std::size_t
   }
 }
 
-// Whether the primary is there, and exactly that region's members vote.
+// Whether the primary is there, and of the members exactly that region's vote.
 bool is_primary_region(const World& world, const std::string& region) {
   const auto leader = world.leader();
   if (!leader || world.node(*leader).setup().region != region) return false;
-  std::vector<std::string> members;
+  const Electorate& electorate = world.node(*leader).view().electorate;
   for (std::size_t i = 0; i < world.size(); ++i) {
-    if (world.node(i).setup().region == region) members.push_back(world.node(i).setup().id);
+    const NodeSetup& node = world.node(i).setup();
+    if (!node.member || !world.node(i).running()) continue;
+    if (electorate.has(node.id) != (node.region == region)) return false;
   }
-  return world.node(*leader).view().electorate.voters == members && world.whole();
+  return world.running_are_whole();
 }
 
 void expect_primary_region(Stage& stage, const std::string& region) {
@@ -53,7 +54,52 @@ void move_region(Stage& stage, const std::string& region) {
   expect_primary_region(stage, region);
 }
 
+const std::string& any_region(World& world) {
+  return world.node(world.random.below(world.size())).setup().region;
+}
+
+// The primary's region dies or is cut off, unless the operator only believes so. Some seconds later
+// the operator gives it up, at any node outside.
+void lose_region(Stage& stage) {
+  World& world = stage.world;
+  const auto leader = world.leader();
+  const std::string region = leader ? world.node(*leader).setup().region : any_region(world);
+  const Time how_long = world.random.between(seconds_of(4), seconds_of(20));
+  const std::uint64_t fate = world.random.below(10);
+  if (fate < 5) stage.faults.cut_off_region(region, how_long);
+  for (std::size_t i = 0; i < world.size() && fate > 5; ++i) {
+    if (world.node(i).setup().region == region) stage.faults.crash_machine(i, how_long, false);
+  }
+  stage.pass(world.random.between(0, seconds_of(4)));
+  std::size_t asked = world.random.below(world.size());
+  while (world.node(asked).setup().region == region || !world.member(asked))
+    asked = world.random.below(world.size());
+  world.members.ask(asked, Wish::Kind::kLoseConfirmed, region);
+  stage.pass(world.random.between(0, seconds_of(4)));
+}
+
 }  // namespace
+
+void any_region_trouble(Stage& stage, Time how_long) {
+  World& world = stage.world;
+  if (world.plan.loses_region && world.random.chance(0.4)) return lose_region(stage);
+  const std::string& region = any_region(world);
+  if (world.random.chance(0.5)) return stage.faults.cut_off_region(region, how_long);
+  world.members.ask(world.random.below(world.size()), Wish::Kind::kMoveToFewer, region);
+}
+
+void expect_move_to_end(Stage& stage) {
+  World& world = stage.world;
+  const auto has_ended = [&] {
+    const auto leader = world.leader();
+    if (!leader || world.members.has_open_wishes()) return false;
+    const std::string& region = world.node(*leader).view().electorate.region;
+    return region.empty() || is_primary_region(world, region);
+  };
+  if (!stage.wait_for(seconds_of(60), has_ended) && stage.going())
+    world.fail(0, "liveness",
+               "a move of the primary region does not end: " + world.why_not_whole());
+}
 
 void three_and_three_far_readers(Plan& plan, Random& random) {
   place_in_regions(plan, random, "eu", 3, "us");

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <cstdio>
 
+#include "health/era.h"
+#include "tests/sim/region_scenarios.h"
 #include "tests/sim/scenarios.h"
 #include "tests/sim/user_scenarios.h"
 
@@ -36,6 +38,8 @@ class Run {
     result.lost_reads = world_.checker.history().lost_reads();
     result.told = world_.checker.history().told();
     result.told_in_vain = world_.checker.history().told_in_vain();
+    const std::set<std::uint64_t>& epochs = world_.checker.ready_epochs();
+    result.lost_region = !epochs.empty() && era_of(*epochs.rbegin()) > 0;
     result.forced = forced_;
     result.lost_all = world_.checker.quorum_forgiven() > 0;
     return result;
@@ -92,22 +96,19 @@ class Run {
   }
 
   // Whole, but for those that have never been started.
+  bool wait_whole() {
+    return wait_for(kWholeWithin, [this] { return all_started() && why_not().empty(); });
+  }
+  std::string why_not() const { return world_.why_not_whole(joined_); }
+
   bool expect_whole(const std::string& when) {
-    const auto whole = [this] { return all_started() && why_not().empty(); };
-    if (wait_for(kWholeWithin, whole)) return true;
+    if (wait_whole()) return true;
     // Of two voters one is half: what a single disk takes may be for an operator to mend.
     if (going() && world_.checker.majority_forgot()) return force();
+    // So may what a single Redis forgets, if a reader still has it.
+    if (going() && plan_.has_far_regions && excusable()) return force();
     if (going()) world_.fail(0, "liveness", "not whole " + when + ": " + why_not());
     return false;
-  }
-
-  std::string why_not() const {
-    const std::string why = world_.why_not_whole();
-    for (std::size_t i = 0; i < world_.size(); ++i) {
-      const std::string& id = world_.node(i).setup().id;
-      if (plan_.machines[i].joins_late && !joined_ && why == id + " is down") return {};
-    }
-    return why;
   }
 
   void join_late() {
@@ -169,7 +170,11 @@ class Run {
           leader && world_.random.chance(0.6) ? *leader : world_.random.below(world_.size());
       const Time how_long = world_.random.mostly_little(ms(30), seconds_of(6));
       faults_.set_end(now() + how_long);
-      if (world_.random.chance(0.25)) {
+      if (plan_.has_far_regions && world_.random.chance(0.4)) {
+        world_.checker.expect_no_loss({});
+        any_region_trouble(stage_, how_long);
+        expect_move_to_end(stage_);
+      } else if (world_.random.chance(0.25)) {
         world_.checker.expect_no_loss({});
         const std::string why = world_.node(machine).switch_over({});
         world_.trace(machine, "switchover: " + why);
@@ -203,6 +208,8 @@ class Run {
         world_.members.any();
       else if (plan_.splits && world_.random.chance(0.25))
         faults_.split(world_.random.between(seconds_of(3), seconds_of(12)));
+      else if (plan_.has_far_regions && world_.random.chance(0.3))
+        any_region_trouble(stage_, world_.random.between(ms(100), seconds_of(12)));
       else
         faults_.any();
       if (!joined_ && world_.random.chance(0.2)) join_late();
@@ -214,7 +221,7 @@ class Run {
     joined_ = true;
     faults_.heal();
     if (plan_.changes_members || plan_.trouble == Trouble::kStaged) world_.members.let_all_in();
-    if (!wait_for(kWholeWithin, [this] { return world_.whole(); })) {
+    if (!wait_whole()) {
       if (!going()) return;
       // With the last voters' disks the group itself is gone: it has to be founded anew.
       if (plan_.changes_members && world_.checker.majority_forgot()) return;
@@ -223,6 +230,7 @@ class Run {
       }
       if (!force()) return;
     }
+    if (plan_.has_far_regions) expect_move_to_end(stage_);
     const std::uint64_t acked = world_.checker.acked();
     const std::uint64_t quorum_acked = world_.checker.quorum_acked();
     pass(seconds_of(3));
@@ -260,8 +268,7 @@ class Run {
     }
     std::size_t fit = 0, voters = 0;
     for (std::size_t i = 0; i < world_.size(); ++i) {
-      if (!world_.node(i).setup().votes) continue;
-      if (plan_.changes_members && !newest.has(world_.node(i).setup().id)) continue;
+      if (!newest.has(world_.node(i).setup().id)) continue;  // a newcomer has no say yet
       ++voters;
       const GroupState* state = world_.node(i).state();
       const bool remembers = state != nullptr && state->electorate.version > 0 && !state->forgetful;
@@ -311,7 +318,7 @@ class Run {
       for (std::size_t asked = 0; asked < world_.size() && going(); ++asked) {
         const std::string why = world_.node(asked).force(id);
         world_.trace(asked, "is told to make " + id + " lead: " + why);
-        if (why.empty() && wait_for(kWholeWithin, [this] { return world_.whole(); })) return true;
+        if (why.empty() && wait_whole()) return true;
       }
     }
     if (empty_the_others()) return true;
@@ -329,7 +336,7 @@ class Run {
       if (world_.node(i).view().epoch == epoch && !world_.node(i).view().leader.empty()) continue;
       faults_.crash_machine(i, 0, true);
     }
-    return wait_for(kWholeWithin, [this] { return world_.whole(); });
+    return wait_whole();
   }
 
   const Plan& plan_;

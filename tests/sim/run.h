@@ -24,8 +24,9 @@ struct RunResult {
   std::uint64_t reads = 0, replica_reads = 0;
   // Sessions, that something is lost; and reads that went back with nobody told.
   std::uint64_t told = 0, told_in_vain = 0, lost_reads = 0;
-  bool forced = false;    // an operator was needed, and that was right
-  bool lost_all = false;  // quorum writes all of whose holders lost their memory
+  bool lost_region = false;  // the survivors went on in a new era
+  bool forced = false;       // an operator was needed, and that was right
+  bool lost_all = false;     // quorum writes all of whose holders lost their memory
 };
 
 RunResult run(const RunOptions& options);

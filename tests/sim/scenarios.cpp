@@ -77,6 +77,18 @@ void all_append_only_and_a_reader(Plan& plan, Random& random) {
   plan.machines.back().node.votes = false;
 }
 
+// Three members, a witness, and a member that joins late.
+void append_only_and_a_newcomer(Plan& plan, Random& random) {
+  near(plan, random);
+  for (MachinePlan& machine : plan.machines) {
+    machine.redis.persistence = Persistence::kAof;
+    machine.node.bootstrap_expect = 3;
+  }
+  plan.write_every = ms(80);
+  plan.machines[3].node.member = false;
+  plan.machines[4].joins_late = true;
+}
+
 void far_and_two_join_late(Plan& plan, Random& random) {
   far(plan, random);
   for (MachinePlan& machine : plan.machines) machine.node.bootstrap_expect = 3;
@@ -300,6 +312,29 @@ void power_cut(Stage& stage) {
   }
 }
 
+// The last quorum writes are on two append-only files alone, which do not say how far they reach.
+// The intact member lacks them and the newcomer has no vote yet, so an operator has to choose.
+void two_of_three_restart(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stage.pass(seconds_of(2));
+  stage.origin = cast->leader;
+  stage.faults.pause_redis(cast->others[0], seconds_of(1));
+  stage.part(cast->leader, cast->others[0]);
+  stage.pass(ms(300));
+  world.start(4);
+  const auto follows = [&] { return !world.node(4).view().leader.empty(); };
+  if (!stage.wait_for(seconds_of(5), follows, ms(1))) return;
+  for (const std::size_t each : {cast->leader, cast->others[1]})
+    stage.faults.crash_machine(each, ms(100), false);
+  world.network.heal();
+  const std::uint64_t elections = world.checker.elections();
+  stage.pass(seconds_of(3));
+  if (stage.going() && world.checker.elections() != elections)
+    world.fail(0, "I3", "an election, and nobody is known to have all quorum writes");
+}
+
 // Nothing goes wrong.
 void reads_next_door(Stage& stage) {
   if (stage.cast()) stage.pass(seconds_of(3));
@@ -357,6 +392,7 @@ const std::vector<Scenario>& scenarios() {
       {"power_cut", 3, near, power_cut},
       {"power_cut_of_unlike_disks", 3, unlike_disks, power_cut},
       {"power_cut_beside_a_reader", 4, all_append_only_and_a_reader, power_cut},
+      {"two_of_three_restart", 5, append_only_and_a_newcomer, two_of_three_restart},
       {"reads_next_door", 3, far_and_uneven, reads_next_door},
       {"sessions_move_to_one_that_lags", 3, near, sessions_move_to_one_that_lags},
       {"replicas_restart", 3, near_without_disks, replicas_restart},

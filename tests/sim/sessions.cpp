@@ -15,12 +15,13 @@ constexpr Time slack_of(std::uint32_t bound_ms) { return ms(bound_ms) / 50 + ms(
 }  // namespace
 
 void Sessions::start(std::size_t count) {
+  const Time bound_ms_max = world_.plan.has_far_regions ? 5000 : 1000;
   for (std::size_t i = 0; i < count; ++i) {
     Session session;
     session.history = world_.checker.history().add_session();
     if (i % 4 == 3) {
       session.level = Consistency::kBoundedStaleness;
-      session.bound_ms = static_cast<std::uint32_t>(world_.random.between(50, 1000));
+      session.bound_ms = static_cast<std::uint32_t>(world_.random.between(50, bound_ms_max));
     }
     sessions_.push_back(session);
     reconnect_soon(i);
@@ -91,6 +92,7 @@ std::string Sessions::describe(std::size_t index, const Request& request,
   text += std::string(": ") + kGot[static_cast<int>(reply.kind)];
   if (reply.kind == Reply::Kind::kValue) {
     text += std::to_string(reply.value) + (reply.replica ? " at the replica" : "");
+    if (reply.cut_off) text += ", cut off";
   }
   return text;
 }
@@ -123,7 +125,9 @@ void Sessions::act(std::size_t index) {
     request.kind = Request::Kind::kToken;
     return ask(index, request);
   }
-  const bool writes = writing_ && world_.random.chance(0.3);
+  // A write would hold up the reads with a bound, which go on in a region that is cut off.
+  const bool only_reads = world_.plan.has_far_regions && !causal(session);
+  const bool writes = writing_ && !only_reads && world_.random.chance(0.3);
   if (writes) {
     request.kind = Request::Kind::kWrite;
     request.id = world_.checker.new_write(false);

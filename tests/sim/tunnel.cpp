@@ -11,7 +11,6 @@ namespace azimuth::sim {
 
 namespace {
 
-constexpr Time kTunnelSilence = seconds_of(2);
 constexpr Time kRetry = ms(20);
 constexpr Time kAheadAgain = ms(100);
 constexpr int kAheadTriesMost = 50;
@@ -154,7 +153,8 @@ void Tunnel::pump(Hop hop) {
   const Time now = world_.scheduler.now();
   while (!queue.entries.empty() && queue.entries.front().due <= now) {
     if (const Time until = blocked(hop); until > 0) {
-      if (opened_ && !near_closed_ && !far_closed_ && now - silent_since_ > kTunnelSilence &&
+      if (opened_ && !near_closed_ && !far_closed_ &&
+          now - silent_since_ > world_.network.silence_max(near_, far_) &&
           !(world_.network.open(near_, far_) && world_.network.open(far_, near_))) {
         cut_near();
         cut_far();
@@ -269,7 +269,7 @@ void Tunnel::on_redis_gone(std::size_t machine) {
 
 void Tunnel::on_node_gone(std::size_t machine, bool machine_too) {
   // A dead machine says nothing: the other end finds out by its silence.
-  const Time later = machine_too ? kTunnelSilence : world_.network.delay();
+  const Time later = machine_too ? world_.network.silence_max(near_, far_) : world_.network.delay();
   if (machine == near_) {
     if (near_closed_) return;
     near_closed_ = true;

@@ -5,7 +5,7 @@
 //
 // Invariants: bytes keep their order, and those that reached a kernel's buffer are read even after
 // the other end has closed; the far node passes nothing on without its lease for this epoch, or
-// when it follows another one; a cut network breaks the connection after two seconds of silence.
+// when it follows another one; a cut network breaks the connection after some seconds of silence.
 // Owned by one simulation.
 #pragma once
 
