@@ -237,6 +237,7 @@ struct ReadSettings {
   std::uint32_t lag_ms_max = 1000;
   std::uint64_t lag_bytes_max = 16 * kMiB;
   OnLostWrite on_lost_write = OnLostWrite::kDisconnect;
+  bool scripts = false;
 
   friend bool operator==(const ReadSettings&, const ReadSettings&) = default;
 };

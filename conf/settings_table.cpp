@@ -903,6 +903,11 @@ constexpr SettingRow kRows[] = {
      .doc = "Where a failover has lost something that a session had written or read: error tells "
             "it so in the place of its next command; disconnect ends the connection there, unless "
             "the client asks for errors (listen.on_loss); continue only logs it, as all do."},
+    {.section = "reads",
+     .key = "scripts",
+     .field = field<&Settings::reads, &ReadSettings::scripts>,
+     .doc = "In a cluster, replicas answer EVAL_RO, EVALSHA_RO and FCALL_RO that name keys, as "
+            "they answer other reads. Only for short scripts whose results follow from the data."},
 
     // [back_pressure]
     {.section = "back_pressure",

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "router/route.h"
 #include "session/own_command.h"
 #include "session/request_framer.h"
 #include "session/strict_integer.h"
@@ -33,10 +34,10 @@ std::vector<std::string_view> keys_of_read(const CommandRow& row,
     if (streams == args.end()) return keys;
     first = streams - args.begin() + 1;
     end = first + (argc - first) / 2;
-  } else if (has_flag(row, kMovableKeys) && argc > 2) {  // SINTERCARD numkeys key ...
-    const auto count = parse_integer(args[1]);
-    if (!count || *count < 1 || *count > argc - 2) return keys;
-    first = 2;
+  } else if (has_flag(row, kMovableKeys) && argc > 2) {
+    first = is_script(row) ? 3 : 2;  // EVAL_RO script numkeys key ...; SINTERCARD numkeys key ...
+    const auto count = parse_integer(args[static_cast<std::size_t>(first - 1)]);
+    if (!count || *count < 1 || *count > argc - first) return keys;
     end = first + *count;
   }
   for (std::int64_t i = first; i < std::min(end, argc); i += step) {

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "conf/names.h"
+#include "session/strict_integer.h"
 
 namespace azimuth {
 namespace {
@@ -59,6 +60,12 @@ bool needs_own_connection(const SessionView& session, const CommandRow& row, boo
   return false;
 }
 
+CommandRow anywhere(CommandId id) noexcept {
+  CommandRow row = command_row(id);
+  row.place = Place::kAnywhere;
+  return row;
+}
+
 bool holds_history(const Topology& topology, const Member& member) noexcept {
   return member.readiness == Readiness::kReady ||
          (member.readiness == Readiness::kDetached && topology.cut_off());
@@ -110,6 +117,15 @@ Channel channel_of(const SessionView& session, const CommandRow* row, bool block
 
 bool is_script(const CommandRow& row) noexcept {
   return has_flag(row, kNoScript) && has_flag(row, kMovableKeys);
+}
+
+const CommandRow& as_replica_read(const CommandRow& row,
+                                  std::span<const std::string_view> args) noexcept {
+  static const std::array<CommandRow, 3> kTwins = {
+      anywhere(CommandId::kEvalRo), anywhere(CommandId::kEvalshaRo), anywhere(CommandId::kFcallRo)};
+  const auto twin = std::ranges::find(kTwins, row.id, &CommandRow::id);
+  if (twin == kTwins.end()) return row;
+  return args.size() < 3 || parse_integer(args[2]).value_or(0) > 0 ? *twin : row;
 }
 
 Route decide(const Topology& topology, const SessionView& session, const CommandRow* row,

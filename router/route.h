@@ -31,6 +31,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string_view>
 #include <vector>
 
@@ -61,7 +62,7 @@ enum class Reason : std::uint8_t {
                     // position yet
   kBehindFloor,     // gate 3: the session has seen more than was applied there
   kStaleBound,      // the staleness bound cannot be shown to hold there
-  kNotReplicaSafe,  // a read that a replica may answer otherwise (SCAN, EVAL_RO, XPENDING...)
+  kNotReplicaSafe,  // a read that a replica may answer otherwise (SCAN, XPENDING, scripts...)
   kNoPermission,    // the replica refuses the user, or nobody may ask for the user's positions
   kVacant,          // no primary: held
 };
@@ -128,6 +129,12 @@ int replica_for(const Topology& topology, std::string_view zone, std::string_vie
 
 // EVAL and its kin, which may run for as long as they like.
 bool is_script(const CommandRow& row) noexcept;
+
+// For EVAL_RO, EVALSHA_RO and FCALL_RO that name keys: a twin of `row` whose place is kAnywhere,
+// and which lives as long as the process. Otherwise `row` itself. `args` may be only the beginning
+// of a long command: a script counts as naming keys until their number has come.
+const CommandRow& as_replica_read(const CommandRow& row,
+                                  std::span<const std::string_view> args) noexcept;
 
 // The channel alone, which needs no topology.
 Channel channel_of(const SessionView& session, const CommandRow* row, bool blocks = false) noexcept;

@@ -134,6 +134,7 @@ std::string_view connection_of(const SessionView& view, const CommandRow* row, b
 void append_route(std::string& out, Worker& worker, Client& client,
                   std::span<const std::string_view> command) {
   const CommandRow* row = resolve(command, worker.extra_commands());
+  if (row != nullptr) row = &routed_as(worker, *row, command);
   const bool blocks = row != nullptr && asks_to_block(*row, command);
   // A client that is pinned to its own connection reads at no replica.
   const bool own = client.pinned() && !client.session.in_multi && !client.session.watching;
@@ -165,7 +166,8 @@ void append_route(std::string& out, Worker& worker, Client& client,
   append_bulk(out, "node");
   append_bulk(out, node);
   append_bulk(out, "connection");
-  append_bulk(out, connection_of(view, row, blocks));
+  const bool at_replica = route.member >= 0 && route.member != topology.primary;
+  append_bulk(out, at_replica && is_script(*row) ? "reads" : connection_of(view, row, blocks));
   append_bulk(out, "reason");
   append_bulk(out, reason);
   append_bulk(out, "command");

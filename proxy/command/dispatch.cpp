@@ -457,6 +457,7 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
     if (const std::optional<Step> step = handle_guarded(worker, client, request, *row))
       return *step;
   }
+  if (row != nullptr && is_script(*row)) row = &routed_as(worker, *row, request.args());
   if (row != nullptr && (row->handling == Handling::kForward || row->handling == Handling::kPing))
       [[likely]] {
     return forward_plain(worker, client, request, row);

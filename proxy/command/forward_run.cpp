@@ -71,6 +71,7 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
     entry.command = row->id;
     entry.repeatable = repeatable(*row);
     entry.write = write;
+    entry.anywhere = anywhere;
     entry.strong = strong && !write;
     upstream.add_to_run(entry, clustered);
     worker.metrics().count_command(row->id, traits.route);

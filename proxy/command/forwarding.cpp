@@ -1,6 +1,7 @@
 #include "proxy/command/forwarding.h"
 
 #include "proxy/command/dispatch.h"
+#include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
 #include "proxy/command/unfamiliar.h"
 #include "proxy/data/canned.h"
@@ -24,7 +25,7 @@ Upstream& urgent_connection(Worker& worker, const Client& client) {
 Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t size, bool more) {
   Role role = row != nullptr ? worker.backend().plain_role(*row) : Role::kWrites;
   const bool reads = role == Role::kReads;
-  // A script never goes to a replica, but a read-only one is counted among the reads there.
+  // A read-only script is counted among the reads, whether or not a replica may run it.
   const bool counts_as_read = reads || (role == Role::kScripts && has_flag(*row, kReadonly));
   const bool quorum = worker.backend().wants_quorum(client);
   const bool strong = worker.backend().is_strong(client);
@@ -86,7 +87,11 @@ bool may_mix(Worker& worker, Client& client, const Request& request) {
   for (const char* p = request.behind.data(); p != end; p += frame.size) {
     if (frame_request(p, end, kAuthenticatedLimits, frame, error) != FrameStatus::kComplete) break;
     const CommandRow* const row = find_command(frame.args[0]);
-    if (row == nullptr || worker.backend().plain_role(*row) != Role::kReads) return true;
+    if (row == nullptr) return true;
+    if (worker.backend().plain_role(*row) != Role::kReads &&
+        routed_as(worker, *row, {frame.args.data(), frame.stored}).place != Place::kAnywhere) {
+      return true;
+    }
   }
   client.mixed_credit = 0;
   return false;
@@ -245,7 +250,7 @@ Entry entry_for(Client& client, const CommandRow* row) {
   entry.silent = !reply_wanted(client.session);
   entry.bound = client.session.in_multi;
   if (entry.bound && is_slowed(row)) client.session.multi_writes = true;
-  entry.evalsha = row != nullptr && row->handling == Handling::kEvalsha && !entry.bound;
+  entry.anywhere = row != nullptr && row->place == Place::kAnywhere;
   return entry;
 }
 
@@ -358,7 +363,8 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   }
   if (worker.backend().login().lets(client) != true || !may_stream(row))
     return StreamDecision::kGather;
-  if (row != nullptr && worker.backend().replica().may_take(client, *row, needed))
+  if (row != nullptr &&
+      worker.backend().replica().may_take(client, routed_as(worker, *row, args), needed))
     return StreamDecision::kGather;
   if (row == nullptr && !find_real_name(worker, client, args, row)) return StreamDecision::kWait;
   if (name_unclear() || !may_stream(row) || (row != nullptr && is_local_only(*row))) {

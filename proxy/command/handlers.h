@@ -72,7 +72,11 @@ Step handle_script(Worker& worker, Client& client, const Request& request, const
 // These change what every worker remembers. `name` is the SHA1 of `body`.
 void remember_script(Worker& worker, const std::string& name, std::string_view body,
                      ScriptCache::Origin origin);
-void note_evaluated(Worker& worker, std::string_view body);
-void forget_scripts(Worker& worker);
+void note_evaluated(Worker& worker, std::string_view body,
+                    ScriptCache::Origin origin = ScriptCache::Origin::kEvaluated);
+void forget_scripts(Worker& worker, bool all_members = true);
+// The row by which a request is routed: as_replica_read() where reads.scripts applies, else `row`.
+const CommandRow& routed_as(Worker& worker, const CommandRow& row,
+                            std::span<const std::string_view> args);
 
 }  // namespace azimuth

@@ -18,6 +18,12 @@ void on_all_workers(Worker& worker, const Mailbox<Worker>::Task& task) {
   }
 }
 
+// Not those of a followed group or of shards: nobody would end a script that keeps them busy.
+bool replicas_run_scripts(Worker& worker) {
+  return worker.settings().reads.scripts && worker.backend().clustered() &&
+         !worker.backend().topology().followed;
+}
+
 // The EVALSHA continues even if the load has failed; Redis then reports the error.
 void finish_script(Worker& worker, Client& client, const std::string& reply) {
   ReplyElement sha;
@@ -67,24 +73,34 @@ void remember_script(Worker& worker, const std::string& name, std::string_view b
 }
 
 // Redis caches what EVAL runs, and libraries rely on it: they send EVAL once, then EVALSHA.
-void note_evaluated(Worker& worker, std::string_view body) {
+void note_evaluated(Worker& worker, std::string_view body, ScriptCache::Origin origin) {
   if (worker.backend().scripts().has_evaluated(body)) return;
   const std::string name = script_name(body);
-  if (!name.empty()) remember_script(worker, name, body, ScriptCache::Origin::kEvaluated);
+  if (!name.empty()) remember_script(worker, name, body, origin);
 }
 
-void forget_scripts(Worker& worker) {
-  on_all_workers(worker, [](Worker& each) {
-    each.backend().scripts().clear();
+void forget_scripts(Worker& worker, bool all_members) {
+  on_all_workers(worker, [all_members](Worker& each) {
+    each.backend().scripts().clear(all_members);
     each.backend().changes().forget_scripts(each.now_ms());
   });
+}
+
+const CommandRow& routed_as(Worker& worker, const CommandRow& row,
+                            std::span<const std::string_view> args) {
+  if (!replicas_run_scripts(worker) || may_forge(row, args)) return row;
+  const bool lingers = row.handling == Handling::kEvalsha && args.size() > 1 &&
+                       worker.backend().scripts().may_linger(args[1]);
+  return lingers && !worker.backend().topology().cut_off() ? row : as_replica_read(row, args);
 }
 
 Step handle_script(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   const bool in_multi = client.session.in_multi;
   switch (row.handling) {
     case Handling::kEval:
-      note_evaluated(worker, request.args()[1]);
+      note_evaluated(worker, request.args()[1],
+                     row.place == Place::kAnywhere ? ScriptCache::Origin::kRead
+                                                   : ScriptCache::Origin::kEvaluated);
       break;
     case Handling::kEvalsha:
       if (in_multi && !script_loaded_or_wait(worker, client, request.args()[1])) return Step::kWait;
@@ -95,8 +111,10 @@ Step handle_script(Worker& worker, Client& client, const Request& request, const
       defer(client, request);
       return ask_redis(worker, client, &row, request.bytes, finish_load);
     case Handling::kScriptFlush:
-      if (in_multi) break;
-      return ask_redis(worker, client, &row, request.bytes, finish_flush);
+      if (!in_multi) return ask_redis(worker, client, &row, request.bytes, finish_flush);
+      // Spreading this flush after EXEC would also drop what the transaction loads behind it.
+      if (replicas_run_scripts(worker)) forget_scripts(worker, false);
+      break;
     default:
       break;
   }

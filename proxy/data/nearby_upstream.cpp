@@ -17,9 +17,10 @@ constexpr uint64_t kNearbyPauseMs = 1000;
 
 // The primary of this region is near, and has the last word. A cluster of one region waits for the
 // next primary, unless it has a listener that reads without one.
-bool is_worth_asking(const Topology& topology, const Settings& settings) {
+bool is_worth_asking(const Backend& backend, const Settings& settings) {
+  const Topology& topology = backend.topology();
+  if (!topology.cut_off()) return backend.distant();
   const auto is_far = [&](const Member& each) { return each.region != settings.node.region; };
-  if (!topology.cut_off()) return is_far(*topology.primary_member());
   const auto reads_alone = [](const ListenSettings& each) {
     return needs_no_primary(each.consistency);
   };
@@ -45,7 +46,7 @@ const Replica::Place* nearby_place(Backend& backend) {
   const Topology& topology = backend.topology();
   if (topology.followed) return nullptr;  // nobody spreads its users
   Worker& worker = backend.worker();
-  if (!is_worth_asking(topology, worker.settings())) return nullptr;
+  if (!is_worth_asking(backend, worker.settings())) return nullptr;
   for (uint8_t seat = 0; seat < kReplicasReadMax; ++seat) {
     if (!backend.replica().there(seat)) continue;
     const Replica::Place& place = backend.replica().place(seat);

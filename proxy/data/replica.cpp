@@ -14,12 +14,8 @@ namespace {
 // The timer's period, and how long it keeps running after the last read.
 constexpr uint64_t kTendMs = 5;
 constexpr uint64_t kIdleAfterMs = 2000;
-// How long a token waits for this node to learn of its epoch.
-constexpr uint64_t kEpochWaitMs = 1000;
 // How long a remote replica is avoided after it failed to answer.
 constexpr uint64_t kAvoidMs = 1000;
-// How long a read waits for a replica's first answer if the primary is in another region.
-constexpr uint64_t kFarPatienceMs = 500;
 // A primary that has owed a reply for this long is busy, and is sent no TOUCH.
 constexpr uint32_t kBusyUs = 20'000;
 // How long a user who may not TOUCH is not tried again.
@@ -112,13 +108,6 @@ void Replica::move(uint8_t seat, Place place) {
 void Replica::on_proof(Instant asked, Position position) {
   const auto age_ms = static_cast<uint64_t>((clock_now() - asked).ms) + 1;
   if (age_ms < worker_.now_ms()) freshness_.add(worker_.now_ms() - age_ms, position);
-}
-
-void Replica::on_news() {
-  for (Waiter& each : waiters_) {
-    if (each.for_news) each.until_ms = 0;
-  }
-  on_applied();
 }
 
 void Replica::on_lost(uint8_t seat, bool failed, uint64_t read_by_ms) {
@@ -238,6 +227,7 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
     start_timer();
     if (!goes_to_replica(pick) && !in_flight && wait_for_replica(client, pick)) return nullptr;
   }
+  if (client.extra_) client.extra_->stranded_ms = 0;
   // Adopt the scope's floor as of the read's arrival, so that a wait has a fixed goal.
   if (!view.untagged) client.session.floor = view.floor;
   if (reason == Reason::kBehindFloor && !in_flight && !client.waited &&
@@ -295,43 +285,18 @@ bool Replica::complete_floor(Client& client) {
   return true;
 }
 
-// A connection to the replica, and its first answer, are nearer than the primary. Without a
-// primary they are all there is to wait for. True: the client waits.
-bool Replica::wait_for_replica(Client& client, const Pick& pick) {
-  const Topology& topology = backend_.topology();
-  const Consistency level = client.session.consistency;
-  if (!there(pick.seat) || pick.seen.too_long || pick.seen.denied || topology.followed ||
-      level == Consistency::kStrong || (minds_floor(level) && !client.tagged) ||
-      (topology.cut_off() && !needs_no_primary(level))) {
-    return false;
-  }
-  auto& upstream = static_cast<ReplicaUpstream&>(
-      backend_.pool().shared(*client.identity, Role::kReplica, pick.seat));
-  const std::optional<uint64_t> since_ms = upstream.prepare(topology.cut_off());
-  if (!since_ms) return false;
-  uint64_t patience_ms = worker_.settings().hold.timeout_ms;
-  if (!topology.cut_off()) {
-    const bool far = topology.primary_member()->region != worker_.settings().node.region;
-    patience_ms = far ? kFarPatienceMs : kReplicaSilenceMsMax;
-  }
-  if (worker_.now_ms() >= *since_ms + patience_ms) return false;
-  client.wait = Wait::kApplied;
-  waiters_.push_back({client.self, {}, *since_ms + patience_ms, pick.seat, true});
-  return true;
-}
-
 bool Replica::may_take(const Client& client, const CommandRow& row, uint64_t bytes) const {
   return row.place == azimuth::Place::kAnywhere && bytes <= kReplicaReadBytesMax && there() &&
          !client.pinned() && !backend_.is_strong(client);
 }
 
-ReplicaUpstream* Replica::substitute(Client& client, const CommandRow* row, size_t bytes) {
+ReplicaUpstream* Replica::substitute(Client& client, size_t bytes) {
   if (!there() || !needs_no_primary(client.session.consistency)) return nullptr;
   last_read_ms_ = worker_.now_ms();  // so that the connection is made, and tended
   last_reader_ = client.identity;
   start_timer();
   const SessionView view = backend_.floors().view_of(client, {});
-  const Pick pick = this->pick(client, row, view, {}, false, bytes);
+  const Pick pick = this->pick(client, &command_row(CommandId::kGet), view, {}, false, bytes);
   if (!goes_to_replica(pick)) return nullptr;
   require(client, pick, {});
   return connection(client, pick.seat);
@@ -347,62 +312,6 @@ void Replica::count_followers(const Client& client, const Upstream& primary, uin
   if (topology.members.size() == 1) reason = Reason::kOnlyNode;
   if (topology.vacant()) reason = Reason::kVacant;
   worker_.metrics().count_read(reason, reads);
-}
-
-// Makes the client wait until a replica has reached its floor, for at most reads.wait_ms.
-void Replica::wait(Client& client, const CommandRow& row, const SessionView& view,
-                   const Scope::Sight& shared) {
-  const uint8_t bound = client.scope != nullptr ? kNoSeat : client.seat;
-  client.waited = true;
-  client.wait = Wait::kApplied;
-  waiters_.push_back(
-      {client.self, view.floor, worker_.now_ms() + worker_.settings().reads.wait_ms, bound});
-  for (uint8_t seat = 0; seat < places_.size(); ++seat) {
-    if (!there(seat) || (bound != kNoSeat && seat != bound)) continue;
-    if (places_[seat].near) {
-      worker_.process().applied.want(worker_.index(), view.floor.offset);
-      // If the offset was applied just before want(), nobody else would wake this worker.
-      if (worker_.process().applied.of(epoch_) >= view.floor.offset) worker_.wake();
-      continue;
-    }
-    const ReplicaSight seen = sight(client, seat, shared);
-    if (decide(backend_.topology(), view, &row, seen).reason == Reason::kBehindFloor) {
-      connection(client, seat)->require(0, true);  // asks for its offset
-    }
-  }
-}
-
-void Replica::wait_for_epoch(Client& client, uint64_t epoch) {
-  client.wait = Wait::kApplied;
-  waiters_.push_back({client.self, {epoch, 0}, worker_.now_ms() + kEpochWaitMs, kNoSeat});
-  start_timer();
-}
-
-// False for a floor of another epoch: that is carried over, or the read goes to the primary.
-bool Replica::has_reached(uint8_t seat, const Position& floor) const {
-  if (seat != kNoSeat) return floor.epoch == epoch_ && floor.offset <= applied(seat);
-  for (uint8_t each = 0; each < places_.size(); ++each) {
-    if ((each == 0 || there(each)) && has_reached(each, floor)) return true;
-  }
-  return false;
-}
-
-void Replica::on_applied() {
-  const uint64_t now = worker_.now_ms();
-  std::erase_if(waiters_, [&](const Waiter& each) {
-    Client* const waiting = worker_.client(each.client);
-    if (waiting == nullptr || waiting->wait != Wait::kApplied) return true;
-    const bool may_go_on = each.floor.epoch < epoch_ || has_reached(each.seat, each.floor);
-    if (now < each.until_ms && (each.for_news || !may_go_on)) return false;
-    worker_.clients().resume(*waiting);
-    return true;
-  });
-  const bool near =
-      std::any_of(places_.begin(), places_.end(), [](const Place& each) { return each.near; });
-  for (const Waiter& each : waiters_) {
-    if (!near || each.floor.epoch != epoch_) continue;
-    worker_.process().applied.want(worker_.index(), each.floor.offset);
-  }
 }
 
 void Replica::start_timer(bool anew) {

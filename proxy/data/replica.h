@@ -99,7 +99,7 @@ class Replica {
   bool may_take(const Client& client, const CommandRow& row, std::uint64_t bytes) const;
   // While the node is cut off: the connection that would now take a read which waits for the
   // primary, with its gate in place; null if none would.
-  ReplicaUpstream* substitute(Client& client, const CommandRow* row, std::size_t bytes);
+  ReplicaUpstream* substitute(Client& client, std::size_t bytes);
   // Counts `reads` that follow earlier requests of the client to the primary, without choose().
   void count_followers(const Client& client, const Upstream& primary, std::uint32_t reads);
   // Where a read would go right now. pick() changes nothing; `row` is null for an unknown command.

@@ -1,20 +1,34 @@
 #include "proxy/data/replica_upstream.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
+#include <vector>
 
 #include "proxy/base/log.h"
 #include "proxy/data/worker.h"
 #include "proxy/peer/proof_note.h"
+#include "router/transient.h"
 
 namespace azimuth {
 namespace {
 
 // Less than a redis-server takes to connect to another primary and load a copy from it.
 constexpr uint32_t kUngatedUsMax = 2000;
+// Redis's default busy-reply-threshold, after which a replica's node ends a script.
+constexpr uint64_t kReplicaScriptMsMax = 5000;
 
-SharedUpstream& reads_at_primary(Backend& backend, Identity& identity) {
-  return static_cast<SharedUpstream&>(backend.pool().shared(identity, Role::kReads));
+// A client's requests move together (I7). With a script among them they keep off the connection for
+// reads, where other clients and SCRIPT KILL would wait behind it.
+SharedUpstream& at_primary(Backend& backend, Identity& identity, bool with_script) {
+  const Role role = with_script ? Role::kScripts : Role::kReads;
+  return static_cast<SharedUpstream&>(backend.pool().shared(identity, role));
+}
+
+// Whether an error is about the request, and not about the state of the replica.
+bool is_verdict(const Entry& entry, const std::string& error) {
+  if (!entry.runs_script()) return error.starts_with("-ERR ") || error.starts_with("-NOPERM ");
+  return transient_of(error, true) == Transient::kNone && !error.starts_with("-BUSY ");
 }
 
 }  // namespace
@@ -91,6 +105,10 @@ void ReplicaUpstream::flush() {
 }
 
 void ReplicaUpstream::take_answer(const Entry& question, const std::string& text) {
+  if (question.topic == Topic::kScriptAgain) {
+    load_denied_ = text.starts_with("-NOPERM");
+    return;
+  }
   if (question.topic != Topic::kGate) return place_reads(text);
   // A new series may stand for a copy that has emptied the replica.
   const uint64_t series = std::exchange(gated_series_, stamps_.series());
@@ -225,19 +243,37 @@ const char* ReplicaUpstream::consume_next(const BlockRef& block, const char* p, 
 // --- falling back on the primary ---------------------------------------------------------------
 
 // The error may be the replica's own: a narrower ACL, an older release, data that is still loading.
-// Only WRONGTYPE follows from the data alone. Where there is no primary to ask, a verdict on the
-// command stands, too.
+// Only a plain read's WRONGTYPE follows from the data alone. Where there is no primary to ask, a
+// verdict on the command stands, too.
 void ReplicaUpstream::judge_error(const std::string& error) {
-  Client* const client = worker_.client(queue_.front().client);
+  const Entry front = queue_.front();
+  Client* const client = worker_.client(front.client);
   if (client == nullptr) return;
-  const bool stands = backend_.topology().cut_off() &&
-                      (error.starts_with("-ERR ") || error.starts_with("-NOPERM "));
-  if (!stands && !error.starts_with("-WRONGTYPE ")) return move_to_primary(*client);
-  if (!queue_.front().silent) worker_.clients().reply(*client, error);
+  const bool mended =
+      front.is_evalsha() && error.starts_with("-NOSCRIPT ") && load_missing_script();
+  const bool stands = (!front.runs_script() && error.starts_with("-WRONGTYPE ")) ||
+                      (backend_.topology().cut_off() && !mended && is_verdict(front, error));
+  if (!stands) return move_to_primary(*client);
+  if (!front.silent) worker_.clients().reply(*client, error);
+}
+
+// Redis replicates no scripts. True: the one that the front request names is on its way here.
+bool ReplicaUpstream::load_missing_script() {
+  const std::string request(queue_.copy_of_front());
+  std::vector<std::string_view> args;
+  collect_args(request.data(), request.data() + request.size(), args);
+  const ScriptCache::Body body = args.size() > 1 ? backend_.scripts().body(args[1]) : nullptr;
+  if (!body || load_denied_ || queue_.front().returns != 0) return false;
+  send_script(*body);
+  return true;
 }
 
 void ReplicaUpstream::move_to_primary(Client& client) {
-  SharedUpstream& primary = reads_at_primary(backend_, *identity_);
+  const auto its_script = [&](const Entry& entry, uint64_t) {
+    return entry.client == client.self && entry.runs_script();
+  };
+  SharedUpstream& primary =
+      at_primary(backend_, *identity_, queue_.find(its_script).index != queue_.size());
   client.upstream = &primary;
   queue_.for_each([&](Entry& entry, std::string_view request) {
     if (entry.client != client.self) return;
@@ -270,19 +306,24 @@ void ReplicaUpstream::lost(std::string_view why, bool planned) {
   connector_.back_off(worker_.now_ms(), worker_.random());
   gates_.clear();
   doubt();
-  denied_ = state_owed_ = false;
+  denied_ = state_owed_ = load_denied_ = false;
   failed_ = true;
   state_asked_ms_ = 0;
   sampled_end_ = ungated_end_ = gated_series_ = 0;
   backend_.replica().on_lost(seat_, was_ready && !planned, read_by_ms_);
-  SharedUpstream& primary = reads_at_primary(backend_, *identity_);
-  for (const Salvaged& each : salvage_outstanding(false)) {
+  const std::vector<Salvaged> owed = salvage_outstanding(false);
+  std::set<ClientRef> with_script;
+  for (const Salvaged& each : owed) {
+    if (each.entry.runs_script()) with_script.insert(each.entry.client);
+  }
+  for (const Salvaged& each : owed) {
     Client* const client = worker_.client(each.entry.client);
     if (client == nullptr) continue;
+    SharedUpstream& primary = at_primary(backend_, *identity_, with_script.contains(client->self));
     client->upstream = &primary;
     primary.take_from_replica(each);
   }
-  primary.deliver_canned();
+  at_primary(backend_, *identity_, false).deliver_canned();
   resume_waiting();
   if (retired()) close();
 }
@@ -294,13 +335,14 @@ void ReplicaUpstream::tend() {
   if (timed_out(now_ms)) return lost("connect timed out", false);
   if (connector_.may_retry(now_ms) && backend_.replica().there(seat_) && wanted()) return connect();
   // Leaving in the middle of a reply would cut its client, so that gets more time. So does a
-  // replica that no primary can stand in for.
+  // replica that no primary can stand in for. Either may have to wait for anybody's script.
   const bool patient = in_reply() || backend_.topology().cut_off();
   const uint64_t owed_ms = paused() ? 0 : front_age_us() / 1000;
   const uint64_t silent_ms = std::min(owed_ms, now_ms - heard_ms_);
+  const uint64_t script_ms = worker_.settings().reads.scripts ? kReplicaScriptMsMax : 0;
   if (silent_ms > kReplicaSilenceMsMax &&
-      silent_ms >
-          (patient ? path_.deadline_ms(kLinkSilentMsMax) : path_.answer_ms(kReplicaSilenceMsMax))) {
+      silent_ms > (patient ? path_.deadline_ms(kLinkSilentMsMax) + script_ms
+                           : path_.answer_ms(kReplicaSilenceMsMax))) {
     return lost("it is silent", false);
   }
   seek_vouching(now_ms);

@@ -75,6 +75,7 @@ class ReplicaUpstream final : public SharedUpstream {
   void seek_vouching(uint64_t now_ms);
   void place_reads(std::string_view role);
   void sample_reads();
+  bool load_missing_script();
   void move_to_primary(Client& client);
   bool in_reply() const { return intake_.frame() == ReplyIntake::Frame::kReply; }
 
@@ -87,6 +88,7 @@ class ReplicaUpstream final : public SharedUpstream {
   uint64_t wanted_since_ms_ = 0;  // by a read, while there is no connection; else 0
   uint64_t state_asked_ms_ = 0;   // on this connection; 0: never
   bool state_owed_ = false;
+  bool load_denied_ = false;  // the user may not SCRIPT LOAD
   uint64_t sampled_end_ = 0;  // the place in the queue up to which reads have been sampled
 
   // With stamps.

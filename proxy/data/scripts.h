@@ -19,23 +19,28 @@ class ScriptCache {
  public:
   using Body = std::shared_ptr<const std::string>;
   // Each origin has its own budget, so that programs that generate a new text for every EVAL do not
-  // evict what SCRIPT LOAD brought.
-  enum class Origin : uint8_t { kLoaded, kEvaluated };
+  // evict what SCRIPT LOAD brought. kRead is an EVAL_RO that a replica may run: it shares EVAL's
+  // budget, and counts as lost() at first.
+  enum class Origin : uint8_t { kLoaded, kEvaluated, kRead };
 
-  // Records a script that the primary has. The oldest are evicted above kRememberedScriptsBytesMax
+  // Records a script. The oldest are evicted above kRememberedScriptsBytesMax
   // or kEvaluatedScriptsBytesMax.
   void remember(std::string_view sha, Body body, Origin origin = Origin::kLoaded) {
     const std::string key = lower(sha);
     Shelf& shelf = origin == Origin::kLoaded ? loaded_ : evaluated_;
     if (shelf.scripts.contains(key)) return;
-    shelf.put(key, std::move(body), redis_run_);
+    shelf.put(key, std::move(body), origin == Origin::kRead ? 0 : redis_run_);
   }
 
-  // For SCRIPT FLUSH: flushed scripts must not be loaded again.
-  void clear() {
+  // For SCRIPT FLUSH: flushed scripts must not be loaded again. Unless the flush reaches
+  // `all_members`, replicas keep their scripts.
+  void clear(bool all_members = true) {
     loaded_.clear();
     evaluated_.clear();
+    replicas_unflushed_ = !all_members;
   }
+  // True if a replica may have this script although it has been flushed.
+  bool may_linger(std::string_view sha) const { return replicas_unflushed_ && !find(sha); }
 
   // A connection was lost: Redis may be another process now, with no scripts.
   void doubt_all() { ++redis_run_; }
@@ -115,6 +120,7 @@ class ScriptCache {
   Shelf loaded_{kRememberedScriptsBytesMax};
   Shelf evaluated_{kEvaluatedScriptsBytesMax};
   uint64_t redis_run_ = 1;
+  bool replicas_unflushed_ = false;
 };
 
 }  // namespace azimuth

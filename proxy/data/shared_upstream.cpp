@@ -13,8 +13,7 @@ constexpr uint8_t kReturnsMax = 3;
 
 bool may_return(const Client& client, const Entry& entry) {
   return needs_no_primary(client.session.consistency) && entry.kind == EntryKind::kReply &&
-         entry.row() != nullptr && entry.row()->place == Place::kAnywhere && !entry.answered() &&
-         entry.returns < kReturnsMax;
+         entry.anywhere && !entry.answered() && entry.returns < kReturnsMax;
 }
 
 }  // namespace
@@ -33,7 +32,6 @@ void SharedUpstream::return_to_replica() {
   struct Owed {
     bool may = true;
     size_t bytes = 0;
-    const CommandRow* row = nullptr;
     Upstream* replica = nullptr;
   };
   std::unordered_map<Client*, Owed> clients;
@@ -43,13 +41,12 @@ void SharedUpstream::return_to_replica() {
     Owed& owed = clients[client];
     owed.may = owed.may && client->identity == identity_ && may_return(*client, queue_[i]);
     owed.bytes += queue_[i].size;
-    owed.row = queue_[i].row();
   }
   std::array<size_t, kReplicasReadMax> taken{};  // by seat, and not queued yet
   bool any = false;
   for (auto& [client, owed] : clients) {
     if (!owed.may) continue;
-    ReplicaUpstream* const replica = backend_.replica().substitute(*client, owed.row, owed.bytes);
+    ReplicaUpstream* const replica = backend_.replica().substitute(*client, owed.bytes);
     if (replica == nullptr || !replica->can_retain(taken[replica->seat()] + owed.bytes)) continue;
     taken[replica->seat()] += owed.bytes;
     owed.replica = replica;
@@ -143,7 +140,8 @@ void SharedUpstream::retarget() {
 }
 
 void SharedUpstream::on_tick(uint64_t now_ms) {
-  const bool stranded = role() == Role::kReads && !ready() && !queue_.empty();
+  const bool has_reads = role() == Role::kReads || role() == Role::kScripts;
+  const bool stranded = has_reads && !ready() && !queue_.empty();
   if (stranded && backend_.topology().cut_off()) return_to_replica();
   if (queue_.empty() || !connector_.failing_fast()) spared_since_ms_ = 0;
   if (spared_since_ms_ != 0 && now_ms - spared_since_ms_ > worker_.settings().hold.timeout_ms)

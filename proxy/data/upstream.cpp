@@ -66,7 +66,7 @@ void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::
   }
   if (entry.topic == Topic::kToken) bytes = queue_.position_question();
   const bool streams = bytes.empty();
-  if (entry.evalsha && !streams) load_lost_script(bytes);
+  if (entry.runs_evalsha() && !streams) load_lost_script(bytes);
   send(entry, block, bytes);
   // On a client's own connection the tag follows at once, because the next request may be MULTI.
   if (!traits_.shared && !streams) ask_tag();
@@ -109,9 +109,12 @@ void Upstream::load_lost_script(std::string_view evalsha) {
   collect_args(evalsha.data(), evalsha.data() + evalsha.size(), args);
   if (args.size() < 2) return;
   const ScriptCache::Body body = backend_.scripts().lost(args[1]);
-  if (!body || !loaded_scripts_.emplace(args[1]).second) return;
-  send(own_entry(Topic::kScriptAgain), {},
-       own_request(std::vector<std::string_view>{"SCRIPT", "LOAD", *body}));
+  if (body && loaded_scripts_.emplace(args[1]).second) send_script(*body);
+}
+
+void Upstream::send_script(std::string_view body) {
+  send(own_entry(Topic::kScriptAgain, worker_.now_us()), {},
+       own_request(std::vector<std::string_view>{"SCRIPT", "LOAD", body}));
   worker_.metrics().scripts_reloaded.add();
 }
 

@@ -158,6 +158,8 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   // False while the lease is missing: nothing is written to Redis or read from it then (I2).
   bool may_use_redis();
   void resume_waiting();
+  // Queues SCRIPT LOAD, whose answer has Topic::kScriptAgain.
+  void send_script(std::string_view body);
 
   // --- upstream_replies.cpp
   // Consumes at least one byte, and returns where it stopped.

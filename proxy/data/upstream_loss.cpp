@@ -59,7 +59,7 @@ void Upstream::drop_tags() {
 std::vector<Salvaged> Upstream::salvage_outstanding(bool transactions) {
   end_replies();
   std::vector<Salvaged> all =
-      salvage(queue_, {transactions, unfinished().request, worker_.now_us()});
+      salvage(queue_, {transactions, unfinished().request, worker_.now_us(), traits_.at_replica});
   hand_over_.on_emptied();
   for (const Salvaged& each : all) {
     if (each.lost) backend_.losses().ends(*this, each.entry, each.entry.canned);
@@ -91,7 +91,7 @@ void Upstream::requeue(const Salvaged& request) {
     queue_.push(entry, {}, {}, false);
     return mark_dirty();
   }
-  if (entry.evalsha) load_lost_script(request.bytes);
+  if (entry.runs_evalsha()) load_lost_script(request.bytes);
   send(entry, {}, request.bytes);
   if (!traits_.shared) ask_tag();
   worker_.metrics().commands_resent.add();

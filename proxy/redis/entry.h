@@ -102,7 +102,7 @@ struct Entry {
   bool refused : 1 = false;     // sent again after Redis refused it, or a request in front of it
   bool quorum : 1 = false;      // the reply is withheld until enough voters have caught up
   bool strong : 1 = false;      // a read at level `strong`
-  bool evalsha : 1 = false;     // may need SCRIPT LOAD in front
+  bool anywhere : 1 = false;    // a read that a replica may answer
   bool plain : 1 = false;       // the reply only has to be passed on: the fast path may take it
   bool tags : 1 = false;        // kQuorum: this ROLE is a position tag, too
 
@@ -116,10 +116,13 @@ struct Entry {
     return known != nullptr && is_script(*known);
   }
   bool opens_transaction() const { return topic == Topic::kBegin && is(CommandId::kMulti); }
-  // Its SCRIPT LOAD must stand in front of the MULTI, or Redis would only queue it.
-  bool queues_evalsha() const {
-    return bound && !answered() && row() != nullptr && row()->handling == Handling::kEvalsha;
+  // It may need SCRIPT LOAD in front.
+  bool is_evalsha() const {
+    return !injected && (is(CommandId::kEvalsha) || is(CommandId::kEvalshaRo));
   }
+  bool runs_evalsha() const { return !bound && is_evalsha(); }
+  // Its SCRIPT LOAD must stand in front of the MULTI, or Redis would only queue it.
+  bool queues_evalsha() const { return bound && !answered() && is_evalsha(); }
   bool changes_data() const { return write || topic == Topic::kExec; }
 
   // Azimuth answers it, and nothing is sent for it.

@@ -38,7 +38,7 @@ std::vector<bool> may_repeat(const std::vector<RequestQueue::Outstanding>& all,
           rules.transactions && (all[i].left == Left::kNothing || (entry.retained && !executed));
     } else {
       const bool sees_future = writes_later.contains(entry.client.index) && reads_keys(entry);
-      const bool suspect = entry.runs_script() && (entry.tried || stuck);
+      const bool suspect = entry.runs_script() && !rules.at_replica && (entry.tried || stuck);
       may[i] = !may_have_run || (entry.retained && entry.repeatable && !sees_future && !suspect);
     }
     const bool writes = (entry.write && !entry.bound) || entry.topic == Topic::kExec;
@@ -77,7 +77,8 @@ std::vector<Salvaged> salvage(RequestQueue& queue, const SalvageRules& rules) {
     if (entry.answered()) continue;
     if (all[i].complete && may[i]) {
       each.bytes = std::move(all[i].bytes);
-      entry.tried = entry.tried || (entry.runs_script() && all[i].left != Left::kNothing);
+      const bool ran = entry.runs_script() && all[i].left != Left::kNothing;
+      entry.tried = entry.tried || (ran && !rules.at_replica);
     } else {
       const bool whole =
           all[i].left == Left::kWhole && !(rules.last_streams && i + 1 == all.size());

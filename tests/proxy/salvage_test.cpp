@@ -94,6 +94,11 @@ TEST_CASE_METHOD(Losing, "salvage does not pass an endless script from Redis to 
   SECTION("one that has run for long is not repeated") {
     CHECK(lose({.now_us = 2'000'000}) == "UNCERTAIN;");
   }
+  SECTION("a run at a replica does not count") {
+    const Salvaged again = salvage(queue, {.now_us = 2'000'000, .at_replica = true}).at(0);
+    CHECK(outcome(again) == "eval;");
+    CHECK_FALSE(again.entry.tried);
+  }
   SECTION("any other is repeated once") {
     const Salvaged again = salvage(queue, {.now_us = 5}).at(0);
     REQUIRE(outcome(again) == "eval;");

@@ -26,6 +26,7 @@ TEST_CASE("the keys that a read names") {
   CHECK(keys_of({"LCS", "a", "b", "LEN"}) == Words{"a", "b"});
   CHECK(keys_of({"SINTERCARD", "2", "a", "b", "LIMIT", "1"}) == Words{"a", "b"});
   CHECK(keys_of({"ZUNION", "1", "a", "WITHSCORES"}) == Words{"a"});
+  CHECK(keys_of({"FCALL_RO", "1", "2", "a", "b", "c"}) == Words{"a", "b"});
   CHECK(keys_of({"XREAD", "COUNT", "2", "streams", "a", "b", "0", "0"}) == Words{"a", "b"});
   SECTION("none, where it is no such command after all") {
     for (const Words& odd : {Words{"GET"}, Words{"XREAD", "a", "b", "c"}, Words{"ZUNION", "x", "a"},

@@ -34,6 +34,29 @@ ReplicaSight at_100() {
   return {.member = 1, .reachable = true, .applied = 100, .current = 90, .bound = {}};
 }
 
+TEST_CASE("a read-only script that names keys passes the gate as a plain read does") {
+  const auto route = [](const std::vector<std::string_view>& args,
+                        const SessionView& session = {}) {
+    return decide(three(), session, &as_replica_read(*find_command(args[0]), args), at_100());
+  };
+  for (const std::string_view name : {"EVAL_RO", "EVALSHA_RO", "FCALL_RO"}) {
+    const std::vector<std::string_view> args = {name, "s", "1", "k"};
+    CHECK(route(args) == Route{1, Reason::kReadLocal});
+    CHECK(route({name}) == Route{1, Reason::kReadLocal});  // the beginning of a long one
+    CHECK(route(args, {.floor = {4, 101}}) == Route{0, Reason::kBehindFloor});
+    CHECK(route(args, {.untagged = true}) == Route{0, Reason::kWriteInFlight});
+    CHECK(route(args, {.in_multi = true}) == Route{0, Reason::kInTransaction});
+    CHECK(route(args, {.consistency = Consistency::kStrong}) == Route{0, Reason::kPrimaryOnly});
+    for (const std::string_view count : {"0", "-1", "one", ""}) {
+      CHECK(route({name, "s", count, "k"}) == Route{0, Reason::kNotReplicaSafe});
+    }
+    CHECK(decide(three(), {}, find_command(name), at_100()) == Route{0, Reason::kNotReplicaSafe});
+  }
+  for (const std::string_view name : {"EVAL", "EVALSHA", "FCALL"}) {
+    CHECK(route({name, "s", "1", "k"}) == Route{0, Reason::kPrimaryOnly});
+  }
+}
+
 TEST_CASE("one Redis gets everything, on the right connection") {
   const Topology t = one();
   const SessionView s;

@@ -1,0 +1,107 @@
+// Reads that wait (Wait::kApplied): for a connection to a replica, for a floor, or for an epoch.
+#include <algorithm>
+
+#include "proxy/data/replica.h"
+#include "proxy/data/worker.h"
+
+namespace azimuth {
+namespace {
+
+// How long a token waits for this node to learn of its epoch.
+constexpr uint64_t kEpochWaitMs = 1000;
+// How long a read waits for a replica's first answer if the primary is in another region.
+constexpr uint64_t kFarPatienceMs = 500;
+
+}  // namespace
+
+// A connection to the replica, and its first answer, are nearer than the primary. Without a
+// primary they are all there is to wait for. True: the client waits.
+bool Replica::wait_for_replica(Client& client, const Pick& pick) {
+  const Topology& topology = backend_.topology();
+  const Consistency level = client.session.consistency;
+  if (!there(pick.seat) || pick.seen.too_long || pick.seen.denied || topology.followed ||
+      level == Consistency::kStrong || (minds_floor(level) && !client.tagged) ||
+      (topology.cut_off() && !needs_no_primary(level))) {
+    return false;
+  }
+  auto& upstream = static_cast<ReplicaUpstream&>(
+      backend_.pool().shared(*client.identity, Role::kReplica, pick.seat));
+  const std::optional<uint64_t> since_ms = upstream.prepare(topology.cut_off());
+  if (!since_ms) return false;
+  uint64_t until_ms = *since_ms + (backend_.distant() ? kFarPatienceMs : kReplicaSilenceMsMax);
+  if (topology.cut_off()) {
+    // One hold timeout covers all of a read's attempts, though each has its own `since_ms`.
+    uint64_t& stranded_ms = client.extra().stranded_ms;
+    if (stranded_ms == 0) stranded_ms = worker_.now_ms();
+    until_ms = std::min(*since_ms, stranded_ms) + worker_.settings().hold.timeout_ms;
+  }
+  if (worker_.now_ms() >= until_ms) return false;
+  client.wait = Wait::kApplied;
+  waiters_.push_back({client.self, {}, until_ms, pick.seat, true});
+  return true;
+}
+
+// Makes the client wait until a replica has reached its floor, for at most reads.wait_ms.
+void Replica::wait(Client& client, const CommandRow& row, const SessionView& view,
+                   const Scope::Sight& shared) {
+  const uint8_t bound = client.scope != nullptr ? kNoSeat : client.seat;
+  client.waited = true;
+  client.wait = Wait::kApplied;
+  waiters_.push_back(
+      {client.self, view.floor, worker_.now_ms() + worker_.settings().reads.wait_ms, bound});
+  for (uint8_t seat = 0; seat < places_.size(); ++seat) {
+    if (!there(seat) || (bound != kNoSeat && seat != bound)) continue;
+    if (places_[seat].near) {
+      worker_.process().applied.want(worker_.index(), view.floor.offset);
+      // If the offset was applied just before want(), nobody else would wake this worker.
+      if (worker_.process().applied.of(epoch_) >= view.floor.offset) worker_.wake();
+      continue;
+    }
+    const ReplicaSight seen = sight(client, seat, shared);
+    if (decide(backend_.topology(), view, &row, seen).reason == Reason::kBehindFloor) {
+      connection(client, seat)->require(0, true);  // asks for its offset
+    }
+  }
+}
+
+void Replica::wait_for_epoch(Client& client, uint64_t epoch) {
+  client.wait = Wait::kApplied;
+  waiters_.push_back({client.self, {epoch, 0}, worker_.now_ms() + kEpochWaitMs, kNoSeat});
+  start_timer();
+}
+
+// False for a floor of another epoch: that is carried over, or the read goes to the primary.
+bool Replica::has_reached(uint8_t seat, const Position& floor) const {
+  if (seat != kNoSeat) return floor.epoch == epoch_ && floor.offset <= applied(seat);
+  for (uint8_t each = 0; each < places_.size(); ++each) {
+    if ((each == 0 || there(each)) && has_reached(each, floor)) return true;
+  }
+  return false;
+}
+
+void Replica::on_applied() {
+  const uint64_t now = worker_.now_ms();
+  std::erase_if(waiters_, [&](const Waiter& each) {
+    Client* const waiting = worker_.client(each.client);
+    if (waiting == nullptr || waiting->wait != Wait::kApplied) return true;
+    const bool may_go_on = each.floor.epoch < epoch_ || has_reached(each.seat, each.floor);
+    if (now < each.until_ms && (each.for_news || !may_go_on)) return false;
+    worker_.clients().resume(*waiting);
+    return true;
+  });
+  const bool near =
+      std::any_of(places_.begin(), places_.end(), [](const Place& each) { return each.near; });
+  for (const Waiter& each : waiters_) {
+    if (!near || each.floor.epoch != epoch_) continue;
+    worker_.process().applied.want(worker_.index(), each.floor.offset);
+  }
+}
+
+void Replica::on_news() {
+  for (Waiter& each : waiters_) {
+    if (each.for_news) each.until_ms = 0;
+  }
+  on_applied();
+}
+
+}  // namespace azimuth
