@@ -197,6 +197,7 @@ void Gossip::Machine::on_packet(Instant now, std::string_view from, std::string_
   if (GossipNode* sender = nodes.find(packet->sender.id)) sender->heard = now;
   const bool page = packet->head.kind == GossipKind::kPage;
   for (const GossipItem& item : packet->items) {
+    if (remote(packet->sender) && tell_accused(item.record)) continue;
     learn(now, item, false, !page || !pull || pull->tell_on);
   }
   if (now < silent_until) return;  // one of these has shown that our id is taken

@@ -107,6 +107,7 @@ struct Gossip::Machine {
   // `direct`: it came from the node itself. `tell_on`: to others, where it is news to us.
   void learn(Instant now, const GossipItem& item, bool direct, bool tell_on);
   void learn_unknown(Instant now, const NodeRecord& record, bool tell_on);
+  bool tell_accused(const NodeRecord& said);
   bool learn_status(Instant now, GossipNode& node, const GossipItem& item, bool refuted,
                     bool facts_changed);
   void suspect(Instant now, GossipNode& node, const std::vector<std::string>& accusers);

@@ -57,6 +57,19 @@ void Gossip::Machine::learn(Instant now, const GossipItem& item, bool direct, bo
   if (learn_status(now, *node, item, refuted, facts) && tell_on) nodes.enqueue(*node);
 }
 
+// When a cut ends, each region has the other for dead. So another region's word does not kill a
+// member that is alive in this one: that member is told, and refutes. True: this is such a verdict.
+bool Gossip::Machine::tell_accused(const NodeRecord& said) {
+  const GossipNode* node = said.status == NodeStatus::kDead ? nodes.find(said.id) : nullptr;
+  if (node == nullptr || !said.member || remote(said) ||
+      node->record.status != NodeStatus::kAlive || node->record.incarnation != said.incarnation) {
+    return false;
+  }
+  GossipPacketWriter news({GossipKind::kNews, 0, {}, {}}, self);
+  if (news.add(said, {})) outbox.packets.push_back({node->record.address, news.take()});
+  return true;
+}
+
 void Gossip::Machine::learn_unknown(Instant now, const NodeRecord& record, bool tell_on) {
   // Who is dead and was never known has no claim to memory.
   if (record.status == NodeStatus::kDead || record.status == NodeStatus::kLeft) return;

@@ -450,6 +450,28 @@ TEST_CASE("nodes of another region are watched, less often and with more patienc
   }));
 }
 
+TEST_CASE("when a cut between regions ends, no member is taken for dead in its own") {
+  Network network(21);
+  const auto id = [](int i) { return "n" + std::to_string(i); };
+  for (int i = 0; i < 6; ++i) {
+    NodeRecord own = Network::record(id(i), Network::address(id(i)));
+    own.region = i < 3 ? "near" : "far";
+    own.member = true;
+    network.start(id(i), own, {Network::address("n0"), Network::address("n3")});
+  }
+  REQUIRE(network.run_until(seconds(20), [&] { return network.alive_everywhere(); }));
+  for (int i = 0; i < 9; ++i) {
+    network.cut(id(i / 3), id(3 + i % 3));
+    network.cut(id(3 + i % 3), id(i / 3));
+  }
+  network.run(seconds(60));
+  REQUIRE(network.status("n0", "n4") == NodeStatus::kDead);
+  network.forget_seen();
+  network.cuts.clear();
+  CHECK(network.run_until(seconds(10), [&] { return network.alive_everywhere(); }));
+  CHECK(network.count(News::kDead) == 0);
+}
+
 TEST_CASE("evidence from elsewhere excuses missing answers, but not for ever") {
   Network network(19);
   form(network, 2);
