@@ -18,6 +18,8 @@
 namespace azimuth {
 namespace {
 
+constexpr unsigned kIdleRetransmitsMax = 3;  // in a row, on a link without streams
+
 void set_unsent_mark(int fd, const TurnShare& share) {
   // The kernel takes no more than this beyond what is on its way: what waits waits here, where
   // streams take turns.
@@ -203,6 +205,11 @@ void Link::on_tick(std::uint64_t now_ms) {
   if (unfinished()) {
     if (timeouts_.handshake_overdue(now_ms)) die(LinkFault::kTimeout, "no answer in time");
     return;
+  }
+  // TCP backs off through a cut, so the next stream would wait long after the line is back.
+  if (streams_.empty() && opener_ && timeouts_.is_late(now_ms) &&
+      hearing_of(socket_.fd()).retransmits >= kIdleRetransmitsMax) {
+    return die(LinkFault::kIdle, "no streams, and no acknowledgement");
   }
   switch (timeouts_.on_tick(now_ms, !streams_.empty())) {
     case LinkTimeouts::Due::kCloseIdle:

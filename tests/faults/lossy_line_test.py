@@ -4,7 +4,9 @@
 # full: release --seconds 120
 import argparse
 import concurrent.futures
+import itertools
 import os
+import re
 import threading
 from collections.abc import Callable
 
@@ -19,6 +21,11 @@ PATIENCE_S = 90
 
 def round_trip_ms(node: PlacedNode, to: str) -> int:
     return next((each["round_trip_ms"] or 0 for each in node.status()["members"] if each["id"] == to), 0)
+
+
+def dead_at(node: PlacedNode) -> set[str]:
+    """The nodes that it has ever declared dead."""
+    return set(re.findall(r"event=node_dead node=(\w+)", node.log()))
 
 
 def write_and_read(client: Client, key: str, turn: int) -> None:
@@ -94,10 +101,10 @@ def a_reader_and_a_sidecar_join_write_and_read_at_600_ms(stage: Stage) -> None:
 
 @only_azimuth
 def five_percent_loss_disconnects_nobody(stage: Stage) -> None:
-    with two_regions(stage) as cluster:
-        line = {"round_trip_ms": stage.options.round_trip}
-        cluster.shape("ap", **line)
-        under_load(cluster, stage.options.seconds, lambda: cluster.shape("ap", loss=0.05, **line))
+    for round_trip in stage.options.round_trip:
+        with two_regions(stage) as cluster:
+            cluster.shape("ap", round_trip)
+            under_load(cluster, stage.options.seconds, lambda: cluster.shape("ap", round_trip, loss=0.05))
 
 
 @only_azimuth
@@ -108,9 +115,69 @@ def a_round_trip_that_jumps_breaks_nothing(stage: Stage) -> None:
         wait_until(lambda: round_trip_ms(cluster["ap1"], "eu1") > 350, 60, "the new round trip is measured")
 
 
+@only_azimuth
+def jitter_that_reorders_breaks_nothing(stage: Stage) -> None:
+    with two_regions(stage) as cluster:
+        under_load(cluster, 20, lambda: cluster.shape("ap", round_trip_ms=250, jitter_ms=100))
+
+
+@only_azimuth
+def a_line_that_is_slow_or_thin_one_way_breaks_nothing(stage: Stage) -> None:
+    with two_regions(stage) as cluster:
+        for source, target in ("eu", "ap"), ("ap", "eu"):
+            for delay_ms, mbit in (500, 0.0), (40, 0.1):
+                cluster.shape("ap", round_trip_ms=80)
+                under_load(cluster, 15, lambda: cluster.shape_way(source, target, delay_ms, mbit=mbit))
+                with cluster["eu1"].client() as client:
+                    assert client.cmd("FLUSHALL") == "OK"
+                cluster.wait_same_data()
+
+
+@only_azimuth
+def after_a_cut_longer_than_the_backlog_the_reader_takes_a_copy(stage: Stage) -> None:
+    text = "backlog_bytes_min = 1048576\nbacklog_bytes_max = 1048576\n"
+    with Regions(stage, voters=["eu1", "eu2", "eu3"], readers=["ap1"], sidecars=["ap1s"], text=text,
+                 listen='consistency = "eventual"') as cluster:
+        primary, reader = cluster["eu1"], cluster["ap1"]
+        epoch = primary.status()["epoch"]
+        cluster.write(primary, "clock", 0)
+        cluster.wait_same_data()
+        cluster.shape("ap", round_trip_ms=250)
+        copies = sum(cluster.full_syncs().values())
+        with primary.client() as writer, reader.client(timeout=PATIENCE_S) as member, \
+                cluster["ap1s"].client(timeout=PATIENCE_S) as sidecar:
+            turns = itertools.count(1)
+
+            def all_are_served() -> bool:
+                turn = next(turns)
+                replicate(writer, "", turn)
+                return all(0 <= int(each.cmd("GET", "clock")) <= turn for each in (member, sidecar))
+
+            def serve_until(condition: Callable[[], object], what: str) -> None:
+                def served() -> object:
+                    assert all_are_served()
+                    return condition()
+                wait_until(served, 120, what)
+
+            serve_until(lambda: round_trip_ms(reader, "eu1") > 200, "the line is measured")
+            cluster.cut_off("ap")
+            serve_until(lambda: dead_at(primary) >= {"ap1"} and dead_at(reader) >= {"eu1", "eu2", "eu3"}, "a cut")
+            serve_until(lambda: primary.redis_info("connected_slaves") == "3", "the primary feeds voters and tap alone")
+            for index in range(80):
+                assert writer.cmd("SET", index, os.urandom(50_000)) == "OK"
+            cluster.shape("ap", round_trip_ms=250, mbit=10)
+            serve_until(lambda: sum(cluster.full_syncs().values()) > copies, "a copy begins")
+            serve_until(lambda: reader.redis_info("master_link_status") == "up", "the copy is loaded")
+        cluster.wait_same_data()
+        assert sum(cluster.full_syncs().values()) == copies + 1
+        assert "ap1" not in dead_at(cluster["ap1s"])
+        assert all(dead_at(node) <= {"ap1", "ap1s"} for node in cluster.nodes if node.voter)
+        assert [node.status()["epoch"] for node in cluster.nodes] == [epoch] * len(cluster.nodes), "an election"
+
+
 def options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--seconds", type=float, default=20, help="how long the line loses packets")
-    parser.add_argument("--round-trip", type=float, default=250, help="of that line, in milliseconds")
+    parser.add_argument("--round-trip", type=float, nargs="+", default=[250, 600], help="of that line, in milliseconds")
 
 
 if __name__ == "__main__":
