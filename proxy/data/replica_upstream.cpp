@@ -47,7 +47,10 @@ void ReplicaUpstream::on_greeting(Greeting greeting, const std::string& reply) {
   if (!ready()) return;
   failed_ = false;
   wanted_since_ms_ = 0;
-  backend_.replica().on_news();
+  if (!backend_.distant() || backend_.topology().cut_off()) return backend_.replica().on_news();
+  // A gate goes ahead alone. If the user may not ask ROLE, a read behind it would cross the ocean.
+  ask_state();
+  state_owed_ = true;
 }
 
 std::optional<uint64_t> ReplicaUpstream::prepare(bool insist) {
@@ -176,7 +179,12 @@ void ReplicaUpstream::take_unstamped(const Entry& question, PositionStamps::Verd
     denied_ = true;
     connector_.retry_at(worker_.now_ms() + kRoleDeniedMs);
   } else if (question.topic == Topic::kGate) {
-    check_gate(text);
+    // A connection's first stamp shows no offset, so the reads that wait for one wait on.
+    const bool again =
+        verdict == PositionStamps::Verdict::kAskAgain && std::exchange(state_owed_, false);
+    if (!check_gate(text) || !again) return;
+    state_owed_ = true;
+    require(0, true);
   } else if (std::optional<BatchTag> tag = tags_.take()) {
     tag->lose();
     if (!queue_.followed()) return;

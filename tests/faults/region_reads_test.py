@@ -1,14 +1,21 @@
 """Reads in a far region: at nodes that were quiet, behind a replica that lags, and while the region is cut off."""
 # load: 12 s, 30 % of a core
+import contextlib
+import itertools
+import secrets
+
 import regions
 from cluster import ClusterNode
-from harness import Stage, only_azimuth, wait_until
+from harness import Stage, free_port, only_azimuth, wait_until
+from netns import PlacedNode
 from reading import reads
 from regions import Regions
 from resp import Client
+from rest import Rest
 
 # The long bound keeps a loaded machine from making the replica look old.
 PATIENT = "hold_timeout_ms = 30000\n[reads]\nlag_ms_max = 30000\n"
+USUAL_RIGHTS = "on >pw ~* +@all -@dangerous"  # without ROLE
 
 
 def nearby(node: ClusterNode) -> int:
@@ -29,6 +36,22 @@ def at_level(node: ClusterNode, *level: str) -> Client:
     client: Client = node.client(timeout=40)
     assert client.cmd("AZIMUTH", "CONSISTENCY", *level) == "OK"
     return client
+
+
+def first_read_without_role_is_local(cluster: Regions, node: ClusterNode) -> bool:
+    user = secrets.token_hex(4)
+    cluster.set_user(user, USUAL_RIGHTS)
+    with node.client() as client:
+        assert client.cmd("AUTH", user, "pw") == "OK"
+        assert client.cmd("AZIMUTH", "CONSISTENCY", "consistent-prefix") == "OK"
+        before = cluster["eu1"].redis_info("cmdstat_strlen")
+        assert client.cmd("STRLEN", "k") == 1
+    return bool(cluster["eu1"].redis_info("cmdstat_strlen") == before)
+
+
+def rest_read(node: PlacedNode, port: int, token: str) -> object:
+    with node.place.net.inside(), contextlib.closing(Rest(port, token)) as client:
+        return client.get("/get/k")
 
 
 @only_azimuth
@@ -54,13 +77,23 @@ def quiet_nodes_read_in_their_region(stage: Stage) -> None:
         with at_level(cluster["ap1s"], "consistent-prefix") as client:
             assert client.cmd("GET", "k") == b"v"
             assert nearby(cluster["ap1s"]) == 1, reads(cluster["ap1s"])
+        for node in member, cluster["ap1s"]:
+            wait_until(lambda: first_read_without_role_is_local(cluster, node), 30, f"a first read stays at {node.id}")
 
 
 @only_azimuth
 def a_region_that_is_cut_off_goes_on_reading(stage: Stage) -> None:
-    with Regions(stage, voters=["eu1", "eu2"], readers=["ap1"], sidecars=["ap1s"], text=PATIENT) as cluster:
-        write_and_prove(cluster, "v")
+    with Regions(stage, voters=["eu1", "eu2"], readers=["ap1"], sidecars=["ap1s"], text=PATIENT,
+                 start=False) as cluster:
         nodes = cluster["ap1"], cluster["ap1s"]
+        ports = {level: free_port() for level in ("eventual", "bounded-staleness")}
+        for node in nodes:
+            node.more_text = "".join(f'[[listen]]\naddress = "127.0.0.1:{port}"\nprotocol = "rest"\n'
+                                     f'consistency = "{level}"\nstaleness_ms = 600000\n'
+                                     for level, port in ports.items())
+        cluster.up()
+        cluster.set_user("app", USUAL_RIGHTS)
+        write_and_prove(cluster, "v")
         levels = ("eventual",), ("bounded-staleness", "600000")
         busy, idle = ([at_level(node, *level) for node in nodes for level in levels] for _ in range(2))
         tight = [at_level(node, "bounded-staleness", "500") for node in nodes]
@@ -71,6 +104,8 @@ def a_region_that_is_cut_off_goes_on_reading(stage: Stage) -> None:
             return bool(nodes[0].redis_info("master_link_status") == "down" and nodes[1].get("/readyz")[0] != 200)
         wait_until(all_read_until_the_link_is_down, 60, "the replica has lost its link")
         assert [client.cmd("GET", "k") for client in busy + idle] == [b"v"] * 8
+        for node, port in itertools.product(nodes, ports.values()):
+            wait_until(lambda: rest_read(node, port, "app:pw") == (200, {"result": "v"}), 60, f"REST at {node.id}")
         cluster.write(cluster["eu1"], "k", "new")
         for client in tight:
             client.send("GET", "k")

@@ -110,6 +110,13 @@ class Regions(Cluster):
         page = "/readyz/synced" if node.member else "/readyz"
         wait_until(lambda: node.get(page)[0] == 200, seconds, f"{node.id} in sync")
 
+    def set_user(self, user: str, rules: str) -> None:
+        """ACL SETUSER, again until every member has confirmed it."""
+        def done() -> bool:
+            with self.nodes[0].client() as admin:
+                return bool(admin.cmd("ACL", "SETUSER", user, *rules.split()) == "OK")
+        wait_until(done, 60, f"all members have {user}")
+
     def shape_way(self, source: str, target: str, delay_ms: float = 0, jitter_ms: float = 0, loss: float = 0,
                   mbit: float = 0, queue_ms: float = 100) -> None:
         """One direction between two regions. Jitter also reorders; `mbit` 0 is no limit; a full queue drops."""
