@@ -20,24 +20,33 @@ def calls(member: PlacedNode, command: str) -> int:
 
 def is_answered_by(member: PlacedNode, node: PlacedNode, *command: str) -> bool:
     """Whether `member`'s Redis runs the command that a client of `node` sends."""
-    before = calls(member, command[0].lower())
+    name = r"\|".join(command[:2] if command[0] == "CLIENT" else command[:1]).lower()
+    before = calls(member, name)
     with node.client() as client:
         for _ in range(20):
             assert not isinstance(client.cmd(*command), RespError)
-    return calls(member, command[0].lower()) >= before + 20
+    return calls(member, name) >= before + 20
 
 
 @only_azimuth
 def a_region_that_is_cut_off_lets_libraries_connect(stage: Stage) -> None:
     with Regions(stage, voters=["eu1", "eu2", "eu3"], readers=["ap1"], sidecars=["ap1s"]) as cluster:
         far = [cluster["ap1"], cluster["ap1s"]]
-        with cluster["eu1"].client() as admin:
-            assert admin.cmd(*"ACL SETUSER app on >old ~* +@all".split()) == "OK"
-            for node in far:
-                for words in (["AUTH", "app", "old"], ["ECHO", "x"]):
-                    wait_until(lambda: is_answered_by(cluster["ap1"], node, *words), 60, f"{words[0]} stays in ap")
-            assert is_answered_by(cluster["eu1"], cluster["eu2"], "ECHO", "x")
-            assert admin.cmd(*"ACL SETUSER app resetpass >one".split()) == "OK"
+        cluster.set_user("app", "on >old ~* +@all")
+        for node in far:
+            for words in (["AUTH", "app", "old"], ["ECHO", "x"]):
+                wait_until(lambda: is_answered_by(cluster["ap1"], node, *words), 60, f"{words[0]} stays in ap")
+        assert is_answered_by(cluster["eu1"], cluster["eu2"], "ECHO", "x")
+        for words in (["CLIENT", "SETNAME", "x"], ["SELECT", "0"], ["HELLO", "2"]):
+            wait_until(lambda: is_answered_by(cluster["eu2"], cluster["eu2"], *words), 30, f"{words} in the zone")
+        cluster.set_user("idle", "on >old ~* +@all")
+        with far[0].client() as idle:
+            assert idle.cmd("AUTH", "idle", "old") == "OK"
+            with cluster["eu1"].redis.connect(timeout=20) as direct:
+                wait_until(lambda: b"user=idle" in direct.cmd("CLIENT", "LIST"), 30, "a login reaches the primary")
+            cluster.set_user("idle", "resetpass >one")
+            assert idle.cmd("GET", "k") is None
+        cluster.set_user("app", "resetpass >one")
         for node in far:
             with node.client() as client:
                 assert isinstance(client.cmd("AUTH", "app", "old"), RespError)
