@@ -132,25 +132,16 @@ void BackPressure::on_rest(Instant now) {
 // --- what is known -------------------------------------------------------------------------------
 
 void BackPressure::sample(Instant now, std::uint64_t own_offset) {
-  if (!own_.empty()) {
-    const auto passed = static_cast<double>((now - own_.back().at).ms);
-    const std::uint64_t before = own_.back().offset;
+  if (const Sample* last = own_.last()) {
+    const auto passed = static_cast<double>((now - last->at).ms);
+    const std::uint64_t before = last->offset;
     const double rate =
         own_offset > before ? static_cast<double>(own_offset - before) / passed : 0.0;
     rate_now_ += (rate - rate_now_) * (1 - std::exp(-passed / kRateMs));
     rate_ += (rate_now_ - rate_) * (1 - std::exp(-passed / kRateForgottenMs));
     rate_ = std::max(rate_, rate_now_);
   }
-  own_.push_back({now, own_offset});
-  while (own_.size() > 2 && own_.front().at + kSamplesKept < now) own_.pop_front();
-}
-
-// A replica that was asked then is compared with what there was then: the way there and back is no
-// lag.
-std::uint64_t BackPressure::own_offset_at(Instant at) const {
-  const auto later =
-      std::find_if(own_.begin(), own_.end(), [&](const Sample& each) { return each.at > at; });
-  return later == own_.begin() ? later->offset : std::prev(later)->offset;
+  own_.add(now, own_offset, kSamplesKept);
 }
 
 void BackPressure::hear(Instant now, const ReplicaProgress& told) {
@@ -171,7 +162,7 @@ void BackPressure::hear(Instant now, const ReplicaProgress& told) {
   }
   if (told.offset != replica.offset) replica.moved = now;
   replica.offset = told.offset;
-  const std::uint64_t own = own_offset_at(told.asked);
+  const std::uint64_t own = own_.at(told.asked);
   replica.lag_bytes = own > told.offset ? own - told.offset : 0;
   replica.age = note_lack(replica.lacks, {told.asked, own}, told.offset);
   const bool known_rate = now >= *first_ + kRateKnown;

@@ -17,7 +17,6 @@
 #pragma once
 
 #include <cstdint>
-#include <deque>
 #include <map>
 #include <optional>
 #include <span>
@@ -27,6 +26,7 @@
 
 #include "conf/instant.h"
 #include "conf/settings.h"
+#include "health/offset_trail.h"
 
 namespace azimuth {
 
@@ -58,10 +58,7 @@ std::string_view to_string(ReplicaStanding standing);
 
 class BackPressure {
  public:
-  struct Sample {
-    Instant at{};
-    std::uint64_t offset = 0;  // of the primary
-  };
+  using Sample = OffsetTrail::Sample;
   struct Replica {
     ReplicaStanding standing = ReplicaStanding::kAway;
     std::uint64_t lag_bytes = 0;
@@ -111,7 +108,6 @@ class BackPressure {
 
  private:
   void sample(Instant now, std::uint64_t own_offset);
-  std::uint64_t own_offset_at(Instant at) const;
   void hear(Instant now, const ReplicaProgress& told);
   void judge(Instant now, Duration passed, std::string_view id, Replica& replica);
   void give_up_or_take_back(Instant now, std::string_view id, Replica& replica);
@@ -120,7 +116,7 @@ class BackPressure {
 
   BackPressureSettings ramp_;
   std::map<std::string, Replica, std::less<>> replicas_;
-  std::deque<Sample> own_;          // of the last seconds
+  OffsetTrail own_;
   double rate_now_ = 0, rate_ = 0;  // bytes a millisecond: of late, and as it usually is
   std::optional<Instant> first_, last_;
   double pressure_ = 0;

@@ -72,13 +72,16 @@ std::string Leadership::Machine::why_too_old(const std::vector<std::string>& old
                              ", and cannot load a full copy of it: upgrade " + listed(older);
 }
 
-std::string Leadership::Machine::successor(Instant now, std::string* obstacle) const {
+std::string Leadership::Machine::successor(Instant now, std::string* obstacle, bool inside) const {
   std::string best;
   std::tuple<std::ptrdiff_t, std::ptrdiff_t, std::size_t, std::uint64_t> best_rank;
-  *obstacle = "no other member votes";
-  for (const std::string& node : other_voters(state.electorate)) {
+  const std::string& region = state.electorate.region;
+  *obstacle = inside ? "no member is in the region " + region : "no other member votes";
+  for (const std::string& node : inside ? members_in(region) : other_voters(state.electorate)) {
     std::string flaw = unfit(now, node);
     const auto found = peers.find(node);
+    if (inside && flaw.empty() && found->second.grant->reluctant)
+      flaw = node + " has failed to lead, lacks users, or its disk fails";
     if (flaw.empty()) {
       // Whom most can reach; whose copies most can load; the most preferred; who is furthest.
       const std::tuple rank(-std::ssize(unreached_by(node)), -std::ssize(too_old_for(node)),

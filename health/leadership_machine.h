@@ -38,6 +38,7 @@
 #include "health/choice.h"
 #include "health/era.h"
 #include "health/leadership.h"
+#include "health/offset_trail.h"
 #include "health/round_trip.h"
 #include "health/split_history.h"
 #include "health/tunnel_tree.h"
@@ -274,8 +275,7 @@ struct Leadership::Machine {
     Instant try_at = kLongAgo;  // the next hand-over into the primary region
     unsigned attempts = 0;
     bool overruled = false;  // cluster.voter, as was last logged
-    // Of this leader's Redis over the last lease, the oldest first.
-    std::deque<std::pair<Instant, std::uint64_t>> offsets;
+    OffsetTrail offsets;     // of this leader's Redis
   } move;
 
   struct Reach {
@@ -575,8 +575,6 @@ struct Leadership::Machine {
   Objection objection_to_move(Instant now, const Wish& wish) const;
   Objection objection_to_reset() const;
   Objection move_standing(Instant now, const std::string& region) const;
-  // The voter of the primary region that is to take over; empty: none, and `obstacle` says why.
-  std::string successor_inside(Instant now, std::string* obstacle) const;
   // The offset of this leader's Redis that the last Grant of `node` is to be compared with.
   std::uint64_t offset_due_at(const std::string& node) const;
   void region_progress(Instant now);
@@ -599,8 +597,9 @@ struct Leadership::Machine {
   // Members whose Redis is too old to load a full copy of that node's.
   std::vector<std::string> too_old_for(const std::string& node) const;
   static std::string why_too_old(const std::vector<std::string>& older, const std::string& node);
-  // The fit voter that is furthest; empty: none, and `obstacle` says why.
-  std::string successor(Instant now, std::string* obstacle) const;
+  // The fit voter that is furthest; empty: none, and `obstacle` says why. `inside`: for a move, so
+  // only a willing one in the primary region.
+  std::string successor(Instant now, std::string* obstacle, bool inside = false) const;
   bool next_successor(Instant now);
   void on_drained(Instant now);
   void hand_over_progress(Instant now);

@@ -5,7 +5,6 @@
 //
 // Each vote is a change of its own, by the rule of membership.cpp. Witnesses keep to their setting.
 #include <algorithm>
-#include <tuple>
 #include <utility>
 
 #include "conf/limits.h"
@@ -87,12 +86,13 @@ bool Leadership::Machine::keeps_vote_for_now(std::string_view node) const {
 std::string Leadership::Machine::older_members() const {
   std::vector<std::string> older;
   for (const auto& [node, known] : peers) {
-    const bool counts = known.facts.alive && known.facts.member && !state.electorate.removes(node);
-    if (counts && !known.facts.knows_regions) older.push_back(node);
+    const bool counts =
+        state.electorate.has(node) || (known.facts.alive && !state.electorate.removes(node));
+    if (counts && known.facts.member && !known.facts.knows_regions) older.push_back(node);
   }
   if (older.empty()) return {};
   return listed(older) + (older.size() == 1 ? " runs" : " run") +
-         " an older azimuth: upgrade all members first";
+         " an older azimuth: upgrade and start all members first, or take out those that are gone";
 }
 
 Leadership::Machine::Objection Leadership::Machine::objection_to_move(Instant now,
@@ -115,10 +115,6 @@ Leadership::Machine::Objection Leadership::Machine::objection_to_move(Instant no
                         : "there are members in " + listed({regions.begin(), regions.end()})));
   }
   if (std::string older = older_members(); !older.empty()) return refused(std::move(older));
-  for (const auto& [node, known] : peers) {
-    if (present.has(node) && known.facts.member && !known.facts.knows_regions)
-      return refused(node + " last ran an older azimuth: upgrade and start it, or take it out");
-  }
   if (!present.has_room_for_region(region)) {
     return refused(
         "there is no room to record it: it takes a name of at most 63 bytes, or `azimuth member "
@@ -173,7 +169,7 @@ Leadership::Machine::Objection Leadership::Machine::move_standing(Instant now,
   }
   if (is_outside(settings.node)) {
     std::string obstacle;
-    const std::string next = successor_inside(now, &obstacle);
+    const std::string next = successor(now, &obstacle, true);
     return not_yet(next.empty() ? obstacle
                                 : "the switchover to " + next + " has not succeeded yet");
   }
@@ -187,28 +183,9 @@ Leadership::Machine::Objection Leadership::Machine::move_standing(Instant now,
   return {WishStanding::kDone, {}};
 }
 
-std::string Leadership::Machine::successor_inside(Instant now, std::string* obstacle) const {
-  std::vector<std::string> members = members_in(state.electorate.region);
-  *obstacle = "no member is in the region " + state.electorate.region;
-  std::erase_if(members, [&](const std::string& node) {
-    std::string flaw = unfit(now, node);
-    if (flaw.empty() && peers.at(node).grant.value_or(Grant{}).reluctant)
-      flaw = node + " has failed to lead, lacks users, or its disk fails";
-    if (!flaw.empty()) *obstacle = flaw;
-    return !flaw.empty();
-  });
-  const auto best = std::ranges::min_element(members, {}, [&](const std::string& node) {
-    return std::tuple(unreached_by(node).size(), too_old_for(node).size(), place_rank(node));
-  });
-  return best == members.end() ? std::string() : *best;
-}
-
 // What was written while the question and its answer crossed an ocean is no lag.
 std::uint64_t Leadership::Machine::offset_due_at(const std::string& node) const {
-  if (region_of(node) == settings.region) return redis.offset;
-  const Instant asked = peers.at(node).heard;
-  const auto later = std::ranges::find_if(move.offsets, [&](auto& at) { return at.first > asked; });
-  return later == move.offsets.begin() ? redis.offset : std::prev(later)->second;
+  return region_of(node) == settings.region ? redis.offset : move.offsets.at(peers.at(node).heard);
 }
 
 void Leadership::Machine::region_progress(Instant now) {
@@ -220,9 +197,8 @@ void Leadership::Machine::region_progress(Instant now) {
               " the primary region; azimuth region reset ends that");
   }
   if (!lead) return move.offsets.clear();
-  if (move.offsets.empty() || now >= move.offsets.back().first + times.again)
-    move.offsets.emplace_back(now, redis.offset);
-  while (move.offsets.front().first + times.lease + times.renew < now) move.offsets.pop_front();
+  if (const auto* last = move.offsets.last(); !last || now >= last->at + times.again)
+    move.offsets.add(now, redis.offset, times.lease + times.renew);
 
   if (!is_outside(settings.node) || wished) {
     move.attempts = 0;
@@ -232,7 +208,7 @@ void Leadership::Machine::region_progress(Instant now) {
   if (!is_free_to_move(now) || in_split() || now < move.try_at || is_pledged()) return;
   if (!committed() || !awaiting_votes().empty()) return;
   std::string obstacle;
-  const std::string next = successor_inside(now, &obstacle);
+  const std::string next = successor(now, &obstacle, true);
   if (next.empty()) return;
   move.try_at = now + Duration{times.patience.ms << move.attempts};
   move.attempts = std::min(move.attempts + 1, kMoveDoublingsMax);

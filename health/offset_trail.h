@@ -1,0 +1,40 @@
+// A primary's offsets of the last seconds. A replica's answer is compared with the offset at the
+// time of the question, so the way there and back is no lag. Pure.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <deque>
+
+#include "conf/instant.h"
+
+namespace azimuth {
+
+class OffsetTrail {
+ public:
+  struct Sample {
+    Instant at{};
+    std::uint64_t offset = 0;
+  };
+
+  // `now` never goes back. Forgets the samples that are older than `kept`, but for the last two.
+  void add(Instant now, std::uint64_t offset, Duration kept) {
+    samples_.push_back({now, offset});
+    while (samples_.size() > 2 && samples_.front().at + kept < now) samples_.pop_front();
+  }
+  void clear() { samples_.clear(); }
+  // Null without a sample.
+  const Sample* last() const { return samples_.empty() ? nullptr : &samples_.back(); }
+  // The last offset up to `when`, or else the oldest one; 0 without a sample.
+  std::uint64_t at(Instant when) const {
+    const auto later = std::find_if(samples_.begin(), samples_.end(),
+                                    [&](const Sample& each) { return each.at > when; });
+    if (later != samples_.begin()) return std::prev(later)->offset;
+    return samples_.empty() ? 0 : later->offset;
+  }
+
+ private:
+  std::deque<Sample> samples_;  // the oldest first
+};
+
+}  // namespace azimuth
