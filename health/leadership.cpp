@@ -475,11 +475,12 @@ void Leadership::on_drained(Instant now) {
 }
 
 void Leadership::on_followed(Instant now, std::uint64_t epoch) {
-  if (epoch <= machine_->followed || machine_->is_beyond_era(epoch)) return;
+  const bool asks_for_era = epoch == era_end(epoch);
+  if (epoch <= machine_->followed || (machine_->is_beyond_era(epoch) && !asks_for_era)) return;
   // Two sides that one sidecar hears would outbid each other for ever.
   if (machine_->in_split() && is_split_epoch(epoch)) return machine_->see(epoch);
   machine_->followed = epoch;
-  machine_->see(epoch);
+  if (!asks_for_era) machine_->see(epoch);
   machine_->settle(now);
 }
 

@@ -543,6 +543,8 @@ struct Leadership::Machine {
   Objection objection_to_loss(Instant now, const NodeSet& lost) const;
   // Fills `next`, and `outlook` for the operator.
   Objection choose_survivors(Instant now, Electorate& next, std::string& outlook) const;
+  std::uint64_t draw_era(std::uint64_t after) const;  // later than the epoch `after`
+  void outrun_sidecars(Instant now);
   void enter_era(Instant now, const Electorate& electorate);
   // Enters the era that `message` tells of, if that is a later one. False: it is to be dropped.
   bool meets_era(Instant now, std::string_view from, const GroupMessage& message);

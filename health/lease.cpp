@@ -81,9 +81,11 @@ void Leadership::Machine::lead_progress(Instant now) {
     if (lead->refused_since != kNever && !hand_over &&
         now >= lead->refused_since + times.fence_wait && now >= may_re_elect_at())
       return re_elect(now, "a voter has promised a later epoch");
-    // (Clients' nodes never go back to an older one.)
-    if (followed > lead->epoch && lead->ready && !hand_over && now >= may_re_elect_at())
-      return re_elect(now, "sidecars have followed a later epoch, of a group before this one");
+    // A new era overrules any other electorate, so it must carry one that a majority has.
+    const bool may_outrun = followed != era_end(followed) || (committed() && !in_split());
+    if (followed > lead->epoch && may_outrun && lead->ready && !hand_over &&
+        now >= may_re_elect_at())
+      return outrun_sidecars(now);
   }
   tree_progress(now);
   send_rounds(now);

@@ -177,9 +177,7 @@ Leadership::Machine::Objection Leadership::Machine::choose_survivors(Instant now
   const auto reply_of = [&](const std::string& node) -> const ProbeReply& {
     return survey.answers.at(node).reply;
   };
-  std::vector<std::string> members, unseen, everybody{settings.node};
-  for (const auto& [node, known] : peers) everybody.push_back(node);
-  std::ranges::sort(everybody);
+  std::vector<std::string> members, unseen;
   ProbeReply last;
   for (const auto& [node, said] : survey.answers) {
     ProbeReply reply = said.reply;
@@ -223,10 +221,7 @@ Leadership::Machine::Objection Leadership::Machine::choose_survivors(Instant now
     if (fit && next.voters.size() < kVotersMax) next.voters.push_back(node);
   }
   std::ranges::sort(next.voters);
-  // Differs between the nodes of one group; by the digest, also where they know of different ones.
-  const auto place = std::ranges::find(everybody, settings.node) - everybody.begin();
-  const std::uint64_t number = digest(everybody) % kEraSides + static_cast<std::uint64_t>(place);
-  next.epoch = next.version = next_era(state.promised, number % kEraSides);
+  next.epoch = next.version = draw_era(state.promised);
 
   outlook = what_is_missing(best, reply_of(best), last);
   std::erase(unseen, best);
@@ -236,6 +231,27 @@ Leadership::Machine::Objection Leadership::Machine::choose_survivors(Instant now
 }
 
 // --- eras ----------------------------------------------------------------------------------------
+
+// Differs between the nodes of one group; by the digest, also where they know of different ones.
+std::uint64_t Leadership::Machine::draw_era(std::uint64_t after) const {
+  std::vector<std::string> everybody{settings.node};
+  for (const auto& [node, known] : peers) everybody.push_back(node);
+  std::ranges::sort(everybody);
+  const auto place = std::ranges::find(everybody, settings.node) - everybody.begin();
+  return next_era(after, digest(everybody) + static_cast<std::uint64_t>(place));
+}
+
+// Sidecars never go back to an earlier epoch, and may have followed a group before this one. To
+// pass an era of that group, the same voters begin a new one.
+void Leadership::Machine::outrun_sidecars(Instant now) {
+  const std::string_view reason =
+      "sidecars have followed a later epoch, of a group before this one";
+  if (followed != era_end(followed)) return re_elect(now, reason);
+  Electorate same = state.electorate;
+  same.epoch = same.version = draw_era(followed);
+  end_lead(now, reason);
+  enter_era(now, same);
+}
 
 // Nothing of an earlier era is taken from here on. A grant still runs out first, so two eras with
 // the same voters follow each other like any two epochs.

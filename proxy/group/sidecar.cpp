@@ -1,5 +1,6 @@
 #include "proxy/group/sidecar.h"
 
+#include "health/era.h"
 #include "proxy/base/log.h"
 #include "proxy/group/topology_of.h"
 
@@ -20,8 +21,10 @@ void Sidecar::choose_group(GroupView& view, NodeRecord& record) {
     record.founding = anew;
     voters_.clear();
     // Sessions must not mistake an epoch of the new group for one of the old. The new leader sees
-    // this epoch in gossip and moves on to a later one.
-    first_epoch_ = record.epoch = ++view.epoch;
+    // this epoch in gossip and moves on to a later one. It would ignore any of a later era but
+    // the last, as voters that were given up must.
+    view.epoch = era_of(view.epoch) == 0 ? view.epoch + 1 : era_end(view.epoch);
+    first_epoch_ = record.epoch = view.epoch;
   }
 }
 

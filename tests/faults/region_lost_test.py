@@ -1,7 +1,9 @@
 """`azimuth region lost`: the readers go on without the primary region, which then returns with writes of its own."""
-# load: 11 s, 40 % of a core
+# load: 18 s, 40 % of a core
+import signal
 import subprocess
 
+from power_cut_test import lose
 from splits import wait_settled
 
 import regions
@@ -78,6 +80,28 @@ def the_readers_go_on_and_the_old_region_gives_way_and_is_merged(stage: Stage) -
                        [b"1", b"2", b"3", b"4", b"5"], 60, "the writes of both sides")
         cluster.wait_same_data()
         assert [node.status()["cluster"]["voters"] for node in cluster.members()] == [["us1", "us2"]] * 5
+
+
+@only_azimuth
+def a_sidecar_finds_the_cluster_that_is_founded_anew_after_a_loss(stage: Stage) -> None:
+    with Regions(stage, voters=["eu1"], readers=["us1"], sidecars=["us1s"]) as cluster:
+        member, sidecar = cluster["us1"], cluster["us1s"]
+        cluster["eu1"].kill()
+        wait_until(lambda: lost(stage, cluster, "us1", "eu", "--yes") and member.status()["cluster"]["voters"] == ["us1"],
+                   60, "the voters are replaced")
+        cluster.write(sidecar, "key", "old", seconds=60)
+        # A sidecar that is heard before the first election would lend that its epoch.
+        sidecar.process.send_signal(signal.SIGSTOP)
+        member.kill(redis=True)
+        lose(member)
+        member.redis.restart()
+        member.voter, member.bootstrap = True, 1
+        member.start()
+        cluster.write(member, "key", "new", seconds=60)
+        sidecar.process.send_signal(signal.SIGCONT)
+        cluster.write(sidecar, "other", "1", seconds=60)
+        with member.client(timeout=40) as client:
+            assert client.cmd("MGET", "key", "other") == [b"new", b"1"]
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 #include "health/leadership.h"
 
+#include "health/era.h"
 #include "leadership_world.h"
 #include "tests/catch.h"
 
@@ -649,6 +650,43 @@ TEST_CASE("I1: a group goes on above the epochs that sidecars have followed") {
   world.node("a1").machine->on_followed(Instant{world.now()}, followed);
   REQUIRE(world.run_until([&] { return world.epoch() > followed; }));
   REQUIRE(world.run_until_settled());
+}
+
+TEST_CASE("I1: a group goes on above a sidecar's era only if the sidecar has left that era") {
+  World world;
+  three(world);
+  REQUIRE(world.write("x"));
+  const std::uint64_t before = world.epoch(), followed = next_era(0, 5000) + 3;
+  world.node("a1").machine->on_followed(Instant{world.now()}, followed);
+  world.run(5000);
+  CHECK(world.epoch() == before);
+  world.node("a1").machine->on_followed(Instant{world.now()}, era_end(followed));
+  REQUIRE(world.run_until([&] { return world.epoch() > era_end(followed); }));
+  REQUIRE(world.run_until_settled());
+  const std::uint64_t after = world.epoch();
+  world.run(5000);
+  CHECK(world.epoch() == after);
+  for (const char* id : {"a1", "b2", "c3"}) {
+    CHECK(world.machine(id).view().electorate.voters == Words{"a1", "b2", "c3"});
+    CHECK(world.node(id).redis.words == Words{"x"});
+  }
+}
+
+TEST_CASE("I1: two sides hardly ever draw the same era, and epochs stay exact as doubles") {
+  std::set<std::uint64_t> eras;
+  for (std::uint64_t draw = 0; draw < 200'000; ++draw) eras.insert(next_era(7, draw));
+  CHECK(eras.size() == 200'000);
+  std::uint64_t epoch = 7;
+  for (int loss = 0; loss < 20; ++loss) {
+    // The highest of all draws: the one in front of the first that begins again.
+    std::uint64_t draw = 0;
+    while (next_era(epoch, draw + 1) > next_era(epoch, draw)) ++draw;
+    const std::uint64_t era = next_era(epoch, draw);
+    CHECK(next_era(epoch, 0) > era_end(epoch));
+    CHECK(era_of(era_end(era)) == era);
+    epoch = era + 1;
+  }
+  CHECK(era_end(epoch) < kExactEpochs);
 }
 
 TEST_CASE("bootstrap_expect counts members, and says so where there is a witness") {
