@@ -15,6 +15,8 @@ constexpr Duration kTellWaitingEvery = milliseconds(500);
 // A copy that moves by less than so much, over so long, holds up no other any more.
 constexpr Duration kPatience = seconds(60);
 constexpr std::uint64_t kUsefulBytesPerMs = 64;
+// A reader's copy that is over by then is not wasted.
+constexpr Duration kVoterWaits = seconds(3);
 // That a copy is over its last byte says.
 constexpr double kShareMost = 0.99;
 
@@ -131,7 +133,9 @@ void CopyQueue::on_over(Instant now, CopyId id, bool whole) {
           static_cast<double>(copy->progress.bytes()) / static_cast<double>(dataset_bytes_);
     }
     emit(now, whole ? SyncEvent::Kind::kDone : SyncEvent::Kind::kBroken, *copy,
-         whole ? explain(copy->choice) : "the connection ended");
+         whole         ? explain(copy->choice)
+         : copy->ended ? "a voter is copied first"
+                       : "the connection ended");
   }
   std::erase_if(copies_, [&](const Copy& each) { return each.id == id; });
   serve(now);
@@ -161,14 +165,39 @@ void CopyQueue::on_too_old(Instant now, std::set<std::string> nodes) {
   serve(now);
 }
 
+CopyQueue::Copy* CopyQueue::next_in_turn() {
+  Copy* reader = nullptr;
+  for (Copy& each : copies_) {
+    if (each.state != CopyState::kWaits) continue;
+    if (elsewhere_.contains(each.node) || too_old_.contains(each.node)) continue;
+    if (!readers_.contains(each.node)) return &each;
+    if (reader == nullptr) reader = &each;
+  }
+  return reader;
+}
+
+// REDIS: it forks for one copy at a time, and one without a disk lasts as long as its line takes.
+// So a voter gains nothing by being let through beside a reader, not even a `slow` one.
+void CopyQueue::make_way(Instant now, const Copy& next) {
+  if (readers_.contains(next.node) || next.progress.since(now) < kVoterWaits) return;
+  for (Copy& each : copies_) {
+    const bool in_the_way = each.state != CopyState::kWaits && readers_.contains(each.node);
+    if (in_the_way && !std::exchange(each.ended, true))
+      out_.sends.push_back({each.id, {}, false, true});
+  }
+}
+
 // The next one, when none goes on that is worth waiting for.
 void CopyQueue::serve(Instant now) {
-  if (awaited() != nullptr) return;
-  const auto next = std::find_if(copies_.begin(), copies_.end(), [&](const Copy& each) {
-    return each.state == CopyState::kWaits && !elsewhere_.contains(each.node) &&
-           !too_old_.contains(each.node);
-  });
-  if (next == copies_.end()) return;
+  Copy* const next = next_in_turn();
+  if (next == nullptr) return;
+  make_way(now, *next);
+  const bool votes = !readers_.contains(next->node);
+  const auto holds_up = [&](const Copy& each) {
+    return each.state != CopyState::kWaits &&
+           (!each.slow || (votes && readers_.contains(each.node)));
+  };
+  if (std::any_of(copies_.begin(), copies_.end(), holds_up)) return;
   next->state = CopyState::kPrepared;
   next->told = next->looked = now;
   SyncNote note;

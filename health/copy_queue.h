@@ -5,9 +5,10 @@
 // Invariants: at most one copy goes on that was let through, those apart that have hardly moved for
 // a minute: one that trickles holds up nobody for longer, and is told of; a copy that Redis
 // began although a partial sync was expected counts, and the next one waits for it, too. Whoever
-// waits is let through in the order in which they asked, and hears from the queue with each tick,
-// so that no Redis gives up. Who is to have its copy of another one is let through only when that
-// has come to nothing; whose Redis is too old to load a copy of this one, only when it is upgraded.
+// waits is let through in the order in which they asked, voters first, and hears from the queue
+// with each tick, so that no Redis gives up. Who is to have its copy of another one is let through
+// only when that has come to nothing; whose Redis is too old to load a copy of this one, only when
+// it is upgraded. A reader's copy is ended once a voter has waited a few seconds for it (I14).
 // Pure; owned by the control thread.
 #pragma once
 
@@ -15,6 +16,7 @@
 #include <cstdint>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "conf/instant.h"
@@ -48,7 +50,8 @@ class CopyQueue {
     struct Send {
       CopyId to;
       SyncNote note;
-      bool go = false;  // let it through
+      bool go = false;   // let it through
+      bool end = false;  // close its connection instead; `note` says nothing
     };
     std::vector<Send> sends;
     std::vector<SyncEvent> events;
@@ -57,6 +60,8 @@ class CopyQueue {
     std::uint64_t waited = 0;
   };
 
+  // The members that have no vote and want none. All others count as voters.
+  void set_readers(std::set<std::string> nodes) { readers_ = std::move(nodes); }
   // A replica needs a full copy.
   void on_want(Instant now, CopyId id, const std::string& node, const SyncChoice& choice);
   // A partial sync has begun.
@@ -91,6 +96,7 @@ class CopyQueue {
     Instant told{};
     Instant looked{};  // at how far it is, whether it moves
     std::uint64_t looked_bytes = 0;
+    bool ended = false;      // for a voter's sake
     bool slow = false;       // and not waited for
     double share = 0;        // that Redis told of last
     double whole_bytes = 0;  // by that, when it last moved; 0: it has not
@@ -99,13 +105,15 @@ class CopyQueue {
   Copy& add(Instant now, CopyId id, const std::string& node, const SyncChoice& choice);
   const Copy* awaited() const;
   std::string why_waits(const Copy& copy) const;
+  Copy* next_in_turn();
   void serve(Instant now);
+  void make_way(Instant now, const Copy& next);
   void look_at(Instant now, Copy& copy);
   void tell_waiting(Instant now, Copy& copy);
   void emit(Instant now, SyncEvent::Kind kind, const Copy& copy, std::string reason);
 
   std::vector<Copy> copies_;  // in the order in which they came
-  std::set<std::string> elsewhere_, too_old_;
+  std::set<std::string> elsewhere_, too_old_, readers_;
   std::uint64_t dataset_bytes_ = 0;
   double copied_per_byte_ = 1;  // of the data set in memory, by the last copy
   Outbox out_;

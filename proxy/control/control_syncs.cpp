@@ -8,17 +8,21 @@
 namespace azimuth {
 
 void Control::make_syncs() {
-  syncs_ = std::make_unique<Syncs>([this](const CopyId& to, const SyncNote& note, bool go) {
+  syncs_ = std::make_unique<Syncs>([this](const CopyQueue::Outbox::Send& order) {
+    const CopyId& to = order.to;
     if (to.worker >= process_.workers.size() || pulses_.ended(to.worker)) return;
-    process_.workers[to.worker]->post([relay = to.relay, note, go](Worker& worker) {
-      if (worker.peers().relays() == nullptr) return;
-      worker.peers().relays()->tell(relay, note);
-      if (go) worker.peers().relays()->let_copy(relay);
+    process_.workers[to.worker]->post([order](Worker& worker) {
+      Relays* const relays = worker.peers().relays();
+      if (relays == nullptr) return;
+      if (order.end) return relays->end_copy(order.to.relay);
+      relays->tell(order.to.relay, order.note);
+      if (order.go) relays->let_copy(order.to.relay);
     });
   });
   process_.on_copy = [this](unsigned worker, CopyNews news) {
     post([this, worker, news = std::move(news)] {
       if (news.kind == CopyNews::Kind::kWant) group_->on_copy_wanted(news.node);
+      syncs_->set_readers(group_->readers());
       syncs_->on_copy(clock_now(), worker, news);
       refresh_board();
     });

@@ -105,6 +105,8 @@ class Group {
   void set_waits(bool waits);
   // The Redis of `node` asks this one for a full copy. `on_elsewhere` may redirect it.
   void on_copy_wanted(const std::string& node);
+  // The other members that have no vote and want none.
+  std::set<std::string> readers() const;
   // Asks the voters to report their offsets at once, because `quorum` writes are waiting here.
   void await_copies();
   // Call during a hand-over (the topology says `holding`) once no worker has a write in flight.

@@ -50,6 +50,15 @@ void Group::on_copy_wanted(const std::string& node) {
   turns_.run();
 }
 
+std::set<std::string> Group::readers() const {
+  std::set<std::string> nodes;
+  for (const NodeRecord* each : gossip_.nodes()) {
+    if (each->member && !each->wants_vote && !published_.electorate.has(each->id))
+      nodes.insert(each->id);
+  }
+  return nodes;
+}
+
 std::string Group::announced() const {
   return membership_.clients.host + " " + std::to_string(membership_.clients.port);
 }

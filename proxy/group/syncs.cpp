@@ -160,7 +160,7 @@ std::optional<Finding> Syncs::login_refusal(Instant now) const {
 
 void Syncs::carry_out() {
   const CopyQueue::Outbox out = copies_.take_outbox();
-  for (const CopyQueue::Outbox::Send& each : out.sends) send_(each.to, each.note, each.go);
+  for (const CopyQueue::Outbox::Send& each : out.sends) send_(each);
   for (const SyncEvent& event : out.events) tell("feed", event);
   for (const SyncEvent& event : catch_up_.take_events()) tell("sync", event);
 }

@@ -23,10 +23,11 @@ namespace azimuth {
 
 class Syncs {
  public:
-  // To that relay: a note for the other side; `go`: what it holds back may pass.
-  using Send = std::function<void(const CopyId& to, const SyncNote& note, bool go)>;
+  // Takes an order to its relay.
+  using Send = std::function<void(const CopyQueue::Outbox::Send& order)>;
   explicit Syncs(Send send) : send_(std::move(send)) {}
 
+  void set_readers(std::set<std::string> nodes) { copies_.set_readers(std::move(nodes)); }
   void on_copy(Instant now, unsigned worker, const CopyNews& news);
   // These are not copied to from here, but by a nearer one.
   void on_elsewhere(Instant now, std::set<std::string> nodes);

@@ -303,6 +303,10 @@ void Relays::let_copy(std::uint64_t relay) {
   if (Relay* waiting = find(relay)) waiting->let_copy();
 }
 
+void Relays::end_copy(std::uint64_t relay) {
+  if (Relay* copying = find(relay)) copying->finish(StreamEnd::kDone);
+}
+
 void Relays::tell(std::uint64_t relay, const SyncNote& note) {
   if (Relay* told = find(relay)) told->tell(note);
 }

@@ -87,6 +87,7 @@ class Relays final : public StreamHost {
     hooks_.on_copy = std::move(on_copy);
   }
   void let_copy(std::uint64_t relay);
+  void end_copy(std::uint64_t relay);
   // To the other side of that tunnel; one that waits also hears an empty line, so that its Redis
   // does not give up.
   void tell(std::uint64_t relay, const SyncNote& note);

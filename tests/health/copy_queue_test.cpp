@@ -214,4 +214,43 @@ TEST_CASE("where Redis does not say how far a copy is, it is estimated by the da
   CHECK(*progress().percent() == 50);
 }
 
+TEST_CASE("I14: a voter goes in front of readers, and a reader's long copy is ended for it") {
+  const Instant start{1000};
+  // After two minutes a copy that stands still is `slow`, and Redis is busy with it all the same.
+  const Instant asked = start + seconds(GENERATE(1, 120));
+  CopyQueue queue;
+  const CopyId copying{0, 1}, waiting{0, 2}, voter{1, 1}, other_voter{1, 2};
+  const auto orders = [&] {
+    auto sends = queue.take_outbox().sends;
+    std::erase_if(sends, [](const auto& each) { return !each.go && !each.end; });
+    return sends;
+  };
+  queue.set_readers({"ap1", "us1"});
+  queue.on_want(start, copying, "ap1", first_copy());
+  queue.on_full(start, copying, "ap1", first_copy());
+  queue.on_tick(asked);
+  queue.take_outbox();
+  queue.on_want(asked, voter, "eu2", first_copy());
+  queue.on_want(asked, waiting, "us1", first_copy());
+  queue.on_want(asked, other_voter, "eu3", first_copy());
+  queue.on_tick(asked + seconds(2));
+  CHECK(orders().empty());
+
+  queue.on_tick(asked + seconds(3));
+  queue.on_tick(asked + seconds(4));
+  auto sends = orders();
+  CHECK((sends.size() == 1 && sends[0].end && sends[0].to == copying));
+  queue.on_over(asked + seconds(4), copying, false);
+  sends = orders();
+  CHECK((sends.size() == 1 && sends[0].go && sends[0].to == voter));
+  queue.on_tick(asked + seconds(30));
+  CHECK(orders().empty());
+  queue.on_over(asked + seconds(30), voter, true);
+  sends = orders();
+  CHECK((sends.size() == 1 && sends[0].go && sends[0].to == other_voter));
+  queue.on_over(asked + seconds(31), other_voter, true);
+  sends = orders();
+  CHECK((sends.size() == 1 && sends[0].go && sends[0].to == waiting));
+}
+
 }  // namespace azimuth::copy_queue_test
