@@ -17,6 +17,7 @@ void add_new_node_options(Command& command, setup::Options& options) {
                options.redis.password_file);
   command.text("--name", "NAME", "This node's name; without it, the host's", options.name);
   command.text("--zone", "NAME", "This node's zone", options.zone);
+  command.text("--region", "NAME", "This node's region", options.region);
   command.text("--advertise", "HOST", "Where other machines reach this one", options.advertise);
   command.number("--base-port", "PORT", "For clients (6380); +1000 nodes, +3000 admin",
                  options.base_port, 1, 65535 - 3000);
@@ -57,6 +58,7 @@ void add_setup_commands(Commands& commands) {
   join.examples = {"join TOKEN", "join < FILE  # keeps the token out of the shell's history"};
   auto& next = join.keep<setup::Options>();
   join.text("", "TOKEN", "Without it: AZIMUTH_TOKEN, or standard input", next.token).secret();
+  join.flag("--reader", "A member without a vote, as in a further region", next.reader);
   add_new_node_options(join, next);
   join.action = new_node_action(join, next, setup::run_join);
 

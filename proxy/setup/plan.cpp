@@ -27,6 +27,7 @@ std::string settings_text(const Plan& plan) {
   table("[node]");
   put("id", plan.id);
   put("zone", plan.zone);
+  put("region", plan.region);
   put("data_dir", plan.paths.data_dir);
   table("[redis]");
   if (plan.redis.address) {
@@ -64,6 +65,7 @@ std::string settings_text(const Plan& plan) {
   table("[cluster]");
   put("name", plan.cluster);
   put("key_file", plan.paths.key());
+  if (plan.reader) raw("voter", "false", "a reader");
   if (plan.founds) {
     raw("bootstrap_expect", "1", "this node founds the cluster; make it 0 afterwards");
     return text;

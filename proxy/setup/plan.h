@@ -31,13 +31,14 @@ struct RedisChoice {
 
 struct Plan {
   Paths paths;
-  std::string id, zone;
+  std::string id, zone, region;
   RedisChoice redis;
   Endpoint clients, peer, advertise, admin;
   std::string cluster;
   SecretKey key;
   std::vector<Endpoint> seeds;  // none at the first node
   bool founds = false;          // the cluster does not exist yet
+  bool reader = false;          // it wants no vote
   std::optional<Url> source;    // that the new cluster copies from
   std::string shared;           // as in Token
   SentinelPort sentinel;

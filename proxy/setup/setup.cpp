@@ -48,6 +48,8 @@ Plan plan_for(const Options& options, const Home& home, const std::string& host)
   const std::string usual_id = standalone({}, {}, 1, machine.substr(0, machine.find('.'))).node.id;
   plan.id = options.name.empty() ? usual_id.substr(usual_id.find('-') + 1) : options.name;
   plan.zone = options.zone;
+  plan.region = options.region;
+  plan.reader = options.reader;
   const auto port = [&](int above) {
     return static_cast<std::uint16_t>(options.base_port + above);
   };
@@ -102,11 +104,15 @@ Settings complete(Plan& plan) {
 
 // --- the node ------------------------------------------------------------------------------------
 
-bool is_member(const Json& status, const std::string& id) {
+bool is_member(const Json& status, const Plan& plan) {
+  const std::string& id = plan.id;
+  // A primary region that an operator has named overrules cluster.voter.
+  const Json& region = member(member(status, "cluster"), "primary_region");
+  const bool is_to_vote = region.is_string() ? region == plan.region : !plan.reader;
   const Json& voters = member(member(status, "cluster"), "voters");
   const bool votes = std::find(voters.begin(), voters.end(), id) != voters.end();
   const Json& members = member(status, "members");
-  return is_true(status, "ready") && (votes || voters.size() >= kVotersMax) &&
+  return is_true(status, "ready") && (votes || !is_to_vote || voters.size() >= kVotersMax) &&
          std::any_of(members.begin(), members.end(), [&](const Json& each) {
            return text_of(each, "id") == id && is_true(each, "ready");
          });
@@ -144,7 +150,7 @@ Result<Json> await_member(const Plan& plan, Launch& node) {
     if (!reply.ok()) continue;
     const Json status = Json::parse(reply->body, nullptr, false);
     const Json& source = member(member(status, "cluster"), "source");
-    if (is_member(status, plan.id) || text_of(source, "stage") == "following") return status;
+    if (is_member(status, plan) || text_of(source, "stage") == "following") return status;
     why = text_of(status, member(status, "why").is_string() ? "why" : "not_ready_reason");
     gives_up =
         is_true(source, "fails") ? earlier_of(gives_up, clock_now() + kSourcePatience) : kNever;

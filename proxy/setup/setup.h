@@ -15,7 +15,7 @@ namespace azimuth::setup {
 // An empty text means: find it out.
 struct Options {
   std::string folder;  // --dir
-  std::string name, zone, advertise;
+  std::string name, zone, region, advertise;
   std::uint16_t base_port =
       6380;  // of clients; nodes meet 1,000 above, the admin port is 3,000 above
   RedisOptions redis;
@@ -24,6 +24,7 @@ struct Options {
   std::string sentinel;          // init: "NAME" or "NAME:PORT"
   std::string from;              // init: a source's address or URL
   std::string token;             // join; empty or "-": AZIMUTH_TOKEN or standard input
+  bool reader = false;           // join
   std::string config_file;       // token
 };
 
