@@ -182,9 +182,15 @@ void Leadership::Machine::hand_over_progress(Instant now) {
   const bool standing = redis.done == OrderKind::kStand && redis.done_epoch == lead->epoch;
   if (plan.stage == HandOver::Stage::kStanding && standing) plan.target = redis.offset;
   const bool needs_nothing = plan.restores && (standing || !redis.master);
+  // A second round trip is needed only if the offset has grown since the first.
+  const bool fresh =
+      plan.stage == HandOver::Stage::kDemoting || successor.heard >= plan.stage_since;
+  // A ping of Redis's own may have gone out in between.
+  if (plan.stage == HandOver::Stage::kDemoting && !redis.master)
+    plan.target = std::max(plan.target, redis.offset);
   const bool caught_up = defective(Defect::kHandOverWithoutTarget) || needs_nothing ||
-                         (successor.grant && successor.heard >= plan.stage_since &&
-                          successor.grant->in_sync && successor.grant->offset >= plan.target);
+                         (successor.grant && fresh && successor.grant->in_sync &&
+                          successor.grant->offset >= plan.target);
   if (plan.stage == HandOver::Stage::kStanding) {
     if (caught_up) {
       plan.stage = HandOver::Stage::kDemoting;
@@ -195,8 +201,6 @@ void Leadership::Machine::hand_over_progress(Instant now) {
     }
     return;
   }
-  // A ping of Redis's own may have gone out in between.
-  if (!redis.master) plan.target = std::max(plan.target, redis.offset);
   if ((!redis.master && caught_up) || gone || now >= plan.stage_since + times.lease) {
     Ballot asked;
     if (plan.named || redis.disk_trouble.empty()) asked.preferred = plan.to;

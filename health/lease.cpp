@@ -198,11 +198,14 @@ void Leadership::Machine::send_rounds(Instant now) {
     receivers.erase(settings.node);
     for (const std::string& node : receivers) send_renew(now, node);
   } else if (now >= lead->next_again) {
-    // Renewed by this round already: the rest may wait for the next one.
+    // Renewed by this round already: the rest may wait for the next one. But after a change the
+    // lease may rest on far voters, so it is to begin with their freshest grants.
     lead->next_again = kNever;
-    if (lead->lease_until >= lead->round + times.lease) return;
+    if (lead->lease_until >= lead->round + times.lease && !change) return;
     lead->next_again = now + times.again;
-    for (const std::string& voter : other_voters(state.electorate)) {
+    std::vector<std::string> asked = other_voters(state.electorate);
+    if (change && !state.electorate.has(change->node)) asked.push_back(change->node);
+    for (const std::string& voter : asked) {
       const Peer* known = peer(voter);
       if (known && known->granted < lead->round) send_renew(now, voter);
     }

@@ -205,6 +205,8 @@ void Leadership::Machine::region_progress(Instant now) {
     move.try_at = kLongAgo;
     return;
   }
+  // A lapse of the lease cuts the tunnels, and a far voter's Grants tell of that only later.
+  if (!lead->ready) move.try_at = later_of(move.try_at, now + times.lease);
   if (!is_free_to_move(now) || in_split() || now < move.try_at || is_pledged()) return;
   if (!committed() || !awaiting_votes().empty()) return;
   std::string obstacle;

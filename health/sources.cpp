@@ -40,7 +40,8 @@ TreeSight Leadership::Machine::tree_sight(Instant now) const {
     each.region = known.facts.region;
     each.votes = std::find(count.begin(), count.end(), node) != count.end();
     each.alive = known.facts.alive;
-    if (known.grant && now - known.heard < times.lease) {
+    // `heard` is when it was asked.
+    if (known.grant && now - known.heard < times.lease + known.round_trip.smoothed()) {
       const Grant& grant = *known.grant;
       each.heard = true;
       each.able = grant.knows_sources;

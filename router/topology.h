@@ -34,7 +34,7 @@ struct Member {
   Endpoint redis;  // of this very node alone; in a followed group, of each member
   // "host:port" where its links are accepted; in a followed group, what `redis` resolves to.
   std::string peer = {};
-  bool alive = true;      // no suspicion against it
+  bool alive = true;                           // no suspicion against it
   Readiness readiness = Readiness::kNotReady;  // as a replica; the primary needs none
   // Its Redis, as a replica, follows this epoch's primary through this port of its node's; 0: not.
   std::uint16_t replica_port = 0;
@@ -44,6 +44,7 @@ struct Member {
   bool answers_alike = true;
   // The leader has found its users to be the primary's, so it may judge logins.
   bool users_alike = false;
+  bool votes = false;  // or is about to: it may be the next primary
 
   friend bool operator==(const Member&, const Member&) = default;
 };
@@ -53,8 +54,8 @@ struct Topology {
   std::vector<Member> members;
   int primary = -1;  // -1: vacant, writes are held
   int local = -1;    // the member of this very node; -1: a sidecar
-  // While this node leads: copies beside its own that every election must find one of. What judges a
-  // `quorum` write is looked up later than this is posted (proxy/base/quorum_count.h).
+  // While this node leads: copies beside its own that every election must find one of. What judges
+  // a `quorum` write is looked up later than this is posted (proxy/base/quorum_count.h).
   unsigned quorum_replicas = 0;
   // Of the history that goes on, as far as it is known: the last one is `epoch`'s. Empty: not
   // known.
@@ -62,7 +63,7 @@ struct Topology {
   std::shared_ptr<const MergedTails> merged = {};  // null: none
   // Taken out of the group by an operator: their Redises get nothing from this node's.
   std::vector<std::string> removed = {};
-  std::string why;       // there is no primary, for people; empty: not known
+  std::string why;  // there is no primary, for people; empty: not known
   // A sidecar still takes the primary for alive, but no member of its region hears from it.
   bool region_cut_off = false;
   bool holding = false;  // this node leads and is about to step down: nothing new is begun here

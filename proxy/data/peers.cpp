@@ -1,6 +1,7 @@
 #include "proxy/data/peers.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "proxy/data/worker.h"
 #include "proxy/peer/proof_note.h"
@@ -80,6 +81,7 @@ void Peers::set_keys(const KeysInForce& keys) {
 
 void Peers::set_topology(const Topology& topology, const Target& before, const Target& now) {
   if (!relays_) return;
+  if (topology.holding) prepare_for_successor();
   relays_->set_redis(worker_.backend().redis_address());
   relays_->set_tls(worker_.process().tls.target(worker_.backend().redis_endpoint()));
   if (worker_.backend().dials_source()) {
@@ -99,6 +101,14 @@ void Peers::set_topology(const Topology& topology, const Target& before, const T
                             : Readiness::kNotReady;
   relays_->set_reads_epoch(own != Readiness::kNotReady ? topology.epoch : 0,
                            own == Readiness::kDetached, topology.vacant());
+}
+
+void Peers::prepare_for_successor() {
+  if (!links_ || std::exchange(prepared_ms_, worker_.now_ms()) == worker_.now_ms()) return;
+  for (const Member& each : worker_.backend().topology().members) {
+    if (each.votes && each.alive && each.region != worker_.settings().node.region)
+      links_->prepare(peer_address(each));
+  }
 }
 
 void Peers::on_tick() {

@@ -43,6 +43,9 @@ class Peers {
   // Tells the relays what they may let through. `before` and `now` say where the primary was and
   // is.
   void set_topology(const Topology& topology, const Target& before, const Target& now);
+  // The primary hands over: begins the links to voters in other regions, which take several long
+  // round trips to make.
+  void prepare_for_successor();
   void on_tick();
   void close();
 
@@ -55,6 +58,7 @@ class Peers {
   std::optional<Links> links_;
   std::unique_ptr<TunnelListener> tunnel_;
   CommandPipes command_pipes_;
+  uint64_t prepared_ms_ = 0;
 };
 
 }  // namespace azimuth

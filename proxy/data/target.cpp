@@ -15,10 +15,15 @@ Target target_of(const Topology& topology) {
   target.kind = topology.followed || local ? TargetKind::kNear : TargetKind::kFar;
   target.node = primary.id;
   target.peer = primary.peer;
-  if (const auto endpoint = parse_endpoint(primary.peer); endpoint.ok()) {
-    if (const auto address = numeric_address(*endpoint)) target.address = *address;
-  }
+  target.address = peer_address(primary);
   return target;
+}
+
+SocketAddress peer_address(const Member& member) {
+  if (const auto endpoint = parse_endpoint(member.peer); endpoint.ok()) {
+    if (const auto address = numeric_address(*endpoint)) return *address;
+  }
+  return {};
 }
 
 }  // namespace azimuth

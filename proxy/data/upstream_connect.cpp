@@ -212,6 +212,7 @@ void Upstream::release() {
 
 void Upstream::on_stream_hold() {
   hold();
+  worker_.peers().prepare_for_successor();
   backend_.retry_in(kStragglersMsMax);
 }
 

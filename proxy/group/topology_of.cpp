@@ -158,6 +158,7 @@ Topology topology_of(const GroupSight& sight) {
     member.answers_alike = primary == nodes.end() ||
                            (answers_alike(**primary, *record) && !record->hasty && !outdated);
     member.users_alike = record->users_alike;
+    member.votes = record->wants_vote;
     topology.members.push_back(std::move(member));
   }
   return topology;

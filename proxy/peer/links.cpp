@@ -82,24 +82,27 @@ void Links::close() {
 
 Stream* Links::open(const SocketAddress& address, std::string_view node, StreamKind kind,
                     std::uint64_t epoch, StreamUser& user, bool shared) {
-  if (closed_) return refused(kind, epoch, user);
+  Link* const link = link_to(address, kind == StreamKind::kTunnel);
+  if (link == nullptr || link->streams() >= kStreamsPerLinkMax) return refused(kind, epoch, user);
+  return &link->open(node, kind, epoch, user, shared);
+}
+
+Link* Links::link_to(const SocketAddress& address, bool for_tunnels) {
+  if (closed_) return nullptr;
   const std::string name = address_text(address, false);
-  const bool for_tunnels = kind == StreamKind::kTunnel;
   Peer& peer = peers_[peer_key(name, for_tunnels)];
-  if (peer.link != nullptr && peer.link->streams() >= kStreamsPerLinkMax)
-    return refused(kind, epoch, user);
   if (peer.link == nullptr) {
-    if (now_ms() < peer.retry_at_ms) return refused(kind, epoch, user);
+    if (now_ms() < peer.retry_at_ms) return nullptr;
     const int fd = address.size == 0 ? -EHOSTUNREACH : connect_to(address);
     if (fd < 0) {
       note_failure(peer, name, std::strerror(-fd));
-      return refused(kind, epoch, user);
+      return nullptr;
     }
     peer.link = std::make_unique<Link>(*this, name, true, for_tunnels);
     peer.link->start(fd, now_ms());
     want_tick();
   }
-  return &peer.link->open(node, kind, epoch, user, shared);
+  return peer.link.get();
 }
 
 // A stream that never was; its user hears so a moment later.

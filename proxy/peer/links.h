@@ -109,6 +109,9 @@ class Links {
   Stream* open(const SocketAddress& address, std::string_view node, StreamKind kind,
                std::uint64_t epoch, StreamUser& user, bool shared = false);
 
+  // Begins the link for commands to `address`, if there is none: a stream will be wanted soon.
+  void prepare(const SocketAddress& address) { link_to(address, false); }
+
   // Accepts from a listening socket, and owns it.
   void listen(int listener);
   void stop_listening();
@@ -155,6 +158,7 @@ class Links {
   };
 
   static void on_listener(uv_poll_t* handle, int status, int events);
+  Link* link_to(const SocketAddress& address, bool for_tunnels);  // null: none can be made now
   Stream* refused(StreamKind kind, std::uint64_t epoch, StreamUser& user);
   void note_failure(Peer& peer, const std::string& name, std::string_view why);
   void on_tick();

@@ -38,8 +38,13 @@ class Relays::Relay final : public Pipe, private StampListener {
     return may;
   }
   void hold() {
-    if (stream() != nullptr) stream()->hold();
+    if (stream() == nullptr) return;
+    // A far peer still sends when the time is up. Its requests stop here and now, or the refusal
+    // would come right behind one that has passed, and cut off the answer.
+    is_far_ = stream()->round_trip().smoothed() >= milliseconds(kStragglersMsMax);
+    stream()->hold();
   }
+  bool has_stopped_requests() const { return is_stopped() && midway(); }
 
   void on_stream_open() override {}
   void on_stream_hold() override {
@@ -107,6 +112,7 @@ class Relays::Relay final : public Pipe, private StampListener {
     }
     return kind == StreamKind::kTunnel || (!owner_.broken_off_ && owner_.lease_.holds(epoch));
   }
+  bool is_stopped() const override { return is_far_ && owner_.holding_ && !owner_.broken_off_; }
   // What is parked waits for the end of what blocks, which its Redis tells when it is demoted.
   bool may_read() override {
     return kind != StreamKind::kCommands || parked || owner_.lease_.holds(epoch);
@@ -176,6 +182,7 @@ class Relays::Relay final : public Pipe, private StampListener {
 
   Relays& owner_;
   const SocketAddress redis_;
+  bool is_far_ = false;  // as of the last hold()
   std::unique_ptr<RedisProof> proof_;
   // Of a stream that wants stamps.
   std::shared_ptr<PositionAsker> asker_;
@@ -324,12 +331,18 @@ void Relays::set_reads_epoch(std::uint64_t epoch, bool detached, bool vacant) {
 
 void Relays::hold(bool on) {
   if (holding_ == on) return;
+  end([](const Relay& relay) { return relay.has_stopped_requests(); });
   holding_ = on;
   broken_off_ = false;
   if (!on) return;
   for (auto& [pointer, relay] : relays_) {
     if (relay->kind == StreamKind::kCommands) relay->hold();
   }
+}
+
+void Relays::break_off() {
+  end([](const Relay& relay) { return relay.has_stopped_requests(); });
+  broken_off_ = holding_;
 }
 
 void Relays::refuse(StreamKind kind, std::uint64_t epoch) {

@@ -78,7 +78,7 @@ class Relays final : public StreamHost {
   void hold(bool on);
   // While held: the time that what has begun is given is over. Whatever a command stream still
   // brings is refused, before Redis, fenced by then, could answer it with an error.
-  void break_off() { broken_off_ = holding_; }
+  void break_off();
   // Command streams that are open, but for those whose user has said that it sends nothing more
   // (Stream::hold by the opener): they stay until Redis ends what blocks, or their user leaves.
   std::size_t open_commands() const { return commands_; }

@@ -58,6 +58,8 @@ class Pipe : public StreamUser {
   // whether they may be taken from it; if not, they wait there for look_again().
   virtual bool may_write() = 0;
   virtual bool may_read() = 0;
+  // Nothing more goes to the socket, but its answers still pass.
+  virtual bool is_stopped() const { return false; }
   virtual void on_kept_back() {}
   void look_again();
   // Bytes from the socket, on their way into the stream.
