@@ -173,7 +173,8 @@ void Leadership::Machine::ballot_progress(Instant now) {
   // So has the successor of a hand-over, whose promise may have to cross an ocean.
   const bool far = !ballot->preferred.empty() && region_of(ballot->preferred) != settings.region &&
                    !ballot->promises.contains(ballot->preferred);
-  const Instant latest = ballot->since + (waits || far ? times.hearing : times.grace);
+  const Duration wait = far ? times.ballot - times.again : waits ? times.hearing : times.grace;
+  const Instant latest = ballot->since + wait;
   if (!choice.winner.empty()) {
     if (ballot->restores && !ballot->promises.at(choice.winner).restored)
       return fail_ballot(now, choice.winner + " no longer holds the backup");

@@ -154,7 +154,10 @@ void LoginRule::on_tick(uint64_t now_ms) {
   const bool due = backend_.sparing()
                        ? away_ms > worker_.settings().hold.timeout_ms || (given_up_ && again)
                        : heard_ms_ == 0 || again;
-  if (due) ask();
+  // Asking reconnects. On a long line a client's question there would never get its answer.
+  const bool in_use = due && backend_.target().kind == TargetKind::kFar &&
+                      asker().outstanding() != 0 && !asker().is_stuck(kStuckMsMax);
+  if (due && !in_use) ask();
   // Replace a login connection that has stopped answering.
   LoginUpstream& judge = backend_.pool().login_judge();
   if (judge.is_stuck(kStuckMsMax)) judge.reconnect();

@@ -154,6 +154,18 @@ def an_ordinary_user_gets_a_node_in_the_foreground_and_no_open_port_without_a_pa
 
 
 @only_azimuth
+def a_further_region_joins_without_votes(stage: Stage) -> None:
+    with Machines(stage) as machines:
+        a, b, c = machines.add("a"), machines.add("b"), machines.add("c")
+        token = token_in(a.run("azimuth", "init", "--region", "eu"))
+        assert "Voters: a." in b.run("azimuth", "join", token, "--region", "us", "--reader")
+        # Outside the primary region that an operator has named, no member waits for a vote.
+        a.run("azimuth", "region", "move", "eu")
+        assert "Voters: a." in c.run("azimuth", "join", token, "--region", "ap")
+        assert {each["id"]: each["region"] for each in a.status()["members"]} == {"a": "eu", "b": "us", "c": "ap"}
+
+
+@only_azimuth
 def bad_input_is_named_and_leaves_nothing_behind(stage: Stage) -> None:
     with Machines(stage) as machines:
         a, twin = machines.add("a"), machines.add("a", systemd=False)

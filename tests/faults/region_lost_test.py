@@ -95,7 +95,7 @@ def a_sidecar_finds_the_cluster_that_is_founded_anew_after_a_loss(stage: Stage) 
         member.kill(redis=True)
         lose(member)
         member.redis.restart()
-        member.voter, member.bootstrap = True, 1
+        member.voter, member.bootstrap, member.seeds = True, 1, []
         member.start()
         cluster.write(member, "key", "new", seconds=60)
         sidecar.process.send_signal(signal.SIGCONT)

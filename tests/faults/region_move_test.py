@@ -1,10 +1,62 @@
 """What a far region costs the others: a move there disconnects nobody, and its full copy holds up no voter."""
 # load: 12 s, 40 % of a core
+# run: dev --only a_voter a_member
+# full: release --only a_move
 import os
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import regions
 from harness import Stage, only_azimuth, wait_until
+from netns import PlacedNode
 from regions import Regions
+
+
+def write_steadily(node: PlacedNode, stop: threading.Event) -> None:
+    """Sends INCRs without waiting for replies, as many clients do together. Each must count once."""
+    with node.client(timeout=60) as client:
+        sent = 0
+        while not stop.wait(0.004):
+            client.send("INCR", node.id)
+            sent += 1
+        assert client.read_n(sent) == list(range(1, sent + 1)), node.id
+
+
+def keep_busy(node: PlacedNode, stop: threading.Event) -> None:
+    """Makes its Redis answer late, so that some request is always under way."""
+    with node.redis.connect(timeout=60) as client:
+        while not stop.is_set():
+            client.cmd("DEBUG", "SLEEP", "0.015")
+
+
+@only_azimuth
+def a_move_over_600_ms_disconnects_no_writer(stage: Stage) -> None:
+    # A lease of a second would leave an overloaded machine 300 ms while both regions vote.
+    with Regions(stage, voters=["eu1", "eu2"], readers=["us1", "us2"], sidecars=["eu1s", "us1s"], errors=False,
+                 text="lease_ms = 3000\n") as cluster, ThreadPoolExecutor(8) as pool:
+        cluster.shape("us", round_trip_ms=600)
+        stop = threading.Event()
+        jobs = [pool.submit(write_steadily, node, stop) for node in cluster.nodes]
+        jobs += [pool.submit(keep_busy, cluster[name], stop) for name in ("eu1", "us1")]
+        try:
+            for region in ("us", "eu"):
+                time.sleep(6)  # the links measure the longer round trip, and all writers get going
+                with cluster["eu2"].client(timeout=120) as client:
+                    assert client.cmd("AZIMUTH", "REGION", "MOVE", region) == "OK"
+        finally:
+            stop.set()
+        for job in jobs:
+            job.result()
+
+
+@only_azimuth
+def a_member_600_ms_away_answers_an_operator(stage: Stage) -> None:
+    with Regions(stage, voters=["eu1"], readers=["us1"]) as cluster:
+        cluster.shape("us", round_trip_ms=600)
+        with cluster["us1"].client(timeout=60) as client:
+            for _ in range(2):  # the first may slip in between two of the node's own questions
+                assert len(client.cmd("AZIMUTH", "MEMBERS")) == 2
 
 
 @only_azimuth
