@@ -1,9 +1,10 @@
 """`azimuth region lost`: the readers go on without the primary region, which then returns with writes of its own."""
 # load: 18 s, 40 % of a core
+import pathlib
+import shutil
 import signal
 import subprocess
 
-from power_cut_test import lose
 from splits import wait_settled
 
 import regions
@@ -93,7 +94,9 @@ def a_sidecar_finds_the_cluster_that_is_founded_anew_after_a_loss(stage: Stage) 
         # A sidecar that is heard before the first election would lend that its epoch.
         sidecar.process.send_signal(signal.SIGSTOP)
         member.kill(redis=True)
-        lose(member)
+        shutil.rmtree(member.data_dir)
+        for file in pathlib.Path(member.redis.dir).glob("*.rdb"):
+            file.unlink()
         member.redis.restart()
         member.voter, member.bootstrap, member.seeds = True, 1, []
         member.start()
