@@ -32,7 +32,11 @@ void Sidecar::follow(const GroupView& view) {
   const NodeRecord* leader = view.leader_ready ? gossip_.find(view.leader) : nullptr;
   if (leader == nullptr) return;
   follow_history(history_, *leader, first_epoch_);
-  voters_ = voters_by_gossip(gossip_.nodes(), leader->founding);
+  // Voters that were given up still ask for a vote in their last records.
+  std::vector<const NodeRecord*> nodes = gossip_.nodes();
+  std::erase_if(nodes,
+                [&](const NodeRecord* each) { return era_of(each->epoch) < era_of(view.epoch); });
+  voters_ = voters_by_gossip(nodes, leader->founding);
 }
 
 // There may be thousands of sidecars, and the voters are busy with an election. So each sidecar
