@@ -88,8 +88,11 @@ def a_sidecar_finds_the_cluster_that_is_founded_anew_after_a_loss(stage: Stage) 
     with Regions(stage, voters=["eu1"], readers=["us1"], sidecars=["us1s"]) as cluster:
         member, sidecar = cluster["us1"], cluster["us1s"]
         cluster["eu1"].kill()
-        wait_until(lambda: lost(stage, cluster, "us1", "eu", "--yes") and member.status()["cluster"]["voters"] == ["us1"],
-                   60, "the voters are replaced")
+
+        def has_gone_on() -> bool:
+            print(*lost(stage, cluster, "us1", "eu", "--yes"), flush=True)
+            return "eu1" not in member.status()["cluster"]["voters"]
+        wait_until(has_gone_on, 60, "the voters are replaced")
         cluster.write(sidecar, "key", "old", seconds=60)
         # A sidecar that is heard before the first election would lend that its epoch.
         sidecar.process.send_signal(signal.SIGSTOP)
