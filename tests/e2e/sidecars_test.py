@@ -335,6 +335,8 @@ def who_comes_to_a_sidecar_that_sleeps_meets_the_rule_of_this_moment(stage):
         assert direct.cmd("ACL", "SETUSER", "default", "nopass") == "OK"
         with node.client(timeout=20) as client, node.client(timeout=20) as steady:
             assert client.cmd("GET", "k") == b"v"
+            assert steady.cmd("AZIMUTH", "CONSISTENCY", "strong") == "OK"  # so that it has one connection, to the primary
+            assert steady.cmd("GET", "k") == b"v"
             assert direct.cmd("ACL", "SETUSER", "limited", "on", ">pw", "+@all", "~*", "&*") == "OK"
             assert client.cmd("AUTH", "limited", "pw") == "OK"
             assert direct.cmd("ACL", "SETUSER", "default", "resetpass", ">secret") == "OK"
