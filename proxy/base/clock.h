@@ -1,10 +1,11 @@
-// The clock for leases and deadlines. It is monotonic and keeps running during a suspend.
+// The clocks. That for leases and deadlines is monotonic and keeps running during a suspend.
 //
 // It uses CLOCK_BOOTTIME, not CLOCK_MONOTONIC, because an expired lease must not look valid after a
 // suspended laptop or a migrated virtual machine wakes up. Reading it is a vDSO call of about 20
 // ns. Thread-safe.
 #pragma once
 
+#include <cstdint>
 #include <ctime>
 
 #include "conf/instant.h"
@@ -23,5 +24,15 @@ inline Duration clock_day() noexcept {
   ::clock_gettime(CLOCK_REALTIME, &day);
   return Instant{day.tv_sec * 1000 + day.tv_nsec / 1'000'000} - clock_now();
 }
+
+// The clock of the event loops, read at this moment. It stands still during a suspend.
+inline std::uint64_t monotonic_ns() noexcept {
+  timespec now{};
+  ::clock_gettime(CLOCK_MONOTONIC, &now);
+  return static_cast<std::uint64_t>(now.tv_sec * 1'000'000'000 + now.tv_nsec);
+}
+// A time in milliseconds that is later than all that has happened, on any thread. A loop's own
+// clock is not: it stands still during a turn.
+inline std::uint64_t monotonic_next_ms() noexcept { return monotonic_ns() / 1'000'000 + 1; }
 
 }  // namespace azimuth

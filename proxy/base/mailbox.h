@@ -20,7 +20,12 @@ class Mailbox {
   using Task = std::function<void(Owner&...)>;
 
   // The loop calls `on_mail` after each post() or wake(); it must call run().
-  void open(uv_loop_t* loop, uv_async_cb on_mail) { uv_async_init(loop, &signal_, on_mail); }
+  void open(uv_loop_t* loop, std::function<void()> on_mail) {
+    on_mail_ = std::move(on_mail);
+    signal_.data = this;
+    uv_async_init(loop, &signal_,
+                  [](uv_async_t* signal) { static_cast<Mailbox*>(signal->data)->on_mail_(); });
+  }
   // Accepts no more tasks. One more run() takes those that were accepted.
   void close() {
     const std::lock_guard<std::mutex> lock(mutex_);
@@ -52,6 +57,7 @@ class Mailbox {
 
  private:
   uv_async_t signal_{};
+  std::function<void()> on_mail_;
   std::mutex mutex_;
   std::vector<Task> tasks_;
   bool closed_ = false;

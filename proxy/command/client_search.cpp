@@ -35,8 +35,8 @@ struct Described {
 void describe(Worker& worker, Client& client, uint64_t asker, Described& out) {
   const Session& session = client.session;
   ClientDescription& line = out.line;
-  out.addr = peer_text(client.wire.fd());
-  out.laddr = local_text(client.wire.fd());
+  out.addr = client.wire.peer_text();
+  out.laddr = client.wire.local_text();
   const auto now_s = static_cast<int64_t>(worker.now_ms() / 1000);
   line.id = client.id;
   line.addr = out.addr;

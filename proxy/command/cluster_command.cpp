@@ -14,7 +14,7 @@ namespace {
 PosedNode posed_node(const Worker& worker, const Client& client) {
   const ListenSettings& listener = worker.settings().listen[client.listener];
   const Endpoint address = listener.advertise.value_or(
-      parse_endpoint(local_text(client.wire.fd())).value_or(listener.address));
+      parse_endpoint(client.wire.local_text()).value_or(listener.address));
   return {script_name(to_string(address)), address, !listener.tls_cert_file.empty()};
 }
 

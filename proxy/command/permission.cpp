@@ -147,7 +147,7 @@ void finish_who(Worker& worker, Client& client, const std::string& reply) {
 
 // True if Redis would call the client local: it connects from the primary's own machine.
 bool is_local(Worker& worker, const Client& client) {
-  const std::string peer = peer_text(client.wire.fd());
+  const std::string peer = client.wire.peer_text();
   const std::string_view host = std::string_view(peer).substr(0, peer.rfind(':'));
   return worker.backend().target().kind == TargetKind::kNear &&
          (host == "127.0.0.1" || host == "::1" || host == "[::1]" || host.starts_with('/'));

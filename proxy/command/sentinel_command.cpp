@@ -62,7 +62,7 @@ void name_agreed_master(SentinelView& view, const Directory& directory, const Cl
                                  [](const DirectoryEntry& node) { return node.older; });
   if (listed == nullptr || directory.others.empty() || (mixed && view.serving)) return;
   const Endpoint peer =
-      parse_endpoint(peer_text(client.wire.fd())).value_or(tcp_endpoint("127.0.0.1", 0));
+      parse_endpoint(client.wire.peer_text()).value_or(tcp_endpoint("127.0.0.1", 0));
   // The other nodes see a client on this machine at this machine's address.
   const bool here =
       peer.kind != Endpoint::Kind::kTcp || (is_loopback(peer) && !is_loopback(listed->endpoint()));
@@ -80,7 +80,7 @@ SentinelView sentinel_view(Worker& worker, const Client& client) {
   const auto directory = worker.process().directory.read();
   // A client of a UNIX socket is on this machine.
   const Endpoint local =
-      parse_endpoint(local_text(client.wire.fd())).value_or(tcp_endpoint("127.0.0.1", 0));
+      parse_endpoint(client.wire.local_text()).value_or(tcp_endpoint("127.0.0.1", 0));
   SentinelView view;
   view.names = master_names(settings);
   view.self = {settings.node.id, master_address(settings, *directory, client.listener, local)};

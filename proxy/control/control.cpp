@@ -43,9 +43,7 @@ Control::Control(Process& process, const RunOptions& options,
   set_silence_rule(SilenceRule::of(*settings_));
   AZIMUTH_CHECK(uv_loop_init(&loop_) == 0);
   loop_.data = this;
-  mailbox_.open(&loop_, [](uv_async_t* handle) {
-    static_cast<Control*>(handle->loop->data)->mailbox_.run();
-  });
+  mailbox_.open(&loop_, [this] { mailbox_.run(); });
   uv_timer_init(&loop_, &tick_);
   for (uv_signal_t& each : signals_) uv_signal_init(&loop_, &each);
   if (membership) {
@@ -140,7 +138,8 @@ void Control::post(std::function<void()> task) { mailbox_.post(std::move(task));
 void Control::on_tick() {
   event_log().on_tick();
   free_memory_.on_tick(uv_now(&loop_));
-  if (!listener_secrets_.runs_command()) reap_orphans(supervised_ != nullptr ? supervised_->pid() : 0);
+  if (!listener_secrets_.runs_command())
+    reap_orphans(supervised_ != nullptr ? supervised_->pid() : 0);
   take_pulses();
   if (group_) {
     syncs_->on_tick(clock_now(), group_->pilot());
@@ -283,9 +282,10 @@ void Control::reload() {
         (was.tls_ca_file == now.tls_ca_file && was.tls_client_auth == now.tls_client_auth)) {
       continue;
     }
-    errors.push_back({options_.config_file,
-                      to_string(was.address) + " logs in for its clients, so another tls_ca_file or "
-                                               "tls_client_auth takes a restart"});
+    errors.push_back(
+        {options_.config_file, to_string(was.address) +
+                                   " logs in for its clients, so another tls_ca_file or "
+                                   "tls_client_auth takes a restart"});
   }
   for (const SettingsError& error : errors) {
     log_error("reload_error", {{"position", error.position}, {"reason", error.message}});

@@ -47,7 +47,7 @@ Outcome DnsServer::listen(const Endpoint& endpoint) {
   const Result<Listening> opened = listen_for_workers(wanted, 1);
   if (!opened.ok()) return system_fault("dns.address: " + opened.error().message);
   tcp_.open(loop_, opened->sockets.front(), this);
-  tcp_.watch(UV_READABLE, on_accept);
+  tcp_.watch(Wire::kReadable, on_accept);
 
   const auto fault = [&opened] {
     const std::string why = std::strerror(errno);
@@ -67,19 +67,19 @@ Outcome DnsServer::listen(const Endpoint& endpoint) {
     ::setsockopt(fd, IPPROTO_IP, IP_PKTINFO, &on, sizeof(on));
   }
   if (::bind(fd, address.get(), address.size) != 0) return fault();
-  udp_.watch(UV_READABLE, on_datagrams);
+  udp_.watch(Wire::kReadable, on_datagrams);
   return Done{};
 }
 
 void DnsServer::on_tick() {
   connections_.remove_if(
       [this](const Connection& each) { return each.deadline_ms <= uv_now(loop_); });
-  tcp_.watch(UV_READABLE, on_accept);
+  tcp_.watch(Wire::kReadable, on_accept);
 }
 
-void DnsServer::on_datagrams(uv_poll_t* handle, int, int) {
+void DnsServer::on_datagrams(void* owner, int, int) {
   for (int i = 0; i < kDnsDatagramsPerTurn; ++i) {
-    if (!static_cast<DnsServer*>(handle->data)->answer_datagram()) break;
+    if (!static_cast<DnsServer*>(owner)->answer_datagram()) break;
   }
 }
 
@@ -107,8 +107,8 @@ bool DnsServer::answer_datagram() {
   return true;
 }
 
-void DnsServer::on_accept(uv_poll_t* handle, int, int) {
-  auto& self = *static_cast<DnsServer*>(handle->data);
+void DnsServer::on_accept(void* owner, int, int) {
+  auto& self = *static_cast<DnsServer*>(owner);
   SocketAddress sender;
   sender.size = sizeof(sender.storage);
   const int fd = ::accept4(self.tcp_.fd(), reinterpret_cast<sockaddr*>(&sender.storage),
@@ -125,14 +125,15 @@ void DnsServer::on_accept(uv_poll_t* handle, int, int) {
   connection.sender = sender;
   connection.deadline_ms = uv_now(self.loop_) + kDnsIdleMsMax;
   connection.socket.open(self.loop_, fd, &connection);
-  connection.socket.watch(UV_READABLE, on_connection);
+  connection.socket.watch(Wire::kReadable, on_connection);
 }
 
-void DnsServer::on_connection(uv_poll_t* handle, int status, int) {
-  auto& connection = *static_cast<Connection*>(handle->data);
+void DnsServer::on_connection(void* owner, int status, int) {
+  auto& connection = *static_cast<Connection*>(owner);
   DnsServer& self = *connection.server;
   if (status == 0 && self.read_query(connection) && write_response(connection)) {
-    connection.socket.watch(connection.output.empty() ? UV_READABLE : UV_WRITABLE, on_connection);
+    connection.socket.watch(connection.output.empty() ? Wire::kReadable : Wire::kWritable,
+                            on_connection);
   } else {
     self.connections_.remove_if(
         [gone = &connection](const Connection& each) { return &each == gone; });

@@ -44,9 +44,9 @@ class DnsServer {
     std::uint64_t deadline_ms = 0;
   };
 
-  static void on_datagrams(uv_poll_t* handle, int status, int events);
-  static void on_accept(uv_poll_t* handle, int status, int events);
-  static void on_connection(uv_poll_t* handle, int status, int events);
+  static void on_datagrams(void* owner, int status, int events);
+  static void on_accept(void* owner, int status, int events);
+  static void on_connection(void* owner, int status, int events);
   // Each returns false if there is nothing more to do with that socket.
   bool answer_datagram();
   bool read_query(Connection& connection);

@@ -64,10 +64,9 @@ void ListenerSecrets::start(uv_loop_t* loop, const Settings& settings, OnSecret 
   }
   if (sources_.empty()) return;
   reload(settings);
-  uv_timer_init(loop, &timer_);
-  timer_.data = this;
-  const auto due = [](uv_timer_t* timer) { static_cast<ListenerSecrets*>(timer->data)->turn(); };
-  uv_timer_start(&timer_, due, kSecretsTurnMs, kSecretsTurnMs);
+  loop_ = loop;
+  timer_.open(loop, [this] { turn(); });
+  timer_.start(kSecretsTurnMs, kSecretsTurnMs);
   turn();
 }
 
@@ -82,7 +81,7 @@ void ListenerSecrets::close() {
   for (const auto& [listener, source] : sources_) {
     if (source.child.running()) source.child.signal(SIGKILL);
   }
-  if (!sources_.empty()) uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr);
+  timer_.close();
 }
 
 // --- fetching ----------------------------------------------------------------------------------
@@ -91,7 +90,7 @@ void ListenerSecrets::turn() {
   for (auto& [listener, source] : sources_) {
     if (source.child.running()) {
       attend_command(source);
-    } else if (uv_now(timer_.loop) >= source.due_ms) {
+    } else if (uv_now(loop_) >= source.due_ms) {
       const std::string& file = source.settings.password_file;
       file.empty() ? start_command(source) : take(source, read_listener_secret(file));
     }
@@ -104,7 +103,7 @@ void ListenerSecrets::start_command(Source& source) {
   source.output.emplace(ends[0]);
   const OwnedFd input(ends[1]);
   ::fcntl(ends[0], F_SETFL, O_NONBLOCK);
-  source.deadline_ms = uv_now(timer_.loop) + command_ms(source.settings);
+  source.deadline_ms = uv_now(loop_) + command_ms(source.settings);
   const Outcome started =
       source.child.start(source.settings.password_command, {.output = input.fd});
   if (!started.ok()) take(source, started.error());
@@ -123,7 +122,7 @@ void ListenerSecrets::attend_command(Source& source) {
   if (source.printed.size() > kListenerSecretBytesMax) {
     fault = "has printed more than " + std::to_string(kListenerSecretBytesMax) + " bytes";
   } else if (!end) {
-    if (uv_now(timer_.loop) < source.deadline_ms) return;
+    if (uv_now(loop_) < source.deadline_ms) return;
     fault = "has not finished within " + std::to_string(command_ms(source.settings)) + " ms";
   } else if (end->exit_code != 0 || end->signal != 0) {
     fault = end->text() + ": run it by hand, as azimuth's user, to see why";
@@ -138,7 +137,7 @@ void ListenerSecrets::take(Source& source, const Result<std::string>& fetched) {
   const bool from_file = !source.settings.password_file.empty();
   std::uint64_t wait_ms = from_file ? ListenerLogin::kPauseMs : source.settings.password_refresh_ms;
   if (!fetched.ok()) wait_ms = std::min(wait_ms, source.pause_ms());
-  source.ended_ms = uv_now(timer_.loop);
+  source.ended_ms = uv_now(loop_);
   source.due_ms = source.ended_ms + wait_ms;
   source.troubles = std::exchange(source.hurried, false) || !fetched.ok() ? source.troubles + 1 : 0;
   const std::string fault = fetched.ok() ? "" : fetched.error().message;

@@ -18,6 +18,7 @@
 
 #include "conf/settings.h"
 #include "health/findings.h"
+#include "proxy/base/event_loop.h"
 #include "proxy/control/child.h"
 #include "proxy/net/owned_fd.h"
 #include "proxy/redis/listener_login.h"
@@ -76,7 +77,8 @@ class ListenerSecrets {
   void attend_command(Source& source);
   void take(Source& source, const Result<std::string>& fetched);
 
-  uv_timer_t timer_{};
+  uv_loop_t* loop_ = nullptr;
+  Timer timer_;
   OnSecret on_secret_;
   std::map<std::size_t, Source> sources_;  // by listener
 };

@@ -15,19 +15,13 @@ constexpr Duration kWatchStays = seconds(2);
 }  // namespace
 
 MovingRedis::MovingRedis(uv_loop_t* loop, const Endpoint& name, Hooks hooks)
-    : hooks_(std::move(hooks)), name_(name), timer_(new uv_timer_t) {
+    : hooks_(std::move(hooks)), name_(name), loop_(loop), timer_(loop, [this] { on_timer(); }) {
   served_.address = hooks_.watched();
-  uv_timer_init(loop, timer_);
-  timer_->data = this;
-  uv_timer_start(
-      timer_, [](uv_timer_t* handle) { static_cast<MovingRedis*>(handle->data)->on_timer(); }, 0,
-      kNamePollMs);
+  timer_.start(0, kNamePollMs);
 }
 
-MovingRedis::~MovingRedis() { close_and_free(timer_); }
-
 void MovingRedis::on_timer() {
-  const Instant now{static_cast<int64_t>(uv_now(timer_->loop))};
+  const Instant now{static_cast<int64_t>(uv_now(loop_))};
   name_.poll(now, served_.address);
   const RedisProbe& probe = hooks_.probe();
   const RedisState& state = probe.state();

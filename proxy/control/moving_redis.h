@@ -11,6 +11,7 @@
 #include <string>
 
 #include "health/redis_probe.h"
+#include "proxy/base/event_loop.h"
 #include "proxy/net/watched_name.h"
 
 namespace azimuth {
@@ -29,7 +30,6 @@ class MovingRedis {
   };
 
   MovingRedis(uv_loop_t* loop, const Endpoint& name, Hooks hooks);
-  ~MovingRedis();
   MovingRedis(const MovingRedis&) = delete;
   MovingRedis& operator=(const MovingRedis&) = delete;
 
@@ -38,7 +38,8 @@ class MovingRedis {
 
   const Hooks hooks_;
   WatchedName name_;
-  uv_timer_t* timer_;
+  uv_loop_t* loop_;
+  Timer timer_;
   struct Server {
     SocketAddress address;
     std::string run_id;  // empty: it does not say

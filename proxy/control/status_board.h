@@ -12,6 +12,7 @@
 #include <mutex>
 #include <utility>
 
+#include "proxy/base/clock.h"
 #include "proxy/control/status.h"
 #include "proxy/group/report.h"
 
@@ -31,11 +32,11 @@ class StatusBoard {
     report.uptime_s = uptime_s();
     return report;
   }
-  uint64_t uptime_s() const { return (uv_hrtime() - started_ns_) / 1'000'000'000; }
+  uint64_t uptime_s() const { return (monotonic_ns() - started_ns_) / 1'000'000'000; }
 
   // Reads the process's facts from /proc again, unless they are younger than `age_ms_max`.
   void refresh_facts(uint64_t age_ms_max) {
-    const uint64_t now_ms = uv_hrtime() / 1'000'000;
+    const uint64_t now_ms = monotonic_ns() / 1'000'000;
     if (facts_read_ms_ != 0 && now_ms - facts_read_ms_ < age_ms_max) return;
     facts_read_ms_ = now_ms;
     facts_ = read_process_facts();
@@ -48,7 +49,7 @@ class StatusBoard {
     return report_;
   }
 
-  const uint64_t started_ns_ = uv_hrtime();
+  const uint64_t started_ns_ = monotonic_ns();
   ProcessFacts facts_;
   uint64_t facts_read_ms_ = 0;  // 0: never read
   mutable std::mutex mutex_;

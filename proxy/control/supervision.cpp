@@ -30,11 +30,8 @@ Supervision::Supervision(uv_loop_t* loop, SupervisedRedis& redis, const RedisSet
       access_{login.username, login.password, [](const Endpoint&) { return TlsTarget{}; },
               seconds(10)},
       pid_(redis.pid()) {
-  uv_timer_init(loop, &timer_);
-  timer_.data = this;
-  uv_timer_start(
-      &timer_, [](uv_timer_t* timer) { static_cast<Supervision*>(timer->data)->turn(); }, 0,
-      kSupervisionTurnMs);
+  timer_.open(loop, [this] { turn(); });
+  timer_.start(0, kSupervisionTurnMs);
 }
 
 void Supervision::look_at_aof_now() {
@@ -49,7 +46,7 @@ void Supervision::close() {
   if (pid_ != 0) look_at_aof_now();
   server_.reset();
   waiting_.clear();
-  uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr);
+  timer_.close();
 }
 
 void Supervision::set_login(const RedisSettings& login) {

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "health/config/messages.h"
+#include "proxy/base/event_loop.h"
 #include "proxy/control/supervised_redis.h"
 #include "proxy/group/polled_server.h"
 
@@ -53,7 +54,7 @@ class Supervision {
 
   uv_loop_t* loop_;
   SupervisedRedis& redis_;
-  uv_timer_t timer_{};
+  Timer timer_;
   PolledServer::Access access_;
   std::unique_ptr<PolledServer> server_;  // null while Redis does not run
   int pid_ = 0;                           // of the Redis that the members below are about

@@ -95,7 +95,7 @@ void Audit::on_command(const Client& client, const RequestFrame& frame, const ch
   collect_args(frame, begin, args);
   // Two names, so that a script that makes thousands of users cannot crowd out a FLUSHALL.
   log_info(is_flush(*row) ? "flush_command" : "admin_command",
-           {{"addr", peer_text(client.wire.fd())},
+           {{"addr", client.wire.peer_text()},
             {"user", client.identity->user},
             {"name", client.session.name()},
             {"command", row->name},
@@ -121,7 +121,7 @@ void Audit::on_error(const Client& client, uint16_t command, std::string_view re
   if (!is_news(client, command)) return;
   // Redis's text may name the key.
   log_warning("command_denied",
-              {{"addr", peer_text(client.wire.fd())},
+              {{"addr", client.wire.peer_text()},
                {"user", client.identity->user},
                {"name", client.session.name()},
                {"command", command < kCommandCount ? all_commands()[command].name : "(unknown)"},
@@ -131,7 +131,7 @@ void Audit::on_error(const Client& client, uint16_t command, std::string_view re
 void Audit::on_failed_login(const Client& client, std::string_view user) {
   worker_.metrics().count_refusal(RefusalCause::kLogin);
   if (!is_news(client, std::hash<std::string_view>{}(user))) return;
-  log_warning("login_failed", {{"addr", peer_text(client.wire.fd())}, {"user", user}});
+  log_warning("login_failed", {{"addr", client.wire.peer_text()}, {"user", user}});
 }
 
 bool Audit::is_news(const Client& client, size_t mistake) {

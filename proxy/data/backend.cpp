@@ -24,8 +24,10 @@ Backend::Backend(Worker& worker, std::shared_ptr<const Topology> topology,
       target_(target_of(*topology_)),
       distant_(is_distant(target_, *topology_, worker.settings().node)),
       redis_address_(redis_address) {
-  uv_timer_init(worker.loop(), &retry_);
-  retry_.data = this;
+  retry_.open(worker.loop(), [this] {
+    pool_.for_each([&](Upstream& each) { each.on_tick(worker_.now_ms()); });
+    refusals_.on_tick();
+  });
   for (const CommandRow& row : all_commands()) plain_roles_[row.id] = role_for({}, &row);
   plain_roles_[kExtraCommandId] = Role::kWrites;
 }
@@ -43,7 +45,7 @@ void Backend::close() {
   pool_.for_each([](Upstream& each) { each.close(); });
   pace_.close();
   replica_.close();
-  uv_close(reinterpret_cast<uv_handle_t*>(&retry_), nullptr);
+  retry_.close();
 }
 
 void Backend::on_tick(uint64_t now_ms) {
@@ -54,17 +56,6 @@ void Backend::on_tick(uint64_t now_ms) {
   measure_outage(now_ms);
   losses_.on_tick();
   login_.on_tick(now_ms);
-}
-
-void Backend::retry_in(uint64_t delay_ms) {
-  const bool armed = uv_is_active(reinterpret_cast<uv_handle_t*>(&retry_)) != 0;
-  if (armed && uv_timer_get_due_in(&retry_) <= delay_ms) return;
-  const auto retry = [](uv_timer_t* handle) {
-    auto& self = *static_cast<Backend*>(handle->data);
-    self.pool_.for_each([&](Upstream& each) { each.on_tick(self.worker_.now_ms()); });
-    self.refusals_.on_tick();
-  };
-  uv_timer_start(&retry_, retry, delay_ms, 0);
 }
 
 // --- where the primary is ----------------------------------------------------------------------

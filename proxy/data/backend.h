@@ -7,8 +7,6 @@
 // Large because it is the one door to a worker's parts for Redis, and keeps their common outage.
 #pragma once
 
-#include <uv.h>
-
 #include <array>
 #include <cstdint>
 #include <memory>
@@ -16,6 +14,7 @@
 #include <string_view>
 #include <vector>
 
+#include "proxy/base/event_loop.h"
 #include "proxy/base/lease.h"
 #include "proxy/data/floors.h"
 #include "proxy/data/listener_logins.h"
@@ -45,7 +44,7 @@ class Backend {
   void start();
   void on_tick(uint64_t now_ms);
   // Looks at connections and refusals again after at most `delay_ms`, ahead of the next tick.
-  void retry_in(uint64_t delay_ms);
+  void retry_in(uint64_t delay_ms) { retry_.start_within(delay_ms); }
   void close();
 
   // --- its parts
@@ -143,7 +142,7 @@ class Backend {
   uint64_t away_since_ms_ = 0;              // 0: Redis is not known to be away
   uint64_t reached_ms_ = 0;                 // when a connection to the primary was last ready
   std::vector<std::string> logged_losses_;  // since the primary last changed
-  uv_timer_t retry_{};
+  Timer retry_;
   WritePause pause_;
 
   ListenerLogins listener_logins_{worker_};

@@ -1,7 +1,5 @@
 #include "proxy/data/clients.h"
 
-#include <unistd.h>
-
 #include <utility>
 
 #include "proxy/base/log.h"
@@ -33,19 +31,14 @@ void Clients::admit(int fd, size_t listener, Front& front) {
   const LimitSettings& limits = worker_.settings().limits;
   std::shared_ptr<const TlsContext> tls = process.tls.listener(listener);
   if (process.clients.load(std::memory_order_relaxed) >= limits.clients_max) {
-    if (tls) {
-      process.tls_refusals.add(fd, "max number of clients reached", worker_.now_ms());
-    } else {
-      const std::string full = front.full_reply();
-      [[maybe_unused]] const ssize_t n = ::send(fd, full.data(), full.size(), MSG_NOSIGNAL);
-    }
-    ::close(fd);
+    if (tls) process.tls_refusals.add(fd, "max number of clients reached", worker_.now_ms());
+    turn_away(fd, tls ? "" : front.full_reply());
     worker_.metrics().count_refusal(RefusalCause::kConnection);
     return worker_.metrics().count_cut(CutReason::kTooManyClients);
   }
-  tune(fd, limits.tcp_keepalive_s);
   Client& client = take_free();
   client.wire.open(worker_.loop(), fd, &client);
+  client.wire.tune(limits.tcp_keepalive_s);
   client.wire.accept_tls(std::move(tls), &handshakes_);
   client.front = &front;
   client.translated = front.translates();
@@ -110,11 +103,11 @@ uint64_t Clients::total_of(const Client& client, Total total) const {
 
 // --- reading -----------------------------------------------------------------------------------
 
-void Clients::on_poll(uv_poll_t* handle, int status, int events) {
-  auto& client = *static_cast<Client*>(handle->data);
-  Clients& self = Worker::of(handle->loop).clients();
+void Clients::on_poll(void* owner, int status, int events) {
+  auto& client = *static_cast<Client*>(owner);
+  Clients& self = Worker::of(client.wire).clients();
   if (client.closing) return;
-  if (status < 0 || (events & UV_DISCONNECT) != 0) [[unlikely]] {
+  if (status < 0 || (events & Wire::kHungUp) != 0) [[unlikely]] {
     const bool blocks = client.wait == Wait::kBlocked;
     if (status < 0 && (client.reading || client.want_write || blocks)) {
       return self.on_wire_error(client);
@@ -123,12 +116,12 @@ void Clients::on_poll(uv_poll_t* handle, int status, int events) {
     client.hung_up = true;
     return blocks ? self.on_eof(client) : self.update_watch(client);
   }
-  if ((events & UV_WRITABLE) != 0) {
+  if ((events & Wire::kWritable) != 0) {
     client.want_write = false;
     self.flush(client);
     self.update_watch(client);
   }
-  if ((events & UV_READABLE) != 0) self.on_readable(client);
+  if ((events & Wire::kReadable) != 0) self.on_readable(client);
 }
 
 void Clients::on_readable(Client& client) {
@@ -180,10 +173,10 @@ void Clients::set_reading(Client& client, bool reading) {
 
 void Clients::update_watch(Client& client) {
   if (client.closing) return;
-  int events = (client.reading ? UV_READABLE : 0) | (client.want_write ? UV_WRITABLE : 0);
+  int events = (client.reading ? Wire::kReadable : 0) | (client.want_write ? Wire::kWritable : 0);
   // A hang-up is noticed even while nothing is read: once, and again if the client blocks after it.
   if (!client.reading && (!client.hung_up || client.wait == Wait::kBlocked)) {
-    events |= UV_DISCONNECT;
+    events |= Wire::kHungUp;
   }
   client.wire.watch(events, on_poll);
 }
@@ -281,9 +274,9 @@ void Clients::cut(Client& client, CutReason reason) {
   client.wire.close(on_closed);
 }
 
-void Clients::on_closed(uv_handle_t* handle) {
-  auto& client = *static_cast<Client*>(handle->data);
-  Worker& worker = Worker::of(handle->loop);
+void Clients::on_closed(void* owner, int, int) {
+  auto& client = *static_cast<Client*>(owner);
+  Worker& worker = Worker::of(client.wire);
   if (client.translated) client.front->on_closed(client);
   worker.clients().high_totals_.erase(client.id);
   const ClientRef self = client.self;

@@ -5,8 +5,6 @@
 // even if it is cut. From then on its ClientRef resolves to null. Owned by one worker.
 #pragma once
 
-#include <uv.h>
-
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -110,8 +108,8 @@ class Clients {
   Client& at(uint32_t index) { return (*chunks_[index / kChunkClients])[index % kChunkClients]; }
   Client& take_free();
   void carry(const Client& client, Total total);
-  static void on_poll(uv_poll_t* handle, int status, int events);
-  static void on_closed(uv_handle_t* handle);
+  static void on_poll(void* owner, int status, int events);
+  static void on_closed(void* owner, int status, int events);
   void on_readable(Client& client);
   void on_eof(Client& client);
   void go_on(Client& client);

@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "proxy/base/clock.h"
 #include "proxy/data/worker.h"
 #include "session/pubsub.h"
 
@@ -284,7 +285,7 @@ void DedicatedUpstream::take_answer(const Entry& question, const std::string& te
 void DedicatedUpstream::flush_replies() {
   const Client* const client = owner();
   if (client != nullptr && hears_of_all_changes(*client)) {
-    worker_.process().scopes.told.tell(client->identity->user, uv_hrtime() / 1'000'000 + 1);
+    worker_.process().scopes.told.tell(client->identity->user, monotonic_next_ms());
   }
   Upstream::flush_replies();
 }

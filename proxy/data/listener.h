@@ -1,13 +1,11 @@
 // A listening socket of one worker, and the front that its clients speak. Owned by that worker.
 #pragma once
 
-#include <uv.h>
-
 #include <cstddef>
 #include <memory>
 
 #include "proxy/data/front.h"
-#include "proxy/net/wire.h"
+#include "proxy/net/acceptor.h"
 
 namespace azimuth {
 
@@ -18,22 +16,14 @@ class Listener {
   Listener(const Listener&) = delete;
   Listener& operator=(const Listener&) = delete;
 
-  // Accepts clients from now on. A listener stops when the process is out of descriptors, so that
-  // the loop does not spin; the worker's tick starts it again.
-  void start();
-  // Does that, and passes the tick on to the front.
+  // Accepts again after the process was out of descriptors, and passes the tick on to the front.
   void on_tick();
-  // Admits the clients that have connected already, and no more. The object must outlive the loop.
+  // Admits the clients that have connected already, and no more.
   void close();
 
  private:
-  void accept();
-
-  Worker& worker_;
-  const size_t index_;
   const std::unique_ptr<Front> front_;
-  Wire socket_;
-  bool accepting_ = false;
+  Acceptor acceptor_;
 };
 
 }  // namespace azimuth

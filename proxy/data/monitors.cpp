@@ -197,7 +197,7 @@ void Monitors::record(ClientRef reader, std::string_view request) {
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   std::string line;
   append_monitor_line(line, std::chrono::duration_cast<std::chrono::microseconds>(now).count(),
-                      client->session.db, peer_text(client->wire.fd()), args);
+                      client->session.db, client->wire.peer_text(), args);
   worker_.process().read_log.append(line);
 }
 

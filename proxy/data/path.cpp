@@ -2,20 +2,19 @@
 
 #include <utility>
 
-#include "proxy/net/silence_watch.h"
-
 namespace azimuth {
 
-void Path::open(uv_loop_t* loop, int fd, const TlsTarget& tls, uv_poll_cb on_event, void* owner) {
-  socket_.open_dialed(loop, fd, tls, owner);
+int Path::dial(EventLoop* loop, const TlsTarget& tls, Wire::Callback on_event, void* owner) {
   on_event_ = on_event;
-  on_full();
+  const int error = socket_.dial(loop, server.address, tls, owner);
+  if (error == 0) on_full();
+  return error;
 }
 
 uint64_t Path::answer_ms(uint64_t floor_ms) const {
   RoundTrip trip;
   if (stream_ != nullptr) trip = stream_->round_trip();
-  if (wire() != nullptr) trip = RoundTrip::of(milliseconds(hearing_of(wire()->fd()).round_trip_ms));
+  if (wire() != nullptr) trip = RoundTrip::of(milliseconds(wire()->round_trip_ms()));
   return static_cast<uint64_t>(trip.deadline(milliseconds(static_cast<int64_t>(floor_ms)), 2).ms);
 }
 
@@ -60,7 +59,7 @@ void Path::await_stamp(bool awaits) {
 
 void Path::update_watch() {
   const bool reads = !paused_ && !awaits_lease_ && !awaits_stamp_;
-  const int events = (reads ? UV_READABLE : 0) | (full_ ? UV_WRITABLE : 0);
+  const int events = (reads ? Wire::kReadable : 0) | (full_ ? Wire::kWritable : 0);
   socket_.watch(events, on_event_);
 }
 

@@ -2,12 +2,11 @@
 // in a socket of another node's. At most one of the two is open. Owned by one worker.
 #pragma once
 
-#include <uv.h>
-
 #include <algorithm>
 #include <cstdint>
 #include <memory>
 
+#include "proxy/base/event_loop.h"
 #include "proxy/net/polled_socket.h"
 #include "proxy/peer/link.h"
 #include "proxy/peer/position_asker.h"
@@ -16,8 +15,8 @@ namespace azimuth {
 
 class Path {
  public:
-  // Takes a socket that is connecting. `on_event` first reports that it is writable.
-  void open(uv_loop_t* loop, int fd, const TlsTarget& tls, uv_poll_cb on_event, void* owner);
+  // Starts to connect to `server`. Returns 0 or -errno. `on_event` first reports it writable.
+  int dial(EventLoop* loop, const TlsTarget& tls, Wire::Callback on_event, void* owner);
   void open(Stream* stream) { stream_ = stream; }
   // The link has freed the stream.
   void on_stream_end() { stream_ = nullptr; }
@@ -81,7 +80,7 @@ class Path {
 
   PolledSocket socket_;
   Stream* stream_ = nullptr;
-  uv_poll_cb on_event_ = nullptr;
+  Wire::Callback on_event_ = nullptr;
   bool full_ = false;
   bool paused_ = false;
   bool awaits_lease_ = false;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "proxy/base/clock.h"
 #include "proxy/data/worker.h"
 #include "proxy/peer/proof_note.h"
 
@@ -22,7 +23,7 @@ Peers::Peers(Worker& worker) : worker_(worker) {
     });
     relays_->set_proofs([&](std::string_view note) {
       // The turn may have begun before the question was asked, and an age is rounded up.
-      const uint64_t now_ms = uv_hrtime() / 1'000'000 + 1;
+      const uint64_t now_ms = monotonic_next_ms();
       return answer_proof_question(note, backend.replica().freshness(), process.applied.get(),
                                    now_ms);
     });

@@ -31,9 +31,8 @@ uint8_t seat_of(const Upstream& upstream) {
 
 Replica::Replica(Backend& backend)
     : worker_(backend.worker()), backend_(backend), sample_(std::random_device()()) {
-  uv_timer_init(worker_.loop(), &timer_);
-  timer_.data = this;
-  started_ms_ = uv_hrtime() / 1'000'000 + 1;
+  timer_.open(worker_.loop(), [this] { on_timer(); });
+  started_ms_ = monotonic_next_ms();
 }
 
 bool Replica::there() const {
@@ -98,7 +97,7 @@ void Replica::move(uint8_t seat, Place place) {
   places_[seat] = std::move(place);
   reported_offsets_[seat] = 0;
   ++generation_;
-  generation_ms_ = uv_hrtime() / 1'000'000 + 1;
+  generation_ms_ = monotonic_next_ms();
   const std::vector<ReplicaUpstream*> all = connections_;  // some may close
   for (ReplicaUpstream* each : all) {
     if (each->seat() == seat) each->leave();
@@ -317,9 +316,7 @@ void Replica::count_followers(const Client& client, const Upstream& primary, uin
 void Replica::start_timer(bool anew) {
   if (awake() && !anew) return;
   ticked_ms_ = worker_.now_ms();
-  uv_timer_start(
-      &timer_, [](uv_timer_t* handle) { static_cast<Replica*>(handle->data)->on_timer(); }, 0,
-      kTendMs);
+  timer_.start(0, kTendMs);
 }
 
 void Replica::on_timer() {
@@ -338,7 +335,7 @@ void Replica::on_timer() {
   }
   if (now - last_read_ms_ > kIdleAfterMs && waiters_.empty() && avoided_ < 0) {
     tightest_bound_ms_ = 0;
-    uv_timer_stop(&timer_);
+    timer_.stop();
     return;
   }
   count_reads();

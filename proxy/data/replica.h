@@ -31,8 +31,6 @@
 // Owned by one worker.
 #pragma once
 
-#include <uv.h>
-
 #include <algorithm>
 #include <array>
 #include <cstdint>
@@ -41,6 +39,7 @@
 #include <vector>
 
 #include "conf/instant.h"
+#include "proxy/base/event_loop.h"
 #include "proxy/data/client.h"
 #include "proxy/net/socket.h"
 #include "router/read_sample.h"
@@ -64,7 +63,7 @@ void note_touch_denied(const std::string& user, std::uint64_t& denied_until_ms,
 class Replica {
  public:
   explicit Replica(Backend& backend);
-  void close() { uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr); }
+  void close() { timer_.close(); }
 
   // The replica in one seat.
   struct Place {
@@ -135,7 +134,7 @@ class Replica {
   // All connections to replicas, including replicas that have lost their seat.
   std::vector<ReplicaUpstream*>& connections() { return connections_; }
   // True while the timer that tends the connections is running.
-  bool awake() const { return uv_is_active(reinterpret_cast<const uv_handle_t*>(&timer_)) != 0; }
+  bool awake() const { return timer_.running(); }
   // Makes the client wait briefly (Wait::kApplied) for this node to learn of `epoch`.
   void wait_for_epoch(Client& client, std::uint64_t epoch);
 
@@ -165,7 +164,7 @@ class Replica {
 
   Worker& worker_;
   Backend& backend_;
-  uv_timer_t timer_{};
+  Timer timer_;
   std::uint64_t epoch_ = 0;
   std::array<Place, kReplicasReadMax> places_;  // by seat
   std::uint8_t home_ = 0;                       // the seat that this node prefers

@@ -68,7 +68,7 @@ void Sampler::on_large_reply(ClientRef ref, const CommandRow* row, std::string_v
 LoadSample& Sampler::add_sample(const Client& client, const CommandRow* row, uint64_t weight) {
   LoadSample& sample = fresh_.emplace_back();
   sample.weight = weight;
-  sample.address = sampled_text(peer_text(client.wire.fd()));
+  sample.address = sampled_text(client.wire.peer_text());
   sample.name = sampled_text(client.session.name());
   sample.user = sampled_text(client.identity->user);
   // An unknown name may be a password that was typed in the wrong place, or a secret alias.

@@ -34,11 +34,10 @@ void ServerConnection::end_turn() {
 void ServerConnection::dial_server(const SocketAddress& address, const Endpoint& endpoint) {
   connector_.set_over_limit(false);
   if (address.size == 0) return fail("the name " + endpoint.host + " does not resolve");
-  const int fd = connect_to(address);
-  if (fd < 0) return fail(std::strerror(-fd));
-  start_deadline();
   path_.server = {address, endpoint, nullptr};
-  path_.open(worker_.loop(), fd, worker_.process().tls.target(endpoint), on_poll, this);
+  const int error =
+      path_.dial(worker_.loop(), worker_.process().tls.target(endpoint), on_poll, this);
+  error == 0 ? start_deadline() : fail(std::strerror(-error));
 }
 
 uint32_t ServerConnection::connect_timeout_ms() const {
@@ -64,15 +63,15 @@ void ServerConnection::check_deadline(uint64_t now_ms, bool patient) {
   if (timed_out(now_ms - std::min(now_ms, grace_ms))) fail("connect timed out");
 }
 
-void ServerConnection::on_poll(uv_poll_t* handle, int status, int events) {
-  auto& self = *static_cast<ServerConnection*>(handle->data);
+void ServerConnection::on_poll(void* owner, int status, int events) {
+  auto& self = *static_cast<ServerConnection*>(owner);
   Wire* const wire = self.path_.wire();
   if (status < 0 || self.connector_.state() == Connector::State::kConnecting) [[unlikely]] {
     const int error = wire->take_error(status);
     return error == 0 ? self.start_handshake() : self.on_socket_error(error);
   }
-  if ((events & UV_READABLE) != 0) self.on_readable();
-  if ((events & UV_WRITABLE) != 0 && self.path_.wire() == wire) self.on_writable();
+  if ((events & Wire::kReadable) != 0) self.on_readable();
+  if ((events & Wire::kWritable) != 0 && self.path_.wire() == wire) self.on_writable();
 }
 
 // A Redis that turns a connection away says why and closes, so the handshake meets a reset. The

@@ -81,7 +81,7 @@ class ServerConnection {
   Turn turn_ = Turn::kNone;
 
  private:
-  static void on_poll(uv_poll_t* handle, int status, int events);
+  static void on_poll(void* owner, int status, int events);
 
   uint32_t connect_timeout_ms() const;
 

@@ -16,6 +16,8 @@ bool has_pending_requests(const Client& client) {
 
 }  // namespace
 
+Unread::Unread(Worker& worker) : worker_(worker), timer_(worker.loop(), [this] { on_timer(); }) {}
+
 uint64_t Unread::now_ms() const { return worker_.now_ms(); }
 
 uint64_t Unread::share() const {
@@ -45,25 +47,11 @@ void Unread::note(Client& client, size_t left) {
   worker_.process().unread_bytes.fetch_add(left - before, std::memory_order_relaxed);
   if (client.unread > kClientOutputHighBytes) {
     slow_.try_emplace(client.self.index, Slow{client.self, now_ms()});
-    if (timer_ == nullptr) start_timer();
+    if (!timer_.running()) timer_.start(kStandsStillMs, kStandsStillMs);
   } else if (client.unread < kClientOutputLowBytes) {
     slow_.erase(client.self.index);
-    if (slow_.empty() && timer_ != nullptr) stop_timer();
+    if (slow_.empty()) timer_.stop();
   }
-}
-
-void Unread::start_timer() {
-  timer_ = new uv_timer_t;
-  timer_->data = this;
-  uv_timer_init(worker_.loop(), timer_);
-  uv_timer_start(
-      timer_, [](uv_timer_t* handle) { static_cast<Unread*>(handle->data)->on_timer(); },
-      kStandsStillMs, kStandsStillMs);
-}
-
-void Unread::stop_timer() {
-  uv_close(reinterpret_cast<uv_handle_t*>(std::exchange(timer_, nullptr)),
-           [](uv_handle_t* handle) { delete reinterpret_cast<uv_timer_t*>(handle); });
 }
 
 bool Unread::keeps_more_for(const Client& client) const {

@@ -9,21 +9,20 @@
 // Owned by one worker.
 #pragma once
 
-#include <uv.h>
-
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <unordered_map>
 
 #include "conf/limits.h"
+#include "proxy/base/event_loop.h"
 #include "proxy/data/client.h"
 
 namespace azimuth {
 
 class Unread {
  public:
-  explicit Unread(Worker& worker) : worker_(worker) {}
+  explicit Unread(Worker& worker);
 
   // Records that `left` bytes of the client's replies remain after a flush.
   void note(Client& client, size_t left);
@@ -62,14 +61,12 @@ class Unread {
   bool keeps_more_for(const Client& slow) const;
   bool absorbs(const Client& slow) const;
   void resume_reading(Client& client) const;
-  void start_timer();
-  void stop_timer();
   void on_timer();
 
   Worker& worker_;
   size_t bytes_ = 0;                         // unread by all clients together
   std::unordered_map<uint32_t, Slow> slow_;  // by ClientRef::index
-  uv_timer_t* timer_ = nullptr;              // runs while slow_ is not empty
+  Timer timer_;                              // runs while slow_ is not empty
 };
 
 }  // namespace azimuth

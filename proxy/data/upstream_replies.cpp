@@ -1,4 +1,5 @@
 // Replies: read from Redis, and taken where their fate says (redis/fate.h).
+#include "proxy/base/clock.h"
 #include "proxy/data/replies.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
@@ -55,7 +56,7 @@ void Upstream::receive(const BlockRef& block, std::string_view bytes) {
   worker_.metrics().upstream_bytes_in.add(bytes.size());
   heard_ms_ = worker_.now_ms();
   if (role() == Role::kReplica) {
-    read_by_ms_ = uv_hrtime() / 1'000'000 + 1;  // the turn's clock lags
+    read_by_ms_ = monotonic_next_ms();
     if (retired()) backend_.replica().on_earlier_read(read_by_ms_);
   }
   if (intake_.has_undecided()) [[unlikely]] {

@@ -9,13 +9,6 @@ constexpr uint64_t kTickMs = 100;
 
 }  // namespace
 
-Worker::Loop::Loop(Worker* worker) {
-  uv_loop_init(&uv);
-  uv.data = worker;
-}
-
-Worker::Loop::~Loop() { AZIMUTH_CHECK(uv_loop_close(&uv) == 0); }
-
 Worker::Worker(Process& process, unsigned index, std::shared_ptr<const Settings> settings,
                std::shared_ptr<const Topology> topology, const SocketAddress& redis_address)
     : process_(process),
@@ -24,9 +17,7 @@ Worker::Worker(Process& process, unsigned index, std::shared_ptr<const Settings>
       slowlog_(process.slowlog_ids, settings_->slowlog.threshold_us,
                settings_->slowlog.entries_max),
       backend_(*this, std::move(topology), redis_address) {
-  mailbox_.open(loop(), [](uv_async_t* handle) { of(handle->loop).on_mail(); });
-  uv_prepare_init(loop(), &before_sleep_);
-  uv_timer_init(loop(), &tick_);
+  mailbox_.open(loop(), [this] { on_mail(); });
 }
 
 void Worker::add_listener(int fd, size_t index, std::unique_ptr<Front> front) {
@@ -34,11 +25,9 @@ void Worker::add_listener(int fd, size_t index, std::unique_ptr<Front> front) {
 }
 
 void Worker::run() {
-  uv_prepare_start(&before_sleep_, [](uv_prepare_t* handle) { of(handle->loop).end_turn(); });
-  uv_timer_start(
-      &tick_, [](uv_timer_t* handle) { of(handle->loop).on_tick(); }, kTickMs, kTickMs);
+  tick_.start(kTickMs, kTickMs);
   backend_.start();
-  uv_run(loop(), UV_RUN_DEFAULT);
+  loop_.run([this] { end_turn(); });
 }
 
 void Worker::end_turn() {
@@ -88,7 +77,7 @@ void Worker::record_slow(const Client& client, const Entry& entry, uint32_t took
   --slowlog_budget_;
   const CommandRow* const row = entry.row();
   const std::string_view args[] = {row != nullptr ? row->name : "(unknown)"};
-  slowlog_.record(std::time(nullptr), took_us, args, 1, peer_text(client.wire.fd()),
+  slowlog_.record(std::time(nullptr), took_us, args, 1, client.wire.peer_text(),
                   client.session.name());
 }
 
@@ -110,8 +99,8 @@ void Worker::end_if_drained() {
   backend_.close();
   if (shards_) shards_->close();
   peers_.close();
-  uv_close(reinterpret_cast<uv_handle_t*>(&tick_), nullptr);
-  uv_close(reinterpret_cast<uv_handle_t*>(&before_sleep_), nullptr);
+  tick_.close();
+  loop_.finish();
 }
 
 }  // namespace azimuth

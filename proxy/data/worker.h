@@ -7,8 +7,6 @@
 // Invariant: other threads call only post(), wake() and the const metrics().
 #pragma once
 
-#include <uv.h>
-
 #include <cstdint>
 #include <memory>
 #include <random>
@@ -16,6 +14,8 @@
 #include <vector>
 
 #include "conf/settings.h"
+#include "proxy/base/clock.h"
+#include "proxy/base/event_loop.h"
 #include "proxy/base/mailbox.h"
 #include "proxy/base/metrics.h"
 #include "proxy/base/slowlog.h"
@@ -39,7 +39,9 @@ class Worker {
          std::shared_ptr<const Topology> topology, const SocketAddress& redis_address);
   Worker(const Worker&) = delete;
   Worker& operator=(const Worker&) = delete;
-  static Worker& of(const uv_loop_t* loop) { return *static_cast<Worker*>(loop->data); }
+  static Worker& of(const Wire& wire) {
+    return *static_cast<Worker*>(EventLoop::owner_of(wire.loop()));
+  }
 
   // --- life cycle
   // Before run(). Takes over a listening socket; `index` is its place in Settings::listen.
@@ -80,14 +82,14 @@ class Worker {
   // --- the thread's context
   Process& process() { return process_; }
   unsigned index() const { return index_; }
-  uv_loop_t* loop() { return &loop_.uv; }
+  EventLoop* loop() { return &loop_; }
   const Settings& settings() const { return *settings_; }
   // What the server in use has beyond the command table; null until it has said.
   const ExtraCommands* extra_commands() const { return extra_commands_.get(); }
   // Both clocks are monotonic and stand still during a turn. now_us() wraps after 71 minutes.
-  uint64_t now_ms() const { return uv_now(&loop_.uv); }
+  uint64_t now_ms() const { return loop_.now_ms(); }
   uint32_t now_us() {
-    if (!std::exchange(turn_timed_, true)) turn_us_ = static_cast<uint32_t>(uv_hrtime() / 1000);
+    if (!std::exchange(turn_timed_, true)) turn_us_ = static_cast<uint32_t>(monotonic_ns() / 1000);
     return turn_us_;
   }
   uint64_t random() { return random_(); }
@@ -102,12 +104,6 @@ class Worker {
   void record_slow(const Client& client, const Entry& entry, uint32_t took_us);
 
  private:
-  // Exists before the parts that have handles on it, and is closed after them.
-  struct Loop {
-    explicit Loop(Worker* worker);
-    ~Loop();
-    uv_loop_t uv{};
-  };
   // The parts that tell operators what clients do.
   struct Observers {
     explicit Observers(Worker& worker) : sampler(worker), audit(worker), monitors(worker) {}
@@ -131,9 +127,8 @@ class Worker {
   ReceiveBuffer receive_buffer_;
   SplicePipe splice_;
 
-  Loop loop_{this};
-  uv_prepare_t before_sleep_{};
-  uv_timer_t tick_{};
+  EventLoop loop_{this};  // before the parts that use it, so that it ends after them
+  Timer tick_{&loop_, [this] { on_tick(); }};
   Mailbox<Worker> mailbox_;
   uint32_t turn_us_ = 0;
   bool turn_timed_ = false;

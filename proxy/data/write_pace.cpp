@@ -1,21 +1,17 @@
 #include "proxy/data/write_pace.h"
 
-#include <sys/timerfd.h>
-#include <unistd.h>
-
 #include <algorithm>
-#include <cerrno>
 #include <cstring>
 #include <utility>
 
-#include "conf/result.h"
+#include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {
 namespace {
 
-uint64_t now_us() { return uv_hrtime() / 1000; }
+uint64_t now_us() { return monotonic_ns() / 1000; }
 
 }  // namespace
 
@@ -74,39 +70,19 @@ void WritePace::release_due(uint64_t now) {
 
 void WritePace::arm(uint64_t now) {
   const uint64_t due = waiting_.front().since_us + delay_us_;
-  const uint64_t at = due > now ? due : now + 1;
-  itimerspec when{};
-  when.it_value.tv_sec = static_cast<time_t>(at / 1'000'000);
-  when.it_value.tv_nsec = static_cast<long>(at % 1'000'000 * 1000);
-  AZIMUTH_CHECK(::timerfd_settime(timer_fd_, TFD_TIMER_ABSTIME, &when, nullptr) == 0);
+  timer_.start_at(std::max(due, now + 1));
 }
 
 bool WritePace::open() {
-  if (poll_ != nullptr) return true;
-  timer_fd_ = ::timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
-  if (timer_fd_ < 0) {
-    log_warning("writes_not_slowed", {{"reason", std::strerror(errno)}});
-    return false;
-  }
-  poll_ = new uv_poll_t;
-  poll_->data = this;
-  uv_poll_init(worker_.loop(), poll_, timer_fd_);
-  uv_poll_start(poll_, UV_READABLE, [](uv_poll_t* handle, int, int) {
-    auto* self = static_cast<WritePace*>(handle->data);
-    uint64_t times = 0;
-    [[maybe_unused]] const ssize_t n = ::read(self->timer_fd_, &times, sizeof(times));
-    self->release_due(now_us());
-  });
-  return true;
+  const int error = timer_.open(worker_.loop(), [this] { release_due(now_us()); });
+  if (error != 0) log_warning("writes_not_slowed", {{"reason", std::strerror(-error)}});
+  return error == 0;
 }
 
 void WritePace::close() {
   closed_ = true;
   waiting_.clear();
-  if (poll_ == nullptr) return;
-  uv_close(reinterpret_cast<uv_handle_t*>(std::exchange(poll_, nullptr)),
-           [](uv_handle_t* handle) { delete reinterpret_cast<uv_poll_t*>(handle); });
-  ::close(std::exchange(timer_fd_, -1));
+  timer_.close();
 }
 
 }  // namespace azimuth

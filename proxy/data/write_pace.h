@@ -12,12 +12,11 @@
 // worker.
 #pragma once
 
-#include <uv.h>
-
 #include <cstdint>
 #include <deque>
 
 #include "proxy/data/client.h"
+#include "proxy/net/precise_timer.h"
 
 namespace azimuth {
 
@@ -62,8 +61,7 @@ class WritePace {
   uint32_t own_delay_us_ = 0;
   uint32_t delay_us_ = 0;
   std::deque<Waiter> waiting_;  // in order of arrival, and so of deadline
-  uv_poll_t* poll_ = nullptr;
-  int timer_fd_ = -1;  // libuv's timers cannot go below a millisecond
+  PreciseTimer timer_;
   bool closed_ = false;
 };
 

@@ -22,9 +22,9 @@ Following::Following(uv_loop_t* loop, const FollowSettings& follow, Lease& lease
       name_(follow.name),
       follower_(follow),
       topology_(std::make_shared<const Topology>(follower_.topology())) {
-  uv_timer_init(loop, &timer_);
+  timer_.open(loop, [this] { on_timer(); });
   uv_check_init(loop, &turn_end_);
-  timer_.data = turn_end_.data = this;
+  turn_end_.data = this;
 }
 
 void Following::set_settings(const Settings& settings) {
@@ -43,14 +43,14 @@ void Following::set_settings(const Settings& settings) {
 
 void Following::start(const TlsContexts& tls) {
   tls_ = tls;
-  arm_timer(0);
+  timer_.start(0);
 }
 
 void Following::close() {
   scout_.reset();
   servers_.clear();
   sentinels_.clear();
-  uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr);
+  timer_.close();
   uv_close(reinterpret_cast<uv_handle_t*>(&turn_end_), nullptr);
 }
 
@@ -58,12 +58,7 @@ void Following::close() {
 
 void Following::await_copies() {
   hurry_until_ = now() + milliseconds(kTellCopiesMs);
-  arm_timer(1);
-}
-
-void Following::arm_timer(std::uint64_t delay_ms) {
-  const auto due = [](uv_timer_t* timer) { static_cast<Following*>(timer->data)->on_timer(); };
-  uv_timer_start(&timer_, due, delay_ms, 0);
+  timer_.start(1);
 }
 
 void Following::on_timer() {
@@ -76,7 +71,7 @@ void Following::on_timer() {
       if (server != nullptr && server->replicates(topology_->lineage.replid())) each.poll();
     }
   }
-  arm_timer(now() < hurry_until_ ? 1 : ms_until(poll_at_, now()));
+  timer_.start(now() < hurry_until_ ? 1 : ms_until(poll_at_, now()));
 }
 
 void Following::poll_all() {

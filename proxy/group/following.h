@@ -13,6 +13,7 @@
 
 #include "conf/settings.h"
 #include "health/follower.h"
+#include "proxy/base/event_loop.h"
 #include "proxy/base/lease.h"
 #include "proxy/group/follow_report.h"
 #include "proxy/group/followed.h"
@@ -42,7 +43,6 @@ class Following final : public Followed {
   using Polls = std::list<PolledServer>;
 
   Instant now() const { return {static_cast<std::int64_t>(uv_now(loop_))}; }
-  void arm_timer(std::uint64_t delay_ms);
   void on_timer();
   void poll_all();
   void scout(PolledServer& lone);
@@ -68,7 +68,7 @@ class Following final : public Followed {
   Polls servers_, sentinels_;
   std::optional<PolledServer> scout_;  // dials a lone address again and again
   bool address_moved_ = false;         // the scout has reached a new primary
-  uv_timer_t timer_{};
+  Timer timer_;
   uv_check_t turn_end_{};
   Duration interval_;
   Instant poll_at_, scout_at_, hurry_until_;

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "proxy/base/clock.h"
 #include "proxy/redis/handshake.h"
 #include "session/own_login.h"
 
@@ -108,7 +109,7 @@ void PolledServer::fail(Contact contact, const std::string& why) {
   client_.close();
   enter(Phase::kApart);
   ++attempts_;
-  retry_at_ = now() + backoff_.next(uv_hrtime());
+  retry_at_ = now() + backoff_.next(monotonic_ns());
   hooks_.on_trouble(*this, contact, why);
 }
 

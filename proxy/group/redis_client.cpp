@@ -57,13 +57,8 @@ void RedisClient::dial_next() {
 }
 
 void RedisClient::wake_in(std::uint64_t delay_ms) {
-  if (timer_ == nullptr) {
-    timer_ = new uv_timer_t;
-    uv_timer_init(loop_, timer_);
-    timer_->data = this;
-  }
-  const auto due = [](uv_timer_t* timer) { static_cast<RedisClient*>(timer->data)->on_timer(); };
-  uv_timer_start(timer_, due, lookup_.running() ? std::min(delay_ms, kLookupPollMs) : delay_ms, 0);
+  timer_.open(loop_, [this] { on_timer(); });
+  timer_.start(lookup_.running() ? std::min(delay_ms, kLookupPollMs) : delay_ms);
 }
 
 // An answer that comes after its attempt has ended serves the next one.
@@ -94,7 +89,7 @@ void RedisClient::close() {
 
 void RedisClient::stop() {
   close();
-  close_and_free(timer_);
+  timer_.close();
 }
 
 void RedisClient::lost(std::string_view reason, int error) {

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "health/redis_state.h"
+#include "proxy/base/event_loop.h"
 #include "proxy/base/reply_parser.h"
 #include "proxy/group/redis_socket.h"
 #include "proxy/net/name_lookup.h"
@@ -91,7 +92,7 @@ class RedisClient {
   const Hooks hooks_;
   const std::size_t reply_bytes_max_, elements_max_;
   RedisSocket socket_;
-  uv_timer_t* timer_ = nullptr;
+  Timer timer_;
 
   NameLookup lookup_;
   std::optional<Endpoint> awaited_;     // whose addresses an attempt waits for

@@ -18,9 +18,7 @@ RedisSocket::RedisSocket(uv_loop_t* loop, Hooks hooks) : loop_(loop), hooks_(std
 
 int RedisSocket::open(const SocketAddress& address, const TlsTarget& tls) {
   close();
-  const int fd = connect_to(address);
-  if (fd < 0) return fd;
-  socket_.open_dialed(loop_, fd, tls, this);
+  if (const int error = socket_.dial(loop_, address, tls, this); error != 0) return error;
   update_poll();
   return 0;
 }
@@ -54,9 +52,10 @@ void RedisSocket::close() {
 
 void RedisSocket::update_poll() {
   const bool writes = !connected_ || !out_.empty() || socket_->backlog() != 0;
-  const int events = (connected_ && !paused_ ? UV_READABLE : 0) | (writes ? UV_WRITABLE : 0);
-  socket_.watch(events, [](uv_poll_t* handle, int status, int ready) {
-    static_cast<RedisSocket*>(handle->data)->on_poll(status, ready);
+  const int events =
+      (connected_ && !paused_ ? Wire::kReadable : 0) | (writes ? Wire::kWritable : 0);
+  socket_.watch(events, [](void* owner, int status, int ready) {
+    static_cast<RedisSocket*>(owner)->on_poll(status, ready);
   });
 }
 
@@ -67,10 +66,10 @@ void RedisSocket::on_poll(int status, int events) {
     update_poll();
     return hooks_.on_open();
   }
-  const ssize_t sent = (events & UV_WRITABLE) != 0 ? flush() : 0;
-  if ((events & UV_WRITABLE) != 0 && !has_unsent() && hooks_.on_sent) hooks_.on_sent();
+  const ssize_t sent = (events & Wire::kWritable) != 0 ? flush() : 0;
+  if ((events & Wire::kWritable) != 0 && !has_unsent() && hooks_.on_sent) hooks_.on_sent();
   // Redis's last words come first. A hook may close the connection, or open the next one.
-  if (status < 0 || (events & UV_READABLE) != 0) on_readable();
+  if (status < 0 || (events & Wire::kReadable) != 0) on_readable();
   if (connected_ && sent < 0) return lost(sent);
   if (connected_ && status < 0) lost(socket_->take_error(status));
 }

@@ -38,9 +38,9 @@ ShardWatch::ShardWatch(uv_loop_t* loop, const ShardSettings& shards, ShardCounts
       on_topology_(std::move(on_topology)),
       survey_(shards),
       topology_(std::make_shared<const Topology>(survey_.topology())) {
-  uv_timer_init(loop, &timer_);
+  timer_.open(loop, [this] { on_timer(); });
   uv_check_init(loop, &turn_end_);
-  timer_.data = turn_end_.data = this;
+  turn_end_.data = this;
 }
 
 void ShardWatch::set_settings(const Settings& settings) {
@@ -53,13 +53,12 @@ void ShardWatch::set_settings(const Settings& settings) {
 
 void ShardWatch::start(const TlsContexts& tls) {
   tls_ = tls;
-  const auto due = [](uv_timer_t* timer) { static_cast<ShardWatch*>(timer->data)->on_timer(); };
-  uv_timer_start(&timer_, due, 0, kShardTickMs);
+  timer_.start(0, kShardTickMs);
 }
 
 void ShardWatch::close() {
   polls_.clear();
-  uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr);
+  timer_.close();
   uv_close(reinterpret_cast<uv_handle_t*>(&turn_end_), nullptr);
 }
 

@@ -11,6 +11,7 @@
 #include <string>
 
 #include "health/shard_survey.h"
+#include "proxy/base/event_loop.h"
 #include "proxy/base/shard_counts.h"
 #include "proxy/group/followed.h"
 #include "proxy/group/polled_server.h"
@@ -53,7 +54,7 @@ class ShardWatch final : public Followed {
   TlsContexts tls_;
   PolledServer::Access access_;
   std::list<PolledServer> polls_;
-  uv_timer_t timer_{};
+  Timer timer_;
   uv_check_t turn_end_{};
   Instant round_at_;
   std::atomic<bool> doubted_{false};

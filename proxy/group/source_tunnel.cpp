@@ -1,8 +1,5 @@
 #include "proxy/group/source_tunnel.h"
 
-#include <unistd.h>
-
-#include <cerrno>
 #include <utility>
 
 namespace azimuth {
@@ -37,9 +34,9 @@ std::uint16_t SourceTunnel::open(std::shared_ptr<const TlsContext> tls) {
     if (fd < 0) return 0;
     listener_tls_ = std::move(tls);
     port_ = parse_endpoint(local_text(fd))->port;
-    listener_.open(loop_, fd, this);
+    listener_.open(loop_, fd, [this](int accepted) { on_accept(accepted); });
   }
-  listener_.watch(UV_READABLE, on_accept);
+  listener_.resume();
   return port_;
 }
 
@@ -59,19 +56,11 @@ void SourceTunnel::cut() {
   asks_sync_ = false;
 }
 
-void SourceTunnel::on_accept(uv_poll_t* handle, int, int) {
-  auto& self = *static_cast<SourceTunnel*>(handle->data);
-  const int fd = accept_from(self.listener_.fd());
-  // Out of descriptors: the next open() tries again, instead of a busy loop.
-  if (fd == -EMFILE || fd == -ENFILE) self.listener_.watch(0, on_accept);
-  if (fd < 0) return;
-  if (self.address_.size == 0) {
-    ::close(fd);
-    return;
-  }
-  self.cut();
+void SourceTunnel::on_accept(int fd) {
+  if (address_.size == 0) return turn_away(fd, {});
+  cut();
   tune(fd, 0);
-  self.replica_.adopt(fd, self.listener_tls_);
+  replica_.adopt(fd, listener_tls_);
 }
 
 // REDIS: a replica sends PSYNC in one piece, once all that it has asked before is answered.

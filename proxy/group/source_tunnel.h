@@ -14,6 +14,7 @@
 #include <string_view>
 
 #include "proxy/group/redis_socket.h"
+#include "proxy/net/acceptor.h"
 
 namespace azimuth {
 
@@ -31,13 +32,13 @@ class SourceTunnel {
   const std::string& refusal() const { return refusal_; }
 
  private:
-  static void on_accept(uv_poll_t* handle, int status, int events);
+  void on_accept(int fd);
   void from_replica(std::string_view bytes);
   void from_source(std::string_view bytes);
   void cut();
 
   uv_loop_t* loop_;
-  PolledSocket listener_;
+  Acceptor listener_;
   std::uint16_t port_ = 0;
   std::shared_ptr<const TlsContext> listener_tls_;
   SocketAddress address_;

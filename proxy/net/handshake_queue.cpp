@@ -1,8 +1,9 @@
 #include "proxy/net/handshake_queue.h"
 
 #include <algorithm>
+#include <utility>
 
-#include "proxy/net/polled_socket.h"
+#include "proxy/base/clock.h"
 #include "proxy/net/tls_poll.h"
 
 namespace azimuth {
@@ -36,14 +37,17 @@ HandshakeQueue::Place HandshakeQueue::enter(uv_loop_t* loop, TlsPoll& handshake)
 // A slice lasts about as long as the rest of the turn did. Handshakes that have begun hold much
 // memory, so they have a line of their own that moves faster.
 void HandshakeQueue::run_slice() {
-  const uint64_t start_ns = uv_hrtime();
+  const uint64_t start_ns = monotonic_ns();
   const uint64_t end_ns = start_ns + std::clamp(start_ns - paused_ns_, kSliceNsMin, kSliceNsMax);
   do {
     run_first(begun_);
     run_first(begun_);
     run_first(fresh_);
-    paused_ns_ = uv_hrtime();
-    if (begun_.empty() && fresh_.empty()) return close_and_free(slices_);
+    paused_ns_ = monotonic_ns();
+    if (begun_.empty() && fresh_.empty()) {
+      return uv_close(reinterpret_cast<uv_handle_t*>(std::exchange(slices_, nullptr)),
+                      [](uv_handle_t* closed) { delete reinterpret_cast<uv_idle_t*>(closed); });
+    }
   } while (paused_ns_ < end_ns);
 }
 

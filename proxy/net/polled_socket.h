@@ -14,14 +14,6 @@
 
 namespace azimuth {
 
-// Closes a handle that was made with `new`. The loop frees it in its next turn.
-template <class Handle>
-void close_and_free(Handle*& handle) {
-  if (handle == nullptr) return;
-  uv_close(reinterpret_cast<uv_handle_t*>(std::exchange(handle, nullptr)),
-           [](uv_handle_t* closed) { delete reinterpret_cast<Handle*>(closed); });
-}
-
 class PolledSocket {
  public:
   PolledSocket() = default;
@@ -29,7 +21,7 @@ class PolledSocket {
   PolledSocket(const PolledSocket&) = delete;
   PolledSocket& operator=(const PolledSocket&) = delete;
 
-  // Takes ownership of `fd`. Callbacks find `owner` in the handle's `data`.
+  // Takes ownership of `fd`. Callbacks get `owner`.
   void open(uv_loop_t* loop, int fd, void* owner) {
     wire_ = std::make_unique<Wire>();
     wire_->open(loop, fd, owner);
@@ -41,8 +33,14 @@ class PolledSocket {
     wire_->connect_tls(tls);
     silence_.start(loop, *wire_);
   }
+  // Starts to connect such a socket, which is writable once that has ended. Returns 0 or -errno.
+  int dial(uv_loop_t* loop, const SocketAddress& address, const TlsTarget& tls, void* owner) {
+    const int fd = connect_to(address);
+    if (fd >= 0) open_dialed(loop, fd, tls, owner);
+    return fd < 0 ? fd : 0;
+  }
   // Watches for `events` from now on; 0 stops watching. Does nothing on a closed socket.
-  void watch(int events, uv_poll_cb callback) {
+  void watch(int events, Wire::Callback callback) {
     if (wire_ && std::exchange(events_, events) != events) wire_->watch(events, callback);
   }
   void close() {

@@ -8,7 +8,6 @@
 
 #include "health/round_trip.h"
 #include "proxy/base/log.h"
-#include "proxy/net/polled_socket.h"
 #include "proxy/net/socket.h"
 
 namespace azimuth {
@@ -84,26 +83,21 @@ void SilenceWatch::start(uv_loop_t* loop, Wire& wire) {
   set_tcp_option(wire.fd(), TCP_KEEPCNT, kKernelProbesMax);
   // The first retransmissions do not back off, so a lossy line gets more tries in the same time.
   set_tcp_option(wire.fd(), TCP_THIN_LINEAR_TIMEOUTS, 1);
-  timer_ = new uv_timer_t;
-  uv_timer_init(loop, timer_);
-  timer_->data = &wire;
-  uv_timer_start(timer_, look, uint64_t{rule.idle_s()} * 1000, 0);
+  timer_.open(loop, [this, &wire] { look(wire); });
+  timer_.start(uint64_t{rule.idle_s()} * 1000);
 }
 
-void SilenceWatch::stop() { close_and_free(timer_); }
-
-void SilenceWatch::look(uv_timer_t* timer) {
-  Wire& wire = *static_cast<Wire*>(timer->data);
+void SilenceWatch::look(Wire& wire) {
   const SilenceRule rule = silence_rule.load(std::memory_order_relaxed);
   const Hearing hearing = hearing_of(wire.fd());
   if (rule.is_dead(hearing)) {
-    log_silence(wire.fd(), uv_now(timer->loop), rule.limit_ms);
+    log_silence(wire.fd(), uv_now(wire.loop()), rule.limit_ms);
     return wire.give_up();
   }
   // Setting the idle time anew sends the next probe now, ahead of the kernel's whole seconds.
   if (hearing.probes != 0) set_tcp_option(wire.fd(), TCP_KEEPIDLE, rule.idle_s());
   const uint32_t idle_ms = rule.idle_s() * 1000;
-  uv_timer_start(timer, look, idle_ms - std::min(idle_ms, hearing.heard_ms) + rule.step_ms(), 0);
+  timer_.start(idle_ms - std::min(idle_ms, hearing.heard_ms) + rule.step_ms());
 }
 
 }  // namespace azimuth

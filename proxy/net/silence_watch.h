@@ -10,6 +10,7 @@
 #include <cstdint>
 
 #include "conf/settings.h"
+#include "proxy/base/event_loop.h"
 #include "proxy/net/wire.h"
 
 namespace azimuth {
@@ -44,12 +45,12 @@ class SilenceWatch {
   // Sets the options of a socket that this process has dialed, and watches it unless it is on
   // loopback. Its owner learns of its death as of a reset. The wire must stay until stop().
   void start(uv_loop_t* loop, Wire& wire);
-  void stop();
+  void stop() { timer_.close(); }
 
  private:
-  static void look(uv_timer_t* timer);
+  void look(Wire& wire);
 
-  uv_timer_t* timer_ = nullptr;
+  Timer timer_;
 };
 
 }  // namespace azimuth

@@ -4,6 +4,7 @@
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/un.h>
 #include <unistd.h>
@@ -204,6 +205,16 @@ int connect_result(int fd) {
 int accept_from(int listener) {
   const int fd = ::accept4(listener, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
   return fd < 0 ? -errno : fd;
+}
+
+void turn_away(int fd, std::string_view last_words) {
+  [[maybe_unused]] const ssize_t n = ::send(fd, last_words.data(), last_words.size(), MSG_NOSIGNAL);
+  ::close(fd);
+}
+
+std::size_t unacknowledged_bytes(int fd) {
+  int bytes = 0;
+  return ::ioctl(fd, TIOCOUTQ, &bytes) == 0 ? static_cast<std::size_t>(bytes) : 0;
 }
 
 void tune(int fd, unsigned keepalive_s) {

@@ -61,6 +61,12 @@ int connect_result(int fd);
 // Accepts one connection, non-blocking; -EAGAIN when there is none.
 int accept_from(int listener);
 
+// Sends what fits of `last_words` to an accepted connection, and closes it.
+void turn_away(int fd, std::string_view last_words);
+
+// Bytes that a TCP socket has taken, and its peer has not acknowledged; 0 if that is not known.
+std::size_t unacknowledged_bytes(int fd);
+
 // Sets TCP_NODELAY and, unless `keepalive_s` is 0, TCP keep-alive. Does nothing to a UNIX socket.
 void tune(int fd, unsigned keepalive_s);
 

@@ -19,7 +19,7 @@ void TlsPoll::discard(std::unique_ptr<TlsPoll> self) {
            [](uv_handle_t* handle) { delete static_cast<TlsPoll*>(handle->data); });
 }
 
-void TlsPoll::watch(int events, uv_poll_cb on_event) {
+void TlsPoll::watch(int events, Callback on_event) {
   wanted_ = events;
   on_event_ = on_event;
   update();
@@ -57,14 +57,6 @@ void TlsPoll::take_turn() {
   session_.shake_hands();
   update();
   if (session_.error() != 0) report(session_.error(), 0);
-}
-
-// The real handle's `data` points here, so the owner gets a stand-in.
-void TlsPoll::report(int status, int events) {
-  uv_poll_t handle;
-  handle.data = owner_;
-  handle.loop = poll_.loop;
-  on_event_(&handle, status, events);
 }
 
 }  // namespace azimuth

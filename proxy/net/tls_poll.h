@@ -18,6 +18,8 @@ namespace azimuth {
 
 class TlsPoll {
  public:
+  using Callback = void (*)(void* owner, int status, int events);
+
   // Takes the owner from `poll.data`, which must point here until discard(). Without a `queue`, the
   // handshake does not wait for turns.
   TlsPoll(uv_poll_t& poll, int fd, TlsSession::Side side, TlsTarget target, HandshakeQueue* queue);
@@ -25,7 +27,7 @@ class TlsPoll {
   static void discard(std::unique_ptr<TlsPoll> self);
 
   TlsSession& session() { return session_; }
-  void watch(int events, uv_poll_cb on_event);
+  void watch(int events, Callback on_event);
   // Adjusts what is watched to the session's state. Call after reading from the session.
   void update();
   // Runs one step of the handshake, which no longer waits in the queue.
@@ -33,13 +35,13 @@ class TlsPoll {
 
  private:
   void on_socket(int status, int events);
-  void report(int status, int events);
+  void report(int status, int events) { on_event_(owner_, status, events); }
 
   TlsSession session_;
   uv_poll_t& poll_;
   uv_idle_t buffered_{};  // active while the owner wants input that the session holds
   void* const owner_;
-  uv_poll_cb on_event_ = nullptr;
+  Callback on_event_ = nullptr;
   int wanted_ = 0;   // by the owner
   int watched_ = 0;  // on the socket
   HandshakeQueue* const queue_;

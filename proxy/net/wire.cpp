@@ -4,11 +4,14 @@
 #include <unistd.h>
 
 #include <cstring>
+#include <type_traits>
 #include <utility>
 
-#include "proxy/net/socket.h"
+#include "proxy/net/silence_watch.h"
 
 namespace azimuth {
+
+static_assert(std::is_standard_layout_v<Wire>);
 
 void Wire::open(uv_loop_t* loop, int fd, void* owner) {
   fd_ = fd;
@@ -16,15 +19,18 @@ void Wire::open(uv_loop_t* loop, int fd, void* owner) {
   uv_poll_init(loop, &poll_, fd);
 }
 
-void Wire::close(uv_close_cb closed) {
+void Wire::close(Callback closed) {
   if (std::exchange(secure_, false)) TlsPoll::discard(std::unique_ptr<TlsPoll>(&tls_poll()));
-  uv_close(reinterpret_cast<uv_handle_t*>(&poll_), closed);
+  callback_ = closed;
+  uv_close(reinterpret_cast<uv_handle_t*>(&poll_), [](uv_handle_t* handle) {
+    reinterpret_cast<Wire*>(handle)->callback_(handle->data, 0, 0);
+  });
   ::close(std::exchange(fd_, -1));
 }
 
 void Wire::discard(std::unique_ptr<Wire> wire) {
   Wire* const closing = wire.release();
-  closing->close([](uv_handle_t* handle) { delete static_cast<Wire*>(handle->data); });
+  closing->close([](void* self, int, int) { delete static_cast<Wire*>(self); });
   closing->poll_.data = closing;
 }
 
@@ -34,15 +40,20 @@ void Wire::give_up() {
   given_up_ = ::connect(fd_, &nowhere, sizeof(nowhere)) == 0;
 }
 
-void Wire::watch(int events, uv_poll_cb on_event) {
+void Wire::watch(int events, Callback on_event) {
   if (secure_) {
     tls_poll().watch(events, on_event);
   } else if (events == 0) {
     uv_poll_stop(&poll_);
   } else {
-    uv_poll_start(&poll_, events, on_event);
+    callback_ = on_event;
+    uv_poll_start(&poll_, events, [](uv_poll_t* handle, int status, int ready) {
+      reinterpret_cast<Wire*>(handle)->callback_(handle->data, status, ready);
+    });
   }
 }
+
+uint32_t Wire::round_trip_ms() const { return hearing_of(fd_).round_trip_ms; }
 
 bool Wire::has_input() const {
   if (secure_) return peek_tls() > 0;
@@ -63,7 +74,8 @@ int Wire::take_error(int status) {
 }
 
 std::string Wire::describe(ssize_t error) const {
-  if (given_up_) return "its machine has not answered on this connection; a NAT may have dropped it";
+  if (given_up_)
+    return "its machine has not answered on this connection; a NAT may have dropped it";
   if (secure_) {
     peek_tls();  // an alert in front of a reset says more than the reset
     if (!tls()->fault().empty()) return "TLS: " + tls()->fault();

@@ -15,14 +15,19 @@
 #include <string>
 #include <string_view>
 
+#include "proxy/net/socket.h"
 #include "proxy/net/tls_poll.h"
 
 namespace azimuth {
 
 class Wire {
  public:
-  // Takes over the non-blocking socket `fd`. Callbacks find `owner` in their handle's `data`. The
-  // wire must not move until it is closed.
+  // Events, as bits.
+  static constexpr int kReadable = UV_READABLE, kWritable = UV_WRITABLE, kHungUp = UV_DISCONNECT;
+  // A negative `status` is a failure: see take_error().
+  using Callback = void (*)(void* owner, int status, int events);
+
+  // Takes over the non-blocking socket `fd`. The wire must not move until it is closed.
   void open(uv_loop_t* loop, int fd, void* owner);
   // Both start TLS between open() and the first watch(), and do nothing without a context. No event
   // is reported until the handshake has ended; the owner limits how long that may take.
@@ -31,7 +36,7 @@ class Wire {
   // Null on a plain wire.
   const TlsSession* tls() const { return secure_ ? &tls_poll().session() : nullptr; }
   // Closes the socket at once. The wire's memory must stay until `closed` is called.
-  void close(uv_close_cb closed);
+  void close(Callback closed);
   // Closes a wire on the heap, and frees it when the loop has let go of it.
   static void discard(std::unique_ptr<Wire> wire);
   bool is_open() const { return fd_ >= 0; }
@@ -40,9 +45,8 @@ class Wire {
   void give_up();
   bool given_up() const { return given_up_; }
 
-  // Reports `events` (UV_READABLE, UV_WRITABLE, UV_DISCONNECT; 0: none) from now on. The callback
-  // may use only `data` and `loop` of its handle.
-  void watch(int events, uv_poll_cb on_event);
+  // Reports `events` (0: none) from now on.
+  void watch(int events, Callback on_event);
 
   // Returns the bytes read, 0 at the end of the input, -EAGAIN if none have come, or another
   // -errno.
@@ -66,7 +70,7 @@ class Wire {
     return written(::sendmsg(fd_, &message, MSG_NOSIGNAL));
   }
   // Encrypted bytes that write() has taken and the socket has not; about 64 KiB at most. They count
-  // as sent, but leave only with the next write() or flush(), so the owner waits for UV_WRITABLE.
+  // as sent, but leave only with the next write() or flush(), so the owner waits for kWritable.
   size_t backlog() const { return secure_ ? tls()->backlog() : 0; }
   // Sends as much of the backlog as fits. Returns 0 or -errno.
   int flush() { return secure_ ? tls_poll().session().flush() : 0; }
@@ -80,6 +84,15 @@ class Wire {
   bool has_input() const;
   bool at_end() const;
 
+  // The addresses of both ends, as redis-server prints them; "?:0" if there is none.
+  std::string peer_text() const { return azimuth::peer_text(fd_); }
+  std::string local_text() const { return azimuth::local_text(fd_); }
+  // As the kernel has measured it; 0 unless it is an established TCP connection.
+  uint32_t round_trip_ms() const;
+  // Sends small writes at once. Probes an idle peer after `keepalive_s` seconds, unless that is 0.
+  void tune(unsigned keepalive_s) { azimuth::tune(fd_, keepalive_s); }
+
+  uv_loop_t* loop() const { return poll_.loop; }
   // For addresses and socket options only.
   int fd() const { return fd_; }
   // The descriptor that payload may be spliced from and to; -1 if it may not.
@@ -98,7 +111,8 @@ class Wire {
   ssize_t write_tls(std::string_view bytes);
   ssize_t peek_tls() const;
 
-  uv_poll_t poll_{};
+  uv_poll_t poll_{};  // first, so that a callback finds the wire by it
+  Callback callback_ = nullptr;
   int fd_ = -1;
   bool secure_ = false;
   bool given_up_ = false;

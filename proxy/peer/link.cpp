@@ -45,8 +45,8 @@ void Link::start(int fd, std::uint64_t now_ms) {
 
 // --- the socket --------------------------------------------------------------------------------
 
-void Link::on_poll(uv_poll_t* handle, int status, int events) {
-  auto* self = static_cast<Link*>(handle->data);
+void Link::on_poll(void* owner, int status, int events) {
+  auto* self = static_cast<Link*>(owner);
   if (self->state_ == State::kConnecting) {
     const int known = connect_result(self->socket_.fd());
     const int rc = known != 0 || status >= 0 ? known : status;
@@ -57,8 +57,8 @@ void Link::on_poll(uv_poll_t* handle, int status, int events) {
     const int known = connect_result(self->socket_.fd());
     return self->die(LinkFault::kClosed, known != 0 ? std::strerror(-known) : uv_strerror(status));
   }
-  if ((events & UV_READABLE) != 0) self->on_readable();
-  if ((events & UV_WRITABLE) != 0 && !self->dead()) self->on_writable();
+  if ((events & Wire::kReadable) != 0) self->on_readable();
+  if ((events & Wire::kWritable) != 0 && !self->dead()) self->on_writable();
 }
 
 void Link::on_connected() {
@@ -190,8 +190,8 @@ void Link::mark_dirty() {
 void Link::update_poll() {
   const bool connecting = state_ == State::kConnecting;
   const bool feed = up() && !starving_.empty();
-  const int events = (connecting || reading_stopped_ ? 0 : UV_READABLE) |
-                     (connecting || want_write_ || feed ? UV_WRITABLE : 0);
+  const int events = (connecting || reading_stopped_ ? 0 : Wire::kReadable) |
+                     (connecting || want_write_ || feed ? Wire::kWritable : 0);
   socket_.watch(events, on_poll);
 }
 

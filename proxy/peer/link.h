@@ -104,8 +104,8 @@ class Stream {
   std::uint64_t sent() const { return sent_; }
   // To the peer; not known() once the stream is gone.
   RoundTrip round_trip() const;
-  // How long to wait for the far side where `floor_ms` would do next door. It may be long, since the
-  // stream ends sooner if the peer is dead.
+  // How long to wait for the far side where `floor_ms` would do next door. It may be long, since
+  // the stream ends sooner if the peer is dead.
   std::uint64_t deadline_ms(std::uint64_t floor_ms) const;
 
   // --- for the side that was asked (StreamHost)
@@ -196,7 +196,7 @@ class Link {
   friend class PrimaryNews;
   enum class State : std::uint8_t { kConnecting, kSecuring, kGreeting, kUp, kDead };
 
-  static void on_poll(uv_poll_t* handle, int status, int events);
+  static void on_poll(void* owner, int status, int events);
   void on_connected();
   void on_readable();
   void on_writable();

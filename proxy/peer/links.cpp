@@ -1,7 +1,5 @@
 #include "proxy/peer/links.h"
 
-#include <unistd.h>
-
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
@@ -13,7 +11,6 @@ namespace azimuth {
 namespace {
 
 constexpr std::uint64_t kTickMs = 100;
-constexpr std::size_t kAcceptsPerTurnMax = 64;
 
 std::string peer_key(const std::string& address, bool for_tunnels) {
   return for_tunnels ? address + " tunnels" : address;
@@ -53,15 +50,11 @@ Links::Links(uv_loop_t* loop, LinkSettings settings, StreamHost* host, LinkMetri
       metrics_(metrics),
       pack_(settings_.pack_memory_bytes_max),
       random_(std::move(random)),
-      tick_(new uv_timer_t),
-      soon_(new uv_timer_t),
-      wake_(new uv_timer_t),
+      tick_(loop, [this] { on_tick(); }),
+      soon_(loop, [this] { on_soon(); }),
+      wake_(loop, [this] { on_wake(); }),
       wire_(kReceiveBlockBytes) {
   make_channels();
-  uv_timer_init(loop_, tick_);
-  uv_timer_init(loop_, soon_);
-  uv_timer_init(loop_, wake_);
-  tick_->data = soon_->data = wake_->data = this;
 }
 
 Links::~Links() { close(); }
@@ -73,9 +66,9 @@ void Links::close() {
   asker_.close();
   for (Link* link : all_links()) link->die(LinkFault::kClosed, "this node stops");
   on_soon();
-  close_and_free(tick_);
-  close_and_free(soon_);
-  close_and_free(wake_);
+  tick_.close();
+  soon_.close();
+  wake_.close();
 }
 
 // --- links to others ---------------------------------------------------------------------------
@@ -170,7 +163,7 @@ void Links::on_link_dead(Link& link, bool was_up, LinkFault fault, std::string_v
     buried_links_.push_back(std::move(*at));
     accepted_.erase(at);
   }
-  soon();
+  soon_.start_within(0);
 }
 
 // The same of the same peer again is none, for a minute: who is refused tries ten times a second.
@@ -213,32 +206,18 @@ void Links::count_fault(LinkFault fault, bool was_up) {
 
 void Links::listen(int listener) {
   AZIMUTH_CHECK(!closed_ && !listener_.is_open());
-  listener_.open(loop_, listener, this);
-  listener_.watch(UV_READABLE, on_listener);
+  listener_.open(
+      loop_, listener, [this](int fd) { accept(fd); }, [this](int) { want_tick(); });
 }
 
 void Links::stop_listening() { listener_.close(); }
-
-void Links::on_listener(uv_poll_t* handle, int, int) {
-  auto* self = static_cast<Links*>(handle->data);
-  for (std::size_t i = 0; i < kAcceptsPerTurnMax && self->listener_.is_open(); ++i) {
-    const int fd = accept_from(self->listener_.fd());
-    if (fd == -EAGAIN || fd == -EWOULDBLOCK) return;
-    if (fd == -EMFILE || fd == -ENFILE || fd == -ENOBUFS || fd == -ENOMEM) {
-      self->listener_.watch(0, on_listener);
-      return self->want_tick();
-    }
-    if (fd >= 0) self->accept(fd);
-  }
-}
 
 void Links::accept(int fd) {
   AZIMUTH_CHECK(!closed_);
   make_room_for_handshake();
   if (accepted_.size() >= kLinksMax) {
     metrics_.links_crowded.add();
-    ::close(fd);
-    return;
+    return turn_away(fd, {});
   }
   accepted_.push_back(std::make_unique<Link>(*this, peer_text(fd), false));
   accepted_.back()->start(fd, now_ms());
@@ -275,13 +254,7 @@ void Links::flush() {
 
 void Links::end_later(std::unique_ptr<Stream> stream, StreamEnd end, std::uint64_t delivered) {
   ended_.push_back({std::move(stream), end, delivered});
-  soon();
-}
-
-void Links::soon() {
-  if (soon_ == nullptr || uv_is_active(reinterpret_cast<uv_handle_t*>(soon_)) != 0) return;
-  uv_timer_start(
-      soon_, [](uv_timer_t* timer) { static_cast<Links*>(timer->data)->on_soon(); }, 0, 0);
+  soon_.start_within(0);
 }
 
 void Links::on_soon() {
@@ -295,11 +268,9 @@ void Links::on_soon() {
 }
 
 void Links::want_tick() {
-  if (tick_ == nullptr || uv_is_active(reinterpret_cast<uv_handle_t*>(tick_)) != 0) return;
+  if (tick_.running()) return;
   ticked_ms_ = now_ms();
-  uv_timer_start(
-      tick_, [](uv_timer_t* timer) { static_cast<Links*>(timer->data)->on_tick(); }, kTickMs,
-      kTickMs);
+  tick_.start(kTickMs, kTickMs);
 }
 
 std::vector<Link*> Links::all_links() {
@@ -327,8 +298,8 @@ void Links::on_tick() {
   std::erase_if(peers_, [&](const auto& each) {
     return each.second.link == nullptr && now > each.second.retry_at_ms + kLinkIdleMsMax;
   });
-  listener_.watch(UV_READABLE, on_listener);  // it pauses when descriptors run out
-  if (peers_.empty() && accepted_.empty()) uv_timer_stop(tick_);
+  listener_.resume();
+  if (peers_.empty() && accepted_.empty()) tick_.stop();
 }
 
 // --- packing -----------------------------------------------------------------------------------
@@ -341,13 +312,7 @@ void Links::wake_at(Link& link, std::uint64_t due_ms) {
   if (std::find(waiting_.begin(), waiting_.end(), &link) == waiting_.end()) {
     waiting_.push_back(&link);
   }
-  const std::uint64_t in_ms = due_ms > now_ms() ? due_ms - now_ms() : 0;
-  if (uv_is_active(reinterpret_cast<uv_handle_t*>(wake_)) != 0 &&
-      uv_timer_get_due_in(wake_) <= in_ms) {
-    return;
-  }
-  uv_timer_start(
-      wake_, [](uv_timer_t* timer) { static_cast<Links*>(timer->data)->on_wake(); }, in_ms, 0);
+  wake_.start_within(due_ms > now_ms() ? due_ms - now_ms() : 0);
 }
 
 // Whose time it is not yet comes back.

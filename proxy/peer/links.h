@@ -5,7 +5,7 @@
 // Invariants: at most two links to a peer; at most kLinkHandshakesMax unfinished accepted links and
 // kLinksMax in all (I8, I9); a stream that is asked for always ends or opens (link_timeouts.h).
 //
-// Owned by one worker, which calls flush() in each turn of its loop before it sleeps (uv_prepare).
+// Owned by one worker, which calls flush() in each turn of its loop before it sleeps.
 //
 // Large because it also holds what all links of a worker share: settings, buffers, and the parts
 // that keep their own state (PrimaryNews, Asker, Answerer, PackWork).
@@ -25,7 +25,9 @@
 
 #include "conf/settings.h"
 #include "health/backoff.h"
+#include "proxy/base/event_loop.h"
 #include "proxy/base/metrics.h"
+#include "proxy/net/acceptor.h"
 #include "proxy/net/socket.h"
 #include "proxy/peer/certificates.h"
 #include "proxy/peer/key_ring.h"
@@ -157,13 +159,11 @@ class Links {
     std::uint64_t retry_at_ms = 0;
   };
 
-  static void on_listener(uv_poll_t* handle, int status, int events);
   Link* link_to(const SocketAddress& address, bool for_tunnels);  // null: none can be made now
   Stream* refused(StreamKind kind, std::uint64_t epoch, StreamUser& user);
   void note_failure(Peer& peer, const std::string& name, std::string_view why);
   void on_tick();
   void on_soon();
-  void soon();
   void want_tick();
   std::vector<Link*> all_links();
   void end_later(std::unique_ptr<Stream> stream, StreamEnd end, std::uint64_t delivered);
@@ -191,10 +191,10 @@ class Links {
   Asker asker_{*this};
   Answerer answerer_;
   std::map<std::string, std::shared_ptr<SecureChannelMaker>> channels_;  // by the opener's key
-  uv_timer_t* tick_ = nullptr;
-  uv_timer_t* soon_ = nullptr;
-  uv_timer_t* wake_ = nullptr;  // for links that hold replication back
-  PolledSocket listener_;
+  Timer tick_;
+  Timer soon_;
+  Timer wake_;  // for links that hold replication back
+  Acceptor listener_;
   bool closed_ = false;
   std::uint64_t ticked_ms_ = 0;
   std::unordered_map<std::string, Peer> peers_;  // by address, and whether for tunnels

@@ -61,7 +61,7 @@ void PositionAsker::dial() {
   ++dials_;
   connector_.on_dialed(uv_now(loop_) + access.timeout_ms);
   socket_.open_dialed(loop_, fd, access.tls, this);
-  socket_.watch(UV_WRITABLE, on_poll);
+  socket_.watch(Wire::kWritable, on_poll);
 }
 
 // The socket is idle, so it takes a few hundred bytes at once.
@@ -71,8 +71,8 @@ void PositionAsker::send(std::string_view request) {
   }
 }
 
-void PositionAsker::on_poll(uv_poll_t* handle, int status, int) {
-  auto& self = *static_cast<PositionAsker*>(handle->data);
+void PositionAsker::on_poll(void* owner, int status, int) {
+  auto& self = *static_cast<PositionAsker*>(owner);
   if (status >= 0 && self.connector_.state() != Connector::State::kConnecting) {
     self.on_readable();
   } else if (const int error = self.socket_->take_error(status); error != 0 || status < 0) {
@@ -82,7 +82,7 @@ void PositionAsker::on_poll(uv_poll_t* handle, int status, int) {
     const std::string user = access.username.empty() ? "default" : access.username;
     self.connector_.on_connected(
         Handshake({2, !access.password.empty(), user, access.password, 0}, std::nullopt));
-    self.socket_.watch(UV_READABLE, on_poll);
+    self.socket_.watch(Wire::kReadable, on_poll);
     self.send(self.connector_.handshake().request());
   }
   self.tell();

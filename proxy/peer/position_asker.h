@@ -63,7 +63,7 @@ class PositionAsker {
     uint64_t hellos;
   };
 
-  static void on_poll(uv_poll_t* handle, int status, int events);
+  static void on_poll(void* owner, int status, int events);
   void go_on();
   void dial();
   void send(std::string_view request);

@@ -99,21 +99,18 @@ class Asker::Call final : public StreamUser {
   std::string answer_;
 };
 
-Asker::Asker(Links& links) : links_(links), tick_(new uv_timer_t) {
-  uv_timer_init(links.loop(), tick_);
-  tick_->data = this;
-}
+Asker::Asker(Links& links) : links_(links), tick_(links.loop(), [this] { on_tick(); }) {}
 
 Asker::~Asker() { close(); }
 
 void Asker::close() {
   queued_.clear();
   started_.clear();
-  close_and_free(tick_);
+  tick_.close();
 }
 
 void Asker::ask(std::vector<PeerNode> nodes, std::string question, Finished finished) {
-  if (tick_ == nullptr) return;
+  if (!tick_.is_open()) return;
   if (nodes.empty()) return finished({});
   if (question.size() > kQuestionBytesMax ||
       queued_.size() + started_.size() + nodes.size() > kOpenQuestionsMax) {
@@ -126,9 +123,7 @@ void Asker::ask(std::vector<PeerNode> nodes, std::string question, Finished fini
       std::make_shared<Round>(Round{std::move(question), std::move(finished), nodes.size()});
   for (PeerNode& node : nodes) queued_.emplace_back(*this, round, std::move(node));
   start_calls();
-  if (uv_is_active(reinterpret_cast<uv_handle_t*>(tick_)) != 0) return;
-  const auto tick = [](uv_timer_t* timer) { static_cast<Asker*>(timer->data)->on_tick(); };
-  uv_timer_start(tick_, tick, kQuestionTickMs, kQuestionTickMs);
+  if (!tick_.running()) tick_.start(kQuestionTickMs, kQuestionTickMs);
 }
 
 // Calls are paced, not limited to a few at a time: silent nodes would take all the places.
@@ -142,7 +137,7 @@ void Asker::start_calls() {
 void Asker::on_tick() {
   starts_in_tick_ = 0;
   start_calls();
-  if (started_.empty()) uv_timer_stop(tick_);
+  if (started_.empty()) tick_.stop();
   // The oldest calls come first, and far nodes among them have more time.
   for (auto next = started_.begin(); next != started_.end();) {
     Call& call = *next++;

@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "conf/limits.h"
+#include "proxy/base/event_loop.h"
 #include "proxy/peer/peer_node.h"
 
 namespace azimuth {
@@ -72,7 +73,7 @@ class Asker {
   void on_tick();
 
   Links& links_;
-  uv_timer_t* tick_;                // runs while there are calls; null when closed
+  Timer tick_;                      // runs while there are calls
   std::list<Call> queued_;          // oldest first
   std::list<Call> started_;         // oldest first, and so by deadline
   std::size_t starts_in_tick_ = 0;  // calls started since the last tick

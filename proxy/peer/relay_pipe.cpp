@@ -103,8 +103,8 @@ void Pipe::end_when_written() {
 
 // --- from the socket to the stream -------------------------------------------------------------
 
-void Pipe::on_poll(uv_poll_t* handle, int status, int events) {
-  auto* self = static_cast<Pipe*>(handle->data);
+void Pipe::on_poll(void* owner, int status, int events) {
+  auto* self = static_cast<Pipe*>(owner);
   if (self->connecting_) {
     if (self->socket_->take_error(status) != 0) {
       self->on_not_connected(*self->socket_.wire());
@@ -117,8 +117,8 @@ void Pipe::on_poll(uv_poll_t* handle, int status, int events) {
     return self->flush();
   }
   if (status < 0) return self->finish(StreamEnd::kDone);
-  if ((events & UV_READABLE) != 0) self->on_readable();
-  if ((events & UV_WRITABLE) != 0 && !self->finished_) {
+  if ((events & Wire::kReadable) != 0) self->on_readable();
+  if ((events & Wire::kWritable) != 0 && !self->finished_) {
     self->want_write_ = false;
     self->flush();
   }
@@ -207,7 +207,8 @@ void Pipe::finish(StreamEnd end) {
 
 void Pipe::update_poll() {
   const bool read = !connecting_ && stream_ != nullptr && !stream_full_ && !kept_back_;
-  const int events = (read ? UV_READABLE : 0) | (connecting_ || want_write_ ? UV_WRITABLE : 0);
+  const int events =
+      (read ? Wire::kReadable : 0) | (connecting_ || want_write_ ? Wire::kWritable : 0);
   socket_.watch(events, on_poll);
 }
 

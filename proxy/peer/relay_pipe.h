@@ -79,7 +79,7 @@ class Pipe : public StreamUser {
   virtual void on_finished() = 0;
 
  private:
-  static void on_poll(uv_poll_t* handle, int status, int events);
+  static void on_poll(void* owner, int status, int events);
   void on_readable();
   void read_last_words();
   void pass_on(std::string_view bytes);

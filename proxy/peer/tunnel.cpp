@@ -194,32 +194,23 @@ Result<std::uint16_t> TunnelListener::open(std::shared_ptr<const TlsContext> tls
   }
   tls_ = std::move(tls);
   port_ = parse_endpoint(local_text(fd))->port;
-  socket_.open(links_.loop(), fd, this);
-  accept_again();
-  retry_timer_ = new uv_timer_t;
-  retry_timer_->data = this;
-  uv_timer_init(links_.loop(), retry_timer_);
+  socket_.open(links_.loop(), fd, [this](int accepted) { on_accept(accepted); });
+  retry_timer_.open(links_.loop(), [this] { begin_all(); });
   return port_;
 }
 
-void TunnelListener::on_accept(uv_poll_t* handle, int, int) {
-  auto* self = static_cast<TunnelListener*>(handle->data);
-  const int fd = accept_from(self->socket_.fd());
-  const bool passes = fd == -EAGAIN || fd == -EWOULDBLOCK || fd == -EINTR || fd == -ECONNABORTED;
-  // Out of descriptors: accept_again() instead of a busy loop.
-  if (fd < 0 && !passes) self->socket_.watch(0, on_accept);
-  if (fd < 0) return;
-  if (self->hooks_.on_accepted) self->hooks_.on_accepted();
+void TunnelListener::on_accept(int fd) {
+  if (hooks_.on_accepted) hooks_.on_accepted();
   // Redis has one; an older one that is still here is one that Redis has given up.
-  self->buried_.clear();
-  if (self->tunnels_.size() >= kTunnelConnectionsMax) {
+  buried_.clear();
+  if (tunnels_.size() >= kTunnelConnectionsMax) {
     // Connections that have shown no certificate yet must not displace one that has.
-    const auto unproven = std::find_if(self->tunnels_.begin(), self->tunnels_.end(),
+    const auto unproven = std::find_if(tunnels_.begin(), tunnels_.end(),
                                        [](const auto& each) { return each->connecting(); });
-    (unproven != self->tunnels_.end() ? *unproven : self->tunnels_.front())->call_off();
+    (unproven != tunnels_.end() ? *unproven : tunnels_.front())->call_off();
   }
-  self->tunnels_.push_back(std::make_unique<Tunnel>(*self, fd));
-  self->begin_all();
+  tunnels_.push_back(std::make_unique<Tunnel>(*this, fd));
+  begin_all();
 }
 
 void TunnelListener::begin_all() {
@@ -233,14 +224,10 @@ void TunnelListener::begin_all() {
       tunnel->hold(wait);
     }
   }
-  if (wait.ms <= 0) return;
-  uv_timer_start(
-      retry_timer_,
-      [](uv_timer_t* timer) { static_cast<TunnelListener*>(timer->data)->begin_all(); },
-      static_cast<std::uint64_t>(wait.ms), 0);
+  if (wait.ms > 0) retry_timer_.start(static_cast<std::uint64_t>(wait.ms));
 }
 
-void TunnelListener::accept_again() { socket_.watch(UV_READABLE, on_accept); }
+void TunnelListener::accept_again() { socket_.resume(); }
 
 void TunnelListener::set_source(const SocketAddress& address, std::string_view node,
                                 std::string_view replid) {
@@ -269,7 +256,7 @@ void TunnelListener::cut() {
   if (cut_) return;
   cut_ = true;
   socket_.close();
-  close_and_free(retry_timer_);
+  retry_timer_.close();
   end_all();
 }
 

@@ -22,6 +22,8 @@
 #include "conf/result.h"
 #include "health/copy_retry.h"
 #include "health/server_release.h"
+#include "proxy/base/event_loop.h"
+#include "proxy/net/acceptor.h"
 #include "proxy/net/polled_socket.h"
 #include "proxy/net/socket.h"
 #include "proxy/net/tls_faults.h"
@@ -67,7 +69,7 @@ class TunnelListener {
  private:
   class Tunnel;
   friend class Tunnel;
-  static void on_accept(uv_poll_t* handle, int status, int events);
+  void on_accept(int fd);
   void end_all();
   // Those that are held go on, as soon as they may.
   void begin_all();
@@ -81,11 +83,11 @@ class TunnelListener {
   std::uint64_t accepted_ = 0;
   bool cut_ = false;
   std::uint16_t port_ = 0;
-  PolledSocket socket_;
+  Acceptor socket_;
   std::shared_ptr<const TlsContext> tls_;
   TlsRefusalLog tls_refusals_;
   CopyRetry retry_;
-  uv_timer_t* retry_timer_ = nullptr;
+  Timer retry_timer_;
   std::mt19937_64 random_{std::random_device{}()};
   SocketAddress source_;
   std::string node_;

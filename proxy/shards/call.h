@@ -63,7 +63,7 @@ struct CallProgress {
   Pipeline* pipeline = nullptr;  // null: nobody waits for the reply
   Call* next = nullptr;          // in the pipeline
   Server* server = nullptr;      // where it went last; with `asking` or `pinned`, where it must go
-  uint64_t answered_ns = 0;      // of a held call, by uv_hrtime(); 0: no server has answered it
+  uint64_t answered_ns = 0;      // of a held call, by monotonic_ns(); 0: no server has answered it
   State state = State::kSent;
   bool asking = false;         // ASKING goes in front of it
   bool migrating = false;      // it has met a slot that moves key by key

@@ -40,7 +40,7 @@ struct Account : std::enable_shared_from_this<Account> {
     if (server.index >= connections.size()) connections.resize(server.index + 1);
     return connections[server.index];
   }
-  // What the primary had at that time of uv_hrtime() may be gone, whatever its replicas say now.
+  // What the primary had at that time of monotonic_ns() may be gone, whatever its replicas say now.
   bool lost_since(const Server& primary, uint64_t moment_ns) {
     return std::max(at(primary).lost_ns, primary.deposed_ms * kNsPerMs) >= moment_ns;
   }

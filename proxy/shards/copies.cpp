@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/shards/shards.h"
 
@@ -61,7 +62,7 @@ ShardConnection* Copies::connection_to(Server& replica) {
   if (!connection->replica) connection->replica = std::make_unique<ShardConnection::Replica>();
   if (connection->replica->primary != &primary_) {
     connection->replica->primary = &primary_;
-    connection->replica->since_ns = uv_hrtime();
+    connection->replica->since_ns = monotonic_ns();
     connection->replica->proof = {};
     connection->replica->asking = false;
     want(connection->replica->since_ns);
@@ -95,7 +96,7 @@ Account& Copies::asker() { return account_.lacks_info ? Account::own(shards_.wor
 std::shared_ptr<Copies> Copies::shared() { return {account_.shared_from_this(), this}; }
 
 void Copies::tend() {
-  const uint64_t now_ns = uv_hrtime();
+  const uint64_t now_ns = monotonic_ns();
   if (!asking_ && wanted_ns_ > latest_.asked_ns && now_ns >= failed_ns_ + kAskAgainMs * kNsPerMs &&
       !denied()) {
     ShardConnection* const connection =
@@ -118,7 +119,7 @@ void Copies::tend() {
 // `info` is empty if the connection has ended.
 void Copies::on_primary(std::string_view info, uint64_t asked_ns, bool as_user) {
   asking_ = false;
-  const uint64_t now_ns = uv_hrtime();
+  const uint64_t now_ns = monotonic_ns();
   std::optional<Mark> mark = Mark::of(info, asked_ns, now_ns);
   if (mark) {
     const bool fewer_replicas = mark->replicas < latest_.replicas;
@@ -192,7 +193,7 @@ void Copies::on_replica(ShardConnection& connection, std::string_view info, bool
   if (refused) note_denied(account_, kInfoAdvice);
   if (connection.replica->readable) connection.replica->denied = refused;
   const uint64_t patience_ns = worker.settings().reads.wait_ms * kNsPerMs;
-  if (!connection.replica->proof.take(info, latest_, uv_hrtime(), patience_ns)) return;
+  if (!connection.replica->proof.take(info, latest_, monotonic_ns(), patience_ns)) return;
   tell_waiting();
   tend();
 }
@@ -209,11 +210,10 @@ void Copies::tell_waiting() {
 // --- all that are in use -----------------------------------------------------------------------
 
 CopiesInUse::CopiesInUse(Shards& shards) : shards_(shards) {
-  uv_timer_init(shards.worker().loop(), &timer_);
-  timer_.data = this;
+  timer_.open(shards.worker().loop(), [this] { on_timer(); });
 }
 
-void CopiesInUse::close() { uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr); }
+void CopiesInUse::close() { timer_.close(); }
 
 Copies& CopiesInUse::of(Account& account, Server& primary) {
   std::unique_ptr<Copies>& copies = account.at(primary).copies;
@@ -225,10 +225,7 @@ Copies& CopiesInUse::of(Account& account, Server& primary) {
 }
 
 void CopiesInUse::hurry() {
-  if (uv_is_active(reinterpret_cast<uv_handle_t*>(&timer_)) != 0) return;
-  uv_timer_start(
-      &timer_, [](uv_timer_t* handle) { static_cast<CopiesInUse*>(handle->data)->on_timer(); }, 1,
-      1);
+  if (!timer_.running()) timer_.start(1, 1);
 }
 
 void CopiesInUse::on_timer() {
@@ -238,7 +235,7 @@ void CopiesInUse::on_timer() {
     any = true;
     each->tend();
   }
-  if (!any) uv_timer_stop(&timer_);
+  if (!any) timer_.stop();
 }
 
 void CopiesInUse::on_tick() {
@@ -249,7 +246,7 @@ void CopiesInUse::on_tick() {
     return true;
   });
   for (const auto& each : used_) {
-    each->want(uv_hrtime() - kProofEveryMs * kNsPerMs);
+    each->want(monotonic_ns() - kProofEveryMs * kNsPerMs);
     each->tell_waiting();
   }
 }

@@ -3,10 +3,8 @@
 //
 // Copies asks the primary and then the replicas for INFO replication (proof.h), as the user of its
 // account, or by azimuth's own login if that user may not, and only while somebody wants to know.
-// Times are nanoseconds of uv_hrtime(). Owned by one worker, through an Account.
+// Times are nanoseconds of monotonic_ns(). Owned by one worker, through an Account.
 #pragma once
-
-#include <uv.h>
 
 #include <cstddef>
 #include <cstdint>
@@ -14,6 +12,7 @@
 #include <string_view>
 #include <vector>
 
+#include "proxy/base/event_loop.h"
 #include "proxy/redis/entry.h"
 #include "proxy/shards/proof.h"
 
@@ -91,7 +90,7 @@ class CopiesInUse {
 
   Shards& shards_;
   std::vector<std::shared_ptr<Copies>> used_;  // each keeps its account alive
-  uv_timer_t timer_{};
+  Timer timer_;
 };
 
 }  // namespace azimuth::shards

@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "proxy/base/clock.h"
 #include "proxy/shards/shards.h"
 
 namespace azimuth::shards {
@@ -95,7 +96,7 @@ bool ReadRouter::proved_or_wait(ClientContext& context, std::span<const std::str
     const Verdict verdict = judge(context, slot);
     if (verdict.reason != Reason::kBehindFloor || !verdict.connection->replica->proof.prompt())
       continue;
-    const uint64_t now_ns = uv_hrtime();
+    const uint64_t now_ns = monotonic_ns();
     if (context.read_came_ns == 0) context.read_came_ns = now_ns;
     Copies& copies =
         shards_.copies().of(context.pipeline.account(), *shards_.servers().owner(slot));
@@ -165,7 +166,7 @@ void ReadRouter::on_tick() {
 }
 
 void ReadRouter::raise_all_floors() {
-  if (on()) raise_floor(kSlotCount, {uv_hrtime()});
+  if (on()) raise_floor(kSlotCount, {monotonic_ns()});
 }
 
 }  // namespace azimuth::shards

@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/shards/shards.h"
 #include "session/reply_writer.h"
@@ -305,7 +306,7 @@ void ShardConnection::fail(std::string_view why) {
     server_.retry_at_ms = worker.now_ms() + kRedialMs;
     shards_.servers().forget_moves();
   }
-  if (has_written_) account_->at(server_).lost_ns = uv_hrtime();
+  if (has_written_) account_->at(server_).lost_ns = monotonic_ns();
   ++server_.counts.losses;
   shards_.doubt_map();
   close();

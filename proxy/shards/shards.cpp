@@ -30,8 +30,7 @@ Shards::Shards(Worker& worker, std::shared_ptr<SlotFloors> floors)
       servers_(worker.settings().node.zone, std::hash<std::string>{}(worker.settings().node.id)),
       output_(worker.clients()),
       read_router_(*this, std::move(floors)) {
-  uv_timer_init(worker.loop(), &timer_);
-  timer_.data = this;
+  timer_.open(worker.loop(), [this] { on_timer(); });
   set_topology(worker.backend().topology());
 }
 
@@ -39,7 +38,7 @@ void Shards::close() {
   gone_.clear();
   connections_.close();
   copies_.close();
-  uv_close(reinterpret_cast<uv_handle_t*>(&timer_), nullptr);
+  timer_.close();
 }
 
 void Shards::set_topology(const Topology& topology) {
@@ -171,9 +170,7 @@ void Shards::wake_at(uint64_t when_ms, const Client& client, void (*wake)(Client
 void Shards::arm_timer() {
   if (alarms_.empty()) return;
   const uint64_t now_ms = worker_.now_ms();
-  uv_timer_start(
-      &timer_, [](uv_timer_t* handle) { static_cast<Shards*>(handle->data)->on_timer(); },
-      std::max(alarms_.begin()->first, now_ms) - now_ms, 0);
+  timer_.start(std::max(alarms_.begin()->first, now_ms) - now_ms);
 }
 
 void Shards::on_timer() {

@@ -2,8 +2,6 @@
 // act in a turn of the loop. Owned by one worker.
 #pragma once
 
-#include <uv.h>
-
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -14,6 +12,8 @@
 #include <string_view>
 #include <vector>
 
+#include "proxy/base/clock.h"
+#include "proxy/base/event_loop.h"
 #include "proxy/data/worker.h"
 #include "proxy/shards/client_context.h"
 #include "proxy/shards/key_notifier.h"
@@ -70,8 +70,8 @@ class Shards final : public ShardPath {
   ClientContext* find(const Client& client) const;
 
   // A connection has just read. Whatever its replies show had happened by heard_ns(), of
-  // uv_hrtime().
-  void note_heard() { heard_ns_ = uv_hrtime(); }
+  // monotonic_ns().
+  void note_heard() { heard_ns_ = monotonic_ns(); }
   uint64_t heard_ns() const { return heard_ns_; }
   // Has the control thread read the cluster's map again.
   void doubt_map() { doubts_map_ = true; }
@@ -105,7 +105,7 @@ class Shards final : public ShardPath {
   std::vector<Pipeline*> dirty_, advancing_;
   std::vector<std::string_view> args_, keys_;  // of the request that is being taken
   std::multimap<uint64_t, Alarm> alarms_;
-  uv_timer_t timer_{};
+  Timer timer_;
   uint64_t heard_ns_ = 0;
   bool doubts_map_ = false;
 };

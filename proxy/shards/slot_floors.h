@@ -3,7 +3,8 @@
 // (copies.h).
 //
 // Invariant (I4): a reply is noted here before its bytes leave, and a read looks here after its
-// bytes have arrived. Times are nanoseconds of uv_hrtime(). All workers share it, without a lock.
+// bytes have arrived. Times are nanoseconds of monotonic_ns(). All workers share it, without a
+// lock.
 #pragma once
 
 #include <algorithm>

@@ -4,6 +4,7 @@
 #include <memory>
 #include <utility>
 
+#include "proxy/base/clock.h"
 #include "proxy/command/ask_all.h"
 #include "proxy/shards/shards.h"
 #include "session/permission.h"
@@ -257,7 +258,7 @@ void Tracker::invalidate(std::string_view frame) {
   // The client may read the key again on another connection, which must avoid older replicas.
   if (state_.bcast || state_.redirect != 0) {
     context_.shards.worker().process().scopes.told.tell(context_.pipeline.account().user,
-                                                        uv_hrtime() / 1'000'000 + 1);
+                                                        monotonic_next_ms());
   }
   if (state_.redirect == 0) {
     if (context_.client.session.protocol == 3) context_.inbox->add(frame);

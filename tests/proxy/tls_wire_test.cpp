@@ -42,8 +42,8 @@ struct TlsEnd {
 
   bool established() const { return socket->tls()->established(); }
   void set_reading(bool on) {
-    socket.watch(on ? UV_READABLE : 0,
-                 [](uv_poll_t* handle, int, int) { static_cast<TlsEnd*>(handle->data)->read(); });
+    socket.watch(on ? Wire::kReadable : 0,
+                 [](void* owner, int, int) { static_cast<TlsEnd*>(owner)->read(); });
   }
   void read() {
     std::string bytes(bite, '\0');

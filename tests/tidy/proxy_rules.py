@@ -1,4 +1,4 @@
-"""The rules inside proxy/: the direction of includes, and the size of files and classes.
+"""The rules inside proxy/: the direction of includes, who does I/O, and the size of files and classes.
 
 Pure: each rule takes a file's path from the root and its text, and yields (line, finding).
 """
@@ -12,6 +12,12 @@ PROGRAM = ["main.cpp", "cli.h", "cli.cpp"]  # to the right of all folders
 # proxy/redis is tested and simulated without sockets. <sys/uio.h> is allowed: iovec only describes memory.
 SOCKET_HEADER = re.compile(r"proxy/net/|uv[./]|hiredis/|openssl/|netinet/|arpa/|net/"
                            r"|(?:sys/)?(?:socket|un|e?poll|select|ioctl|netdb|unistd|fcntl)\.h")
+
+# These do their I/O through proxy/net and proxy/base/event_loop.h, so that it can be replaced in one place.
+DATA_PATH = ("data", "command", "shards", "front")
+OWN_IO = re.compile(r"\b(?:uv|UV)_\w+|<(?:uv|netinet/\w+|arpa/\w+|sys/(?:socket|epoll|timerfd|ioctl))\.h>"
+                    r"|\b(?:connect_to|accept_from|listen_on|hearing_of|[gs]etsockopt)(?=\()"
+                    r"|(?<![\w:])::(?:send|recv)\w*")
 
 FILE_LINES_MAX = 500
 PUBLIC_METHODS_MAX = 40
@@ -49,6 +55,13 @@ def direction(path, text):
             yield number, f"includes {name} against the direction ({order})"
         elif path.startswith("proxy/redis/") and SOCKET_HEADER.match(name):
             yield number, f"proxy/redis works without sockets and the event loop, but includes {name}"
+
+
+def own_io(path, text):
+    if path.split("/")[1] in DATA_PATH:
+        for number, line in enumerate(without_comments_and_strings(text).splitlines(), 1):
+            if found := OWN_IO.search(line):
+                yield number, f"the data path uses neither libuv nor a socket by itself, but names {found[0]}"
 
 
 def outline(code, start):
@@ -111,4 +124,4 @@ def size(_path, text):
 
 
 def findings(path, text):
-    return [*direction(path, text), *size(path, text)]
+    return [*direction(path, text), *own_io(path, text), *size(path, text)]

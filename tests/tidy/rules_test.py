@@ -42,7 +42,7 @@ class Rules(unittest.TestCase):
         self.assertIn(why, str(findings(f"proxy/{path}", text)))
 
     def test_includes_go_to_the_left(self):
-        self.passes('#include "proxy/net/a.h"\n#include "proxy/data/b.h"\n#include <uv.h>')
+        self.passes('#include "proxy/net/a.h"\n#include "proxy/data/b.h"\n#include <vector>')
         self.passes('#include "proxy/control/a.h"\n#include "proxy/cli.h"', "main.cpp")
         for name in ("command/a.h", "cli.h", "misc/a.h", "base/../control/a.h"):
             self.fails("against the direction", f'#include "proxy/{name}"')
@@ -55,6 +55,11 @@ class Rules(unittest.TestCase):
         self.passes('#include "proxy/base/a.h"\n#include <sys/uio.h>', "redis/a.h")
         for name in ('"proxy/net/a.h"', "<uv.h>", "<sys/socket.h>", "<netinet/in.h>"):
             self.fails("without sockets", f"#include {name}", "redis/a.h")
+
+    def test_the_data_path_does_no_io_by_itself(self):
+        for code in ("#include <uv.h>", "uv_timer_t timer_;", "watch(UV_READABLE);", "n = ::send(fd, p, 1, 0);", "connect_to(a);"):
+            for folder in ("data", "command", "shards", "front"):
+                self.fails("neither libuv nor a socket", code, f"{folder}/a.cpp")
 
     def test_sizes_fail_just_above_their_limits(self):
         self.passes("\n" * 500)
