@@ -19,6 +19,7 @@ namespace azimuth {
 namespace {
 
 constexpr unsigned kIdleRetransmitsMax = 3;  // in a row, on a link without streams
+constexpr std::size_t kTopUpBytesLeast = kMiB;  // under way; with less, the buffer is not the limit
 
 void set_unsent_mark(int fd, const TurnShare& share) {
   // The kernel takes no more than this beyond what is on its way: what waits waits here, where
@@ -30,7 +31,11 @@ void set_unsent_mark(int fd, const TurnShare& share) {
 }  // namespace
 
 Link::Link(Links& links, std::string name, bool opener, bool for_tunnels)
-    : links_(links), name_(std::move(name)), opener_(opener), for_tunnels_(for_tunnels) {}
+    : links_(links),
+      name_(std::move(name)),
+      opener_(opener),
+      for_tunnels_(for_tunnels),
+      top_up_(links.loop(), [this] { top_up(); }) {}
 
 void Link::start(int fd, std::uint64_t now_ms) {
   tune(fd, 0);  // the link's own heartbeat is quicker than the kernel's
@@ -193,6 +198,15 @@ void Link::update_poll() {
   const int events = (connecting || reading_stopped_ ? 0 : Wire::kReadable) |
                      (connecting || want_write_ || feed ? Wire::kWritable : 0);
   socket_.watch(events, on_poll);
+  if ((want_write_ || feed) && round_trip().smoothed() >= kWindowRoundTripLeast) {
+    top_up_.start_within(1);
+  }
+}
+
+// Linux calls a socket writable only while a third of its buffer is free. A link writes little at a
+// time, so by waiting for that it would never use the last third, which a long line needs.
+void Link::top_up() {
+  if (unacknowledged_bytes(socket_.fd()) >= kTopUpBytesLeast) on_writable();
 }
 
 // --- time --------------------------------------------------------------------------------------
@@ -238,6 +252,7 @@ void Link::die(LinkFault fault, std::string_view why) {
   const bool was_up = up();
   state_ = State::kDead;
   socket_.close();
+  top_up_.close();
   end_packing();
   last_found_ = nullptr;
   starving_.clear();

@@ -28,6 +28,7 @@
 #include <vector>
 
 #include "proxy/base/buffer.h"
+#include "proxy/base/event_loop.h"
 #include "proxy/net/polled_socket.h"
 #include "proxy/peer/frame.h"
 #include "proxy/peer/frame_writer.h"
@@ -219,6 +220,7 @@ class Link {
   void put_on_channel();
   void mark_dirty();
   void update_poll();
+  void top_up();
   void protocol_error(std::string_view why) { die(LinkFault::kProtocol, why); }
 
   // --- flow control: link_windows.cpp
@@ -254,6 +256,7 @@ class Link {
   bool want_write_ = false;
   bool reading_stopped_ = false;  // the peer does not take what its frames make us answer
   PolledSocket socket_;
+  Timer top_up_;
   std::shared_ptr<SecureChannelMaker> maker_;  // outlives its channel, whatever a reload brings
   std::unique_ptr<SecureChannel> channel_;
   FrameReader reader_;
