@@ -46,7 +46,8 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
   entry.start_us = worker.now_us();
   entry.pinned = client.pinned();
   ProtocolError error;
-  while (p != end && client.inflight < kClientInflightMax) {
+  const uint32_t most = inflight_max(upstream);
+  while (p != end && client.inflight < most) {
     const FrameStatus status = frame_request(p, end, kAuthenticatedLimits, frame, error);
     if (status != FrameStatus::kComplete || frame.rewritten) break;
     const CommandRow* const row = find_command(frame.args[0]);

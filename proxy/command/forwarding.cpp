@@ -209,7 +209,7 @@ Step forward_plain(Worker& worker, Client& client, const Request& request, const
     }
     if (upstream == nullptr) return Step::kWait;
   }
-  if (client.inflight >= kClientInflightMax && !drained_or_wait(client)) return Step::kWait;
+  if (client.inflight >= inflight_max(*upstream) && !drained_or_wait(client)) return Step::kWait;
   if (!room_or_wait(client, *upstream)) return Step::kWait;
   Entry entry = entry_for(client, row);
   entry.kind = kind;

@@ -83,4 +83,10 @@ void answer(Worker& worker, Client& client, std::string_view text);
 // the session has just been told, and the command may run.
 bool tell_lost_write(Worker& worker, Client& client);
 
+// How many requests of one client may be in flight there. A bulk connection crosses a long line,
+// where this number limits the rate.
+inline uint32_t inflight_max(const Upstream& upstream) {
+  return upstream.bulk ? uint32_t{kUpstreamInflightMax / 2} : kClientInflightMax;
+}
+
 }  // namespace azimuth

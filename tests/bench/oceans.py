@@ -223,14 +223,16 @@ def thin_line(stage: Stage) -> None:
 def forwarded_writes(stage: Stage) -> None:
     def measure(side: Azimuths) -> list[float]:
         batches = [noise(300) for _ in range(12)]
+        counters = b"".join(encode(["INCR", f"n{index}"]) for index in range(25_000)), 25_000
         with side.writer("ap1") as client:
             for batch in batches[:4]:
                 pipeline(client, batch)
             with meanwhile(side.writer("ap1"), increment) as took:
                 seconds = sum(seconds_of(functools.partial(pipeline, client, batch)) for batch in batches[4:])
-        return [8 * 3 / seconds, statistics.median(took)]
+            counts = [seconds_of(functools.partial(pipeline, client, counters)) for _ in range(5)]
+        return [8 * 3 / seconds, statistics.median(took), 25 / statistics.median(counts)]
     compare(stage, ["MB/s written from 250 ms away, in pipelines of 3 MB",
-                    "... ms for another client's INCR meanwhile, p50"], measure)
+                    "... ms for another client's INCR meanwhile, p50", "... thousand INCRs a second, in pipelines of 25,000"], measure)
 
 
 @only_azimuth
