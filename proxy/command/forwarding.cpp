@@ -78,9 +78,11 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
 }
 
 // Whether a write may follow in the pipeline of a client that has mixed reads and writes before.
-// Where a replica could answer the reads, that is worth a look at what has arrived.
+// Where a replica could answer the reads, that is worth a look at what has arrived, once, at the
+// pipeline's first request.
 bool may_mix(Worker& worker, Client& client, const Request& request) {
-  if (!request.more || !worker.backend().replica().there()) return request.more;
+  const bool looks = request.more && client.inflight == 0 && worker.backend().replica().there();
+  if (!looks) return request.more;
   RequestFrame frame;
   ProtocolError error;
   const char* const end = request.behind.data() + request.behind.size();
