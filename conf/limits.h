@@ -84,8 +84,8 @@ inline constexpr std::size_t kSpliceBytesMax = 512 * kKiB;
 inline constexpr std::size_t kSplicePipeBytes = 1 * kMiB;
 
 // Replies that a client has not taken yet: above the high mark its upstream is read no further,
-// unless the client has more to say (proxy/data/unread.h); below the low mark it goes on. The client
-// is cut at limits.client_output_bytes_max.
+// unless the client has more to say (proxy/data/unread.h); below the low mark it goes on. The
+// client is cut at limits.client_output_bytes_max.
 inline constexpr std::size_t kClientOutputHighBytes = 1 * kMiB;
 inline constexpr std::size_t kClientOutputLowBytes = kClientOutputHighBytes / 2;
 
@@ -116,6 +116,9 @@ inline constexpr std::size_t kUpstreamInflightMax = 65536;
 // larger than this is not kept, and answers an error when its connection is lost.
 inline constexpr std::size_t kRetainedRequestBytesMax = 4 * kKiB;
 inline constexpr std::size_t kRetainedBytesMax = 4 * kMiB;  // of one connection's
+// The same towards a primary in another region, whose switchover refuses all that is under way.
+inline constexpr std::size_t kDistantRetainedRequestBytesMax = 1 * kMiB;
+inline constexpr std::size_t kDistantRetainedBytesMax = 16 * kMiB;
 
 // A request that must be seen whole, because its arguments change a session, may be this large.
 inline constexpr std::size_t kGatheredRequestBytesMax = 32 * kMiB;

@@ -279,7 +279,7 @@ class ByteRing {
     if (head_ == bytes_.size()) {
       bytes_.clear();
       head_ = 0;
-    } else if (head_ > 256 * 1024) {
+    } else if (head_ > 256 * 1024 && head_ > size() / 2) {  // so a byte is moved twice at most
       bytes_.erase(bytes_.begin(), bytes_.begin() + static_cast<ptrdiff_t>(head_));
       head_ = 0;
     }

@@ -350,7 +350,10 @@ bool may_stream(const CommandRow* row) {
 StreamDecision stream_decision(Worker& worker, Client& client, const RequestFrame& beginning,
                                uint64_t needed) {
   if (worker.shards() != nullptr) return StreamDecision::kGather;  // a redirect needs it again
-  if (beginning.stored == 0) return StreamDecision::kGather;       // the name has not arrived
+  if (worker.backend().distant() && needed <= kDistantRetainedRequestBytesMax) {
+    return StreamDecision::kGather;  // so may a switchover
+  }
+  if (beginning.stored == 0) return StreamDecision::kGather;  // the name has not arrived
   const CommandRow* row =
       resolve({beginning.args.data(), beginning.stored}, worker.extra_commands());
   const std::span<const std::string_view> args(beginning.args.data(), beginning.stored);

@@ -38,6 +38,14 @@ Upstream::Upstream(Backend& backend, Identity* identity, Role role)
       role_(role),
       traits_(traits_of(role)) {
   choose_question();
+  choose_copies();
+}
+
+void Upstream::choose_copies() {
+  if (traits_.at_replica) return;
+  backend_.distant()
+      ? queue_.set_copy_bytes_max(kDistantRetainedRequestBytesMax, kDistantRetainedBytesMax)
+      : queue_.set_copy_bytes_max(kRetainedRequestBytesMax);
 }
 
 uint32_t Upstream::front_age_us() {

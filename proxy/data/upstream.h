@@ -252,6 +252,7 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
     const bool wanted = entry.repeatable || entry.bound || may_load_ || (entry.write && clustered);
     return wanted && queue_.has_room_for_copy(size);
   }
+  void choose_copies();
   bool has_room() const;
   void end_batch();
   void answer_in_turn(Entry entry, Canned canned);

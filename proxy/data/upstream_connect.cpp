@@ -39,6 +39,7 @@ bool Upstream::has_destination() const {
 
 void Upstream::dial() {
   if (!has_destination()) return lost("there is no primary", true);
+  choose_copies();
   const Target& target = backend_.target();
   if (target.kind != TargetKind::kFar) return dial_near();
   dial_far(target.address, target.node, StreamKind::kCommands, target.epoch);

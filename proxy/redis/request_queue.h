@@ -87,10 +87,13 @@ class RequestQueue {
 
   // --- in
   bool has_room_for_copy(size_t bytes) const {
-    return bytes <= copy_bytes_max_ && copies_.size() + run_size_ + bytes < kRetainedBytesMax;
+    return bytes <= copy_bytes_max_ && copies_.size() + run_size_ + bytes < copies_bytes_max_;
   }
-  // Of one request.
-  void set_copy_bytes_max(size_t bytes) { copy_bytes_max_ = bytes; }
+  // Of one request, and of all together.
+  void set_copy_bytes_max(size_t one, size_t all = kRetainedBytesMax) {
+    copy_bytes_max_ = one;
+    copies_bytes_max_ = all;
+  }
   // Queues a request. `bytes` lie in `block`, or are copied if that is empty. `keep`: retain a
   // copy.
   Entry& push(const Entry& entry, const BlockRef& block, std::string_view bytes, bool keep);
@@ -162,6 +165,7 @@ class RequestQueue {
   OutQueue unsent_{OutQueue::kLongTailBytes};
   ByteRing copies_;  // of the entries that are `retained`
   size_t copy_bytes_max_ = kRetainedRequestBytesMax;
+  size_t copies_bytes_max_ = kRetainedBytesMax;
   size_t run_size_ = 0;
   uint64_t begin_ = 0;  // of the front entry
   uint64_t sent_ = 0;   // Redis may have seen what is in front of it

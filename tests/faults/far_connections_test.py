@@ -1,8 +1,10 @@
-"""Connections to a primary in another region: a client's megabytes get one apart, and transactions keep theirs."""
-# load: 20 s, 10 % of a core
+"""Connections to a primary in another region: megabytes get one apart, transactions keep theirs, a switchover loses nothing."""
+# load: 30 s, 10 % of a core
 import contextlib
 import itertools
 import re
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import regions
 from harness import Stage, only_azimuth, wait_until
@@ -81,6 +83,36 @@ def a_far_node_keeps_connections_apart_and_ready_and_closes_them(stage: Stage) -
         bulk = megabytes_go_apart(primary, far)
         transactions_keep_their_connections(primary, far)
         wait_until(lambda: bulk not in connections(primary), 40, "the unused bulk connection is closed")
+
+
+@only_azimuth
+def large_writes_from_far_away_survive_a_switchover(stage: Stage) -> None:
+    with Regions(stage, voters=["eu1", "eu2", "eu3"], sidecars=["ap1s"]) as cluster, ThreadPoolExecutor() as threads:
+        cluster.shape("ap", round_trip_ms=250)
+        sizes, over = (8_000, 100_000), threading.Event()
+        written = dict.fromkeys(sizes, 0)
+
+        def write(size: int) -> None:
+            with cluster["ap1s"].client(timeout=60) as client:
+                while not over.is_set():
+                    assert client.cmd("RPUSH", f"list{size}", b"x" * size) == written[size] + 1
+                    written[size] += 1
+
+        def all_write_on() -> None:
+            before = dict(written)
+            wait_until(lambda: any(each.done() for each in writers) or all(written[size] > before[size] + 1 for size in sizes),
+                       30, "more writes")
+
+        writers = [threads.submit(write, size) for size in sizes]
+        try:
+            for successor in ("eu2", "eu3"):
+                all_write_on()
+                cluster.switch_over(cluster["eu1"], successor)
+            all_write_on()
+        finally:
+            over.set()
+        for each in writers:
+            each.result()
 
 
 if __name__ == "__main__":
