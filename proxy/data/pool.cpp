@@ -260,7 +260,7 @@ void Pool::retire_stuck() {
   for (const auto& [each, owned] : open_) {
     if (retired >= kRetiredConnectionsMax) return;
     if (!each->traits().shares_primary() || each->retired()) continue;
-    if (each->front_age_us() <= kStuckMsMax * 1000) continue;
+    if (!each->is_stuck(kStuckMsMax)) continue;
     // Megabytes take their time, and a fresh connection would not be faster.
     if (each->bulk && worker_.now_ms() - each->heard_ms() <= kStuckMsMax) continue;
     each->retire();
