@@ -40,8 +40,11 @@ TreeSight Leadership::Machine::tree_sight(Instant now) const {
     each.region = known.facts.region;
     each.votes = std::find(count.begin(), count.end(), node) != count.end();
     each.alive = known.facts.alive;
-    // `heard` is when it was asked.
-    if (known.grant && now - known.heard < times.lease + known.round_trip.smoothed()) {
+    each.round_trip = known.round_trip.smoothed();
+    // `heard` is when it was asked, and a long line loses some answers.
+    const Duration valid =
+        std::max(times.lease + each.round_trip, Duration{5 * each.round_trip.ms});
+    if (known.grant && now - known.heard < valid) {
       const Grant& grant = *known.grant;
       each.heard = true;
       each.able = grant.knows_sources;

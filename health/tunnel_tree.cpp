@@ -129,8 +129,10 @@ std::string TunnelTree::lost(Instant now, const std::string& source, bool copies
   if (node == nullptr || (!node->alive && !node->heard)) return source + " is gone";
   if (node->leaving) return source + " is about to leave";
   const Link& link = links_.find(source)->second;
-  const bool moves = link.version != 0 && now < link.since + times_.moving;
-  const bool just_begun = now < began_ + times_.moving + times_.moving;
+  // The order, a new link, Redis's handshake and the report take about eight round trips.
+  const Duration moving = std::max(times_.moving, Duration{8 * node->round_trip.ms});
+  const bool moves = link.version != 0 && now < link.since + moving;
+  const bool just_begun = now < began_ + moving + moving;
   if (node->in_sync || copies || moves || (!node->heard && just_begun)) return {};
   return source + (node->heard ? " is not in sync" : " does not answer");
 }

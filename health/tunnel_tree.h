@@ -50,6 +50,7 @@ struct TreeNode {
   std::uint64_t offset = 0;
   std::uint64_t version = 0;  // of the order that it has carried out last; 0: none of this leader's
   std::string source;         // where its tunnel leads
+  Duration round_trip{};      // from the leader
 };
 
 struct TreeSight {

@@ -18,7 +18,7 @@
 namespace azimuth {
 namespace {
 
-constexpr unsigned kIdleRetransmitsMax = 3;  // in a row, on a link without streams
+constexpr unsigned kIdleRetransmitsMax = 3;     // in a row, on a link without streams
 constexpr std::size_t kTopUpBytesLeast = kMiB;  // under way; with less, the buffer is not the limit
 
 void set_unsent_mark(int fd, const TurnShare& share) {
