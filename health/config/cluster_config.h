@@ -39,6 +39,7 @@ struct Sight {
     bool member = true;  // else a witness
     bool alive = true;
     bool shares = true;  // its release has this protocol
+    bool far = false;    // in another region
   };
   GroupView view;
   std::vector<Peer> peers;         // the other members and witnesses
@@ -127,9 +128,9 @@ class ClusterConfig {
     Instant expires;
     std::uint64_t losses = 0;  // LocalConfig::losses() when it began
     Verdict verdict = {};
-    Stamp stamp = {};         // of the change, once it is in the record
-    Instant captured = {};    // ... and when
-    Instant not_before = {};  // the earliest answer
+    Stamp stamp = {};             // of the change, once it is in the record
+    Instant captured = {};        // ... and when
+    Instant not_before = {};      // the earliest answer
     bool opens_or_shuts = false;  // it changes the default user, which sidecars remember
   };
   // A request of this node's clients.

@@ -41,10 +41,9 @@ void ClusterConfig::send_notice(Instant now, const std::string& to, std::uint64_
   const bool ready = gathered_ && store_.saved() == record().version();
   const Follower& each = follower(to);
   const auto is_of_user = [](const Name& name) { return name.kind == Kind::kUser; };
-  const bool users_alike = each.compared.first != 0 &&
-                           std::ranges::none_of(each.differences, is_of_user) &&
-                           why_alone().empty() && local_.why_no_users().empty() &&
-                           sight_.older_sidecar.empty();
+  const bool users_alike =
+      each.compared.first != 0 && std::ranges::none_of(each.differences, is_of_user) &&
+      why_alone().empty() && local_.why_no_users().empty() && sight_.older_sidecar.empty();
   out_.datagrams.push_back(
       {to, encode(Datagram(Notice{sight_.view.epoch, asked_ms, ready, record().version(),
                                   record().digest(), may_read, group_notes(now), users_alike}))});
@@ -128,10 +127,13 @@ bool ClusterConfig::has_spread(Instant now, const Job& job) {
   const Electorate& electorate = sight_.view.electorate;
   const auto may_read_without = [&](const std::pair<const std::string, Follower>& entry) {
     const auto& [id, each] = entry;
-    if (const Sight::Peer* peer = find_peer(id); peer != nullptr && !peer->member) return false;
+    const Sight::Peer* const peer = find_peer(id);
+    if (peer != nullptr && !peer->member) return false;
     const Stamp applied = each.report ? each.report->applied : Stamp{};
-    // A member may go on reading without a script or a save, so those wait for a limited time.
-    const bool awaited = applied < needed_ || now < job.captured + read_lease();
+    // A member may go on reading without a script or a save, so those wait for a limited time,
+    // and not for another region.
+    const bool near = peer == nullptr || !peer->far;
+    const bool awaited = applied < needed_ || (near && now < job.captured + read_lease());
     return now < each.reads_until && applied < stamp && awaited;
   };
   std::size_t copies = 0;

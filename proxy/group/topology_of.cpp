@@ -283,7 +283,8 @@ config::Sight config_sight(const NodeRecord& self, const std::vector<const NodeR
     const bool sidecar = !each->member && !each->wants_vote;
     if (sidecar && lives(*each) && !each->shares_config) sight.older_sidecar = each->id;
     if (out || sidecar) continue;
-    sight.peers.push_back({each->id, each->member, lives(*each), each->shares_config});
+    sight.peers.push_back(
+        {each->id, each->member, lives(*each), each->shares_config, each->region != self.region});
   }
   return sight;
 }
