@@ -104,11 +104,16 @@ std::string send_backup(const Job& job, bool from_primary) {
   if (!error.empty()) throw Failure("the Redis of " + source.name + " refuses a copy: " + error);
 
   std::uint64_t bytes = 0, percent = 0;
+  Instant ask_at = clock_now();
   copy.read([&](std::string_view piece) {
     job.client.send_file(piece);
     bytes += piece.size();
     if (!job.client.is_report_due()) return;
-    percent = std::clamp<std::uint64_t>(percent_copied(observer, bytes, copy.size()), percent, 99);
+    if (const Instant asked = clock_now(); asked >= ask_at) {
+      percent =
+          std::clamp<std::uint64_t>(percent_copied(observer, bytes, copy.size()), percent, 99);
+      ask_at = asked + Duration{20 * (clock_now() - asked).ms};  // the copy stands still meanwhile
+    }
     job.client.report(step, percent);
   });
   const char* const role = is_replica ? "the replica " : job.around.single ? "" : "the primary ";
