@@ -34,4 +34,11 @@ constexpr bool equal_ignoring_case(std::string_view a, std::string_view b) noexc
                     [](char x, char y) { return lower_case(x) == lower_case(y); });
 }
 
+// Removes the first piece from `text`, and the separator behind it if there is one.
+constexpr std::string_view take_until(std::string_view& text, char separator) noexcept {
+  const std::string_view piece = text.substr(0, text.find(separator));
+  text.remove_prefix(std::min(text.size(), piece.size() + 1));
+  return piece;
+}
+
 }  // namespace azimuth

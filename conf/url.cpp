@@ -41,13 +41,6 @@ constexpr Scheme kSchemes[] = {
     {"https", Url::Kind::kHttp, true, 443},
 };
 
-// Removes the text up to and including the first `separator`, and returns the part before it.
-std::string_view take_until(std::string_view& text, char separator) {
-  const std::string_view taken = text.substr(0, text.find(separator));
-  text.remove_prefix(std::min(taken.size() + 1, text.size()));
-  return taken;
-}
-
 // Whether the text has a "?name=" in it.
 bool holds_option(std::string_view text) {
   take_until(text, '?');

@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "conf/fnv.h"
 #include "conf/limits.h"
 #include "health/numbers.h"
 
@@ -18,16 +19,6 @@ bool fit_as_removed(const std::vector<std::string>& names) {
   std::size_t bytes = 0;
   for (const std::string& each : names) bytes += each.size();
   return names.size() <= kRemovedMax && bytes <= kRemovedBytesMax;
-}
-
-// FNV-1a: against a torn write, not against malice.
-std::uint64_t checksum(std::string_view text) noexcept {
-  std::uint64_t hash = 0xcbf29ce484222325U;
-  for (const char c : text) {
-    hash ^= static_cast<unsigned char>(c);
-    hash *= 0x100000001b3U;
-  }
-  return hash;
 }
 
 std::string hexadecimal(std::uint64_t value) {
@@ -249,7 +240,7 @@ std::string encode(const GroupState& state) {
   if (state.adopted) append_line(out, "adopted", {});
   if (state.forgetful) append_line(out, "forgetful", {});
   if (state.restoring) append_line(out, "restoring", {});
-  append_line(out, "checksum", {hexadecimal(checksum(out))});
+  append_line(out, "checksum", {hexadecimal(fnv1a(out))});
   return out;
 }
 
@@ -260,7 +251,7 @@ Result<GroupState> decode_group_state(std::string_view text) {
   const std::size_t last = text.rfind(kLast);
   if (last == std::string_view::npos) return damaged("its end is missing");
   const std::string_view body = text.substr(0, last + 1);
-  if (text.substr(last + kLast.size()) != hexadecimal(checksum(body)) + "\n")
+  if (text.substr(last + kLast.size()) != hexadecimal(fnv1a(body)) + "\n")
     return damaged("its checksum is wrong");
 
   GroupState state;
@@ -313,13 +304,13 @@ std::uint64_t digest(const std::vector<Fork>& forks) {
   std::string text;
   for (const Fork& fork : forks)
     append_line(text, fork.replid, {std::to_string(fork.epoch), std::to_string(fork.begin)});
-  return checksum(text);
+  return fnv1a(text);
 }
 
 std::uint64_t digest(const std::vector<std::string>& names) {
   std::string text;
   for (const std::string& each : names) append_line(text, each, {});
-  return checksum(text);
+  return fnv1a(text);
 }
 
 }  // namespace azimuth

@@ -5,6 +5,7 @@
 #include <optional>
 #include <utility>
 
+#include "conf/letters.h"
 #include "conf/quoted.h"
 #include "health/announced_address.h"
 #include "health/numbers.h"
@@ -18,13 +19,6 @@ namespace {
 
 constexpr std::size_t kShardNodesMax = 4096;
 constexpr std::size_t kShardNameBytesMax = 64;
-
-// Removes the next field and its separator from `text`.
-std::string_view take_field(std::string_view& text, char separator) {
-  const std::string_view field = text.substr(0, text.find(separator));
-  text.remove_prefix(std::min(field.size() + 1, text.size()));
-  return field;
-}
 
 // --- CLUSTER SLOTS -----------------------------------------------------------------------------
 
@@ -79,9 +73,9 @@ struct NodesLine {
 
 bool read_slot_ranges(std::string_view text, std::vector<SlotRange>& ranges) {
   while (!text.empty()) {
-    std::string_view last = take_field(text, ' ');
+    std::string_view last = take_until(text, ' ');
     if (last.starts_with('[')) continue;  // a slot on the move, which keeps its owner meanwhile
-    const std::string_view first = take_field(last, '-');
+    const std::string_view first = take_until(last, '-');
     SlotRange& range = ranges.emplace_back();
     if (!read_number(first, range.first) || !read_number(last.empty() ? first : last, range.last) ||
         range.first > range.last || range.last >= kSlotCount) {
@@ -97,28 +91,28 @@ std::optional<NodesLine> read_nodes_line(std::string_view text) {
   if (text.ends_with('\r')) text.remove_suffix(1);
   NodesLine line;
   ShardView::Node& node = line.node;
-  node.id = azimuth::printable(take_field(text, ' '), kShardNameBytesMax);
-  std::string_view names = take_field(text, ' ');
-  std::string_view ports = take_field(names, ',');
-  const std::string_view address = take_field(ports, '@');
+  node.id = azimuth::printable(take_until(text, ' '), kShardNameBytesMax);
+  std::string_view names = take_until(text, ' ');
+  std::string_view ports = take_until(names, ',');
+  const std::string_view address = take_until(ports, '@');
   const std::size_t colon = address.rfind(':');
   if (colon == std::string_view::npos) return std::nullopt;
   node.ip = address.substr(0, colon);
   line.port = address.substr(colon + 1);
-  line.host_name = take_field(names, ',');
-  for (std::string_view flags = take_field(text, ' '); !flags.empty();) {
-    const std::string_view flag = take_field(flags, ',');
+  line.host_name = take_until(names, ',');
+  for (std::string_view flags = take_until(text, ' '); !flags.empty();) {
+    const std::string_view flag = take_until(flags, ',');
     if (flag == "myself") line.myself = true;
     if (flag == "master") node.primary = true;
     if (flag == "fail" || flag == "noaddr") node.failed = true;
     if (flag == "fail?") line.suspected = true;
     if (flag == "handshake") line.joining = true;
   }
-  const std::string_view primary = take_field(text, ' ');
-  take_field(text, ' ');
-  take_field(text, ' ');
-  const std::string_view epoch = take_field(text, ' ');
-  if (take_field(text, ' ').empty()) return std::nullopt;
+  const std::string_view primary = take_until(text, ' ');
+  take_until(text, ' ');
+  take_until(text, ' ');
+  const std::string_view epoch = take_until(text, ' ');
+  if (take_until(text, ' ').empty()) return std::nullopt;
   if (!node.primary) {
     node.replicates = primary;
   } else if (!read_number(epoch, node.epoch) || !read_slot_ranges(text, node.slots)) {
@@ -219,7 +213,7 @@ Result<ShardView> read_shard_view(std::span<const std::string> replies, const En
   }
   std::vector<NodesLine> lines;
   for (std::string_view text = nodes.text; !text.empty();) {
-    const std::string_view raw = take_field(text, '\n');
+    const std::string_view raw = take_until(text, '\n');
     if (raw.empty()) continue;
     std::optional<NodesLine> line = read_nodes_line(raw);
     if (!line) return view_fault("its CLUSTER NODES has a malformed line: " + quoted_in_error(raw));

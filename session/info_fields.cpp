@@ -3,26 +3,21 @@
 #include <algorithm>
 #include <charconv>
 
+#include "conf/letters.h"
+
 namespace azimuth {
 namespace {
 
 constexpr std::size_t kInfoTextBytesMax = 256;
 
-// Removes the first piece from `text`, and the separator behind it.
-std::string_view take_piece(std::string_view& text, char separator) noexcept {
-  const std::string_view piece = text.substr(0, text.find(separator));
-  text.remove_prefix(std::min(text.size(), piece.size() + 1));
-  return piece;
-}
-
 std::string_view value_among(std::string_view text, char separator, std::string_view name,
                              char sign) noexcept {
   while (!text.empty()) {
-    std::string_view piece = take_piece(text, separator);
+    std::string_view piece = take_until(text, separator);
     if (piece.size() <= name.size() || piece[name.size()] != sign) continue;
     if (!piece.starts_with(name)) continue;
     piece.remove_prefix(name.size() + 1);
-    return take_piece(piece, '\r');
+    return take_until(piece, '\r');
   }
   return {};
 }
@@ -45,10 +40,10 @@ std::string_view named_part(std::string_view list, std::string_view name, char s
 
 InfoFields::InfoFields(std::string_view info) : reply_(std::make_shared<const std::string>(info)) {
   for (std::string_view rest = *reply_; !rest.empty();) {
-    std::string_view line = take_piece(rest, '\n');
+    std::string_view line = take_until(rest, '\n');
     if (line.find(':') == std::string_view::npos) continue;
-    const std::string_view key = take_piece(line, ':');
-    fields_.emplace_back(key, take_piece(line, '\r'));
+    const std::string_view key = take_until(line, ':');
+    fields_.emplace_back(key, take_until(line, '\r'));
   }
 }
 

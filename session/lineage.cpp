@@ -2,19 +2,16 @@
 
 #include <algorithm>
 
+#include "conf/fnv.h"
+
 namespace azimuth {
 namespace {
 
 // No table has epoch 0, so this floor is lost in every epoch.
 constexpr Position kLostPosition{0, 1};
 
-// FNV-1a, which is the same in every build; 0 for no id.
-std::uint64_t digest_of(std::string_view replid) {
-  if (!is_replid(replid)) return 0;
-  std::uint64_t digest = 0xcbf29ce484222325;
-  for (const char c : replid) digest = (digest ^ static_cast<unsigned char>(c)) * 0x100000001b3;
-  return digest;
-}
+// 0 for no id.
+std::uint64_t digest_of(std::string_view replid) { return is_replid(replid) ? fnv1a(replid) : 0; }
 
 }  // namespace
 

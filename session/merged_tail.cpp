@@ -4,14 +4,14 @@
 #include <array>
 #include <cstdint>
 
+#include "conf/fnv.h"
+
 namespace azimuth {
 namespace {
 
-// By FNV-1a, since all nodes must agree whatever they were built with.
 std::array<std::uint64_t, 3> filter_bits(std::string_view key) noexcept {
   constexpr std::uint64_t kBits = 8 * KeyFilter::kBytes;
-  std::uint64_t hash = 0xcbf29ce484222325;
-  for (const char byte : key) hash = (hash ^ static_cast<unsigned char>(byte)) * 0x100000001b3;
+  const std::uint64_t hash = fnv1a(key);
   return {hash % kBits, hash / kBits % kBits, hash / kBits / kBits % kBits};
 }
 

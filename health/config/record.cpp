@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "conf/fnv.h"
+
 namespace azimuth::config {
 namespace {
 
@@ -21,8 +23,7 @@ std::uint64_t digest_of(const Name& name, const Item& item) {
 // FNV-1a, and SplitMix64's finalizer so that sums of hashes do not cancel.
 std::uint64_t hash_of(const Value& value) {
   if (!value) return 0;
-  std::uint64_t hash = 0xcbf29ce484222325U;
-  for (const char c : *value) hash = (hash ^ static_cast<std::uint8_t>(c)) * 0x100000001b3U;
+  std::uint64_t hash = fnv1a(*value);
   hash = (hash ^ hash >> 30U) * 0xbf58476d1ce4e5b9U;
   hash = (hash ^ hash >> 27U) * 0x94d049bb133111ebU;
   return std::max<std::uint64_t>(hash ^ hash >> 31U, 1);

@@ -7,6 +7,7 @@
 #include <bit>
 #include <tuple>
 
+#include "conf/fnv.h"
 #include "health/wire.h"
 
 namespace azimuth {
@@ -29,10 +30,7 @@ bool is_reached_alike(const ServiceAddress& own, const ServiceAddress& other) {
 
 // The same on every machine and in every release: FNV-1a, then MurmurHash3's finalizer.
 std::uint64_t rendezvous_hash(std::string_view node_id, std::string_view client_ip) {
-  std::uint64_t hash = 0xcbf29ce484222325U;
-  for (const std::string_view text : {node_id, client_ip}) {
-    for (const char c : text) hash = (hash ^ static_cast<unsigned char>(c)) * 0x100000001b3U;
-  }
+  std::uint64_t hash = fnv1a(client_ip, fnv1a(node_id));
   hash = (hash ^ (hash >> 33U)) * 0xff51afd7ed558ccdU;
   hash = (hash ^ (hash >> 33U)) * 0xc4ceb9fe1a85ec53U;
   return hash ^ (hash >> 33U);

@@ -13,13 +13,6 @@ namespace {
 constexpr std::string_view kTokenParameter = "_token";
 constexpr uint64_t kEscapeBytesMax = 6;  // JSON may write one byte as \u0000
 
-// Returns the text up to `separator`, and removes both from `text`.
-std::string_view take_until(std::string_view& text, char separator) {
-  const std::string_view part = text.substr(0, text.find(separator));
-  text.remove_prefix(std::min(text.size(), part.size() + 1));
-  return part;
-}
-
 bool has_valid_escapes(std::string_view url) {
   for (size_t at = url.find('%'); at != std::string_view::npos; at = url.find('%', at + 1)) {
     if (url.size() - at < 3 || hex_value(url[at + 1]) < 0 || hex_value(url[at + 2]) < 0)

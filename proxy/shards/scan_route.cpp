@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "conf/letters.h"
 #include "health/numbers.h"
 #include "session/reply_framer.h"
 
@@ -37,12 +38,6 @@ bool put_number(uint64_t& number, uint64_t value) {
   if (value < kDigitBase) return put_digit(number, 2 * kDigitBase, value);
   return put_number(number, value / kDigitBase) &&
          put_digit(number, 2 * kDigitBase, kDigitBase + value % kDigitBase);
-}
-
-std::string_view take_until(std::string_view& text, char separator) {
-  const std::string_view field = text.substr(0, text.find(separator));
-  text.remove_prefix(std::min(field.size() + 1, text.size()));
-  return field;
 }
 
 // What the replies say of one server. Its own line counts; others may know a later epoch.
