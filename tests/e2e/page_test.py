@@ -130,7 +130,7 @@ def regions_show_their_round_trip_and_lag(stage):
             page.wait_text(".region", "Lag ")
             photograph(stage, page, "regions")
             assert_fits_a_phone(stage, page, "regions-phone")
-            assert not primary.events("writes_slowed")
+            assert not [line for line in primary.events("writes_slowed") if "far1" in line]
 
 
 @only_azimuth

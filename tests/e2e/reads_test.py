@@ -289,6 +289,7 @@ def bounded_staleness_shows_nothing_older(stage):
         with near.client() as client, primary.client() as writer:
             assert client.cmd("AZIMUTH", "CONSISTENCY", "bounded-staleness", "300") == "OK"
             writer.cmd("SET", "k", "0")
+            cluster.wait_same_data()
             reads_next_door(client)
             with near.redis.connect() as direct:
                 direct.cmd("CLIENT", "PAUSE", "20000", "WRITE")

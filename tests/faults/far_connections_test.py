@@ -95,7 +95,7 @@ def large_writes_from_far_away_survive_a_switchover(stage: Stage) -> None:
         def write(size: int) -> None:
             with cluster["ap1s"].client(timeout=60) as client:
                 while not over.is_set():
-                    assert client.cmd("RPUSH", f"list{size}", b"x" * size) == written[size] + 1
+                    assert (length := client.cmd("RPUSH", f"list{size}", b"x" * size)) == written[size] + 1, length
                     written[size] += 1
 
         def all_write_on() -> None:

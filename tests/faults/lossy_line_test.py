@@ -94,7 +94,7 @@ def a_reader_and_a_sidecar_join_write_and_read_at_600_ms(stage: Stage) -> None:
             node = cluster[name]
             cluster.write(node, name, "far", seconds=60)
             with node.client() as client:
-                assert client.cmd("GET", name) == b"far"
+                wait_until(lambda: client.cmd("GET", name) == b"far", 60, f"another session at {name} reads it")
             wait_until(lambda: round_trip_ms(node, "eu1") >= 590, what=f"{name} has measured the line")
         assert 'azimuth_member_round_trip_seconds{member="eu1"' in cluster["ap1"].get("/metrics")[1]
 

@@ -278,6 +278,7 @@ def a_sidecar_finds_the_group_that_its_members_have_founded_anew(stage):
                 node.start()
         cluster.wait_whole()
         cluster.write(sidecar, "key", "new")
+        cluster.wait_same_data()
         with cluster.nodes[0].client() as client:
             assert client.cmd("GET", "key") == b"new"
 

@@ -29,6 +29,7 @@ def no_quorum_write_is_lost_in_a_rolling_upgrade(stage: harness.Stage) -> None:
         for node in cluster.nodes:
             keys.append(f"key{next(numbers)}")
             cluster.write(node, keys[-1], "kept")
+            cluster.wait_same_data()  # the reader is another session
             with node.client() as client:
                 harness.held(client.cmd("MGET", *keys) == [b"kept"] * len(keys), f"{node.name} lacks a write")
 
