@@ -167,7 +167,9 @@ void append_route(std::string& out, Worker& worker, Client& client,
   append_bulk(out, node);
   append_bulk(out, "connection");
   const bool at_replica = route.member >= 0 && route.member != topology.primary;
-  append_bulk(out, at_replica && is_script(*row) ? "reads" : connection_of(view, row, blocks));
+  append_bulk(out, at_replica && row != nullptr && is_script(*row)
+                       ? "reads"
+                       : connection_of(view, row, blocks));
   append_bulk(out, "reason");
   append_bulk(out, reason);
   append_bulk(out, "command");

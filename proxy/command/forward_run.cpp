@@ -1,6 +1,7 @@
 // The fast path for pipelines: the plain commands behind one that was just forwarded follow it in
 // one piece, without going through dispatch().
 #include "proxy/command/dispatch.h"
+#include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
 
 namespace azimuth {
@@ -72,7 +73,10 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
     entry.command = row->id;
     entry.repeatable = repeatable(*row);
     entry.write = write;
-    entry.anywhere = anywhere;
+    entry.anywhere =
+        anywhere ||
+        (is_script(*row) &&
+         routed_as(worker, *row, {frame.args.data(), frame.stored}).place == Place::kAnywhere);
     entry.strong = strong && !write;
     upstream.add_to_run(entry, clustered);
     worker.metrics().count_command(row->id, traits.route);

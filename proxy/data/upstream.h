@@ -318,7 +318,7 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   bool loss_logged_ = false;  // the log has warned of this outage, and is to report its end
   bool limit_noted_ = false;  // the far node has announced that it has no connection left
   std::vector<ClientRef> waiting_;                     // for room in the queue
-  std::set<std::string, std::less<>> loaded_scripts_;  // on this socket, by SHA1
+  std::set<std::string, std::less<>> loaded_scripts_;  // sent here and not confirmed, by SHA1
 };
 
 }  // namespace azimuth

@@ -320,7 +320,10 @@ void Upstream::take_answer(const Entry& question, const std::string& text) {
   }
   if (question.topic != Topic::kScriptAgain) return;
   ReplyElement sha;
-  if (ReplyReader(text).next(sha) && !sha.is_error()) return backend_.scripts().confirm(sha.text);
+  if (ReplyReader(text).next(sha) && !sha.is_error()) {
+    loaded_scripts_.erase(std::string(sha.text));  // after a flush it may be lost again
+    return backend_.scripts().confirm(sha.text);
+  }
   if (!text.starts_with("-NOPERM")) loaded_scripts_.clear();  // loading or busy: try again later
 }
 

@@ -28,8 +28,7 @@ struct SalvageRules {
   bool transactions = false;  // one that was not executed may be sent again
   bool last_streams = false;  // the last request has not arrived whole from its client
   uint32_t now_us = 0;
-  bool at_replica =
-      false;  // its scripts have yet to be tried at the primary, however long they ran
+  bool at_replica = false;  // then a script is yet to be tried at the primary, however long it ran
 };
 
 // Empties the queue of a lost connection. Returns the clients' requests in their order.

@@ -9,7 +9,7 @@ from cluster import Cluster, ClusterNode
 from harness import Stage, free_port, held, needs, only_azimuth, wait_until
 from node import hang_up
 from reading import replicas_of, route
-from resp import Client
+from resp import Client, Closed
 from rest import Rest
 
 PATIENT = "redis_silence_ms = 120000\nhold_timeout_ms = 60000\n"
@@ -139,7 +139,10 @@ def a_long_script_disconnects_nobody_with_a_primary_or_without(stage: Stage) -> 
                 assert str(each.cmd("EVALSHA_RO", sha("unknown"), "1", "k")).startswith("NOSCRIPT")
                 assert each.cmd("EVAL_RO", "return redis.error_reply('MINE no')", "1", "k") == "MINE no"
             client.send("EVAL_RO", ENDLESS, "1", "k")
-            assert [each.cmd("GET", "k") for each in (other, beside)] == [b"v", b"v"]
+            try:
+                assert [each.cmd("GET", "k") for each in (other, beside)] == [b"v", b"v"]
+            except Closed as error:
+                raise harness.Late("the script was killed after the last try of a read") from error
             assert "Script killed" in str(client.read())
 
 
