@@ -41,20 +41,12 @@ bool is_left_alone(const Topology& topology, const std::string& region) {
          alive * 2 <= topology.members.size();
 }
 
-// While the primary is in this region, a member's own Redis is asked only about a user and a
-// database that the primary has let in.
-bool is_admitted(Identity& identity, Role role) {
-  const Upstream* const reads = identity.slot(Role::kReads);
-  return role == Role::kNearby && reads != nullptr && reads->ready() && !reads->retired();
-}
-
 // The replica that may judge users now; null if there is none.
-const Replica::Place* nearby_place(Backend& backend, bool admitted = false) {
+const Replica::Place* nearby_place(Backend& backend) {
   const Topology& topology = backend.topology();
   if (topology.followed) return nullptr;  // nobody spreads its users
   Worker& worker = backend.worker();
-  const bool worth = is_worth_asking(backend, worker.settings());
-  if (!worth && (!admitted || topology.cut_off())) return nullptr;
+  if (!is_worth_asking(backend, worker.settings())) return nullptr;
   for (uint8_t seat = 0; seat < kReplicasReadMax; ++seat) {
     if (!backend.replica().there(seat)) continue;
     const Replica::Place& place = backend.replica().place(seat);
@@ -68,7 +60,7 @@ const Replica::Place* nearby_place(Backend& backend, bool admitted = false) {
         place.near ? worker.now_ms() < worker.process().lease.reads_until_ms : topology.local < 0;
     const auto member = static_cast<size_t>(place.member);
     const bool alike = member < topology.members.size() && topology.members[member].users_alike;
-    if (permitted && alike && (worth || place.near)) return &place;
+    if (permitted && alike) return &place;
   }
   return nullptr;
 }
@@ -76,8 +68,7 @@ const Replica::Place* nearby_place(Backend& backend, bool admitted = false) {
 // PING fails where the session's reads would.
 bool ping_stays_near(Backend& backend, const Client& client) {
   const Session& session = client.session;
-  if (!backend.topology().cut_off())
-    return session.consistency != Consistency::kStrong && nearby_place(backend) != nullptr;
+  if (!backend.topology().cut_off()) return session.consistency != Consistency::kStrong;
   if (session.consistency == Consistency::kEventual) return true;
   return session.consistency == Consistency::kBoundedStaleness && !session.bound_in_writes &&
          backend.replica().freshness().needed(backend.topology().epoch, backend.worker().now_ms(),
@@ -106,7 +97,6 @@ bool stays_near(Backend& backend, const Client& client, const CommandRow& row) {
     case CommandId::kReadonly:
       return backend.topology().cut_off();
     case CommandId::kEcho:
-      return nearby_place(backend) != nullptr;
     case CommandId::kSelect:
     case CommandId::kClientCapa:
     case CommandId::kClientGetname:
@@ -128,7 +118,7 @@ bool is_said_everywhere(std::string_view error) {
 }  // namespace
 
 NearbyUpstream* NearbyUpstream::find(Backend& backend, Identity& identity, Role role) {
-  const Replica::Place* const place = nearby_place(backend, is_admitted(identity, role));
+  const Replica::Place* const place = nearby_place(backend);
   if (place == nullptr) return nullptr;
   auto& upstream = static_cast<NearbyUpstream&>(backend.pool().shared(identity, role));
   const uint64_t now_ms = backend.worker().now_ms();
@@ -185,7 +175,7 @@ void Upstream::give_away(const std::function<Upstream*(const Client&, const Entr
 // --- the connection ----------------------------------------------------------------------------
 
 void NearbyUpstream::dial() {
-  const Replica::Place* const place = nearby_place(backend_, !judges_logins());
+  const Replica::Place* const place = nearby_place(backend_);
   if (place == nullptr) return lost("no replica may judge users", true);
   place_ = *place;
   changes_ = LoginRule::changes();

@@ -37,8 +37,6 @@ def a_region_that_is_cut_off_lets_libraries_connect(stage: Stage) -> None:
             for words in (["AUTH", "app", "old"], ["ECHO", "x"]):
                 wait_until(lambda: is_answered_by(cluster["ap1"], node, *words), 60, f"{words[0]} stays in ap")
         assert is_answered_by(cluster["eu1"], cluster["eu2"], "ECHO", "x")
-        for words in (["CLIENT", "SETNAME", "x"], ["SELECT", "0"], ["HELLO", "2"]):
-            wait_until(lambda: is_answered_by(cluster["eu2"], cluster["eu2"], *words), 30, f"{words} in the zone")
         cluster.set_user("idle", "on >old ~* +@all")
         with far[0].client() as idle:
             assert idle.cmd("AUTH", "idle", "old") == "OK"
