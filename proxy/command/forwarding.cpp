@@ -33,7 +33,9 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   if (reads && row->place != Place::kAnywhere && worker.backend().clustered()) [[unlikely]] {
     // Behind a request that is on its way to the primary, it goes there too.
     const bool follows = client.inflight != 0 && !client.upstream->traits().at_replica;
-    Upstream* const near = follows ? nullptr : NearbyUpstream::find(worker.backend(), client, *row);
+    const bool small = size <= kRetainedRequestBytesMax;
+    Upstream* const near =
+        follows || !small ? nullptr : NearbyUpstream::find(worker.backend(), client, *row);
     if (near != nullptr) return client.upstream == near || drained_or_wait(client) ? near : nullptr;
   }
   const bool mixes = reads && more && client.mixed_credit != 0 && !quorum;

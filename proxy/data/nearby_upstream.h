@@ -18,7 +18,11 @@ namespace azimuth {
 // handshake shows whether the default user is open (login_rule.h).
 class NearbyUpstream final : public SharedUpstream {
  public:
-  using SharedUpstream::SharedUpstream;
+  // It keeps a copy of every request, for the primary. So give it no large ones but logins.
+  NearbyUpstream(Backend& backend, Identity& identity, Role role)
+      : SharedUpstream(backend, identity, role) {
+    queue_.set_copy_bytes_max(SIZE_MAX, SIZE_MAX);
+  }
 
   // The identity's connection of that role; null if the primary has to be asked.
   static NearbyUpstream* find(Backend& backend, Identity& identity, Role role = Role::kNearby);

@@ -62,6 +62,7 @@ void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::
   client.upstream = this;
   entry.start_us = worker_.now_us();
   entry.pinned = client.pinned();
+  if (traits_.at_replica) entry.repeatable = true;  // the primary is asked if the replica fails
   if (backend_.wants_quorum(client) && !traits_.at_replica) {
     entry.strong = backend_.is_strong(client) && reads_data(client, entry);
     entry.quorum = entry.topic == Topic::kExec || ((entry.write || entry.strong) && !entry.bound);

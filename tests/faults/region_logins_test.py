@@ -62,5 +62,26 @@ def a_region_that_is_cut_off_lets_libraries_connect(stage: Stage) -> None:
         cluster.shape("ap")
 
 
+@only_azimuth
+def the_primary_answers_what_the_replica_refuses_or_leaves_unanswered(stage: Stage) -> None:
+    with Regions(stage, voters=["eu1"], readers=["ap1"]) as cluster:
+        far = cluster["ap1"]
+        cluster.set_user("app", "on >pw ~* +@read +echo +select")
+        with far.client(timeout=20) as client, far.redis.connect() as direct:
+            assert client.cmd("AUTH", "app", "pw") == "OK"
+
+            def answered_nearby() -> bool:
+                before = calls(far, "echo")
+                assert client.cmd("ECHO", "x") == b"x"
+                return calls(far, "echo") > before
+            wait_until(answered_nearby, 60, "a connection to the replica")
+            for name in ("x", "x" * 5000):
+                assert str(client.cmd("CLIENT", "SETNAME", name)).startswith("NOPERM")
+                assert client.cmd("ECHO", "next") == b"next"
+            wait_until(answered_nearby, 60, "a connection to the replica")
+            assert direct.cmd("CLIENT", "PAUSE", "1000") == "OK"
+            assert client.cmd("SELECT", "0") == "OK"
+
+
 if __name__ == "__main__":
     regions.run(__doc__)
