@@ -97,7 +97,7 @@ void Backend::set_holding(bool holding) {
   hold_.reported_quiet = false;
   hold_.since_ms = worker_.now_ms();
   if (holding) retry_in(kStragglersMsMax);
-  if (Relays* const relays = worker_.peers().relays()) relays->hold(holding);
+  if (Relays* const relays = worker_.peers().relays()) relays->hold(holding, !topology_->source);
   pool_.for_each([holding](Upstream& each) { holding ? each.hold() : each.release(); });
 }
 

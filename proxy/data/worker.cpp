@@ -86,7 +86,7 @@ void Worker::drain() {
   for (const auto& listener : listeners_) listener->close();
   draining_ = true;
   clients_.drain();
-  if (backend_.dials_source()) peers_.relays()->hold(true);
+  if (backend_.dials_source()) peers_.relays()->hold(true, false);
   end_if_drained();
 }
 

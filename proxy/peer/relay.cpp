@@ -37,11 +37,11 @@ class Relays::Relay final : public Pipe, private StampListener {
     if (may) look_again();
     return may;
   }
-  void hold() {
+  void hold(bool breaks_off) {
     if (stream() == nullptr) return;
     // A far peer still sends when the time is up. Its requests stop here and now, or the refusal
     // would come right behind one that has passed, and cut off the answer.
-    is_far_ = stream()->round_trip().smoothed() >= milliseconds(kStragglersMsMax);
+    is_far_ = breaks_off && stream()->round_trip().smoothed() >= milliseconds(kStragglersMsMax);
     stream()->hold();
   }
   bool has_stopped_requests() const { return is_stopped() && midway(); }
@@ -329,14 +329,14 @@ void Relays::set_reads_epoch(std::uint64_t epoch, bool detached, bool vacant) {
   if (std::exchange(reads_.epoch, epoch) != epoch) refuse(StreamKind::kReads, UINT64_MAX);
 }
 
-void Relays::hold(bool on) {
+void Relays::hold(bool on, bool breaks_off) {
   if (holding_ == on) return;
   end([](const Relay& relay) { return relay.has_stopped_requests(); });
   holding_ = on;
   broken_off_ = false;
   if (!on) return;
   for (auto& [pointer, relay] : relays_) {
-    if (relay->kind == StreamKind::kCommands) relay->hold();
+    if (relay->kind == StreamKind::kCommands) relay->hold(breaks_off);
   }
 }
 

@@ -74,8 +74,9 @@ class Relays final : public StreamHost {
   // primary, and so needs no permission of one to be read (I12).
   void set_reads_epoch(std::uint64_t epoch, bool detached = false, bool vacant = false);
   // A planned hand-over: asks all command streams to close when they are answered, and refuses new
-  // ones until hold(false).
-  void hold(bool on);
+  // ones until hold(false). `breaks_off`: break_off() follows soon, so far peers are stopped at
+  // once.
+  void hold(bool on, bool breaks_off = true);
   // While held: the time that what has begun is given is over. Whatever a command stream still
   // brings is refused, before Redis, fenced by then, could answer it with an error.
   void break_off();

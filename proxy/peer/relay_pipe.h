@@ -52,7 +52,10 @@ class Pipe : public StreamUser {
   // Like on_stream_end(), but the socket stays open until it has taken all that the stream brought.
   void end_when_written();
   // What is being written may have come to a halt in the middle of a word.
-  bool midway() const { return !connecting_ && (!queue_.empty() || want_write_); }
+  bool midway() const {
+    return !connecting_ &&
+           (!queue_.empty() || want_write_ || (socket_.is_open() && socket_->backlog() != 0));
+  }
 
   // Whether bytes may go to the socket at this moment; if not, the pipe is finished as refused. And
   // whether they may be taken from it; if not, they wait there for look_again().

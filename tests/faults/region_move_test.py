@@ -9,7 +9,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import regions
-from harness import Stage, only_azimuth, wait_until
+from harness import Stage, in_time, only_azimuth, wait_until
 from netns import PlacedNode
 from regions import Regions
 
@@ -44,7 +44,7 @@ def a_move_over_600_ms_disconnects_no_writer(stage: Stage) -> None:
             for region in ("us", "eu"):
                 time.sleep(6)  # the links measure the longer round trip, and all writers get going
                 with cluster["eu2"].client(timeout=120) as client:
-                    assert client.cmd("AZIMUTH", "REGION", "MOVE", region) == "OK"
+                    in_time((reply := client.cmd("AZIMUTH", "REGION", "MOVE", region)) == "OK", reply)
         finally:
             stop.set()
         for job in jobs:
@@ -67,7 +67,7 @@ def a_voter_is_copied_to_while_a_reader_on_a_thin_line_needs_many_minutes(stage:
         primary, reader, voter = cluster.nodes
         with primary.client() as client:
             for key in range(32):
-                assert client.cmd("SET", key, os.urandom(1 << 20)) == "OK"
+                wait_until(lambda: client.cmd("SET", key, os.urandom(1 << 20)) == "OK", 30, "a write")
         cluster.shape("ap", mbit=0.5)
         reader.start()
         wait_until(lambda: primary.events("feed_started"), 60, "the reader's copy has begun")
