@@ -8,6 +8,8 @@ namespace azimuth {
 
 namespace {
 
+constexpr unsigned kVoterFailuresMax = 3;
+
 constexpr Duration kTellProgressEvery = seconds(5);
 // REDIS: a replica that hears nothing gives up after repl-timeout, which may be a few seconds; and
 // so does a primary with an idle client, after `timeout`.
@@ -128,6 +130,8 @@ void CopyQueue::on_over(Instant now, CopyId id, bool whole) {
   if (copy == nullptr) return;
   if (copy->state == CopyState::kCopies) {
     ++(whole ? counts_.full : counts_.broken);
+    if (whole) failures_.erase(copy->node);
+    if (!whole && !copy->ended) ++failures_[copy->node];
     if (whole && dataset_bytes_ != 0 && copy->progress.bytes() != 0) {
       copied_per_byte_ =
           static_cast<double>(copy->progress.bytes()) / static_cast<double>(dataset_bytes_);
@@ -180,6 +184,9 @@ CopyQueue::Copy* CopyQueue::next_in_turn() {
 // So a voter gains nothing by being let through beside a reader, not even a `slow` one.
 void CopyQueue::make_way(Instant now, const Copy& next) {
   if (readers_.contains(next.node) || next.progress.since(now) < kVoterWaits) return;
+  // A voter whose copies keep breaking would keep a reader from ever getting its own.
+  const auto failed = failures_.find(next.node);
+  if (failed != failures_.end() && failed->second >= kVoterFailuresMax) return;
   for (Copy& each : copies_) {
     const bool in_the_way = each.state != CopyState::kWaits && readers_.contains(each.node);
     if (in_the_way && !std::exchange(each.ended, true))

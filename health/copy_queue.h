@@ -14,6 +14,7 @@
 
 #include <compare>
 #include <cstdint>
+#include <map>
 #include <set>
 #include <string>
 #include <utility>
@@ -114,6 +115,7 @@ class CopyQueue {
 
   std::vector<Copy> copies_;  // in the order in which they came
   std::set<std::string> elsewhere_, too_old_, readers_;
+  std::map<std::string, unsigned> failures_;  // by node: copies in a row that broke by themselves
   std::uint64_t dataset_bytes_ = 0;
   double copied_per_byte_ = 1;  // of the data set in memory, by the last copy
   Outbox out_;

@@ -253,4 +253,23 @@ TEST_CASE("I14: a voter goes in front of readers, and a reader's long copy is en
   CHECK((sends.size() == 1 && sends[0].go && sends[0].to == waiting));
 }
 
+TEST_CASE("a voter whose copies keep breaking ends a reader's only three times") {
+  CopyQueue queue;
+  queue.set_readers({"ap1"});
+  Instant now{1000};
+  for (std::uint64_t round = 1; round <= 4; ++round) {
+    const CopyId reader{0, round}, voter{1, round};
+    queue.on_want(now, reader, "ap1", first_copy());
+    queue.on_full(now, reader, "ap1", first_copy());
+    queue.on_want(now, voter, "eu2", first_copy());
+    now = now + seconds(4);
+    queue.on_tick(now);
+    const auto sends = queue.take_outbox().sends;
+    CHECK(std::ranges::any_of(sends, [](const auto& each) { return each.end; }) == (round <= 3));
+    queue.on_over(now, reader, false);
+    queue.on_full(now, voter, "eu2", first_copy());
+    queue.on_over(now, voter, false);
+  }
+}
+
 }  // namespace azimuth::copy_queue_test
