@@ -61,10 +61,9 @@ std::string Leadership::Machine::bootstrap_obstacle(std::vector<std::string>* vo
     if (settings.bootstrap_expect == 0) continue;
     const std::optional<std::uint32_t> ordinal = pod_ordinal(settings.stateful_set, node);
     if (ordinal && pods.founders != 0 && *ordinal >= pods.founders) continue;
-    // The pods of a further StatefulSet only join.
-    if (!settings.stateful_set.empty() && !ordinal && facts.member && facts.bootstrap_expect == 0) {
-      continue;
-    }
+    // Readers and the pods of a further StatefulSet may be there early, only to join.
+    const bool apart = !facts.wants_vote || !settings.stateful_set.empty();
+    if (apart && !ordinal && facts.member && facts.bootstrap_expect == 0) continue;
     if (!ordinal && facts.member && facts.bootstrap_expect != settings.bootstrap_expect) {
       return "bootstrap_expect is " + std::to_string(settings.bootstrap_expect) + " here and " +
              std::to_string(facts.bootstrap_expect) + " on " + node +

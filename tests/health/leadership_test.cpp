@@ -689,6 +689,15 @@ TEST_CASE("I1: two sides hardly ever draw the same era, and epochs stay exact as
   CHECK(era_end(epoch) < kExactEpochs);
 }
 
+TEST_CASE("a reader that only joins does not hold up the first ballot") {
+  World world;
+  for (const char* id : {"a1", "b2", "c3", "d4"}) world.add(id);
+  world.node("d4").settings.wants_vote = false;
+  world.node("d4").settings.bootstrap_expect = 0;
+  for (const char* id : {"d4", "a1", "b2", "c3"}) world.start(id);
+  CHECK(world.run_until_settled());
+}
+
 TEST_CASE("bootstrap_expect counts members, and says so where there is a witness") {
   World world;
   world.add("a1");

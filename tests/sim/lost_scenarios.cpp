@@ -89,7 +89,7 @@ void three_vote_and_the_others_read_afar(Plan& plan, Random& random) {
     plan.machines[i].joins_late = false;
     node.member = true;
     node.votes = i < kOldVoters;
-    node.bootstrap_expect = kOldVoters;
+    node.bootstrap_expect = node.votes ? kOldVoters : 0;
     node.zone = "z" + std::to_string(i);
     node.region = node.votes ? "old" : third_region && i == kOldVoters ? "third" : "new";
   }

@@ -125,14 +125,14 @@ void add_far_regions(Plan& plan) {
   plan.weather.far_loss = std::clamp(random.unit() * 0.1 - 0.025, 0.0, 0.05);
   plan.write_every = random.between(ms(30), ms(60));
   for (MachinePlan& machine : plan.machines) machine.node.region = NodeSetup().region;
-  const MachinePlan first = plan.machines[0];
+  const Persistence persistence = plan.machines[0].redis.persistence;
   const auto add = [&](const std::string& region, std::uint64_t readers) {
     const std::uint64_t sidecars = random.below(2);
     for (std::uint64_t i = 0; i < readers + sidecars; ++i) {
-      MachinePlan machine = draw_machine(random, plan.machines.size(), first.redis.persistence);
+      MachinePlan machine = draw_machine(random, plan.machines.size(), persistence);
       machine.node.region = region;
       machine.node.zone = region + std::to_string(random.below(2));
-      machine.node.bootstrap_expect = first.node.bootstrap_expect;
+      machine.node.bootstrap_expect = 0;
       machine.node.member = i < readers;
       machine.node.votes = false;
       plan.machines.push_back(machine);

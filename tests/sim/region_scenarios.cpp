@@ -106,8 +106,8 @@ void three_and_three_far_readers(Plan& plan, Random& random) {
   plan.weather.far_loss = random.chance(0.3) ? 0 : random.unit() * 0.05;
   plan.write_every = random.between(ms(30), ms(60));
   for (MachinePlan& each : plan.machines) {
-    each.node.bootstrap_expect = 3;
     each.node.votes = each.node.region == "eu";
+    each.node.bootstrap_expect = each.node.votes ? 3 : 0;
   }
 }
 

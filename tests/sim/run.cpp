@@ -272,7 +272,10 @@ class Run {
       ++voters;
       const GroupState* state = world_.node(i).state();
       const bool remembers = state != nullptr && state->electorate.version > 0 && !state->forgetful;
-      const bool intact = !world_.member(i) || !world_.server(i).forgot;
+      // The first voters of an era may be readers that had never caught up.
+      const bool behind = remembers && state->accepted < era_of(newest.version) &&
+                          state->intact_run_id != world_.node(i).facts().run_id;
+      const bool intact = !world_.member(i) || (!world_.server(i).forgot && !behind);
       if (remembers && intact) ++fit;
     }
     return fit < voters / 2 + 1 || only_a_newcomer_has_data(newest);
