@@ -383,19 +383,20 @@ void Replica::ask_for_proof() {
     // A remote replica's offset is not pushed, so poll it.
     if (due && !places_[seat].near && replica.ready()) replica.ask_state();
   }
+  // The reader's connection to the primary is made at once and stays in use: once its password has
+  // changed, no new one can be made.
+  const bool followed = backend_.topology().followed;
+  Upstream& primary = backend_.pool().shared(*reader, Role::kReads);
+  if (!followed && primary.connector().may_retry(now)) primary.connect();
   if (!due) return;
   asked_ms_ = now;
   // The members' proofs will do if one of them lasts until the next has come.
   uint32_t bound_ms = worker_.settings().reads.lag_ms_max;
   if (tightest_bound_ms_ != 0) bound_ms = std::min(bound_ms, tightest_bound_ms_);
-  const bool proved = !backend_.topology().followed && every == kProofEveryMs &&
-                      freshness_.needed(epoch_, now + 2 * every, bound_ms);
-  // The reader's connection to the primary stays in use even so: once its password has changed, no
-  // new one can be made.
+  const bool proved =
+      !followed && every == kProofEveryMs && freshness_.needed(epoch_, now + 2 * every, bound_ms);
   if (proved && now - polled_ms_ < kSparingIdleMsMax / 4) return;
-  Upstream& primary = backend_.pool().shared(*reader, Role::kReads);
   if (primary.ready()) primary.ask_offset();
-  if (proved && !primary.ready()) primary.connect();
   polled_ms_ = now;
 }
 

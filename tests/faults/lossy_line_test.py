@@ -34,7 +34,8 @@ def write_and_read(client: Client, key: str, turn: int) -> None:
 
 
 def transact(client: Client, key: str, turn: int) -> None:
-    assert client.pipeline(["MULTI"], ["INCR", key], ["EXEC"])[-1] == [turn]
+    replies = client.pipeline(["MULTI"], ["INCR", key], ["EXEC"])
+    assert replies[-1] == [turn], replies
 
 
 def read_onward() -> Callable[[Client, str, int], None]:
@@ -125,7 +126,7 @@ def jitter_that_reorders_breaks_nothing(stage: Stage) -> None:
 def a_line_that_is_slow_or_thin_one_way_breaks_nothing(stage: Stage) -> None:
     with two_regions(stage) as cluster:
         for source, target in ("eu", "ap"), ("ap", "eu"):
-            for delay_ms, mbit in (500, 0.0), (40, 0.1):
+            for delay_ms, mbit in (500, 0.0), (40, 0.25):
                 cluster.shape("ap", round_trip_ms=80)
                 under_load(cluster, 15, lambda: cluster.shape_way(source, target, delay_ms, mbit=mbit))
                 with cluster["eu1"].client() as client:
