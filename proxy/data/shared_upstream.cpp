@@ -39,7 +39,8 @@ void SharedUpstream::return_to_replica() {
     Client* const client = worker_.client(queue_[i].client);
     if (client == nullptr) continue;
     Owed& owed = clients[client];
-    owed.may = owed.may && client->identity == identity_ && may_return(*client, queue_[i]);
+    owed.may = owed.may && client->identity == identity_ && may_return(*client, queue_[i]) &&
+               !backend_.refusals().holds(client->self);
     owed.bytes += queue_[i].size;
   }
   std::array<size_t, kReplicasReadMax> taken{};  // by seat, and not queued yet

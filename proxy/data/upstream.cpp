@@ -62,7 +62,6 @@ void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::
   client.upstream = this;
   entry.start_us = worker_.now_us();
   entry.pinned = client.pinned();
-  if (traits_.at_replica) entry.repeatable = true;  // the primary is asked if the replica fails
   if (backend_.wants_quorum(client) && !traits_.at_replica) {
     entry.strong = backend_.is_strong(client) && reads_data(client, entry);
     entry.quorum = entry.topic == Topic::kExec || ((entry.write || entry.strong) && !entry.bound);
@@ -85,6 +84,8 @@ void Upstream::send(const Entry& entry, const BlockRef& block, std::string_view 
   const bool clustered = backend_.clustered();
   const bool keep = !entry.injected && !bytes.empty() && keeps_copy(entry, bytes.size(), clustered);
   Entry& queued = queue_.push(entry, block, bytes, keep);
+  // Whatever a replica is asked, the primary is asked again if that fails.
+  if (keep && traits_.at_replica) queued.repeatable = true;
   // CLIENT CACHING is about the next command, so no question of azimuth's may follow it.
   const bool may_ask = !entry.injected && !entry.is(CommandId::kClientCaching);
   queued.quorum = may_ask && (entry.quorum || traits_.quorum);

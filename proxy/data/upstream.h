@@ -249,7 +249,8 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
  private:
   // A copy is kept of requests that may have to be sent again, after a loss or a refusal.
   bool keeps_copy(const Entry& entry, size_t size, bool clustered) const {
-    const bool wanted = entry.repeatable || entry.bound || may_load_ || (entry.write && clustered);
+    const bool wanted = entry.repeatable || entry.bound || traits_.at_replica || may_load_ ||
+                        (entry.write && clustered);
     return wanted && queue_.has_room_for_copy(size);
   }
   void choose_copies();

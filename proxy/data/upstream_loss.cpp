@@ -87,6 +87,11 @@ void Upstream::requeue(const Salvaged& request) {
     if (backend_.losses().ends_for_lost_write(*client, entry.command)) return;
     entry.answer_with(Canned::kLostFloor);
   }
+  // Redis would not answer a request without bytes, and later replies would go to the wrong
+  // clients.
+  if (!entry.answered() && request.bytes.empty() && role_ != Role::kDedicated) {
+    entry.answer_with(Canned::kUncertain);
+  }
   if (entry.answered()) {
     queue_.push(entry, {}, {}, false);
     return mark_dirty();

@@ -99,6 +99,7 @@ void RequestQueue::rebuild(const Change& change) {
 void RequestQueue::clear() {
   RequestQueue fresh(followed_);
   fresh.stand_in_ = stand_in_;
+  fresh.set_copy_bytes_max(copy_bytes_max_, copies_bytes_max_);
   *this = std::move(fresh);
 }
 

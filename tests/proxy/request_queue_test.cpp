@@ -216,6 +216,14 @@ TEST_CASE("a far node may say that Redis has seen less than its stream has taken
   CHECK(all[1].bytes == "second");
 }
 
+TEST_CASE("the limits of copies outlast a lost connection") {
+  RequestQueue queue;
+  queue.set_copy_bytes_max(8 * kMiB, 9 * kMiB);
+  queue.take_all();
+  CHECK(queue.has_room_for_copy(8 * kMiB));
+  CHECK_FALSE(queue.has_room_for_copy(8 * kMiB + 1));
+}
+
 TEST_CASE("what comes of a large request after its early answer has no entry") {
   RequestQueue queue;
   queue.push(numbered(1), {}, "begin", false);
