@@ -120,7 +120,7 @@ void ClusterConfig::note_applied() {
   if (applied_ == record().version() && applied_run_id_ == sight_.run_id) return;
   out_.applied = record().version() != Stamp{};
   applied_ = record().version();
-  applied_run_id_ = sight_.run_id;
+  if (std::exchange(applied_run_id_, sight_.run_id) != sight_.run_id) restarted_ = now_;
 }
 
 // --- what the node goes by
@@ -161,6 +161,7 @@ void ClusterConfig::on_notice(Instant now, const Notice& notice) {
     report_at_ = now;
   }
   if (!late) notice_ = notice;
+  if (!late && asked <= now) answered_report_ = later_of(answered_report_, asked);
   if (notice.ready) rightly_empty_ = notice_->version == Stamp{};
 }
 

@@ -99,7 +99,9 @@ class ClusterConfig {
   Instant reads_until() const;
   // The leader has last said that the local Redis has the primary's users, and gets every change.
   bool users_alike() const {
-    return follows() && notice_ && notice_->users_alike && local_.why_no_users().empty();
+    const bool of_this_redis = applied_run_id_ == sight_.run_id && answered_report_ > restarted_;
+    return follows() && notice_ && notice_->users_alike && of_this_redis &&
+           local_.why_no_users().empty();
   }
   // The local Redis lacks some of the cluster's users, so others should rather be elected.
   bool reluctant() const { return local_.lacks_users(); }
@@ -243,6 +245,8 @@ class ClusterConfig {
   std::optional<Notice> notice_;  // the last of this epoch
   Instant reads_until_{};
   Instant report_at_{};
+  Instant answered_report_{};  // when the last report was sent that the leader has answered
+  Instant restarted_{};        // when applied_run_id_ last changed
   Report reported_;
 
   // As the leader.

@@ -42,8 +42,9 @@ void ClusterConfig::send_notice(Instant now, const std::string& to, std::uint64_
   const Follower& each = follower(to);
   const auto is_of_user = [](const Name& name) { return name.kind == Kind::kUser; };
   const bool users_alike =
-      each.compared.first != 0 && std::ranges::none_of(each.differences, is_of_user) &&
-      why_alone().empty() && local_.why_no_users().empty() && sight_.older_sidecar.empty();
+      each.compared.first != 0 && each.report && each.compared.first == each.report->present &&
+      std::ranges::none_of(each.differences, is_of_user) && why_alone().empty() &&
+      local_.why_no_users().empty() && sight_.older_sidecar.empty();
   out_.datagrams.push_back(
       {to, encode(Datagram(Notice{sight_.view.epoch, asked_ms, ready, record().version(),
                                   record().digest(), may_read, group_notes(now), users_alike}))});
