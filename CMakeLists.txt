@@ -125,12 +125,15 @@ endfunction()
 # Most of the time that a small file takes to compile goes into the headers it includes. So each folder
 # is compiled as one unit, which takes a fifth of the time, and is optimised as a whole (optimising the
 # program across folders, too, saves 1 to 3 % of its instructions and doubles the time): names in
-# anonymous namespaces are unique in their folder. -DCMAKE_UNITY_BUILD=OFF compiles file by file, and
+# anonymous namespaces are unique in their unit. -DCMAKE_UNITY_BUILD=OFF compiles file by file, and
 # shows that each includes what it uses.
 function(azimuth_by_folder target)
   foreach(source ${ARGN})
     file(RELATIVE_PATH folder ${PROJECT_SOURCE_DIR} ${source})
     get_filename_component(folder ${folder} DIRECTORY)
+    # These folders share a unit, since each further one lengthens the build. tests/tidy reads the two lines.
+    string(REGEX REPLACE "^health/(base|gossip|redis|replication|leadership|operations|following|shards)$" health folder ${folder})
+    string(REGEX REPLACE "^proxy/(control/.+|tools)$" proxy/control folder ${folder})
     set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${folder})
     # On the generated unit: a source with options of its own would be compiled apart from its folder.
     azimuth_folder_options(${folder} options)

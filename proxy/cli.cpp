@@ -12,7 +12,7 @@
 #include "conf/url.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/help.h"
-#include "proxy/control/dev.h"
+#include "proxy/tools/dev.h"
 
 namespace azimuth::cli {
 namespace {

@@ -73,8 +73,9 @@ struct Topology {
   // answer (router/read_sample.h); 0: that Redis evicts nothing by them.
   std::uint32_t counted_reads = 0;
 
-  // Somebody else does the failover (health/follower.h). Members are servers that this node
-  // connects to directly, `holding` anticipates their failover, and epochs are this node's own.
+  // Somebody else does the failover (health/following/follower.h). Members are servers that this
+  // node connects to directly, `holding` anticipates their failover, and epochs are this node's
+  // own.
   bool followed = false;
   Lineage lineage = {};   // if followed
   bool provable = false;  // if followed: new connections check the primary's replication id

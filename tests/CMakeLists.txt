@@ -119,7 +119,8 @@ set(failed_once --list ${CMAKE_CURRENT_SOURCE_DIR}/sim/seeds.txt)
 if(build STREQUAL "release")
   # The pure rooms once more, with the defects' switch in them; and what is pure in proxy/.
   file(GLOB machines CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/session/*.cpp ${PROJECT_SOURCE_DIR}/router/*.cpp
-       ${PROJECT_SOURCE_DIR}/health/*.cpp ${PROJECT_SOURCE_DIR}/health/config/*.cpp)
+       ${PROJECT_SOURCE_DIR}/health/*/*.cpp)
+  list(FILTER machines EXCLUDE REGEX "/health/merge/[^/]+$")
   foreach(part health/merge/command health/merge/custody health/merge/split proxy/group/topology_of proxy/group/copies
           proxy/redis/request_queue proxy/redis/position_tags proxy/redis/salvage proxy/redis/hand_over_hold
           proxy/base/directory proxy/base/scopes proxy/base/log)

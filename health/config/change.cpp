@@ -10,7 +10,7 @@
 namespace azimuth::config {
 namespace {
 
-// What the pilot sets (health/redis_pilot.cpp), under all its names.
+// What the pilot sets (health/redis/redis_pilot.cpp), under all its names.
 constexpr std::string_view kManaged[] = {"min-replicas-*",     "min-slaves-*",
                                          "masterauth",         "masteruser",
                                          "primaryauth",        "primaryuser",

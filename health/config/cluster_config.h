@@ -19,7 +19,7 @@
 #include "health/config/local_config.h"
 #include "health/config/messages.h"
 #include "health/config/store.h"
-#include "health/leadership.h"
+#include "health/leadership/leadership.h"
 
 namespace azimuth::config {
 

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "health/redis_state.h"
+#include "health/redis/redis_state.h"
 #include "session/info_fields.h"
 #include "session/own_login.h"
 

@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "conf/limits.h"
-#include "health/wire.h"
+#include "health/base/wire.h"
 
 namespace azimuth::config {
 

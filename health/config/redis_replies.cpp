@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "health/base/numbers.h"
 #include "health/config/change.h"
-#include "health/numbers.h"
 #include "session/info_fields.h"
 
 namespace azimuth::config {

@@ -1,7 +1,7 @@
 #include "health/merge/command.h"
 
 #include "conf/letters.h"
-#include "health/numbers.h"
+#include "health/base/numbers.h"
 #include "session/reply_writer.h"
 
 namespace azimuth::merge {

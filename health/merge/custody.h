@@ -13,7 +13,7 @@
 #include <string_view>
 #include <vector>
 
-#include "health/group_state.h"
+#include "health/leadership/group_state.h"
 
 namespace azimuth::merge {
 

@@ -9,8 +9,8 @@
 #include <utility>
 
 #include "conf/letters.h"
+#include "health/base/numbers.h"
 #include "health/merge/stream_entry.h"
-#include "health/numbers.h"
 
 namespace azimuth::merge {
 namespace {

@@ -8,8 +8,8 @@
 #include <string>
 #include <string_view>
 
+#include "health/base/numbers.h"
 #include "health/merge/timeline.h"
-#include "health/numbers.h"
 
 namespace azimuth::merge {
 

@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "conf/position.h"
+#include "health/base/numbers.h"
 #include "health/merge/command.h"
-#include "health/numbers.h"
 
 namespace azimuth::merge {
 

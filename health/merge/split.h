@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "health/group_state.h"
-#include "health/local_redis.h"
+#include "health/leadership/group_state.h"
 #include "health/merge/custody.h"
+#include "health/redis/local_redis.h"
 
 namespace azimuth::merge {
 
@@ -19,7 +19,7 @@ namespace azimuth::merge {
 enum class Evidence : std::uint8_t {
   kProcess,   // it is the very process that led, and may still have its tail in the backlog
   kSnapshot,  // it has restarted from an RDB file that ends past the fork
-  kLog,       // ... from an append-only file whose mark (health/aof_mark.h) is past the fork
+  kLog,       // ... from an append-only file whose mark (health/redis/aof_mark.h) is past the fork
   kNone,      // ... from a file that may be older, or another group's
 };
 

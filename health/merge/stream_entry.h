@@ -9,8 +9,8 @@
 #include <string_view>
 
 #include "conf/letters.h"
+#include "health/base/numbers.h"
 #include "health/merge/command.h"
-#include "health/numbers.h"
 
 namespace azimuth::merge {
 
@@ -58,7 +58,8 @@ inline void strip_idempotence(Command& command) {
     const std::string option = lower_case(command[at]);
     if (option != "idmp" && option != "idmpauto") continue;
     const auto first = command.begin() + static_cast<std::ptrdiff_t>(at);
-    command.erase(first, first + std::min<std::ptrdiff_t>(option == "idmp" ? 3 : 2, command.end() - first));
+    command.erase(
+        first, first + std::min<std::ptrdiff_t>(option == "idmp" ? 3 : 2, command.end() - first));
     return;
   }
 }

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "conf/letters.h"
-#include "health/numbers.h"
+#include "health/base/numbers.h"
 
 namespace azimuth::merge {
 namespace {

@@ -5,7 +5,7 @@
 #include <iterator>
 
 #include "conf/letters.h"
-#include "health/numbers.h"
+#include "health/base/numbers.h"
 
 // A mark's value is "OFFSET MS", and then the same pair for each further span, as differences.
 namespace azimuth::merge {

@@ -4,8 +4,8 @@
 #include <tuple>
 
 #include "conf/letters.h"
+#include "health/base/numbers.h"
 #include "health/merge/job_queues.h"
-#include "health/numbers.h"
 
 namespace azimuth::merge {
 namespace {

@@ -1,6 +1,6 @@
 // `azimuth leave` at the node that was asked. It shares the guards and the conversation of a
-// restore. The primary's node does the work (health/dissolution.h), whatever becomes of this
-// thread.
+// restore. The primary's node does the work (health/operations/dissolution.h), whatever becomes of
+// this thread.
 #include <chrono>
 #include <future>
 #include <memory>

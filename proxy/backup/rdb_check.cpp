@@ -6,7 +6,7 @@
 #include <array>
 #include <cstring>
 
-#include "health/numbers.h"
+#include "health/base/numbers.h"
 
 namespace azimuth::backup {
 namespace {

@@ -1,5 +1,5 @@
 // A restore: the file is received and checked, loaded into the local Redis as a replica, and only
-// then is this node elected (health/restore.h).
+// then is this node elected (health/leadership/restore.h).
 #include <algorithm>
 #include <future>
 #include <memory>
@@ -7,8 +7,8 @@
 #include <type_traits>
 #include <utility>
 
-#include "health/choice.h"
-#include "health/server_release.h"
+#include "health/leadership/choice.h"
+#include "health/redis/server_release.h"
 #include "proxy/backup/draft_file.h"
 #include "proxy/backup/job.h"
 #include "proxy/backup/load.h"

@@ -8,7 +8,7 @@
 #include <tuple>
 
 #include "conf/fnv.h"
-#include "health/wire.h"
+#include "health/base/wire.h"
 
 namespace azimuth {
 namespace {

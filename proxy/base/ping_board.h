@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "health/round_trip.h"
+#include "health/base/round_trip.h"
 
 namespace azimuth {
 

@@ -1,10 +1,10 @@
 // How many replicas must hold a `quorum` write before it is acknowledged. Used where Redis does the
 // counting, with WAIT: for nodes of an older release, and where nobody may run ROLE. All other
-// writes use health/safe_offset.h. The primary's control thread sets the count.
+// writes use health/replication/safe_offset.h. The primary's control thread sets the count.
 //
 // WAIT returns how many replicas have acknowledged. Only replicas that count towards the quorum are
-// included, because a relay hides the others' offsets (health/ack_filter.h). The required count can
-// change while a WAIT is in flight, so the two sides keep this order:
+// included, because a relay hides the others' offsets (health/replication/ack_filter.h). The
+// required count can change while a WAIT is in flight, so the two sides keep this order:
 //
 //   control   raises the count, and only then adds the voter or replica that requires it
 //   worker    reads WAIT's reply, then reads the count, and passes the count on ahead of the reply

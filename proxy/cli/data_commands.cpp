@@ -3,8 +3,8 @@
 
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
-#include "proxy/control/backup_client.h"
 #include "proxy/merge/losers_command.h"
+#include "proxy/tools/backup_client.h"
 
 namespace azimuth::cli {
 namespace {

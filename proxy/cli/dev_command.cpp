@@ -1,6 +1,6 @@
 // `azimuth dev`.
 #include "proxy/cli/families.h"
-#include "proxy/control/dev.h"
+#include "proxy/tools/dev.h"
 
 namespace azimuth::cli {
 

@@ -4,8 +4,8 @@
 
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
-#include "proxy/control/doctor.h"
-#include "proxy/control/status_client.h"
+#include "proxy/tools/doctor.h"
+#include "proxy/tools/status_client.h"
 
 namespace azimuth::cli {
 namespace {

@@ -1,7 +1,7 @@
 // `azimuth leave`: the way back from a cluster to plain Redis.
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
-#include "proxy/control/backup_client.h"
+#include "proxy/tools/backup_client.h"
 
 namespace azimuth::cli {
 

@@ -1,7 +1,7 @@
 // The commands about the primary region.
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
-#include "proxy/control/status_client.h"
+#include "proxy/tools/status_client.h"
 
 namespace azimuth::cli {
 namespace {

@@ -6,9 +6,9 @@
 #include "conf/settings.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
-#include "proxy/control/listening.h"
 #include "proxy/control/run.h"
-#include "proxy/control/status_client.h"
+#include "proxy/control/system/listening.h"
+#include "proxy/tools/status_client.h"
 
 namespace azimuth::cli {
 namespace {

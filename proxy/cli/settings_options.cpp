@@ -14,10 +14,10 @@
 #include "conf/settings_table.h"
 #include "conf/url.h"
 #include "health/config/change.h"
-#include "proxy/control/places.h"
-#include "proxy/control/reload.h"
-#include "proxy/control/status_client.h"
+#include "proxy/control/reload/places.h"
+#include "proxy/control/reload/reload.h"
 #include "proxy/peer/cluster_key.h"
+#include "proxy/tools/status_client.h"
 
 namespace azimuth::cli {
 namespace {

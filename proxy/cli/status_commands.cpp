@@ -4,8 +4,8 @@
 #include "conf/quoted.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
-#include "proxy/control/status_client.h"
-#include "proxy/control/top.h"
+#include "proxy/tools/status_client.h"
+#include "proxy/tools/top.h"
 
 namespace azimuth::cli {
 namespace {

@@ -3,11 +3,11 @@
 #include <vector>
 
 #include "conf/quoted.h"
-#include "health/stand_in.h"
+#include "health/config/stand_in.h"
 #include "proxy/base/log.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
-#include "proxy/control/supervised_redis.h"
+#include "proxy/control/redis/supervised_redis.h"
 
 namespace azimuth::cli {
 namespace {

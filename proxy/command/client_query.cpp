@@ -4,7 +4,7 @@
 #include <charconv>
 #include <map>
 
-#include "health/wire.h"
+#include "health/base/wire.h"
 #include "session/words.h"
 
 namespace azimuth {

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "health/dissolution.h"
+#include "health/operations/dissolution.h"
 #include "proxy/base/log.h"
 #include "proxy/command/ask_all.h"
 #include "proxy/data/worker.h"

@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "health/config/messages.h"
-#include "health/redis_conf.h"
+#include "health/config/redis_conf.h"
 #include "proxy/command/ask_all.h"
 #include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"

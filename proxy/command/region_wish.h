@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "health/leadership_messages.h"
+#include "health/leadership/leadership_messages.h"
 #include "session/words.h"
 
 namespace azimuth {

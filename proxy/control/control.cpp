@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "proxy/base/log.h"
-#include "proxy/control/info_section.h"
-#include "proxy/control/places.h"
-#include "proxy/control/reload.h"
+#include "proxy/control/admin/info_section.h"
+#include "proxy/control/reload/places.h"
+#include "proxy/control/reload/reload.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {

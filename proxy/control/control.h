@@ -23,22 +23,22 @@
 #include "conf/settings.h"
 #include "proxy/backup/job.h"
 #include "proxy/base/mailbox.h"
-#include "proxy/control/admin_server.h"
-#include "proxy/control/certificate_watch.h"
-#include "proxy/control/file_watch.h"
-#include "proxy/control/free_memory.h"
+#include "proxy/control/admin/admin_server.h"
+#include "proxy/control/admin/status.h"
+#include "proxy/control/admin/status_board.h"
+#include "proxy/control/admin/wish_log.h"
 #include "proxy/control/front_door.h"
-#include "proxy/control/listener_secrets.h"
-#include "proxy/control/moving_redis.h"
-#include "proxy/control/password_trial.h"
 #include "proxy/control/quiet_workers.h"
-#include "proxy/control/redis_watch.h"
+#include "proxy/control/redis/moving_redis.h"
+#include "proxy/control/redis/redis_watch.h"
+#include "proxy/control/redis/supervision.h"
+#include "proxy/control/reload/certificate_watch.h"
+#include "proxy/control/reload/file_watch.h"
+#include "proxy/control/reload/listener_secrets.h"
+#include "proxy/control/reload/password_trial.h"
 #include "proxy/control/run.h"
 #include "proxy/control/shutdown.h"
-#include "proxy/control/status.h"
-#include "proxy/control/status_board.h"
-#include "proxy/control/supervision.h"
-#include "proxy/control/wish_log.h"
+#include "proxy/control/system/free_memory.h"
 #include "proxy/control/worker_pulses.h"
 #include "proxy/group/followed.h"
 #include "proxy/group/group.h"
@@ -179,12 +179,12 @@ class Control {
   Mailbox<> mailbox_;
   std::unique_ptr<AdminServer> admin_;
   std::unique_ptr<RedisWatch> watch_;
-  std::unique_ptr<MovingRedis> moving_;  // null unless a single Redis is known by a host name
-  SocketAddress redis_address_;   // as last sent to the workers
-  std::string redis_listens_at_;  // while Redis is down: see redis_listener.h
-  std::unique_ptr<Group> group_;  // null in front of a single Redis
-  std::unique_ptr<Syncs> syncs_;  // null if group_ is
-  std::unique_ptr<Followed> following_;  // null without [follow] or [shards]
+  std::unique_ptr<MovingRedis> moving_;       // null unless a single Redis is known by a host name
+  SocketAddress redis_address_;               // as last sent to the workers
+  std::string redis_listens_at_;              // while Redis is down: see redis_listener.h
+  std::unique_ptr<Group> group_;              // null in front of a single Redis
+  std::unique_ptr<Syncs> syncs_;              // null if group_ is
+  std::unique_ptr<Followed> following_;       // null without [follow] or [shards]
   SupervisedRedis* supervised_ = nullptr;     // null without redis.command
   std::unique_ptr<Supervision> supervision_;  // null if supervised_ is
   QuietWorkers quiet_;

@@ -7,7 +7,7 @@
 #include <tuple>
 #include <utility>
 
-#include "health/choice.h"
+#include "health/leadership/choice.h"
 #include "proxy/control/control.h"
 #include "proxy/data/worker.h"
 

@@ -3,7 +3,7 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/control/control.h"
-#include "proxy/control/redis_listener.h"
+#include "proxy/control/redis/redis_listener.h"
 
 namespace azimuth {
 

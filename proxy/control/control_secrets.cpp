@@ -7,8 +7,8 @@
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/control/control.h"
-#include "proxy/control/places.h"
-#include "proxy/control/users_folder.h"
+#include "proxy/control/reload/places.h"
+#include "proxy/control/reload/users_folder.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {

@@ -7,7 +7,7 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
-#include "proxy/control/dns_zone.h"
+#include "proxy/control/dns/dns_zone.h"
 #include "proxy/group/group.h"
 
 namespace azimuth {

@@ -16,7 +16,7 @@
 #include "conf/result.h"
 #include "conf/settings.h"
 #include "proxy/base/directory.h"
-#include "proxy/control/dns_server.h"
+#include "proxy/control/dns/dns_server.h"
 #include "proxy/group/report.h"
 
 namespace azimuth {

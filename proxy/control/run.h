@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "conf/settings.h"
-#include "proxy/control/file_watch.h"
+#include "proxy/control/reload/file_watch.h"
 #include "proxy/net/tls_context.h"
 #include "proxy/peer/certificates.h"
 #include "proxy/peer/cluster_key.h"

@@ -4,7 +4,7 @@
 #include <chrono>
 #include <utility>
 
-#include "health/wire.h"
+#include "health/base/wire.h"
 #include "proxy/base/log.h"
 #include "proxy/data/dedicated_upstream.h"
 #include "proxy/data/worker.h"

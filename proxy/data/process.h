@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "health/config/messages.h"
-#include "health/leadership_messages.h"
+#include "health/leadership/leadership_messages.h"
 #include "proxy/base/applied.h"
 #include "proxy/base/directory.h"
 #include "proxy/base/lease.h"

@@ -1,6 +1,6 @@
 // Tries again what Redis has refused without running it: anything while it loads its data, and in a
-// cluster a write to a primary that is fenced for the moment (health/README.md). The client only
-// notices a delay, of at most hold_timeout_ms.
+// cluster a write to a primary that is fenced for the moment (health/redis/README.md). The client
+// only notices a delay, of at most hold_timeout_ms.
 //
 //   a refusal -> take() keeps it and the client's later replies -> the last one is in
 //     -> the requests behind the last write that ran are sent again, in their order (I7)

@@ -1,7 +1,7 @@
-// Clients whose writes wait because a replica does not keep up (health/back_pressure.h). Each
-// waits for the same time; then everything that it has sent by then goes on, up to kPacedBytesMax.
-// A single longer request waits once for each piece of that size, up to kPacedPiecesMax times,
-// because it gives the replica that much more to take in.
+// Clients whose writes wait because a replica does not keep up
+// (health/replication/back_pressure.h). Each waits for the same time; then everything that it has
+// sent by then goes on, up to kPacedBytesMax. A single longer request waits once for each piece of
+// that size, up to kPacedPiecesMax times, because it gives the replica that much more to take in.
 //
 //   write comes -> admits()? --no--> wait() --delay--> the client goes on, kPacedBytesMax admitted
 //                                           <- piece by piece ->

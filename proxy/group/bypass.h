@@ -6,8 +6,8 @@
 #include <string>
 
 #include "conf/instant.h"
-#include "health/direct_clients.h"
-#include "health/gossip.h"
+#include "health/gossip/gossip.h"
+#include "health/operations/direct_clients.h"
 #include "proxy/group/report.h"
 
 namespace azimuth {

@@ -17,9 +17,9 @@
 
 #include "conf/instant.h"
 #include "conf/position.h"
-#include "health/leadership.h"
-#include "health/leadership_messages.h"
-#include "health/safe_offset.h"
+#include "health/leadership/leadership.h"
+#include "health/leadership/leadership_messages.h"
+#include "health/replication/safe_offset.h"
 #include "proxy/base/applied.h"
 
 namespace azimuth {

@@ -1,5 +1,6 @@
-// Carries out what health/dissolution.h decides about `azimuth leave`: its files in data_dir, its
-// questions to other nodes, and a thread for each job at the local Redis (hand_back.h).
+// Carries out what health/operations/dissolution.h decides about `azimuth leave`: its files in
+// data_dir, its questions to other nodes, and a thread for each job at the local Redis
+// (hand_back.h).
 //
 // `leave.state` has the state. `left` is for people: removing it makes the node forget its cluster
 // at the next start. Owned by the control thread, which waits for the other one only in close().
@@ -13,7 +14,7 @@
 #include <string_view>
 
 #include "conf/settings.h"
-#include "health/dissolution.h"
+#include "health/operations/dissolution.h"
 #include "proxy/group/config_keeper.h"
 #include "proxy/group/hand_back.h"
 #include "proxy/group/membership.h"

@@ -6,7 +6,7 @@
 #include <string>
 #include <utility>
 
-#include "health/follower.h"
+#include "health/following/follower.h"
 #include "proxy/group/report.h"
 
 namespace azimuth {

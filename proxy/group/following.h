@@ -1,5 +1,5 @@
 // Follows a group whose failover belongs to Sentinel or a managed service: polls its servers and
-// Sentinels, gives their answers to health/follower.h, and publishes what that decides.
+// Sentinels, gives their answers to health/following/follower.h, and publishes what that decides.
 #pragma once
 
 #include <uv.h>
@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "conf/settings.h"
-#include "health/follower.h"
+#include "health/following/follower.h"
 #include "proxy/base/event_loop.h"
 #include "proxy/base/lease.h"
 #include "proxy/group/follow_report.h"

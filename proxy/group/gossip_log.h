@@ -10,7 +10,7 @@
 #include <string>
 
 #include "conf/instant.h"
-#include "health/gossip.h"
+#include "health/gossip/gossip.h"
 #include "proxy/group/messenger.h"
 #include "proxy/group/seeds.h"
 

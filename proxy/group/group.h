@@ -23,9 +23,9 @@
 
 #include "conf/result.h"
 #include "conf/settings.h"
-#include "health/back_pressure.h"
-#include "health/gossip.h"
-#include "health/leadership.h"
+#include "health/gossip/gossip.h"
+#include "health/leadership/leadership.h"
+#include "health/replication/back_pressure.h"
 #include "proxy/base/applied.h"
 #include "proxy/base/directory.h"
 #include "proxy/base/lease.h"
@@ -129,7 +129,7 @@ class Group {
   void change_members(Wish::Kind kind, const std::string& node, MemberWishes::Answer answer);
   // Ends the copying from a source, and founds the cluster with those copies.
   void take_over(const TakeoverTerms& terms, Wishes::Answer answer);
-  // The steps of a restore, as in health/leadership.h.
+  // The steps of a restore, as in health/leadership/leadership.h.
   Outcome begin_restore();
   void commit_restore(const std::string& replid);
   void end_restore();

@@ -6,8 +6,8 @@
 #include <thread>
 #include <utility>
 
-#include "health/numbers.h"
-#include "health/wire.h"
+#include "health/base/numbers.h"
+#include "health/base/wire.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/group/blocking_socket.h"

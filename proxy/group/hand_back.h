@@ -1,4 +1,4 @@
-// What `azimuth leave` does at this node's Redis (health/dissolution.h), and the file
+// What `azimuth leave` does at this node's Redis (health/operations/dissolution.h), and the file
 // `data_dir/redis.found`, which has the settings that this Redis had when azimuth first saw it.
 //
 // Invariants: a replica keeps its fence until it follows the primary, and follows it only if that
@@ -11,7 +11,7 @@
 
 #include "conf/settings.h"
 #include "health/config/store.h"
-#include "health/dissolution.h"
+#include "health/operations/dissolution.h"
 #include "proxy/group/state_file.h"
 #include "proxy/net/tls_context.h"
 

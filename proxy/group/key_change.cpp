@@ -6,7 +6,7 @@
 #include <cstring>
 #include <utility>
 
-#include "health/choice.h"
+#include "health/leadership/choice.h"
 #include "proxy/base/log.h"
 #include "proxy/group/membership.h"
 

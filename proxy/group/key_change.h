@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "conf/instant.h"
-#include "health/gossip.h"
-#include "health/group_state.h"
+#include "health/gossip/gossip.h"
+#include "health/leadership/group_state.h"
 #include "proxy/group/messenger.h"
 #include "proxy/group/report.h"
 #include "proxy/group/state_file.h"

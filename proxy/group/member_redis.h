@@ -15,8 +15,8 @@
 #include <string>
 
 #include "conf/settings.h"
-#include "health/backlog_size.h"
-#include "health/leadership.h"
+#include "health/leadership/leadership.h"
+#include "health/redis/backlog_size.h"
 #include "proxy/base/lease.h"
 #include "proxy/group/aof_mark_file.h"
 #include "proxy/group/bypass.h"

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "conf/instant.h"
-#include "health/leadership_messages.h"
+#include "health/leadership/leadership_messages.h"
 
 namespace azimuth {
 

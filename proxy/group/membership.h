@@ -12,8 +12,8 @@
 #include "conf/endpoint.h"
 #include "conf/result.h"
 #include "conf/settings.h"
-#include "health/dissolution.h"
-#include "health/group_state.h"
+#include "health/leadership/group_state.h"
+#include "health/operations/dissolution.h"
 #include "proxy/group/state_file.h"
 #include "proxy/peer/cluster_key.h"
 

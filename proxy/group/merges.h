@@ -21,8 +21,8 @@
 
 #include "conf/result.h"
 #include "conf/settings.h"
-#include "health/gossip.h"
-#include "health/leadership.h"
+#include "health/gossip/gossip.h"
+#include "health/leadership/leadership.h"
 #include "health/merge/custody.h"
 #include "health/merge/news.h"
 #include "proxy/group/membership.h"
@@ -119,7 +119,7 @@ class Merges {
   Job job_ = Job::kSave;
   std::uint64_t job_epoch_ = 0;
   std::uint64_t job_end_ = 0;  // of the tail that is being saved
-  int failures_ = 0;  // in a row
+  int failures_ = 0;           // in a row
   std::string last_error_;
   Instant retry_at_{};
   std::stop_source stop_;

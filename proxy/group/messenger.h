@@ -17,8 +17,8 @@
 
 #include "conf/endpoint.h"
 #include "conf/result.h"
-#include "health/gossip.h"
-#include "health/leadership_messages.h"
+#include "health/gossip/gossip.h"
+#include "health/leadership/leadership_messages.h"
 #include "proxy/group/report.h"
 #include "proxy/peer/datagram_socket.h"
 #include "proxy/peer/key_ring.h"

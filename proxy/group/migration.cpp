@@ -5,7 +5,7 @@
 #include <tuple>
 #include <utility>
 
-#include "health/choice.h"
+#include "health/leadership/choice.h"
 #include "proxy/base/log.h"
 
 namespace azimuth {
@@ -198,7 +198,8 @@ std::string Migration::why_not_adopted(Instant now) const {
          " holds other data, which a copy of the source would wipe: start it empty";
 }
 
-// What health/membership.cpp asks of the first ballot, and that nobody who forwards is left out.
+// What health/leadership/membership.cpp asks of the first ballot, and that nobody who forwards is
+// left out.
 std::string Migration::why_no_ballot() const {
   std::vector<std::string> away, left;
   const std::size_t expected = gossip_.self().bootstrap_expect;

@@ -1,6 +1,6 @@
 // A cluster that does not exist yet, and copies from a source ([source]). Each voting member has
 // its Redis replicate from the source and forwards its clients there; other nodes go through such a
-// member. A takeover (health/takeover.h) ends that, and lets the first ballot be held.
+// member. A takeover (health/operations/takeover.h) ends that, and lets the first ballot be held.
 //
 // Invariants: a node that is of a cluster, or hears of one, never forwards to the source or copies
 // from it again. A Redis with other data is not made a replica (I5). Owned by the control thread.
@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "conf/settings.h"
-#include "health/takeover.h"
+#include "health/operations/takeover.h"
 #include "proxy/group/config_keeper.h"
 #include "proxy/group/member_redis.h"
 #include "proxy/group/messenger.h"

@@ -10,8 +10,8 @@
 #include <optional>
 #include <utility>
 
-#include "health/gossip_packet.h"
-#include "health/round_trip.h"
+#include "health/base/round_trip.h"
+#include "health/gossip/gossip_packet.h"
 #include "proxy/base/clock.h"
 #include "proxy/group/blocking_socket.h"
 #include "proxy/group/membership.h"

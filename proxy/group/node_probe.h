@@ -1,5 +1,5 @@
 // Tries other nodes by TCP and by UDP with the cluster key, to tell a node that is down from a
-// firewall and from a foreign key. health/findings.h puts the answers into words.
+// firewall and from a foreign key. health/operations/findings.h puts the answers into words.
 //
 // Invariants: a probe leaves no trace in the cluster. By TCP it ends before its own HELLO, unless
 // it has commands to send; by UDP it speaks as a node that has left, which gossip does not record.
@@ -17,7 +17,7 @@
 
 #include "conf/endpoint.h"
 #include "conf/instant.h"
-#include "health/node_answer.h"
+#include "health/operations/node_answer.h"
 #include "proxy/group/redis_socket.h"
 #include "proxy/peer/cluster_key.h"
 #include "proxy/peer/frame.h"

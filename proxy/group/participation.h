@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "conf/instant.h"
-#include "health/group_state.h"
+#include "health/leadership/group_state.h"
 #include "proxy/group/state_file.h"
 
 namespace azimuth {

@@ -18,8 +18,8 @@
 
 #include "conf/instant.h"
 #include "conf/limits.h"
-#include "health/backoff.h"
-#include "health/sentinel_panel.h"
+#include "health/base/backoff.h"
+#include "health/following/sentinel_panel.h"
 #include "proxy/group/redis_client.h"
 #include "proxy/net/watched_name.h"
 

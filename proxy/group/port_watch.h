@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "conf/instant.h"
-#include "health/gossip.h"
+#include "health/gossip/gossip.h"
 #include "proxy/group/redis_socket.h"
 
 namespace azimuth {

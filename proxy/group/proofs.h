@@ -19,8 +19,8 @@
 
 #include "conf/instant.h"
 #include "conf/position.h"
-#include "health/leadership.h"
-#include "health/leadership_messages.h"
+#include "health/leadership/leadership.h"
+#include "health/leadership/leadership_messages.h"
 #include "proxy/base/applied.h"
 #include "proxy/base/lease.h"
 #include "proxy/group/member_redis.h"

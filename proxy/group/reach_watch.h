@@ -18,8 +18,8 @@
 #include <vector>
 
 #include "conf/settings.h"
-#include "health/findings.h"
-#include "health/leadership.h"
+#include "health/leadership/leadership.h"
+#include "health/operations/findings.h"
 #include "proxy/group/messenger.h"
 #include "proxy/group/node_probe.h"
 #include "proxy/group/port_watch.h"

@@ -16,7 +16,7 @@
 #include <string_view>
 #include <vector>
 
-#include "health/redis_state.h"
+#include "health/redis/redis_state.h"
 #include "proxy/base/event_loop.h"
 #include "proxy/base/reply_parser.h"
 #include "proxy/group/redis_socket.h"

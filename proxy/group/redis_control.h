@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "conf/settings.h"
-#include "health/redis_pilot.h"
+#include "health/redis/redis_pilot.h"
 #include "proxy/group/redis_client.h"
 #include "proxy/group/redis_process.h"
 #include "proxy/group/tap.h"

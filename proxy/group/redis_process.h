@@ -1,6 +1,6 @@
 // The process of the local redis-server, as /proc shows it: whether one that does not answer stands
-// still (health/process_pulse.h). Where that cannot be seen, as from another container, it never
-// does.
+// still (health/redis/process_pulse.h). Where that cannot be seen, as from another container, it
+// never does.
 //
 // Invariants: reads /proc of the process that INFO named, and no other; never blocks. Owned by the
 // control thread.
@@ -9,7 +9,7 @@
 #include <optional>
 #include <string_view>
 
-#include "health/process_pulse.h"
+#include "health/redis/process_pulse.h"
 
 namespace azimuth {
 

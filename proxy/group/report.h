@@ -13,8 +13,8 @@
 
 #include "conf/position.h"
 #include "health/config/messages.h"
-#include "health/direct_clients.h"
-#include "health/findings.h"
+#include "health/operations/direct_clients.h"
+#include "health/operations/findings.h"
 #include "proxy/group/peer_report.h"
 #include "proxy/group/redis_usage.h"
 #include "proxy/group/shard_report.h"
@@ -24,7 +24,7 @@
 namespace azimuth {
 
 // The primary's view of a replica for back-pressure: the lag that the replica reported, and how
-// much that delays writes (health/back_pressure.h).
+// much that delays writes (health/replication/back_pressure.h).
 struct MemberPressure {
   std::string standing;  // to_string(ReplicaStanding)
   uint64_t lag_bytes = 0;

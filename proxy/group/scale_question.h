@@ -14,7 +14,7 @@
 #include <vector>
 
 #include "conf/settings.h"
-#include "health/scaling.h"
+#include "health/operations/scaling.h"
 #include "proxy/group/redis_socket.h"
 #include "proxy/net/name_lookup.h"
 

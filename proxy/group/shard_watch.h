@@ -1,5 +1,5 @@
-// Keeps the map of a Redis Cluster fresh: polls the servers that health/shard_survey.h wants, gives
-// it their answers, and publishes what it decides.
+// Keeps the map of a Redis Cluster fresh: polls the servers that health/shards/shard_survey.h
+// wants, gives it their answers, and publishes what it decides.
 #pragma once
 
 #include <uv.h>
@@ -10,7 +10,7 @@
 #include <memory>
 #include <string>
 
-#include "health/shard_survey.h"
+#include "health/shards/shard_survey.h"
 #include "proxy/base/event_loop.h"
 #include "proxy/base/shard_counts.h"
 #include "proxy/group/followed.h"

@@ -1,6 +1,6 @@
 #include "proxy/group/sidecar.h"
 
-#include "health/era.h"
+#include "health/leadership/era.h"
 #include "proxy/base/log.h"
 #include "proxy/group/topology_of.h"
 

@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "conf/instant.h"
-#include "health/gossip.h"
-#include "health/leadership.h"
-#include "health/leadership_messages.h"
+#include "health/gossip/gossip.h"
+#include "health/leadership/leadership.h"
+#include "health/leadership/leadership_messages.h"
 
 namespace azimuth {
 

@@ -8,7 +8,7 @@
 #include <string>
 
 #include "conf/settings.h"
-#include "health/takeover.h"
+#include "health/operations/takeover.h"
 #include "proxy/group/state_file.h"
 
 namespace azimuth {

@@ -13,8 +13,8 @@
 #include <vector>
 
 #include "conf/settings.h"
-#include "health/redis_state.h"
-#include "health/source_survey.h"
+#include "health/operations/source_survey.h"
+#include "health/redis/redis_state.h"
 #include "proxy/base/reply_parser.h"
 #include "proxy/group/polled_server.h"
 

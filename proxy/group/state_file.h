@@ -1,4 +1,5 @@
-// The file in which a node keeps what it must not forget (health/group_state.h), in its data_dir.
+// The file in which a node keeps what it must not forget (health/leadership/group_state.h), in its
+// data_dir.
 //
 // Invariants: save() returns well only when the state is on the disk, file and name both (fsync);
 // at every moment the file holds one whole state, the last one or the one before; a file that does
@@ -13,7 +14,7 @@
 #include <string_view>
 
 #include "conf/result.h"
-#include "health/group_state.h"
+#include "health/leadership/group_state.h"
 
 namespace azimuth {
 

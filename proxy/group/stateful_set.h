@@ -1,4 +1,4 @@
-// A pod's part in cluster.stateful_set: it carries out what health/scaling.h decides.
+// A pod's part in cluster.stateful_set: it carries out what health/operations/scaling.h decides.
 // Owned by the control thread.
 #pragma once
 
@@ -8,8 +8,8 @@
 #include <memory>
 
 #include "conf/settings.h"
-#include "health/leadership.h"
-#include "health/scaling.h"
+#include "health/leadership/leadership.h"
+#include "health/operations/scaling.h"
 #include "proxy/group/scale_question.h"
 
 namespace azimuth {

@@ -6,9 +6,9 @@
 #include <string>
 #include <vector>
 
-#include "health/catch_up.h"
-#include "health/copy_queue.h"
-#include "health/redis_pilot.h"
+#include "health/redis/redis_pilot.h"
+#include "health/replication/catch_up.h"
+#include "health/replication/copy_queue.h"
 
 namespace azimuth {
 

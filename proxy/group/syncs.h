@@ -12,10 +12,10 @@
 #include <string>
 
 #include "conf/instant.h"
-#include "health/catch_up.h"
-#include "health/copy_queue.h"
-#include "health/findings.h"
-#include "health/redis_pilot.h"
+#include "health/operations/findings.h"
+#include "health/redis/redis_pilot.h"
+#include "health/replication/catch_up.h"
+#include "health/replication/copy_queue.h"
 #include "proxy/group/report.h"
 #include "proxy/peer/relay_sync.h"
 

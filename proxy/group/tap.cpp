@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "health/numbers.h"
-#include "health/redis_pilot_settings.h"
+#include "health/base/numbers.h"
+#include "health/redis/redis_pilot_settings.h"
 
 namespace azimuth {
 namespace {

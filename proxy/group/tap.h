@@ -22,8 +22,8 @@
 #include <vector>
 
 #include "conf/instant.h"
-#include "health/backoff.h"
-#include "health/copy_mark.h"
+#include "health/base/backoff.h"
+#include "health/replication/copy_mark.h"
 #include "proxy/group/redis_client.h"
 
 namespace azimuth {

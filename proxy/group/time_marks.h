@@ -13,7 +13,7 @@
 #include <string_view>
 
 #include "conf/instant.h"
-#include "health/leadership.h"
+#include "health/leadership/leadership.h"
 #include "health/merge/timeline.h"
 #include "proxy/group/redis_control.h"
 #include "proxy/group/redis_socket.h"

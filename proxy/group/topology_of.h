@@ -11,9 +11,9 @@
 
 #include "conf/endpoint.h"
 #include "health/config/cluster_config.h"
-#include "health/gossip.h"
-#include "health/leadership.h"
-#include "health/local_redis.h"
+#include "health/gossip/gossip.h"
+#include "health/leadership/leadership.h"
+#include "health/redis/local_redis.h"
 #include "proxy/base/directory.h"
 #include "proxy/group/report.h"
 #include "proxy/peer/peer_node.h"

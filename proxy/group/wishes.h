@@ -14,8 +14,8 @@
 
 #include "conf/instant.h"
 #include "conf/limits.h"
-#include "health/leadership.h"
-#include "health/leadership_messages.h"
+#include "health/leadership/leadership.h"
+#include "health/leadership/leadership_messages.h"
 
 namespace azimuth {
 

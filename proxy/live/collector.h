@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-#include "health/gossip.h"
+#include "health/gossip/gossip.h"
 #include "proxy/live/journal.h"
 #include "proxy/live/messages.h"
 

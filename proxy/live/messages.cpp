@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
-#include "health/wire.h"
+#include "health/base/wire.h"
 
 namespace azimuth::live {
 namespace {

@@ -1,5 +1,5 @@
 // The datagrams by which a node reads another one's journal and rankings. Records are blocks
-// (health/wire.h), so a later release may append fields to them. Pure.
+// (health/base/wire.h), so a later release may append fields to them. Pure.
 #pragma once
 
 #include <cstdint>

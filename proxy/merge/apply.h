@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "health/group_state.h"
+#include "health/leadership/group_state.h"
 #include "proxy/merge/progress.h"
 #include "proxy/merge/redis.h"
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "health/numbers.h"
+#include "health/base/numbers.h"
 
 namespace azimuth::merge {
 

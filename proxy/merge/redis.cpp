@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "conf/letters.h"
-#include "health/numbers.h"
+#include "health/base/numbers.h"
 #include "proxy/base/clock.h"
 #include "session/own_login.h"
 

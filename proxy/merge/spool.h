@@ -11,7 +11,7 @@
 #include <string_view>
 #include <vector>
 
-#include "health/group_state.h"
+#include "health/leadership/group_state.h"
 #include "health/merge/touches.h"
 #include "proxy/merge/progress.h"
 #include "proxy/merge/redis.h"

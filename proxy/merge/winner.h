@@ -22,7 +22,7 @@
 #include <string>
 #include <vector>
 
-#include "health/clock_sight.h"
+#include "health/gossip/clock_sight.h"
 #include "health/merge/batch.h"
 #include "health/merge/split.h"
 #include "proxy/merge/losers.h"

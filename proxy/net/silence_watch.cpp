@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <atomic>
 
-#include "health/round_trip.h"
+#include "health/base/round_trip.h"
 #include "proxy/base/log.h"
 #include "proxy/net/socket.h"
 

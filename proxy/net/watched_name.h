@@ -1,5 +1,5 @@
 // A server's host name, looked up once a second, and more often while it seems to be moving.
-// health/name_trail.h says when it has moved. It never blocks. Owned by one thread.
+// health/base/name_trail.h says when it has moved. It never blocks. Owned by one thread.
 #pragma once
 
 #include <optional>
@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-#include "health/name_trail.h"
+#include "health/base/name_trail.h"
 #include "proxy/net/name_lookup.h"
 
 namespace azimuth {

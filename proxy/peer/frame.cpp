@@ -5,7 +5,7 @@
 #include <limits>
 
 #include "conf/result.h"
-#include "health/wire.h"
+#include "health/base/wire.h"
 #include "proxy/peer/stream_window.h"
 
 namespace azimuth {

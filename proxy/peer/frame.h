@@ -35,7 +35,7 @@ enum class FrameType : std::uint8_t {
   kPong = 9,
   kPacked = 10,  // plain text; all that follows it in its direction is packed (proxy/peer/pack.h)
   kPace = 11,    // how many microseconds each write is to wait; of the link
-  kNote = 12,    // of a tunnel: how the sync goes on (health/sync_choice.h)
+  kNote = 12,    // of a tunnel: how the sync goes on (health/replication/sync_choice.h)
   kQuorum = 13,  // how many replicas must hold a `quorum` write; of the link
   kAwait = 14,  // `quorum` writes are under way: SAFE is to come as soon as it changes; of the link
   kSafe = 15,   // how far enough voters hold the primary's history; of the link

@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "health/round_trip.h"
+#include "health/base/round_trip.h"
 
 namespace azimuth {
 

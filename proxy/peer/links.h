@@ -24,7 +24,7 @@
 #include <vector>
 
 #include "conf/settings.h"
-#include "health/backoff.h"
+#include "health/base/backoff.h"
 #include "proxy/base/event_loop.h"
 #include "proxy/base/metrics.h"
 #include "proxy/net/acceptor.h"

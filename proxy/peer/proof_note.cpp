@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "health/wire.h"
+#include "health/base/wire.h"
 
 namespace azimuth {
 namespace {

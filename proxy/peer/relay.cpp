@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "health/ack_filter.h"
+#include "health/replication/ack_filter.h"
 #include "proxy/base/log.h"
 #include "proxy/redis/redis_proof.h"
 

@@ -1,7 +1,7 @@
 // The far side of a tunnel, until its replica has caught up: what the replica asks for is judged by
 // what the local Redis says of its history, asked on the same connection in front of PSYNC; a full
-// copy then waits until it is let through (health/copy_queue.h). What both ends of tunnels tell
-// their control thread.
+// copy then waits until it is let through (health/replication/copy_queue.h). What both ends of
+// tunnels tell their control thread.
 //
 // Invariants: while it is judged or waits, nothing behind it reaches Redis; a handshake and what
 // stands behind it are kSyncHeldBytesMax at most, or it overflows (I8); a partial sync waits for
@@ -13,8 +13,8 @@
 #include <string>
 #include <string_view>
 
-#include "health/sync_choice.h"
-#include "health/sync_meter.h"
+#include "health/replication/sync_choice.h"
+#include "health/replication/sync_meter.h"
 #include "session/reply_framer.h"
 
 namespace azimuth {

@@ -4,7 +4,7 @@
 #include <cstring>
 #include <utility>
 
-#include "health/sync_gate.h"
+#include "health/replication/sync_gate.h"
 #include "proxy/base/clock.h"
 #include "proxy/peer/relay_pipe.h"
 

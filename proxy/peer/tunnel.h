@@ -20,8 +20,8 @@
 #include <vector>
 
 #include "conf/result.h"
-#include "health/copy_retry.h"
-#include "health/server_release.h"
+#include "health/redis/server_release.h"
+#include "health/replication/copy_retry.h"
 #include "proxy/base/event_loop.h"
 #include "proxy/net/acceptor.h"
 #include "proxy/net/polled_socket.h"

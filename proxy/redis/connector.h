@@ -14,7 +14,7 @@
 #include <string>
 #include <utility>
 
-#include "health/backoff.h"
+#include "health/base/backoff.h"
 #include "proxy/redis/handshake.h"
 
 namespace azimuth {

@@ -13,7 +13,7 @@
 #include <memory>
 
 #include "conf/quoted.h"
-#include "proxy/control/reload.h"
+#include "proxy/control/reload/reload.h"
 #include "proxy/net/owned_fd.h"
 #include "proxy/setup/refusal.h"
 

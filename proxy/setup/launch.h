@@ -6,7 +6,7 @@
 
 #include <optional>
 
-#include "proxy/control/child.h"
+#include "proxy/control/system/child.h"
 #include "proxy/setup/home.h"
 
 namespace azimuth::setup {

@@ -4,7 +4,7 @@
 
 #include <vector>
 
-#include "health/gossip.h"
+#include "health/gossip/gossip.h"
 #include "proxy/setup/token.h"
 
 namespace azimuth::setup {

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "health/wire.h"
+#include "health/base/wire.h"
 #include "proxy/base/base64.h"
 
 namespace azimuth::setup {

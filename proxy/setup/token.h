@@ -1,6 +1,6 @@
 // What a machine needs to join a cluster, as one word:
 //
-//   azimuth1- | base64url of (fields as in health/wire.h | checksum 4)
+//   azimuth1- | base64url of (fields as in health/base/wire.h | checksum 4)
 //
 // Invariants: a token holds the cluster key and Redis's password, so no error quotes any of it. One
 // that is cut or altered does not decode. A later release may append fields. Pure.

@@ -5,7 +5,7 @@
 #include <string>
 #include <utility>
 
-#include "health/numbers.h"
+#include "health/base/numbers.h"
 #include "proxy/shards/commands.h"
 #include "proxy/shards/scan_route.h"
 #include "proxy/shards/shards.h"

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "conf/letters.h"
-#include "health/numbers.h"
+#include "health/base/numbers.h"
 #include "session/reply_framer.h"
 
 namespace azimuth::shards {

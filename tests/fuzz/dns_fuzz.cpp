@@ -7,7 +7,7 @@
 #include <string_view>
 
 #include "conf/result.h"
-#include "proxy/control/dns_zone.h"
+#include "proxy/control/dns/dns_zone.h"
 
 // NOLINTNEXTLINE(readability-identifier-naming): libFuzzer's name
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {

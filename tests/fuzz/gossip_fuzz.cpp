@@ -11,8 +11,8 @@
 #include <string_view>
 
 #include "conf/limits.h"
-#include "health/gossip.h"
-#include "health/gossip_packet.h"
+#include "health/gossip/gossip.h"
+#include "health/gossip/gossip_packet.h"
 
 namespace {
 

@@ -1,4 +1,4 @@
-#include "health/ack_filter.h"
+#include "health/replication/ack_filter.h"
 
 #include <string>
 #include <string_view>

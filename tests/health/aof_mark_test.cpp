@@ -1,6 +1,6 @@
-#include "health/aof_mark.h"
+#include "health/redis/aof_mark.h"
 
-#include "health/local_redis.h"
+#include "health/redis/local_redis.h"
 #include "tests/catch.h"
 
 namespace azimuth::aof_mark_test {

@@ -1,4 +1,4 @@
-#include "health/back_pressure.h"
+#include "health/replication/back_pressure.h"
 
 #include <algorithm>
 #include <cmath>
@@ -112,8 +112,8 @@ TEST_CASE("the curve is 0 below, the cap at the end, and rises without a step be
   CHECK(delay_us_at(off, 1) == 0);
 }
 
-TEST_CASE("the picture of the curve in health/README.md is what the curve is") {
-  std::ifstream file(std::string(AZIMUTH_SOURCE_DIR) + "/health/README.md");
+TEST_CASE("the picture of the curve in health/replication/README.md is what the curve is") {
+  std::ifstream file(std::string(AZIMUTH_SOURCE_DIR) + "/health/replication/README.md");
   const std::string readme{std::istreambuf_iterator<char>(file), {}};
   std::string chart;
   for (int i = 0; i <= 10; ++i) {

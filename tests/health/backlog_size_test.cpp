@@ -1,6 +1,6 @@
 // The backlog's size by the rate of writes: a function, a rate that is smoothed, and what keeps it
 // from being changed all the time.
-#include "health/backlog_size.h"
+#include "health/redis/backlog_size.h"
 
 #include <string>
 

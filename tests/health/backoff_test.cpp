@@ -1,5 +1,5 @@
 // The reconnect delay: its bounds, its growth, its spread.
-#include "health/backoff.h"
+#include "health/base/backoff.h"
 
 #include <random>
 #include <set>

@@ -1,5 +1,5 @@
 // How a replica tells of its catching up, to its end.
-#include "health/catch_up.h"
+#include "health/replication/catch_up.h"
 
 #include <string>
 #include <vector>

@@ -1,4 +1,4 @@
-#include "health/choice.h"
+#include "health/leadership/choice.h"
 
 #include <bit>
 

@@ -1,4 +1,5 @@
-#include "health/clock_sight.h"
+#include "health/gossip/clock_sight.h"
+
 #include "tests/catch.h"
 
 namespace azimuth::clock_sight_test {

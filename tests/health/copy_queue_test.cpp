@@ -1,5 +1,5 @@
 // The queue of replicas that copy a Redis: who waits for whom, and who is not waited for.
-#include "health/copy_queue.h"
+#include "health/replication/copy_queue.h"
 
 #include <string>
 

@@ -1,5 +1,6 @@
 // How often a replica that cannot take a copy asks for one.
-#include "health/copy_retry.h"
+#include "health/replication/copy_retry.h"
+
 #include "tests/catch.h"
 
 namespace azimuth::copy_retry_test {

@@ -1,6 +1,6 @@
 // The two-phase commit of `azimuth leave`, with lost and late questions, failing disks and
 // restarts.
-#include "health/dissolution.h"
+#include "health/operations/dissolution.h"
 
 #include <algorithm>
 #include <array>

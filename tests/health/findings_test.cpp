@@ -1,10 +1,10 @@
 // The judgements that real processes cannot easily be made to show.
-#include "health/findings.h"
+#include "health/operations/findings.h"
 
 #include <string>
 #include <vector>
 
-#include "health/sync_gate.h"
+#include "health/replication/sync_gate.h"
 #include "tests/catch.h"
 
 namespace azimuth::findings_test {

@@ -1,4 +1,4 @@
-#include "health/follower.h"
+#include "health/following/follower.h"
 
 #include <array>
 #include <map>

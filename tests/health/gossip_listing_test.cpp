@@ -1,8 +1,8 @@
 // A node's listing in a cluster with nodes of an older release, which pass records on without it.
 #include <string>
 
-#include "health/gossip.h"
-#include "health/gossip_packet.h"
+#include "health/gossip/gossip.h"
+#include "health/gossip/gossip_packet.h"
 #include "tests/catch.h"
 
 namespace azimuth::gossip_listing_test {

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "health/gossip.h"
+#include "health/gossip/gossip.h"
 
 namespace azimuth::gossip_test {
 

@@ -1,6 +1,6 @@
 // Gossip: joining, detection, refutation, dissemination, two nodes of one id; on a network in
 // virtual time.
-#include "health/gossip.h"
+#include "health/gossip/gossip.h"
 
 #include <cstdlib>
 

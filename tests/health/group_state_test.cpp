@@ -1,4 +1,4 @@
-#include "health/group_state.h"
+#include "health/leadership/group_state.h"
 
 #include "conf/limits.h"
 #include "tests/catch.h"

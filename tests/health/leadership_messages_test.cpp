@@ -1,4 +1,4 @@
-#include "health/leadership_messages.h"
+#include "health/leadership/leadership_messages.h"
 
 #include <map>
 #include <set>

@@ -1,6 +1,6 @@
-#include "health/leadership.h"
+#include "health/leadership/leadership.h"
 
-#include "health/era.h"
+#include "health/leadership/era.h"
 #include "leadership_world.h"
 #include "tests/catch.h"
 

@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-#include "health/leadership.h"
+#include "health/leadership/leadership.h"
 
 namespace azimuth::test {
 

@@ -1,7 +1,7 @@
 // A group whose redis-servers are of several versions, as while they are upgraded one by one: an
 // older one cannot load a full copy of a newer one's.
 
-#include "health/copy_queue.h"
+#include "health/replication/copy_queue.h"
 #include "tests/catch.h"
 #include "tests/health/leadership_world.h"
 #include "tests/health/sync_stage.h"

@@ -1,5 +1,5 @@
 // When a host name has left an address, and when it only seems so.
-#include "health/name_trail.h"
+#include "health/base/name_trail.h"
 
 #include <random>
 

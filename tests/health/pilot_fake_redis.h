@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "health/redis_pilot.h"
+#include "health/redis/redis_pilot.h"
 
 namespace azimuth {
 

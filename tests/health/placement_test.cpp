@@ -1,7 +1,7 @@
 // cluster.prefer: ties in an election, the way back, and no flapping.
-#include "health/placement.h"
+#include "health/leadership/placement.h"
 
-#include "health/choice.h"
+#include "health/leadership/choice.h"
 #include "tests/catch.h"
 #include "tests/health/leadership_world.h"
 

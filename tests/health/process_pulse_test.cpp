@@ -1,5 +1,6 @@
 // Whether a silent redis-server is busy or stands still.
-#include "health/process_pulse.h"
+#include "health/redis/process_pulse.h"
+
 #include "tests/catch.h"
 
 namespace azimuth::process_pulse_test {

@@ -1,7 +1,7 @@
-#include "health/provenance.h"
+#include "health/redis/provenance.h"
 
-#include "health/choice.h"
-#include "health/direct_clients.h"
+#include "health/leadership/choice.h"
+#include "health/operations/direct_clients.h"
 #include "tests/catch.h"
 
 namespace azimuth::provenance_test {

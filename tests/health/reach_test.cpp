@@ -1,5 +1,5 @@
 // A member that others cannot reach by TCP does not lead; force is advised only as the last resort.
-#include "health/choice.h"
+#include "health/leadership/choice.h"
 #include "tests/catch.h"
 #include "tests/health/leadership_world.h"
 

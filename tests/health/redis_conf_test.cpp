@@ -1,5 +1,5 @@
 // The configuration file of a redis-server that azimuth runs.
-#include "health/redis_conf.h"
+#include "health/config/redis_conf.h"
 
 #include <algorithm>
 #include <map>

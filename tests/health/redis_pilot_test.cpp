@@ -1,13 +1,13 @@
 // The pilot as stories, against a Redis that is only as real as its answers. The real one is driven
 // in tests/proxy/redis_control_test.cpp.
-#include "health/redis_pilot.h"
+#include "health/redis/redis_pilot.h"
 
 #include <algorithm>
 #include <deque>
 #include <string>
 #include <vector>
 
-#include "health/redis_pilot_settings.h"
+#include "health/redis/redis_pilot_settings.h"
 #include "tests/catch.h"
 #include "tests/health/pilot_fake_redis.h"
 

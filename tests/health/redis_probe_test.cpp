@@ -1,5 +1,5 @@
 // The probe as stories: what the owner reports, and what the probe wants and tells.
-#include "health/redis_probe.h"
+#include "health/redis/redis_probe.h"
 
 #include <random>
 #include <string>

@@ -1,5 +1,5 @@
 // Replies of redis-server 7.0.15, as it gave them, read into RedisState.
-#include "health/redis_state.h"
+#include "health/redis/redis_state.h"
 
 #include <random>
 #include <string>

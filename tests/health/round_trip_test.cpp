@@ -1,5 +1,5 @@
 // The round trip, the deadlines that follow it, and gossip over long lines.
-#include "health/round_trip.h"
+#include "health/base/round_trip.h"
 
 #include "tests/catch.h"
 #include "tests/health/gossip_network.h"

@@ -1,4 +1,5 @@
-#include "health/safe_offset.h"
+#include "health/replication/safe_offset.h"
+
 #include "tests/catch.h"
 
 namespace azimuth::safe_offset_test {

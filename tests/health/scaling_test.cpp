@@ -1,5 +1,5 @@
 // Members that follow the `replicas` of a StatefulSet.
-#include "health/scaling.h"
+#include "health/operations/scaling.h"
 
 #include "conf/pod_name.h"
 #include "leadership_world.h"

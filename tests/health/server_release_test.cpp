@@ -1,5 +1,5 @@
 // Which server it is, by what real ones say in INFO, and whose copies it loads.
-#include "health/server_release.h"
+#include "health/redis/server_release.h"
 
 #include <string>
 

@@ -1,5 +1,5 @@
 // The map of a Redis Cluster, from servers that are late, cut off, foreign or wrong.
-#include "health/shard_survey.h"
+#include "health/shards/shard_survey.h"
 
 #include <algorithm>
 #include <map>

@@ -1,4 +1,4 @@
-#include "health/split_history.h"
+#include "health/leadership/split_history.h"
 
 #include <cstdint>
 #include <set>
@@ -7,7 +7,7 @@
 
 #include "conf/limits.h"
 #include "conf/split_epoch.h"
-#include "health/choice.h"
+#include "health/leadership/choice.h"
 #include "tests/catch.h"
 
 namespace azimuth::split_history_test {

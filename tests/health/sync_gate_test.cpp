@@ -1,5 +1,5 @@
 // The gate in front of a replica, with what real redis-servers (7.0) said to each other.
-#include "health/sync_gate.h"
+#include "health/replication/sync_gate.h"
 
 #include <string>
 #include <string_view>

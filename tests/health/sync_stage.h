@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <string>
 
-#include "health/sync_choice.h"
+#include "health/replication/sync_choice.h"
 
 namespace azimuth {
 

@@ -3,9 +3,9 @@
 #include <string>
 #include <vector>
 
-#include "health/copy_progress.h"
-#include "health/sync_choice.h"
-#include "health/sync_meter.h"
+#include "health/replication/copy_progress.h"
+#include "health/replication/sync_choice.h"
+#include "health/replication/sync_meter.h"
 #include "tests/catch.h"
 #include "tests/health/sync_stage.h"
 

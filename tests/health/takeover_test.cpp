@@ -1,4 +1,4 @@
-#include "health/takeover.h"
+#include "health/operations/takeover.h"
 
 #include <algorithm>
 #include <array>
@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "conf/limits.h"
-#include "health/source_survey.h"
+#include "health/operations/source_survey.h"
 #include "tests/catch.h"
 
 namespace azimuth::takeover_test {

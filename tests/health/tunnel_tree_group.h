@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "health/tunnel_tree.h"
+#include "health/replication/tunnel_tree.h"
 
 namespace azimuth::test {
 

@@ -1,4 +1,4 @@
-#include "health/tunnel_tree.h"
+#include "health/replication/tunnel_tree.h"
 
 #include <algorithm>
 #include <map>

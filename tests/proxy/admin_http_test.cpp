@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-#include "proxy/control/admin_server.h"
+#include "proxy/control/admin/admin_server.h"
 #include "tests/catch.h"
 
 namespace azimuth::admin_http_test {

@@ -6,11 +6,11 @@
 #include <sstream>
 
 #include "proxy/base/slowlog.h"
-#include "proxy/control/admin_server.h"
-#include "proxy/control/metrics_text.h"
-#include "proxy/control/status.h"
-#include "proxy/control/status_page.h"
-#include "proxy/control/status_table.h"
+#include "proxy/control/admin/admin_server.h"
+#include "proxy/control/admin/metrics_text.h"
+#include "proxy/control/admin/status.h"
+#include "proxy/control/admin/status_page.h"
+#include "proxy/tools/status_table.h"
 #include "tests/catch.h"
 
 namespace azimuth::admin_pages_test {

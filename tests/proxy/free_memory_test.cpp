@@ -1,5 +1,5 @@
 // Memory that is free goes back to the system once there is little to do.
-#include "proxy/control/free_memory.h"
+#include "proxy/control/system/free_memory.h"
 
 #include <unistd.h>
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "proxy/control/dns_zone.h"
+#include "proxy/control/dns/dns_zone.h"
 #include "tests/catch.h"
 
 namespace azimuth::front_door_test {

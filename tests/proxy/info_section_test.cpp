@@ -1,5 +1,5 @@
 // The `# Azimuth` section of INFO.
-#include "proxy/control/info_section.h"
+#include "proxy/control/admin/info_section.h"
 
 #include <map>
 #include <sstream>

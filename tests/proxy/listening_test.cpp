@@ -1,5 +1,5 @@
 // Opening client endpoints, and seeing who listens already.
-#include "proxy/control/listening.h"
+#include "proxy/control/system/listening.h"
 
 #include <sys/stat.h>
 #include <unistd.h>

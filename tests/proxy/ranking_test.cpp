@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "proxy/base/read_log.h"
-#include "proxy/control/admin_login.h"
+#include "proxy/control/admin/admin_login.h"
 #include "proxy/data/write_pause.h"
 #include "proxy/group/redis_usage.h"
 #include "proxy/live/documents.h"

@@ -1,6 +1,6 @@
 // What the control thread reads out of a Redis's replies, and the watch itself against a peer that
 // listens on loopback.
-#include "proxy/control/redis_watch.h"
+#include "proxy/control/redis/redis_watch.h"
 
 #include <unistd.h>
 

@@ -1,5 +1,5 @@
 // What a reload may change in a running node.
-#include "proxy/control/reload.h"
+#include "proxy/control/reload/reload.h"
 
 #include <cstdio>
 #include <fstream>

@@ -1,7 +1,7 @@
 #include "tests/sim/checker.h"
 
 #include "conf/split_epoch.h"
-#include "health/era.h"
+#include "health/leadership/era.h"
 #include "tests/sim/world.h"
 
 namespace azimuth::sim {

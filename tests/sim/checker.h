@@ -3,7 +3,7 @@
 //
 //   I1  one leader an epoch; epochs grow; what was promised is on the disk before it is said
 //   I2  no write reaches a Redis without the lease, and none is opened for writes without it;
-//       no two leases of majorities live at one true instant in one era (health/era.h)
+//       no two leases of majorities live at one true instant in one era (health/leadership/era.h)
 //   I3  what was acknowledged with `quorum` is in every later primary of a majority, in its era
 //   I4  no read shows a session less than it must see (history.h)
 //   I4  ... and tunnels of one epoch make no ring, in which all would be connected and stale
@@ -20,8 +20,8 @@
 #include <utility>
 #include <vector>
 
-#include "health/group_state.h"
-#include "health/leadership_messages.h"
+#include "health/leadership/group_state.h"
+#include "health/leadership/leadership_messages.h"
 #include "tests/sim/fake_redis.h"
 #include "tests/sim/history.h"
 #include "tests/sim/node.h"

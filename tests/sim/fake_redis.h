@@ -19,7 +19,7 @@
 #include <string_view>
 #include <vector>
 
-#include "health/redis_pilot.h"
+#include "health/redis/redis_pilot.h"
 #include "tests/sim/random.h"
 #include "tests/sim/scheduler.h"
 

@@ -1,6 +1,6 @@
 #include "tests/sim/lost_scenarios.h"
 
-#include "health/era.h"
+#include "health/leadership/era.h"
 
 namespace azimuth::sim {
 

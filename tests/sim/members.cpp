@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "health/era.h"
+#include "health/leadership/era.h"
 #include "tests/sim/world.h"
 
 namespace azimuth::sim {

@@ -13,7 +13,7 @@
 #include <string_view>
 #include <vector>
 
-#include "health/leadership_messages.h"
+#include "health/leadership/leadership_messages.h"
 #include "tests/sim/scheduler.h"
 
 namespace azimuth::sim {

@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-#include "health/gossip.h"
+#include "health/gossip/gossip.h"
 #include "health/merge/custody.h"
 #include "health/merge/split.h"
 #include "tests/sim/fake_redis.h"

@@ -16,9 +16,9 @@
 #include <vector>
 
 #include "health/config/cluster_config.h"
-#include "health/gossip.h"
-#include "health/leadership.h"
-#include "health/redis_pilot.h"
+#include "health/gossip/gossip.h"
+#include "health/leadership/leadership.h"
+#include "health/redis/redis_pilot.h"
 #include "tests/sim/node_clock.h"
 #include "tests/sim/redis_server.h"
 #include "tests/sim/standstill.h"

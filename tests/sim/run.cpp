@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "health/era.h"
+#include "health/leadership/era.h"
 #include "tests/sim/region_scenarios.h"
 #include "tests/sim/scenarios.h"
 #include "tests/sim/user_scenarios.h"

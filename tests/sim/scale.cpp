@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "health/gossip.h"
+#include "health/gossip/gossip.h"
 #include "tests/sim/network.h"
 #include "tests/sim/random.h"
 #include "tests/sim/scheduler.h"

@@ -15,8 +15,8 @@
 #include <optional>
 #include <string>
 
-#include "health/ack_filter.h"
-#include "health/sync_gate.h"
+#include "health/replication/ack_filter.h"
+#include "health/replication/sync_gate.h"
 #include "tests/sim/fake_redis.h"
 #include "tests/sim/scheduler.h"
 

@@ -4,10 +4,16 @@ Pure: each rule takes a file's path from the root and its text, and yields (line
 """
 import re
 
-# Each includes only from its left.
-FOLDERS = ["base", "rest", "net", "redis", "peer", "data", "command", "shards", "front", "merge",
-           "group", "backup", "live", "control", "setup", "cli"]
-PROGRAM = ["main.cpp", "cli.h", "cli.cpp"]  # to the right of all folders
+# The folders of each parent. Each includes only from its left.
+LINES = {
+    "health": ["base", "gossip", "redis", "replication", "leadership", "config", "merge", "operations",
+               "following", "shards"],
+    "proxy": ["base", "rest", "net", "redis", "peer", "data", "command", "shards", "front", "merge",
+              "group", "backup", "live", "control", "tools", "setup", "cli"],
+    "proxy/control": ["system", "reload", "redis", "dns", "admin"],
+}
+# The files that may lie in a parent itself. They are to the right of all its folders.
+ON_TOP = re.compile(r"proxy/(?:main\.cpp|cli\.h|cli\.cpp|control/[^/]+)")
 
 # proxy/redis is tested and simulated without sockets. <sys/uio.h> is allowed: iovec only describes memory.
 SOCKET_HEADER = re.compile(r"proxy/net/|uv[./]|hiredis/|openssl/|netinet/|arpa/|net/"
@@ -35,25 +41,32 @@ def without_comments_and_strings(text):
                   blank, text, flags=re.S)
 
 
-def rank(path):
-    """The file's place from the left, or None if it has none."""
-    part = path.split("/")[1]
-    if part in PROGRAM:
-        return len(FOLDERS)
-    return FOLDERS.index(part) if part in FOLDERS and ".." not in path else None
+def rank(parent, path):
+    """The file's place from the left in the parent's line, or None if it has none."""
+    if ".." in path:
+        return None
+    folders = LINES[parent]
+    part = path.removeprefix(parent + "/").split("/")[0]
+    if part in folders:
+        return folders.index(part)
+    return len(folders) if ON_TOP.fullmatch(path) else None
 
 
 def direction(path, text):
-    order = " <- ".join(FOLDERS)
-    if rank(path) is None:
-        yield 1, f"is in none of proxy's folders ({order}); a new folder needs a place in tests/tidy/proxy_rules.py"
-        return
-    for number, line in enumerate(text.splitlines(), 1):
-        include = re.match(r'\s*#\s*include\s*["<]([^">]+)', line)
-        name = include[1] if include else ""
-        if name.startswith("proxy/") and (rank(name) is None or rank(name) > rank(path)):
-            yield number, f"includes {name} against the direction ({order})"
-        elif path.startswith("proxy/redis/") and SOCKET_HEADER.match(name):
+    includes = [(number, include[1]) for number, line in enumerate(text.splitlines(), 1)
+                if (include := re.match(r'\s*#\s*include\s*["<]([^">]+)', line))]
+    for parent, folders in LINES.items():
+        if not path.startswith(parent + "/"):
+            continue
+        order, own = " <- ".join(folders), rank(parent, path)
+        if own is None:
+            yield 1, f"is in none of {parent}'s folders ({order}); a new one needs a place in tests/tidy/proxy_rules.py"
+            continue
+        for number, name in includes:
+            if name.startswith(parent + "/") and (rank(parent, name) is None or rank(parent, name) > own):
+                yield number, f"includes {name} against the direction ({order})"
+    for number, name in includes:
+        if path.startswith("proxy/redis/") and SOCKET_HEADER.match(name):
             yield number, f"proxy/redis works without sockets and the event loop, but includes {name}"
 
 
@@ -124,4 +137,5 @@ def size(_path, text):
 
 
 def findings(path, text):
-    return [*direction(path, text), *own_io(path, text), *size(path, text)]
+    rules = (direction, own_io, size) if path.startswith("proxy/") else (direction,)
+    return [finding for rule in rules for finding in rule(path, text)]

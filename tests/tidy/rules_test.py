@@ -47,6 +47,18 @@ class Rules(unittest.TestCase):
         for name in ("command/a.h", "cli.h", "misc/a.h", "base/../control/a.h"):
             self.fails("against the direction", f'#include "proxy/{name}"')
 
+    def test_the_folders_of_control_stand_in_a_line(self):
+        self.passes('#include "proxy/control/admin/a.h"\n#include "proxy/control/b.h"', "control/a.h")
+        self.passes('#include "proxy/control/system/a.h"\n#include "proxy/group/b.h"', "control/dns/a.h")
+        for name in ("control/admin/a.h", "control/a.h", "tools/a.h"):
+            self.fails("against the direction", f'#include "proxy/{name}"', "control/dns/a.h")
+        self.fails("none of proxy/control's folders", "", "control/misc/a.h")
+
+    def test_the_folders_of_health_stand_in_a_line(self):
+        self.assertEqual(findings("health/leadership/a.h", '#include "health/redis/a.h"'), [])
+        self.assertIn("against the direction", str(findings("health/redis/a.h", '#include "health/leadership/a.h"')))
+        self.assertIn("none of health's folders", str(findings("health/a.h", "")))
+
     def test_every_file_has_a_place(self):
         self.fails("none of proxy's folders", "", "misc/a.h")
         self.fails("none of proxy's folders", "", "a.h")
@@ -57,7 +69,8 @@ class Rules(unittest.TestCase):
             self.fails("without sockets", f"#include {name}", "redis/a.h")
 
     def test_the_data_path_does_no_io_by_itself(self):
-        for code in ("#include <uv.h>", "uv_timer_t timer_;", "watch(UV_READABLE);", "n = ::send(fd, p, 1, 0);", "connect_to(a);"):
+        for code in ("#include <uv.h>", "uv_timer_t timer_;", "watch(UV_READABLE);", "n = ::send(fd, p, 1, 0);",
+                     "connect_to(a);"):
             for folder in ("data", "command", "shards", "front"):
                 self.fails("neither libuv nor a socket", code, f"{folder}/a.cpp")
 

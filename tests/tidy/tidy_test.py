@@ -127,9 +127,9 @@ def check_include_law():
                 find(where, f"{room}/ does not touch the world, and <{name}> is not in tidy's list of pure headers")
 
 
-def check_proxy():
-    """Inside proxy/ includes have one direction, and files and classes a size limit."""
-    for path in sources(["proxy"]):
+def check_inside_the_rooms():
+    """Inside health/ and proxy/ includes have one direction. In proxy/, files and classes have a size limit."""
+    for path in sources(["health", "proxy"]):
         for number, what in proxy_rules.findings(relative(path), text_of(path)):
             find(f"{relative(path)}:{number}", what)
 
@@ -147,14 +147,19 @@ def check_purity():
                 find(f"{relative(path)}:{number}", f"a global that can change: {line.strip()}")
 
 
-def check_names_are_unique_in_their_folder():
-    """Each folder is compiled as one unit (CMakeLists.txt): of two functions of one name in anonymous namespaces the one
-    that fits better is called from both files."""
+def check_names_are_unique_in_their_unit():
+    """A folder, or several, is compiled as one unit (CMakeLists.txt): of two functions of one name in anonymous namespaces
+    the one that fits better is called from both files."""
+    shared = re.findall(r'REGEX REPLACE "(.+)" (\S+) folder ', text_of(REPOSITORY / "CMakeLists.txt"))
+    if not shared:
+        find("tests/tidy", "finds no folders that share a unit: CMakeLists.txt looks different now")
     seen = {}
     for path in sources(ROOMS, (".cpp",)):
+        folder = relative(path.parent)
+        unit = next((name for pattern, name in shared if re.match(pattern, folder)), folder)
         for inside in re.findall(r"^namespace \{$(.*?)^\}  // namespace$", text_of(path), re.M | re.S):
             for name in re.findall(r"^(?!using|static_assert)[A-Za-z][^=(\n]*?(\w+)\(", inside, re.M):
-                other = seen.setdefault((path.parent, name), path)
+                other = seen.setdefault((unit, name), path)
                 if other != path:
                     find(relative(path), f"{name} is a function of {relative(other)}, too: name one of them otherwise")
     if len(seen) < 300:
@@ -212,6 +217,7 @@ def check_readme_in_each_folder():
         if folder.parent in (REPOSITORY / "proxy", REPOSITORY / "tests", REPOSITORY / "examples")
         and len(folder.relative_to(REPOSITORY).parts) == 2]
     wanted += [REPOSITORY / "tests", REPOSITORY / "examples"]
+    wanted += [REPOSITORY / parent / name for parent, names in proxy_rules.LINES.items() for name in names]
     for folder in sorted(set(wanted)):
         # Unit tests mirror the rooms, whose README speaks for them; the rest of tests/ explains itself.
         mirror = folder.parent == REPOSITORY / "tests" and folder.name in ROOMS + ["cmake", "fuzz", "clients"]
@@ -253,14 +259,14 @@ def check_links_between_pages():
 def check_reference_pages_are_complete():
     """Each settings key, metric and log event has its place on the page where users look it up."""
     rows = re.findall(r'\.section = "(\w+)",\s*\.key = "(\w+)"', text_of(REPOSITORY / "conf/settings_table.cpp"))
-    metrics = re.findall(r'"((?:azimuth|process)_\w+)"', text_of(REPOSITORY / "proxy/control/metrics_text.cpp"))
+    metrics = re.findall(r'"((?:azimuth|process)_\w+)"', text_of(REPOSITORY / "proxy/control/admin/metrics_text.cpp"))
     events = set()
     for path in sources(["health", "proxy"], (".cpp",)):
         for call in re.findall(r"\b(?:log_(?:debug|info|warning|error)|event|emit)\(([^;,{]*)", text_of(path)):
             events.update(re.findall(r'"([a-z]\w+)"', call))
     for what, names, page in (("setting", {f"{section}.{key}" for section, key in rows}, "conf/settings.md"),
-                              ("metric", set(metrics), "proxy/control/monitoring.md"),
-                              ("event", events, "proxy/control/monitoring.md")):
+                              ("metric", set(metrics), "proxy/control/admin/monitoring.md"),
+                              ("event", events, "proxy/control/admin/monitoring.md")):
         if len(names) < 40:
             find("tests/tidy", f"finds only {len(names)} names of the kind {what}: the sources look different now")
         told = set(re.findall(r"`([\w.]+)", text_of(REPOSITORY / page)))

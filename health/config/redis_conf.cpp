@@ -1,0 +1,341 @@
+#include "health/config/redis_conf.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "conf/key_patterns.h"
+#include "conf/letters.h"
+#include "conf/quoted.h"
+#include "health/config/change.h"
+#include "health/config/stand_in.h"
+#include "session/inline_words.h"
+
+namespace azimuth {
+namespace {
+
+// Where Redis listens, and how it relates to its parent.
+constexpr std::string_view kSupervisorsDirectives[] = {
+    "port",      "tls-port",   "bind",    "unixsocket",     "unixsocketperm",
+    "daemonize", "supervised", "pidfile", "cluster-enabled"};
+constexpr std::string_view kMembersDirectives[] = {
+    "replicaof",       "slaveof",          "masterauth",          "masteruser",
+    "primaryauth",     "primaryuser",      "min-replicas-*",      "min-slaves-*",
+    "tls-replication", "slave-announce-*", "replica-announce-ip", "replica-announce-port"};
+constexpr const char* kFenceDirective = "min-replicas-to-write";
+constexpr const char* kFenceReplicas = "999999";
+// The rest is for azimuth, for Redis's buffers, and for the pages that are copied during a save.
+constexpr std::uint64_t kMaxmemoryPercent = 60;
+// A Redis that evicts takes writes while it is full, so a save can copy all its pages.
+constexpr std::uint64_t kEvictingMaxmemoryPercent = 40;
+constexpr int kIncludeDepthMax = 8;
+
+bool is_azimuths(const Directive& line, bool member) {
+  const auto matches = [&](std::string_view each) { return matches_pattern(each, line[0]); };
+  return std::ranges::any_of(kSupervisorsDirectives, matches) ||
+         (member && std::ranges::any_of(kMembersDirectives, matches)) ||
+         (line[0] == "user" && line.size() > 1 && line[1] == kSupervisorUser);
+}
+
+bool is_ignored(const Directive& line, const RedisPlan& plan) {
+  return is_azimuths(line, plan.member) ||
+         (line[0] == "requirepass" && !plan.redis.password.empty());
+}
+
+// Lines with one subject replace each other.
+std::string subject_of(const Directive& line) {
+  return line[0] == "user" && line.size() > 1 ? "user " + line[1] : line[0];
+}
+
+std::map<std::string, RedisConf> by_subject(const RedisConf& conf) {
+  std::map<std::string, RedisConf> lines;
+  for (const Directive& line : conf) lines[subject_of(line)].push_back(line);
+  return lines;
+}
+
+bool is_replicaof(const Directive& line) { return line[0] == "replicaof" || line[0] == "slaveof"; }
+
+bool is_default_user(const Directive& line) { return subject_of(line) == "user default"; }
+
+// A line for the default user overrides `requirepass`, so the password has to be in that line too.
+struct DefaultUser {
+  Directive rules;     // the line without `password`; empty if there is no line
+  Directive password;  // the rules that replace all its passwords; empty if `rules` decide
+
+  static Directive password_rules(const std::string& password) {
+    return password.empty() ? Directive{"nopass"} : Directive{"resetpass", ">" + password};
+  }
+
+  static DefaultUser in(const RedisConf& conf) {
+    const auto line = std::ranges::find_if(conf, is_default_user);
+    if (line == conf.end()) return {{}, password_rules(value_in(conf, "requirepass"))};
+    auto cut = line->end();
+    if (cut[-2] == "resetpass" && cut[-1].starts_with('>')) cut -= 2;
+    return {{line->begin(), cut}, {cut, line->end()}};
+  }
+};
+
+void set_default_password(RedisConf& conf, const Directive& password) {
+  const auto line = std::ranges::find_if(conf, is_default_user);
+  if (line == conf.end()) return;
+  *line = DefaultUser::in(conf).rules;
+  line->insert(line->end(), password.begin(), password.end());
+}
+
+// Where redis.password is another user's, the default user keeps passwords of its own.
+bool takes_password(const RedisConf& users, const RedisSettings& redis) {
+  return !redis.password.empty() &&
+         (redis.username.empty() || redis.username == "default" ||
+          std::ranges::count(DefaultUser::in(users).rules, "nopass") != 0);
+}
+
+Outcome check_renames(const RedisConf& conf) {
+  for (const Directive& line : conf) {
+    if (line[0] != "rename-command" || line.size() < 2) continue;
+    if (const std::string name = lower_case(line[1]); name == "config" || name == "info") {
+      return system_fault("azimuth needs " + line[1] + " to keep Redis's data safe: remove its " +
+                          "rename-command, and give your users the ACL rule -" + name);
+    }
+  }
+  return Done{};
+}
+
+// Redis writes users without quotes, even if a rule holds one. conf_text() quotes a user's name.
+Result<RedisConf> parse_lines(std::string_view text, const std::string& file, bool by_redis) {
+  RedisConf conf;
+  InlineArgs words;
+  for (std::size_t number = 1; !text.empty(); ++number) {
+    std::string_view line = text.substr(0, text.find('\n'));
+    text.remove_prefix(std::min(line.size() + 1, text.size()));
+    while (!line.empty() && is_blank(line.front())) line.remove_prefix(1);
+    while (!line.empty() && is_blank(line.back())) line.remove_suffix(1);
+    if (line.empty() || line.front() == '#') continue;
+    if (by_redis && line.starts_with("user ") && !line.starts_with("user \"")) {
+      conf.push_back(config::split(line, ' '));
+    } else if (line.find('\0') == line.npos && split_inline(line, words) && !words.args.empty()) {
+      conf.emplace_back(words.args.begin(), words.args.end())[0] = lower_case(words.args[0]);
+    } else {
+      return system_fault(azimuth::printable(file) + ":" + std::to_string(number) +
+                          ": unbalanced quotes, or no text");
+    }
+  }
+  return conf;
+}
+
+// Redis takes users from an aclfile or from its configuration, not from both, and forgets
+// `requirepass` with the first. So the file's users become lines.
+Outcome flatten(const RedisConf& conf, const ReadFiles& read, int depth, RedisConf& out) {
+  for (const Directive& line : conf) {
+    if (line.size() != 2 || (line[0] != "include" && line[0] != "aclfile")) {
+      out.push_back(line);
+      continue;
+    }
+    if (line[1].empty()) continue;
+    if (depth > kIncludeDepthMax)
+      return system_fault(azimuth::printable(line[1]) + " includes itself");
+    const Result<std::string> text = read(line[1]);
+    if (!text.ok()) return text.error();
+    const Result<RedisConf> inner = parse_lines(*text, line[1], line[0] == "aclfile");
+    if (!inner.ok()) return inner.error();
+    if (Outcome done = flatten(*inner, read, depth + 1, out); !done.ok()) return done;
+  }
+  return Done{};
+}
+
+bool names_server(std::string_view word) {
+  return word.ends_with("-server") && !word.starts_with('-');
+}
+
+void append_word(std::string& text, std::string_view word, bool always_quoted) {
+  const auto plain = [](char c) {
+    return c > ' ' && c < 127 && c != '"' && c != '\'' && c != '\\';
+  };
+  if (!always_quoted && !word.empty() && std::ranges::all_of(word, plain)) {
+    text += word;
+    return;
+  }
+  constexpr std::string_view kDigits = "0123456789abcdef";
+  text += '"';
+  for (const char c : word) {
+    const auto byte = static_cast<unsigned char>(c);
+    text += plain(c) || c == ' ' ? std::string{c}
+                                 : std::string{'\\', 'x', kDigits[byte / 16], kDigits[byte % 16]};
+  }
+  text += '"';
+}
+
+RedisConf default_directives(const RedisConf& users, const RedisPlan& plan) {
+  const std::map<std::string, RedisConf> given = by_subject(users);
+  RedisConf conf;
+  const auto offer = [&](Directive line) {
+    if (!given.contains(subject_of(line))) conf.push_back(std::move(line));
+  };
+  // With an AOF that nobody asked for, a time under the plain server would leave a stale one.
+  const bool as_stock = !plan.working_directory.empty() && !plan.member;
+  // `save ""` is the usual way to ask for a cache.
+  if (!as_stock && !value_in(users, "save", "unset").empty()) offer({"appendonly", "yes"});
+  offer({"save", "3600", "1"});
+  if (as_stock) {
+    offer({"save", "300", "100"});
+    offer({"save", "60", "10000"});
+    // Its own port is 0, which a replica would tell its primary and the Sentinels.
+    const std::string port = value_in(users, "port", "6379");
+    offer({"replica-announce-port", port == "0" ? value_in(users, "tls-port", "0") : port});
+  }
+  if (plan.memory_bytes != 0) {
+    const bool forks = plan.member || has_aof(users) || !value_in(users, "save", "unset").empty();
+    const bool evicts =
+        lower_case(value_in(users, "maxmemory-policy", "noeviction")) != "noeviction";
+    const std::uint64_t percent = forks && evicts ? kEvictingMaxmemoryPercent : kMaxmemoryPercent;
+    offer({"maxmemory", std::to_string(plan.memory_bytes / 100 * percent)});
+  }
+  const RedisSettings& redis = plan.redis;
+  if (!redis.password.empty() && !redis.username.empty() && redis.username != "default") {
+    offer({"user", redis.username, "on", ">" + redis.password, "~*", "+@all"});
+  }
+  return conf;
+}
+
+}  // namespace
+
+Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
+                                        const ReadFiles& read) {
+  auto next = std::ranges::find_if(words, names_server);
+  if (next == words.end()) next = words.begin();
+  RedisCommand command{{words.begin(), ++next}, {}};
+  RedisConf given;
+  if (next != words.end() && !next->starts_with('-')) given.push_back({"include", *next++});
+  const auto first = next;
+  for (; next != words.end(); ++next) {
+    if (next->starts_with("--")) {
+      const Result<RedisConf> line = parse_lines(next->substr(2), "redis.command", false);
+      if (!line.ok()) return line.error();
+      if (line->size() != 1) return system_fault("redis.command has a `--` without a name");
+      given.push_back(line->front());
+    } else if (next == first) {
+      return system_fault("redis.command[" + std::to_string(next - words.begin()) +
+                          "] is no option: write the server, then perhaps its file, then options "
+                          "such as \"--maxmemory\", \"1gb\"");
+    } else {
+      given.back().push_back(*next);
+    }
+  }
+  for (Directive& line : given) {
+    if (line == Directive{"save"}) line.emplace_back();
+  }
+  if (Outcome done = flatten(given, read, 0, command.conf); !done.ok()) return done.error();
+  if (Outcome done = check_renames(command.conf); !done.ok()) return done.error();
+  return command;
+}
+
+RedisConf planned_conf(const RedisConf& users, const RedisPlan& plan) {
+  RedisConf conf = default_directives(users, plan);
+  // A relative `dir` of the user's starts here.
+  conf.insert(conf.begin(),
+              {"dir", plan.working_directory.empty() ? plan.directory : plan.working_directory});
+  for (const Directive& line : users) {
+    if (!is_ignored(line, plan)) conf.push_back(line);
+  }
+  const Endpoint& address = plan.redis.address;
+  conf.push_back({"port", std::to_string(address.port)});
+  if (address.kind == Endpoint::Kind::kUnix) {
+    conf.insert(conf.end(), {{"unixsocket", address.path}, {"unixsocketperm", "600"}});
+  } else {
+    conf.push_back({"bind", address.host == "localhost" ? "127.0.0.1" : address.host});
+  }
+  if (!plan.redis.password.empty()) conf.push_back({"requirepass", plan.redis.password});
+  if (takes_password(users, plan.redis)) {
+    set_default_password(conf, DefaultUser::password_rules(plan.redis.password));
+  }
+  conf.push_back(plan.member ? Directive{kFenceDirective, kFenceReplicas}
+                             : Directive{"user", std::string(kSupervisorUser), "on",
+                                         ">" + plan.supervisor_password, "~*", "+@all"});
+  return conf;
+}
+
+std::vector<std::string> ignored_directives(const RedisConf& users, const RedisPlan& plan) {
+  const RedisConf planned = planned_conf(users, plan);
+  std::set<std::string> names;
+  for (const Directive& line : users) {
+    if (!plan.working_directory.empty() && becomes_listener(line[0])) continue;
+    if (is_ignored(line, plan) && std::ranges::count(planned, line) == 0) names.insert(line[0]);
+  }
+  return {names.begin(), names.end()};
+}
+
+RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
+                            const RedisConf& left) {
+  if (before.empty() || left.empty()) return planned;
+  const bool member = value_in(planned, kFenceDirective) == kFenceReplicas ||
+                      value_in(before, kFenceDirective) == kFenceReplicas;
+  const std::map<std::string, RedisConf> now = by_subject(planned), then = by_subject(before);
+  const DefaultUser user = DefaultUser::in(planned), user_then = DefaultUser::in(before);
+  const bool new_password = user.password != user_then.password;
+  const bool user_edited = user.rules != user_then.rules || (new_password && user.password.empty());
+  const auto is_kept = [&](const Directive& line) {
+    if (line[0] == "dir" || is_azimuths(line, member)) return false;
+    if (is_default_user(line)) return !user_edited;
+    if (line[0] == "requirepass" && user_edited) return false;
+    const auto a = now.find(subject_of(line)), b = then.find(subject_of(line));
+    return a == now.end() || b == then.end() ? a == now.end() && b == then.end()
+                                             : a->second == b->second;
+  };
+  RedisConf conf;
+  for (const Directive& line : planned) {
+    if (line[0] == "dir") conf.push_back(line);
+  }
+  // A rewritten `replicaof` may have ended since, and would then wipe the data. The user's own
+  // holds until a rewrite has removed it.
+  for (const Directive& line : left) {
+    if (is_kept(line) && !is_replicaof(line)) conf.push_back(line);
+  }
+  if (new_password) set_default_password(conf, user.password);
+  const bool follows = std::ranges::any_of(left, is_replicaof);
+  for (const Directive& line : planned) {
+    if (is_replicaof(line) ? follows || !is_kept(line) : line[0] != "dir" && !is_kept(line)) {
+      conf.push_back(line);
+    }
+  }
+  return conf;
+}
+
+std::string why_supervised(std::span<const std::string_view> args) {
+  for (std::size_t i = 2; i + 1 < args.size(); i += 2) {
+    const std::string name = lower_case(args[i]);
+    if (is_azimuths({name}, false)) return name + " is set by azimuth, which runs this Redis";
+  }
+  return {};
+}
+
+std::string value_in(const RedisConf& conf, std::string_view name, std::string_view otherwise) {
+  for (const Directive& line : conf) {
+    if (line[0] == name && line.size() > 1) otherwise = line[1];
+  }
+  return std::string(otherwise);
+}
+
+bool has_default_password(const RedisConf& conf) {
+  const DefaultUser user = DefaultUser::in(conf);
+  return std::ranges::count(user.rules, "nopass") + std::ranges::count(user.password, "nopass") ==
+         0;
+}
+
+bool has_aof(const RedisConf& conf) { return lower_case(value_in(conf, "appendonly")) == "yes"; }
+
+std::string conf_text(const RedisConf& conf) {
+  std::string text = "# Written by azimuth at each start, from redis.command and CONFIG REWRITE.\n";
+  for (const Directive& line : conf) {
+    for (std::size_t i = 0; i < line.size(); ++i) {
+      append_word(text, line[i], i == 1 && line[0] == "user");
+      text += i + 1 < line.size() ? ' ' : '\n';
+    }
+  }
+  return text;
+}
+
+Result<RedisConf> parse_conf(std::string_view text, const std::string& file) {
+  return parse_lines(text, file, true);
+}
+
+}  // namespace azimuth

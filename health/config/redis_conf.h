@@ -1,0 +1,76 @@
+// The configuration file of a redis-server that azimuth runs (redis.command).
+//
+//   azimuth's defaults  <  the user's redis.conf  <  the user's arguments  <  what azimuth must set
+//
+// Invariants: all of it goes into one flat file, so no password is on a command line and the user's
+// files are never written. What CONFIG REWRITE has put into that file is kept at the next start,
+// except for `replicaof` and for directives that the user has edited since. Pure. Source: config.c
+// of Redis 6.0 to 8.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "conf/result.h"
+#include "conf/settings.h"
+
+namespace azimuth {
+
+// A line: its name in lower case, then its values.
+using Directive = std::vector<std::string>;
+using RedisConf = std::vector<Directive>;
+
+// The user that azimuth logs in as where its Redis is in no cluster.
+inline constexpr std::string_view kSupervisorUser = "azimuth-supervisor";
+
+struct RedisCommand {
+  std::vector<std::string> program;  // the server, after any wrapper such as numactl
+  RedisConf conf;                    // its file with includes and aclfile, then its arguments
+};
+// Returns the text of a file, or of all files that match a pattern.
+using ReadFiles = std::function<Result<std::string>(const std::string& pattern)>;
+// `words` is not empty. An error names the file and line, or the argument, and quotes no value.
+// To rename CONFIG or INFO is an error.
+Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
+                                        const ReadFiles& read);
+
+struct RedisPlan {
+  RedisSettings redis;              // with an absolute path, if the address is one
+  std::string directory;            // absolute
+  bool member = false;              // of a cluster
+  std::string supervisor_password;  // of kSupervisorUser; not used by a member
+  std::uint64_t memory_bytes = 0;   // the limit that azimuth and Redis share; 0: none
+  // Set by `azimuth wrap` (health/config/stand_in.h): the absolute folder that the server would
+  // have been started in. Its data is there, and outside a cluster it is saved as Redis does by
+  // default.
+  std::string working_directory = {};
+};
+// The user's directives between azimuth's defaults and what azimuth must set.
+RedisConf planned_conf(const RedisConf& users, const RedisPlan& plan);
+// The names of the user's directives that planned_conf() leaves out, each once.
+std::vector<std::string> ignored_directives(const RedisConf& users, const RedisPlan& plan);
+
+// What to start with. `before` is planned_conf() at the last start, and `left` is the file as that
+// Redis left it; both are empty at the first start.
+RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
+                            const RedisConf& left);
+
+// Why this CONFIG SET, given as the whole command, is refused outside a cluster; empty if it is
+// not.
+std::string why_supervised(std::span<const std::string_view> args);
+
+// The last value of a directive with one value.
+std::string value_in(const RedisConf& conf, std::string_view name, std::string_view otherwise = {});
+// Whether a new client has to log in.
+bool has_default_password(const RedisConf& conf);
+bool has_aof(const RedisConf& conf);
+
+std::string conf_text(const RedisConf& conf);
+// Reads what conf_text() or CONFIG REWRITE has written. `file` is for the error.
+Result<RedisConf> parse_conf(std::string_view text, const std::string& file);
+
+}  // namespace azimuth

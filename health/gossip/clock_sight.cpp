@@ -1,0 +1,27 @@
+#include "health/gossip/clock_sight.h"
+
+namespace azimuth {
+namespace {
+
+// How long an answer counts: clocks are set anew, and run at different speeds.
+constexpr Duration kSightLasts = seconds(10);
+// Beyond doubt: machines that keep time by NTP are a few milliseconds apart.
+constexpr Duration kAheadMost = milliseconds(100);
+constexpr Duration kAgreesAgain = milliseconds(50);
+
+}  // namespace
+
+void ClockSight::on_answer(Instant asked, Instant now, Duration there, Duration here) {
+  const Duration half = milliseconds((now - asked).ms / 2);
+  if (ahead_ && half > ahead_->give_or_take && now - at_ < kSightLasts) return;
+  ahead_ = Ahead{there - here + half, half};
+  at_ = now;
+}
+
+bool HastyClock::judge(const std::optional<ClockSight::Ahead>& primary) {
+  const Duration most = hasty_ ? kAgreesAgain : kAheadMost;
+  hasty_ = primary && Duration{} - primary->by - primary->give_or_take > most;
+  return hasty_;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,81 @@
+// Who wins an election, given what the voters have promised and shown. Free functions.
+//
+// Invariants:
+//   - The winner holds every write that a majority's promises must find (I3). It has the highest
+//     position among a majority of the voters that includes one of these: so many members whose
+//     memory is intact that each `quorum` write is on one of them; the last epoch's leader, intact;
+//     or, if there is neither and nothing more can be learnt, all members.
+//   - In that last case nobody wins who holds less than the disk of the last leader kept, or than a
+//     member without a vote may hold (I5).
+//   - Offsets of two lineages are never compared: all positions come from one fork table.
+//   - Of a split's history only the base counts as its position (split_history.h).
+//   - There are two exceptions, and both say so: the first election and an operator's command.
+//
+// Pure.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "health/leadership/group_state.h"
+#include "health/leadership/leadership_messages.h"
+
+namespace azimuth {
+
+using Promises = std::map<std::string, Promise, std::less<>>;  // by voter
+
+// What the Redis of a member without a vote holds of the group's history (ProbeReply).
+struct Holding {
+  Position position;
+  bool unplaced = false;
+  bool restarted = false;
+};
+using Holdings = std::map<std::string, Holding, std::less<>>;  // by member
+
+struct Question {
+  const Electorate& electorate;
+  const Promises& promises;
+  const std::vector<Fork>& forks;
+  std::string_view preferred;  // wins among equals: the successor of a planned hand-over
+  std::string_view forced;     // an operator's word; empty: none
+  bool bootstrap = false;
+  Holdings others = {};
+  // Voters known to have no Redis, for as long as they have not promised.
+  std::vector<std::string> witnesses = {};
+  // Each voter's rank by cluster.prefer, lower is better. It breaks the last tie before the id.
+  std::map<std::string, std::size_t> places = {};
+  // How many nodes cannot reach a voter by TCP; absent: none. Among the most current, fewest wins.
+  std::map<std::string, std::size_t> unreached = {};
+};
+
+struct Choice {
+  std::string winner;  // empty: nobody yet
+  std::string why;     // why nobody, for people
+  bool whole = false;  // it has each `quorum` write, so nobody else need be asked
+  // Where only those that are away are waited for: who has all that is there. Empty: nobody has
+  // anything, or somebody may hold more, or more promises are needed.
+  std::string without_absent = {};
+};
+
+// How many of an electorate's `members`, its voters with a Redis, hold each `quorum` write: so many
+// that every majority finds one, at least two, and never more than there are.
+std::size_t copies_for(const Electorate& electorate, std::size_t members);
+
+Choice choose(const Question& question);
+
+// Stands behind each advice to elect by force: no rule of the group holds for that (I3).
+inline constexpr std::string_view kForceCosts =
+    "; force may lose acknowledged writes, even quorum ones";
+
+inline constexpr std::string_view kForceCommand = "AZIMUTH ELECT FORCE";
+// A reason for having no primary, up to the clause that advises kForceCommand.
+std::string without_force(const std::string& why);
+
+// "a1, b2 and c3"
+std::string listed(const std::vector<std::string>& names);
+
+}  // namespace azimuth

@@ -1,0 +1,168 @@
+// A side without a majority goes on (`partition = "merge"`). The protocol: splits.md.
+#include <algorithm>
+#include <string>
+#include <tuple>
+#include <utility>
+
+#include "conf/limits.h"
+#include "conf/split_epoch.h"
+#include "health/leadership/leadership_machine.h"
+#include "health/leadership/split_history.h"
+
+namespace azimuth {
+namespace {
+
+// Differs between the voters of one electorate. The digest tells apart two sides of which only one
+// has heard of a change of voters.
+std::uint64_t side_number(const Electorate& electorate, std::string_view node) {
+  if (defective(Defect::kSidesShareEpoch)) return 0;
+  const auto& voters = electorate.voters;
+  const auto place = static_cast<std::uint64_t>(std::ranges::find(voters, node) - voters.begin());
+  return digest(voters) % (kSplitSides / kVotersMax) * kVotersMax + place;
+}
+
+}  // namespace
+
+// --- the choice of a leader ----------------------------------------------------------------------
+
+bool Leadership::Machine::is_cut_off(Instant now) const {
+  if (!settings.splits || !in_group() || removed() || hears_majority()) return false;
+  return !ballot && busy(now, {}, 0).ms == 0;
+}
+
+void Leadership::Machine::split_progress(Instant now) {
+  if (!is_cut_off(now)) {
+    if (in_split()) end_lead(now, "a majority of the voters answers again");
+    side.cut_off_since = side.claims_since = kNever;
+    return;
+  }
+  side.cut_off_since = earlier_of(side.cut_off_since, now);
+  if (lead) return;
+  const std::optional<Claim> claim = follows(now) ? std::nullopt : own_claim(now);
+  if (!claim) {
+    side.claims_since = kNever;
+    return;
+  }
+  side.claims_since = earlier_of(side.claims_since, now);
+  if (now >= side.next_claim) {
+    side.next_claim = now + times.renew;
+    for (const std::string& voter : other_voters(state.electorate))
+      if (alive(voter)) send(voter, *claim);
+  }
+  if (now >= side.cut_off_since + times.split && now >= side.claims_since + times.claims &&
+      now >= side.outbid_until)
+    lead_split(now);
+}
+
+// Nothing if this node cannot lead its side.
+std::optional<Claim> Leadership::Machine::own_claim(Instant now) const {
+  if (!votes() || !intact() || !redis.trouble.empty() || leaving || now < reluctant_until)
+    return std::nullopt;
+  if (is_beyond_era(highest + kEraReserve)) return std::nullopt;
+  // A majority has replaced this primary, so its tail may be partly merged and must not grow.
+  const std::uint64_t wrote = redis.master ? epoch_of(history(), redis.replid) : 0;
+  if (wrote != 0 && wrote < majority_epoch()) return std::nullopt;
+  const std::optional<Position> at = own_position();
+  if (!at || !with_room_for_split(history(), *at)) return std::nullopt;
+  return Claim{state.promised, base_of(history(), *at), at->offset, redis.master, state.founding};
+}
+
+void Leadership::Machine::on_claim(Instant now, std::string_view from, const Claim& claim) {
+  if (is_foreign(from, claim.founding)) return;
+  see(claim.promised);
+  const auto rank = [](const Claim& of) { return std::tie(of.base, of.offset, of.primary); };
+  const std::optional<Claim> own = own_claim(now);
+  if (!own || rank(claim) > rank(*own) || (rank(claim) == rank(*own) && from < settings.node))
+    side.outbid_until = now + times.lease;
+}
+
+// The node first promises the epoch to itself, which shows behind a fence where its Redis ends.
+void Leadership::Machine::lead_split(Instant now) {
+  if (!pending || !is_split_epoch(pending->epoch)) {
+    Prepare own;
+    own.epoch = highest = next_split_epoch(highest, side_number(state.electorate, settings.node));
+    promise(now, settings.node, own);
+  } else if (redis.done == OrderKind::kFence && redis.done_epoch == state.promised) {
+    start_leading(now, state.promised, state.intact_run_id, false);
+  }
+}
+
+// --- a follower ----------------------------------------------------------------------------------
+
+void Leadership::Machine::on_split_renew(Instant now, std::string_view from, const Renew& renew) {
+  if (!is_cut_off(now)) return;
+  // Of two leaders that meet, the later epoch stays. A refusal would make the other one outbid it.
+  if (renew.epoch < state.promised && (lead || follows(now))) return;
+  // Only Redis can show which of the two tables is to be kept when a third one comes.
+  const bool brings_table = !renew.forks.empty() && renew.forks != state.forks;
+  if (brings_table && !state.split.kept.empty() && !ready_redis()) return;
+  on_renew(now, from, renew);
+}
+
+// A Redis that may not follow stays fenced until a majority leads. Its node still serves clients.
+bool Leadership::Machine::may_follow_split() {
+  if (side.joined == state.accepted || defective(Defect::kSplitOverwrites)) return true;
+  if (!ready_redis() || redis.done != OrderKind::kFence || redis.done_epoch != state.accepted)
+    return false;
+  const Position base = base_of(state.forks, {state.accepted, 0});
+  if (const std::optional<Position> at = own_position()) {
+    const bool wrote = state.split.wrote || epoch_of(history(), redis.replid) != 0;
+    if ((redis.master && wrote) || base_of(history(), *at) > base) return false;
+  } else if (!redis.empty) {
+    return false;
+  }
+  side.joined = state.accepted;
+  return true;
+}
+
+// --- what is remembered --------------------------------------------------------------------------
+
+void Leadership::Machine::accept(std::uint64_t epoch, std::string_view leader) {
+  SplitState& split = state.split;
+  if (is_split_epoch(epoch) && !in_split()) {
+    split.accepted = state.accepted;
+    split.led = is_self(state.leader);
+    split.wrote = split.wrote || split.led;
+    event("split_began", "no majority of the voters " + listed(state.electorate.voters) +
+                             " answers; " + std::string(leader) + " takes this side's writes");
+  } else if (!is_split_epoch(epoch) && in_split()) {
+    split.accepted = 0;
+    event("split_ended", std::string(leader) + " leads a majority");
+  }
+  split.led = split.led && is_split_epoch(epoch) && is_self(leader);
+  state.accepted = epoch;
+  state.leader = leader;
+  dirty = true;
+}
+
+// After a restore the old data keeps its position until it is replaced, so that an election still
+// finds the most current copy if the backup is lost first.
+void Leadership::Machine::take_forks(const std::vector<Fork>& forks, bool restored) {
+  const bool parts =
+      restored || state.split != SplitState{} || ends_in_split(state.forks) || ends_in_split(forks);
+  if (parts && settings.has_redis) state.split.kept = history();
+  state.forks = forks;
+  dirty = true;
+}
+
+// Records the epoch that this node leads, once its Redis is promoted.
+void Leadership::Machine::add_fork(std::vector<Fork> forks, const std::optional<Position>& from) {
+  if (in_split() && from) forks = with_room_for_split(forks, *from).value_or(forks);
+  const Fork fork{state.accepted, redis.replid, from ? from->offset : 0};
+  state.forks = forked(std::move(forks), from, fork);
+  state.split.kept.clear();
+  state.split.wrote = in_split();
+  state.restoring = false;
+  dirty = true;
+}
+
+// A Redis that is in sync holds its leader's history and nothing else.
+void Leadership::Machine::note_rejoined() {
+  if (lead || !in_sync()) return;
+  if (state.split.kept.empty() && !state.split.wrote) return;
+  state.split.kept.clear();
+  state.split.wrote = false;
+  dirty = true;
+}
+
+}  // namespace azimuth

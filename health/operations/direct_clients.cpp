@@ -1,0 +1,70 @@
+#include "health/operations/direct_clients.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "health/leadership/choice.h"
+#include "session/info_fields.h"
+
+namespace azimuth {
+namespace {
+
+std::string host_of_client(std::string_view address) {
+  return std::string(address.substr(0, address.rfind(':')));
+}
+
+std::string and_their_hosts(const std::string& node, const std::string& hosts) {
+  return "the Redis of " + node + (hosts.empty() ? "" : ", from " + hosts);
+}
+
+}  // namespace
+
+DirectClients read_direct_clients(std::string_view list, const std::set<std::string>& own,
+                                  bool own_by_unix) {
+  std::set<std::string> own_hosts;
+  for (const std::string& address : own) own_hosts.insert(host_of_client(address));
+  DirectClients found;
+  while (!list.empty()) {
+    const std::string_view line = list.substr(0, list.find('\n'));
+    list.remove_prefix(std::min(list.size(), line.size() + 1));
+    const std::string address(named_part(line, "addr", ' '));
+    const std::string_view flags = named_part(line, "flags", ' ');
+    const auto has = [&](char flag) { return flags.find(flag) != std::string_view::npos; };
+    if (address.empty() || has('M') || own.contains(address) || (has('U') && own_by_unix)) continue;
+    const std::string host = host_of_client(address);
+    // A new connection from this machine may be azimuth's own, opened after `own` was read.
+    const std::string_view age = named_part(line, "age", ' ');
+    if (own_hosts.contains(host) && (age == "0" || age == "1")) continue;
+    const bool sentinel = named_part(line, "name", ' ').starts_with("sentinel-");
+    DirectClients::ByHost& hosts = sentinel ? found.sentinels : found.clients;
+    if (hosts.size() < DirectClients::kHostsMax || hosts.contains(host)) ++hosts[host];
+  }
+  return found;
+}
+
+// A client takes about 350 bytes, so 10,000 are listed every two minutes.
+Duration pause_after_list(std::size_t bytes) {
+  constexpr std::size_t kBytesPerMs = 30;
+  return milliseconds(static_cast<std::int64_t>(std::max<std::size_t>(bytes / kBytesPerMs, 1500)));
+}
+
+std::string hosts_text(const DirectClients::ByHost& hosts) {
+  std::vector<std::string> names;
+  names.reserve(hosts.size());
+  for (const auto& [host, count] : hosts)
+    names.push_back(host + " (" + std::to_string(count) + ")");
+  return listed(names);
+}
+
+std::string warn_of_clients(const std::string& node, const std::string& hosts) {
+  return "clients are connected straight to " + and_their_hosts(node, hosts) +
+         ": their writes fail whenever it is not the primary; point them at azimuth";
+}
+
+std::string warn_of_sentinels(const std::string& node, const std::string& hosts) {
+  return "Sentinels watch " + and_their_hosts(node, hosts) +
+         ": stop them, since they send REPLICAOF and name the wrong primary after a failover; "
+         "azimuth can answer their clients (a listener with protocol = \"sentinel\")";
+}
+
+}  // namespace azimuth

@@ -1,0 +1,366 @@
+#include "health/operations/findings.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <utility>
+
+#include "conf/endpoint.h"
+#include "conf/limits.h"
+#include "health/leadership/choice.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::int64_t kClocksApartMs = 100;  // from here on a replica is not read (HastyClock)
+
+Finding problem_of(std::string name, std::string subject, std::string text, std::string advice) {
+  return {Finding::Level::kProblem, std::move(name), std::move(subject), std::move(text),
+          std::move(advice)};
+}
+
+Finding as_warning(Finding finding) {
+  finding.level = Finding::Level::kWarning;
+  return finding;
+}
+
+Finding fine(std::string name, std::string subject, std::string text) {
+  return {Finding::Level::kOk, std::move(name), std::move(subject), std::move(text)};
+}
+
+std::string node_title(const NodeAnswer& node) {
+  return (node.id.empty() ? "the node" : node.id) + " at " + node.address;
+}
+
+std::string port_in(const std::string& address) { return address.substr(address.rfind(':') + 1); }
+
+bool is_loopback_address(const std::string& address) {
+  const Result<Endpoint> endpoint = parse_endpoint(address);
+  return endpoint.ok() && is_loopback(*endpoint);
+}
+
+std::string mebibytes(std::uint64_t bytes) { return std::to_string(bytes / kMiB) + " MiB"; }
+
+std::optional<Finding> advertise_finding(const NetworkSight& sight) {
+  const auto wrong = [&](const std::string& why, const char* more = "") {
+    return problem_of("wrong_advertise", "peer.advertise",
+                      "peer.advertise is " + sight.advertise + ", " + why,
+                      std::string("set peer.advertise to the address at which other nodes reach "
+                                  "peer.address, and restart this node") +
+                          more);
+  };
+  const auto is_remote = [](const NodeAnswer& each) { return !is_loopback_address(each.address); };
+  if (is_loopback_address(sight.advertise) && std::ranges::any_of(sight.others, is_remote)) {
+    return wrong("which nodes on other machines cannot reach");
+  }
+  if (!sight.advertised) return std::nullopt;
+  const NodeAnswer& there = *sight.advertised;
+  if (there.boot != 0 && there.boot == sight.boot) return std::nullopt;
+  if (there.boot != 0) return wrong("where another node answers: " + there.id);
+  if (sight.advertise_is_local) {
+    if (sight.boot == 0) return std::nullopt;
+    return wrong("where this node does not answer (" + there.detail + ")");
+  }
+  // Not every NAT leads a machine back to itself.
+  const Finding foreign = wrong("which is not an address of this machine",
+                                "; behind NAT, forward both TCP and UDP from there");
+  return sight.doubted ? foreign : as_warning(foreign);
+}
+
+// Another process with the id of `node`: this node itself, or one of the others.
+std::optional<Finding> namesake_finding(const NetworkSight& sight, const NodeAnswer& node) {
+  const auto is_ours = [&](const NodeAnswer& each) {
+    return each.boot != 0 && (each.cluster.empty() || each.cluster == sight.cluster);
+  };
+  if (!is_ours(node)) return std::nullopt;
+  const auto twin = std::ranges::find_if(sight.others, [&](const NodeAnswer& each) {
+    return is_ours(each) && each.id == node.id && each.boot != node.boot;
+  });
+  if (node.id != sight.id && twin == sight.others.end()) return std::nullopt;
+  const std::string other = node.id == sight.id ? "this node" : "the node at " + twin->address;
+  return problem_of(
+      "same_id", node.id,
+      "the node at " + node.address + " has the same node.id as " + other + ": " + node.id,
+      "give the newer of the two another node.id and an empty node.data_dir");
+}
+
+std::optional<Finding> clock_finding(const NodeAnswer& node) {
+  if (!node.clock) return std::nullopt;
+  const std::int64_t ahead_ms = node.clock->by.ms;
+  if (std::abs(ahead_ms) - node.clock->give_or_take.ms <= kClocksApartMs) return std::nullopt;
+  return as_warning(problem_of("clock", node.id,
+                               "the clock of " + node.id + " is " +
+                                   std::to_string(std::abs(ahead_ms)) + " ms " +
+                                   (ahead_ms > 0 ? "ahead of" : "behind") + " this machine's",
+                               "have all machines keep time by NTP: a replica that is ahead of its "
+                               "primary serves no reads"));
+}
+
+Finding persistence_finding(const RedisSight& sight) {
+  const std::string redis = "Redis at " + sight.address;
+  if (sight.appends) return fine("persistence", sight.address, redis + " has an append-only file");
+  if (*sight.saves) return fine("persistence", sight.address, redis + " saves snapshots");
+  return as_warning(problem_of("persistence", sight.address,
+                               redis + " keeps nothing on disk: appendonly is no, save is empty",
+                               "unless it is a cache, run CONFIG SET appendonly yes, and then put "
+                               "that into redis.conf"));
+}
+
+Finding memory_finding(const RedisSight& sight) {
+  const RedisState& state = sight.state;
+  const std::string uses = "Redis at " + sight.address + " uses " + mebibytes(state.memory_used);
+  const std::string limited = uses + " of its maxmemory of " + mebibytes(state.memory_max);
+  const bool too_high = sight.machine_bytes != 0 && state.memory_max > sight.machine_bytes;
+  if (state.memory_max != 0 && !too_high) return fine("memory", sight.address, limited);
+  return as_warning(problem_of(
+      "memory", sight.address,
+      too_high ? limited + ", but its machine has " + mebibytes(sight.machine_bytes)
+               : uses + " and has no maxmemory",
+      "set maxmemory to at most three quarters of the memory, or the kernel may kill Redis"));
+}
+
+// Sentences of other parts have the form "what is wrong: what to do".
+Finding split_at(std::string name, std::string subject, const std::string& sentence,
+                 std::size_t colon) {
+  if (colon == std::string::npos) {
+    return problem_of(std::move(name), std::move(subject), sentence, "see the log of that Redis");
+  }
+  return problem_of(std::move(name), std::move(subject), sentence.substr(0, colon),
+                    sentence.substr(colon + 2));
+}
+
+}  // namespace
+
+std::string_view to_string(Finding::Level level) {
+  return level == Finding::Level::kOk        ? "ok"
+         : level == Finding::Level::kWarning ? "warning"
+                                             : "problem";
+}
+
+// --- the network ---------------------------------------------------------------------------------
+
+Finding node_finding(const NodeAnswer& node, std::string_view cluster) {
+  using Tcp = NodeAnswer::Tcp;
+  const std::string title = node_title(node), port = port_in(node.address);
+  const std::string cause = " (" + node.detail + ")";
+  const auto found = [&](const char* name, const std::string& text, const std::string& advice) {
+    return problem_of(name, node.address, title + text, advice);
+  };
+  switch (node.tcp) {
+    case Tcp::kOtherKey:
+      return found("wrong_key", " has another cluster key",
+                   "give every node the same cluster.key_file");
+    case Tcp::kRefuses:
+      return found("link_refused", " refuses a link" + cause,
+                   "see that this is a peer.address, and that both nodes have the same "
+                   "peer.plaintext and peer.tls_ settings");
+    case Tcp::kSilent:
+      return found("missing", " is missing: it accepts connections and does not answer",
+                   "see whether it is frozen or overloaded, and that this is its peer.address");
+    case Tcp::kNotListening:
+    case Tcp::kUnreachable:
+      if (node.udp) {
+        return found("tcp_blocked", " is heard by UDP, but cannot be reached by TCP" + cause,
+                     "open TCP port " + port +
+                         " in the firewalls between the nodes, and check its peer.advertise");
+      }
+      return found(
+          "missing", " is missing" + cause,
+          "start azimuth there; if it runs, check the address, and open TCP and UDP port " + port +
+              " in the firewalls");
+    case Tcp::kAnswers:
+      break;
+  }
+  if (!node.cluster.empty() && node.cluster != cluster) {
+    return found("other_cluster", " belongs to the cluster " + node.cluster,
+                 "give every node the same cluster.name, or correct cluster.seeds");
+  }
+  if (!node.udp) {
+    return found("udp_blocked", " answers by TCP, but not by UDP",
+                 "open UDP port " + port + " in the firewalls, at both nodes");
+  }
+  return fine("node", node.address, title + " answers by TCP and UDP, and has the same key");
+}
+
+Findings network_findings(const NetworkSight& sight) {
+  Findings findings;
+  const auto add = [&](const std::optional<Finding>& finding) {
+    if (!finding) return;
+    const auto same = [&](const Finding& each) {
+      return each.name == finding->name && each.subject == finding->subject;
+    };
+    if (std::ranges::none_of(findings, same)) findings.push_back(*finding);
+  };
+  add(advertise_finding(sight));
+  for (const NodeAnswer& node : sight.others) add(namesake_finding(sight, node));
+  // These two mistakes stop traffic, too, and no firewall is to blame then.
+  const bool explained = std::ranges::any_of(
+      findings, [](const Finding& each) { return each.level == Finding::Level::kProblem; });
+  for (const NodeAnswer& node : sight.others) {
+    const Finding finding = node_finding(node, sight.cluster);
+    if (node.id != sight.id && !(explained && finding.name == "udp_blocked")) add(finding);
+    add(clock_finding(node));
+  }
+  for (const std::string& voter : sight.unheard) {
+    add(problem_of("missing", voter, voter + " is missing: this node has not heard from it",
+                   "start it; if it is gone for good, run azimuth member remove " + voter));
+  }
+  if (!sight.unreached_by.empty() && !explained) {
+    add(problem_of(
+        "tcp_blocked", sight.advertise,
+        listed(sight.unreached_by) + " cannot reach this node by TCP at " + sight.advertise +
+            ", though UDP gets through",
+        "open TCP port " + port_in(sight.advertise) + " in the firewalls between the nodes"));
+  }
+  return findings;
+}
+
+// --- Redis ---------------------------------------------------------------------------------------
+
+Finding redis_unreachable(const std::string& address, const std::string& error,
+                          const std::string& listening) {
+  const std::string text = "Redis at " + address + " cannot be reached (" + error + ")";
+  if (error.find("SHA-256 fingerprint") != std::string::npos) {
+    return problem_of("redis_down", address, text,
+                      "if that is its certificate, trust it by redis.tls_ca_file or "
+                      "redis.tls_fingerprints");
+  }
+  if (listening.empty()) {
+    return problem_of("redis_down", address, text,
+                      "start it; if it runs, make redis.address agree with bind and port in "
+                      "redis.conf, and redis.tls with tls-port");
+  }
+  return problem_of(
+      "redis_down", address, text + ", but something listens at " + listening,
+      "add the host of redis.address to bind in redis.conf, or set redis.address = \"" + listening +
+          "\"");
+}
+
+Finding own_redis_down(const std::string& program, bool found, bool node_runs) {
+  const std::string subject = "redis.command";
+  if (!found) {
+    return problem_of("redis_down", subject, "redis.command cannot be run: there is no " + program,
+                      "install it, or write its whole path");
+  }
+  if (!node_runs) return fine("redis_down", subject, "this node will start " + program + " itself");
+  return problem_of("redis_down", subject, "this node's " + program + " does not run",
+                    "see redis_log in this node's log for its last words");
+}
+
+Finding login_refused(const std::string& address, const std::string& error, bool member) {
+  const Finding refused = problem_of(
+      "wrong_password", address, "Redis at " + address + " refuses azimuth's login (" + error + ")",
+      "set redis.password, and redis.username if there is one, to what it accepts");
+  // In front of a single Redis, clients log in by themselves.
+  return member || !error.starts_with("NOAUTH") ? refused : as_warning(refused);
+}
+
+Finding secret_fails(const std::string& address, const std::string& fault) {
+  return problem_of("listener_login", address, fault,
+                    "run the command or read the file as azimuth's user: it must give one line, "
+                    "which Redis accepts for listen.username");
+}
+
+Finding shard_down(const std::string& why) {
+  return problem_of("shard_down", "shards", why,
+                    "start that server, or run CLUSTER FAILOVER FORCE at a replica of it");
+}
+
+Finding password_differs(const std::string& primary, const std::string& error) {
+  return problem_of("password_differs", "redis.password",
+                    "this member has another password than " + primary +
+                        ", so its Redis cannot replicate (" + error + ")",
+                    "give this node's Redis and its redis.password the password of the others");
+}
+
+Finding command_refused(const std::string& refusal) {
+  const std::size_t end = refusal.rfind("): ");
+  return split_at("rights", refusal.substr(0, refusal.find(" (")), refusal,
+                  end == std::string::npos ? end : end + 1);
+}
+
+Finding rights_finding(const std::string& address, Rights rights) {
+  const std::string login = "azimuth's login at " + address;
+  if (rights == Rights::kAll) return fine("rights", address, login + " has the rights it needs");
+  if (rights == Rights::kUnknown) {
+    return as_warning(problem_of(
+        "rights", address, login + " may run neither ACL nor MULTI, so its rights are unknown",
+        "give it +acl +@transaction"));
+  }
+  return as_warning(
+      problem_of("rights", address, login + " may not merge a former primary's writes",
+                 "give it ~* +@read +@write +@transaction +select +eval +wait +time"));
+}
+
+Finding sentinel_finding(const std::string& address, const std::string& group, bool knows,
+                         const std::string& error) {
+  const std::string sentinel = "the Sentinel at " + address;
+  if (knows) return fine("sentinel", address, sentinel + " knows " + group);
+  if (error.empty()) {
+    return problem_of("sentinel", address, sentinel + " does not know " + group,
+                      "set follow.name to a name that SENTINEL MASTERS lists");
+  }
+  return problem_of(
+      "sentinel", address, sentinel + " refuses azimuth (" + error + ")",
+      "check follow.sentinels, follow.sentinel_username and follow.sentinel_password");
+}
+
+Findings redis_findings(const RedisSight& sight) {
+  const RedisState& state = sight.state;
+  const std::string& address = sight.address;
+  Findings findings;
+  if (const std::string why = why_unsupported(state.release()); !why.empty()) {
+    findings.push_back(
+        problem_of("version", address, "at " + address + ": " + why, "replace that server"));
+  } else {
+    findings.push_back(fine("version", address, state.release().text + " answers at " + address));
+  }
+  if (state.mode == "cluster" && !sight.sharded) {
+    findings.push_back(problem_of("mode", address,
+                                  "Redis at " + address + " is a node of a Redis Cluster",
+                                  "write cluster://" + address + ", or list it under [shards]"));
+  }
+  if (const std::string why = trouble_with_writes(state); !why.empty()) {
+    const std::string sentence = "Redis at " + address + " takes no writes: " + why;
+    findings.push_back(split_at("writes_fail", address, sentence, sentence.rfind(": ")));
+  }
+  if (state.loading) {  // it reports no append-only file meanwhile
+    findings.push_back(
+        as_warning(problem_of("loading", address, "Redis at " + address + " is loading its data",
+                              "wait, and ask again")));
+    return findings;
+  }
+  if (sight.saves || sight.appends) findings.push_back(persistence_finding(sight));
+  findings.push_back(memory_finding(sight));
+  return findings;
+}
+
+Finding members_differ(const std::string& what, const std::string& here, const std::string& node,
+                       const std::string& there) {
+  return as_warning(problem_of("members_differ", what + " at " + node,
+                               what + " is " + here + " here and " + there + " at " + node,
+                               "make it the same on all members"));
+}
+
+Finding members_differ(const std::string& difference) {
+  return as_warning(problem_of("members_differ", difference, difference,
+                               "run azimuth align to give all members what the primary has"));
+}
+
+// --- the node ------------------------------------------------------------------------------------
+
+Finding running_finding(const std::string& id, bool runs) {
+  return fine("running", id, "this node, " + id + (runs ? ", runs" : ", is not running"));
+}
+
+Finding not_ready(const std::string& reason) {
+  return problem_of("not_ready", "node", "this node is not ready: " + reason,
+                    "run azimuth doctor at the other nodes, too");
+}
+
+Finding settings_unknown() {
+  return as_warning(problem_of("no_settings", "node",
+                               "without its settings, only the node's own findings are shown",
+                               "run azimuth doctor FILE on its machine"));
+}
+
+}  // namespace azimuth

@@ -1,0 +1,99 @@
+// What is wrong with a node's Redis or its network, and what to do about it. `azimuth doctor` and
+// `azimuth status` gather their facts in different ways, and both have them judged here.
+//
+// Invariants: every warning and problem has advice; no text holds a secret. Texts may hold what
+// other machines have said, so whoever shows them escapes them. Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "health/operations/node_answer.h"
+#include "health/redis/redis_state.h"
+
+namespace azimuth {
+
+struct Finding {
+  enum class Level : std::uint8_t { kOk, kWarning, kProblem };
+  Level level = Level::kOk;
+  std::string name;     // for scripts: "wrong_key"
+  std::string subject;  // an address, a node or a setting; with `name` it identifies the finding
+  std::string text;
+  std::string advice = {};
+};
+using Findings = std::vector<Finding>;
+// "ok", "warning" or "problem".
+std::string_view to_string(Finding::Level level);
+
+// --- the network ---------------------------------------------------------------------------------
+
+// Whether a node can be worked with. `cluster` is this node's cluster.name.
+Finding node_finding(const NodeAnswer& node, std::string_view cluster);
+
+struct NetworkSight {
+  std::string id, cluster;
+  std::uint64_t boot = 0;  // 0: this node does not run
+  std::string advertise;   // numeric
+  bool advertise_is_local = true;
+  // What answers at `advertise`. Unset where that is plainly where this node listens.
+  std::optional<NodeAnswer> advertised = {};
+  bool doubted = false;  // no other node is known to reach this one by UDP
+  std::vector<NodeAnswer> others = {};
+  std::vector<std::string> unheard = {};       // voters whose address is not known
+  std::vector<std::string> unreached_by = {};  // nodes that say that they cannot connect to it
+};
+Findings network_findings(const NetworkSight& sight);
+
+// --- Redis ---------------------------------------------------------------------------------------
+
+// `listening`: where else on this machine something listens on that port; empty: nowhere.
+Finding redis_unreachable(const std::string& address, const std::string& error,
+                          const std::string& listening);
+// A Redis of redis.command that does not answer. `found`: whether `program` can be run.
+Finding own_redis_down(const std::string& program, bool found, bool node_runs);
+// `error`: Redis's reply. `member`: a cluster depends on the login.
+Finding login_refused(const std::string& address, const std::string& error, bool member);
+// `fault`: a sentence about the password_file or password_command of the listener at `address`.
+Finding secret_fails(const std::string& address, const std::string& fault);
+// `why`: a sentence that names the slots and their server.
+Finding shard_down(const std::string& why);
+// The primary's Redis has answered `error` to the login that works at this node's.
+Finding password_differs(const std::string& primary, const std::string& error);
+// `refusal`: a result of explain_refusal().
+Finding command_refused(const std::string& refusal);
+// What a member's login may do, beyond the commands that were refused.
+enum class Rights : std::uint8_t { kAll, kNoMerge, kUnknown };
+Finding rights_finding(const std::string& address, Rights rights);
+// `error`: its reply, if it does not know the primary of `group`.
+Finding sentinel_finding(const std::string& address, const std::string& group, bool knows,
+                         const std::string& error);
+
+// A Redis that has answered.
+struct RedisSight {
+  std::string address;
+  RedisState state = {};
+  bool sharded = false;            // the settings expect a Redis Cluster
+  std::optional<bool> saves = {};  // unset: CONFIG GET was refused
+  bool appends = false;
+  std::uint64_t machine_bytes = 0;  // of memory; 0: not known
+};
+// Its version, mode, persistence and memory.
+Findings redis_findings(const RedisSight& sight);
+
+// `here` and `there` are this node's value of `what`, and that of `node`.
+Finding members_differ(const std::string& what, const std::string& here, const std::string& node,
+                       const std::string& there);
+// `difference`: a sentence of the cluster's own comparison (health/config).
+Finding members_differ(const std::string& difference);
+
+// --- the node ------------------------------------------------------------------------------------
+
+Finding running_finding(const std::string& id, bool runs);
+// For a node of which no other finding says why it is not ready.
+Finding not_ready(const std::string& reason);
+Finding settings_unknown();
+
+}  // namespace azimuth

@@ -1,0 +1,255 @@
+#include "health/operations/scaling.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "conf/pod_name.h"
+#include "health/leadership/choice.h"
+
+namespace azimuth {
+namespace {
+
+// How often the API is asked by the primary and by pods that see trouble, and by all others.
+constexpr Duration kScaleAskOften = seconds(2);
+constexpr Duration kScaleAskSeldom = seconds(20);
+// The primary has so long to follow `replicas`. Then the other pods ask it to, and status warns.
+constexpr Duration kScaleOverdue = seconds(4);
+constexpr Duration kScaleWishAgain = milliseconds(200);
+constexpr Duration kScaleRefusedAgain = seconds(2);
+// A pod without state listens for a group before it founds one alone, or by the file's number.
+constexpr Duration kListenAlone = seconds(2);
+constexpr Duration kListenWithoutApi = seconds(5);
+// A pod that is told to stop waits so long for the answer, and for its removal.
+constexpr Duration kStopQuestionWithin = seconds(2);
+constexpr Duration kStopRemovalWithin = seconds(60);
+
+PodLife life_of(const PodLives& pods, std::uint32_t ordinal) {
+  const auto found = pods.find(ordinal);
+  return found == pods.end() ? PodLife{} : found->second;
+}
+
+// The dead first, since each of them weakens the majority. The primary goes when it is the last, so
+// that its successor is a member that stays.
+std::vector<std::string> pods_to_remove(std::string_view set, const ScaleAnswer& answer,
+                                        PodLives pods, const GroupView& view) {
+  bool one_votes = false, one_stays = false;
+  for (const std::string& voter : view.electorate.voters) {
+    const std::optional<std::uint32_t> ordinal = pod_ordinal(set, voter);
+    if (ordinal) pods.try_emplace(*ordinal);
+    one_votes = one_votes || ordinal;
+    one_stays = one_stays || (ordinal && *ordinal < answer.replicas);
+  }
+  if (one_votes && !one_stays) return {};
+  std::vector<std::string> surplus;
+  for (const auto& [ordinal, life] : pods) {
+    const std::string node = pod_name(set, ordinal);
+    if (ordinal < answer.replicas || view.electorate.removes(node)) continue;
+    if (life.since >= answer.asked) return {};  // `replicas` may have been raised for this pod
+    if (!life.alive && !view.electorate.has(node)) continue;
+    surplus.insert(life.alive ? surplus.end() : surplus.begin(), node);
+  }
+  if (surplus.size() > 1) std::erase(surplus, view.leader);
+  return surplus;
+}
+
+}  // namespace
+
+std::vector<Wish> changes_due(std::string_view set, const ScaleAnswer& answer, const PodLives& pods,
+                              const GroupView& view) {
+  if (answer.replicas == 0 || view.electorate.version == 0) return {};
+  std::vector<Wish> due;
+  std::string gone;  // a removed pod that the group may forget
+  for (const std::string& node : view.electorate.removed) {
+    const std::optional<std::uint32_t> ordinal = pod_ordinal(set, node);
+    if (ordinal && *ordinal < answer.replicas) due.push_back({Wish::Kind::kAdd, 0, node});
+    if (ordinal && !life_of(pods, *ordinal).alive) gone = node;
+  }
+  for (const std::string& node : pods_to_remove(set, answer, pods, view)) {
+    const bool makes_room = !view.electorate.has_room_to_remove(node) && !gone.empty();
+    due.push_back(
+        {makes_room ? Wish::Kind::kAdd : Wish::Kind::kRemove, 0, makes_room ? gone : node});
+  }
+  return due;
+}
+
+Scaling::Scaling(std::string set, std::uint32_t ordinal, std::uint32_t expected, Instant now)
+    : set_(std::move(set)),
+      ordinal_(ordinal),
+      expected_(expected),
+      started_(now),
+      pods_{{ordinal, {true, 0, now}}},
+      epoch_since_(now) {}
+
+void Scaling::on_node(Instant now, std::string_view node, std::uint64_t boot, bool alive) {
+  const std::optional<std::uint32_t> ordinal = pod_ordinal(set_, node);
+  if (!ordinal || *ordinal == ordinal_) return;
+  PodLife& life = pods_[*ordinal];
+  // The primary asks at once whether `replicas` was raised for this pod.
+  if (view_.leading && life.boot != boot && *ordinal >= last_replicas_) asked_.reset();
+  life = {alive, boot, life.boot == boot ? life.since : now};
+}
+
+void Scaling::on_view(Instant now, const GroupView& view) {
+  // An earlier primary may have acted on a later answer than this pod has.
+  if (view.epoch != view_.epoch) epoch_since_ = now;
+  view_ = view;
+  due_.clear();
+  if (answer_ && answer_->asked >= epoch_since_) due_ = changes_due(set_, *answer_, pods_, view_);
+  // A pod that leads lets the others in by itself. If it is of an older release it has allowed
+  // `member remove`, which must not be undone.
+  if (!view_.leading && pod_ordinal(set_, view_.leader)) {
+    std::erase_if(due_, [](const Wish& each) { return each.kind == Wish::Kind::kAdd; });
+  }
+  const bool settled = due_.empty() && surplus_voters().empty();
+  unsettled_since_ = settled ? kNever : earlier_of(unsettled_since_, now);
+  if (settled) obstacle_.clear();
+}
+
+bool Scaling::lives(std::string_view node) const {
+  const std::optional<std::uint32_t> ordinal = pod_ordinal(set_, node);
+  return !ordinal || life_of(pods_, *ordinal).alive;
+}
+
+std::vector<std::string> Scaling::surplus_voters() const {
+  if (!answer_) return {};
+  std::uint32_t replicas = answer_->replicas;
+  for (const auto& [ordinal, life] : pods_) {
+    if (life.alive && !answer_->trouble.empty()) replicas = ordinal + 1;
+  }
+  std::vector<std::string> surplus = view_.electorate.voters;
+  std::erase_if(surplus, [&](const std::string& voter) {
+    return replicas == 0 || pod_ordinal(set_, voter).value_or(0) < replicas;
+  });
+  return surplus;
+}
+
+// --- the API -------------------------------------------------------------------------------------
+
+bool Scaling::take_question(Instant now) {
+  const bool all_live = std::ranges::all_of(view_.electorate.voters,
+                                            [this](const auto& voter) { return lives(voter); });
+  const bool often = view_.leading || view_.leader.empty() || view_.removed || !all_live ||
+                     unsettled_since_ != kNever;
+  const bool is_new_primary = view_.leading && asked_ && *asked_ < epoch_since_;
+  const bool is_due =
+      !asked_ || is_new_primary || now >= *asked_ + (often ? kScaleAskOften : kScaleAskSeldom);
+  if (asking_ || !is_due) return false;
+  asked_ = now;
+  asking_ = true;
+  return true;
+}
+
+void Scaling::on_answer(ScaleAnswer answer) {
+  asking_ = false;
+  if (answer.trouble.empty()) last_replicas_ = answer.replicas;
+  answer_ = std::move(answer);
+}
+
+// The file's 1 never founds a group: the StatefulSet may have grown since it was written.
+PodCount Scaling::count(Instant now) const {
+  PodCount count{answer_ ? answer_->replicas : 0, last_replicas_};
+  if (count.founders == 1 && now < started_ + kListenAlone) count.founders = 0;
+  if (last_replicas_ == 0 && answer_ && expected_ > 1 && now >= started_ + kListenWithoutApi) {
+    count.founders = expected_;
+  }
+  if (expected_ == 0) count.founders = 0;
+  return count;
+}
+
+// --- changes of members --------------------------------------------------------------------------
+
+std::optional<Wish> Scaling::take_wish(Instant now, std::uint64_t random) {
+  if (due_.empty() || view_.leader.empty() || now < next_wish_) return std::nullopt;
+  const Instant overdue = later_of(unsettled_since_, epoch_since_) + kScaleOverdue;
+  if (!view_.leading && now < overdue) return std::nullopt;
+  const Wish& next = due_[failures_ % due_.size()];
+  if (!wish_ || wish_->kind != next.kind || wish_->node != next.node) {
+    wish_ = Wish{next.kind, random | 1U, next.node};
+  }
+  next_wish_ = now + kScaleWishAgain;
+  return wish_;
+}
+
+void Scaling::on_result(Instant now, const WishResult& result) {
+  if (!wish_ || wish_->id != result.id) return;
+  wish_.reset();
+  const bool done = result.standing == WishStanding::kDone;
+  failures_ = done ? 0 : failures_ + 1;
+  obstacle_ = result.text;
+  if (done) next_wish_ = now;
+  if (result.standing == WishStanding::kRefused) next_wish_ = now + kScaleRefusedAgain;
+}
+
+// --- stopping ------------------------------------------------------------------------------------
+
+void Scaling::on_stop(Instant now) {
+  stop_since_ = now;
+  asked_.reset();
+  asking_ = false;
+}
+
+bool Scaling::awaits_removal() const {
+  return last_replicas_ != 0 && ordinal_ >= last_replicas_ && !view_.removed;
+}
+
+bool Scaling::may_stop(Instant now) const {
+  if (!stop_since_ || view_.electorate.version == 0 || view_.removed) return true;
+  if (awaits_removal()) return now >= *stop_since_ + kStopRemovalWithin;
+  const bool is_answered = answer_ && answer_->asked >= *stop_since_;
+  return is_answered || ordinal_ == 0 || now >= *stop_since_ + kStopQuestionWithin;
+}
+
+// --- what is shown -------------------------------------------------------------------------------
+
+// The budget does not miss a surplus voter that is dead. It takes two unready pods to hold it,
+// since Kubernetes lets a single one be evicted.
+std::string Scaling::why_budget_is_held() const {
+  std::vector<std::string> dead = surplus_voters(), living = view_.electorate.voters;
+  std::erase_if(dead, [this](const std::string& voter) { return lives(voter); });
+  std::erase_if(living, [this](const std::string& voter) { return !lives(voter); });
+  const std::size_t majority_without = (view_.electorate.voters.size() - dead.size()) / 2 + 1;
+  if (living.size() > view_.electorate.majority() || living.size() <= majority_without) return {};
+  // One pod stays in the Service: the primary, or else the first.
+  std::erase_if(living, [this](const std::string& voter) { return !pod_ordinal(set_, voter); });
+  if (std::erase(living, view_.leader) == 0 && !living.empty()) living.erase(living.begin());
+  const auto own = std::ranges::find(living, pod_name(set_, ordinal_));
+  if (own == living.end() || living.end() - own > 2) return {};
+  return "the voters still include " + listed(dead) + ", so one eviction would end the majority";
+}
+
+Findings Scaling::findings(Instant now) const {
+  Findings all;
+  if (!answer_) return all;
+  if (!answer_->trouble.empty()) {
+    all.push_back({Finding::Level::kWarning, "replicas_unknown", set_,
+                   "members do not follow the StatefulSet " + set_ + ": " + answer_->trouble,
+                   answer_->advice});
+  }
+  const std::vector<std::string> surplus = surplus_voters();
+  if (surplus.empty() || unsettled_since_ == kNever || now < unsettled_since_ + kScaleOverdue) {
+    return all;
+  }
+  std::uint32_t last = 0;
+  for (const std::string& each : surplus)
+    last = std::max(last, pod_ordinal(set_, each).value_or(0));
+  const std::string restore = "set replicas back to " + std::to_string(last + 1) +
+                              " or more, wait until all pods are ready, and lower it again";
+  Finding finding{Finding::Level::kProblem, "surplus_voters", set_,
+                  "the voters still include " + listed(surplus)};
+  if (answer_->trouble.empty()) {
+    std::string why =
+        due_.empty() ? "no pod that stays is known to vote" : "a removal is under way";
+    if (!obstacle_.empty()) why = obstacle_;
+    if (view_.leader.empty()) why = "there is no primary";
+    finding.text += ", though replicas is " + std::to_string(answer_->replicas) + ": " + why;
+    finding.advice = view_.leader.empty() ? restore : "bring up the pods that stay, or " + restore;
+  } else {
+    finding.text += ", of which nothing is heard";
+    finding.advice = "if replicas was lowered, " +
+                     (view_.leader.empty() ? restore : "run azimuth member remove for each");
+  }
+  all.push_back(std::move(finding));
+  return all;
+}
+
+}  // namespace azimuth

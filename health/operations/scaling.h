@@ -1,0 +1,95 @@
+// Makes the members follow the `replicas` of a Kubernetes StatefulSet. Why so: scaling.md.
+//
+// Invariants: it only asks for what `azimuth member remove` and `add` ask for, so leadership's
+// rules keep every `quorum` write (I3). No pod is removed by an answer that was asked for before
+// that pod was seen. Nodes with other names are never touched. Pure; owned by the control thread.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "conf/instant.h"
+#include "health/leadership/leadership.h"
+#include "health/operations/findings.h"
+
+namespace azimuth {
+
+// What came of one question to the Kubernetes API.
+struct ScaleAnswer {
+  Instant asked{};
+  std::uint32_t replicas = 0;  // 0 also if there is trouble
+  std::string trouble = {};    // why there is no number
+  std::string advice = {};     // set with `trouble`
+};
+
+struct PodLife {
+  bool alive = false;
+  std::uint64_t boot = 0;
+  Instant since{};  // when this node first saw that boot
+};
+using PodLives = std::map<std::uint32_t, PodLife>;  // by ordinal
+
+// The changes of members that `answer` calls for, the most urgent first. Their ids are 0.
+std::vector<Wish> changes_due(std::string_view set, const ScaleAnswer& answer, const PodLives& pods,
+                              const GroupView& view);
+
+// One in each pod of the StatefulSet.
+class Scaling {
+ public:
+  // `ordinal`: this pod's. `expected`: cluster.bootstrap_expect.
+  Scaling(std::string set, std::uint32_t ordinal, std::uint32_t expected, Instant now);
+
+  void on_node(Instant now, std::string_view node, std::uint64_t boot, bool alive);
+  // Call at least once a second, and whenever the view changes.
+  void on_view(Instant now, const GroupView& view);
+
+  // Returns true if the API is to be asked now; a question that is still open is then dropped.
+  bool take_question(Instant now);
+  void on_answer(ScaleAnswer answer);
+  PodCount count(Instant now) const;
+
+  // The change to put to leadership now, if any. `random`: 64 random bits.
+  std::optional<Wish> take_wish(Instant now, std::uint64_t random);
+  void on_result(Instant now, const WishResult& result);
+
+  // The node was told to stop. It goes on voting until may_stop().
+  void on_stop(Instant now);
+  bool may_stop(Instant now) const;
+  // Whether this pod is beyond `replicas` and still a member.
+  bool awaits_removal() const;
+
+  // Why this pod must look unavailable to the disruption budget; empty: it need not.
+  std::string why_budget_is_held() const;
+  Findings findings(Instant now) const;
+
+ private:
+  bool lives(std::string_view node) const;
+  // Voters beyond `replicas`. Without an answer: the dead ones beyond the last pod that lives.
+  std::vector<std::string> surplus_voters() const;
+
+  const std::string set_;
+  const std::uint32_t ordinal_, expected_;
+  const Instant started_;
+  PodLives pods_;
+  GroupView view_;
+  Instant epoch_since_;
+
+  std::optional<Instant> asked_;  // the last question
+  bool asking_ = false;
+  std::optional<ScaleAnswer> answer_;
+  std::uint32_t last_replicas_ = 0;  // of the last answer without trouble
+
+  std::vector<Wish> due_;
+  Instant unsettled_since_ = kNever;  // since then the members differ from `replicas`
+  std::optional<Wish> wish_;          // has no result yet
+  Instant next_wish_{};
+  std::size_t failures_ = 0;  // in a row; selects one of due_
+  std::string obstacle_;      // the last failure
+  std::optional<Instant> stop_since_;
+};
+
+}  // namespace azimuth

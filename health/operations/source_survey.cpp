@@ -1,0 +1,127 @@
+#include "health/operations/source_survey.h"
+
+#include <algorithm>
+#include <array>
+
+#include "health/base/numbers.h"
+#include "health/config/change.h"
+#include "health/leadership/choice.h"
+#include "session/info_fields.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::size_t kWritersNamedMax = 6;
+constexpr std::size_t kWriterFieldBytesMax = 64;
+
+// The last commands of monitoring, and those of a connection that has only just been made.
+constexpr std::array<std::string_view, 9> kWatchingCommands = {
+    "info", "role", "config", "slowlog", "latency", "memory", "dbsize", "replconf", "psync"};
+constexpr std::array<std::string_view, 8> kOpeningCommands = {"acl",  "client", "NULL",  "hello",
+                                                              "auth", "ping",   "reset", "select"};
+// Azimuth may have made such a connection at any time of the hold, after it told its ports.
+constexpr std::uint64_t kOpeningAgeMaxS = 4;
+
+struct SourceClient {
+  std::string_view line;
+
+  std::string_view field(std::string_view name) const {
+    return named_part(line, name, ' ').substr(0, kWriterFieldBytesMax);
+  }
+  std::string_view host() const { return field("addr").substr(0, field("addr").rfind(':')); }
+  std::uint16_t port() const {
+    const std::string_view address = field("addr");
+    return static_cast<std::uint16_t>(leading_number(address.substr(address.rfind(':') + 1)));
+  }
+  // Not so replicas, monitors, subscribers and Sentinels.
+  bool may_write() const {
+    if (field("flags").find_first_of("SMOP") != std::string_view::npos) return false;
+    const std::string_view command = field("cmd").substr(0, field("cmd").find('|'));
+    if (std::ranges::count(kWatchingCommands, command) != 0) return false;
+    if (leading_number(field("age")) <= kOpeningAgeMaxS &&
+        std::ranges::count(kOpeningCommands, command) != 0)
+      return false;
+    return !field("name").starts_with("sentinel-");
+  }
+  std::string text() const {
+    std::string about;
+    if (!field("name").empty()) about.append(field("name")).append(", ");
+    return std::string(field("addr")) + " (" + about + "last command " + std::string(field("cmd")) +
+           ")";
+  }
+};
+
+}  // namespace
+
+std::string why_not_copied(const RedisState& source, const ServerRelease& own) {
+  if (!source.mode.empty() && source.mode != "standalone") {
+    return "it runs in " + source.mode + " mode: source.address must name a plain primary";
+  }
+  if (source.role == RedisRole::kReplica) {
+    return "it is a replica of " + source.master_host + ":" + std::to_string(source.master_port) +
+           ": source.address must name the primary";
+  }
+  if (source.loading) return "it is loading its data";
+  if (source.replid.empty()) return "its INFO names no replication id, so it allows no PSYNC";
+  if (can_copy(copy_format(source.release()), copy_format(own))) return {};
+  return "it is " + source.release().text + ", and " + own.text +
+         " cannot load a copy of it: upgrade the members' Redis";
+}
+
+std::string source_writers(std::string_view client_list, const std::set<std::uint16_t>& ports,
+                           bool complete) {
+  const std::vector<std::string> lines = config::split(client_list, '\n');
+  std::set<std::string_view> own_hosts;
+  for (const std::string_view line : lines) {
+    const SourceClient client{line};
+    if (!complete && ports.contains(client.port())) own_hosts.insert(client.host());
+  }
+  std::vector<std::string> names;
+  std::size_t count = 0;
+  for (const std::string_view line : lines) {
+    const SourceClient client{line};
+    if (ports.contains(client.port()) || own_hosts.contains(client.host())) continue;
+    if (client.may_write() && ++count <= kWritersNamedMax) names.push_back(client.text());
+  }
+  if (count > names.size()) names.push_back(std::to_string(count - names.size()) + " more");
+  return listed(names);
+}
+
+UserRules read_users(const std::vector<std::string>& lines) {
+  UserRules users;
+  for (const std::string& line : lines) {
+    const std::vector<std::string> words = config::split(line, ' ');
+    if (words.size() > 2) users[words[1]].assign(words.begin() + 2, words.end());
+  }
+  return users;
+}
+
+std::vector<std::vector<std::string>> commands_for_users(const UserRules& copied,
+                                                         const UserRules& wanted,
+                                                         const ServerRelease& own) {
+  std::vector<std::vector<std::string>> commands;
+  for (const auto& [name, rules] : wanted) {
+    if (copied.contains(name) && copied.at(name) == rules) continue;
+    auto& command =
+        commands.emplace_back(std::vector<std::string>{"ACL", "SETUSER", name, "reset"});
+    command.insert(command.end(), rules.begin(), rules.end());
+    // Redis 6.0 has no rules for channels, and allows all. They came with RESET.
+    const bool names_channels = std::ranges::any_of(rules, [](const std::string& rule) {
+      return rule == "resetchannels" || rule.starts_with('&');
+    });
+    if (!names_channels && has_reset(own)) command.emplace_back("allchannels");
+  }
+  for (const auto& [name, rules] : copied) {
+    if (!wanted.contains(name)) commands.push_back({"ACL", "DELUSER", name});
+  }
+  return commands;
+}
+
+bool accepts_logins(const std::vector<std::string>& own, const std::vector<std::string>& source) {
+  if (std::ranges::count(source, "off") != 0) return true;
+  return std::ranges::all_of(source, [&](const std::string& rule) {
+    return (rule != "nopass" && !rule.starts_with('#')) || std::ranges::count(own, rule) != 0;
+  });
+}
+
+}  // namespace azimuth

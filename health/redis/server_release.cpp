@@ -1,0 +1,101 @@
+#include "health/redis/server_release.h"
+
+#include <array>
+#include <utility>
+
+#include "health/base/numbers.h"
+
+namespace azimuth {
+
+namespace {
+
+constexpr std::string_view kWorksWith = "azimuth works with Redis 6.0 or newer, and Valkey";
+
+struct Format {
+  unsigned major, minor, number;
+};
+// From this version on.
+constexpr std::array<Format, 7> kOfRedis = {
+    {{6, 0, 9}, {7, 0, 10}, {7, 2, 11}, {7, 4, 12}, {8, 6, 13}, {8, 8, 14}, {8, 9, 0}}};
+constexpr std::array<Format, 3> kOfValkey = {{{7, 2, 11}, {9, 0, 80}, {10, 0, 0}}};
+// Valkey went on from here, and Redis from 12: neither loads what the other has written since.
+constexpr unsigned kFirstOfValkey = 80;
+constexpr unsigned kLastCommon = 11;
+
+template <std::size_t N>
+unsigned format_in(const std::array<Format, N>& formats, const ServerRelease& release) {
+  unsigned number = 0;
+  for (const Format& from : formats) {
+    if (std::pair(release.major, release.minor) >= std::pair(from.major, from.minor))
+      number = from.number;
+  }
+  return number;
+}
+
+}  // namespace
+
+ServerRelease server_release(std::string_view redis_version, std::string_view server_name,
+                             std::string_view valkey_version) {
+  using Kind = ServerRelease::Kind;
+  ServerRelease release;
+  std::string_view version = redis_version, name = "Redis";
+  release.kind = Kind::kRedis;
+  if (!valkey_version.empty()) {
+    release.kind = Kind::kValkey;
+    version = valkey_version;
+    name = "Valkey";
+  } else if (!server_name.empty() && server_name != "redis") {
+    release.kind = Kind::kOther;
+    name = server_name;
+  }
+  if (version.empty()) return {};
+  release.major = static_cast<unsigned>(leading_number(version));
+  const std::size_t dot = version.find('.');
+  if (dot != std::string_view::npos) {
+    release.minor = static_cast<unsigned>(leading_number(version.substr(dot + 1)));
+  }
+  // (Dragonfly's is "df-1.2".)
+  if (release.major == 0) release.kind = Kind::kOther;
+  release.text = std::string(name) + " " + std::string(version);
+  return release;
+}
+
+std::string why_unsupported(const ServerRelease& release) {
+  const std::string works_with = ": " + std::string(kWorksWith);
+  if (release.kind == ServerRelease::Kind::kOther) {
+    return "it is " + release.text + ", which azimuth does not know" + works_with;
+  }
+  const bool old = release.kind == ServerRelease::Kind::kRedis && release.major < 6;
+  return old ? release.text + " is too old" + works_with : std::string();
+}
+
+bool has_reset(const ServerRelease& release) {
+  return release.kind != ServerRelease::Kind::kRedis ||
+         std::pair(release.major, release.minor) >= std::pair(6U, 2U);
+}
+
+unsigned copy_format(const ServerRelease& release) {
+  switch (release.kind) {
+    case ServerRelease::Kind::kRedis:
+      return format_in(kOfRedis, release);
+    case ServerRelease::Kind::kValkey:
+      return format_in(kOfValkey, release);
+    case ServerRelease::Kind::kUnknown:
+    case ServerRelease::Kind::kOther:
+      break;
+  }
+  return 0;
+}
+
+bool loads_copy(unsigned to, unsigned of) {
+  if (to == 0 || of == 0) return true;
+  const bool parted = to >= kFirstOfValkey && of > kLastCommon && of < kFirstOfValkey;
+  return of <= to && !parted;
+}
+
+bool can_copy(unsigned from, unsigned to) {
+  const bool stoops = from >= kFirstOfValkey && to < kFirstOfValkey;
+  return loads_copy(to, stoops ? kLastCommon : from);
+}
+
+}  // namespace azimuth

@@ -1,0 +1,33 @@
+#include "health/replication/ack_filter.h"
+
+#include "conf/limits.h"
+#include "session/request_framer.h"
+#include "session/words.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::string_view kNothing = "*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$1\r\n0\r\n";
+
+}  // namespace
+
+bool AckFilter::feed(std::string_view bytes, bool counts, std::string& out) {
+  held_ += bytes;
+  const char* at = held_.data();
+  const char* const end = at + held_.size();
+  while (at < end) {
+    RequestFrame frame;
+    ProtocolError error;
+    const FrameStatus status = frame_request(at, end, kAuthenticatedLimits, frame, error);
+    if (status == FrameStatus::kError) return false;
+    if (status == FrameStatus::kNeedMore) break;
+    const bool is_ack = status == FrameStatus::kComplete && frame.stored >= 3 &&
+                        same_word(frame.args[0], "replconf") && same_word(frame.args[1], "ack");
+    out += is_ack && !counts ? kNothing : std::string_view(at, frame.size);
+    at += frame.size;
+  }
+  held_.erase(0, static_cast<std::size_t>(at - held_.data()));
+  return held_.size() <= kSyncHeldBytesMax;
+}
+
+}  // namespace azimuth

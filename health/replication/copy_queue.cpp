@@ -1,0 +1,281 @@
+#include "health/replication/copy_queue.h"
+
+#include <algorithm>
+#include <cmath>
+#include <utility>
+
+namespace azimuth {
+
+namespace {
+
+constexpr unsigned kVoterFailuresMax = 3;
+
+constexpr Duration kTellProgressEvery = seconds(5);
+// REDIS: a replica that hears nothing gives up after repl-timeout, which may be a few seconds; and
+// so does a primary with an idle client, after `timeout`.
+constexpr Duration kTellWaitingEvery = milliseconds(500);
+// A copy that moves by less than so much, over so long, holds up no other any more.
+constexpr Duration kPatience = seconds(60);
+constexpr std::uint64_t kUsefulBytesPerMs = 64;
+// A reader's copy that is over by then is not wasted.
+constexpr Duration kVoterWaits = seconds(3);
+// That a copy is over its last byte says.
+constexpr double kShareMost = 0.99;
+
+}  // namespace
+
+std::string_view to_string(CopyState state) {
+  switch (state) {
+    case CopyState::kWaits:
+      return "waiting";
+    case CopyState::kPrepared:
+      return "preparing";
+    case CopyState::kCopies:
+      return "copying";
+  }
+  return "waiting";
+}
+
+CopyQueue::Copy* CopyQueue::find(CopyId id) {
+  const auto at =
+      std::find_if(copies_.begin(), copies_.end(), [&](const Copy& each) { return each.id == id; });
+  return at == copies_.end() ? nullptr : &*at;
+}
+
+CopyQueue::Copy& CopyQueue::add(Instant now, CopyId id, const std::string& node,
+                                const SyncChoice& choice) {
+  Copy& copy = copies_.emplace_back();
+  copy.id = id;
+  copy.node = node;
+  copy.choice = choice;
+  copy.progress.begin(now);
+  return copy;
+}
+
+void CopyQueue::on_want(Instant now, CopyId id, const std::string& node, const SyncChoice& choice) {
+  if (find(id) != nullptr) return;
+  Copy& copy = add(now, id, node, choice);
+  serve(now);
+  if (copy.state != CopyState::kWaits) return;
+  ++counts_.waited;
+  tell_waiting(now, copy);
+  emit(now, SyncEvent::Kind::kWaits, copy, explain(choice) + "; " + why_waits(copy));
+}
+
+void CopyQueue::on_partial(Instant now, CopyId id, const std::string& node,
+                           const SyncChoice& choice) {
+  ++counts_.partial;
+  // It was let through for a full copy, and did not need it.
+  if (find(id) != nullptr) {
+    std::erase_if(copies_, [&](const Copy& each) { return each.id == id; });
+    serve(now);
+  }
+  CopyProgress progress;
+  progress.begin(now, choice.missing_bytes);
+  out_.events.push_back(
+      {SyncEvent::Kind::kBegun, node, SyncHow::kPartial, explain(choice), progress, {}});
+}
+
+void CopyQueue::on_full(Instant now, CopyId id, const std::string& node, const SyncChoice& choice) {
+  Copy* copy = find(id);
+  if (copy == nullptr) copy = &add(now, id, node, choice);
+  copy->state = CopyState::kCopies;
+  emit(now, SyncEvent::Kind::kBegun, *copy, explain(copy->choice));
+  copy->progress.begin(now);
+  copy->told = copy->looked = now;
+  copy->looked_bytes = 0;
+}
+
+void CopyQueue::on_bytes(Instant now, CopyId id, std::uint64_t bytes, std::uint64_t total_bytes) {
+  Copy* copy = find(id);
+  if (copy != nullptr) copy->progress.on_bytes(now, bytes, total_bytes);
+}
+
+bool CopyQueue::copying() const {
+  return std::any_of(copies_.begin(), copies_.end(),
+                     [](const Copy& each) { return each.state == CopyState::kCopies; });
+}
+
+// The replica's side sees the bytes itself; what share of the whole they are only Redis here knows,
+// where it streams a copy whose size it does not know in advance.
+// It says so in leaps, so what has come says the rest; before the first one what the data set takes
+// in memory has to do.
+void CopyQueue::on_share(double share, std::uint64_t dataset_bytes) {
+  dataset_bytes_ = dataset_bytes;
+  for (Copy& copy : copies_) {
+    const CopyProgress& progress = copy.progress;
+    if (copy.state != CopyState::kCopies || progress.bytes() == 0) continue;
+    if (progress.total_bytes() != 0) continue;
+    const auto bytes = static_cast<double>(progress.bytes());
+    if (share > copy.share) copy.whole_bytes = bytes / share;
+    copy.share = share;
+    const bool about = copy.whole_bytes == 0;
+    const double whole =
+        about ? static_cast<double>(dataset_bytes) * copied_per_byte_ : copy.whole_bytes;
+    if (whole == 0) return;
+    const double done = std::min(kShareMost, bytes / whole);
+    copy.progress.on_share(done, about);
+    SyncNote note;
+    note.kind = SyncNote::Kind::kShare;
+    note.choice = copy.choice;
+    note.about = about;
+    note.permille = static_cast<std::uint32_t>(std::lround(done * 1000));
+    out_.sends.push_back({copy.id, note, false});
+    return;
+  }
+}
+
+void CopyQueue::on_over(Instant now, CopyId id, bool whole) {
+  Copy* copy = find(id);
+  if (copy == nullptr) return;
+  if (copy->state == CopyState::kCopies) {
+    ++(whole ? counts_.full : counts_.broken);
+    if (whole) failures_.erase(copy->node);
+    if (!whole && !copy->ended) ++failures_[copy->node];
+    if (whole && dataset_bytes_ != 0 && copy->progress.bytes() != 0) {
+      copied_per_byte_ =
+          static_cast<double>(copy->progress.bytes()) / static_cast<double>(dataset_bytes_);
+    }
+    emit(now, whole ? SyncEvent::Kind::kDone : SyncEvent::Kind::kBroken, *copy,
+         whole         ? explain(copy->choice)
+         : copy->ended ? "a voter is copied first"
+                       : "the connection ended");
+  }
+  std::erase_if(copies_, [&](const Copy& each) { return each.id == id; });
+  serve(now);
+}
+
+const CopyQueue::Copy* CopyQueue::awaited() const {
+  for (const Copy& each : copies_) {
+    if (each.state != CopyState::kWaits && !each.slow) return &each;
+  }
+  return nullptr;
+}
+
+std::string CopyQueue::why_waits(const Copy& copy) const {
+  if (too_old_.contains(copy.node))
+    return "its Redis is too old to load a copy of this one: upgrade it";
+  const Copy* busy = awaited();
+  return busy != nullptr ? busy->node + " is copied first" : "a nearer source is looked for";
+}
+
+void CopyQueue::on_elsewhere(Instant now, std::set<std::string> nodes) {
+  elsewhere_ = std::move(nodes);
+  serve(now);
+}
+
+void CopyQueue::on_too_old(Instant now, std::set<std::string> nodes) {
+  too_old_ = std::move(nodes);
+  serve(now);
+}
+
+CopyQueue::Copy* CopyQueue::next_in_turn() {
+  Copy* reader = nullptr;
+  for (Copy& each : copies_) {
+    if (each.state != CopyState::kWaits) continue;
+    if (elsewhere_.contains(each.node) || too_old_.contains(each.node)) continue;
+    if (!readers_.contains(each.node)) return &each;
+    if (reader == nullptr) reader = &each;
+  }
+  return reader;
+}
+
+// REDIS: it forks for one copy at a time, and one without a disk lasts as long as its line takes.
+// So a voter gains nothing by being let through beside a reader, not even a `slow` one.
+void CopyQueue::make_way(Instant now, const Copy& next) {
+  if (readers_.contains(next.node) || next.progress.since(now) < kVoterWaits) return;
+  // A voter whose copies keep breaking would keep a reader from ever getting its own.
+  const auto failed = failures_.find(next.node);
+  if (failed != failures_.end() && failed->second >= kVoterFailuresMax) return;
+  for (Copy& each : copies_) {
+    const bool in_the_way = each.state != CopyState::kWaits && readers_.contains(each.node);
+    if (in_the_way && !std::exchange(each.ended, true))
+      out_.sends.push_back({each.id, {}, false, true});
+  }
+}
+
+// The next one, when none goes on that is worth waiting for.
+void CopyQueue::serve(Instant now) {
+  Copy* const next = next_in_turn();
+  if (next == nullptr) return;
+  make_way(now, *next);
+  const bool votes = !readers_.contains(next->node);
+  const auto holds_up = [&](const Copy& each) {
+    return each.state != CopyState::kWaits &&
+           (!each.slow || (votes && readers_.contains(each.node)));
+  };
+  if (std::any_of(copies_.begin(), copies_.end(), holds_up)) return;
+  next->state = CopyState::kPrepared;
+  next->told = next->looked = now;
+  SyncNote note;
+  note.choice = next->choice;
+  out_.sends.push_back({next->id, note, true});
+}
+
+void CopyQueue::tell_waiting(Instant now, Copy& copy) {
+  SyncNote note;
+  note.kind = SyncNote::Kind::kWaits;
+  note.choice = copy.choice;
+  for (const Copy& each : copies_) {
+    if (&each == &copy) break;
+    note.ahead += !each.slow && !too_old_.contains(each.node);
+  }
+  if (const Copy* busy = awaited()) note.busy = busy->node;
+  note.too_old = too_old_.contains(copy.node);
+  copy.told = now;
+  out_.sends.push_back({copy.id, std::move(note), false});
+}
+
+void CopyQueue::on_tick(Instant now) {
+  for (Copy& copy : copies_) {
+    if (copy.state == CopyState::kWaits) {
+      if (now - copy.told >= kTellWaitingEvery) tell_waiting(now, copy);
+      continue;
+    }
+    look_at(now, copy);
+    if (copy.state != CopyState::kCopies) continue;
+    copy.progress.on_bytes(now, copy.progress.bytes(), 0);
+    if (now - copy.told < kTellProgressEvery) continue;
+    copy.told = now;
+    emit(now, SyncEvent::Kind::kMoves, copy, explain(copy.choice));
+  }
+  serve(now);
+}
+
+// One that hardly moves is not waited for any longer, whatever becomes of it.
+void CopyQueue::look_at(Instant now, Copy& copy) {
+  const Duration passed = now - copy.looked;
+  if (copy.slow || passed < kPatience) return;
+  const std::uint64_t moved = copy.progress.bytes() - copy.looked_bytes;
+  copy.looked = now;
+  copy.looked_bytes = copy.progress.bytes();
+  if (moved / static_cast<std::uint64_t>(passed.ms) >= kUsefulBytesPerMs) return;
+  copy.slow = true;
+  emit(now, SyncEvent::Kind::kSlow, copy,
+       std::to_string(moved) + " bytes in " + std::to_string(passed.ms / 1000) +
+           " s: the others do not wait for it any longer");
+}
+
+void CopyQueue::emit(Instant now, SyncEvent::Kind kind, const Copy& copy, std::string reason) {
+  out_.events.push_back({kind, copy.node, SyncHow::kFull, std::move(reason), copy.progress,
+                         copy.progress.since(now)});
+}
+
+CopyQueue::Outbox CopyQueue::take_outbox() { return std::exchange(out_, {}); }
+
+std::vector<CopyReport> CopyQueue::report(Instant now) const {
+  std::vector<CopyReport> reports;
+  for (const Copy& copy : copies_) {
+    CopyReport report;
+    report.node = copy.node;
+    report.state = copy.state;
+    report.reason = explain(copy.choice);
+    if (copy.state == CopyState::kWaits) report.reason += "; waits: " + why_waits(copy);
+    report.progress = copy.progress;
+    report.seconds = static_cast<double>(copy.progress.since(now).ms) / 1000;
+    reports.push_back(std::move(report));
+  }
+  return reports;
+}
+
+}  // namespace azimuth

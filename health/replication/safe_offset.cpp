@@ -1,0 +1,52 @@
+#include "health/replication/safe_offset.h"
+
+#include <algorithm>
+
+#include "conf/defects.h"
+
+namespace azimuth {
+
+void SafeOffset::set_rules(std::uint64_t epoch, std::size_t copies,
+                           const std::vector<std::string>& counted) {
+  if (epoch != epoch_) *this = SafeOffset();
+  epoch_ = epoch;
+  replicas_ = std::max<std::size_t>(copies, 1) - 1;
+  // Who does not count any more, and who is new, has reported nothing.
+  std::erase_if(applied_, [&](const auto& each) {
+    return std::find(counted.begin(), counted.end(), each.first) == counted.end();
+  });
+  for (const std::string& node : counted) applied_.try_emplace(node, 0);
+  look();
+}
+
+void SafeOffset::on_written(std::uint64_t offset) {
+  written_ = std::max(written_, offset);
+  if (replicas_ == 0) look();
+}
+
+void SafeOffset::on_applied(std::string_view node, Position applied) {
+  if (applied.epoch != epoch_) return;
+  auto found = applied_.find(node);
+  if (found == applied_.end() && defective(Defect::kAllAcksCount)) {
+    found = applied_.emplace(node, 0).first;
+  }
+  if (found == applied_.end() || applied.offset <= found->second) return;
+  found->second = applied.offset;
+  look();
+}
+
+void SafeOffset::look() {
+  std::uint64_t reached = written_;
+  if (replicas_ != 0) {
+    if (applied_.size() < replicas_) return;
+    std::vector<std::uint64_t> offsets;
+    offsets.reserve(applied_.size());
+    for (const auto& [node, offset] : applied_) offsets.push_back(offset);
+    const auto last = offsets.begin() + static_cast<std::ptrdiff_t>(replicas_) - 1;
+    std::nth_element(offsets.begin(), last, offsets.end(), std::greater<>());
+    reached = *last;
+  }
+  safe_ = std::max(safe_, reached);
+}
+
+}  // namespace azimuth

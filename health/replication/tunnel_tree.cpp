@@ -1,0 +1,488 @@
+#include "health/replication/tunnel_tree.h"
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "conf/defects.h"
+#include "conf/limits.h"
+
+namespace azimuth {
+namespace {
+
+// Of one source, to one replica.
+constexpr std::uint64_t kBrokenCopiesMost = 2;
+
+void erase_name(std::vector<std::string>& names, std::string_view name) {
+  names.erase(std::remove(names.begin(), names.end(), name), names.end());
+}
+
+}  // namespace
+
+std::vector<TreeChange> TunnelTree::update(Instant now, const TreeSight& sight) {
+  sight_ = sight;
+  take_in(now);
+  leave_what_is_lost(now);
+  const Wanted want = wanted();
+  lift(now, want);
+  place(now, want);
+  place_copies(now, want);
+  economize(now, want);
+  return std::exchange(changes_, {});
+}
+
+TreeOrder TunnelTree::order_of(std::string_view node) const {
+  const auto found = links_.find(node);
+  if (found == links_.end() || found->second.version == 0) return {};
+  return {found->second.version, found->second.source};
+}
+
+void TunnelTree::on_copy_wanted(Instant now, std::string_view node, std::uint64_t dataset_bytes) {
+  const auto found = links_.find(node);
+  if (found == links_.end() || !found->second.source.empty()) return;
+  Link& link = found->second;
+  // (Who has just been sent here, and lacks too much for a partial sync, is not to go back and
+  // forth.)
+  const bool sent_here = link.was_in_sync && now < link.since + times_.apart;
+  link.asks = true;
+  link.large = dataset_bytes >= kSparingCopyBytesMin && !sent_here;
+  if (link.asked == kNever) link.asked = now;
+}
+
+std::set<std::string> TunnelTree::copied_elsewhere() const {
+  std::set<std::string> nodes;
+  for (const auto& [id, link] : links_) {
+    if (link.asks || !link.source.empty()) nodes.insert(id);
+  }
+  return nodes;
+}
+
+const TreeNode* TunnelTree::find(std::string_view node) const {
+  const auto found = std::find_if(sight_.nodes.begin(), sight_.nodes.end(),
+                                  [&](const TreeNode& each) { return each.id == node; });
+  return found == sight_.nodes.end() ? nullptr : &*found;
+}
+
+// What each has told, beside what it was ordered.
+void TunnelTree::take_in(Instant now) {
+  std::erase_if(links_, [&](const auto& entry) { return find(entry.first) == nullptr; });
+  for (const TreeNode& node : sight_.nodes) {
+    const auto [at, is_new] = links_.try_emplace(node.id);
+    Link& link = at->second;
+    if (is_new) {
+      link.since = now;
+      link.maybe.insert(std::string());
+    }
+    // (A suspicion is refuted as a rule: who still speaks is there.)
+    const bool present = node.alive || node.heard;
+    if (present && !link.present && !fit(node)) link.placed = false;
+    link.present = present;
+    if (fit(node) && !link.asks) link.asked = kNever;  // (what it told may be from before)
+    if (!node.heard) {
+      link.settled = false;
+    } else if (!node.able) {
+      link.source.clear();
+      link.version = 0;
+      link.maybe = {std::string()};
+      link.settled = true;
+    } else if (node.version != link.version) {
+      link.maybe.insert(node.source);
+      link.settled = false;
+    } else {
+      // Before the first order it has what it had from an earlier life of this leader.
+      if (link.version == 0) link.source = node.source;
+      link.maybe = {node.source};
+      link.settled = node.source == link.source;
+    }
+  }
+  for (const TreeNode& node : sight_.nodes) watch(now, node);
+}
+
+// Whether anything comes to it, or will when it is its turn.
+void TunnelTree::watch(Instant now, const TreeNode& node) {
+  Link& link = links_.find(node.id)->second;
+  const bool there = fit(node) && link.settled;
+  const bool hopeful = node.copying || (node.waits && is_busy(link.source));
+  if (there || !node.alive)
+    link.missing_since = kNever;
+  else if (link.missing_since == kNever || hopeful)
+    link.missing_since = now;
+  if (!node.heard) return;
+  // What broke as it left another source, or long ago, was not this one's.
+  const bool fresh = there || !link.settled || now < link.since + times_.moving;
+  if (fresh || node.copies_broken < link.broken_before.value_or(UINT64_MAX))
+    link.broken_before = node.copies_broken;
+}
+
+// Somebody is in front of those who wait there: who copies, however long that takes, or is about
+// to, for as long as it has patience itself. So a queue that does not move is left in the end.
+bool TunnelTree::is_busy(const std::string& source) const {
+  return std::any_of(sight_.nodes.begin(), sight_.nodes.end(), [&](const TreeNode& each) {
+    const Link& link = links_.find(each.id)->second;
+    const bool in_front = each.alive && each.heard && !each.in_sync && !each.waits;
+    return in_front && link.settled && link.source == source;
+  });
+}
+
+std::string TunnelTree::lost(Instant now, const std::string& source, bool copies) const {
+  const TreeNode* node = find(source);
+  if (node == nullptr || (!node->alive && !node->heard)) return source + " is gone";
+  if (node->leaving) return source + " is about to leave";
+  const Link& link = links_.find(source)->second;
+  // The order, a new link, Redis's handshake and the report take about eight round trips.
+  const Duration moving = std::max(times_.moving, Duration{8 * node->round_trip.ms});
+  const bool moves = link.version != 0 && now < link.since + moving;
+  const bool just_begun = now < began_ + moving + moving;
+  if (node->in_sync || copies || moves || (!node->heard && just_begun)) return {};
+  return source + (node->heard ? " is not in sync" : " does not answer");
+}
+
+void TunnelTree::leave_what_is_lost(Instant now) {
+  for (const TreeNode& node : sight_.nodes) {
+    Link& link = links_.find(node.id)->second;
+    if (link.source.empty()) continue;
+    std::string why = lost(now, link.source, node.copying);
+    if (why.empty() && now >= link.missing_since + times_.moving && is_ahead(node, link.source))
+      why = link.source + " is behind it";
+    if (why.empty()) {
+      why = in_vain(now, node);
+      if (why.empty()) continue;
+      link.shunned = link.source;
+      link.shunned_until = now + times_.shun;
+    }
+    order(now, node.id, {}, std::move(why));
+  }
+}
+
+std::string TunnelTree::in_vain(Instant now, const TreeNode& node) const {
+  const Link& link = links_.find(node.id)->second;
+  if (now >= link.missing_since + times_.patience) return "no stream comes from " + link.source;
+  if (node.heard && node.copies_broken >= link.broken_before.value_or(0) + kBrokenCopiesMost)
+    return "copies from " + link.source + " come to nothing";
+  return leads_to_itself(node.id) ? link.source + " feeds from it" : std::string();
+}
+
+// A former primary may hold what nobody else does. It would be refused there, where less is held,
+// until that has come so far.
+bool TunnelTree::is_ahead(const TreeNode& node, const std::string& source) const {
+  const TreeNode* feeder = find(source);
+  return node.heard && !node.in_sync && !node.copying && feeder->heard &&
+         node.offset > feeder->offset;
+}
+
+// No order makes a ring. But what a node has told to a leader that has just started is taken for
+// true, and in a ring all say that they are connected.
+bool TunnelTree::leads_to_itself(const std::string& node) const {
+  std::string at = links_.find(node)->second.source;
+  for (std::size_t hops = 0; hops <= links_.size() && at != node; ++hops) {
+    const auto link = links_.find(at);
+    if (link == links_.end()) return false;  // the primary, or one that is gone
+    at = link->second.source;
+  }
+  return at == node;
+}
+
+// One of the candidates: who votes, since some of them are to be with the primary anyway; best the
+// one that is it already, so that little moves.
+std::string TunnelTree::head_of(const Names& candidates, const Names& dependants) const {
+  std::string best;
+  std::tuple<bool, std::size_t, bool> best_rank;
+  for (const std::string& id : candidates) {
+    const auto feeds = std::count_if(dependants.begin(), dependants.end(), [&](const auto& each) {
+      return links_.find(each)->second.source == id;
+    });
+    const std::tuple rank{find(id)->votes, static_cast<std::size_t>(feeds),
+                          links_.find(id)->second.source.empty()};
+    if (!best.empty() && rank <= best_rank) continue;
+    best = id;
+    best_rank = rank;
+  }
+  return best;
+}
+
+// Where each would be best, by where they are and who is fit.
+TunnelTree::Wanted TunnelTree::wanted() const {
+  Wanted want;
+  using RegionAndZone = std::pair<std::string, std::string>;
+  std::map<RegionAndZone, Names> zones;  // region, zone: all there
+  for (const TreeNode& node : sight_.nodes) {
+    want[node.id];
+    const bool near = node.region == sight_.region && node.zone == sight_.zone;
+    if (sight_.wanted && !near && node.able) zones[{node.region, node.zone}].push_back(node.id);
+  }
+  std::map<std::string, Names> heads;  // by region
+  for (const auto& [place, all] : zones) {
+    Names able = all;
+    std::erase_if(able, [&](const std::string& id) { return !fit(*find(id)); });
+    const std::string head = head_of(able, all);
+    for (const std::string& id : all) want[id] = id == head ? std::string() : head;
+    if (!head.empty()) heads[place.first].push_back(head);
+  }
+  for (const auto& [region, of_zones] : heads) {
+    if (region == sight_.region) continue;
+    const std::string first = head_of(of_zones, of_zones);
+    for (const std::string& id : of_zones) want[id] = id == first ? std::string() : first;
+    // In a zone where nobody is fit yet.
+    for (const TreeNode& node : sight_.nodes) {
+      const bool alone = node.region == region && want[node.id].empty() && node.id != first;
+      if (alone && node.able) want[node.id] = first;
+    }
+  }
+  keep_enough_direct(want);
+  return want;
+}
+
+TunnelTree::Names TunnelTree::fit_and_direct() const {
+  Names names;
+  for (const TreeNode& node : sight_.nodes) {
+    const bool is_direct = links_.find(node.id)->second.source.empty();
+    if (fit(node) && node.votes && is_direct) names.push_back(node.id);
+  }
+  return names;
+}
+
+// `quorum` goes on without any one of them, and without any one zone, where there are so many.
+bool TunnelTree::enough_direct(const Names& direct) const {
+  const std::size_t needed = sight_.direct_needed;
+  if (needed == 0 || defective(Defect::kTooFewDirect)) return true;
+  std::size_t all = 0;
+  std::map<std::pair<std::string, std::string>, std::size_t> fit_in, direct_in;
+  for (const TreeNode& node : sight_.nodes) {
+    if (!fit(node) || !node.votes) continue;
+    ++all;
+    ++fit_in[{node.region, node.zone}];
+    const bool is_direct = std::find(direct.begin(), direct.end(), node.id) != direct.end();
+    direct_in[{node.region, node.zone}] += is_direct;
+  }
+  if (direct.size() < std::min(needed + 1, all)) return false;
+  return std::all_of(fit_in.begin(), fit_in.end(), [&](const auto& entry) {
+    const bool near = entry.first == std::pair(sight_.region, sight_.zone);
+    return near || direct.size() - direct_in[entry.first] >= std::min(needed, all - entry.second);
+  });
+}
+
+void TunnelTree::keep_enough_direct(Wanted& want) const {
+  Names direct;
+  std::vector<const TreeNode*> others;
+  for (const TreeNode& node : sight_.nodes) {
+    if (!fit(node) || !node.votes) continue;
+    if (want[node.id].empty())
+      direct.push_back(node.id);
+    else
+      others.push_back(&node);
+  }
+  // Those who are direct already, who are near, by id.
+  const auto rank = [&](const TreeNode* node) {
+    return std::pair(!links_.find(node->id)->second.source.empty(), node->region != sight_.region);
+  };
+  std::stable_sort(others.begin(), others.end(),
+                   [&](const auto* a, const auto* b) { return rank(a) < rank(b); });
+  // The first that mends anything: one more of a zone whose loss is provided for would not.
+  while (!enough_direct(direct) && !others.empty()) {
+    auto chosen = others.begin();
+    for (auto each = others.begin(); each != others.end(); ++each) {
+      direct.push_back((*each)->id);
+      const bool mends = enough_direct(direct);
+      direct.pop_back();
+      if (!mends) continue;
+      chosen = each;
+      break;
+    }
+    direct.push_back((*chosen)->id);
+    want[(*chosen)->id].clear();
+    others.erase(chosen);
+  }
+}
+
+// Who has just been copied to has much to catch up with, and does so where it is: somebody else's
+// backlog may not have all of that.
+bool TunnelTree::are_abreast(const TreeNode& node, const std::string& source) const {
+  const TreeNode* const feeder = find(source);
+  return feeder == nullptr || (feeder->offset + kTunnelMoveLagBytesMax >= node.offset &&
+                               node.offset + kTunnelMoveLagBytesMax >= feeder->offset);
+}
+
+// Safety does not wait.
+void TunnelTree::lift(Instant now, const Wanted& want) {
+  Names direct = fit_and_direct();
+  // Who was ordered there and has not gone is none.
+  std::erase_if(direct, [&](const std::string& id) {
+    const Link& link = links_.find(id)->second;
+    return !link.settled && now >= link.since + times_.moving;
+  });
+  for (const TreeNode& node : sight_.nodes) {
+    if (enough_direct(direct)) return;
+    if (!fit(node) || !node.votes || !want.find(node.id)->second.empty()) continue;
+    const std::string& source = links_.find(node.id)->second.source;
+    if (source.empty() || (!node.intact && !are_abreast(node, source))) continue;
+    order(now, node.id, {}, "too few replicate straight from the primary");
+    direct.push_back(node.id);
+  }
+}
+
+// Who has just come, or come back, and whose tunnel leads nowhere yet.
+void TunnelTree::place(Instant now, const Wanted& want) {
+  for (const TreeNode& node : sight_.nodes) {
+    Link& link = links_.find(node.id)->second;
+    if (!node.alive || std::exchange(link.placed, true)) continue;
+    const std::string& source = want.find(node.id)->second;
+    if (fit(node) || node.copying || source.empty() || source == link.source) continue;
+    if (!is_ahead(node, source) && may_feed(now, source, node.id))
+      order(now, node.id, source, "its first place");
+  }
+}
+
+// Whoever it was, when they were placed, that could have fed them: a Redis that restarts with
+// nothing beside a healthy neighbour is not copied across regions.
+void TunnelTree::place_copies(Instant now, const Wanted& want) {
+  for (const TreeNode& node : sight_.nodes) {
+    Link& link = links_.find(node.id)->second;
+    if (!link.asks) continue;
+    // However long the first copy to a region takes: one that stands still Redis ends, and one that
+    // broke off may do so again.
+    const auto is_copied = [&](const TreeNode& each) {
+      const std::uint64_t broken = links_.find(each.id)->second.broken_before.value_or(0);
+      return each.copying && each.copies_broken <= broken && is_near(now, each, node);
+    };
+    if (std::any_of(sight_.nodes.begin(), sight_.nodes.end(), is_copied)) link.asked = now;
+    const auto can_copy = [&](const std::string& source) {
+      return !source.empty() && !is_ahead(node, source) && may_feed(now, source, node.id);
+    };
+    const std::string& nearest = want.find(node.id)->second;
+    if (can_copy(nearest)) {
+      link.asks = false;
+      order(now, node.id, nearest, nearest + " can copy to it from near");
+      continue;
+    }
+    if (may_have_nearer(now, node)) continue;
+    link.asks = false;
+    // (Where copies have just come to nothing, it is the primary's turn.)
+    const bool spares = link.large && now >= link.shunned_until;
+    const std::string other = spares ? instead_of_primary(now, node) : std::string();
+    if (can_copy(other)) order(now, node.id, other, other + " copies to it, to spare the primary");
+  }
+}
+
+// A replica that is no farther away than the primary; the one that has the fewest to feed. Once it
+// has copied, the new one moves to where it belongs, by what the backlog has.
+std::string TunnelTree::instead_of_primary(Instant now, const TreeNode& node) const {
+  const auto distance = [&](const std::string& region, const std::string& zone) {
+    return region != node.region ? 2 : zone != node.zone ? 1 : 0;
+  };
+  const int most = distance(sight_.region, sight_.zone);
+  std::string best;
+  std::pair<int, std::ptrdiff_t> best_rank;
+  for (const TreeNode& each : sight_.nodes) {
+    const int far = distance(each.region, each.zone);
+    const bool may = sight_.wanted && node.able && each.able && far <= most;
+    if (!may || is_ahead(node, each.id) || !may_feed(now, each.id, node.id)) continue;
+    const auto fed = std::count_if(links_.begin(), links_.end(), [&](const auto& entry) {
+      return entry.second.source == each.id;
+    });
+    const std::pair rank{far, fed};
+    if (!best.empty() && rank >= best_rank) continue;
+    best = each.id;
+    best_rank = rank;
+  }
+  return best;
+}
+
+// Not yet, but in a moment: after an election nobody is in sync at first, and of several that come
+// to a new region together one is copied to from afar, and then copies to the others.
+bool TunnelTree::may_have_nearer(Instant now, const TreeNode& node) const {
+  const Duration waited = now - links_.find(node.id)->second.asked;
+  return std::any_of(sight_.nodes.begin(), sight_.nodes.end(), [&](const TreeNode& each) {
+    if (!is_near(now, each, node)) return false;
+    const bool unknown = !each.heard && now < began_ + times_.moving + times_.moving;
+    if (each.in_sync || each.intact || unknown) return waited < times_.apart;
+    const bool asked = links_.find(each.id)->second.asked != kNever;
+    return (each.copying || asked) && waited < times_.shun;
+  });
+}
+
+// ... and might feed it from there. Those that need a copy themselves and have not begun are
+// nobody's hope, so that not all wait for each other.
+bool TunnelTree::is_near(Instant now, const TreeNode& each, const TreeNode& node) const {
+  const bool far = node.region != sight_.region;
+  if (!sight_.wanted || !node.able || (!far && node.zone == sight_.zone)) return false;
+  const bool near = each.region == node.region && (far || each.zone == node.zone);
+  if (!near || each.id == node.id || !each.alive || !each.able || each.leaving) return false;
+  const Link& own = links_.find(node.id)->second;
+  const bool shunned = own.shunned == each.id && now < own.shunned_until;
+  return !shunned && !links_.find(each.id)->second.asks;
+}
+
+// One at a time: who moves is without its stream for a moment. (One that does not carry out its
+// order keeps nobody from theirs.)
+void TunnelTree::economize(Instant now, const Wanted& want) {
+  if (sight_.quiet || now < began_ + times_.apart) return;
+  for (const TreeNode& node : sight_.nodes) {
+    const Link& link = links_.find(node.id)->second;
+    const bool moves = link.version != 0 && now < link.since + times_.moving;
+    if (node.alive && moves && !link.settled) return;
+  }
+  for (const TreeNode& node : sight_.nodes) {
+    const Link& link = links_.find(node.id)->second;
+    const std::string& source = want.find(node.id)->second;
+    if (source == link.source || !fit(node) || !link.settled || now < link.since + times_.apart)
+      continue;
+    if (!are_abreast(node, source.empty() ? link.source : source)) continue;
+    if (source.empty()) return order(now, node.id, {}, "it has its place there");
+    if (!may_feed(now, source, node.id)) continue;
+    Names direct = fit_and_direct();
+    erase_name(direct, node.id);
+    std::erase_if(direct, [&](const std::string& id) { return !links_.find(id)->second.settled; });
+    if (node.votes && !enough_direct(direct)) continue;
+    return order(now, node.id, source, source + " is nearer than the primary");
+  }
+}
+
+// Its way to the primary, as each on it was ordered and has told.
+bool TunnelTree::may_feed(Instant now, const std::string& source, const std::string& node) const {
+  const Link& own = links_.find(node)->second;
+  if (own.shunned == source && now < own.shunned_until) return false;
+  std::size_t depth = 1;
+  for (std::string at = source; !at.empty(); ++depth) {
+    const TreeNode* next = find(at);
+    if (next == nullptr || !fit(*next) || at == node || depth > kTunnelDepthMax) return false;
+    const Link& link = links_.find(at)->second;
+    if (!link.settled) return false;
+    at = link.source;
+  }
+  return depth + height_below(node) <= kTunnelDepthMax;
+}
+
+// By what their tunnels may lead to, of which no order makes a ring; the bound is for what a
+// node might tell that lies.
+std::size_t TunnelTree::height_below(std::string_view node) const {
+  std::set<std::string, std::less<>> above{std::string(node)};
+  std::size_t height = 0;
+  for (; height <= kTunnelDepthMax; ++height) {
+    std::set<std::string, std::less<>> below;
+    for (const auto& [id, link] : links_) {
+      const bool fed = std::any_of(link.maybe.begin(), link.maybe.end(),
+                                   [&](const auto& source) { return above.contains(source); });
+      if (fed) below.insert(id);
+    }
+    if (below.empty()) break;
+    above = std::move(below);
+  }
+  return height;
+}
+
+void TunnelTree::order(Instant now, const std::string& node, const std::string& source,
+                       std::string why) {
+  Link& link = links_.find(node)->second;
+  changes_.push_back({node, link.source, source, std::move(why)});
+  const TreeNode* const known = find(node);
+  link.was_in_sync = known != nullptr && known->in_sync;
+  link.source = source;
+  link.version = ++last_version_;
+  link.since = now;
+  link.settled = false;
+  link.maybe.insert(source);
+  // A new way has its own time to bring something.
+  link.missing_since = now;
+}
+
+}  // namespace azimuth

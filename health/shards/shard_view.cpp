@@ -1,0 +1,257 @@
+#include "health/shards/shard_view.h"
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <utility>
+
+#include "conf/letters.h"
+#include "conf/quoted.h"
+#include "health/base/announced_address.h"
+#include "health/base/numbers.h"
+#include "router/slots.h"
+#include "session/own_command.h"
+#include "session/replication_info.h"
+#include "session/reply_framer.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::size_t kShardNodesMax = 4096;
+constexpr std::size_t kShardNameBytesMax = 64;
+
+// --- CLUSTER SLOTS -----------------------------------------------------------------------------
+
+struct SlotsServer {
+  std::string_view host;  // empty: the one that was asked; "?": it lacks its host name
+  std::int64_t port = 0;
+  std::string_view zone;
+};
+using SlotsServers = std::map<std::string_view, SlotsServer>;  // by id
+
+// Calls `take(index, bytes)` for each element of the array in `reply`.
+template <typename Take>
+void each_child(std::string_view reply, const Take& take) {
+  ReplyReader reader(reply);
+  ReplyElement array;
+  if (!reader.next(array)) return;
+  for (std::uint64_t i = 0; i < array.children; ++i) {
+    const std::string_view child = reader.rest();
+    if (!reader.skip()) return;
+    take(i, child.substr(0, child.size() - reader.rest().size()));
+  }
+}
+
+void read_slots_server(std::string_view bytes, SlotsServers& servers) {
+  ReplyReader reader(bytes);
+  ReplyElement array, host, port, id, key, value;
+  if (!reader.next(array) || !reader.next(host) || !reader.next(port) || !reader.next(id)) return;
+  SlotsServer& server = servers[id.text] = {host.text, port.integer, {}};
+  if (!reader.next(array)) return;
+  while (reader.next(key) && reader.next(value)) {
+    if (key.text == "availability-zone") server.zone = value.text;
+  }
+}
+
+SlotsServers read_slots_servers(std::string_view reply) {
+  SlotsServers servers;
+  each_child(reply, [&](std::uint64_t, std::string_view range) {
+    each_child(range, [&](std::uint64_t index, std::string_view server) {
+      if (index >= 2) read_slots_server(server, servers);
+    });
+  });
+  return servers;
+}
+
+// --- CLUSTER NODES -----------------------------------------------------------------------------
+
+struct NodesLine {
+  ShardView::Node node;
+  std::string_view host_name, port;
+  bool myself = false, suspected = false, joining = false;
+};
+
+bool read_slot_ranges(std::string_view text, std::vector<SlotRange>& ranges) {
+  while (!text.empty()) {
+    std::string_view last = take_until(text, ' ');
+    if (last.starts_with('[')) continue;  // a slot on the move, which keeps its owner meanwhile
+    const std::string_view first = take_until(last, '-');
+    SlotRange& range = ranges.emplace_back();
+    if (!read_number(first, range.first) || !read_number(last.empty() ? first : last, range.last) ||
+        range.first > range.last || range.last >= kSlotCount) {
+      return false;
+    }
+  }
+  std::sort(ranges.begin(), ranges.end(), [](auto a, auto b) { return a.first < b.first; });
+  return true;
+}
+
+// id ip:port@bus-port[,host-name] flags primary ping pong epoch link slots...
+std::optional<NodesLine> read_nodes_line(std::string_view text) {
+  if (text.ends_with('\r')) text.remove_suffix(1);
+  NodesLine line;
+  ShardView::Node& node = line.node;
+  node.id = azimuth::printable(take_until(text, ' '), kShardNameBytesMax);
+  std::string_view names = take_until(text, ' ');
+  std::string_view ports = take_until(names, ',');
+  const std::string_view address = take_until(ports, '@');
+  const std::size_t colon = address.rfind(':');
+  if (colon == std::string_view::npos) return std::nullopt;
+  node.ip = address.substr(0, colon);
+  line.port = address.substr(colon + 1);
+  line.host_name = take_until(names, ',');
+  for (std::string_view flags = take_until(text, ' '); !flags.empty();) {
+    const std::string_view flag = take_until(flags, ',');
+    if (flag == "myself") line.myself = true;
+    if (flag == "master") node.primary = true;
+    if (flag == "fail" || flag == "noaddr") node.failed = true;
+    if (flag == "fail?") line.suspected = true;
+    if (flag == "handshake") line.joining = true;
+  }
+  const std::string_view primary = take_until(text, ' ');
+  take_until(text, ' ');
+  take_until(text, ' ');
+  const std::string_view epoch = take_until(text, ' ');
+  if (take_until(text, ' ').empty()) return std::nullopt;
+  if (!node.primary) {
+    node.replicates = primary;
+  } else if (!read_number(epoch, node.epoch) || !read_slot_ranges(text, node.slots)) {
+    return std::nullopt;
+  }
+  return line;
+}
+
+// Servers that CLUSTER SLOTS leaves out are announced in the same way as those that it lists.
+void give_endpoints(std::vector<NodesLine>& lines, const SlotsServers& listed,
+                    const Endpoint& asked) {
+  bool by_name = false, by_nothing = false;
+  for (const NodesLine& line : lines) {
+    const auto found = listed.find(line.node.id);
+    if (found == listed.end() || found->second.host == line.node.ip) continue;
+    (found->second.host.empty() ? by_nothing : by_name) = true;
+  }
+  for (NodesLine& line : lines) {
+    std::string_view host = line.node.ip;
+    std::string port(line.port);
+    if (const auto found = listed.find(line.node.id); found != listed.end()) {
+      const SlotsServer& server = found->second;
+      if (server.host != "?") host = server.host;
+      port = std::to_string(server.port);
+      line.node.zone = server.zone.substr(0, kShardNameBytesMax);
+    } else if (by_nothing) {
+      host = {};
+    } else if (by_name && !line.host_name.empty()) {
+      host = line.host_name;
+    }
+    if (host.empty()) host = asked.host;
+    line.node.endpoint = announced_address(host, port).value_or(Endpoint{});
+  }
+}
+
+// By slot, and null where nobody has it. Empty if two servers have the same slot.
+std::vector<const ShardView::Node*> slot_owners(const ShardView& view) {
+  std::vector<const ShardView::Node*> owners(kSlotCount);
+  for (const ShardView::Node& node : view.nodes) {
+    for (const SlotRange range : node.slots) {
+      for (std::size_t slot = range.first; slot <= range.last; ++slot) {
+        if (owners[slot] != nullptr) return {};
+        owners[slot] = &node;
+      }
+    }
+  }
+  return owners;
+}
+
+Error view_fault(std::string why) {
+  return make_error(ErrorCode::kInvalid, Fault::kPeer, std::move(why));
+}
+
+Result<ShardView> view_of(std::vector<NodesLine> lines) {
+  ShardView view;
+  std::size_t owners = 0, reached = 0;
+  for (NodesLine& line : lines) {
+    if (line.myself) view.teller = line.node.id;
+    if (!line.node.slots.empty()) ++owners;
+    if (!line.node.slots.empty() && !line.suspected && !line.node.failed) ++reached;
+    view.nodes.push_back(std::move(line.node));
+  }
+  view.isolated = 2 * reached <= owners;
+  std::sort(view.nodes.begin(), view.nodes.end(),
+            [](const auto& a, const auto& b) { return a.id < b.id; });
+  const auto twice = std::adjacent_find(view.nodes.begin(), view.nodes.end(),
+                                        [](const auto& a, const auto& b) { return a.id == b.id; });
+  if (twice != view.nodes.end()) return view_fault("it lists one server twice");
+  if (owners == 0) {
+    return view_fault("it knows of no slots: the cluster is not created yet, or it has not joined");
+  }
+  if (slot_owners(view).empty()) return view_fault("it gives one slot to two servers");
+  return view;
+}
+
+}  // namespace
+
+const ShardView::Node* ShardView::find(std::string_view id) const {
+  const auto before = [id](const Node& node) { return node.id < id; };
+  const auto found = std::partition_point(nodes.begin(), nodes.end(), before);
+  return found != nodes.end() && found->id == id ? &*found : nullptr;
+}
+
+std::vector<std::string> shard_questions() {
+  using Words = std::vector<std::string_view>;
+  return {own_request(Words{"CLUSTER", "NODES"}), own_request(Words{"CLUSTER", "SLOTS"}),
+          own_request(Words{"INFO", "server"})};
+}
+
+Result<ShardView> read_shard_view(std::span<const std::string> replies, const Endpoint& asked) {
+  AZIMUTH_CHECK(replies.size() == 3);
+  ReplyElement nodes, slots;
+  if (!ReplyReader(replies[0]).next(nodes) || !ReplyReader(replies[1]).next(slots)) {
+    return view_fault("it does not answer as Redis does");
+  }
+  if (nodes.is_error() || slots.is_error()) {
+    return view_fault(printable((nodes.is_error() ? nodes : slots).text, kQuotedInErrorBytesMax));
+  }
+  std::vector<NodesLine> lines;
+  for (std::string_view text = nodes.text; !text.empty();) {
+    const std::string_view raw = take_until(text, '\n');
+    if (raw.empty()) continue;
+    std::optional<NodesLine> line = read_nodes_line(raw);
+    if (!line) return view_fault("its CLUSTER NODES has a malformed line: " + quoted_in_error(raw));
+    if (lines.size() == kShardNodesMax) {
+      return view_fault("it lists more than " + std::to_string(kShardNodesMax) + " servers");
+    }
+    if (!line->joining) lines.push_back(std::move(*line));
+  }
+  give_endpoints(lines, read_slots_servers(replies[1]), asked);
+  Result<ShardView> view = view_of(std::move(lines));
+  const std::string_view zone = info_value(replies[2], "availability_zone");
+  if (view.ok()) view->teller_zone = zone.substr(0, kShardNameBytesMax);
+  return view;
+}
+
+bool is_same_cluster(const ShardView& view, const ShardView& known) {
+  return std::any_of(view.nodes.begin(), view.nodes.end(), [&](const ShardView::Node& node) {
+    return !node.slots.empty() && known.find(node.id) != nullptr;
+  });
+}
+
+ViewAge compare_views(const ShardView& view, const ShardView& known) {
+  ViewAge age;
+  if (view.nodes == known.nodes) return age;
+  const auto claims = slot_owners(view), owners = slot_owners(known);
+  for (std::size_t slot = 0; slot < kSlotCount; ++slot) {
+    const ShardView::Node* const claim = claims[slot];
+    const ShardView::Node* const owner = owners[slot];
+    if (slot != 0 && claim == claims[slot - 1] && owner == owners[slot - 1]) continue;
+    if (claim == nullptr) {
+      if (owner != nullptr) age.older = true;
+    } else if (owner == nullptr || claim->epoch > owner->epoch) {
+      age.newer = true;
+    } else if (claim->epoch < owner->epoch || claim->id != owner->id) {
+      age.older = true;
+    }
+  }
+  return age;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,197 @@
+#include "proxy/control/admin/admin_server.h"
+
+#include <algorithm>
+#include <charconv>
+#include <utility>
+
+#include "proxy/base/log.h"
+#include "proxy/control/admin/admin_login.h"
+#include "proxy/control/admin/metrics_text.h"
+#include "proxy/control/admin/status_page.h"
+
+namespace azimuth {
+
+namespace {
+
+HttpResponse response_of(AdminResponse page) {
+  HttpResponse response;
+  response.status = page.status;
+  response.content_type = std::move(page.content_type);
+  response.body = std::move(page.body);
+  return response;
+}
+
+bool may_enter(const HttpRequest& request, std::string_view password) {
+  const bool is_probe = request.path == "/healthz" || request.path.starts_with("/readyz");
+  return password.empty() || is_probe || proves_password(request.authorization, password);
+}
+
+HttpResponse ask_for_password() {
+  HttpResponse response;
+  response.status = 401;
+  response.headers.emplace_back("WWW-Authenticate", R"(Basic realm="azimuth", charset="UTF-8")");
+  response.body = "This needs admin.password, with any user name.\n";
+  return response;
+}
+
+HttpResponse perform(const AdminServer::Action& action, const HttpRequest& request,
+                     bool has_password) {
+  HttpResponse response;
+  if (request.method == rest::Method::kPost && action && request.path.starts_with('/')) {
+    // A browser sends a remembered password with other sites' forms, too.
+    const bool is_button = has_password && request.from_own_page && request.path == "/switchover";
+    if (request.from_page && !is_button) {
+      response.status = 403;
+      response.body = "Not for web pages.\n";
+      return response;
+    }
+    if (auto done = action(request.path, request.query)) {
+      std::string node;
+      for (const char* name : {"to", "force", "add", "remove", "move", "reset"}) {
+        const std::string value = query_value(request.query, name);
+        if (!value.empty()) node = std::string(name) + " " + value;
+      }
+      log_info("admin_command",
+               {{"addr", request.peer}, {"command", "POST " + request.path}, {"subject", node}});
+      return response_of(std::move(*done));
+    }
+  }
+  response.status = 405;
+  response.headers.emplace_back("Allow", "GET, HEAD");
+  response.body = "Only GET and HEAD.\n";
+  return response;
+}
+
+HttpResponse begin_transfer(AdminServer::Transfers& transfers, const HttpRequest& request,
+                            bool has_password) {
+  HttpResponse response;
+  if (!has_password && !is_local_request(request.peer, request.host)) {
+    response.status = 403;
+    response.body =
+        "this node has no admin.password, so it takes this only on its own machine, by a loopback "
+        "address or a UNIX socket\n";
+  } else if (!transfers.jobs.has_room()) {
+    response.status = 503;
+    response.body = "too many backups and restores are under way at this node\n";
+  } else {
+    response.take_over = [&transfers, peer = request.peer](int fd) {
+      transfers.jobs.start(fd, peer, transfers.surroundings());
+    };
+  }
+  return response;
+}
+
+HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Action& action,
+                    AdminServer::Transfers& transfers, const HttpRequest& request,
+                    std::string_view password) {
+  if (!may_enter(request, password)) {
+    // A browser tries without a password first.
+    if (!request.authorization.empty()) log_warning("admin_login_failed", {{"addr", request.peer}});
+    return ask_for_password();
+  }
+  if (request.method == rest::Method::kPost && request.path == "/transfer" &&
+      transfers.surroundings && !request.from_page) {
+    return begin_transfer(transfers, request, !password.empty());
+  }
+  if (request.method != rest::Method::kGet && request.method != rest::Method::kHead) {
+    return perform(action, request, !password.empty());
+  }
+  if (!request.path.starts_with('/')) {
+    HttpResponse response;
+    response.status = 404;
+    response.body = "Not found.\n";
+    return response;
+  }
+  HttpResponse response = response_of(handler(request.path));
+  // The page loads nothing from elsewhere, and nobody may frame it.
+  response.headers.emplace_back("Content-Security-Policy",
+                                "default-src 'none'; style-src 'self' 'unsafe-inline'; "
+                                "script-src 'self'; connect-src 'self'; img-src 'self'; "
+                                "base-uri 'none'; "
+                                "frame-ancestors 'none'");
+  return response;
+}
+
+// Whether the node is a member whose Redis is neither the primary nor in sync with it. Before a
+// takeover, a copy of the source counts.
+bool lacks_copy(const NodeReport& node) {
+  if (node.cluster && node.cluster->source && node.cluster->source->copied) return false;
+  const auto own_copy = [&](const MemberStatus& each) { return each.id == node.id && each.ready; };
+  return node.cluster && node.redis &&
+         std::none_of(node.members.begin(), node.members.end(), own_copy);
+}
+
+AdminResponse readiness_page(const NodeReport& node, bool needs_copy) {
+  if (!node.ready) return {.status = 503, .body = "not ready: " + node.not_ready_reason + "\n"};
+  if (needs_copy && lacks_copy(node)) {
+    return {.status = 503, .body = "not ready: its Redis is not in sync with the primary\n"};
+  }
+  for (const MemberStatus& each : node.members) {
+    if (!needs_copy || each.not_counted.empty()) continue;
+    return {.status = 503, .body = "not ready: " + each.not_counted + "\n"};
+  }
+  return {.body = "ready\n"};
+}
+
+}  // namespace
+
+AdminServer::AdminServer(uv_loop_t* loop, Handler handler, HttpLimits limits, Action action)
+    : server_(
+          loop,
+          [this, handler = std::move(handler),
+           action = std::move(action)](const HttpRequest& request) {
+            asked_locally_ = is_local_request(request.peer, request.host);
+            return answer(handler, action, transfers_, request, password_);
+          },
+          limits) {}
+
+std::string query_value(std::string_view query, std::string_view name) {
+  while (!query.empty()) {
+    const std::string_view pair = query.substr(0, query.find('&'));
+    query.remove_prefix(std::min(pair.size() + 1, query.size()));
+    if (!pair.starts_with(name) || pair.substr(name.size(), 1) != "=") continue;
+    const std::string_view text = pair.substr(name.size() + 1);
+    std::string value;
+    for (size_t i = 0; i < text.size(); ++i) {
+      unsigned byte = 0;
+      const char* const digits = text.data() + i + 1;
+      if (text[i] == '%' && i + 2 < text.size() &&
+          std::from_chars(digits, digits + 2, byte, 16).ptr == digits + 2) {
+        value += static_cast<char>(byte);
+        i += 2;
+      } else {
+        value += text[i];
+      }
+    }
+    return value;
+  }
+  return "";
+}
+
+AdminResponse admin_page(std::string_view path, const AdminSources& sources) {
+  AdminResponse response;
+  if (path == "/healthz") {
+    response.body = "ok\n";
+  } else if (path == "/readyz" || path == "/readyz/synced") {
+    response = readiness_page(sources.status(), path != "/readyz");
+  } else if (path == "/readyz/reads") {
+    const NodeReport node = sources.status();
+    const bool only_reads = node.ready_for_reads && !node.ready;
+    response = only_reads ? AdminResponse{.body = "reads only\n"} : readiness_page(node, false);
+  } else if (path == "/status") {
+    response.content_type = "application/json";
+    response.body = status_json(sources.status(), sources.workers) + "\n";
+  } else if (path == "/metrics") {
+    response.content_type = kPrometheusContentType;
+    response.body = prometheus_text(sources.status(), sources.workers);
+  } else if (path == "/tables") {
+    response.content_type = "text/html; charset=utf-8";
+    response.body = status_page(sources.status(), sources.workers);
+  } else {
+    response.status = 404;
+    response.body = "Not found. There are / /tables /status /metrics /healthz /readyz\n";
+  }
+  return response;
+}
+
+}  // namespace azimuth

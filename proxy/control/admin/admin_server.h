@@ -1,0 +1,81 @@
+// The admin listener: a few pages over HttpServer, by GET and HEAD, and what an operator may ask a
+// node to do, by POST.
+//
+// Invariants: with a password, only /healthz and /readyz answer without it. Without one, who
+// reaches the address is an operator. Nothing is done for a web page, except a switchover that the
+// status page asks for with the password. Data passes only with the password, or on this machine.
+// Owned by the thread of its loop.
+#pragma once
+
+#include <functional>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "proxy/backup/jobs.h"
+#include "proxy/control/admin/http_server.h"
+#include "proxy/control/admin/status.h"
+
+namespace azimuth {
+
+struct AdminResponse {
+  int status = 200;
+  std::string content_type = "text/plain; charset=utf-8";
+  std::string body;
+};
+
+class AdminServer {
+ public:
+  // Called for each request with a path that begins with '/', without the query.
+  using Handler = std::function<AdminResponse(std::string_view path)>;
+  // Called for each POST; nothing: that path takes none.
+  using Action =
+      std::function<std::optional<AdminResponse>(std::string_view path, std::string_view query)>;
+
+  // POST /transfer hands its connection to a backup or a restore (proxy/backup).
+  struct Transfers {
+    std::function<backup::Surroundings()> surroundings;  // unset: there is no such path
+    backup::Jobs jobs;
+  };
+
+  AdminServer(uv_loop_t* loop, Handler handler, HttpLimits limits = {}, Action action = {});
+
+  Transfers& transfers() { return transfers_; }
+  // Applies from the next request on. Empty: there is no login.
+  void set_password(std::string_view password) { password_ = password; }
+  bool has_password() const { return !password_.empty(); }
+  // Inside a Handler: the request was made on this machine (admin_login.h).
+  bool asked_locally() const { return asked_locally_; }
+
+  Outcome listen(const Endpoint& endpoint) { return server_.listen(endpoint); }
+  const Endpoint& bound() const { return server_.bound(); }
+  // Idempotent; the loop must run until closed(), and only then may this be destroyed.
+  void close() {
+    transfers_.jobs.close();
+    server_.close();
+  }
+  bool closed() const { return server_.closed(); }
+
+ private:
+  std::string password_;
+  bool asked_locally_ = false;
+  Transfers transfers_;
+  HttpServer server_;
+};
+
+// Where the pages get what they show. Called on the admin listener's thread.
+struct AdminSources {
+  std::function<NodeReport()> status;
+  WorkerMetricsView workers;
+};
+
+// The value of `name` in a query such as "to=b1&x=y", percent signs decoded; empty if there is
+// none. Pure.
+std::string query_value(std::string_view query, std::string_view name);
+
+// The pages: /tables /status /metrics /healthz /readyz /readyz/synced; 404 for anything else.
+// /healthz is 200 as long as this thread turns: a Redis that is away is no reason to restart
+// azimuth.
+AdminResponse admin_page(std::string_view path, const AdminSources& sources);
+
+}  // namespace azimuth

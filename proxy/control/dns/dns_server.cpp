@@ -1,0 +1,174 @@
+#include "proxy/control/dns/dns_server.h"
+
+#include <netinet/in.h>
+#include <sys/socket.h>
+
+#include <array>
+#include <cerrno>
+#include <cstring>
+#include <utility>
+
+#include "conf/limits.h"
+#include "proxy/control/system/listening.h"
+
+namespace azimuth {
+namespace {
+
+constexpr int kDnsDatagramsPerTurn = 32;
+constexpr size_t kDnsLengthBytes = 2;
+
+// How many bytes the query that begins with `input` has, as far as that is known yet.
+size_t framed_size(const std::string& input) {
+  if (input.size() < kDnsLengthBytes) return kDnsLengthBytes;
+  return kDnsLengthBytes +
+         (static_cast<unsigned char>(input[0]) << 8U | static_cast<unsigned char>(input[1]));
+}
+
+// A datagram's packet info, sent back, makes the response come from the address that was asked. The
+// interface is taken out of it, to be chosen by the routing table.
+void forget_interface(msghdr& message) {
+  cmsghdr* const info = CMSG_FIRSTHDR(&message);
+  if (info == nullptr) return;
+  if (info->cmsg_level == IPPROTO_IP) {
+    reinterpret_cast<in_pktinfo*>(CMSG_DATA(info))->ipi_ifindex = 0;
+  } else {
+    reinterpret_cast<in6_pktinfo*>(CMSG_DATA(info))->ipi6_ifindex = 0;
+  }
+}
+
+}  // namespace
+
+DnsServer::DnsServer(uv_loop_t* loop, Handler handler)
+    : loop_(loop), handler_(std::move(handler)) {}
+
+Outcome DnsServer::listen(const Endpoint& endpoint) {
+  ListenSettings wanted;
+  wanted.address = endpoint;
+  const Result<Listening> opened = listen_for_workers(wanted, 1);
+  if (!opened.ok()) return system_fault("dns.address: " + opened.error().message);
+  tcp_.open(loop_, opened->sockets.front(), this);
+  tcp_.watch(Wire::kReadable, on_accept);
+
+  const auto fault = [&opened] {
+    const std::string why = std::strerror(errno);
+    return system_fault("dns.address: cannot listen on " + opened->text + " by UDP: " + why);
+  };
+  SocketAddress address;
+  address.size = sizeof(address.storage);
+  ::getsockname(tcp_.fd(), reinterpret_cast<sockaddr*>(&address.storage), &address.size);
+  const int fd = ::socket(address.family(), SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  if (fd < 0) return fault();
+  udp_.open(loop_, fd, this);
+  const int on = 1;
+  if (address.family() == AF_INET6) {
+    ::setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof(on));
+    ::setsockopt(fd, IPPROTO_IPV6, IPV6_RECVPKTINFO, &on, sizeof(on));
+  } else {
+    ::setsockopt(fd, IPPROTO_IP, IP_PKTINFO, &on, sizeof(on));
+  }
+  if (::bind(fd, address.get(), address.size) != 0) return fault();
+  udp_.watch(Wire::kReadable, on_datagrams);
+  return Done{};
+}
+
+void DnsServer::on_tick() {
+  connections_.remove_if(
+      [this](const Connection& each) { return each.deadline_ms <= uv_now(loop_); });
+  tcp_.watch(Wire::kReadable, on_accept);
+}
+
+void DnsServer::on_datagrams(void* owner, int, int) {
+  for (int i = 0; i < kDnsDatagramsPerTurn; ++i) {
+    if (!static_cast<DnsServer*>(owner)->answer_datagram()) break;
+  }
+}
+
+bool DnsServer::answer_datagram() {
+  std::array<char, kDnsDatagramBytesMax> query;
+  alignas(cmsghdr) std::array<char, CMSG_SPACE(sizeof(in6_pktinfo))> info{};
+  SocketAddress sender;
+  iovec bytes{query.data(), query.size()};
+  msghdr message{};
+  message.msg_name = &sender.storage;
+  message.msg_namelen = sizeof(sender.storage);
+  message.msg_iov = &bytes;
+  message.msg_iovlen = 1;
+  message.msg_control = info.data();
+  message.msg_controllen = info.size();
+  const ssize_t n = ::recvmsg(udp_.fd(), &message, 0);
+  if (n < 0) return false;
+  sender.size = message.msg_namelen;
+  std::string response =
+      handler_({query.data(), static_cast<size_t>(n)}, sender, DnsTransport::kUdp);
+  if (response.empty()) return true;
+  bytes = {response.data(), response.size()};
+  forget_interface(message);
+  ::sendmsg(udp_.fd(), &message, 0);  // if it is lost, the resolver asks again
+  return true;
+}
+
+void DnsServer::on_accept(void* owner, int, int) {
+  auto& self = *static_cast<DnsServer*>(owner);
+  SocketAddress sender;
+  sender.size = sizeof(sender.storage);
+  const int fd = ::accept4(self.tcp_.fd(), reinterpret_cast<sockaddr*>(&sender.storage),
+                           &sender.size, SOCK_NONBLOCK | SOCK_CLOEXEC);
+  if (fd < 0) {
+    // Out of descriptors, the loop would spin. The next tick listens again.
+    if (errno != EAGAIN && errno != ECONNABORTED) self.tcp_.watch(0, on_accept);
+    return;
+  }
+  tune(fd, 0);
+  if (self.connections_.size() == kDnsConnectionsMax) self.connections_.pop_front();
+  Connection& connection = self.connections_.emplace_back();
+  connection.server = &self;
+  connection.sender = sender;
+  connection.deadline_ms = uv_now(self.loop_) + kDnsIdleMsMax;
+  connection.socket.open(self.loop_, fd, &connection);
+  connection.socket.watch(Wire::kReadable, on_connection);
+}
+
+void DnsServer::on_connection(void* owner, int status, int) {
+  auto& connection = *static_cast<Connection*>(owner);
+  DnsServer& self = *connection.server;
+  if (status == 0 && self.read_query(connection) && write_response(connection)) {
+    connection.socket.watch(connection.output.empty() ? Wire::kReadable : Wire::kWritable,
+                            on_connection);
+  } else {
+    self.connections_.remove_if(
+        [gone = &connection](const Connection& each) { return &each == gone; });
+  }
+}
+
+// Reads no further than the end of one query. Those behind it wait in the kernel.
+bool DnsServer::read_query(Connection& connection) {
+  if (!connection.output.empty()) return true;
+  std::string& input = connection.input;
+  std::array<char, kDnsLengthBytes + kDnsDatagramBytesMax> bytes;
+  while (input.size() < framed_size(input)) {
+    if (framed_size(input) > bytes.size()) return false;
+    const ssize_t n =
+        ::recv(connection.socket.fd(), bytes.data(), framed_size(input) - input.size(), 0);
+    if (n <= 0) return n < 0 && errno == EAGAIN;
+    input.append(bytes.data(), static_cast<size_t>(n));
+  }
+  const std::string response = handler_(std::string_view(input).substr(kDnsLengthBytes),
+                                        connection.sender, DnsTransport::kTcp);
+  input.clear();
+  connection.output = {static_cast<char>(response.size() >> 8U),
+                       static_cast<char>(response.size())};
+  connection.output += response;
+  connection.deadline_ms = uv_now(loop_) + kDnsIdleMsMax;
+  return !response.empty();
+}
+
+bool DnsServer::write_response(Connection& connection) {
+  std::string& output = connection.output;
+  if (output.empty()) return true;
+  const ssize_t n = ::send(connection.socket.fd(), output.data(), output.size(), MSG_NOSIGNAL);
+  if (n < 0) return errno == EAGAIN;
+  output.erase(0, static_cast<size_t>(n));
+  return true;
+}
+
+}  // namespace azimuth

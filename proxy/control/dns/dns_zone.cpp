@@ -1,0 +1,209 @@
+#include "proxy/control/dns/dns_zone.h"
+
+#include <algorithm>
+#include <initializer_list>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "conf/letters.h"
+
+namespace azimuth {
+namespace {
+
+// A node's id or zone as one label of a host name.
+std::string dns_label(std::string_view name) {
+  constexpr std::size_t kLabelBytesMax = 63;
+  std::string label = lower_case(name.substr(0, kLabelBytesMax));
+  std::replace_if(
+      label.begin(), label.end(), [](char c) { return !is_letter(c) && !is_digit(c); }, '-');
+  return label;
+}
+
+// The labels of `name` in front of `parent`; nothing if it is not below it.
+std::optional<std::string_view> labels_below(std::string_view name, const std::string& parent) {
+  if (!name.ends_with("." + parent)) return std::nullopt;
+  return name.substr(0, name.size() - parent.size() - 1);
+}
+
+// Builds the answer to one query.
+class DnsLookup {
+ public:
+  DnsLookup(const DnsSettings& settings, const Directory& directory, const DnsQuery& query)
+      : settings_(settings),
+        query_(query),
+        apex_(lower_case(settings.name)),
+        nodes_{&directory.self} {
+    if (apex_.ends_with('.')) apex_.pop_back();
+    for (const DirectoryEntry& node : directory.others) nodes_.push_back(&node);
+    answer_.ttl_s = settings.ttl_s;
+  }
+
+  DnsAnswer answer(const DnsSubnet& asker, std::uint32_t rotation) && {
+    const std::string name = lower_case(query_.name);
+    const auto labels = labels_below(name, apex_);
+    if (query_.fault != DnsCode::kNoError) {
+      answer_.code = query_.fault;
+    } else if ((!labels && name != apex_) || query_.type == DnsType::kAxfr ||
+               query_.type == DnsType::kIxfr) {
+      answer_.code = DnsCode::kRefused;
+    } else {
+      find_near_zone(asker);
+      rotation_ = rotation;
+      labels ? answer_below(*labels) : answer_apex();
+      // The SOA tells resolvers for how long to remember that there is no such record.
+      if (answer_.answers.empty() && answer_.code != DnsCode::kServFail) {
+        answer_.authorities.push_back(soa(apex_));
+      }
+    }
+    return std::move(answer_);
+  }
+
+ private:
+  using Nodes = std::vector<const DirectoryEntry*>;
+
+  // Zones have subnets of their own, so the asker is in the zone of the node whose address begins
+  // most like its own. A tie goes to this node.
+  void find_near_zone(const DnsSubnet& asker) {
+    near_zone_ = nodes_.front()->zone;
+    int best = 0;
+    for (const DirectoryEntry* node : nodes_) {
+      for (const ServiceAddress& address : node->addresses) {
+        const int bits = std::min<int>(common_prefix_bits(address.ip, asker.ip), asker.bits);
+        if (bits <= best) continue;
+        best = bits;
+        near_zone_ = node->zone;
+      }
+    }
+  }
+
+  void answer_apex() {
+    if (query_.type == DnsType::kSoa) return answer_.answers.push_back(soa(query_.name));
+    if (query_.type != DnsType::kNs) return answer_nodes(serving());
+    for (const std::string& server : settings_.nameservers)
+      add(answer_.answers, ns_record(query_.name, server));
+    if (!settings_.nameservers.empty()) return;
+    for (const DirectoryEntry* node : nodes_) {
+      if (node->find(Service::kDns) == nullptr) continue;
+      add(answer_.answers, ns_record(query_.name, name_of(*node, "ns")));
+      add_glue(name_of(*node, "ns"), *node, Service::kDns);
+    }
+  }
+
+  void answer_below(std::string_view labels) {
+    if (labels == "_redis._tcp") return answer_services(serving(), {Service::kRedis});
+    if (labels == "_rediss._tcp") return answer_services(serving(), {Service::kRedisTls});
+    if (labels == "_redis-sentinel._tcp") {
+      return answer_services(serving(), {Service::kSentinel, Service::kSentinelTls});
+    }
+    if (const auto zone = labels_below(labels, "zone")) {
+      const Nodes inside = serving(*zone);
+      return answer_nodes(inside.empty() ? serving() : inside);
+    }
+    // NXDOMAIN for one of these would tell resolvers that nothing exists below it (RFC 8020).
+    bool exists = labels == "_tcp" || labels == "zone" || labels == "node" || labels == "ns";
+    for (const DirectoryEntry* node : nodes_) {
+      const std::string label = dns_label(node->id);
+      if (labels != label + ".node" && labels != label + ".ns") continue;
+      exists = true;
+      answer_addresses(*node, labels.ends_with(".ns") ? Service::kDns : data_service(*node));
+    }
+    if (!exists) answer_.code = DnsCode::kNxDomain;
+  }
+
+  void answer_nodes(const Nodes& nodes) {
+    answer_services(nodes, {Service::kRedis, Service::kRedisTls});
+    for (const DirectoryEntry* node : nodes) answer_addresses(*node, data_service(*node));
+  }
+
+  // Answers SRV with the first of `services` that each node has.
+  void answer_services(const Nodes& nodes, std::initializer_list<Service> services) {
+    // This node may be cut off from the others. Unlike an empty answer, SERVFAIL makes the resolver
+    // ask one of them.
+    if (nodes.empty()) answer_.code = DnsCode::kServFail;
+    if (query_.type != DnsType::kSrv) return;
+    for (const DirectoryEntry* node : nodes) {
+      const ServiceAddress* const address = node->find_any(services);
+      if (address == nullptr) continue;
+      const std::uint16_t priority = node->zone == near_zone_ ? 0 : 1;
+      add(answer_.answers,
+          srv_record(query_.name, priority, address->port, name_of(*node, "node")));
+      add_glue(name_of(*node, "node"), *node, data_service(*node));
+    }
+  }
+
+  void answer_addresses(const DirectoryEntry& node, Service service) {
+    for (const ServiceAddress& address : node.addresses) {
+      DnsRecord record = address_record(query_.name, address.ip);
+      const bool wanted = query_.type == record.type || query_.type == DnsType::kAny;
+      if (wanted && address.service == service) add(answer_.answers, std::move(record));
+    }
+  }
+
+  void add_glue(const std::string& name, const DirectoryEntry& node, Service service) {
+    for (const ServiceAddress& address : node.addresses) {
+      if (address.service == service) add(answer_.additionals, address_record(name, address.ip));
+    }
+  }
+
+  // Nodes on one machine would repeat a record.
+  static void add(std::vector<DnsRecord>& records, DnsRecord record) {
+    if (std::find(records.begin(), records.end(), record) != records.end()) return;
+    records.push_back(std::move(record));
+  }
+
+  // The service whose addresses stand for the node.
+  static Service data_service(const DirectoryEntry& node) {
+    const ServiceAddress* const address = node.find_any({Service::kRedis, Service::kRedisTls});
+    return address != nullptr ? address->service : Service::kRest;
+  }
+
+  // The serving nodes, of one zone if its label is given, in the order of the answer.
+  Nodes serving(std::string_view zone = {}) const {
+    Nodes nodes = nodes_;
+    std::erase_if(nodes, [&](const DirectoryEntry* node) {
+      return !node->serving || node->find(data_service(*node)) == nullptr ||
+             (!zone.empty() && dns_label(node->zone) != dns_label(zone));
+    });
+    const auto far = std::partition(nodes.begin(), nodes.end(), [this](const DirectoryEntry* node) {
+      return node->zone == near_zone_;
+    });
+    for (const auto& [first, last] : {std::pair(nodes.begin(), far), std::pair(far, nodes.end())}) {
+      if (first != last) std::rotate(first, first + rotation_ % (last - first), last);
+    }
+    nodes.resize(std::min(nodes.size(), kDnsNodesMax));
+    return nodes;
+  }
+
+  std::string name_of(const DirectoryEntry& node, const char* parent) const {
+    return dns_label(node.id) + "." + parent + "." + apex_;
+  }
+
+  DnsRecord soa(const std::string& name) const {
+    const std::vector<std::string>& servers = settings_.nameservers;
+    return soa_record(name, servers.empty() ? name_of(*nodes_.front(), "ns") : servers.front(),
+                      settings_.ttl_s);
+  }
+
+  const DnsSettings& settings_;
+  const DnsQuery& query_;
+  std::string apex_;
+  Nodes nodes_;  // this one first
+  std::string_view near_zone_;
+  std::uint32_t rotation_ = 0;
+  DnsAnswer answer_;
+};
+
+}  // namespace
+
+DnsAnswer answer_dns_query(const DnsSettings& settings, const Directory& directory,
+                           const DnsQuery& query, std::string_view sender_ip,
+                           std::uint32_t rotation) {
+  const DnsSubnet sender{std::string(sender_ip), static_cast<std::uint8_t>(sender_ip.size() * 8)};
+  const bool has_subnet = query.subnet && query.subnet->bits != 0;
+  return DnsLookup(settings, directory, query)
+      .answer(has_subnet ? *query.subnet : sender, rotation);
+}
+
+}  // namespace azimuth

@@ -1,0 +1,289 @@
+#include "proxy/control/redis/redis_watch.h"
+
+#include <malloc.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <utility>
+
+#include "health/redis/server_release.h"
+#include "proxy/base/log.h"
+
+namespace azimuth {
+namespace {
+
+constexpr size_t kArrayElementsMax = 65536;  // COMMAND of Redis 7.0 has 240 entries
+// Stands for the run_id of a Redis that does not say who it is: INFO may be forbidden.
+constexpr std::string_view kNameless = "nameless";
+
+int small_int(const ParsedReply& reply) {
+  constexpr int64_t kMost = 1 << 20;
+  return static_cast<int>(std::clamp(reply.integer, -kMost, kMost));
+}
+
+constexpr size_t kKeySpecsAt = 8, kSubcommandsAt = 9;  // since Redis 7.0
+
+void append_commands(const ParsedReply& list, std::vector<BackendCommand>& out) {
+  for (const ParsedReply& entry : list.elements) {
+    const std::vector<ParsedReply>& fields = entry.elements;
+    if (out.size() >= ExtraCommands::kCommandsMax + kCommandCount) return;
+    if (fields.size() < 6 || fields[0].kind != ParsedReply::Kind::kText) continue;
+    BackendCommand command;
+    command.name = fields[0].text;
+    command.arity = small_int(fields[1]);
+    for (const ParsedReply& flag : fields[2].elements) command.flags.push_back(flag.text);
+    command.first_key = small_int(fields[3]);
+    command.last_key = small_int(fields[4]);
+    command.key_step = small_int(fields[5]);
+    if (fields.size() > kKeySpecsAt) {
+      for (const ParsedReply& spec : fields[kKeySpecsAt].elements)
+        command.key_specs.add(flattened(spec, KeySpecs::kWordsMax));
+    }
+    out.push_back(std::move(command));
+    if (fields.size() > kSubcommandsAt) append_commands(fields[kSubcommandsAt], out);
+  }
+}
+
+ProbeTimes probe_times(const RedisSettings& settings) {
+  ProbeTimes times;
+  times.connect_timeout = milliseconds(settings.connect_timeout_ms);
+  return times;
+}
+
+std::vector<std::vector<std::string>> probe_commands() {
+  std::vector<std::vector<std::string>> commands;
+  for (const auto& words : kProbeCommands) {
+    commands.emplace_back(words.begin(), std::ranges::find(words, std::string_view()));
+  }
+  return commands;
+}
+
+}  // namespace
+
+std::vector<BackendCommand> backend_commands(const ParsedReply& reply) {
+  std::vector<BackendCommand> commands;
+  append_commands(reply, commands);
+  return commands;
+}
+
+RedisWatch::RedisWatch(uv_loop_t* loop, const RedisSettings& settings, const SocketAddress& address,
+                       Hooks hooks, TlsTarget tls)
+    : loop_(loop),
+      settings_(settings),
+      hooks_(std::move(hooks)),
+      probe_(probe_times(settings)),
+      random_(std::random_device{}()),
+      found_(address),
+      tls_(std::move(tls)),
+      client_(loop, client_hooks(), kReplyBytesMax, kArrayElementsMax) {
+  if (address.size != 0) client_.try_first(address);
+}
+
+RedisClient::Hooks RedisWatch::client_hooks() {
+  const auto on_refused = [this](const std::string& error) {
+    const std::string user = settings_.username.empty() ? "default" : settings_.username;
+    log_warning("redis_login_refused", {{"user", user}, {"reason", error}});
+  };
+  return {.on_open = [this] { on_connected(); },
+          .on_lost = [this](std::string_view reason, int error) { on_lost(reason, error); },
+          .on_reply = [this](ParsedReply reply) { on_reply(std::move(reply)); },
+          .on_login_refused = on_refused,
+          .on_wake = [this] { on_timer(); },
+          .before_bytes = [this] { ever_heard_ = true; }};
+}
+
+void RedisWatch::start() {
+  running_ = true;
+  on_timer();
+}
+
+void RedisWatch::set_settings(const RedisSettings& settings) {
+  const bool other_login =
+      settings.username != settings_.username || settings.password != settings_.password;
+  settings_ = settings;
+  if (!other_login || !running_) return;
+  commands_of_.clear();
+  replace("the settings have a new login");
+}
+
+void RedisWatch::close() {
+  running_ = false;
+  drop_connection();
+  client_.stop();
+}
+
+// --- what the probe wants ----------------------------------------------------------------------
+
+void RedisWatch::on_timer() {
+  probe_.on_tick(now(), random_());
+  carry_out();
+}
+
+void RedisWatch::carry_out() {
+  while (running_) {
+    ProbeOutbox outbox = probe_.take_outbox();
+    const bool handshake_stalled = outbox.close && client_.socket().handshaking();
+    if (outbox.close) drop_connection();
+    for (RedisEvent& event : outbox.events) {
+      if (handshake_stalled) event.reason += "; it does not answer the TLS handshake";
+      if (event.kind == RedisEventKind::kUp) trouble_.clear();
+      if (event.kind == RedisEventKind::kRestarted) client_list_.again_at = {};
+      if (event.kind == RedisEventKind::kDown || event.kind == RedisEventKind::kStuck) {
+        trouble_ = event.reason;
+      }
+      hooks_.on_event(event);
+    }
+    if (!outbox.events.empty()) hooks_.on_news();
+    if (outbox.connect) client_.connect(settings_.address, tls_);
+    if (outbox.ask && client_.connected()) {
+      client_.send(probe_commands());
+      questions_.insert(questions_.end(), kProbeCommands.size(), Question::kProbe);
+    }
+    if (!outbox.close && !outbox.connect && !outbox.ask && outbox.events.empty()) break;
+  }
+  if (running_) client_.wake_in(ms_until(probe_.next_wakeup(), now()));
+}
+
+// --- connecting --------------------------------------------------------------------------------
+
+void RedisWatch::log_in() {
+  client_.log_in(settings_.username, settings_.password);
+  login_again_at_ = now() + seconds(2);
+}
+
+void RedisWatch::on_connected() {
+  machine_.on_connected(client_.socket().fd(), client_.address());
+  if (commands_of_ == kNameless) commands_of_.clear();
+  if (std::exchange(found_, client_.address()) != client_.address()) hooks_.on_address(found_);
+  log_in();
+  probe_.on_connected(now());
+  carry_out();
+}
+
+void RedisWatch::on_lost(std::string_view reason, int error) {
+  if (error == RedisClient::kUnreadable) {
+    // Its list of commands, if it is that, would be so again.
+    if (!questions_.empty() && questions_.front() == Question::kCommands) questions_.pop_front();
+    return lost(reason);
+  }
+  machine_.on_lost(error == -ECONNREFUSED);
+  // REDIS: its TLS port resets a connection that sends plain text.
+  const bool may_want_tls = error == -ECONNRESET && !ever_heard_ && !tls_.context;
+  replace(std::string(reason) + (may_want_tls ? "; if this is a TLS port, set redis.tls" : ""));
+}
+
+void RedisWatch::replace(std::string_view reason) {
+  drop_connection();
+  probe_.on_closed(now(), reason, random_());
+  carry_out();
+}
+
+void RedisWatch::lost(std::string_view reason) {
+  drop_connection();
+  probe_.on_disconnected(now(), reason, random_());
+  carry_out();
+}
+
+uint64_t RedisWatch::machine_silent_ms() {
+  const uint64_t silent_ms = machine_.silent_ms(uv_now(loop_));
+  if (silent_ms == 0 || !client_.connected()) return silent_ms;
+  // Perhaps nothing but this connection is cut. Another one shows that, if it can be made.
+  lost("its machine has not answered for " + std::to_string(silent_ms) + " ms");
+  return 0;
+}
+
+void RedisWatch::give_up_machine(std::string_view reason) {
+  machine_.on_lost(true);
+  if (client_.connected()) lost(reason);
+}
+
+void RedisWatch::drop_connection() {
+  machine_.on_lost(false);
+  if (std::ranges::count(questions_, Question::kCommands) != 0) commands_of_.clear();
+  client_.close();
+  answered_ = false;
+  questions_.clear();
+}
+
+// --- asking and answers ------------------------------------------------------------------------
+
+void RedisWatch::send(std::vector<std::string> command, Question question) {
+  if (!client_.connected()) return;
+  client_.send({std::move(command)});
+  questions_.push_back(question);
+}
+
+void RedisWatch::on_reply(ParsedReply reply) {
+  if (questions_.empty()) return lost("a reply to no question");
+  const Question question = questions_.front();
+  questions_.pop_front();
+  if (question == Question::kProbe) on_probe_reply(reply);
+  if (question == Question::kClients) on_clients_reply(reply);
+  if (question == Question::kUsage) usage_ = read_usage(reply.text);
+  if (question != Question::kCommands) return;
+  on_commands_reply(std::exchange(reply, {}));
+  ::malloc_trim(0);  // a megabyte in small pieces, once a connection
+}
+
+void RedisWatch::on_probe_reply(const ParsedReply& reply) {
+  probe_.on_reply(now(), flat_reply(reply), random_());
+  const bool round_over = std::ranges::count(questions_, Question::kProbe) == 0;
+  carry_out();
+  if (!round_over || !client_.connected()) return;
+  answered_ = true;
+  judge_release();
+  hooks_.on_news();
+  // Redis may have been given the password since.
+  if (!login_error().empty() && now() >= login_again_at_) log_in();
+  ask_commands();
+  ask_clients();
+  if (probe_.state().refusal == RedisRefusal::kNone) send({"INFO"}, Question::kUsage);
+}
+
+void RedisWatch::judge_release() {
+  const std::string why = why_unsupported(server_release(probe_.state().version, {}, {}));
+  if (why == unsupported_) return;
+  unsupported_ = why;
+  if (!why.empty()) log_error("redis_unsupported", {{"reason", why}});
+}
+
+// Once for each Redis, after its first round of answers; a nameless one after each connect.
+void RedisWatch::ask_commands() {
+  if (probe_.loading() || probe_.state().refusal == RedisRefusal::kNoAuth) return;
+  const std::string& run_id = probe_.state().run_id;
+  const std::string name(run_id.empty() ? kNameless : run_id);
+  if (name == commands_of_) return;
+  commands_of_ = name;
+  send({"COMMAND"}, Question::kCommands);
+}
+
+void RedisWatch::ask_clients() {
+  if (!hooks_.on_direct_clients || now() < client_list_.again_at) return;
+  if (probe_.loading() || probe_.state().refusal != RedisRefusal::kNone) return;
+  // This pause stays if Redis refuses the question, or answers with more than can be read.
+  client_list_.again_at = now() + pause_after_list(kReplyBytesMax);
+  std::optional<std::set<std::string>> own = own_connections_to(found_);
+  if (!own) return;
+  client_list_.own = std::move(*own);
+  send({"CLIENT", "LIST"}, Question::kClients);
+}
+
+void RedisWatch::on_clients_reply(const ParsedReply& reply) {
+  const std::set<std::string> own = std::exchange(client_list_.own, {});
+  if (reply.kind != ParsedReply::Kind::kText) return;
+  client_list_.again_at = now() + pause_after_list(reply.text.size());
+  hooks_.on_direct_clients(read_direct_clients(reply.text, own, found_.family() == AF_UNIX));
+}
+
+void RedisWatch::on_commands_reply(const ParsedReply& reply) {
+  if (reply.kind == ParsedReply::Kind::kError) {
+    log_info("commands_unknown", {{"reason", reply.text}});
+    return;
+  }
+  const std::vector<BackendCommand> commands = backend_commands(reply);
+  const auto extra = std::make_shared<const ExtraCommands>(commands);
+  log_debug("commands_known", {{"listed", commands.size()}, {"extra", extra->size()}});
+  hooks_.on_commands(extra);
+}
+
+}  // namespace azimuth

@@ -1,0 +1,127 @@
+// The control thread's connection to the local Redis: it carries out what health's RedisProbe
+// decides, and asks each new Redis once which commands it has.
+//
+// Invariants: it never blocks; a reply is bounded (kReplyBytesMax); what it sends changes nothing
+// in Redis. A Redis that wants a password that we do not have is alive all the same. A host name is
+// looked up anew whenever the connection was lost, and its addresses are tried in turn.
+// Owned by the control thread.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <random>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "conf/settings.h"
+#include "health/operations/direct_clients.h"
+#include "health/redis/redis_probe.h"
+#include "proxy/control/redis/redis_machine.h"
+#include "proxy/group/redis_client.h"
+#include "proxy/group/redis_usage.h"
+#include "router/extra_commands.h"
+
+namespace azimuth {
+
+// COMMAND's reply as the list of commands that it is; entries that are none are passed over.
+std::vector<BackendCommand> backend_commands(const ParsedReply& reply);
+
+class RedisWatch {
+ public:
+  static constexpr size_t kReplyBytesMax = 16 * kMiB;
+
+  struct Hooks {
+    std::function<void(const RedisEvent&)> on_event;
+    // After each round of answers, and whenever the status has changed.
+    std::function<void()> on_news;
+    std::function<void(std::shared_ptr<const ExtraCommands>)> on_commands;
+    // Redis answers at another address than it did.
+    std::function<void(const SocketAddress&)> on_address;
+    // Who is connected past azimuth. Without this hook Redis is not asked.
+    std::function<void(DirectClients)> on_direct_clients;
+  };
+
+  // `address`: where Redis was found at start-up; none if it was not.
+  RedisWatch(uv_loop_t* loop, const RedisSettings& settings, const SocketAddress& address,
+             Hooks hooks, TlsTarget tls = {});
+
+  void start();
+  // After a reload. New credentials are tried at once, on a new connection.
+  void set_settings(const RedisSettings& settings);
+  // Idempotent.
+  void close();
+
+  const RedisProbe& probe() const { return probe_; }
+  // What the probe knows was said on the present connection.
+  bool answered() const { return answered_; }
+  // As of the last round; nothing if Redis does not say.
+  const std::optional<RedisUsage>& usage() const { return usage_; }
+  // What Redis says to azimuth's own login, if it refuses that; else empty.
+  const std::string& login_error() const { return client_.login_error(); }
+  // The machine that Redis runs on has answered nothing for so long, though it was asked, on this
+  // connection and for another one; 0: it answers, or nobody knows. To be called about once a
+  // second.
+  uint64_t machine_silent_ms();
+  // It is taken for gone, and looked for anew.
+  void give_up_machine(std::string_view reason);
+  // Why it is not up, or that azimuth does not work with such a server, as a phrase; or empty.
+  const std::string& trouble() const { return trouble_.empty() ? unsupported_ : trouble_; }
+
+ private:
+  // What the next reply answers.
+  enum class Question : uint8_t { kProbe, kCommands, kUsage, kClients };
+
+  Instant now() const { return {static_cast<int64_t>(uv_now(loop_))}; }
+  void on_timer();
+  // Does what the probe wants, until it wants nothing more.
+  void carry_out();
+  RedisClient::Hooks client_hooks();
+  void on_connected();
+  void on_lost(std::string_view reason, int error);
+  void on_reply(ParsedReply reply);
+  void on_probe_reply(const ParsedReply& reply);
+  void log_in();
+  void on_commands_reply(const ParsedReply& reply);
+  void judge_release();
+  void ask_commands();
+  void ask_clients();
+  void on_clients_reply(const ParsedReply& reply);
+  void send(std::vector<std::string> command, Question question);
+  void lost(std::string_view reason);
+  // As lost(), but Redis stays up if the next connection works.
+  void replace(std::string_view reason);
+  void drop_connection();
+
+  uv_loop_t* loop_;
+  RedisSettings settings_;
+  Hooks hooks_;
+  RedisProbe probe_;
+  std::optional<RedisUsage> usage_;
+  std::string trouble_ = "it has not been asked yet";
+  std::string unsupported_;  // which server it is, if azimuth does not work with it
+  std::mt19937_64 random_;
+  bool running_ = false;
+
+  SocketAddress found_;  // where it answered last; what the workers have
+  RedisMachine machine_;
+  const TlsTarget tls_;
+  RedisClient client_;
+  bool ever_heard_ = false;
+  bool answered_ = false;
+  std::deque<Question> questions_;
+  std::string commands_of_;  // the run_id whose commands are known, or were asked for
+  Instant login_again_at_{};
+  struct {
+    Instant again_at{};
+    std::set<std::string> own;  // azimuth's connections when it was asked
+  } client_list_;
+};
+
+}  // namespace azimuth

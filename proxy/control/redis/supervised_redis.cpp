@@ -1,0 +1,382 @@
+#include "proxy/control/redis/supervised_redis.h"
+
+#include <fcntl.h>
+#include <glob.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <utility>
+
+#include "conf/quoted.h"
+#include "proxy/base/clock.h"
+#include "proxy/base/log.h"
+#include "proxy/base/script_name.h"
+#include "proxy/control/reload/reload.h"
+#include "proxy/control/system/brief_question.h"
+#include "proxy/control/system/memory_limit.h"
+#include "proxy/group/membership.h"
+
+namespace azimuth {
+namespace {
+
+constexpr const char* kRedisConfName = "redis.conf";
+constexpr const char* kPlannedConfName = "planned.conf";
+constexpr const char* kAofOffName = "aof.off";
+constexpr const char* kRedisLockName = "/redis.pid";
+constexpr std::size_t kRedisConfBytesMax = 64 * kMiB;
+constexpr std::size_t kRedisLogPipeBytes = 1 * kMiB;
+constexpr std::size_t kLastLinesMax = 10;
+constexpr std::uint32_t kAwaitTurnMs = 10;
+constexpr Duration kRedisListensWithin = seconds(30);
+constexpr Duration kFormerRedisEndsWithin = seconds(60);
+// A Redis that has run this long did not die of its start.
+constexpr Duration kRedisSteadyAfter = seconds(10);
+// Redis drops a SIGTERM if it cannot save at that moment.
+constexpr Duration kAskToEndEvery = seconds(2);
+
+bool asks_to_end(int number) { return number == SIGTERM || number == SIGINT; }
+
+Result<std::string> read_matching_files(const std::string& pattern) {
+  glob_t found{};
+  const bool wild = pattern.find_first_of("*?[") != pattern.npos;
+  ::glob(pattern.c_str(), wild ? 0 : GLOB_NOCHECK | GLOB_NOESCAPE, nullptr, &found);
+  const std::vector<std::string> paths(found.gl_pathv, found.gl_pathv + found.gl_pathc);
+  ::globfree(&found);
+  std::string all;
+  for (const std::string& path : paths) {
+    const Result<std::string> text = read_settings_file(path);
+    if (!text.ok()) return text.error();
+    if (text->size() > kSettingsBytesMax) return system_fault(printable(path) + " is too large");
+    all += *text + "\n";
+  }
+  return all;
+}
+
+// Returns the descriptor that holds the lock, or -errno.
+int lock_redis_files(const std::string& directory) {
+  const int fd = ::open((directory + kRedisLockName).c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+  if (fd >= 0 && ::flock(fd, LOCK_EX | LOCK_NB) == 0) return fd;
+  const int error = errno;
+  if (fd >= 0) ::close(fd);
+  return -error;
+}
+
+// The process that redis.pid names, if it holds the lock; else 0. Its number may have been reused.
+int redis_lock_holder(const std::string& directory) {
+  namespace fs = std::filesystem;
+  const std::string lock = directory + kRedisLockName;
+  int pid = 0;
+  std::ifstream(lock) >> pid;
+  const fs::path process = "/proc/" + std::to_string(pid);
+  std::error_code error, ignored;
+  for (fs::directory_iterator fd(process / "fd", error), end; fd != end; fd.increment(error)) {
+    if (!fs::equivalent(fd->path(), lock, ignored)) continue;
+    std::ifstream info(process / "fdinfo" / fd->path().filename());
+    for (std::string word; info >> word;) {
+      if (word == "FLOCK") return pid;
+    }
+  }
+  return 0;
+}
+
+// Redis quotes a directive that it refuses, as ">>> 'name values'". A value may be a password.
+bool ends_before_values(std::string_view line) {
+  return line.ends_with(' ') && line.find(">>> '") != line.npos;
+}
+
+}  // namespace
+
+Result<RedisCommand> load_redis_command(const std::vector<std::string>& words) {
+  return read_redis_command(words, read_matching_files);
+}
+
+Result<std::unique_ptr<SupervisedRedis>> SupervisedRedis::open(const Settings& settings,
+                                                               bool stands_in) {
+  std::unique_ptr<SupervisedRedis> redis(new SupervisedRedis);
+  RedisPlan& plan = redis->plan_;
+  std::error_code ignored;
+  plan.directory = std::filesystem::absolute(redis_directory(settings), ignored);
+  if (stands_in) plan.working_directory = std::filesystem::current_path(ignored);
+  plan.redis = *settings.redis;
+  if (std::string& path = plan.redis.address.path; !path.empty()) {
+    path = std::filesystem::absolute(path, ignored);
+    if (path.size() > kUnixPathBytesMax) {
+      return system_fault(printable(path) + " is too long for a UNIX socket: set redis.address " +
+                          "to a shorter path, or to a port on 127.0.0.1");
+    }
+  }
+  plan.member = settings.cluster.has_value();
+  // A member's Redis loads its data after the failover, which needs the machine more urgently.
+  redis->backoff_ = Backoff(milliseconds(plan.member ? 500 : 100), seconds(10));
+  plan.supervisor_password = password_hash(random_bytes(32));
+  if (Outcome read = redis->read_command(); !read.ok()) return read.error();
+  const char* const data_dir = settings.node.data_dir.c_str();
+  if (std::filesystem::create_directories(data_dir, ignored)) ::chmod(data_dir, 0700);
+  Result<std::unique_ptr<StateFile>> files = StateFile::open(plan.directory);
+  if (!files.ok()) return files.error();
+  ::chmod(plan.directory.c_str(), 0700);  // CONFIG REWRITE leaves passwords readable by all
+  redis->files_ = std::move(*files);
+  redis->aof_off_ = std::filesystem::exists(plan.directory + "/" + kAofOffName, ignored);
+  int ends[2];
+  if (::pipe2(ends, O_CLOEXEC) != 0) return system_fault(std::strerror(errno));
+  redis->log_.emplace(ends[0]);
+  redis->log_writer_.emplace(ends[1]);
+  ::fcntl(ends[0], F_SETFL, O_NONBLOCK);
+  ::fcntl(ends[0], F_SETPIPE_SZ, static_cast<int>(kRedisLogPipeBytes));
+  return redis;
+}
+
+// Replicas log in at the primary with their azimuth's login, so a member's cannot be a private one.
+RedisSettings SupervisedRedis::adopt(RedisSettings redis) {
+  plan_.redis.username = redis.username;
+  plan_.redis.password = redis.password;
+  if (!plan_.member) {
+    redis.username = kSupervisorUser;
+    redis.password = plan_.supervisor_password;
+  } else if (redis.username.empty() && redis.password.empty()) {
+    redis.password = value_in(command_.conf, "requirepass");
+  }
+  return redis;
+}
+
+// --- starting
+
+Outcome SupervisedRedis::read_command() {
+  Result<RedisCommand> command = load_redis_command(plan_.redis.command);
+  if (!command.ok()) return system_fault("redis.command: " + command.error().message);
+  command_ = std::move(*command);
+  return Done{};
+}
+
+// The plan is saved last: after a crash between the two files, an edit is merely applied again.
+Result<RedisConf> SupervisedRedis::write_conf() {
+  const auto load = [this](const char* name) -> Result<RedisConf> {
+    const Result<std::string> text = files_->load_bytes(name, kRedisConfBytesMax);
+    return text.ok() ? parse_conf(*text, plan_.directory + "/" + name) : text.error();
+  };
+  const Result<RedisConf> before = load(kPlannedConfName), left = load(kRedisConfName);
+  if (!before.ok()) return before.error();
+  if (!left.ok()) return left.error();
+  plan_.memory_bytes = memory_limit_bytes();
+  const RedisConf planned = planned_conf(command_.conf, plan_);
+  RedisConf conf = with_kept_changes(planned, *before, *left);
+  AofUse last = before->empty() ? AofUse::kUnknown : AofUse::kOn;
+  if (aof_off_ || (!left->empty() && !has_aof(*left))) last = AofUse::kOff;
+  const Result<bool> snapshot = must_load_snapshot(conf, last);
+  if (!snapshot.ok()) return snapshot.error();
+  awaits_aof_ = *snapshot;
+  // Unchanged files are not written, so they need no room on the disk. Outside a cluster they
+  // change with each start of azimuth, which makes a new password for its login.
+  Outcome written = conf == *left ? Done{} : files_->replace(kRedisConfName, conf_text(conf));
+  if (written.ok() && planned != *before) {
+    written = files_->replace(kPlannedConfName, conf_text(planned));
+  }
+  if (!written.ok()) return written.error();
+  note_aof(has_aof(conf) && !awaits_aof_ ? AofUse::kOn : AofUse::kOff);
+  return conf;
+}
+
+void SupervisedRedis::note_aof(AofUse use) {
+  const bool off = use == AofUse::kOff;
+  if (use == AofUse::kUnknown || std::exchange(aof_off_, off) == off) return;
+  if (!off) {
+    ::unlink((plan_.directory + "/" + kAofOffName).c_str());
+  } else if (const Outcome written = files_->replace(kAofOffName, ""); !written.ok()) {
+    log_error("redis_not_configured", {{"reason", written.error().message}});
+  }
+}
+
+Outcome SupervisedRedis::spawn() {
+  started_at_ = clock_now();
+  const int locked = lock_redis_files(plan_.directory);
+  if (locked < 0) {
+    return system_fault("cannot lock " + printable(plan_.directory + kRedisLockName) + ": " +
+                        std::strerror(-locked));
+  }
+  const OwnedFd lock(locked);
+  if (ask_briefly(plan_.redis.address, "", "")) {
+    return system_fault("another server listens at " + to_string(plan_.redis.address) +
+                        ". To use that one, remove redis.command; to run one beside it, remove "
+                        "redis.address");
+  }
+  const Result<RedisConf> conf = write_conf();
+  if (!conf.ok()) return conf.error();
+  std::vector<std::string> words = command_.program;
+  words.push_back(plan_.directory + "/" + kRedisConfName);
+  if (awaits_aof_) words.insert(words.end(), {"--appendonly", "no"});
+  last_lines_.clear();
+  Outcome started = child_.start(words, {SIGTERM, log_writer_->fd, log_writer_->fd, lock.fd});
+  if (started.ok()) {
+    if (::ftruncate(lock.fd, 0) == 0) ::dprintf(lock.fd, "%d\n", child_.pid());
+    log_info("redis_started", {{"pid", child_.pid()},
+                               {"dir", plan_.directory},
+                               {"maxmemory", value_in(*conf, "maxmemory", "0")}});
+    return started;
+  }
+  if (started.error().code != ErrorCode::kUnavailable) return started;
+  return system_fault(started.error().message +
+                      (words[0].find(' ') != std::string::npos
+                           ? "; write each word of redis.command in quotes of its own"
+                           : "; correct redis.command, or install it, on Debian: apt-get install "
+                             "redis-server"));
+}
+
+// The Redis of an azimuth that was killed may still be saving.
+Result<bool> SupervisedRedis::await_former(const HeldSignals& signals) {
+  const Instant since = clock_now();
+  for (Instant ask_at = since; files_in_use();) {
+    if (clock_now() - since > kFormerRedisEndsWithin) {
+      return system_fault("the redis-server of an earlier azimuth still uses " +
+                          printable(plan_.directory) + ", where redis.pid names it. It may be " +
+                          "unable to save. Start azimuth again when it has ended");
+    }
+    if (clock_now() >= ask_at) {
+      log_warning("redis_still_running",
+                  {{"dir", plan_.directory}, {"advice", "it is given time to save and end"}});
+      ask_to_end();
+      ask_at = clock_now() + kAskToEndEvery;
+    }
+    if (asks_to_end(signals.take(kAwaitTurnMs))) return false;
+  }
+  return true;
+}
+
+Result<bool> SupervisedRedis::start() {
+  const HeldSignals signals;
+  for (const std::string& name : ignored_directives(command_.conf, plan_)) {
+    log_warning("redis_directive_ignored", {{"name", name}, {"reason", "azimuth sets it"}});
+  }
+  if (Result<bool> free = await_former(signals); !free.ok() || !*free) return free;
+  if (Outcome spawned = spawn(); !spawned.ok()) return spawned.error();
+  while (!asks_to_end(signals.take(kAwaitTurnMs))) {
+    const std::optional<std::string> reply = ask_briefly(plan_.redis.address, "PING\r\n", "\n");
+    const std::optional<Child::End> end = child_.take_end();
+    pass_log_on();
+    const std::string name = printable(command_.program.back());
+    if (end) return system_fault(name + " " + end->text() + " at its start" + last_lines());
+    const bool late = clock_now() - started_at_ > kRedisListensWithin;
+    if (reply && (late || !reply->empty())) return true;
+    if (late) {
+      return system_fault(name + " does not listen at " + to_string(plan_.redis.address) +
+                          ". A script must pass its arguments on to the server" + last_lines());
+    }
+  }
+  return false;
+}
+
+// --- running
+
+void SupervisedRedis::turn() {
+  const std::optional<Child::End> end = child_.take_end();
+  pass_log_on();
+  if (end) on_end(*end);
+  if (child_.running() || clock_now() < start_at_) return;
+  if (files_in_use()) {
+    ask_to_end();
+    start_at_ = clock_now() + backoff_.next(~std::uint64_t{0});
+    return log_warning("redis_still_running", {{"dir", plan_.directory}});
+  }
+  if (const Outcome read = read_command(); !read.ok()) {
+    log_error("redis_conf_refused",
+              {{"reason", read.error().message}, {"advice", "the last good one stays in use"}});
+  }
+  if (const Outcome spawned = spawn(); !spawned.ok()) {
+    start_at_ = clock_now() + backoff_.next(~std::uint64_t{0});
+    log_error("redis_not_started", {{"reason", spawned.error().message}});
+  }
+}
+
+void SupervisedRedis::on_end(const Child::End& end) {
+  // A child that it had forked to save would hold the files, perhaps for minutes.
+  if (end.signal != 0 && end.signal != SIGTERM && files_in_use()) child_.signal(SIGKILL);
+  if (clock_now() - started_at_ >= kRedisSteadyAfter) backoff_.reset();
+  const Duration delay = backoff_.next(static_cast<std::uint64_t>(clock_now().ms));
+  start_at_ = clock_now() + delay;
+  log_error("redis_ended", {{"pid", child_.pid()}, {"how", end.text()}, {"again_ms", delay.ms}});
+}
+
+// Redis marks a warning with " # " behind its time stamp.
+void SupervisedRedis::pass_log_on() {
+  char block[4096];
+  for (std::size_t total = 0; total < kRedisLogPipeBytes; total += sizeof block) {
+    const ssize_t n = ::read(log_->fd, block, sizeof block);
+    if (n <= 0) return;
+    for (const char c : std::string_view(block, static_cast<std::size_t>(n))) {
+      if (ends_before_values(partial_line_)) {
+        if (c != '\n') continue;
+        partial_line_ += "...'";
+      }
+      if (c != '\n') partial_line_ += c;
+      if (partial_line_.empty() || (c != '\n' && partial_line_.size() < kLogValueBytesMax))
+        continue;
+      const bool warns = partial_line_.find(" # ") < 48;
+      log_event(warns ? LogLevel::kWarn : LogLevel::kInfo, kRedisLogEvent,
+                {{"text", partial_line_}});
+      last_lines_.push_back(std::exchange(partial_line_, {}));
+      if (last_lines_.size() > kLastLinesMax) last_lines_.pop_front();
+    }
+  }
+}
+
+std::string SupervisedRedis::last_lines() const {
+  const std::string file = value_in(command_.conf, "logfile");
+  std::string text = file.empty() ? "" : ". Its log is " + printable(file);
+  if (!last_lines_.empty()) text += ". Its last lines:";
+  for (const std::string& line : last_lines_) text += "\n  " + printable(line);
+  return text;
+}
+
+// --- ending
+
+bool SupervisedRedis::files_in_use() const {
+  const int lock = lock_redis_files(plan_.directory);
+  if (lock >= 0) ::close(lock);
+  return lock == -EWOULDBLOCK;
+}
+
+// The socket or redis.pid leads to a Redis outside the child's group, such as that of an earlier
+// azimuth.
+void SupervisedRedis::ask_to_end() const {
+  int stray = 0;
+  if (!child_.running()) {
+    stray = process_behind(plan_.redis.address);
+    if (stray == 0) stray = redis_lock_holder(plan_.directory);
+  }
+  for (const int number : {SIGTERM, SIGCONT}) {
+    child_.signal(number);
+    if (stray > 0) ::kill(stray, number);
+  }
+}
+
+bool SupervisedRedis::stop() {
+  if (child_.pid() == 0) return true;
+  const HeldSignals signals;
+  const Instant since = clock_now();
+  bool killed = false;
+  for (Instant ask_at = since; child_.running() || (!killed && files_in_use());) {
+    if (clock_now() >= ask_at) {
+      log_event(ask_at == since ? LogLevel::kInfo : LogLevel::kWarn, "redis_stopping",
+                {{"pid", child_.pid()},
+                 {"waited_ms", (clock_now() - since).ms},
+                 {"advice", "it saves its data; a further signal kills it"}});
+      ask_to_end();
+      ask_at = clock_now() + kAskToEndEvery;
+    }
+    if (asks_to_end(signals.take(kAwaitTurnMs))) {
+      child_.signal(SIGKILL);
+      killed = true;
+    }
+    const std::optional<Child::End> end = child_.take_end();
+    pass_log_on();
+    if (end) log_info("redis_stopped", {{"how", end->text()}});
+  }
+  pass_log_on();
+  return !killed;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,83 @@
+// The redis-server that this node runs (redis.command): its files, its process and its log.
+//
+// Invariants: Redis inherits a lock on redis.pid, and no Redis is started while the lock is
+// held, not even after azimuth was killed. Redis gets SIGTERM when azimuth dies, and SIGKILL only
+// if the operator insists. Owned by the main thread.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "conf/settings.h"
+#include "health/base/backoff.h"
+#include "health/config/redis_conf.h"
+#include "proxy/control/redis/redis_data.h"
+#include "proxy/control/system/child.h"
+#include "proxy/group/state_file.h"
+#include "proxy/net/owned_fd.h"
+
+namespace azimuth {
+
+// read_redis_command() with this machine's files.
+Result<RedisCommand> load_redis_command(const std::vector<std::string>& words);
+
+class SupervisedRedis {
+ public:
+  // Takes the directory and reads the user's files. Requires runs_redis(settings).
+  // `stands_in`: as in RunOptions.
+  static Result<std::unique_ptr<SupervisedRedis>> open(const Settings& settings, bool stands_in);
+
+  // Takes the login of the settings for later starts. Returns them with azimuth's own login.
+  RedisSettings adopt(RedisSettings redis);
+  // As adopt() was given them.
+  const RedisSettings& configured() const { return plan_.redis; }
+
+  // Starts Redis and waits until it answers, though it may still be loading. False: SIGTERM or
+  // SIGINT came first. Call stop() whatever the result. Only while there is no other thread, as
+  // stop().
+  Result<bool> start();
+  // Passes the log on, and starts Redis again if it has died. Call many times a second.
+  void turn();
+  // Asks Redis to save and end, and waits for as long as that takes. Returns false if a further
+  // signal has cut that short.
+  bool stop();
+
+  // 0 while it does not run.
+  int pid() const { return child_.running() ? child_.pid() : 0; }
+  // Redis was started without its AOF, so that it loads a snapshot, and needs it switched on.
+  bool awaits_aof() const { return awaits_aof_; }
+  void on_aof_started() { awaits_aof_ = false; }
+  // Remembers for the next start, by the file aof.off, whether the AOF misses writes.
+  void note_aof(AofUse use);
+
+ private:
+  SupervisedRedis() = default;
+
+  Outcome read_command();
+  Result<RedisConf> write_conf();
+  Outcome spawn();
+  Result<bool> await_former(const HeldSignals& signals);
+  bool files_in_use() const;
+  void ask_to_end() const;
+  void pass_log_on();
+  std::string last_lines() const;
+  void on_end(const Child::End& end);
+
+  RedisPlan plan_;
+  RedisCommand command_;
+  std::unique_ptr<StateFile> files_;
+  Child child_;
+  bool awaits_aof_ = false;
+  bool aof_off_ = false;
+  Backoff backoff_;
+  Instant started_at_, start_at_;
+
+  std::optional<OwnedFd> log_, log_writer_;  // the two ends of a pipe
+  std::string partial_line_;
+  std::deque<std::string> last_lines_;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,146 @@
+#include "proxy/control/redis/supervision.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "proxy/base/clock.h"
+#include "proxy/base/log.h"
+#include "proxy/control/system/brief_question.h"
+#include "proxy/redis/handshake.h"
+#include "session/own_command.h"
+#include "session/own_login.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::uint64_t kSupervisionTurnMs = 50;
+constexpr std::uint32_t kLastLookWaitMs = 1000;
+constexpr Duration kLookAtAofEvery = milliseconds(250);
+constexpr Duration kStartAofEvery = seconds(5);
+
+std::string persistence_request() {
+  return own_request(std::vector<std::string_view>{"INFO", "persistence"});
+}
+
+}  // namespace
+
+Supervision::Supervision(uv_loop_t* loop, SupervisedRedis& redis, const RedisSettings& login)
+    : loop_(loop),
+      redis_(redis),
+      access_{login.username, login.password, [](const Endpoint&) { return TlsTarget{}; },
+              seconds(10)},
+      pid_(redis.pid()) {
+  timer_.open(loop, [this] { turn(); });
+  timer_.start(0, kSupervisionTurnMs);
+}
+
+void Supervision::look_at_aof_now() {
+  const std::string request =
+      login_request(access_.username, access_.password) + persistence_request();
+  const std::optional<std::string> info =
+      ask_briefly(redis_.configured().address, request, "aof_last_write_status", kLastLookWaitMs);
+  if (info) redis_.note_aof(aof_use(*info));
+}
+
+void Supervision::close() {
+  if (pid_ != 0) look_at_aof_now();
+  server_.reset();
+  waiting_.clear();
+  timer_.close();
+}
+
+void Supervision::set_login(const RedisSettings& login) {
+  access_.username = login.username;
+  access_.password = login.password;
+}
+
+void Supervision::request(const config::Request& request, Duration within, std::uint64_t epoch,
+                          TakeVerdict take) {
+  using Kind = config::Verdict::Kind;
+  const std::string own(kSupervisorUser);
+  const std::vector<config::Name>& names = request.change.names;
+  if (request.step == config::Request::Step::kPrepare) {
+    if (std::ranges::count(names, config::Name{config::Kind::kUser, own}) != 0) {
+      return take({Kind::kRefused, own + " is the user that azimuth logs in as"});
+    }
+    return take({.kind = Kind::kDone, .epoch = epoch, .own_user = own});
+  }
+  waiting_.push_back({std::move(take), clock_now() + within});
+  ask();
+}
+
+void Supervision::require_password(const std::string& password) {
+  password_ = password;
+  waiting_.push_back({[](const config::Verdict&) {}, kNever});
+}
+
+void Supervision::turn() {
+  redis_.turn();
+  if (std::exchange(pid_, redis_.pid()) != redis_.pid()) {
+    server_.reset();
+    password_.reset();
+    loaded_ = false;
+    start_aof_at_ = {};
+    settle([](const Waiting&) { return true; }, "Redis has ended");
+  }
+  settle([](const Waiting& each) { return clock_now() >= each.until; }, "Redis does not answer");
+  ask();
+}
+
+void Supervision::ask() {
+  if (pid_ == 0 || (waiting_.empty() && !redis_.awaits_aof() && clock_now() < look_at_)) return;
+  look_at_ = clock_now() + kLookAtAofEvery;
+  if (!server_) {
+    PolledServer::Hooks hooks;
+    hooks.questions = [this](bool) { return questions(); };
+    hooks.on_round = [this](const PolledServer&, const PolledServer::Round& round) {
+      on_round(round);
+    };
+    hooks.on_trouble = [](const PolledServer&, Contact, const std::string&) {};
+    server_ = std::make_unique<PolledServer>(loop_, redis_.configured().address, access_, hooks);
+  }
+  server_->poll();
+}
+
+// A Redis that is still loading refuses PING, and would write an AOF of half of its data.
+std::vector<std::string> Supervision::questions() {
+  using Words = std::vector<std::string_view>;
+  std::vector<std::string> requests = {own_request(Words{"PING"}), persistence_request()};
+  aof_asked_ = loaded_ && redis_.awaits_aof() && clock_now() >= start_aof_at_;
+  if (aof_asked_) requests.push_back(own_request(Words{"CONFIG", "SET", "appendonly", "yes"}));
+  if (password_) requests.push_back(own_request(Words{"CONFIG", "SET", "requirepass", *password_}));
+  // Before the AOF is on, a rewrite would switch it off for good.
+  if (waiting_.empty() || redis_.awaits_aof()) return requests;
+  requests.push_back(own_request(Words{"CONFIG", "REWRITE"}));
+  for (Waiting& each : waiting_) each.asked = true;
+  return requests;
+}
+
+void Supervision::on_round(const PolledServer::Round& round) {
+  loaded_ = true;
+  const auto failed =
+      std::ranges::find_if(round.replies, [](auto& each) { return each.starts_with('-'); });
+  const std::string fault(failed == round.replies.end() ? "" : error_text(*failed));
+  if (!fault.empty()) log_error("redis_not_configured", {{"reason", fault}});
+  redis_.note_aof(aof_use(round.replies[1]));
+  if (aof_asked_) {
+    start_aof_at_ = clock_now() + kStartAofEvery;
+    if (round.replies[2].starts_with('+')) redis_.on_aof_started();
+  }
+  settle([](const Waiting& each) { return each.asked; }, fault);
+  if (waiting_.empty()) password_.reset();
+}
+
+void Supervision::settle(const std::function<bool(const Waiting&)>& chosen,
+                         const std::string& fault) {
+  using Kind = config::Verdict::Kind;
+  for (Waiting& each : std::exchange(waiting_, {})) {
+    if (chosen(each)) {
+      each.take({fault.empty() ? Kind::kDone : Kind::kUncertain, fault});
+    } else {
+      waiting_.push_back(std::move(each));
+    }
+  }
+}
+
+}  // namespace azimuth

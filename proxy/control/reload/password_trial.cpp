@@ -1,0 +1,39 @@
+#include "proxy/control/reload/password_trial.h"
+
+#include <utility>
+#include <vector>
+
+#include "session/own_command.h"
+
+namespace azimuth {
+
+PasswordTrial::PasswordTrial(uv_loop_t* loop, const TlsContexts& tls, std::string password)
+    : loop_(loop),
+      access_{
+          {}, std::move(password), [&tls](const Endpoint& each) { return tls.target(each); }, {}} {}
+
+PasswordTrial::Verdict PasswordTrial::poll(const RedisSettings& redis) {
+  if (verdict_ == Verdict::kTake) return verdict_;
+  access_.username = redis.username;
+  access_.timeout = seconds(2) + milliseconds(redis.connect_timeout_ms);  // it is polled slowly
+  if (!server_ || server_->endpoint() != redis.address) {
+    PolledServer::Hooks hooks;
+    hooks.questions = [](bool) {
+      return std::vector{own_request(std::vector<std::string_view>{"PING"})};
+    };
+    hooks.on_round = [this](const PolledServer&, const PolledServer::Round&) {
+      verdict_ = Verdict::kTake;
+    };
+    hooks.on_trouble = [this](const PolledServer&, Contact contact, const std::string& why) {
+      // A Redis that has refused it and restarts has not changed its mind.
+      const bool undecided = contact != Contact::kRefuses && verdict_ == Verdict::kRefused;
+      if (contact == Contact::kSilent || undecided) return;
+      verdict_ = why.starts_with("WRONGPASS") ? Verdict::kRefused : Verdict::kTake;
+    };
+    server_ = std::make_unique<PolledServer>(loop_, redis.address, access_, std::move(hooks));
+  }
+  server_->poll();
+  return verdict_;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,48 @@
+#include "proxy/control/system/free_memory.h"
+
+#include <malloc.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include <cstdio>
+#include <utility>
+
+#include "conf/limits.h"
+
+namespace azimuth {
+namespace {
+
+uint64_t cpu_us() {
+  rusage use{};
+  ::getrusage(RUSAGE_SELF, &use);
+  const auto us = [](const timeval& time) {
+    return static_cast<uint64_t>(time.tv_sec) * 1'000'000 + static_cast<uint64_t>(time.tv_usec);
+  };
+  return us(use.ru_utime) + us(use.ru_stime);
+}
+
+size_t resident_bytes() {
+  std::FILE* const file = std::fopen("/proc/self/statm", "re");
+  if (file == nullptr) return 0;
+  unsigned long size = 0, resident = 0;
+  const bool read = std::fscanf(file, "%lu %lu", &size, &resident) == 2;
+  std::fclose(file);
+  return read ? resident * static_cast<size_t>(::sysconf(_SC_PAGESIZE)) : 0;
+}
+
+}  // namespace
+
+bool worth_trimming(const MemoryUse& use) {
+  return use.resident > use.in_use + use.in_use / 4 + kFreeMemoryKeptBytes;
+}
+
+void FreeMemory::on_tick(uint64_t now_ms) {
+  if (now_ms - looked_ms_ < kFreeMemoryEveryMs) return;
+  const uint64_t elapsed_us = (now_ms - std::exchange(looked_ms_, now_ms)) * 1000;
+  const uint64_t now_us = cpu_us();
+  if (now_us - std::exchange(cpu_us_, now_us) > elapsed_us / 50) return;
+  const struct mallinfo2 heap = ::mallinfo2();
+  if (worth_trimming({resident_bytes(), heap.uordblks + heap.hblkhd})) ::malloc_trim(0);
+}
+
+}  // namespace azimuth

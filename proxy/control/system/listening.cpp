@@ -1,0 +1,113 @@
+#include "proxy/control/system/listening.h"
+
+#include <fcntl.h>
+#include <netinet/in.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstring>
+#include <optional>
+#include <utility>
+
+namespace azimuth {
+namespace {
+
+std::string_view advice_for(int error) {
+  switch (error) {
+    case EADDRINUSE:
+      return "; stop what listens there, or choose another address";
+    case EADDRNOTAVAIL:
+      return "; this machine has no such address (0.0.0.0 and [::] are every address)";
+    case EACCES:
+      return "; choose a port from 1024 on, or a directory that this user may write to";
+    case ENOENT:
+    case ENOTDIR:
+      return "; make the directory first";
+    case EAFNOSUPPORT:
+      return "; IPv6 is switched off on this machine";
+    default:
+      return "; choose another address";
+  }
+}
+
+SocketAddress bound_address(int fd, const SocketAddress& asked) {
+  SocketAddress bound;
+  bound.size = sizeof(bound.storage);
+  const int rc = ::getsockname(fd, reinterpret_cast<sockaddr*>(&bound.storage), &bound.size);
+  return rc == 0 ? bound : asked;
+}
+
+// Whether another process listens there: the kernel says so only to a socket without SO_REUSEPORT.
+bool shared_with_another(const SocketAddress& address) {
+  if (address.family() == AF_UNIX) return false;  // bind() itself refuses
+  const int fd = ::socket(address.family(), SOCK_STREAM | SOCK_CLOEXEC, 0);
+  if (fd < 0) return false;
+  const int on = 1;
+  ::setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on,
+               sizeof(on));  // closed connections are no listener
+  if (address.family() == AF_INET6) {
+    ::setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof(on));
+  }
+  const bool taken = ::bind(fd, address.get(), address.size) != 0 && errno == EADDRINUSE;
+  ::close(fd);
+  return taken;
+}
+
+// The socket of one more worker, or -errno. The workers share the queue of a UNIX socket.
+int one_more(const Listening& opened, const SocketAddress& address, unsigned unix_mode) {
+  if (address.family() != AF_UNIX || opened.sockets.empty()) return listen_on(address, unix_mode);
+  const int fd = ::fcntl(opened.sockets.front(), F_DUPFD_CLOEXEC, 0);
+  return fd < 0 ? -errno : fd;
+}
+
+}  // namespace
+
+Result<Listening> listen_for_workers(const ListenSettings& settings, unsigned workers) {
+  const std::string name = to_string(settings.address);
+  const auto fault = [&name](std::string_view why, std::string_view advice) {
+    return make_error(ErrorCode::kSystem, Fault::kSelf,
+                      "cannot listen on " + name + ": " + std::string(why) + std::string(advice));
+  };
+  std::string error;
+  std::optional<SocketAddress> address = resolve_address(settings.address, error);
+  if (!address) return fault(error, "; write a numeric address, or a name that resolves");
+  if (settings.logs_in() && is_loopback(settings.address) && is_remote(*address)) {
+    return fault("it logs in for its clients, and the name leads beyond loopback",
+                 "; write 127.0.0.1");
+  }
+  if (shared_with_another(*address)) {
+    return fault(std::strerror(EADDRINUSE), advice_for(EADDRINUSE));
+  }
+  Listening opened;
+  while (opened.sockets.size() < workers) {
+    const int fd = one_more(opened, *address, settings.unix_mode);
+    if (fd < 0) {
+      close_all({opened});
+      return fault(std::strerror(-fd), advice_for(-fd));
+    }
+    opened.sockets.push_back(fd);
+    if (address->family() == AF_UNIX) {
+      opened.socket_file = settings.address.path;
+    } else {
+      *address = bound_address(fd, *address);
+    }
+  }
+  opened.text = address_text(*address, false);
+  return opened;
+}
+
+void remove_socket_files(const std::vector<Listening>& listening) {
+  for (const Listening& each : listening) {
+    if (!each.socket_file.empty()) ::unlink(each.socket_file.c_str());
+  }
+}
+
+void close_all(const std::vector<Listening>& listening) {
+  for (const Listening& each : listening) {
+    for (const int fd : each.sockets) ::close(fd);
+  }
+  remove_socket_files(listening);
+}
+
+}  // namespace azimuth

@@ -1,0 +1,254 @@
+#include "proxy/tools/backup_client.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <csignal>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <functional>
+#include <optional>
+#include <sstream>
+#include <system_error>
+
+#include "conf/letters.h"
+#include "conf/plain_text.h"
+#include "conf/quoted.h"
+#include "health/base/numbers.h"
+#include "proxy/backup/conversation.h"
+#include "proxy/backup/draft_file.h"
+#include "proxy/backup/progress_bar.h"
+#include "proxy/backup/rdb_check.h"
+#include "proxy/net/owned_fd.h"
+#include "proxy/net/socket.h"
+#include "proxy/tools/status_client.h"
+
+namespace azimuth {
+namespace {
+
+using backup::Command;
+using backup::Conversation;
+using backup::Failure;
+
+// A connection that a node's admin listener has handed over to a job.
+class NodeJob {
+ public:
+  // Takes over `fd`. `lost` is the error when the connection ends.
+  NodeJob(int fd, std::string lost)
+      : socket_("the node", {}, adopter_of(fd), backup::kLongPatience + seconds(60)),
+        conversation_(socket_, std::move(lost)) {}
+
+  void ask(const char* what, const BackupOptions& options) {
+    const char* const password = std::getenv("REDISCLI_AUTH");
+    conversation_.say({what, options.user, password == nullptr ? "" : password,
+                       options.from_primary ? "from-primary" : ""});
+  }
+  // Throws what the node says if it has given up.
+  void send(const Command& message) {
+    conversation_.say(message);
+    if (conversation_.is_spoken_to() && message[0] == "data") hear();
+  }
+  Command hear() {
+    Command message = conversation_.hear();
+    if (message[0] == "failed") throw Failure(message[1]);
+    return message;
+  }
+
+ private:
+  BlockingSocket socket_;
+  Conversation conversation_;
+};
+
+[[noreturn]] void cannot(const char* verb, const std::string& file) {
+  throw Failure(std::string("cannot ") + verb + " " + file + ": " +
+                std::generic_category().message(errno));
+}
+
+// Where a backup goes: a file, which appears only when it is whole, or a pipe or a device.
+class BackupOutput {
+ public:
+  explicit BackupOutput(const std::string& file) : name_(file == "-" ? "to the pipe" : file) {
+    if (file == "-") {
+      if (::isatty(STDOUT_FILENO) == 1) throw Failure("- needs a pipe, not a terminal");
+      stream_.emplace(::dup(STDOUT_FILENO));
+    } else if (std::filesystem::exists(file) && !std::filesystem::is_regular_file(file)) {
+      stream_.emplace(::open(file.c_str(), O_WRONLY | O_CLOEXEC));
+    } else {
+      draft_.emplace(std::filesystem::weakly_canonical(std::filesystem::absolute(file)));
+    }
+    if (stream_ && stream_->fd < 0) cannot("write", name_);
+  }
+
+  bool is_file() const { return draft_.has_value(); }
+  void append(std::string_view bytes) {
+    if (draft_) draft_->append(bytes);
+    if (stream_) backup::write_all(stream_->fd, bytes, name_);
+  }
+  void finish() {
+    if (draft_) draft_->publish();
+  }
+
+ private:
+  const std::string name_;
+  std::optional<backup::DraftFile> draft_;
+  std::optional<OwnedFd> stream_;
+};
+
+// Returns the node's last word, once all of the copy is in `output` and has been checked.
+std::string receive_backup(NodeJob& node, BackupOutput& output) {
+  backup::ProgressBar bar;
+  backup::RdbCheck check;
+  for (Command progress(3);; bar.show(progress[1], leading_number(progress[2]), check.size())) {
+    Command message = node.hear();
+    std::string flaw;
+    if (message[0] == "data") flaw = check.feed(message[1]);
+    if (message[0] == "done") flaw = check.finish();
+    if (!flaw.empty()) throw Failure("the copy fails its check: " + flaw);
+    if (message[0] == "done") return message[1];
+    if (message[0] == "data") output.append(message[1]);
+    if (message[0] == "progress") progress = std::move(message);
+  }
+}
+
+// Empty at the end of the input.
+std::string read_piece(int fd, const std::string& file, std::size_t most = backup::kPieceBytes) {
+  std::string bytes(most, '\0');
+  ssize_t count = 0;
+  while ((count = ::read(fd, bytes.data(), bytes.size())) < 0) {
+    if (errno != EINTR) cannot("read", file);
+  }
+  bytes.resize(static_cast<std::size_t>(count));
+  return bytes;
+}
+
+// Throws unless the answer is yes. If standard input is `taken`, the answer comes from the
+// terminal.
+void confirm(const std::string& command, const std::string& question, bool taken) {
+  const OwnedFd input(taken ? ::open("/dev/tty", O_RDONLY | O_CLOEXEC) : ::dup(STDIN_FILENO));
+  std::string answer;
+  if (input.fd >= 0) {
+    std::fprintf(stderr, "%s [y/N] ", question.c_str());
+    answer = read_piece(input.fd, "the answer", 64);
+    if (::isatty(input.fd) != 1 || !answer.ends_with('\n')) std::fputc('\n', stderr);
+  }
+  if (answer.empty()) {
+    throw Failure("nobody answers the question: add --yes to " + command + " without it");
+  }
+  answer = lower_case(trimmed(answer.substr(0, answer.find_first_of("\r\n"))));
+  if (answer != "y" && answer != "yes") throw Failure("cancelled; nothing was changed");
+}
+
+void confirm_restore(const std::string& file, const Command& ready) {
+  confirm("restore",
+          "Replace ALL data of the cluster " + printable(ready[1]) + " (" + printable(ready[2]) +
+              " keys) with " + (file == "-" ? "the input" : printable(file)) + "?",
+          file == "-");
+}
+
+// `piece` is the beginning of the file. Returns the node's last word.
+std::string send_restore(NodeJob& node, int fd, const std::string& file, std::string piece) {
+  backup::ProgressBar bar;
+  std::error_code is_pipe;
+  const std::uint64_t size = std::filesystem::file_size(file, is_pipe);
+  for (std::uint64_t sent = 0; !piece.empty(); piece = read_piece(fd, file)) {
+    sent += piece.size();
+    node.send({"data", piece});
+    bar.show("sending", is_pipe || size == 0 ? 0 : sent * 100 / size, sent);
+  }
+  node.send({"end"});
+  for (;;) {
+    const Command message = node.hear();
+    if (message[0] == "done") return message[1];
+    bar.show(message[1], leading_number(message[2]), 0);
+  }
+}
+
+// Turns what `work` throws into a message and an exit code.
+int run_transfer(const char* command, const std::function<int()>& work) {
+  std::signal(SIGPIPE, SIG_IGN);
+  std::signal(SIGXFSZ, SIG_IGN);
+  try {
+    return work();
+  } catch (const std::exception& failure) {
+    std::fprintf(stderr, "azimuth %s: %s\n", command, printable(failure.what()).c_str());
+    return 1;
+  }
+}
+
+}  // namespace
+
+int run_backup(const std::string& address, const BackupOptions& options) {
+  return run_transfer("backup", [&] {
+    BackupOutput output(options.file);
+    const int fd = open_transfer("backup", address);
+    if (fd < 0) return -fd;
+    NodeJob node(fd, "the connection to the node ended before the backup was whole");
+    node.ask("backup", options);
+    const std::string done = receive_backup(node, output);
+    output.finish();
+    std::fprintf(output.is_file() ? stdout : stderr, "%s: %s, checked\n",
+                 options.file == "-" ? "backup" : printable(options.file).c_str(),
+                 printable(done).c_str());
+    return 0;
+  });
+}
+
+int run_restore(const std::string& address, const BackupOptions& options) {
+  return run_transfer("restore", [&] {
+    const std::string& file = options.file;
+    const OwnedFd input(file == "-" ? ::dup(STDIN_FILENO)
+                                    : ::open(file.c_str(), O_RDONLY | O_CLOEXEC));
+    if (input.fd < 0) cannot("read", file);
+    if (::isatty(input.fd) == 1) throw Failure("- needs a pipe, not a terminal");
+    // The wrong file is named before the question. The node checks all of it.
+    const std::string first = read_piece(input.fd, file);
+    backup::RdbCheck check;
+    const std::string flaw = first.empty() ? check.finish() : check.feed(first);
+    if (!flaw.empty()) throw Failure(flaw);
+
+    const int fd = open_transfer("restore", address);
+    if (fd < 0) return -fd;
+    NodeJob node(fd,
+                 "the connection to the node ended. The cluster has either all of its old data or "
+                 "all of the file's: run the restore again");
+    node.ask("restore", options);
+    const Command ready = node.hear();
+    if (!ready[3].empty()) std::fprintf(stderr, "Warning: %s.\n", printable(ready[3]).c_str());
+    if (!options.yes) confirm_restore(file, ready);
+    const std::string done = send_restore(node, input.fd, file, first);
+    std::printf("restored: %s\n", printable(done).c_str());
+    return 0;
+  });
+}
+
+int run_leave(const std::string& address, const BackupOptions& options) {
+  return run_transfer("leave", [&] {
+    const int fd = open_transfer("leave", address);
+    if (fd < 0) return -fd;
+    NodeJob node(fd, "the connection to the node ended. Run `azimuth leave` again, at any node");
+    node.ask("leave", options);
+    const auto hear = [&node] {
+      Command message = node.hear();
+      while (message[0] == "progress") message = node.hear();
+      return message;
+    };
+    // Without a preview the cluster has ended already, and only the report is to come.
+    const Command ready = hear();
+    if (!options.yes && !ready[2].empty()) {
+      confirm("leave",
+              printable(ready[2]) + "\nThere will be no failover any more. Dissolve the cluster " +
+                  printable(ready[1]) + "?",
+              false);
+    }
+    node.send({"go"});
+    std::istringstream report(hear()[1]);
+    std::printf("the cluster %s is dissolved\n", printable(ready[1]).c_str());
+    for (std::string line; std::getline(report, line);) std::puts(printable(line).c_str());
+    std::puts("Move the clients to the primary's Redis. Then stop azimuth, the primary's last.");
+    return 0;
+  });
+}
+
+}  // namespace azimuth

@@ -1,0 +1,283 @@
+#include "proxy/tools/dev.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <csignal>
+#include <cstdio>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "proxy/base/clock.h"
+#include "proxy/net/owned_fd.h"
+#include "proxy/tools/dev_primary.h"
+#include "proxy/tools/dev_process.h"
+#include "proxy/tools/dev_zone.h"
+
+namespace azimuth {
+
+namespace {
+
+constexpr uint32_t kTurnMs = 20;
+constexpr Duration kQuietLookEvery = milliseconds(250);  // in a cluster in which nothing has died
+constexpr Duration kDevStartsWithin = seconds(30);
+constexpr Duration kDevStopsWithin = seconds(15);  // more than azimuth's own drain takes by default
+constexpr Duration kAzimuthAgainAfter = milliseconds(1500);
+constexpr int kFirstStartsMax = 3;  // a port that was free may be taken before Redis has it
+constexpr int kStartsMax = 1000;    // of one zone's azimuth: something is wrong by then
+
+class Dev {
+ public:
+  Dev(const DevOptions& options, std::string directory)
+      : options_(options), directory_(std::move(directory)) {}
+
+  int run() {
+    if (!plan()) return 2;
+    for (const auto& zone : zones_) start_azimuth(*zone);
+    const Instant deadline = clock_now() + kDevStartsWithin;
+    while (goes_on() && !has_started(deadline)) {
+    }
+    if (!exit_code_) print_welcome();
+    while (goes_on()) watch();
+    stop();
+    return exit_code_.value_or(0);
+  }
+
+ private:
+  bool is_cluster() const { return options_.zones > 1; }
+  bool keeps_data() const { return !options_.directory.empty(); }
+
+  void say(const std::string& text) { std::fprintf(stderr, "azimuth dev: %s\n", text.c_str()); }
+  // Returns false.
+  bool fail(const std::string& text) {
+    say(text);
+    exit_code_ = 1;
+    return false;
+  }
+
+  // Waits for one turn.
+  bool goes_on() {
+    if (!exit_code_ && signals_.take(kTurnMs) != 0) {
+      std::fputs("\nazimuth dev: stopping\n", stderr);
+      exit_code_ = 0;
+    }
+    return !exit_code_;
+  }
+
+  bool plan() {
+    if (const unsigned kept = zones_kept_in(directory_); kept > options_.zones) {
+      const std::string zones = std::to_string(kept);
+      return refuse(directory_ + " holds a cluster of " + zones +
+                    " zones, and fewer may lack some of its data; go on with all of them: azimuth "
+                    "dev --zones " +
+                    zones + " --dir " + directory_ +
+                    ", choose another directory, or delete what is " +
+                    "in this one of zones that are gone for good");
+    }
+    Result<DevZones> zones = plan_zones(options_.zones, options_.base_port, directory_);
+    if (!zones.ok()) return refuse(zones.error().message);
+    zones_ = std::move(*zones);
+    const Outcome written = write_settings(zones_, directory_, keeps_data());
+    return written.ok() || refuse(written.error().message);
+  }
+  bool refuse(const std::string& text) {
+    say(text);
+    return false;
+  }
+
+  bool start_azimuth(DevZone& zone) {
+    zone.again_at = kNever;
+    ++zone.starts;
+    const OwnedFd log(options_.verbose ? ::dup(STDERR_FILENO)
+                                       : ::open(zone.log_file().c_str(),
+                                                O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600));
+    if (log.fd < 0) return fail("cannot write " + zone.log_file() + ": " + std::strerror(errno));
+    const Outcome started = zone.azimuth.start(
+        {kOwnProgram, "run", "--config", zone.settings_file()}, {.errors = log.fd});
+    return started.ok() || fail(started.error().message);
+  }
+
+  bool has_started(Instant deadline) {
+    for (const auto& zone : zones_) {
+      const std::optional<Child::End> end = zone->azimuth.take_end();
+      if (!end) continue;
+      if (end->exit_code != 1 || zone->starts >= kFirstStartsMax) {
+        print_log_end(*zone);
+        return fail("azimuth of " + zone->name + " " + end->text());
+      }
+      zone->redis_port = any_free_port().value_or(zone->redis_port);
+      const Outcome written = write_settings(zones_, directory_, keeps_data());
+      if (!(written.ok() ? start_azimuth(*zone) : fail(written.error().message))) return false;
+    }
+    if (clock_now() > deadline) {
+      for (const auto& zone : zones_) print_log_end(*zone);
+      return fail("azimuth did not answer in time");
+    }
+    for (const auto& zone : zones_) {
+      zone->redis_pid = redis_process_of(*zone);
+      if (zone->redis_pid == 0 || !azimuth_answers(*zone)) return false;
+    }
+    if (is_cluster() && !is_whole(zones_)) return false;
+    return add_rest_user(*zones_.front()) && (!is_cluster() || !primary_.look(zones_).empty());
+  }
+
+  void watch() {
+    for (const auto& zone : zones_) {
+      watch_azimuth(*zone);
+      watch_redis(*zone);
+    }
+    if (!is_cluster() || (clock_now() < look_at_ && !primary_.awaits_successor())) return;
+    look_at_ = clock_now() + kQuietLookEvery;
+    const std::string news = primary_.look(zones_);
+    if (news.empty()) return;
+    say(news + " (its Redis is process " + std::to_string(primary_.zone()->redis_pid) + ")");
+  }
+
+  // As a service manager would: it is what people kill to see another zone take over.
+  void watch_azimuth(DevZone& zone) {
+    const std::string who = "azimuth of " + zone.name + " ";
+    if (clock_now() >= zone.again_at && start_azimuth(zone)) {
+      say(who + "has started again, process " + std::to_string(zone.azimuth.pid()));
+    }
+    const std::optional<Child::End> end = zone.azimuth.take_end();
+    if (!end) return;
+    zone.redis_pid = 0;  // it ends with its azimuth
+    if (end->exit_code != 0 || (end->signal != 0 && end->signal != SIGKILL)) print_log_end(zone);
+    if (!is_cluster()) {
+      fail(who + end->text() + "; nothing is left, so this ends");
+    } else if (zone.starts >= kStartsMax) {
+      fail(who + end->text() + " for the " + std::to_string(zone.starts) + "th time");
+    } else {
+      say(who + end->text() + "; it starts again in a moment");
+      primary_.on_death(zone);
+      zone.again_at = clock_now() + kAzimuthAgainAfter;
+    }
+  }
+
+  void watch_redis(DevZone& zone) {
+    const int pid = redis_process_of(zone), before = std::exchange(zone.redis_pid, pid);
+    if (pid == before) return;
+    const std::string who = "redis-server of " + zone.name;
+    if (before != 0) say(who + " has ended");
+    if (before != 0) primary_.on_death(zone);
+    if (pid != 0) say(who + " has started again, process " + std::to_string(pid));
+  }
+
+  // Each azimuth ends its Redis.
+  void stop() {
+    const auto runs = [](const auto& zone) { return zone->azimuth.running(); };
+    for (const auto& zone : zones_) {
+      if (runs(zone)) zone->azimuth.signal(SIGTERM);
+    }
+    for (Instant deadline = clock_now() + kDevStopsWithin; std::ranges::any_of(zones_, runs);) {
+      const bool insists = signals_.take(kTurnMs) != 0, late = clock_now() > deadline;
+      if (insists) say("ending everything at once");
+      if (late && keeps_data())
+        say("redis-server is still saving its data; Ctrl-C ends it at once");
+      if (late) deadline = clock_now() + kDevStopsWithin;
+      for (const auto& zone : zones_) {
+        if (runs(zone) && (insists || (late && !keeps_data()))) {
+          if (const int redis = redis_process_of(*zone); redis != 0) ::kill(redis, SIGKILL);
+          zone->azimuth.signal(SIGKILL);
+        }
+        zone->azimuth.take_end();
+      }
+    }
+  }
+
+  void print_log_end(const DevZone& zone) {
+    if (options_.verbose) return;
+    std::ifstream file(zone.log_file());
+    std::vector<std::string> lines;
+    for (std::string line; std::getline(file, line);) {
+      lines.push_back(line);
+      if (lines.size() > 10) lines.erase(lines.begin());
+    }
+    for (const std::string& line : lines)
+      std::fprintf(stderr, "  %s: %s\n", zone.name.c_str(), line.c_str());
+  }
+
+  void print_zones() {
+    for (const auto& zone : zones_) {
+      std::printf("%s\n", zone->name.c_str());
+      std::printf("  clients    127.0.0.1:%u\n", static_cast<unsigned>(zone->listen_port));
+      std::printf("  REST       http://127.0.0.1:%u\n", static_cast<unsigned>(zone->rest_port));
+      std::printf("  status     http://127.0.0.1:%u/\n", static_cast<unsigned>(zone->admin_port));
+      if (is_cluster()) std::printf("  azimuth    process %d\n", zone->azimuth.pid());
+      std::printf("  its Redis  127.0.0.1:%u (redis-server, process %d)\n",
+                  static_cast<unsigned>(zone->redis_port), zone->redis_pid);
+      if (!options_.verbose) std::printf("  log        %s\n", zone->log_file().c_str());
+    }
+  }
+
+  void print_welcome() {
+    const auto port = static_cast<unsigned>(options_.base_port);
+    const auto admin = static_cast<unsigned>(zones_[0]->admin_port);
+    std::printf("Try it, in another terminal:\n  redis-cli -p %u SET greeting hello\n", port);
+    std::printf("  azimuth status --addr 127.0.0.1:%u\n", admin);
+    std::printf("  azimuth top --addr 127.0.0.1:%u\n", admin);
+    if (is_cluster()) std::printf("  azimuth switchover --addr 127.0.0.1:%u\n", admin);
+    std::printf("Or watch it in a browser: http://127.0.0.1:%u/\n\n", admin);
+    if (is_cluster()) print_failover(port);
+    print_zones();
+    std::printf("\nFor @upstash/redis, put these into .env:\n");
+    std::printf("UPSTASH_REDIS_REST_URL=http://127.0.0.1:%u\nUPSTASH_REDIS_REST_TOKEN=%s\n",
+                static_cast<unsigned>(zones_[0]->rest_port), rest_token(*zones_[0]).c_str());
+    if (keeps_data()) {
+      std::printf("\nThe data is kept in %s. Ctrl-C stops everything.\n", directory_.c_str());
+    } else {
+      std::printf("\nThe data is in memory and goes with this process (--dir DIR keeps it). ");
+      std::printf("Ctrl-C stops everything.\n");
+    }
+    std::printf("azimuth dev ready listen=127.0.0.1:%u\n", port);
+    std::fflush(stdout);
+  }
+
+  void print_failover(unsigned port) {
+    const DevZone* const primary = primary_.zone();
+    std::printf("%s is the primary. Kill its Redis, or the whole node, and watch:\n",
+                primary->name.c_str());
+    std::printf("  while sleep 0.1; do redis-cli -p %u INCR n; done\n",
+                port + (primary->listen_port == port ? 1U : 0U));
+    std::printf("  kill -9 %d\n  kill -9 %d %d\n", primary->redis_pid, primary->redis_pid,
+                primary->azimuth.pid());
+    std::printf("What was killed starts again in a moment, and joins as a replica.\n\n");
+  }
+
+  const DevOptions& options_;
+  std::string directory_;
+  HeldSignals signals_;
+  DevZones zones_;
+  DevPrimary primary_;
+  Instant look_at_;
+  std::optional<int> exit_code_;  // set once it is to stop
+};
+
+}  // namespace
+
+int run_dev(const DevOptions& options) {
+  std::signal(SIGPIPE, SIG_IGN);  // a reader of our output that leaves must not orphan the children
+  TemporaryDirectory temporary;
+  std::string directory;
+  if (options.directory.empty()) {
+    const Outcome made = temporary.make();
+    if (!made.ok()) {
+      std::fprintf(stderr, "azimuth dev: %s\n", made.error().message.c_str());
+      return 1;
+    }
+    directory = temporary.path();
+  } else {
+    std::error_code failed;
+    directory = std::filesystem::absolute(options.directory, failed).string();
+  }
+  return Dev(options, directory).run();
+}
+
+}  // namespace azimuth

@@ -1,0 +1,240 @@
+#include "proxy/tools/dev_zone.h"
+
+#include <sys/stat.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
+#include <filesystem>
+#include <fstream>
+#include <iterator>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <random>
+#include <utility>
+
+#include "conf/quoted.h"
+#include "proxy/control/system/brief_question.h"
+#include "proxy/tools/dev.h"
+#include "proxy/tools/dev_process.h"
+#include "proxy/tools/status_client.h"
+#include "session/request_framer.h"
+
+namespace azimuth {
+namespace {
+
+constexpr unsigned kAdminPortDistance = 3000;  // 6380 -> 9380, where `azimuth status` asks
+constexpr unsigned kPeerPortDistance = 1000;   // 6380 -> 7380
+constexpr unsigned kRestPortDistance = 2000;   // 6380 -> 8380
+constexpr uint32_t kAskMsMax = 300;
+constexpr uint32_t kAddUserMsMax = 5000;
+const std::string kRestUser = "rest";
+const std::string kHost = "127.0.0.1:";
+
+std::string at(uint16_t port) { return kHost + std::to_string(port); }
+
+std::string zone_name(unsigned number) { return "zone-" + std::to_string(number); }
+
+// Where a zone's azimuth keeps its state.
+std::string state_directory(const std::string& zone_directory) {
+  return zone_directory + "/azimuth";
+}
+
+// The port that far above the clients' one, or any.
+std::optional<uint16_t> port_beside(uint16_t listen_port, unsigned distance) {
+  const unsigned wanted = listen_port + distance;
+  if (wanted <= 65535 && port_is_free(static_cast<uint16_t>(wanted))) {
+    return static_cast<uint16_t>(wanted);
+  }
+  return any_free_port();
+}
+
+// A file that only this user reads.
+Outcome write_file(const std::string& path, const std::string& text) {
+  std::FILE* const file = std::fopen(path.c_str(), "we");
+  if (file == nullptr) return system_fault("cannot write " + path + ": " + std::strerror(errno));
+  const bool written = ::fchmod(::fileno(file), 0600) == 0 &&
+                       std::fwrite(text.data(), 1, text.size(), file) == text.size();
+  if (std::fclose(file) == 0 && written) return Done{};
+  return system_fault("cannot write " + path + ": " + std::strerror(errno));
+}
+
+std::string new_key() {
+  std::random_device random;
+  std::string digits;
+  while (digits.size() < 64) {
+    char part[9];
+    std::snprintf(part, sizeof part, "%08x", random());
+    digits += part;
+  }
+  return digits + "\n";
+}
+
+// Random, because any web page can send requests to localhost. It is kept with the data.
+Result<std::string> rest_password_in(const std::string& directory) {
+  const std::string path = directory + "/rest.password";
+  std::string password;
+  if (std::ifstream(path) >> password) return password;
+  password = new_key().substr(0, 32);
+  if (const Outcome written = write_file(path, password + "\n"); !written.ok()) {
+    return written.error();
+  }
+  return password;
+}
+
+std::string settings_text(const DevZone& zone, const std::string& seeds, size_t members,
+                          const std::string& key_file, bool keeps_data) {
+  std::string text;
+  const auto line = [&text](std::string_view key, const std::string& value) {
+    text.append(key).append(" = ").append(value).append("\n");
+  };
+  const auto quoted = [](std::string_view value) { return azimuth::quoted(value); };
+  text += "# Written by azimuth dev at each start.\n[node]\n";
+  line("id", quoted(zone.name));
+  line("zone", quoted(zone.name));
+  line("region", quoted("local"));
+  line("data_dir", quoted(state_directory(zone.directory)));
+  text += "\n[redis]\n";
+  line("address", quoted(at(zone.redis_port)));
+  line("command", R"(["redis-server", "--dir", )" + quoted(zone.directory) +
+                      (keeps_data ? "]" : R"(, "--save", ""])"));
+  text += "\n[[listen]]\n";
+  line("address", quoted(at(zone.listen_port)));
+  text += "\n[[listen]]\n";
+  line("address", quoted(at(zone.rest_port)));
+  line("protocol", quoted("rest"));
+  text += "\n[admin]\n";
+  line("address", quoted(at(zone.admin_port)));
+  if (members == 1) return text;
+  text += "\n[peer]\n";
+  line("address", quoted(at(zone.peer_port)));
+  text += "\n[cluster]\n";
+  line("name", quoted("dev"));
+  line("seeds", "[" + seeds + "]");
+  line("bootstrap_expect", std::to_string(members));
+  line("key_file", quoted(key_file));
+  return text;
+}
+
+// An empty object if its azimuth does not answer.
+nlohmann::json status_of_zone(const DevZone& zone) {
+  if (!zone.azimuth.running()) return nlohmann::json::object();
+  const Endpoint admin = tcp_endpoint("127.0.0.1", zone.admin_port);
+  const auto reply = http_request(admin, "GET", "/status", kAskMsMax);
+  const auto status = nlohmann::json::parse(reply.ok() ? reply->body : "", nullptr, false);
+  return status.is_object() ? status : nlohmann::json::object();
+}
+
+}  // namespace
+
+unsigned zones_kept_in(const std::string& directory) {
+  unsigned kept = 0;
+  for (unsigned number = 1; number <= kDevZonesMax; ++number) {
+    std::error_code ignored;
+    const std::string state = state_directory(directory + "/" + zone_name(number));
+    if (std::filesystem::exists(state, ignored)) kept = number;
+  }
+  return kept;
+}
+
+Result<DevZones> plan_zones(unsigned count, uint16_t base_port, const std::string& directory) {
+  DevZones zones;
+  for (unsigned i = 0; i < count; ++i) {
+    auto zone = std::make_unique<DevZone>();
+    zone->name = zone_name(i + 1);
+    zone->directory = directory + "/" + zone->name;
+    if (base_port + i > 65535) {
+      return system_fault("there is no port " + std::to_string(base_port + i) +
+                          "; choose a lower one: azimuth dev --base-port PORT");
+    }
+    zone->listen_port = static_cast<uint16_t>(base_port + i);
+    if (!port_is_free(zone->listen_port)) {
+      return system_fault("something listens on port " + std::to_string(zone->listen_port) +
+                          " already; choose another one: azimuth dev --base-port PORT");
+    }
+    const auto admin = port_beside(zone->listen_port, kAdminPortDistance);
+    const auto peer = port_beside(zone->listen_port, kPeerPortDistance);
+    const auto http = port_beside(zone->listen_port, kRestPortDistance);
+    const auto redis = any_free_port();
+    if (!admin || !peer || !http || !redis) return system_fault("no port is free");
+    zone->redis_port = *redis;
+    zone->rest_port = *http;
+    zone->admin_port = *admin;
+    zone->peer_port = *peer;
+    std::error_code failed;
+    std::filesystem::create_directories(zone->directory, failed);
+    if (failed) return system_fault("cannot make " + zone->directory + ": " + failed.message());
+    const Result<std::string> password = rest_password_in(directory);
+    if (!password.ok()) return password.error();
+    zone->rest_password = *password;
+    zones.push_back(std::move(zone));
+  }
+  return zones;
+}
+
+Outcome write_settings(const DevZones& zones, const std::string& directory, bool keeps_data) {
+  const std::string key_file = directory + "/cluster.key";
+  if (zones.size() > 1 && !std::filesystem::exists(key_file)) {
+    if (const Outcome written = write_file(key_file, new_key()); !written.ok()) return written;
+  }
+  std::string seeds;
+  for (const auto& zone : zones) {
+    seeds += (seeds.empty() ? "\"" : ", \"") + at(zone->peer_port) + "\"";
+  }
+  for (const auto& zone : zones) {
+    const Outcome written = write_file(
+        zone->settings_file(), settings_text(*zone, seeds, zones.size(), key_file, keeps_data));
+    if (!written.ok()) return written;
+  }
+  return Done{};
+}
+
+// proc(5): "4711 (redis-server) S 4710 ...". The file may still name a process of the past.
+int redis_process_of(const DevZone& zone) {
+  int pid = 0;
+  std::ifstream(state_directory(zone.directory) + "/redis/redis.pid") >> pid;
+  std::string stat;
+  std::getline(std::ifstream("/proc/" + std::to_string(pid) + "/stat"), stat);
+  const size_t state = stat.rfind(") ");
+  const std::string parent = " " + std::to_string(zone.azimuth.pid()) + " ";
+  if (state == stat.npos || stat.compare(state + 3, parent.size(), parent) != 0) return 0;
+  return stat[state + 2] == 'Z' ? 0 : pid;
+}
+
+bool azimuth_answers(const DevZone& zone) {
+  const Endpoint admin = tcp_endpoint("127.0.0.1", zone.admin_port);
+  const auto reply = http_request(admin, "GET", "/readyz", kAskMsMax);
+  return reply.ok() && reply->status == 200;
+}
+
+// Data that asks for a password was kept from an earlier run, and the user with it.
+bool add_rest_user(const DevZone& zone) {
+  const std::string password = ">" + zone.rest_password;
+  std::vector<std::string_view> words = {"ACL",    "SETUSER", kRestUser, "on",
+                                         password, "~*",      "+@all",   "&*"};
+  const auto ask = [&] {
+    const Endpoint clients = tcp_endpoint("127.0.0.1", zone.listen_port);
+    return ask_briefly(clients, encode_request(words), "\n", kAddUserMsMax).value_or("");
+  };
+  std::string reply = ask();
+  words.pop_back();  // Redis 6.0 has no rules for channels
+  if (reply.starts_with("-ERR")) reply = ask();
+  return reply.starts_with("+OK") || reply.starts_with("-NO");
+}
+
+std::string rest_token(const DevZone& zone) { return kRestUser + ":" + zone.rest_password; }
+
+bool is_whole(const DevZones& zones) {
+  const nlohmann::json status = status_of_zone(*zones.front());
+  if (!status.contains("members")) return false;
+  size_t ready = 0;
+  for (const auto& member : status["members"]) ready += member.value("ready", false);
+  return ready == zones.size();
+}
+
+uint64_t epoch_led_by(const DevZone& zone) {
+  const nlohmann::json status = status_of_zone(zone);
+  return status.value("role", "") == "primary" ? status.value("epoch", uint64_t{0}) : 0;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,266 @@
+#include "proxy/tools/doctor.h"
+
+#include <algorithm>
+#include <cstdio>
+#include <map>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "conf/pod_name.h"
+#include "proxy/control/admin/status_fields.h"
+#include "proxy/group/membership.h"
+#include "proxy/group/reach_watch.h"
+#include "proxy/group/topology_of.h"
+#include "proxy/net/name_lookup.h"
+#include "proxy/tools/doctor_redis.h"
+#include "proxy/tools/status_client.h"
+
+namespace azimuth {
+namespace {
+
+const NodeRecord* record_in(const NodeAnswer& answer, const std::string& id) {
+  const auto found = std::ranges::find(answer.records, id, &NodeRecord::id);
+  return found == answer.records.end() ? nullptr : &*found;
+}
+
+bool knows_alive(const NodeAnswer& answer, const std::string& id) {
+  const NodeRecord* const record = record_in(answer, id);
+  return record != nullptr && record->status <= NodeStatus::kSuspect;
+}
+
+// Tries this node, its seeds, and the members and witnesses that any of them knows.
+class NetworkExam {
+ public:
+  NetworkExam(const RunOptions& options, std::set<std::string> removed)
+      : settings_(options.settings),
+        access_{settings_.cluster->name, *options.keys, settings_.peer->plaintext,
+                options.certificates},
+        sight_{settings_.node.id, settings_.cluster->name, 0, to_string(settings_.peer->advertise)},
+        removed_(std::move(removed)) {
+    try_self_and_seeds();
+    try_known_nodes();
+  }
+
+  Findings findings(const RedisExam& redis) {
+    const bool runs = sight_.boot != 0;
+    sight_.doubted = runs && std::ranges::none_of(sight_.others, [&](const NodeAnswer& each) {
+                       return knows_alive(each, sight_.id);
+                     });
+    // A firewall may pass the answers to this program, and nothing to the node's own port.
+    for (NodeAnswer& each : sight_.others) {
+      if (runs && own_.udp && !knows_alive(own_, each.id)) each.udp = false;
+    }
+    Findings all = {running_finding(sight_.id, runs)};
+    for (const Findings& more : {network_findings(sight_), differences(redis)}) {
+      all.insert(all.end(), more.begin(), more.end());
+    }
+    return all;
+  }
+
+ private:
+  // A name may stand for several nodes. One that does not resolve stays, to be reported.
+  void want(const Endpoint& endpoint, std::vector<Endpoint>& wanted) {
+    const NameLookup::Answer found = look_up(endpoint);
+    if (found.addresses.empty()) wanted.push_back(endpoint);
+    for (const SocketAddress& address : found.addresses) {
+      const std::string text = datagram_address_text(address.get());
+      const Result<Endpoint> numeric = parse_endpoint(text);
+      const bool room = tried_.size() < 2 * ReachWatch::kTargetsMax;
+      if (numeric.ok() && room && tried_.insert(text).second) wanted.push_back(*numeric);
+    }
+  }
+
+  void try_self_and_seeds() {
+    const PeerSettings& peer = *settings_.peer;
+    const Result<Endpoint> numeric = numeric_endpoint(peer.advertise, "peer.advertise");
+    const Endpoint advertise = numeric.ok() ? *numeric : peer.advertise;
+    const std::optional<SocketAddress> address = numeric_address(advertise);
+    sight_.advertise = to_string(advertise);
+    sight_.advertise_is_local = address && is_local_address(*address);
+    std::vector<Endpoint> wanted = {reached_locally(peer.address), advertise};
+    tried_ = {to_string(wanted[0]), sight_.advertise};
+    for (const Endpoint& seed : settings_.cluster->seeds) want(seed, wanted);
+    std::vector<NodeAnswer> answers = probe_nodes(wanted, access_);
+    own_ = answers[0];
+    if (own_.id == sight_.id) sight_.boot = own_.boot;
+    // The settings or the key file have changed since the node started, or the port is another's.
+    if (own_.tcp >= NodeAnswer::Tcp::kSilent && sight_.boot == 0) sight_.others.push_back(own_);
+    if (!listens_at(peer.address, advertise) || !sight_.advertise_is_local) {
+      sight_.advertised = answers[1];
+    }
+    // The seeds of a StatefulSet's pod may stand for pods beyond its replicas.
+    const bool is_founded_pod = pod_ordinal(settings_.cluster->stateful_set, sight_.id) &&
+                                !own_.records.empty() && own_.records.front().has_state;
+    for (std::size_t i = 2; i < answers.size(); ++i) {
+      if (is_founded_pod && answers[i].tcp < NodeAnswer::Tcp::kSilent) {
+        tried_.erase(answers[i].address);
+      } else {
+        take(std::move(answers[i]));
+      }
+    }
+  }
+
+  void try_known_nodes() {
+    std::vector<Endpoint> wanted;
+    std::map<std::string, std::string> ids;  // by address
+    std::vector<NodeAnswer> sources = sight_.others;
+    sources.push_back(own_);
+    for (const NodeAnswer& source : sources) {
+      for (const NodeRecord& record : source.records) {
+        const bool sidecar = !record.member && !record.wants_vote;
+        const Result<Endpoint> endpoint = parse_endpoint(record.address);
+        if ((sidecar && record.id != sight_.id) || removed_.contains(record.id)) continue;
+        ids[record.address] = record.id;
+        if (endpoint.ok()) want(*endpoint, wanted);
+      }
+    }
+    for (NodeAnswer& answer : probe_nodes(wanted, access_)) {
+      // A record with this node's id, and nobody there, is of a former life.
+      if (answer.boot != 0 || ids[answer.address] != sight_.id) take(std::move(answer));
+    }
+    for (NodeAnswer& each : sight_.others) {
+      if (each.id.empty()) each.id = ids[each.address];
+    }
+    std::erase_if(sight_.others,
+                  [&](const NodeAnswer& each) { return removed_.contains(each.id); });
+  }
+
+  void take(NodeAnswer answer) {
+    if (answer.boot == 0 || answer.boot != sight_.boot) sight_.others.push_back(std::move(answer));
+  }
+
+  Findings differences(const RedisExam& redis) const {
+    Findings all;
+    const std::uint32_t expected = settings_.cluster->bootstrap_expect;
+    const std::uint32_t release = release_number(redis.release);
+    const NodeRecord* primary = nullptr;
+    for (const NodeAnswer& each : sight_.others) {
+      if (!settings_.redis || each.records.empty() || !each.records.front().member) continue;
+      const NodeRecord& record = each.records.front();
+      if (record.leader == record.id) primary = &record;
+      const bool is_pod = pod_ordinal(settings_.cluster->stateful_set, record.id).has_value();
+      if (!record.has_state && !is_pod && record.bootstrap_expect != expected) {
+        all.push_back(members_differ("cluster.bootstrap_expect", std::to_string(expected),
+                                     record.id, std::to_string(record.bootstrap_expect)));
+      }
+      if (release != 0 && record.release != 0 && record.release != release) {
+        all.push_back(members_differ("the server", release_text(release), record.id,
+                                     release_text(record.release)));
+      }
+    }
+    if (primary == nullptr || !redis.logged_in) return all;
+    const Findings more = compare_with_primary(*settings_.redis, redis, *primary, access_);
+    all.insert(all.end(), more.begin(), more.end());
+    return all;
+  }
+
+  const Settings& settings_;
+  const PeerAccess access_;
+  NetworkSight sight_;
+  const std::set<std::string> removed_;
+  NodeAnswer own_;  // at peer.address
+  std::set<std::string> tried_;
+};
+
+// Returns the document of /status, or why there is none.
+Result<Json> status_for_doctor(const std::string& admin) {
+  const Result<Endpoint> endpoint = admin_endpoint(admin);
+  if (!endpoint.ok()) return endpoint.error();
+  const auto reply = http_request(*endpoint, "GET", "/status", kProbePatience.ms);
+  if (!reply.ok()) return reply.error();
+  Json status = Json::parse(reply->body, nullptr, false);
+  if (status.is_object() && status.contains("node")) return status;
+  return make_error(ErrorCode::kInvalid, Fault::kPeer,
+                    reply->status == 401 ? why_unauthorized() : "what listens there is no azimuth");
+}
+
+// Adds what only the running node can know, such as that others cannot reach it. Where both have
+// judged one thing, the worse finding stays.
+void add_findings_of_node(const Json& status, Findings& all) {
+  Findings told;
+  for (const Json& each : member(status, "findings")) {
+    const bool warning = text_of(each, "level") == to_string(Finding::Level::kWarning);
+    told.push_back({warning ? Finding::Level::kWarning : Finding::Level::kProblem,
+                    text_of(each, "name"), text_of(each, "subject"), text_of(each, "text"),
+                    text_of(each, "advice")});
+  }
+  for (const Json& each : member(member(member(status, "cluster"), "config"), "differences")) {
+    if (each.is_string()) told.push_back(members_differ(each.get<std::string>()));
+  }
+  for (Finding& finding : told) {
+    const auto known = std::ranges::find_if(all, [&](const Finding& each) {
+      return each.subject == finding.subject && (each.name == finding.name || each.name == "node");
+    });
+    if (known == all.end()) {
+      all.push_back(std::move(finding));
+    } else if (known->level < finding.level) {
+      *known = std::move(finding);
+    }
+  }
+  const bool explained = std::ranges::any_of(
+      all, [](const Finding& each) { return each.level == Finding::Level::kProblem; });
+  if (!is_true(status, "ready") && !explained) {
+    all.push_back(not_ready(text_of(status, "not_ready_reason")));
+  }
+}
+
+int print_findings(Findings all, bool as_json) {
+  std::ranges::stable_sort(all, {}, &Finding::level);
+  const auto problems = std::ranges::count(all, Finding::Level::kProblem, &Finding::level);
+  const auto warnings = std::ranges::count(all, Finding::Level::kWarning, &Finding::level);
+  if (as_json) {
+    std::puts(findings_json(all).dump(-1, ' ', false, Json::error_handler_t::replace).c_str());
+  } else {
+    for (const Finding& each : all) {
+      std::printf("%-8s %s\n", std::string(to_string(each.level)).c_str(),
+                  without_controls(each.text).c_str());
+      if (!each.advice.empty())
+        std::printf("         to do: %s\n", without_controls(each.advice).c_str());
+    }
+    std::printf("\n%td problem%s, %td warning%s\n", problems, problems == 1 ? "" : "s", warnings,
+                warnings == 1 ? "" : "s");
+  }
+  return problems == 0 && std::fflush(stdout) == 0 ? 0 : kExitFault;
+}
+
+}  // namespace
+
+int run_doctor(const RunOptions* options, const std::string& admin, bool as_json) {
+  if (const Result<Endpoint> endpoint = admin_endpoint(admin);
+      !endpoint.ok() && options == nullptr) {
+    std::fprintf(stderr, "azimuth doctor: --addr %s\n", endpoint.error().message.c_str());
+    return kExitMistake;
+  }
+  const Result<Json> asked = status_for_doctor(admin);
+  if (options == nullptr && !asked.ok()) {
+    std::fprintf(stderr,
+                 "azimuth doctor: no settings file, and no answer from %s: %s\n"
+                 "Name the node's settings or its Redis: azimuth doctor FILE, or azimuth doctor "
+                 "--redis ADDR:PORT\n",
+                 without_controls(admin).c_str(), asked.error().message.c_str());
+    return kExitFault;
+  }
+  const bool runs =
+      asked.ok() && (options == nullptr || text_of(*asked, "node") == options->settings.node.id);
+  const Json status = runs ? *asked : Json();
+  Findings all;
+  if (options == nullptr) {
+    all = {running_finding(text_of(status, "node"), true), settings_unknown()};
+  } else {
+    const RedisExam redis = examine_redis(*options);
+    all = redis.findings;
+    if (options->settings.cluster) {
+      std::set<std::string> removed;
+      for (const Json& each : member(member(status, "cluster"), "removed")) {
+        if (each.is_string()) removed.insert(each.get<std::string>());
+      }
+      const Findings more = NetworkExam(*options, std::move(removed)).findings(redis);
+      all.insert(all.end(), more.begin(), more.end());
+    }
+  }
+  if (runs) add_findings_of_node(status, all);
+  return print_findings(std::move(all), as_json);
+}
+
+}  // namespace azimuth

@@ -1,0 +1,228 @@
+#include "proxy/tools/doctor_redis.h"
+
+#include <unistd.h>
+
+#include <array>
+#include <cstdlib>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <sstream>
+#include <utility>
+#include <vector>
+
+#include "health/base/numbers.h"
+#include "health/merge/marker.h"
+#include "health/redis/redis_pilot_settings.h"
+#include "proxy/control/redis/redis_listener.h"
+#include "proxy/control/reload/listener_secrets.h"
+#include "proxy/group/blocking_socket.h"
+#include "proxy/merge/redis.h"
+#include "session/info_fields.h"
+#include "session/own_login.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::array kComparedSettings = {"maxmemory", "maxmemory-policy", "databases"};
+
+merge::Reply reply_to(merge::Redis& redis, const merge::Command& command) {
+  redis.send(command);
+  return redis.read();
+}
+
+merge::Reply try_login(merge::Redis& redis, const std::string& user, const std::string& password) {
+  return password.empty() ? merge::Reply{} : reply_to(redis, auth_words(user, password));
+}
+
+std::optional<std::string> setting_at(merge::Redis& redis, const char* name) {
+  const merge::Reply reply = reply_to(redis, {"CONFIG", "GET", name});
+  return reply.elements.size() == 2 ? reply.elements[1].text : std::nullopt;
+}
+
+// Returns the error that `command` would get for lack of a right or for being renamed, or "", and
+// does not run it. Returns nothing if Redis offers no way to find that out.
+std::optional<std::string> refusal_for(merge::Redis& redis, const std::string& user,
+                                       const merge::Command& command) {
+  merge::Command dry_run = {"ACL", "DRYRUN", user};
+  dry_run.insert(dry_run.end(), command.begin(), command.end());
+  const merge::Reply said = reply_to(redis, dry_run);
+  const std::string text = said.text.value_or("");
+  if (!said.error) return text == "OK" ? "" : "NOPERM " + text;
+  if (text.starts_with("ERR Command '")) return "ERR unknown command";
+  // Before Redis 7, or without +acl: a command that is queued has passed the same checks.
+  if (reply_to(redis, {"MULTI"}).error) return std::nullopt;
+  const std::string queued = reply_to(redis, command).text.value_or("");
+  if (reply_to(redis, {"DISCARD"}).error) throw merge::Failure("it refuses DISCARD");
+  return queued.starts_with("NOPERM") || queued.starts_with("ERR unknown command") ? queued : "";
+}
+
+// The arguments are such that a command would do no harm if it ran after all.
+Findings rights_at(merge::Redis& redis, const std::string& address, const std::string& username) {
+  const std::string user = username.empty() ? "default" : username;
+  const std::vector<merge::Command> needed = {{"ROLE"},
+                                              {"CONFIG", "GET", "save"},
+                                              {"CONFIG", "SET", "azimuth-doctor", "no"},
+                                              {"REPLICAOF", "localhost", "no-port"},
+                                              {"REPLCONF"},
+                                              {"PSYNC", "?", "-1"}};
+  const std::vector<merge::Command> for_merges = {
+      {"GET", std::string(merge::kMarkerPrefix)}, {"EVAL", "", "0"}, {"TIME"}, {"SELECT", "0"}};
+  Findings findings;
+  for (const merge::Command& command : needed) {
+    const std::optional<std::string> error = refusal_for(redis, user, command);
+    if (!error) return {rights_finding(address, Rights::kUnknown)};
+    const std::string name = command[0] == "CONFIG" ? "CONFIG " + command[1] : command[0];
+    if (!error->empty()) findings.push_back(command_refused(explain_refusal(name, *error)));
+  }
+  if (!findings.empty()) return findings;
+  for (const merge::Command& command : for_merges) {
+    if (refusal_for(redis, user, command) != "") return {rights_finding(address, Rights::kNoMerge)};
+  }
+  return {rights_finding(address, Rights::kAll)};
+}
+
+void append_findings(Findings& all, const Findings& more) {
+  all.insert(all.end(), more.begin(), more.end());
+}
+
+void ask_server(merge::Redis& redis, const Settings& settings, const std::string& address,
+                RedisExam& exam) {
+  const RedisSettings& login = *settings.redis;
+  const bool member = settings.cluster.has_value();
+  const merge::Reply greeted = try_login(redis, login.username, login.password);
+  const merge::Reply info = greeted.error ? greeted : reply_to(redis, {"INFO"});
+  const std::string text = info.text.value_or("");
+  if (greeted.error || (info.error && refusal_of(text) == RedisRefusal::kNoAuth)) {
+    if (borrows_login(settings)) return;  // only the running node has that secret
+    return exam.findings.push_back(login_refused(address, text, member));
+  }
+  exam.logged_in = true;
+  if (info.error) {
+    const std::string refusal = explain_refusal("INFO", text);
+    return exam.findings.push_back(command_refused(refusal.empty() ? text : refusal));
+  }
+  RedisSight sight{address};
+  apply_info(sight.state, text);
+  sight.appends = info_value(text, "aof_enabled") == "1";
+  read_number(info_value(text, "total_system_memory"), sight.machine_bytes);
+  sight.sharded = settings.shards.has_value();
+  if (const auto save = setting_at(redis, "save")) sight.saves = !save->empty();
+  exam.release = sight.state.release();
+  append_findings(exam.findings, redis_findings(sight));
+  if (!member) return;
+  append_findings(exam.findings, rights_at(redis, address, login.username));
+  for (const char* const name : kComparedSettings) {
+    if (const auto value = setting_at(redis, name)) exam.settings[name] = *value;
+  }
+}
+
+// Connects, and reports whatever goes wrong with the connection while `ask` uses it.
+void visit_server(const Endpoint& endpoint, const TlsTarget& tls, Findings& findings,
+                  const std::function<void(merge::Redis&, const std::string& address)>& ask) {
+  const std::string address = to_string(endpoint);
+  std::string error;
+  if (const std::optional<SocketAddress> resolved = resolve_address(endpoint, error)) {
+    const auto open = [&](RedisSocket& socket) { return socket.open(*resolved, tls); };
+    try {
+      merge::Redis redis(blocking_server("it", {}, open, kProbePatience));
+      return ask(redis, address);
+    } catch (const merge::Failure& failure) {
+      constexpr std::string_view kSaidAlready = "no connection to it: ";
+      error = failure.what();
+      if (error.starts_with(kSaidAlready)) error.erase(0, kSaidAlready.size());
+    }
+  }
+  findings.push_back(redis_unreachable(address, error, listening_elsewhere(endpoint)));
+}
+
+bool can_be_run(const std::string& program) {
+  if (program.find('/') != std::string::npos) return ::access(program.c_str(), X_OK) == 0;
+  const char* const path = std::getenv("PATH");
+  std::istringstream directories(path != nullptr ? path : "/usr/bin:/bin");
+  for (std::string each; std::getline(directories, each, ':');) {
+    if (::access(each.append("/").append(program).c_str(), X_OK) == 0) return true;
+  }
+  return false;
+}
+
+// A Redis of redis.command runs only while its node does, which also makes its own login there.
+void excuse_own_redis(const RedisSettings& redis, RedisExam& exam) {
+  const std::string& program = redis.command.front();
+  const bool password_known = !redis.password.empty() || redis.command.size() == 1;
+  Finding& first = exam.findings.front();
+  if (first.name == "redis_down") {
+    first = own_redis_down(program, can_be_run(program), false);
+    exam.logged_in = password_known;
+  } else if (first.name == "wrong_password" && !password_known) {
+    exam.findings.clear();
+  }
+}
+
+}  // namespace
+
+RedisExam examine_redis(const RunOptions& options) {
+  const Settings& settings = options.settings;
+  RedisExam exam;
+  std::vector<FollowedNode> servers;
+  if (has_own_redis(settings)) servers.push_back({settings.redis->address, {}});
+  if (settings.follow) servers = settings.follow->nodes;
+  if (settings.shards) servers = settings.shards->nodes;
+  for (const FollowedNode& server : servers) {
+    visit_server(server.address, options.tls.target(server.address), exam.findings,
+                 [&](merge::Redis& redis, const std::string& address) {
+                   ask_server(redis, settings, address, exam);
+                 });
+  }
+  if (runs_redis(settings)) excuse_own_redis(*settings.redis, exam);
+  for (const ListenSettings& each : settings.listen) {
+    if (each.password_command.empty() || can_be_run(each.password_command.front())) continue;
+    exam.findings.push_back(secret_fails(
+        to_string(each.address), "password_command cannot start " + each.password_command.front()));
+  }
+  if (!settings.follow) return exam;
+  const FollowSettings& follow = *settings.follow;
+  std::optional<Endpoint> primary;
+  const auto ask_sentinel = [&](merge::Redis& sentinel, const std::string& address) {
+    merge::Reply reply = try_login(sentinel, follow.sentinel_username, follow.sentinel_password);
+    if (!reply.error)
+      reply = reply_to(sentinel, {"SENTINEL", "GET-MASTER-ADDR-BY-NAME", follow.name});
+    std::uint16_t port = 0;
+    if (reply.elements.size() == 2 && read_number(reply.elements[1].text.value_or(""), port)) {
+      primary = tcp_endpoint(reply.elements[0].text.value_or(""), port);
+    }
+    exam.findings.push_back(
+        sentinel_finding(address, follow.name, port != 0, reply.text.value_or("")));
+  };
+  for (const Endpoint& each : follow.sentinels) {
+    visit_server(each, options.tls.sentinel_target(each), exam.findings, ask_sentinel);
+  }
+  if (!primary || !servers.empty()) return exam;
+  visit_server(*primary, options.tls.target(*primary), exam.findings,
+               [&](merge::Redis& redis, const std::string& address) {
+                 ask_server(redis, settings, address, exam);
+               });
+  return exam;
+}
+
+Findings compare_with_primary(const RedisSettings& login, const RedisExam& own,
+                              const NodeRecord& primary, const PeerAccess& access) {
+  std::string commands = login.password.empty() ? merge::encode({"PING"})
+                                                : auth_request(login.username, login.password);
+  for (const auto& [name, value] : own.settings) commands += merge::encode({"CONFIG", "GET", name});
+  ReplyParser replies(2);
+  replies.feed(ask_primary(primary.address, primary.epoch, commands + "QUIT\r\n", access));
+  const std::optional<ParsedReply> greeting = replies.next();
+  if (greeting && is_login_refusal(greeting->text)) {
+    return {password_differs(primary.id, greeting->text)};
+  }
+  Findings findings;
+  for (const auto& [name, value] : own.settings) {
+    const std::optional<ParsedReply> reply = replies.next();
+    if (!reply || reply->elements.size() != 2 || reply->elements[1].text == value) continue;
+    findings.push_back(members_differ(name, value, primary.id, reply->elements[1].text));
+  }
+  return findings;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,28 @@
+// The part of `azimuth doctor` that talks to Redis. It blocks.
+#pragma once
+
+#include <map>
+#include <string>
+
+#include "health/gossip/gossip.h"
+#include "health/operations/findings.h"
+#include "proxy/control/run.h"
+#include "proxy/group/node_probe.h"
+
+namespace azimuth {
+
+struct RedisExam {
+  Findings findings;
+  bool logged_in = false;  // or the login is known to work there
+  ServerRelease release;
+  std::map<std::string, std::string> settings;  // those that members should have alike
+};
+
+// Tries the node's own Redis, or each server and Sentinel that [follow] or [shards] lists.
+RedisExam examine_redis(const RunOptions& options);
+
+// Logs in at the Redis of `primary` as this member's would, and compares their settings.
+Findings compare_with_primary(const RedisSettings& login, const RedisExam& own,
+                              const NodeRecord& primary, const PeerAccess& access);
+
+}  // namespace azimuth
