@@ -26,7 +26,7 @@
 #include "conf/consistency.h"
 #include "conf/limits.h"
 #include "conf/position.h"
-#include "proxy/base/told.h"
+#include "proxy/base/invalidation_times.h"
 #include "session/merged_tail.h"
 #include "session/scope.h"
 

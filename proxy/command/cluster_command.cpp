@@ -5,7 +5,7 @@
 
 #include "proxy/base/script_name.h"
 #include "proxy/net/socket.h"
-#include "router/pose.h"
+#include "router/emulated_mode.h"
 
 namespace azimuth {
 namespace {

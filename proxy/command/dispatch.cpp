@@ -9,7 +9,7 @@
 #include "proxy/command/unfamiliar.h"
 #include "proxy/data/front.h"
 #include "proxy/data/nearby_upstream.h"
-#include "router/pose.h"
+#include "router/emulated_mode.h"
 #include "session/reply_writer.h"
 #include "session/words.h"
 

@@ -1,7 +1,7 @@
 // AUTH, HELLO and RESET: the commands that change a client's user or protocol.
 #include "proxy/command/handlers.h"
 #include "proxy/data/nearby_upstream.h"
-#include "router/pose.h"
+#include "router/emulated_mode.h"
 #include "session/hello.h"
 #include "session/reply_writer.h"
 

@@ -16,7 +16,7 @@
 
 #include "proxy/base/metrics.h"
 #include "proxy/data/client.h"
-#include "proxy/data/unread.h"
+#include "proxy/data/output_buffer_limit.h"
 #include "proxy/net/handshake_queue.h"
 
 namespace azimuth {

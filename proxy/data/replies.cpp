@@ -4,7 +4,7 @@
 
 #include "proxy/data/canned.h"
 #include "proxy/data/worker.h"
-#include "router/pose.h"
+#include "router/emulated_mode.h"
 #include "session/replica_list.h"
 #include "session/reply_writer.h"
 

@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "proxy/data/path.h"
+#include "proxy/data/server_io.h"
 #include "proxy/redis/connector.h"
 #include "proxy/redis/listener_login.h"
 

@@ -1,4 +1,4 @@
-#include "router/pose.h"
+#include "router/emulated_mode.h"
 
 #include "router/slots.h"
 #include "session/reply_writer.h"

@@ -1,4 +1,4 @@
-#include "proxy/data/unread.h"
+#include "proxy/data/output_buffer_limit.h"
 
 #include <utility>
 #include <vector>

@@ -1,5 +1,5 @@
 // What a listener claims to be. Real cluster clients try it in tests/e2e/shard_map_test.py.
-#include "router/pose.h"
+#include "router/emulated_mode.h"
 
 #include <string>
 #include <vector>

@@ -1,4 +1,4 @@
-#include "proxy/data/path.h"
+#include "proxy/data/server_io.h"
 
 #include <utility>
 
