@@ -6,21 +6,22 @@
 namespace azimuth {
 namespace {
 
-constexpr std::string_view kPosedClusterInfo =
+constexpr std::string_view kEmulatedClusterInfo =
     "cluster_state:ok\r\ncluster_slots_assigned:16384\r\ncluster_slots_ok:16384\r\n"
     "cluster_slots_pfail:0\r\ncluster_slots_fail:0\r\ncluster_known_nodes:1\r\ncluster_size:1\r\n"
     "cluster_current_epoch:1\r\ncluster_my_epoch:1\r\n";
 
 // Words that a single server and a cluster's node say in the same place.
-void swap_mode(std::string& text, Pose pose, std::string_view single, std::string_view cluster) {
-  if (pose == Pose::kNone) return;
-  const std::string_view from = pose == Pose::kSingle ? cluster : single;
+void swap_mode(std::string& text, EmulatedMode mode, std::string_view single,
+               std::string_view cluster) {
+  if (mode == EmulatedMode::kNone) return;
+  const std::string_view from = mode == EmulatedMode::kSingle ? cluster : single;
   const std::size_t at = text.find(from);
   if (at == std::string::npos) return;
-  text.replace(at, from.size(), pose == Pose::kSingle ? single : cluster);
+  text.replace(at, from.size(), mode == EmulatedMode::kSingle ? single : cluster);
 }
 
-void append_posed_slots(std::string& out, const PosedNode& node, int protocol) {
+void append_emulated_slots(std::string& out, const EmulatedNode& node, int protocol) {
   append_array(out, 1);
   append_array(out, 3);
   append_integer(out, 0);
@@ -32,7 +33,7 @@ void append_posed_slots(std::string& out, const PosedNode& node, int protocol) {
   append_map(out, protocol, 0);
 }
 
-void append_posed_shards(std::string& out, const PosedNode& node, int protocol) {
+void append_emulated_shards(std::string& out, const EmulatedNode& node, int protocol) {
   const auto text = [&out](std::string_view key, std::string_view value) {
     append_bulk(out, key);
     append_bulk(out, value);
@@ -61,25 +62,25 @@ void append_posed_shards(std::string& out, const PosedNode& node, int protocol) 
 
 }  // namespace
 
-Pose pose_of(const Settings& settings, std::size_t listener) {
-  if (settings.listen[listener].cluster_mode) return Pose::kCluster;
-  return settings.shards ? Pose::kSingle : Pose::kNone;
+EmulatedMode emulated_mode_of(const Settings& settings, std::size_t listener) {
+  if (settings.listen[listener].cluster_mode) return EmulatedMode::kCluster;
+  return settings.shards ? EmulatedMode::kSingle : EmulatedMode::kNone;
 }
 
-std::string posed_info(std::string text, Pose pose) {
-  swap_mode(text, pose, "\nredis_mode:standalone", "\nredis_mode:cluster");
-  swap_mode(text, pose, "\nserver_mode:standalone", "\nserver_mode:cluster");
-  swap_mode(text, pose, "\ncluster_enabled:0", "\ncluster_enabled:1");
+std::string emulated_info(std::string text, EmulatedMode mode) {
+  swap_mode(text, mode, "\nredis_mode:standalone", "\nredis_mode:cluster");
+  swap_mode(text, mode, "\nserver_mode:standalone", "\nserver_mode:cluster");
+  swap_mode(text, mode, "\ncluster_enabled:0", "\ncluster_enabled:1");
   return text;
 }
 
-std::string posed_hello(std::string reply, Pose pose) {
-  swap_mode(reply, pose, "\nmode\r\n$10\r\nstandalone", "\nmode\r\n$7\r\ncluster");
+std::string emulated_hello(std::string reply, EmulatedMode mode) {
+  swap_mode(reply, mode, "\nmode\r\n$10\r\nstandalone", "\nmode\r\n$7\r\ncluster");
   return reply;
 }
 
-std::string posed_cluster_reply(const CommandRow& row, std::span<const std::string_view> args,
-                                const PosedNode& node, int protocol) {
+std::string emulated_cluster_reply(const CommandRow& row, std::span<const std::string_view> args,
+                                   const EmulatedNode& node, int protocol) {
   std::string out;
   switch (static_cast<CommandId>(row.id)) {
     case CommandId::kAsking:
@@ -88,10 +89,10 @@ std::string posed_cluster_reply(const CommandRow& row, std::span<const std::stri
       out = kOkReply;
       break;
     case CommandId::kClusterSlots:
-      append_posed_slots(out, node, protocol);
+      append_emulated_slots(out, node, protocol);
       break;
     case CommandId::kClusterShards:
-      append_posed_shards(out, node, protocol);
+      append_emulated_shards(out, node, protocol);
       break;
     case CommandId::kClusterNodes:
       append_verbatim(out, protocol, "txt",
@@ -99,7 +100,7 @@ std::string posed_cluster_reply(const CommandRow& row, std::span<const std::stri
                           "@0 myself,master - 0 0 1 connected 0-16383\n");
       break;
     case CommandId::kClusterInfo:
-      append_verbatim(out, protocol, "txt", kPosedClusterInfo);
+      append_verbatim(out, protocol, "txt", kEmulatedClusterInfo);
       break;
     case CommandId::kClusterMyid:
     case CommandId::kClusterMyshardid:

@@ -16,10 +16,10 @@
 
 namespace azimuth {
 
-class Told {
+class InvalidationTimes {
  public:
   // Records that `user` is about to be sent an invalidation.
-  void tell(std::string_view user, std::uint64_t now_ms) {
+  void record(std::string_view user, std::uint64_t now_ms) {
     const std::lock_guard<std::mutex> lock(mutex_);
     std::erase_if(last_ms_by_user_,
                   [&](const auto& each) { return each.second + kRetentionMs < now_ms; });

@@ -125,7 +125,7 @@ class Scopes {
   std::size_t size() const;
 
   // Invalidations by user. They bind all of a user's connections, whatever their session scope.
-  Told told;
+  InvalidationTimes invalidations;
 
  private:
   std::shared_ptr<Scope> find(SessionScope kind, std::string_view user,

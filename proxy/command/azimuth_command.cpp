@@ -155,12 +155,12 @@ void append_route(std::string& out, Worker& worker, Client& client,
     by_slot = route_by_slot(*topology.shards, row, command);
     reason = by_slot->reason;
     if (by_slot->slot >= 0) node = by_slot->primary;
-    const ShardPath::NearbyRoute nearby =
+    const ShardPath::ReadRoute at_shard =
         by_slot->one_key && !blocks
-            ? worker.shards()->nearby_replica(client, *row, static_cast<uint16_t>(by_slot->slot))
-            : ShardPath::NearbyRoute();
-    if (!nearby.replica.empty()) node = nearby.replica;
-    if (nearby.reason) reason = to_string(*nearby.reason);
+            ? worker.shards()->read_route(client, *row, static_cast<uint16_t>(by_slot->slot))
+            : ShardPath::ReadRoute();
+    if (!at_shard.replica.empty()) node = at_shard.replica;
+    if (at_shard.reason) reason = to_string(*at_shard.reason);
   }
   append_map(out, client.session.protocol, by_slot ? 6 : 4);
   append_bulk(out, "node");

@@ -11,7 +11,7 @@ namespace azimuth {
 namespace {
 
 // The id follows from the address, so all azimuths behind one advertised address are one node.
-PosedNode posed_node(const Worker& worker, const Client& client) {
+EmulatedNode emulated_node(const Worker& worker, const Client& client) {
   const ListenSettings& listener = worker.settings().listen[client.listener];
   const Endpoint address = listener.advertise.value_or(
       parse_endpoint(client.wire.local_text()).value_or(listener.address));
@@ -33,13 +33,13 @@ void finish_cluster(Worker& worker, Client& client, const std::string& reply) {
   if (reply.starts_with('-') && reply != kClusterDisabledReply)
     return answer(worker, client, reply);
   const CommandRow& row = *resolve(views(args), nullptr);
-  if (pose_of(worker.settings(), client.listener) != Pose::kCluster) {
+  if (emulated_mode_of(worker.settings(), client.listener) != EmulatedMode::kCluster) {
     return answer(worker, client,
                   single_server_answers(worker, row) ? reply : kClusterDisabledReply);
   }
-  answer(
-      worker, client,
-      posed_cluster_reply(row, views(args), posed_node(worker, client), client.session.protocol));
+  answer(worker, client,
+         emulated_cluster_reply(row, views(args), emulated_node(worker, client),
+                                client.session.protocol));
 }
 
 }  // namespace
@@ -47,9 +47,9 @@ void finish_cluster(Worker& worker, Client& client, const std::string& reply) {
 // Redis gets the command all the same, to judge the user's right. None of them changes anything for
 // other clients of a connection to a primary.
 Step handle_cluster(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
-  const Pose pose = pose_of(worker.settings(), client.listener);
+  const EmulatedMode mode = emulated_mode_of(worker.settings(), client.listener);
   const bool renamed = resolve(request.args(), nullptr) != &row;
-  if (pose == Pose::kNone || client.session.in_multi || renamed) {
+  if (mode == EmulatedMode::kNone || client.session.in_multi || renamed) {
     return forward_plain(worker, client, request, &row);
   }
   if (!drained_or_wait(client)) return Step::kWait;

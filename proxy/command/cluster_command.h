@@ -5,8 +5,8 @@
 
 namespace azimuth {
 
-// CLUSTER's questions, READONLY, READWRITE, ASKING and CLUSTERSCAN, as the listener's pose wants
-// them answered (router/emulated_mode.h).
+// CLUSTER's questions, READONLY, READWRITE, ASKING and CLUSTERSCAN, as the listener's emulated mode
+// wants them answered (router/emulated_mode.h).
 Step handle_cluster(Worker& worker, Client& client, const Request& request, const CommandRow& row);
 
 }  // namespace azimuth

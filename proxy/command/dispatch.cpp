@@ -229,7 +229,7 @@ Step info(Worker& worker, Client& client, const Request& request, const CommandR
     replicas = replicas || same_word(request.frame.args[i], "replication");
   }
   const bool collects = ours || (replicas && worker.backend().clustered()) ||
-                        pose_of(worker.settings(), client.listener) != Pose::kNone;
+                        emulated_mode_of(worker.settings(), client.listener) != EmulatedMode::kNone;
   if (!collects || client.session.in_multi) return forward_plain(worker, client, request, &row);
   return forward_plain(worker, client, request, &row, EntryKind::kCollect,
                        ours ? Topic::kInfo : Topic::kReplicas);

@@ -91,9 +91,9 @@ void finish_server_info(Worker& worker, Client& client, const std::string& reply
       failed ? lose_name(client) : log_in(worker, client, login->user, login->password);
     }
   }
-  const Pose pose = pose_of(worker.settings(), client.listener);
+  const EmulatedMode mode = emulated_mode_of(worker.settings(), client.listener);
   const std::string told = as_primary(worker, with_client_id(reply, "id", client.id));
-  answer(worker, client, posed_hello(told, pose));
+  answer(worker, client, emulated_hello(told, mode));
 }
 
 Step hello_on_own(Client& client, const Request& request) {

@@ -131,7 +131,7 @@ struct Client {
   std::unique_ptr<ClientExtra> extra_;
   std::unique_ptr<Refused> refused;
   const char* span = nullptr;  // replies in the worker's receive block, to be sent this turn
-  size_t unread = 0;           // bytes of `output` that Unread has counted
+  size_t unread = 0;           // bytes of `output` that OutputBufferLimit has counted
   uint64_t id = 0;
   ClientRef self;
   uint32_t span_size = 0;

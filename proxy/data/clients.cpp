@@ -264,7 +264,7 @@ void Clients::cut(Client& client, CutReason reason) {
   worker_.metrics().count_cut(reason);
   log_debug("client_closed",
             {{"id", client.id}, {"reason", kCutReasonNames[static_cast<size_t>(reason)]}});
-  unread_.note(client, 0);
+  output_limit_.note(client, 0);
   client.span_size = 0;
   client.output.reset();
   client.input.reset();
@@ -316,7 +316,7 @@ void Clients::on_tick(uint64_t now_ms) {
     cut_if_late(each, now_ms);
   });
   worker_.metrics().buffered_bytes.set(static_cast<int64_t>(held));
-  if (held <= unread_.share() || largest == nullptr || largest->closing) return;
+  if (held <= output_limit_.share() || largest == nullptr || largest->closing) return;
   // A worker may use what the others leave of their shares.
   uint64_t node = 0;
   for (const auto& each : worker_.process().workers) {

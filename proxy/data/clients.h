@@ -23,7 +23,7 @@ namespace azimuth {
 
 class Clients {
  public:
-  explicit Clients(Worker& worker) : worker_(worker), unread_(worker) {}
+  explicit Clients(Worker& worker) : worker_(worker), output_limit_(worker) {}
   Clients(const Clients&) = delete;
   Clients& operator=(const Clients&) = delete;
 
@@ -86,7 +86,7 @@ class Clients {
   // Writes to every client that has got something new.
   void flush();
   void uncork(Client& client);
-  Unread& unread() { return unread_; }
+  OutputBufferLimit& output_limit() { return output_limit_; }
 
   // --- ending
   // No more requests are read, and the client is cut once it has taken all of its replies.
@@ -136,7 +136,7 @@ class Clients {
   std::vector<ClientRef> resumed_;
   std::vector<Client*> dirty_;
   BlockRef span_block_;  // holds every Client::span
-  Unread unread_;
+  OutputBufferLimit output_limit_;
   HandshakeQueue handshakes_;
   uint64_t drain_deadline_ms_ = 0;
 };

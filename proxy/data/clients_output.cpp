@@ -113,7 +113,7 @@ void Clients::flush(Client& client) {
     if (n == 0) break;
     note_sent(client, static_cast<size_t>(n));
     client.output->consume(static_cast<size_t>(n));
-    unread_.on_taken(client);
+    output_limit_.on_taken(client);
   }
   if (client.wire.backlog() != 0 && !client.want_write) [[unlikely]] {
     if (client.wire.flush() != 0) return cut(client, CutReason::kReset);
@@ -137,14 +137,14 @@ void Clients::after_flush(Client& client) {
   } else {
     client.output->settle();
   }
-  unread_.note(client, left);
-  if (left > unread_.most_for(client) + under_way(worker_)) {
+  output_limit_.note(client, left);
+  if (left > output_limit_.most_for(client) + under_way(worker_)) {
     log_warning("client_cut", {{"reason", "output-limit"}, {"id", client.id}, {"bytes", left}});
     return cut(client, CutReason::kOutputLimit);
   }
   if (client.want_write) update_watch(client);
   // Redis is read no faster than the client reads.
-  const bool keeps_more = unread_.keeps_more(client);
+  const bool keeps_more = output_limit_.keeps_more(client);
   if (client.dedicated != nullptr) {
     if (!keeps_more) client.dedicated->pause_reading(true);
     if (left < kClientOutputLowBytes) client.dedicated->pause_reading(false);

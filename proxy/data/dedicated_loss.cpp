@@ -61,7 +61,7 @@ void DedicatedUpstream::retarget() {
   const Client* const client = owner();
   if (client == nullptr) return close();
   // A followed primary or a source may go on serving, and what is popped there is lost.
-  const Stream* const stream = path_.stream();
+  const Stream* const stream = io_.stream();
   const bool at_source = stream != nullptr ? stream->epoch() == 0 : !backend_.clustered();
   if (!blocks() || queue_.followed() || at_source) {
     return follow_primary(!client->pinned() && !client->stream, false);
@@ -69,13 +69,13 @@ void DedicatedUpstream::retarget() {
   parked_since_ms_ = worker_.now_ms();
   tainted_ = true;
   needs_lease_ = false;
-  path_.await_lease(false);
+  io_.await_lease(false);
 }
 
 // A client that blocks or subscribes stays with the far node for as long as it may hear something.
 void DedicatedUpstream::leave_far_node() {
   if (owner() == nullptr) return Upstream::leave_far_node();
-  if (!std::exchange(reported_quiet_, true)) path_.stream()->hold();
+  if (!std::exchange(reported_quiet_, true)) io_.stream()->hold();
 }
 
 void DedicatedUpstream::end_replies() {

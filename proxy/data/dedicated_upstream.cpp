@@ -96,7 +96,7 @@ void DedicatedUpstream::close() {
 
 bool DedicatedUpstream::blocks() {
   return ready() && !queue_.empty() && queue_.front().topic == Topic::kBlocking &&
-         queue_.place_of(1) <= queue_.sent() && !path_.backlogged();
+         queue_.place_of(1) <= queue_.sent() && !io_.backlogged();
 }
 
 // Redis forgets a closed connection only at the end of its loop's turn, and would still give it an
@@ -114,7 +114,7 @@ void DedicatedUpstream::unblock() {
 }
 
 void DedicatedUpstream::on_tick(uint64_t now_ms) {
-  if (parked() && now_ms - parked_since_ms_ > path_.deadline_ms(kHandOverMsMax)) {
+  if (parked() && now_ms - parked_since_ms_ > io_.deadline_ms(kHandOverMsMax)) {
     return lost("its redis leads no longer, and is silent", false);
   }
   // As long as other connections get through, waiting for one's turn is no outage.
@@ -174,10 +174,10 @@ void DedicatedUpstream::send_more(const BlockRef& block, std::string_view bytes)
 
 // Bytes are only spliced where they would have been written at once.
 size_t DedicatedUpstream::splice_request(const Wire& from, size_t most) {
-  const bool clear = ready() && !path_.full() && !hand_over_.held() && !parked() &&
+  const bool clear = ready() && !io_.full() && !hand_over_.held() && !parked() &&
                      !quorum_.asking() && queue_.unsent_bytes() == 0;
-  if (from.splice_fd() < 0 || path_.splice_fd() < 0 || !clear || !may_use_redis()) return 0;
-  const SplicePipe::Moved moved = worker_.splice().move(from.splice_fd(), path_.splice_fd(), most);
+  if (from.splice_fd() < 0 || io_.splice_fd() < 0 || !clear || !may_use_redis()) return 0;
+  const SplicePipe::Moved moved = worker_.splice().move(from.splice_fd(), io_.splice_fd(), most);
   if (moved.taken == 0) return 0;
   worker_.metrics().upstream_bytes_out.add(moved.sent);
   queue_.add_to_last(moved.rest, moved.rest_bytes(), moved.sent);
@@ -285,7 +285,7 @@ void DedicatedUpstream::take_answer(const Entry& question, const std::string& te
 void DedicatedUpstream::flush_replies() {
   const Client* const client = owner();
   if (client != nullptr && hears_of_all_changes(*client)) {
-    worker_.process().scopes.told.tell(client->identity->user, monotonic_next_ms());
+    worker_.process().scopes.invalidations.record(client->identity->user, monotonic_next_ms());
   }
   Upstream::flush_replies();
 }

@@ -44,7 +44,8 @@ void Floors::join_batch(BatchTag& tag, Client& client) {
 }
 
 // A session of one connection needs no position here: it keeps reading at the same replica. In a
-// followed group it gets one all the same, because a replica that is further behind may be promoted.
+// followed group it gets one all the same, because a replica that is further behind may be
+// promoted.
 void Floors::on_sent_to_replica(PositionTags& tags, const Entry& entry) {
   const bool followed = backend_.topology().followed;
   if (scoped_clients_ == 0 && !any_stateless_ && !followed) return;
@@ -144,18 +145,18 @@ SessionView Floors::view_of(const Client& client, const Scope::Sight& shared) co
     view.floor = std::max(view.floor, shared.floor);
   }
   if (!minds_floor(view.consistency) || client.waited) return view;
-  const uint64_t told_ms = worker_.process().scopes.told.last(client.identity->user);
-  if (told_ms != 0) reach_invalidations(view, told_ms);
+  const uint64_t sent_ms = worker_.process().scopes.invalidations.last(client.identity->user);
+  if (sent_ms != 0) reach_invalidations(view, sent_ms);
   return view;
 }
 
 // Raises the view to what the primary had written when its user last got an invalidation.
-void Floors::reach_invalidations(SessionView& view, uint64_t told_ms) const {
-  const uint64_t now_ms = worker_.now_ms();  // of the turn's start, so it may lie before told_ms
+void Floors::reach_invalidations(SessionView& view, uint64_t sent_ms) const {
+  const uint64_t now_ms = worker_.now_ms();  // of the turn's start, so it may lie before sent_ms
   const uint64_t epoch = backend_.topology().epoch;
   std::optional<uint64_t> offset;
-  if (told_ms <= now_ms)
-    offset = backend_.replica().freshness().needed(epoch, now_ms, now_ms - told_ms);
+  if (sent_ms <= now_ms)
+    offset = backend_.replica().freshness().needed(epoch, now_ms, now_ms - sent_ms);
   if (!offset || (view.floor != Position{} && view.floor.epoch != epoch)) {
     view.untagged = true;
   } else {
@@ -175,8 +176,8 @@ bool Floors::carry(Client& client) {
   const Position before = floor;
   if (azimuth::carry(floor, topology.starts) != FloorFate::kLost) return clear;
   if (recover(client, before)) return clear;
-  // A scope's user is told once. But unrelated applications may share a follower's default scope, so there
-  // each connection is told, as the failover itself would have cut each.
+  // A scope's user is told once. But unrelated applications may share a follower's default scope,
+  // so there each connection is told, as the failover itself would have cut each.
   if (client.scope != nullptr && !topology.followed &&
       !client.scope->loses(client.identity->user, before)) {
     return clear;

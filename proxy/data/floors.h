@@ -78,7 +78,7 @@ class Floors {
   static bool was_merged(const Client& client);
   bool recover(Client& client, Position lost);
   void join_batch(BatchTag& tag, Client& client);
-  void reach_invalidations(SessionView& view, uint64_t told_ms) const;
+  void reach_invalidations(SessionView& view, uint64_t sent_ms) const;
 
   Worker& worker_;
   Backend& backend_;

@@ -16,21 +16,22 @@ bool has_pending_requests(const Client& client) {
 
 }  // namespace
 
-Unread::Unread(Worker& worker) : worker_(worker), timer_(worker.loop(), [this] { on_timer(); }) {}
+OutputBufferLimit::OutputBufferLimit(Worker& worker)
+    : worker_(worker), timer_(worker.loop(), [this] { on_timer(); }) {}
 
-uint64_t Unread::now_ms() const { return worker_.now_ms(); }
+uint64_t OutputBufferLimit::now_ms() const { return worker_.now_ms(); }
 
-uint64_t Unread::share() const {
+uint64_t OutputBufferLimit::share() const {
   return worker_.settings().limits.buffered_bytes_max / worker_.process().workers.size();
 }
 
 // What the unread replies of all workers may fill before each worker is held to its share.
-uint64_t Unread::spare() const {
+uint64_t OutputBufferLimit::spare() const {
   return std::min(worker_.settings().limits.buffered_bytes_max / 4 * 3,
                   worker_.process().memory_bytes / 4);
 }
 
-uint64_t Unread::most_for(const Client& client) const {
+uint64_t OutputBufferLimit::most_for(const Client& client) const {
   const LimitSettings& limits = worker_.settings().limits;
   const auto found = slow_.find(client.self.index);
   // A subscriber's PING is no pipeline.
@@ -40,7 +41,7 @@ uint64_t Unread::most_for(const Client& client) const {
   return std::min(limits.pipeline_bytes_max, std::max(limits.client_output_bytes_max, spare()));
 }
 
-void Unread::note(Client& client, size_t left) {
+void OutputBufferLimit::note(Client& client, size_t left) {
   const size_t before = std::exchange(client.unread, left);
   if (left == before && left == 0) return;
   bytes_ += left - before;
@@ -54,7 +55,7 @@ void Unread::note(Client& client, size_t left) {
   }
 }
 
-bool Unread::keeps_more_for(const Client& client) const {
+bool OutputBufferLimit::keeps_more_for(const Client& client) const {
   const auto found = slow_.find(client.self.index);
   if (found == slow_.end() || (!found->second.sends && client.wait == Wait::kNone)) return false;
   // Leave room for replies that are under way when reading stops.
@@ -68,12 +69,12 @@ bool Unread::keeps_more_for(const Client& client) const {
          client.unread < worker_.settings().limits.client_output_bytes_max;
 }
 
-bool Unread::absorbs(const Client& client) const {
+bool OutputBufferLimit::absorbs(const Client& client) const {
   return client.unread < worker_.settings().limits.client_output_bytes_max / 2 &&
          bytes_ < std::min<uint64_t>(kAbsorbedBytesMax, share() / 2);
 }
 
-bool Unread::admits(Client& client) {
+bool OutputBufferLimit::admits(Client& client) {
   client.wait = Wait::kOutput;
   if (client.unread <= kClientOutputHighBytes) return false;  // this turn's flush may clear it
   slow_[client.self.index].sends = true;
@@ -86,13 +87,13 @@ bool Unread::admits(Client& client) {
   return !shares;
 }
 
-void Unread::resume_reading(Client& client) const {
+void OutputBufferLimit::resume_reading(Client& client) const {
   if (client.dedicated != nullptr) client.dedicated->pause_reading(!keeps_more(client));
   if (client.inflight != 0 && client.upstream != nullptr) client.upstream->check_front_reads();
 }
 
 // Resumes the waiting clients for which there is room now, and cuts those that are deadlocked.
-void Unread::on_timer() {
+void OutputBufferLimit::on_timer() {
   std::vector<Slow> waiting;
   for (const auto& [index, slow] : slow_) {
     const Client* const client = worker_.client(slow.client);

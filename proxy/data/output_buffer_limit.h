@@ -20,9 +20,9 @@
 
 namespace azimuth {
 
-class Unread {
+class OutputBufferLimit {
  public:
-  explicit Unread(Worker& worker);
+  explicit OutputBufferLimit(Worker& worker);
 
   // Records that `left` bytes of the client's replies remain after a flush.
   void note(Client& client, size_t left);

@@ -71,7 +71,7 @@ std::optional<uint64_t> ReplicaUpstream::prepare(bool insist) {
 // The member answers the note at once, so that has arrived when the gate behind it is answered.
 void ReplicaUpstream::ask_state() {
   if (!state_owed_) state_asked_ms_ = worker_.now_ms();
-  if (path_.stream() != nullptr) path_.stream()->note(proof_question(worker_.now_ms()));
+  if (io_.stream() != nullptr) io_.stream()->note(proof_question(worker_.now_ms()));
   require(0, true);
 }
 
@@ -235,12 +235,12 @@ bool ReplicaUpstream::needs_gate() {
   if (vouched_series_ == 0 || !place_.near || gates_.batch_open()) return true;
   const bool idle = worker_.now_ms() - heard_ms_ > kReplicaSilenceMsMax;  // now_us() wraps
   return idle || worker_.now_us() - gate_asked_us_ > kUngatedUsMax ||
-         path_.server.asker->series() != vouched_series_;
+         io_.server.asker->series() != vouched_series_;
 }
 
 const char* ReplicaUpstream::consume_next(const BlockRef& block, const char* p, const char* end) {
   if (queue_.begin() >= ungated_end_ || in_reply() ||
-      path_.server.asker->series() == ungated_series_) {
+      io_.server.asker->series() == ungated_series_) {
     return SharedUpstream::consume_next(block, p, end);
   }
   worker_.metrics().gates_closed.add();
@@ -349,8 +349,8 @@ void ReplicaUpstream::tend() {
   const uint64_t silent_ms = std::min(owed_ms, now_ms - heard_ms_);
   const uint64_t script_ms = worker_.settings().reads.scripts ? kReplicaScriptMsMax : 0;
   if (silent_ms > kReplicaSilenceMsMax &&
-      silent_ms > (patient ? path_.deadline_ms(kLinkSilentMsMax) + script_ms
-                           : path_.answer_ms(kReplicaSilenceMsMax))) {
+      silent_ms > (patient ? io_.deadline_ms(kLinkSilentMsMax) + script_ms
+                           : io_.answer_ms(kReplicaSilenceMsMax))) {
     return lost("it is silent", false);
   }
   seek_vouching(now_ms);

@@ -94,10 +94,10 @@ void adopt_state(Worker& worker, Client& client, Topic topic, std::string_view t
 
 // INFO without the taps among its replicas, and with `section` at its end.
 std::string rewrite_info(const std::string& reply, const std::string& section, int protocol,
-                         Pose pose) {
+                         EmulatedMode mode) {
   ReplyElement element;
   if (!ReplyReader(reply).next(element) || element.is_error()) return reply;
-  std::string text = posed_info(info_without_taps(element.text), pose);
+  std::string text = emulated_info(info_without_taps(element.text), mode);
   if (!text.empty() && !section.empty()) text += "\r\n";
   std::string out;
   append_verbatim(out, protocol, "txt", text + section);
@@ -122,13 +122,13 @@ void read_reply(Worker& worker, Client& client, const Entry& entry, const std::s
     if (!entry.silent) worker.clients().reply(client, own);
   };
   const int protocol = client.session.protocol;
-  const Pose pose = pose_of(worker.settings(), client.listener);
+  const EmulatedMode mode = emulated_mode_of(worker.settings(), client.listener);
   switch (entry.topic) {
     case Topic::kInfo:
-      return reply(rewrite_info(text, worker.process().info_section(), protocol, pose));
+      return reply(rewrite_info(text, worker.process().info_section(), protocol, mode));
     case Topic::kReplicas:
       return reply(entry.is(CommandId::kRole) ? role_without_taps(text)
-                                              : rewrite_info(text, {}, protocol, pose));
+                                              : rewrite_info(text, {}, protocol, mode));
     case Topic::kPoison:
       return reply(entry.row() == nullptr
                        ? "-ERR azimuth: this command is not allowed inside a transaction\r\n"

@@ -34,9 +34,8 @@ void ServerConnection::end_turn() {
 void ServerConnection::dial_server(const SocketAddress& address, const Endpoint& endpoint) {
   connector_.set_over_limit(false);
   if (address.size == 0) return fail("the name " + endpoint.host + " does not resolve");
-  path_.server = {address, endpoint, nullptr};
-  const int error =
-      path_.dial(worker_.loop(), worker_.process().tls.target(endpoint), on_poll, this);
+  io_.server = {address, endpoint, nullptr};
+  const int error = io_.dial(worker_.loop(), worker_.process().tls.target(endpoint), on_poll, this);
   error == 0 ? start_deadline() : fail(std::strerror(-error));
 }
 
@@ -52,34 +51,34 @@ void ServerConnection::start_deadline() {
 // The round trip may not be known before the attempt is under way, so it is added here.
 bool ServerConnection::timed_out(uint64_t now_ms) {
   if (!connector_.due(now_ms)) return false;
-  const uint64_t grace_ms = path_.deadline_ms(connect_timeout_ms()) - connect_timeout_ms();
+  const uint64_t grace_ms = io_.deadline_ms(connect_timeout_ms()) - connect_timeout_ms();
   return connector_.timed_out(now_ms - std::min(now_ms, grace_ms));
 }
 
 void ServerConnection::check_deadline(uint64_t now_ms, bool patient) {
   // A Redis that is slow at many TLS handshakes only gets slower if they all start again.
-  const TlsSession* const tls = patient && path_.wire() ? path_.wire()->tls() : nullptr;
+  const TlsSession* const tls = patient && io_.wire() ? io_.wire()->tls() : nullptr;
   const uint64_t grace_ms = tls != nullptr && tls->begun() ? worker_.settings().hold.timeout_ms : 0;
   if (timed_out(now_ms - std::min(now_ms, grace_ms))) fail("connect timed out");
 }
 
 void ServerConnection::on_poll(void* owner, int status, int events) {
   auto& self = *static_cast<ServerConnection*>(owner);
-  Wire* const wire = self.path_.wire();
+  Wire* const wire = self.io_.wire();
   if (status < 0 || self.connector_.state() == Connector::State::kConnecting) [[unlikely]] {
     const int error = wire->take_error(status);
     return error == 0 ? self.start_handshake() : self.on_socket_error(error);
   }
   if ((events & Wire::kReadable) != 0) self.on_readable();
-  if ((events & Wire::kWritable) != 0 && self.path_.wire() == wire) self.on_writable();
+  if ((events & Wire::kWritable) != 0 && self.io_.wire() == wire) self.on_writable();
 }
 
 // A Redis that turns a connection away says why and closes, so the handshake meets a reset. The
 // reason is still in the socket then, and clients should hear it.
 void ServerConnection::on_socket_error(ssize_t error) {
-  const Wire* const wire = path_.wire();
+  const Wire* const wire = io_.wire();
   if (connector_.state() == Connector::State::kHandshake && wire->has_input()) on_readable();
-  if (path_.wire() == wire) fail(wire->describe(error));
+  if (io_.wire() == wire) fail(wire->describe(error));
 }
 
 bool ServerConnection::is_old() const {
@@ -96,17 +95,17 @@ bool ServerConnection::find_secret(Handshake::Terms& terms) {
 
 void ServerConnection::shake_hands(Handshake handshake) {
   connector_.on_connected(std::move(handshake));
-  path_.on_writable();
+  io_.on_writable();
   send_handshake(connector_.handshake().request());
 }
 
 void ServerConnection::send_handshake(std::string request) {
   iovec piece{request.data(), request.size()};
-  const ssize_t sent = path_.write(&piece, 1);
+  const ssize_t sent = io_.write(&piece, 1);
   if (sent < 0) return on_socket_error(sent);
   // A fresh socket that cannot take a few hundred bytes is of no use.
   if (sent != static_cast<ssize_t>(request.size())) return fail("handshake not sent");
-  path_.update_watch();
+  io_.update_watch();
 }
 
 const char* ServerConnection::consume_handshake(const char* p, const char* end) {

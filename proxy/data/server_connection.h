@@ -1,5 +1,5 @@
 // How a worker's connection to a Redis comes about: it takes its turn, dials, and shakes hands.
-// Upstream and shards::Lane add what they carry, and what a failure means. Owned by one worker.
+// Upstream and ShardConnection add what they carry, and what a failure means. Owned by one worker.
 #pragma once
 
 #include <deque>
@@ -60,7 +60,7 @@ class ServerConnection {
   void on_socket_error(ssize_t error);
 
   virtual void mark_dirty() = 0;
-  // The path is open: calls shake_hands().
+  // The socket or stream is open: calls shake_hands().
   virtual void start_handshake() = 0;
   virtual void check_proof(const RedisProof&) {}
   // Redis has answered the handshake.
@@ -71,11 +71,11 @@ class ServerConnection {
   virtual void await_secret(const std::string& why) = 0;
   virtual void on_readable() = 0;
   virtual void on_writable() = 0;
-  // Closes the path, which has failed.
+  // Closes the socket or stream, which has failed.
   virtual void fail(std::string_view why) = 0;
 
   Worker& worker_;
-  Path path_;
+  ServerIo io_;
   Connector connector_;
   LoginState login_;
   Turn turn_ = Turn::kNone;

@@ -1,5 +1,5 @@
-// The way from an upstream to its Redis: a socket of its own, or a stream of a peer link that ends
-// in a socket of another node's. At most one of the two is open. Owned by one worker.
+// What a connection to Redis reads and writes: a socket of its own, or a stream of a peer link that
+// ends in a socket of another node's. At most one of the two is open. Owned by one worker.
 #pragma once
 
 #include <algorithm>
@@ -13,7 +13,7 @@
 
 namespace azimuth {
 
-class Path {
+class ServerIo {
  public:
   // Starts to connect to `server`. Returns 0 or -errno. `on_event` first reports it writable.
   int dial(EventLoop* loop, const TlsTarget& tls, Wire::Callback on_event, void* owner);
@@ -32,7 +32,7 @@ class Path {
   // -1 unless payload may be spliced.
   int splice_fd() const { return wire() ? wire()->splice_fd() : -1; }
 
-  // Returns the bytes taken, or -errno. After 0, or with a backlog, the path is full() until
+  // Returns the bytes taken, or -errno. After 0, or with a backlog, it is full() until
   // on_writable().
   ssize_t write(iovec* pieces, int count) {
     const ssize_t n =
@@ -45,11 +45,11 @@ class Path {
   int flush();
   bool full() const { return full_; }
   // The caller writes what it has and then calls update_watch(), which saves two system calls if
-  // the path fills up again.
+  // it fills up again.
   void on_writable() { full_ = false; }
   void update_watch();
 
-  // The path is not read while a client is too slow for its replies, while the lease is missing, or
+  // Nothing is read while a client is too slow for its replies, while the lease is missing, or
   // while too much waits for a stamp.
   void pause(bool paused);
   bool paused() const { return paused_; }
@@ -63,7 +63,7 @@ class Path {
     first_place_ = place;
   }
   uint64_t first_place() const { return first_place_; }
-  // The place in the queue that is reached when `bytes` have gone through the path.
+  // The place in the queue that is reached when `bytes` have been written.
   uint64_t place_after(uint64_t bytes) const {
     return first_place_ + bytes - std::min(bytes, handshake_bytes_);
   }

@@ -41,11 +41,11 @@ class ShardPath {
   virtual void finish_unblock(Client& asker, std::span<const std::string_view> command,
                               std::string_view lines) = 0;
   // AZIMUTH ROUTE, for one key of the slot.
-  struct NearbyRoute {
+  struct ReadRoute {
     std::string replica;           // that would answer; empty for the primary
     std::optional<Reason> reason;  // nothing: a replica is no choice for this read
   };
-  virtual NearbyRoute nearby_replica(Client& client, const CommandRow& row, uint16_t slot) = 0;
+  virtual ReadRoute read_route(Client& client, const CommandRow& row, uint16_t slot) = 0;
 
   virtual void set_topology(const Topology& topology) = 0;
   // Before the loop sleeps: passes replies on, and writes requests.

@@ -73,16 +73,16 @@ void SharedUpstream::return_to_replica() {
 void SharedUpstream::check_front_reads() {
   if (!ready()) return;
   Client* const client = queue_.empty() ? nullptr : worker_.client(queue_.front().client);
-  const Unread& unread = worker_.clients().unread();
+  const OutputBufferLimit& limit = worker_.clients().output_limit();
   if (paused()) {
     const bool still_slow =
-        client != nullptr && client->unread >= kClientOutputLowBytes && !unread.keeps_more(*client);
+        client != nullptr && client->unread >= kClientOutputLowBytes && !limit.keeps_more(*client);
     if (still_slow) return;
     stuck_since_ms_ = 0;
     return pause_reading(false);
   }
-  if (client == nullptr || unread.keeps_for_others(*client)) return;
-  const bool keeps_more = unread.keeps_more(*client);
+  if (client == nullptr || limit.keeps_for_others(*client)) return;
+  const bool keeps_more = limit.keeps_more(*client);
   if (retired() && keeps_more) return;
   retire();
   move_others(*client);

@@ -174,14 +174,14 @@ void Upstream::flush() {
   if (connector_.idle() && queue_.unsent_bytes() != 0 && connector_.may_retry(worker_.now_ms())) {
     connect();
   }
-  if (hand_over_.held() && path_.stream() != nullptr && quiet()) leave_far_node();
+  if (hand_over_.held() && io_.stream() != nullptr && quiet()) leave_far_node();
   if (traits_.shared) ask_tag();
-  if (path_.backlogged() && !path_.full() && may_use_redis()) {
-    if (const int error = path_.flush(); error != 0) return on_socket_error(error);
+  if (io_.backlogged() && !io_.full() && may_use_redis()) {
+    if (const int error = io_.flush(); error != 0) return on_socket_error(error);
   }
-  if (!ready() || path_.full()) return queue_.settle();
-  if (path_.stream() != nullptr && path_.stream()->gone()) return;  // on_stream_end() follows
-  if (queue_.sent() == path_.first_place()) {
+  if (!ready() || io_.full()) return queue_.settle();
+  if (io_.stream() != nullptr && io_.stream()->gone()) return;  // on_stream_end() follows
+  if (queue_.sent() == io_.first_place()) {
     drop_abandoned();
     if (!ready()) return;
   }
@@ -198,7 +198,7 @@ void Upstream::write_up_to(uint64_t limit) {
     iovec pieces[kIovecsMax];
     int count = queue_.fill(pieces, kIovecsMax);
     if (limit != RequestQueue::kNoFence) count = cut_to(pieces, count, limit - queue_.sent());
-    const ssize_t n = path_.write(pieces, count);
+    const ssize_t n = io_.write(pieces, count);
     if (n < 0) return on_socket_error(n);
     if (n == 0) break;
     worker_.metrics().upstream_bytes_out.add(static_cast<uint64_t>(n));
@@ -209,15 +209,15 @@ void Upstream::write_up_to(uint64_t limit) {
 }
 
 void Upstream::on_writable() {
-  path_.on_writable();
+  io_.on_writable();
   flush();
-  path_.update_watch();
+  io_.update_watch();
 }
 
 // At the far end of a stream, that node's relay checks its own lease.
 bool Upstream::may_use_redis() {
-  if (path_.stream() != nullptr || !needs_lease_ || backend_.leads()) return true;
-  path_.await_lease(true);
+  if (io_.stream() != nullptr || !needs_lease_ || backend_.leads()) return true;
+  io_.await_lease(true);
   return false;
 }
 

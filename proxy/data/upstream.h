@@ -1,4 +1,5 @@
-// One connection to a redis-server. It joins the parts of proxy/redis to a Path and to the clients.
+// One connection to a redis-server. It joins the parts of proxy/redis to a ServerIo and to the
+// clients.
 //
 // Requests leave in the order in which they were queued, in one write for each turn of the loop.
 // The reply that arrives belongs to the entry at the front of the queue (I7). The object outlives
@@ -48,7 +49,7 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   const Connector& connector() const { return connector_; }
   // It is connected, or connecting, to a server at another address.
   bool leads_past(const SocketAddress& address) const {
-    return path_.wire() != nullptr && path_.server.address != address;
+    return io_.wire() != nullptr && io_.server.address != address;
   }
   // It takes no new requests, and closes when the outstanding ones are answered.
   bool retired() const { return retired_; }
@@ -96,8 +97,8 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   }
   // Gives a reply that was kept whole to its client.
   virtual void pass_on(const Reply& reply);
-  void pause_reading(bool paused) { path_.pause(paused); }
-  bool paused() const { return path_.paused(); }
+  void pause_reading(bool paused) { io_.pause(paused); }
+  bool paused() const { return io_.paused(); }
   // Checks whether the client at the front reads too slowly for the others behind it.
   virtual void check_front_reads() {}
   // A quorum at this node's own primary takes so many replicas now.
@@ -112,7 +113,7 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   // Its oldest request has waited for longer than `floor_ms`, and than the line explains.
   bool is_stuck(uint64_t floor_ms) {
     const uint64_t age_ms = front_age_us() / 1000;
-    return age_ms > floor_ms && age_ms > path_.deadline_ms(floor_ms);
+    return age_ms > floor_ms && age_ms > io_.deadline_ms(floor_ms);
   }
   // Another connection has reached Redis, so this one need not wait for its back-off.
   virtual void on_redis_back() {}
@@ -192,7 +193,7 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   virtual void on_proofs(std::string_view) {}
   void become_ready();
   void fail_greeting(Greeting greeting, const std::string& reply);
-  // Closes the path and leaves the queue as it is.
+  // Closes the socket or stream and leaves the queue as it is.
   virtual void disconnect();
   void schedule_connect();
   // Whether to connect even though nothing is queued.
@@ -278,7 +279,8 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   void end_stamps();
   void on_stream_data(const BlockRef& block, std::string_view bytes) override;
   void on_stamp(Stamp stamp) override;
-  // Consumes the bytes that have their stamp, or all `anyway`. False: that has ended the path.
+  // Consumes the bytes that have their stamp, or all `anyway`. False: that has ended the
+  // connection.
   bool receive_kept(bool anyway);
   // Turns the reply to the question at the queue's front into what the server says of its position.
   // kStamped also stands for a reply that needs no stamp.

@@ -51,10 +51,10 @@ void Upstream::dial_far(const SocketAddress& address, const std::string& node, S
                         uint64_t epoch) {
   start_deadline();
   const bool serves_many = role_ != Role::kDedicated;
-  path_.open(worker_.peers().links()->open(address, node, kind, epoch, *this, serves_many));
+  io_.open(worker_.peers().links()->open(address, node, kind, epoch, *this, serves_many));
 }
 
-// --- events of the path ------------------------------------------------------------------------
+// --- events of the socket or stream ------------------------------------------------------------
 
 void Upstream::fail(std::string_view why) {
   if (!ready()) worker_.metrics().upstream_connect_failures.add();
@@ -63,7 +63,7 @@ void Upstream::fail(std::string_view why) {
 
 void Upstream::on_machine_gone() {
   // A connection that is not ready yet has its own deadline.
-  if (path_.wire() != nullptr && ready()) lost("its machine does not answer any more", false);
+  if (io_.wire() != nullptr && ready()) lost("its machine does not answer any more", false);
   // It may have noticed the silence by itself, and its requests have waited since that began.
   if (!traits_.at_replica) connector_.backdate_outage(backend_.away_since_ms());
 }
@@ -89,9 +89,9 @@ void Upstream::on_stream_end(StreamEnd end, uint64_t delivered) {
   const bool refused = end == StreamEnd::kRefused;
   connector_.set_over_limit(std::exchange(limit_noted_, false) && refused);
   // The far node knows how much Redis was given. The rest cannot have run.
-  if (end != StreamEnd::kLost) queue_.sent_only_to(path_.place_after(delivered));
+  if (end != StreamEnd::kLost) queue_.sent_only_to(io_.place_after(delivered));
   if (ready() && !receive_kept(true)) return;
-  path_.on_stream_end();
+  io_.on_stream_end();
   std::string_view why = "closed by redis";
   if (end == StreamEnd::kLost) {
     why = "the link to the primary's node is lost";
@@ -116,7 +116,7 @@ void Upstream::start_handshake() {
   terms.protocol = protocol_;
   if (role_ == Role::kAuth) terms.db = 0;
   if (!find_secret(terms)) return;
-  Stream* const stream = path_.stream();
+  Stream* const stream = io_.stream();
   // A far node asks for the proof itself, and a replica proves itself in front of each batch.
   const bool near_primary =
       stream == nullptr && !traits_.at_replica && backend_.target().kind == TargetKind::kNear;
@@ -129,7 +129,7 @@ void Upstream::start_handshake() {
   const size_t size = handshake.request().size();
   want_stamps();
   if (stream != nullptr && stream->room() < size) return stream->await_room();
-  path_.begin_requests(size + handshake.after_proof().size(), queue_.sent());
+  io_.begin_requests(size + handshake.after_proof().size(), queue_.sent());
   shake_hands(std::move(handshake));
 }
 
@@ -236,8 +236,8 @@ void Upstream::follow_primary(bool recheck, bool eager) {
 // --- time --------------------------------------------------------------------------------------
 
 void Upstream::on_tick(uint64_t now_ms) {
-  if (path_.awaits_lease() && backend_.leads()) {
-    path_.await_lease(false);
+  if (io_.awaits_lease() && backend_.leads()) {
+    io_.await_lease(false);
     mark_dirty();
   }
   drop_abandoned();
@@ -248,7 +248,7 @@ void Upstream::on_tick(uint64_t now_ms) {
     const uint64_t held_ms = hand_over_.held_for_ms(now_ms);
     if (held_ms >= kStragglersMsMax) break_off();
     // The far node must have given its hand-over up, or the epoch would be over by now.
-    if (path_.stream() != nullptr && held_ms > path_.deadline_ms(kHandOverMsMax) && !blocks()) {
+    if (io_.stream() != nullptr && held_ms > io_.deadline_ms(kHandOverMsMax) && !blocks()) {
       release();
       return lost("its node did not hand over", false);
     }
@@ -293,7 +293,7 @@ void Upstream::retire() {
 
 void Upstream::disconnect() {
   end_turn();
-  path_.close();
+  io_.close();
   end_stamps();
   connector_.on_disconnected();
   may_load_ = true;

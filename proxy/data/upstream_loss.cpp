@@ -14,7 +14,7 @@ void Upstream::lost(std::string_view why, bool planned) {
   const bool was_ready = ready();
   if (was_ready || !connector_.down()) {
     // Silent connections die together, and the log has named the cause for all of them.
-    const bool known = queue_.empty() && path_.wire() != nullptr && path_.wire()->given_up();
+    const bool known = queue_.empty() && io_.wire() != nullptr && io_.wire()->given_up();
     loss_logged_ = !planned && !known;
     if (planned) {
       backend_.log_planned_loss(why);
@@ -126,7 +126,7 @@ void Upstream::answer_all(Canned canned) {
 // A client that has given up may have written something newer elsewhere, which a late write would
 // undo. Redis also runs the last commands of a client that has closed, but at once.
 void Upstream::drop_abandoned() {
-  const bool leaving = ready() && path_.full();
+  const bool leaving = ready() && io_.full();
   if (queue_.unsent_bytes() == 0 || leaving || !traits_.leased) return;
   const auto orphaned = [this](const Entry& entry) {
     return entry.changes_data() && !entry.injected && !entry.answered() &&
@@ -134,7 +134,7 @@ void Upstream::drop_abandoned() {
   };
   // During an outage a client that hangs up is cut (Losses::drop_gone), and the age does not
   // matter.
-  const bool outage = !ready() || queue_.sent() == path_.first_place();
+  const bool outage = !ready() || queue_.sent() == io_.first_place();
   const auto late = [&](const Entry& entry) {
     return worker_.now_us() - entry.start_us >= kAbandonedMsMin * 1000 ||
            (outage && worker_.client(entry.client) == nullptr);

@@ -13,22 +13,22 @@ namespace azimuth {
 // it.
 std::optional<Position> Upstream::safe_position() {
   if (backend_.topology().source) return std::nullopt;
-  return path_.stream() != nullptr ? path_.stream()->safe() : backend_.voters().safe();
+  return io_.stream() != nullptr ? io_.stream()->safe() : backend_.voters().safe();
 }
 
 // How many replicas a quorum takes. Nothing: the primary has not said.
 std::optional<unsigned> Upstream::quorum_count() {
   if (backend_.topology().source) return backend_.topology().quorum_replicas;
-  if (path_.stream() != nullptr) return path_.stream()->quorum();
+  if (io_.stream() != nullptr) return io_.stream()->quorum();
   return backend_.voters().count();
 }
 
 void Upstream::prompt_voters() {
-  path_.stream() != nullptr ? path_.stream()->await_safe() : backend_.voters().prompt();
+  io_.stream() != nullptr ? io_.stream()->await_safe() : backend_.voters().prompt();
 }
 
 void Upstream::on_quorum_count(unsigned replicas) {
-  if (path_.stream() == nullptr) on_stream_quorum(static_cast<uint16_t>(replicas));
+  if (io_.stream() == nullptr) on_stream_quorum(static_cast<uint16_t>(replicas));
 }
 
 void Upstream::on_stream_quorum(uint16_t replicas) {

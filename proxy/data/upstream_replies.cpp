@@ -39,11 +39,11 @@ void Upstream::on_readable() {
   const bool head_only = bulky_ && intake_.body_left() == 0;
   bulky_ = bulky_ && !head_only;
   const ReceiveBuffer::Space space = worker_.receive_buffer().space();
-  const ssize_t n = path_.wire()->read(space.data, head_only ? kSmallReceiveBytes : space.size);
+  const ssize_t n = io_.wire()->read(space.data, head_only ? kSmallReceiveBytes : space.size);
   if (n == -EAGAIN) return;
   if (n <= 0) {
     if (ready() && !receive_kept(true)) return;
-    return lost(n == 0 ? "closed by redis" : path_.wire()->describe(n), false);
+    return lost(n == 0 ? "closed by redis" : io_.wire()->describe(n), false);
   }
   worker_.receive_buffer().received(static_cast<size_t>(n));
   // The count must be looked up after WAIT's answer was read (base/quorum_count.h).
@@ -209,10 +209,10 @@ bool Upstream::pass_on_long_reply() {
 // Moves the rest of a large body to its client without a copy. False: it has to be read as usual.
 bool Upstream::splice_reply() {
   const uint64_t left = intake_.body_left();
-  if (path_.splice_fd() < 0 || left < kSpliceLeftMin || stamps_.kept_bytes() != 0) return false;
+  if (io_.splice_fd() < 0 || left < kSpliceLeftMin || stamps_.kept_bytes() != 0) return false;
   Client* const client = worker_.client(queue_.front().client);
   const size_t taken =
-      client != nullptr ? worker_.clients().splice(*client, path_.splice_fd(), left) : 0;
+      client != nullptr ? worker_.clients().splice(*client, io_.splice_fd(), left) : 0;
   if (taken == 0) return false;
   worker_.metrics().upstream_bytes_in.add(taken);
   heard_ms_ = worker_.now_ms();

@@ -33,13 +33,13 @@ void Upstream::want_stamps() {
   choose_question();
   if (!queue_.has_stand_in() || stamps_.wanted()) return;
   stamps_.want(queue_.sent());
-  if (path_.stream() != nullptr) return path_.stream()->note(kStampsWantedNote);
-  path_.server.asker = worker_.peers().asker(path_.server.address, path_.server.endpoint);
+  if (io_.stream() != nullptr) return io_.stream()->note(kStampsWantedNote);
+  io_.server.asker = worker_.peers().asker(io_.server.address, io_.server.endpoint);
   stamps_.begin();
 }
 
 void Upstream::end_stamps() {
-  if (path_.server.asker) std::exchange(path_.server.asker, nullptr)->forget(*this);
+  if (io_.server.asker) std::exchange(io_.server.asker, nullptr)->forget(*this);
   if (stamps_.wanted()) stamps_ = PositionStamps();
 }
 
@@ -49,9 +49,9 @@ void Upstream::on_stream_data(const BlockRef& block, std::string_view bytes) {
   const PositionStamps::Intake intake = stamps_.take(bytes);
   if (intake == PositionStamps::Intake::kPass) [[likely]]
     return receive(block, bytes);
-  path_.await_stamp(stamps_.kept_bytes() > kUnstampedBytesMax);
-  if (intake == PositionStamps::Intake::kKeptAsk && path_.server.asker)
-    path_.server.asker->ask(*this, stamps_.hellos());
+  io_.await_stamp(stamps_.kept_bytes() > kUnstampedBytesMax);
+  if (intake == PositionStamps::Intake::kKeptAsk && io_.server.asker)
+    io_.server.asker->ask(*this, stamps_.hellos());
 }
 
 void Upstream::on_stamp(Stamp stamp) {
@@ -64,7 +64,7 @@ bool Upstream::receive_kept(bool anyway) {
     receive(block, {block->data(), block->capacity});
     if (!stamps_.wanted()) return false;
   }
-  path_.await_stamp(stamps_.kept_bytes() > kUnstampedBytesMax);
+  io_.await_stamp(stamps_.kept_bytes() > kUnstampedBytesMax);
   return true;
 }
 

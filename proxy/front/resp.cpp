@@ -106,7 +106,7 @@ const char* RespFront::dispatch_all(Client& client, const BlockRef& block, const
   while (p != end && client.wait == Wait::kNone && !client.closing && !client.close_after_flush &&
          !client.stream) {
     const bool backed_up = client.output_size() > kClientOutputHighBytes;
-    if (backed_up && !worker_.clients().unread().admits(client)) return p;
+    if (backed_up && !worker_.clients().output_limit().admits(client)) return p;
     ProtocolError error;
     switch (frame_request(p, end, limits(client), frame_, error)) {
       case FrameStatus::kComplete: {

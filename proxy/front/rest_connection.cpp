@@ -78,7 +78,7 @@ bool RestConnection::step(std::string_view& input) {
 
 bool RestConnection::read(std::string_view& input) {
   if (!http_.in_request() && client_.output_size() > kClientOutputHighBytes &&
-      !worker_.clients().unread().admits(client_)) {
+      !worker_.clients().output_limit().admits(client_)) {
     return false;
   }
   if (!http_.in_request()) since_ms_ = worker_.now_ms();
@@ -193,7 +193,7 @@ bool RestConnection::run() {
   } else if (phase_ == Phase::kCommands) {
     send_commands();
   } else {
-    // The client does not count as waiting, or Unread would buffer a large reply for it.
+    // The client does not count as waiting, or OutputBufferLimit would buffer a large reply for it.
     if (client_.inflight == 0) worker_.clients().cut(client_, CutReason::kUpstream);
     return false;
   }

@@ -206,7 +206,7 @@ bool Pipeline::has_room_for(const Call& call) const {
   if (gone_ || reply_bytes_ + client_.unread < most || bounced_ != 0) return true;
   if (open_ != nullptr && open_ != &call && open_->second_choice) return true;
   if (call.plain() && &call != front_) return false;
-  return worker.clients().unread().keeps_more(client_);
+  return worker.clients().output_limit().keeps_more(client_);
 }
 
 void Pipeline::advance() {

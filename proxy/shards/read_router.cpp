@@ -37,9 +37,9 @@ bool ReadRouter::allows(const ClientContext& context, const CommandRow& row) {
 
 // A read that has waited need not see what was shown after it came.
 uint64_t ReadRouter::floor_of(const ClientContext& context, uint16_t slot) const {
-  const Told& told = shards_.worker().process().scopes.told;
-  const uint64_t floor_ns =
-      std::max(floors_->last(slot).ns, told.last(context.pipeline.account().user) * kNsPerMs);
+  const InvalidationTimes& invalidations = shards_.worker().process().scopes.invalidations;
+  const uint64_t floor_ns = std::max(
+      floors_->last(slot).ns, invalidations.last(context.pipeline.account().user) * kNsPerMs);
   return context.read_came_ns != 0 ? std::min(floor_ns, context.read_came_ns) : floor_ns;
 }
 
@@ -78,7 +78,7 @@ ReadRouter::Verdict ReadRouter::judge(ClientContext& context, uint16_t slot) {
   return {connection, Reason::kReadRegion, proved_ns < renewal_ns ? renewal_ns : 0};
 }
 
-ShardPath::NearbyRoute ReadRouter::foresee(ClientContext& context, uint16_t slot) {
+ShardPath::ReadRoute ReadRouter::foresee(ClientContext& context, uint16_t slot) {
   const Verdict verdict = judge(context, slot);
   if (verdict.passes()) return {to_string(verdict.connection->server().endpoint), verdict.reason};
   if (verdict.reason == Reason::kNoPermission) return {{}, verdict.reason};

@@ -45,7 +45,7 @@ class ReadRouter {
   // Addresses the call to the replica, or leaves it for the primary.
   void route(ClientContext& context, Call& call, std::string_view key);
   // What route() would choose now.
-  ShardPath::NearbyRoute foresee(ClientContext& context, uint16_t slot);
+  ShardPath::ReadRoute foresee(ClientContext& context, uint16_t slot);
 
   // --- only while on()
   void raise_floor(uint16_t slot, SlotFloors::Moment moment) { floors_->note(slot, moment); }

@@ -46,10 +46,10 @@ void ShardConnection::dial() {
 void ShardConnection::mark_dirty() { shards_.connections().mark_dirty(*this); }
 
 void ShardConnection::on_writable() {
-  path_.on_writable();
-  if (const int error = path_.flush(); error != 0) return on_socket_error(error);
+  io_.on_writable();
+  if (const int error = io_.flush(); error != 0) return on_socket_error(error);
   flush();
-  path_.update_watch();
+  io_.update_watch();
 }
 
 void ShardConnection::start_handshake() {
@@ -131,15 +131,15 @@ void ShardConnection::stage(Call& call) {
 void ShardConnection::flush() {
   if (connector_.idle()) return dial();
   if (listener != nullptr && !unsent_.empty() && listener->holds_calls(*this)) return;
-  while (ready() && !path_.full()) {
+  while (ready() && !io_.full()) {
     for (; !unsent_.empty() && out_.size() < kStagedBytesMax; unsent_.pop()) {
       Call& call = *unsent_.front();
       call.pipeline != nullptr ? stage(call) : shards_.calls().give(call);
     }
     if (out_.empty()) return;
     std::array<iovec, kIovecsMax> pieces;
-    const ssize_t n = path_.write(pieces.data(), out_.fill(pieces.data(), kIovecsMax));
-    if (n < 0) return fail(path_.wire()->describe(n));
+    const ssize_t n = io_.write(pieces.data(), out_.fill(pieces.data(), kIovecsMax));
+    if (n < 0) return fail(io_.wire()->describe(n));
     shards_.worker().metrics().upstream_bytes_out.add(static_cast<uint64_t>(n));
     out_.consume(static_cast<size_t>(n));
   }
@@ -163,9 +163,9 @@ void ShardConnection::drop_abandoned() {
 void ShardConnection::on_readable() {
   Worker& worker = shards_.worker();
   const ReceiveBuffer::Space space = worker.receive_buffer().space();
-  const ssize_t n = path_.wire()->read(space.data, space.size);
+  const ssize_t n = io_.wire()->read(space.data, space.size);
   if (n == -EAGAIN) return;
-  if (n <= 0) return fail(n == 0 ? "closed by redis" : path_.wire()->describe(n));
+  if (n <= 0) return fail(n == 0 ? "closed by redis" : io_.wire()->describe(n));
   worker.metrics().upstream_bytes_in.add(static_cast<uint64_t>(n));
   heard_ms_ = worker.now_ms();
   shards_.note_heard();
@@ -245,7 +245,7 @@ void ShardConnection::finish_front() {
 void ShardConnection::check_pause() {
   const Call* const front = sent_.empty() ? nullptr : sent_.front();
   Pipeline* const slow = front != nullptr ? front->pipeline : nullptr;
-  if (slow == nullptr || slow->has_room_for(*front)) return path_.pause(false);
+  if (slow == nullptr || slow->has_room_for(*front)) return io_.pause(false);
   const uint64_t now_ms = shards_.worker().now_ms();
   if (paused_ms_ == 0) paused_ms_ = now_ms;
   const auto holds_others = [slow](Ring<Call*>& calls) {
@@ -256,10 +256,10 @@ void ShardConnection::check_pause() {
     return false;
   };
   if (now_ms - paused_ms_ > kHeldUpMsMax && (holds_others(sent_) || holds_others(unsent_))) {
-    return path_.pause(false);
+    return io_.pause(false);
   }
   heard_ms_ = now_ms;
-  path_.pause(true);
+  io_.pause(true);
   slow->go_alone();
   shards_.connections().on_paused(*this);
 }
@@ -315,7 +315,7 @@ void ShardConnection::fail(std::string_view why) {
 void ShardConnection::close() {
   if (closed()) return;
   end_turn();
-  path_.close();
+  io_.close();
   connector_.close();
   shards_.connections().bury(*this);
   if (listener != nullptr) std::exchange(listener, nullptr)->on_closed(*this);

@@ -112,8 +112,7 @@ void Shards::forget(Client& client) {
   gone_.push_back(std::move(contexts_[client.self.index]));
 }
 
-ShardPath::NearbyRoute Shards::nearby_replica(Client& client, const CommandRow& row,
-                                              uint16_t slot) {
+ShardPath::ReadRoute Shards::read_route(Client& client, const CommandRow& row, uint16_t slot) {
   ClientContext& context = context_of(client);
   if (!read_router_.may_serve(context, row)) return {};
   context.pipeline.follow_login();

@@ -37,7 +37,7 @@ class Shards final : public ShardPath {
   std::optional<Step> take(Client& client, const Request& request, const CommandRow* row) override;
   void forget(Client& client) override;
   size_t bytes_held(const Client& client) const override;
-  NearbyRoute nearby_replica(Client& client, const CommandRow& row, uint16_t slot) override;
+  ReadRoute read_route(Client& client, const CommandRow& row, uint16_t slot) override;
   void set_topology(const Topology& topology) override;
   void end_turn() override;
   void on_tick() override;

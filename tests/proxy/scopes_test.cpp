@@ -28,16 +28,16 @@ TEST_CASE("a session scope is a connection's own, its user's, its client name's 
 }
 
 TEST_CASE("when a user was told of a change is remembered for as long as a replica may lag") {
-  Told told;
-  CHECK(told.last("ann") == 0);
-  told.tell("ann", 1000);
-  told.tell("bob", 2000);
-  told.tell("ann", 3000);
-  CHECK(told.last("ann") == 3000);
-  CHECK(told.last("bob") == 2000);
-  CHECK(told.last("eve") == 0);
-  told.tell("bob", 70'000);
-  CHECK(told.last("ann") == 0);
+  InvalidationTimes invalidations;
+  CHECK(invalidations.last("ann") == 0);
+  invalidations.record("ann", 1000);
+  invalidations.record("bob", 2000);
+  invalidations.record("ann", 3000);
+  CHECK(invalidations.last("ann") == 3000);
+  CHECK(invalidations.last("bob") == 2000);
+  CHECK(invalidations.last("eve") == 0);
+  invalidations.record("bob", 70'000);
+  CHECK(invalidations.last("ann") == 0);
 }
 
 TEST_CASE("I8: so many are remembered; who is in use is not forgotten, and never becomes two") {
