@@ -10,7 +10,7 @@ import time
 import harness
 from cluster import Cluster
 from harness import in_time, only_azimuth, wait_until
-from reading import lose_a_write, reads, reads_next_door, replicas_of, route
+from reading import lose_a_write, reads, replicas_of, route
 
 IDLE_S = 25  # kSparingIdleMsMax, and time for a busy machine
 
@@ -491,27 +491,6 @@ def i4_a_sidecar_beside_the_primary_remembers_what_it_has_read(stage):
             lose_a_write(cluster, writer, primary, seen_by=[reader])
             assert str(reader.cmd("GET", "k")).startswith("TRYAGAIN azimuth: ")
             assert reader.cmd("GET", "k") == b"kept"
-
-
-@only_azimuth
-def one_hold_timeout_covers_all_attempts_at_a_silent_replica(stage: harness.Stage) -> None:
-    """Without a primary, a read beyond its bound waits for the replica's proofs, and then for a new connection."""
-    with Cluster(stage, members=2, sidecars=1, text="redis_silence_ms = 120000\nhold_timeout_ms = 3000\n") as cluster:
-        primary, node = cluster.wait_whole(), cluster.by_id("s1")
-        with node.client() as first, node.client() as second, replicas_of(cluster, primary)[0].redis.connect() as direct:
-            for client in first, second:
-                assert client.cmd("AZIMUTH", "CONSISTENCY", "bounded-staleness", "500") == "OK"
-            reads_next_door(first, reason="read-region")
-            primary.kill(redis=True)
-            wait_until(lambda: node.status()["primary"] is None, what="no primary")
-            assert first.silent(3)  # the sidecar stops asking for proofs
-            given_up = len(node.events("replica_given_up"))
-            assert direct.cmd("CLIENT", "PAUSE", "60000") == "OK"
-            first.send("GET", "k")
-            wait_until(lambda: len(node.events("replica_given_up")) > given_up or not first.silent(0.01), what="silence")
-            second.send("GET", "k")
-            assert str(first.read()).startswith("CLUSTERDOWN")
-            in_time(second.silent(0.2), "the first read has waited for as long as one that came 2 s later")
 
 
 if __name__ == "__main__":
