@@ -232,7 +232,8 @@ def forwarded_writes(stage: Stage) -> None:
             counts = [seconds_of(functools.partial(pipeline, client, counters)) for _ in range(5)]
         return [8 * 3 / seconds, statistics.median(took), 25 / statistics.median(counts)]
     compare(stage, ["MB/s written from 250 ms away, in pipelines of 3 MB",
-                    "... ms for another client's INCR meanwhile, p50", "... thousand INCRs a second, in pipelines of 25,000"], measure)
+                    "... ms for another client's INCR meanwhile, p50",
+                    "... thousand INCRs a second, in pipelines of 25,000"], measure)
 
 
 @only_azimuth

@@ -1,4 +1,4 @@
-"""Connections to a primary in another region: megabytes get one apart, transactions keep theirs, a switchover loses nothing."""
+"""Connections to a primary in another region: for megabytes, for transactions, and through a switchover."""
 # load: 30 s, 10 % of a core
 import contextlib
 import itertools
@@ -95,12 +95,13 @@ def large_writes_from_far_away_survive_a_switchover(stage: Stage) -> None:
         def write(size: int) -> None:
             with cluster["ap1s"].client(timeout=60) as client:
                 while not over.is_set():
-                    assert (length := client.cmd("RPUSH", f"list{size}", b"x" * size)) == written[size] + 1, length
+                    length = client.cmd("RPUSH", f"list{size}", b"x" * size)
+                    assert length == written[size] + 1, length
                     written[size] += 1
 
         def all_write_on() -> None:
-            before = dict(written)
-            wait_until(lambda: any(each.done() for each in writers) or all(written[size] > before[size] + 1 for size in sizes),
+            goal = {size: count + 2 for size, count in written.items()}
+            wait_until(lambda: any(each.done() for each in writers) or all(written[n] >= goal[n] for n in sizes),
                        30, "more writes")
 
         writers = [threads.submit(write, size) for size in sizes]
