@@ -49,7 +49,7 @@ void Replica::wait(Client& client, const CommandRow& row, const SessionView& vie
   client.wait = Wait::kApplied;
   waiters_.push_back(
       {client.self, view.floor, worker_.now_ms() + worker_.settings().reads.wait_ms, bound});
-  for (uint8_t seat = 0; seat < places_.size(); ++seat) {
+  for (uint8_t seat = 0; seat < kReplicasReadMax; ++seat) {
     if (!there(seat) || (bound != kNoSeat && seat != bound)) continue;
     if (places_[seat].near) {
       worker_.process().applied.want(worker_.index(), view.floor.offset);
@@ -73,7 +73,7 @@ void Replica::wait_for_epoch(Client& client, uint64_t epoch) {
 // False for a floor of another epoch: that is carried over, or the read goes to the primary.
 bool Replica::has_reached(uint8_t seat, const Position& floor) const {
   if (seat != kNoSeat) return floor.epoch == epoch_ && floor.offset <= applied(seat);
-  for (uint8_t each = 0; each < places_.size(); ++each) {
+  for (uint8_t each = 0; each < kReplicasReadMax; ++each) {
     if ((each == 0 || there(each)) && has_reached(each, floor)) return true;
   }
   return false;
