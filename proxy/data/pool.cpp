@@ -129,8 +129,7 @@ Upstream& Pool::make(Identity* identity, Role role, uint8_t seat) {
   } else {
     fresh = std::make_unique<SharedUpstream>(backend_, *identity, role);
   }
-  Upstream& made = *fresh;
-  open_.emplace(&made, std::move(fresh));
+  Upstream& made = open_.add(std::move(fresh));
   if (backend_.holding()) made.hold();
   return made;
 }
@@ -156,11 +155,7 @@ LoginUpstream& Pool::login_judge() {
 
 ChangeUpstream& Pool::for_changes(Identity& identity, const Member& server) {
   Upstream*& place = identity.for_changes[server.peer];
-  if (place == nullptr) {
-    auto fresh = std::make_unique<ChangeUpstream>(backend_, identity, server);
-    place = fresh.get();
-    open_.emplace(place, std::move(fresh));
-  }
+  if (!place) place = &open_.add(std::make_unique<ChangeUpstream>(backend_, identity, server));
   return static_cast<ChangeUpstream&>(*place);
 }
 
@@ -197,17 +192,13 @@ void Pool::keep_spare(Identity& identity) {
 }
 
 void Pool::for_each(const std::function<void(Upstream&)>& visit) {
-  std::vector<Upstream*> all;
-  all.reserve(open_.size());
-  for (const auto& each : open_) all.push_back(each.first);
-  for (Upstream* each : all) {
+  for (Upstream* each : open_.snapshot()) {
     if (!each->closed()) visit(*each);
   }
 }
 
 bool Pool::any_of(const std::function<bool(Upstream&)>& test) const {
-  return std::any_of(open_.begin(), open_.end(),
-                     [&](const auto& each) { return test(*each.first); });
+  return std::any_of(open_.begin(), open_.end(), [&](const auto& each) { return test(*each); });
 }
 
 void Pool::retarget() {
@@ -238,7 +229,7 @@ void Pool::bury(Upstream& upstream) {
     for (Upstream*& slot : identity->slots) slot = slot == &upstream ? nullptr : slot;
     for (Upstream*& slot : identity->bulk) slot = slot == &upstream ? nullptr : slot;
   }
-  closed_.push_back(std::move(open_.extract(&upstream).mapped()));
+  closed_.push_back(open_.take(upstream));
 }
 
 // --- time --------------------------------------------------------------------------------------
@@ -256,8 +247,8 @@ void Pool::on_tick(uint64_t now_ms) {
 // it. Later ones get a fresh connection, and there Redis's own answer.
 void Pool::retire_stuck() {
   size_t retired = 0;
-  for (const auto& [each, owned] : open_) retired += each->retired() && !each->paused();
-  for (const auto& [each, owned] : open_) {
+  for (const auto& each : open_) retired += each->retired() && !each->paused();
+  for (const auto& each : open_) {
     if (retired >= kRetiredConnectionsMax) return;
     if (!each->traits().shares_primary() || each->retired()) continue;
     if (!each->is_stuck(kStuckMsMax)) continue;
@@ -270,8 +261,8 @@ void Pool::retire_stuck() {
 
 void Pool::publish_counts() {
   int64_t awake = 0, queued = 0, in_flight = 0, lent = 0, idle = 0;
-  for (const auto& [each, owned] : open_) {
-    awake += each->role() != Role::kAuth || !static_cast<LoginUpstream*>(each)->asleep();
+  for (const auto& each : open_) {
+    awake += each->role() != Role::kAuth || !static_cast<LoginUpstream&>(*each).asleep();
     (each->ready() ? in_flight : queued) += static_cast<int64_t>(each->outstanding());
     if (each->role() == Role::kDedicated) ++(is_lent(*each) ? lent : idle);
   }

@@ -14,6 +14,7 @@
 #include <utility>
 #include <vector>
 
+#include "proxy/base/owned_list.h"
 #include "proxy/data/dedicated_upstream.h"
 #include "proxy/data/identity.h"
 #include "proxy/data/login_upstream.h"
@@ -106,7 +107,7 @@ class Pool {
   Worker& worker_;
   Backend& backend_;
   std::vector<std::shared_ptr<Identity>> identities_;  // the default user's first
-  std::unordered_map<Upstream*, std::unique_ptr<Upstream>> open_;
+  OwnedList<Upstream> open_;
   std::vector<std::unique_ptr<Upstream>> closed_;
   std::vector<Upstream*> dirty_, flushing_;
   LoginUpstream* login_judge_ = nullptr;

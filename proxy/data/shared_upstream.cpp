@@ -1,6 +1,6 @@
 #include "proxy/data/shared_upstream.h"
 
-#include <unordered_map>
+#include <map>
 #include <unordered_set>
 
 #include "proxy/data/worker.h"
@@ -34,20 +34,21 @@ void SharedUpstream::return_to_replica() {
     size_t bytes = 0;
     Upstream* replica = nullptr;
   };
-  std::unordered_map<Client*, Owed> clients;
+  std::map<ClientRef, Owed> clients;
   for (size_t i = 0; i < queue_.size(); ++i) {
     Client* const client = worker_.client(queue_[i].client);
     if (client == nullptr) continue;
-    Owed& owed = clients[client];
+    Owed& owed = clients[client->self];
     owed.may = owed.may && client->identity == identity_ && may_return(*client, queue_[i]) &&
                !backend_.refusals().holds(client->self);
     owed.bytes += queue_[i].size;
   }
   std::array<size_t, kReplicasReadMax> taken{};  // by seat, and not queued yet
   bool any = false;
-  for (auto& [client, owed] : clients) {
+  for (auto& [ref, owed] : clients) {
     if (!owed.may) continue;
-    ReplicaUpstream* const replica = backend_.replica().substitute(*client, owed.bytes);
+    ReplicaUpstream* const replica =
+        backend_.replica().substitute(*worker_.client(ref), owed.bytes);
     if (replica == nullptr || !replica->can_retain(taken[replica->seat()] + owed.bytes)) continue;
     taken[replica->seat()] += owed.bytes;
     owed.replica = replica;
@@ -56,7 +57,7 @@ void SharedUpstream::return_to_replica() {
   if (!any) return;
   for (Salvaged& each : salvage_outstanding(false)) {
     Client* const client = worker_.client(each.entry.client);
-    Upstream* const replica = client != nullptr ? clients[client].replica : nullptr;
+    Upstream* const replica = client != nullptr ? clients[client->self].replica : nullptr;
     if (replica == nullptr) {
       requeue(each);
       continue;

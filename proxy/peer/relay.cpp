@@ -223,7 +223,7 @@ bool Relays::is_full_for(const Stream& stream) {
   if (open < most_ - quarter) return false;
   const std::string& node = stream.peer_node();
   std::size_t its = 0, its_shared = 0;
-  for (const auto& [pointer, relay] : relays_) {
+  for (const auto& relay : relays_) {
     if (relay->kind == StreamKind::kTunnel || relay->node != node) continue;
     ++its;
     its_shared += relay->shared;
@@ -251,9 +251,7 @@ void Relays::set_fed_epoch(std::uint64_t epoch) {
 }
 
 void Relays::on_tick() {
-  std::vector<Relay*> all;
-  for (auto& [pointer, relay] : relays_) all.push_back(pointer);
-  for (Relay* relay : all) relay->ask_again();
+  for (Relay* relay : relays_.snapshot()) relay->ask_again();
 }
 
 void Relays::on_stream_offered(Stream& stream) {
@@ -265,9 +263,7 @@ void Relays::on_stream_offered(Stream& stream) {
     if (full) stream.note(kTooManyNote);
     return stream.end(StreamEnd::kRefused, 0);
   }
-  auto relay = std::make_unique<Relay>(*this, stream);
-  Relay& made = *relay;
-  relays_.emplace(&made, std::move(relay));
+  Relay& made = relays_.add(std::make_unique<Relay>(*this, stream));
   commands_ += made.kind == StreamKind::kCommands;
   tunnels_ += made.kind == StreamKind::kTunnel;
   metrics_.relays_opened.add();
@@ -290,8 +286,8 @@ void Relays::refuse_tunnels_of(const std::vector<std::string>& nodes) {
 template <class Which>
 void Relays::end(Which which, StreamEnd how) {
   std::vector<Relay*> ended;
-  for (auto& [pointer, relay] : relays_) {
-    if (which(*relay)) ended.push_back(pointer);
+  for (const auto& relay : relays_) {
+    if (which(*relay)) ended.push_back(relay.get());
   }
   for (Relay* relay : ended) {
     metrics_.relays_refused.add(how == StreamEnd::kRefused);
@@ -300,8 +296,8 @@ void Relays::end(Which which, StreamEnd how) {
 }
 
 Relays::Relay* Relays::find(std::uint64_t relay) {
-  for (auto& [pointer, each] : relays_) {
-    if (each->is(relay)) return pointer;
+  for (const auto& each : relays_) {
+    if (each->is(relay)) return each.get();
   }
   return nullptr;
 }
@@ -335,7 +331,7 @@ void Relays::hold(bool on, bool breaks_off) {
   holding_ = on;
   broken_off_ = false;
   if (!on) return;
-  for (auto& [pointer, relay] : relays_) {
+  for (const auto& relay : relays_) {
     if (relay->kind == StreamKind::kCommands) relay->hold(breaks_off);
   }
 }
@@ -376,13 +372,11 @@ void Relays::flush() {
 
 // A relay may be inside one of its own calls, and in dirty_.
 void Relays::bury(Relay& relay) {
-  const auto at = relays_.find(&relay);
   commands_ -= relay.kind == StreamKind::kCommands && !relay.parked;
   tunnels_ -= relay.kind == StreamKind::kTunnel;
   metrics_.relays.add(-1);
   std::erase(kept_back_, &relay);
-  buried_.push_back(std::move(at->second));
-  relays_.erase(at);
+  buried_.push_back(relays_.take(relay));
 }
 
 }  // namespace azimuth

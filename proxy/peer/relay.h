@@ -26,11 +26,11 @@
 #include <memory>
 #include <string>
 #include <string_view>
-#include <unordered_map>
 #include <utility>
 #include <vector>
 
 #include "proxy/base/lease.h"
+#include "proxy/base/owned_list.h"
 #include "proxy/net/socket.h"
 #include "proxy/peer/links.h"
 #include "proxy/peer/position_asker.h"
@@ -144,7 +144,7 @@ class Relays final : public StreamHost {
   bool holding_ = false;
   bool broken_off_ = false;
   bool closed_ = false;
-  std::unordered_map<Relay*, std::unique_ptr<Relay>> relays_;
+  OwnedList<Relay> relays_;
   std::vector<Relay*> dirty_;
   std::vector<Relay*> kept_back_;  // have something to say, and no lease
   std::vector<std::unique_ptr<Relay>> buried_;

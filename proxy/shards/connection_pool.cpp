@@ -42,8 +42,7 @@ ShardConnection* ConnectionPool::make(Account& account, Server& server, Via via)
     if (!login->may_connect(account.at(server).login, shards_.worker().now_ms())) return nullptr;
   }
   auto fresh = std::make_unique<ShardConnection>(shards_, account.shared_from_this(), server, via);
-  ShardConnection* const connection = fresh.get();
-  open_.emplace(connection, std::move(fresh));
+  ShardConnection* const connection = &open_.add(std::move(fresh));
   if (via == Via::kNotifying) shards_.key_notifier().attach(*connection);
   return connection;
 }
@@ -90,7 +89,7 @@ void ConnectionPool::bury(ShardConnection& connection) {
   std::erase(connection.account().at(connection.server()).idle, &connection);
   std::erase(dirty_, &connection);
   std::erase(paused_, &connection);
-  closed_.push_back(std::move(open_.extract(&connection).mapped()));
+  closed_.push_back(open_.take(connection));
 }
 
 void ConnectionPool::flush() {
@@ -114,10 +113,7 @@ bool ConnectionPool::is_needless(ShardConnection& connection, uint64_t now_ms) c
 }
 
 void ConnectionPool::on_tick(uint64_t now_ms) {
-  std::vector<ShardConnection*> all;
-  all.reserve(open_.size());
-  for (const auto& each : open_) all.push_back(each.first);
-  for (ShardConnection* each : all) {
+  for (ShardConnection* each : open_.snapshot()) {
     // The other kinds carry only what can be sent again.
     const bool writes = each->via() == Via::kShared || each->via() == Via::kPublish;
     if (writes && each->is_old()) stop_sharing(*each);
@@ -126,7 +122,7 @@ void ConnectionPool::on_tick(uint64_t now_ms) {
   // The pool has just set these to the home server's figures.
   WorkerMetrics& metrics = shards_.worker().metrics();
   metrics.upstream_connections.add(static_cast<int64_t>(open_.size()));
-  for (const auto& [each, owned] : open_) {
+  for (const auto& each : open_) {
     Gauge& calls = each->ready() ? metrics.upstream_in_flight : metrics.upstream_queued;
     calls.add(static_cast<int64_t>(each->outstanding()));
     if (each->via() != Via::kOwn) continue;
@@ -136,7 +132,7 @@ void ConnectionPool::on_tick(uint64_t now_ms) {
 }
 
 void ConnectionPool::close() {
-  while (!open_.empty()) open_.begin()->first->close();
+  while (open_.size() != 0) (*open_.begin())->close();
 }
 
 }  // namespace azimuth::shards

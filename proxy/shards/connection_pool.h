@@ -12,6 +12,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "proxy/base/owned_list.h"
 #include "proxy/data/identity.h"
 #include "proxy/shards/copies.h"
 #include "proxy/shards/servers.h"
@@ -93,7 +94,7 @@ class ConnectionPool {
   bool is_needless(ShardConnection& connection, uint64_t now_ms) const;
 
   Shards& shards_;
-  std::unordered_map<ShardConnection*, std::unique_ptr<ShardConnection>> open_;
+  OwnedList<ShardConnection> open_;
   std::vector<std::unique_ptr<ShardConnection>> closed_;
   std::unordered_map<const Server*, ConnectQueue> connects_;
   std::vector<ShardConnection*> dirty_, paused_;
