@@ -17,7 +17,7 @@
 #include "proxy/base/metrics.h"
 #include "proxy/data/client.h"
 #include "proxy/data/output_buffer_limit.h"
-#include "proxy/net/handshake_queue.h"
+#include "proxy/net/handshake_thread.h"
 
 namespace azimuth {
 
@@ -137,7 +137,7 @@ class Clients {
   std::vector<Client*> dirty_;
   BlockRef span_block_;  // holds every Client::span
   OutputBufferLimit output_limit_;
-  HandshakeQueue handshakes_;
+  HandshakeThread handshakes_;
   uint64_t drain_deadline_ms_ = 0;
 };
 

@@ -18,7 +18,6 @@ struct Free {
 };
 using Ssl = std::unique_ptr<SSL, Free<SSL_free>>;
 using SslContext = std::unique_ptr<SSL_CTX, Free<SSL_CTX_free>>;
-using BioMethod = std::unique_ptr<BIO_METHOD, Free<BIO_meth_free>>;
 using X509Certificate = std::unique_ptr<X509, Free<X509_free>>;
 
 // Returns this thread's last error that names a cause, and clears its error queue.

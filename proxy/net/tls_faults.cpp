@@ -37,8 +37,12 @@ std::string server_fingerprint_seen(const SSL* ssl) {
 
 }  // namespace
 
-std::string describe_tls_fault(const SSL* ssl, const std::string& host) {
-  const unsigned long fault = take_openssl_error();
+std::string describe_tls_fault(const TlsEngine& engine, const std::string& host) {
+  using End = TlsEngine::End;
+  if (engine.end() == End::kRenegotiation) return "it tried to renegotiate, which is not allowed";
+  if (engine.end() == End::kFlood) return "it sent a flood of key updates or tickets";
+  const SSL* const ssl = engine.ssl();
+  const unsigned long fault = engine.cause();
   std::string reason = openssl_reason(fault);
   if (const long error = SSL_get_verify_result(ssl); error != X509_V_OK) {
     return "its certificate " + describe_certificate(error, host) + server_fingerprint_seen(ssl);

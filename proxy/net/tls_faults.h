@@ -1,19 +1,19 @@
 // Failures of TLS in an operator's words.
 #pragma once
 
-#include <openssl/types.h>
-
 #include <cstdint>
 #include <map>
 #include <mutex>
 #include <string>
 #include <string_view>
 
+#include "proxy/net/tls_engine.h"
+
 namespace azimuth {
 
-// Says why the last call on `ssl` failed, as a phrase about the peer ("it", "its certificate"), and
-// clears OpenSSL's error queue. `host` is the name that was expected of a server.
-std::string describe_tls_fault(const SSL* ssl, const std::string& host);
+// Says why `engine` has failed, as a phrase about the peer ("it", "its certificate"). `host` is the
+// name that was expected of a server.
+std::string describe_tls_fault(const TlsEngine& engine, const std::string& host);
 
 // Logs `tls_refused` once a minute for each port and reason, because a client that is set up
 // wrongly tries again without end. Thread-safe.

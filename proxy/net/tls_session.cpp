@@ -5,30 +5,25 @@
 #include <openssl/x509v3.h>
 #include <sys/socket.h>
 
-#include <algorithm>
 #include <cerrno>
 #include <utility>
 
 #include "conf/limits.h"
-#include "conf/result.h"
+#include "proxy/net/handshake_thread.h"
 #include "proxy/net/openssl.h"
-#include "proxy/net/socket.h"
 #include "proxy/net/tls_faults.h"
 #include "proxy/net/tls_tickets.h"
+#include "proxy/net/wire.h"
 
 namespace azimuth {
 namespace {
 
-constexpr size_t kRecordBytes = SSL3_RT_MAX_PLAIN_LENGTH;
+constexpr size_t kRecordBytes = TlsEngine::kRecordBytes;
 // Encrypted before each send, and therefore the bound of the backlog.
 constexpr size_t kBatchBytes = 4 * kRecordBytes;
-// The work of one call. Messages are what TLS says beside the payload: tickets and key updates.
-constexpr size_t kWriteBytesMax = kReceiveBlockBytes;
-constexpr int kReceivesMax = kReceiveBlockBytes / kRecordBytes;
-constexpr int kRecordsMax = 256;
-constexpr int kMessagesMax = 32;
+constexpr size_t kWriteBytesMax = kReceiveBlockBytes;  // the work of one call
 
-// What OpenSSL has written during the current call. Empty between calls.
+// What the engine has written during the current call. Empty between calls.
 thread_local std::string new_records;
 
 // Cuts a list of pieces into the payloads of records. Small pieces are joined, because a record
@@ -74,115 +69,138 @@ bool expect_host(SSL* ssl, std::string host) {
 
 }  // namespace
 
-TlsSession::TlsSession(int fd, Side side, TlsTarget target)
-    : fd_(fd), side_(side), target_(std::move(target)) {}
-
-TlsSession::~TlsSession() { SSL_free(ssl_); }
-
-// --- OpenSSL's callbacks -----------------------------------------------------------------------
-
-// OpenSSL never learns that the socket has ended. It would refuse to write after that, and a client
-// that has only finished sending is still owed its replies.
-int TlsSession::on_bio_read(BIO* bio, char* to, size_t most, size_t* got) {
-  auto& self = *static_cast<TlsSession*>(BIO_get_data(bio));
-  *got = self.receives_left_ > 0 && !self.ended_ ? self.receive(to, most, 0) : 0;
-  // A short read has emptied the socket, so another one would be wasted.
-  self.receives_left_ = *got == most ? self.receives_left_ - 1 : 0;
-  BIO_clear_retry_flags(bio);
-  if (*got == 0) BIO_set_retry_read(bio);
-  return *got != 0 ? 1 : 0;
+TlsSession::TlsSession(Wire& wire, void* owner, Side side, TlsTarget target,
+                       HandshakeThread* thread)
+    : wire_(wire), owner_(owner), thread_(thread), side_(side), target_(std::move(target)) {
+  uv_idle_init(wire.loop(), &buffered_);
+  buffered_.data = this;
 }
 
-int TlsSession::on_bio_write(BIO*, const char* bytes, size_t size, size_t* taken) {
-  new_records.append(bytes, size);
-  *taken = size;
-  return 1;
-}
-
-void TlsSession::on_progress(const SSL* ssl, int where, int value) {
-  auto& self = *static_cast<TlsSession*>(BIO_get_data(SSL_get_rbio(ssl)));
-  if (where == SSL_CB_WRITE_ALERT && (value & 0xff) == SSL_AD_NO_RENEGOTIATION) {
-    self.end(-EPROTO, "it tried to renegotiate, which is not allowed");
-  } else if ((where & SSL_CB_EXIT) != 0 && --self.messages_left_ < 0) {
-    self.end(-EPROTO, "it sent a flood of key updates or tickets");
+void* TlsSession::close() {
+  if (established_ && error_ == 0) {
+    if (!wrote_) flush();  // only the session ticket
+    engine_.say_goodbye(new_records);
+    send_own_records();
   }
+  closed_ = true;
+  if (!away_) free_later();
+  return owner_;
+}
+
+void TlsSession::free_later() {
+  uv_close(reinterpret_cast<uv_handle_t*>(&buffered_),
+           [](uv_handle_t* handle) { delete static_cast<TlsSession*>(handle->data); });
+}
+
+// --- events ------------------------------------------------------------------------------------
+
+void TlsSession::watch(int events, Callback on_event) {
+  wanted_ = events;
+  on_event_ = on_event;
+  update_watch();
+}
+
+void TlsSession::update_watch() {
+  if ((wanted_ & Wire::kReadable) != 0 && (ended_ || (established_ && engine_.has_input()))) {
+    uv_idle_start(&buffered_, [](uv_idle_t* handle) {
+      const auto& self = *static_cast<TlsSession*>(handle->data);
+      self.on_event_(self.owner_, 0, Wire::kReadable);
+    });
+  } else {
+    uv_idle_stop(&buffered_);
+  }
+  int events = wanted_;
+  if (!established_) {
+    const bool writes = begun_ ? !backlog_.empty() : side_ == Side::kClient;
+    events = writes ? Wire::kWritable : Wire::kReadable;
+    if (away_ || ended_) events = 0;
+  }
+  if (std::exchange(watched_, events) == events) return;
+  wire_.watch_raw(events, [](void* self, int status, int ready) {
+    static_cast<TlsSession*>(self)->on_socket(status, ready);
+  });
+}
+
+void TlsSession::on_socket(int status, int events) {
+  if (status < 0) watched_ = 0;  // a failure ends the watch
+  if (established_) return on_event_(owner_, status, events);
+  if (side_ == Side::kClient && !begun_) {
+    begin_as_client();
+  } else if (!engine_.secured() && backlog_.empty() && receive_flight()) {
+    away_ = thread_ != nullptr && thread_->enter(wire_.loop(), *this);
+    if (away_) return update_watch();
+    compute_step();
+  }
+  finish_step();
 }
 
 // --- the handshake -----------------------------------------------------------------------------
 
-void TlsSession::shake_hands() {
-  if (!begun() && (side_ == Side::kClient || hello_arrived())) begin();
-  if (!begun() || ended_) return;
-  receives_left_ = kReceivesMax;
-  messages_left_ = kMessagesMax;
-  const bool done = SSL_do_handshake(ssl_) == 1;
-  if (!done) on_stopped();
+void TlsSession::begin_as_client() {
+  const TlsContext::Contents context = target_.context->contents();
+  engine_.begin(context.openssl.get(), side_);
+  if (!context.server_name.empty()) target_.host = context.server_name;
+  if (!expect_host(engine_.ssl(), target_.host)) {
+    return end(-EPROTO, "the name '" + target_.host + "' cannot be verified: " + openssl_reason());
+  }
+  tickets_ = context.tickets;
+  server_ = target_.host + " " + wire_.peer_text();
+  offered_ticket_ = tickets_->offer(server_, engine_.ssl());
+  compute_step();
+}
+
+// Whether the peer has sent something to go on with.
+bool TlsSession::receive_flight() {
+  char bytes[kRecordBytes];
+  flight_in_.assign(bytes, pull(bytes, sizeof bytes));
+  if (flight_in_.empty()) return false;
+  if (!begun_ && flight_in_.front() != SSL3_RT_HANDSHAKE) {
+    end(-EPROTO, "it speaks plain text to a TLS port");
+  }
+  return !ended_;
+}
+
+void TlsSession::compute_step() {
+  if (closed_) return;
+  if (engine_.ssl() == nullptr) engine_.begin(target_.context->contents().openssl.get(), side_);
+  engine_.feed(flight_in_);
+  engine_.shake_hands(flight_out_);
+}
+
+void TlsSession::finish_step() {
+  away_ = false;
+  if (closed_) return free_later();
+  begun_ = engine_.ssl() != nullptr;
+  end_with_engine();
   if (offered_ticket_ && error_ == -EPROTO) tickets_->give_up(server_);
-  backlog_ += new_records;
-  new_records.clear();
-  if (done && side_ == Side::kServer && SSL_version(ssl_) == TLS1_3_VERSION) {
+  if (!flight_out_.empty()) backlog_.swap(flight_out_);  // no step is taken with a backlog
+  if (engine_.secured() && side_ == Side::kServer && SSL_version(engine_.ssl()) == TLS1_3_VERSION) {
     // The session ticket waits for the first reply. On its own it would make the client's idle
     // socket readable, and reset a client that sends a command and closes. The TCP acknowledgement
     // must not wait with it, or Nagle's algorithm delays that command.
     const int on = 1;
-    ::setsockopt(fd_, IPPROTO_TCP, TCP_QUICKACK, &on, sizeof on);
+    ::setsockopt(wire_.fd(), IPPROTO_TCP, TCP_QUICKACK, &on, sizeof on);
     established_ = true;
   } else {
     if (const int error = flush(); error != 0) end(error);
-    established_ = done && backlog_.empty();
+    established_ = engine_.secured() && backlog_.empty();
   }
-  if (established_) peek();  // finds payload that came along, or else frees the read buffer
+  // The peek finds payload that came along, or else frees the read buffer.
+  if (established_) peek();
+  update_watch();
+  if (error_ != 0) on_event_(owner_, error_, 0);
 }
 
-bool TlsSession::resumed() const { return established_ && SSL_session_reused(ssl_) == 1; }
-
-bool TlsSession::hello_arrived() {
-  char first = 0;
-  if (receive(&first, 1, MSG_PEEK) == 0) return false;
-  if (first != SSL3_RT_HANDSHAKE) end(-EPROTO, "it speaks plain text to a TLS port");
-  return !ended_;
-}
-
-void TlsSession::begin() {
-  static const BioMethod method = [] {
-    BioMethod made(BIO_meth_new(BIO_TYPE_SOURCE_SINK | BIO_get_new_index(), "azimuth socket"));
-    AZIMUTH_CHECK(made != nullptr);
-    BIO_meth_set_read_ex(made.get(), on_bio_read);
-    BIO_meth_set_write_ex(made.get(), on_bio_write);
-    BIO_meth_set_ctrl(made.get(), [](BIO*, int command, long, void*) {
-      return command == BIO_CTRL_FLUSH ? 1L : 0L;
-    });
-    return made;
-  }();
-  const TlsContext::Contents context = target_.context->contents();
-  ssl_ = SSL_new(context.openssl.get());
-  BIO* const bio = BIO_new(method.get());
-  AZIMUTH_CHECK(ssl_ != nullptr && bio != nullptr);
-  BIO_set_data(bio, this);
-  BIO_set_init(bio, 1);
-  SSL_set_bio(ssl_, bio, bio);
-  SSL_set_info_callback(ssl_, on_progress);
-  if (side_ == Side::kServer) return SSL_set_accept_state(ssl_);
-  SSL_set_connect_state(ssl_);
-  if (!context.server_name.empty()) target_.host = context.server_name;
-  if (!expect_host(ssl_, target_.host)) {
-    end(-EPROTO, "the name '" + target_.host + "' cannot be verified: " + openssl_reason());
-  }
-  tickets_ = context.tickets;
-  server_ = target_.host + " " + peer_text(fd_);
-  offered_ticket_ = tickets_->offer(server_, ssl_);
-}
+bool TlsSession::resumed() const { return established_ && SSL_session_reused(engine_.ssl()) == 1; }
 
 // --- reading -----------------------------------------------------------------------------------
 
-size_t TlsSession::receive(char* to, size_t most, int flags) {
-  const ssize_t n = ::recv(fd_, to, most, flags);
+size_t TlsSession::pull(char* to, size_t most) {
+  const ssize_t n = wire_.receive_raw(to, most);
   if (n > 0) return static_cast<size_t>(n);
-  if (n == 0 || (errno != EAGAIN && errno != EINTR)) end(n == 0 ? 0 : -errno);
+  if (n != -EAGAIN) end(static_cast<int>(n));
   return 0;
 }
-
-ssize_t TlsSession::read(char* to, size_t most) { return decrypt(to, most, true); }
 
 ssize_t TlsSession::peek() {
   char next = 0;
@@ -190,37 +208,24 @@ ssize_t TlsSession::peek() {
 }
 
 ssize_t TlsSession::decrypt(char* to, size_t most, bool consume) {
-  receives_left_ = kReceivesMax;
-  messages_left_ = kMessagesMax;
   size_t got = 0;
-  for (int i = 0; i < kRecordsMax && got < most && established_ && !ended_; ++i) {
-    size_t n = 0;
-    if ((consume ? SSL_read_ex : SSL_peek_ex)(ssl_, to + got, most - got, &n) != 1) {
-      on_stopped();
-      break;
-    }
-    got += n;
-    buffered_ = SSL_has_pending(ssl_) == 1;
-    if (!buffered_ && receives_left_ == 0) break;
+  if (established_ && !ended_) {
+    got = engine_.read(to, most, new_records, this, consume);
+    if (!flight_in_.empty() && engine_.unread() == 0) std::string().swap(flight_in_);
+    end_with_engine();
+    send_own_records();
   }
-  send_own_records();
+  update_watch();
   // In TLS 1.3 the ticket follows the handshake, in front of the first reply.
-  if (got != 0 && tickets_) std::exchange(tickets_, nullptr)->keep(server_, ssl_);
+  if (got != 0 && tickets_) std::exchange(tickets_, nullptr)->keep(server_, engine_.ssl());
   if (got != 0) return static_cast<ssize_t>(got);
   return ended_ ? error_ : -EAGAIN;
 }
 
-// Finds out why OpenSSL did not go on. SSL_get_error() would require an empty error queue before
-// every call, and clearing it is slow. SSL_want_read() is also true after a failed handshake.
-void TlsSession::on_stopped() {
-  buffered_ = false;
-  BIO* const bio = SSL_get_rbio(ssl_);
-  const bool starved = BIO_should_retry(bio) != 0;
-  BIO_clear_retry_flags(bio);
-  if (starved) return;
-  const bool goodbye =
-      (SSL_get_shutdown(ssl_) & SSL_RECEIVED_SHUTDOWN) != 0 && SSL_in_init(ssl_) == 0;
-  goodbye ? end(0) : end(-EPROTO, describe_tls_fault(ssl_, target_.host));
+void TlsSession::end_with_engine() {
+  if (engine_.end() == TlsEngine::End::kGoodbye) return end(0);
+  if (engine_.end() != TlsEngine::End::kNone)
+    end(-EPROTO, describe_tls_fault(engine_, target_.host));
 }
 
 void TlsSession::end(int error, std::string fault) {
@@ -233,7 +238,6 @@ void TlsSession::end(int error, std::string fault) {
 
 ssize_t TlsSession::write(std::span<const iovec> pieces) {
   if (error_ != 0 || !established_) return error_;
-  messages_left_ = kMessagesMax;
   wrote_ = true;
   RecordCutter cutter(pieces);
   size_t taken = 0;
@@ -245,12 +249,10 @@ ssize_t TlsSession::write(std::span<const iovec> pieces) {
     size_t batch = 0;
     while (batch < kBatchBytes && !cutter.done() && error == 0) {
       const std::string_view payload = cutter.next();
-      size_t n = 0;
-      if (SSL_write_ex(ssl_, payload.data(), payload.size(), &n) != 1) {
-        end(error = -EPROTO, openssl_reason());
-      }
-      batch += n;
+      if (!engine_.write(payload, new_records)) error = -EPROTO;
+      batch += payload.size();
     }
+    if (error != 0) end_with_engine();
     if (error == 0) error = send_records();
     if (error == 0) taken += batch;
     new_records.clear();
@@ -268,12 +270,11 @@ int TlsSession::flush() {
 
 // Requires an empty backlog. What the socket does not take becomes the backlog.
 int TlsSession::send_records() {
-  const ssize_t n = ::send(fd_, new_records.data(), new_records.size(), MSG_NOSIGNAL);
-  const int error = n >= 0 || errno == EAGAIN || errno == EINTR ? 0 : -errno;
-  const auto sent = static_cast<size_t>(std::max<ssize_t>(n, 0));
-  if (sent != new_records.size() && error == 0) backlog_.assign(new_records, sent);
+  const ssize_t n = wire_.send_raw(new_records);
+  const auto sent = static_cast<size_t>(n);
+  if (n >= 0 && sent != new_records.size()) backlog_.assign(new_records, sent);
   new_records.clear();
-  return error;
+  return n < 0 ? static_cast<int>(n) : 0;
 }
 
 // Alerts and the like cannot overtake the backlog, and must not push it out.
@@ -283,13 +284,6 @@ void TlsSession::send_own_records() {
   backlog_ += new_records;
   new_records.clear();
   if (backlog_.size() > 2 * kBatchBytes) end(-ENOBUFS);
-}
-
-void TlsSession::say_goodbye() {
-  if (!established_ || error_ != 0) return;
-  if (!wrote_) flush();  // only the session ticket
-  if (SSL_shutdown(ssl_) < 0) ERR_clear_error();
-  send_own_records();
 }
 
 }  // namespace azimuth

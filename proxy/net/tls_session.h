@@ -1,4 +1,5 @@
-// One TLS connection over a non-blocking socket. It knows no event loop; tls_poll.h adds that.
+// TLS under a Wire, whose owner need not know the difference: it hears nothing during the
+// handshake but a failure, and input that waits in here is readable though the socket is empty.
 //
 // Invariants:
 //   - Payload reaches the socket only inside write() and flush(). Reading and closing send none,
@@ -6,92 +7,100 @@
 //   - The backlog, encrypted bytes that the socket did not take, is at most one batch (I8).
 //   - A call does a bounded amount of work, whatever the peer sends.
 //
-// Owned by one thread.
+// Owned by the loop's thread, which lends the engine to a HandshakeThread for each step.
 #pragma once
 
-#include <openssl/types.h>
 #include <sys/types.h>
 #include <sys/uio.h>
+#include <uv.h>
 
-#include <cstddef>
-#include <cstdint>
+#include <atomic>
 #include <memory>
 #include <span>
 #include <string>
 #include <string_view>
 
 #include "proxy/net/tls_context.h"
+#include "proxy/net/tls_engine.h"
 
 namespace azimuth {
+
+class HandshakeThread;
+class Wire;
 
 // Whether the first bytes of a connection are a TLS ClientHello.
 inline bool is_client_hello(std::string_view bytes) {
   return bytes.size() > 5 && bytes.starts_with("\x16\x03") && bytes[5] == '\x01';
 }
 
-class TlsSession {
+class TlsSession final : private TlsEngine::Source {
  public:
-  enum class Side : uint8_t { kServer, kClient };
+  using Side = TlsEngine::Side;
+  using Callback = void (*)(void* owner, int status, int events);
 
-  // Does not own `fd`. A server ignores the target's host.
-  TlsSession(int fd, Side side, TlsTarget target);
-  ~TlsSession();
-  TlsSession(const TlsSession&) = delete;
-  TlsSession& operator=(const TlsSession&) = delete;
+  // A server ignores the target's host, and computes its handshake on `thread` unless that is null.
+  TlsSession(Wire& wire, void* owner, Side side, TlsTarget target, HandshakeThread* thread);
+  // Tells the peer that the connection ends, unless payload would have to go first. Frees the
+  // session once the loop and the thread have let go of it. Returns the owner.
+  void* close();
 
-  // Advances the handshake. Call it when the socket is ready, until established() or error().
-  void shake_hands();
-  bool begun() const { return ssl_ != nullptr; }
+  // The first step of the handshake has been taken.
+  bool begun() const { return begun_; }
   bool established() const { return established_; }
   bool resumed() const;
-  // The handshake waits for a writable socket instead of a readable one.
-  bool handshake_writes() const { return begun() ? !backlog_.empty() : side_ == Side::kClient; }
-
-  // These behave like Wire's. peek() is a read() of one byte that does not consume it.
-  ssize_t read(char* to, size_t most);
-  ssize_t peek();
-  ssize_t write(std::span<const iovec> pieces);
-  int flush();
-  size_t backlog() const { return backlog_.size(); }
-  // read() has something to report although the socket may not be readable.
-  bool readable() const { return buffered_ || ended_; }
-  // Tells the peer that the connection ends here, unless payload would have to go first.
-  void say_goodbye();
-
   // What ended the input: 0 or -errno, -EPROTO for a fault of TLS.
   int error() const { return error_; }
   // That fault as a phrase for the log; empty if there was none. It holds no text of the peer's.
   const std::string& fault() const { return fault_; }
 
- private:
-  static int on_bio_read(BIO* bio, char* to, size_t most, size_t* got);
-  static int on_bio_write(BIO* bio, const char* bytes, size_t size, size_t* taken);
-  static void on_progress(const SSL* ssl, int where, int value);
+  // These behave like Wire's. peek() is a read() of one byte that does not consume it.
+  void watch(int events, Callback on_event);
+  ssize_t read(char* to, size_t most) { return decrypt(to, most, true); }
+  ssize_t peek();
+  ssize_t write(std::span<const iovec> pieces);
+  int flush();
+  size_t backlog() const { return backlog_.size(); }
 
-  bool hello_arrived();
-  void begin();
-  size_t receive(char* to, size_t most, int flags);
+ private:
+  friend class HandshakeThread;
+
+  void update_watch();
+  void on_socket(int status, int events);
+  void begin_as_client();
+  bool receive_flight();
+  void compute_step();
+  void finish_step();
+  size_t pull(char* to, size_t most) override;
   ssize_t decrypt(char* to, size_t most, bool consume);
   int send_records();
   void send_own_records();
-  void on_stopped();
+  void end_with_engine();
   void end(int error, std::string fault = {});
+  void free_later();
 
-  const int fd_;
+  // These three are the thread's while away_.
+  TlsEngine engine_;  // begun at the first byte, so that a silent connection costs little
+  std::string flight_in_, flight_out_;  // the input and output of one step of the handshake
+
+  Wire& wire_;  // not to be used once closed_
+  void* const owner_;
+  Callback on_event_ = nullptr;
+  HandshakeThread* const thread_;
+  uv_idle_t buffered_{};  // active while the owner wants input that epoll does not see
+  int wanted_ = 0;        // events, by the owner
+  int watched_ = 0;       // on the socket
+  int error_ = 0;
   const Side side_;
+  bool begun_ = false;
+  bool away_ = false;
+  std::atomic<bool> closed_ = false;
   bool established_ = false;
-  bool buffered_ = false;  // OpenSSL may hold a whole record
   bool ended_ = false;
   bool wrote_ = false;  // the backlog may hold payload
-  int error_ = 0;
-  // Budgets of the current call.
-  int receives_left_ = 0;
-  int messages_left_ = 0;
-  SSL* ssl_ = nullptr;  // made at the first byte, so that a silent connection costs little
+  bool offered_ticket_ = false;
   TlsTarget target_;
   std::shared_ptr<TlsTickets> tickets_;  // on the client side, until the first payload has come
   std::string server_;                   // the key for tickets_
-  bool offered_ticket_ = false;
   std::string backlog_;
   std::string fault_;
 };

@@ -20,7 +20,7 @@ void Wire::open(uv_loop_t* loop, int fd, void* owner) {
 }
 
 void Wire::close(Callback closed) {
-  if (std::exchange(secure_, false)) TlsPoll::discard(std::unique_ptr<TlsPoll>(&tls_poll()));
+  if (std::exchange(secure_, false)) poll_.data = session().close();
   callback_ = closed;
   uv_close(reinterpret_cast<uv_handle_t*>(&poll_), [](uv_handle_t* handle) {
     reinterpret_cast<Wire*>(handle)->callback_(handle->data, 0, 0);
@@ -41,9 +41,11 @@ void Wire::give_up() {
 }
 
 void Wire::watch(int events, Callback on_event) {
-  if (secure_) {
-    tls_poll().watch(events, on_event);
-  } else if (events == 0) {
+  secure_ ? session().watch(events, on_event) : watch_raw(events, on_event);
+}
+
+void Wire::watch_raw(int events, Callback on_event) {
+  if (events == 0) {
     uv_poll_stop(&poll_);
   } else {
     callback_ = on_event;
@@ -56,13 +58,13 @@ void Wire::watch(int events, Callback on_event) {
 uint32_t Wire::round_trip_ms() const { return hearing_of(fd_).round_trip_ms; }
 
 bool Wire::has_input() const {
-  if (secure_) return peek_tls() > 0;
+  if (secure_) return session().peek() > 0;
   int waiting = 0;
   return ::ioctl(fd_, FIONREAD, &waiting) == 0 && waiting > 0;
 }
 
 bool Wire::at_end() const {
-  if (secure_) return peek_tls() == 0;
+  if (secure_) return session().peek() == 0;
   char next = 0;
   return ::recv(fd_, &next, 1, MSG_PEEK) == 0;
 }
@@ -77,7 +79,7 @@ std::string Wire::describe(ssize_t error) const {
   if (given_up_)
     return "its machine has not answered on this connection; a NAT may have dropped it";
   if (secure_) {
-    peek_tls();  // an alert in front of a reset says more than the reset
+    session().peek();  // an alert in front of a reset says more than the reset
     if (!tls()->fault().empty()) return "TLS: " + tls()->fault();
   }
   return std::strerror(static_cast<int>(-error));
@@ -89,30 +91,18 @@ void Wire::connect_tls(const TlsTarget& target) {
   if (target.context) start_tls(TlsSession::Side::kClient, target, nullptr);
 }
 
-void Wire::accept_tls(std::shared_ptr<const TlsContext> context, HandshakeQueue* queue) {
-  if (context) start_tls(TlsSession::Side::kServer, {std::move(context), {}}, queue);
+void Wire::accept_tls(std::shared_ptr<const TlsContext> context, HandshakeThread* thread) {
+  if (context) start_tls(TlsSession::Side::kServer, {std::move(context), {}}, thread);
 }
 
-void Wire::start_tls(TlsSession::Side side, TlsTarget target, HandshakeQueue* queue) {
-  poll_.data = new TlsPoll(poll_, fd_, side, std::move(target), queue);
+void Wire::start_tls(TlsSession::Side side, TlsTarget target, HandshakeThread* thread) {
+  poll_.data = new TlsSession(*this, poll_.data, side, std::move(target), thread);
   secure_ = true;
-}
-
-ssize_t Wire::read_tls(char* to, size_t most) {
-  const ssize_t n = tls_poll().session().read(to, most);
-  tls_poll().update();
-  return n;
 }
 
 ssize_t Wire::write_tls(std::string_view bytes) {
   const iovec piece{const_cast<char*>(bytes.data()), bytes.size()};
-  return tls_poll().session().write({&piece, 1});
-}
-
-ssize_t Wire::peek_tls() const {
-  const ssize_t n = tls_poll().session().peek();
-  tls_poll().update();
-  return n;
+  return session().write({&piece, 1});
 }
 
 }  // namespace azimuth

@@ -16,7 +16,7 @@
 #include <string_view>
 
 #include "proxy/net/socket.h"
-#include "proxy/net/tls_poll.h"
+#include "proxy/net/tls_session.h"
 
 namespace azimuth {
 
@@ -32,9 +32,9 @@ class Wire {
   // Both start TLS between open() and the first watch(), and do nothing without a context. No event
   // is reported until the handshake has ended; the owner limits how long that may take.
   void connect_tls(const TlsTarget& target);
-  void accept_tls(std::shared_ptr<const TlsContext> context, HandshakeQueue* queue);
+  void accept_tls(std::shared_ptr<const TlsContext> context, HandshakeThread* thread);
   // Null on a plain wire.
-  const TlsSession* tls() const { return secure_ ? &tls_poll().session() : nullptr; }
+  const TlsSession* tls() const { return secure_ ? &session() : nullptr; }
   // Closes the socket at once. The wire's memory must stay until `closed` is called.
   void close(Callback closed);
   // Closes a wire on the heap, and frees it when the loop has let go of it.
@@ -51,18 +51,12 @@ class Wire {
   // Returns the bytes read, 0 at the end of the input, -EAGAIN if none have come, or another
   // -errno.
   ssize_t read(char* to, size_t most) {
-    if (secure_) return read_tls(to, most);
-    const ssize_t n = ::recv(fd_, to, most, 0);
-    if (n >= 0) return n;
-    return errno == EINTR ? -EAGAIN : -errno;
+    return secure_ ? session().read(to, most) : receive_raw(to, most);
   }
   // Both return the bytes taken, 0 if there is no room, or -errno.
-  ssize_t write(std::string_view bytes) {
-    if (secure_) return write_tls(bytes);
-    return written(::send(fd_, bytes.data(), bytes.size(), MSG_NOSIGNAL));
-  }
+  ssize_t write(std::string_view bytes) { return secure_ ? write_tls(bytes) : send_raw(bytes); }
   ssize_t write(iovec* pieces, int count) {
-    if (secure_) return tls_poll().session().write({pieces, static_cast<size_t>(count)});
+    if (secure_) return session().write({pieces, static_cast<size_t>(count)});
     if (count == 1) return write({static_cast<const char*>(pieces->iov_base), pieces->iov_len});
     msghdr message{};
     message.msg_iov = pieces;
@@ -73,7 +67,7 @@ class Wire {
   // as sent, but leave only with the next write() or flush(), so the owner waits for kWritable.
   size_t backlog() const { return secure_ ? tls()->backlog() : 0; }
   // Sends as much of the backlog as fits. Returns 0 or -errno.
-  int flush() { return secure_ ? tls_poll().session().flush() : 0; }
+  int flush() { return secure_ ? session().flush() : 0; }
 
   // The result of connecting, or the cause of an event with a negative `status`: 0 or -errno.
   int take_error(int status);
@@ -99,17 +93,28 @@ class Wire {
   int splice_fd() const { return secure_ ? -1 : fd_; }
 
  private:
+  friend class TlsSession;
+
+  // As read(), write() and watch(), on the socket itself. TLS reaches it only through these.
+  ssize_t receive_raw(char* to, size_t most) {
+    const ssize_t n = ::recv(fd_, to, most, 0);
+    if (n >= 0) return n;
+    return errno == EINTR ? -EAGAIN : -errno;
+  }
+  ssize_t send_raw(std::string_view bytes) {
+    return written(::send(fd_, bytes.data(), bytes.size(), MSG_NOSIGNAL));
+  }
+  void watch_raw(int events, Callback on_event);
+
   static ssize_t written(ssize_t n) {
     if (n >= 0) return n;
     return errno == EAGAIN || errno == EINTR ? 0 : -errno;
   }
 
   // Kept in the handle, because a pointer of its own would make every plain client larger.
-  TlsPoll& tls_poll() const { return *static_cast<TlsPoll*>(poll_.data); }
-  void start_tls(TlsSession::Side side, TlsTarget target, HandshakeQueue* queue);
-  ssize_t read_tls(char* to, size_t most);
+  TlsSession& session() const { return *static_cast<TlsSession*>(poll_.data); }
+  void start_tls(TlsSession::Side side, TlsTarget target, HandshakeThread* thread);
   ssize_t write_tls(std::string_view bytes);
-  ssize_t peek_tls() const;
 
   uv_poll_t poll_{};  // first, so that a callback finds the wire by it
   Callback callback_ = nullptr;

@@ -3,18 +3,47 @@
 #include <algorithm>
 
 #include "conf/limits.h"
+#include "conf/result.h"
 #include "proxy/net/pem_files.h"
-#include "proxy/peer/tls_channel.h"
 
 namespace azimuth {
+namespace {
 
-LinkCertificates::~LinkCertificates() { SSL_CTX_free(context_); }
+// The first message says by what the opener wants to be known: with a PSK or without.
+template <LinkTrust trust>
+int check_hello(SSL* ssl, int* alert, void*) {
+  const unsigned char* psk = nullptr;
+  std::size_t size = 0;
+  const bool has_psk = SSL_client_hello_get0_ext(ssl, TLSEXT_TYPE_psk, &psk, &size) == 1;
+  if (has_psk == (trust == LinkTrust::kKey)) return SSL_CLIENT_HELLO_SUCCESS;
+  *alert = has_psk ? SSL_AD_INSUFFICIENT_SECURITY : SSL_AD_UNKNOWN_PSK_IDENTITY;
+  return SSL_CLIENT_HELLO_ERROR;
+}
+
+}  // namespace
+
+SslContext make_link_context(LinkTrust trust) {
+  SslContext made(SSL_CTX_new(TLS_method()));
+  SSL_CTX* context = made.get();
+  AZIMUTH_CHECK(context != nullptr);
+  AZIMUTH_CHECK(SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1);
+  AZIMUTH_CHECK(SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256") == 1);
+  AZIMUTH_CHECK(SSL_CTX_set1_groups_list(context, "X25519") == 1);
+  SSL_CTX_set_options(context, SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION);
+  SSL_CTX_clear_options(context, SSL_OP_ENABLE_MIDDLEBOX_COMPAT);
+  SSL_CTX_set_num_tickets(context, 0);
+  SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
+  const auto check = trust == LinkTrust::kKey ? check_hello<LinkTrust::kKey>
+                                              : check_hello<LinkTrust::kCertificates>;
+  SSL_CTX_set_client_hello_cb(context, check, nullptr);
+  return made;
+}
 
 CertificatesResult read_certificates(const SettingsResult& settings) {
   const auto& peer = settings.settings.peer;
   if (!settings.ok() || !peer || peer->tls_cert_file.empty()) return {};
   CertificatesResult result;
-  SslContext context = make_tls_context();
+  SslContext context = make_link_context(LinkTrust::kCertificates);
   PemFiles files(context.get(), settings, "peer", result.errors);
   files.present(peer->tls_cert_file, peer->tls_key_file);
   files.trust(peer->tls_ca_file);
@@ -27,7 +56,6 @@ CertificatesResult read_certificates(const SettingsResult& settings) {
     first_end = std::min(first_end, verdict.ends_unix_s);
   }
   if (!files.ok()) return result;
-  refuse_others(context.get(), LinkTrust::kCertificates);
   SSL_CTX_set_verify(context.get(), SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
   SSL_CTX_set_max_cert_list(context.get(), static_cast<long>(kLinkCertificateBytesMax));
   result.certificates = std::make_shared<const LinkCertificates>(context.release(), first_end);

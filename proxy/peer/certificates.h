@@ -7,8 +7,6 @@
 // disk.
 #pragma once
 
-#include <openssl/types.h>
-
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -16,25 +14,29 @@
 #include <vector>
 
 #include "conf/settings.h"
+#include "proxy/net/openssl.h"
 
 namespace azimuth {
+
+// By what the sides know each other. Told apart in the first message, so that a node that was set
+// up the other way hears so.
+enum class LinkTrust : std::uint8_t { kKey, kCertificates };
+// What all links have in common: TLS 1.3 alone, one cipher, no tickets.
+SslContext make_link_context(LinkTrust trust);
 
 class LinkCertificates {
  public:
   // Takes the context.
   LinkCertificates(SSL_CTX* context, std::int64_t ends_unix_s)
       : context_(context), ends_unix_s_(ends_unix_s) {}
-  ~LinkCertificates();
-  LinkCertificates(const LinkCertificates&) = delete;
-  LinkCertificates& operator=(const LinkCertificates&) = delete;
 
   // For both sides of a link. Nobody changes it any more.
-  SSL_CTX* context() const { return context_; }
+  SSL_CTX* context() const { return context_.get(); }
   // When this node's certificate ends, or one above it that ends before.
   std::int64_t ends_unix_s() const { return ends_unix_s_; }
 
  private:
-  SSL_CTX* context_;
+  SslContext context_;
   std::int64_t ends_unix_s_;
 };
 

@@ -8,7 +8,6 @@
 
 #include "proxy/peer/link.h"
 #include "proxy/peer/links.h"
-#include "proxy/peer/tls_channel.h"
 
 namespace azimuth {
 namespace {

@@ -10,6 +10,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -19,10 +20,17 @@ namespace azimuth {
 
 class LinkCertificates;
 
+// HMAC-SHA256.
+std::string link_mac(std::string_view key, std::string_view text);
+
 class SecureChannel {
  public:
   enum class State : std::uint8_t { kHandshake, kOpen, kFailed };
 
+  using Keys = std::vector<std::string>;  // the opener's first
+
+  // `keys` outlive the channel.
+  SecureChannel(const Keys& keys, bool opener) : keys_(keys), opener_(opener) {}
   virtual ~SecureChannel() = default;
   // Bytes from the socket, to be read() before the next are given; they stay the caller's.
   virtual void receive(std::string_view wire) = 0;
@@ -41,7 +49,7 @@ class SecureChannel {
 
   // Once kOpen: the key that the other side has proved, and bytes that only this channel has, the
   // same at both its ends.
-  virtual std::string_view key() const = 0;
+  std::string_view key() const { return keys_[key_]; }
   virtual std::string binding() const = 0;
 
   // Where the link keeps the other side's proofs of further keys (link_keys.cpp).
@@ -51,8 +59,17 @@ class SecureChannel {
   const std::string& why() const { return why_; }
 
  protected:
-  void fail(std::string_view why);
+  static constexpr std::size_t kProofBytes = 32;
 
+  void fail(std::string_view why);
+  // A side proves that it knows key() by a MAC of `prefix`, its role and binding().
+  std::string proof(const std::string& prefix, bool of_opener) const;
+  // Whether `heard`, of kProofBytes, is the other side's proof. An acceptor tries all its keys.
+  bool accept_proof(const std::string& prefix, std::string_view heard);
+
+  const Keys& keys_;
+  std::size_t key_ = 0;  // the one of keys_ that is being tried, or has been proved
+  const bool opener_;
   std::string wire_;
   std::size_t wire_sent_ = 0;
   State state_ = State::kHandshake;
@@ -63,9 +80,17 @@ class SecureChannel {
 // What the channels of a worker have in common. Outlives them.
 class SecureChannelMaker {
  public:
-  virtual ~SecureChannelMaker() = default;
+  using Make =
+      std::function<std::unique_ptr<SecureChannel>(const SecureChannel::Keys&, bool opener)>;
+
+  SecureChannelMaker(std::string_view psk, const SecureChannel::Keys& others, Make make);
+  ~SecureChannelMaker();  // wipes the keys
   // `opener`: the side that connected. Its first bytes are in wire() at once.
-  virtual std::unique_ptr<SecureChannel> make(bool opener) = 0;
+  std::unique_ptr<SecureChannel> make(bool opener) const { return make_(keys_, opener); }
+
+ private:
+  SecureChannel::Keys keys_;
+  Make make_;
 };
 
 // `psk`: 32 bytes. An opener uses that one; an acceptor takes the `others` too.

@@ -7,7 +7,6 @@
 //                                 <-  "azimuth plain 1\n" number
 //     MAC("opener" both)          ->                                 checked first,
 //                                 <-  MAC("acceptor" both)           then answered
-#include <openssl/crypto.h>
 #include <openssl/rand.h>
 
 #include <algorithm>
@@ -15,18 +14,16 @@
 
 #include "conf/result.h"
 #include "proxy/peer/tls.h"
-#include "proxy/peer/tls_channel.h"
 
 namespace azimuth {
 namespace {
 
 constexpr std::string_view kGreeting = "azimuth plain 1\n";
 constexpr std::size_t kNumberBytes = 32;
-constexpr std::size_t kMacBytes = 32;
 
 class PlainChannel final : public SecureChannel {
  public:
-  PlainChannel(const ChannelKeys& keys, bool opener) : keys_(keys), opener_(opener) {
+  PlainChannel(const Keys& keys, bool opener) : SecureChannel(keys, opener) {
     own_number_.resize(kNumberBytes);
     AZIMUTH_CHECK(RAND_bytes(reinterpret_cast<unsigned char*>(own_number_.data()),
                              static_cast<int>(kNumberBytes)) == 1);
@@ -49,7 +46,6 @@ class PlainChannel final : public SecureChannel {
     if (state_ == State::kOpen) wire_ += plain;
   }
 
-  std::string_view key() const override { return keys_.all[key_]; }
   std::string binding() const override {
     return opener_ ? own_number_ + peer_number_ : peer_number_ + own_number_;
   }
@@ -62,7 +58,7 @@ class PlainChannel final : public SecureChannel {
 
   // Whether the handshake's next message is there, whole.
   bool gather() {
-    const std::size_t wanted = peer_number_.empty() ? kGreeting.size() + kNumberBytes : kMacBytes;
+    const std::size_t wanted = peer_number_.empty() ? kGreeting.size() + kNumberBytes : kProofBytes;
     const std::size_t n = std::min(wanted - gathered_.size(), in_.size());
     gathered_ += in_.substr(0, n);
     in_.remove_prefix(n);
@@ -74,51 +70,30 @@ class PlainChannel final : public SecureChannel {
       if (!gathered_.starts_with(kGreeting)) return fail("the peer does not speak plain text");
       peer_number_ = gathered_.substr(kGreeting.size());
       if (opener_) {
-        wire_ += proof(true);
+        wire_ += proof("", true);
       } else {
         greet();
       }
     } else {
-      while (CRYPTO_memcmp(proof(!opener_).data(), gathered_.data(), kMacBytes) != 0) {
-        if (opener_ || key_ + 1 == keys_.all.size()) {
-          return fail("the peer does not know the cluster key");
-        }
-        ++key_;
-      }
-      if (!opener_) wire_ += proof(false);
+      if (!accept_proof("", gathered_)) return fail("the peer does not know the cluster key");
+      if (!opener_) wire_ += proof("", false);
       state_ = State::kOpen;
     }
     gathered_.clear();
   }
 
-  std::string proof(bool of_opener) const {
-    return link_mac(key(), (of_opener ? "opener" : "acceptor") + binding());
-  }
-
-  const ChannelKeys& keys_;
-  std::size_t key_ = 0;
-  const bool opener_;
   std::string own_number_, peer_number_;
   std::string gathered_;
   std::string_view in_;
-};
-
-class PlainMaker final : public SecureChannelMaker {
- public:
-  PlainMaker(std::string_view psk, const std::vector<std::string>& others) : keys_(psk, others) {}
-  std::unique_ptr<SecureChannel> make(bool opener) override {
-    return std::make_unique<PlainChannel>(keys_, opener);
-  }
-
- private:
-  ChannelKeys keys_;
 };
 
 }  // namespace
 
 std::unique_ptr<SecureChannelMaker> make_plaintext(std::string_view psk,
                                                    const std::vector<std::string>& others) {
-  return std::make_unique<PlainMaker>(psk, others);
+  return std::make_unique<SecureChannelMaker>(psk, others, [](auto& keys, bool opener) {
+    return std::make_unique<PlainChannel>(keys, opener);
+  });
 }
 
 }  // namespace azimuth
