@@ -116,7 +116,7 @@ void TlsSession::update_watch() {
     if (away_ || ended_) events = 0;
   }
   if (std::exchange(watched_, events) == events) return;
-  wire_.watch_raw(events, [](void* self, int status, int ready) {
+  wire_.poll(events, [](void* self, int status, int ready) {
     static_cast<TlsSession*>(self)->on_socket(status, ready);
   });
 }
@@ -196,7 +196,7 @@ bool TlsSession::resumed() const { return established_ && SSL_session_reused(eng
 // --- reading -----------------------------------------------------------------------------------
 
 size_t TlsSession::pull(char* to, size_t most) {
-  const ssize_t n = wire_.receive_raw(to, most);
+  const ssize_t n = wire_.receive(to, most);
   if (n > 0) return static_cast<size_t>(n);
   if (n != -EAGAIN) end(static_cast<int>(n));
   return 0;
@@ -270,7 +270,7 @@ int TlsSession::flush() {
 
 // Requires an empty backlog. What the socket does not take becomes the backlog.
 int TlsSession::send_records() {
-  const ssize_t n = wire_.send_raw(new_records);
+  const ssize_t n = wire_.send(new_records);
   const auto sent = static_cast<size_t>(n);
   if (n >= 0 && sent != new_records.size()) backlog_.assign(new_records, sent);
   new_records.clear();

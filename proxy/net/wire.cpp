@@ -41,10 +41,10 @@ void Wire::give_up() {
 }
 
 void Wire::watch(int events, Callback on_event) {
-  secure_ ? session().watch(events, on_event) : watch_raw(events, on_event);
+  secure_ ? session().watch(events, on_event) : poll(events, on_event);
 }
 
-void Wire::watch_raw(int events, Callback on_event) {
+void Wire::poll(int events, Callback on_event) {
   if (events == 0) {
     uv_poll_stop(&poll_);
   } else {

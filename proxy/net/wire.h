@@ -51,10 +51,10 @@ class Wire {
   // Returns the bytes read, 0 at the end of the input, -EAGAIN if none have come, or another
   // -errno.
   ssize_t read(char* to, size_t most) {
-    return secure_ ? session().read(to, most) : receive_raw(to, most);
+    return secure_ ? session().read(to, most) : receive(to, most);
   }
   // Both return the bytes taken, 0 if there is no room, or -errno.
-  ssize_t write(std::string_view bytes) { return secure_ ? write_tls(bytes) : send_raw(bytes); }
+  ssize_t write(std::string_view bytes) { return secure_ ? write_tls(bytes) : send(bytes); }
   ssize_t write(iovec* pieces, int count) {
     if (secure_) return session().write({pieces, static_cast<size_t>(count)});
     if (count == 1) return write({static_cast<const char*>(pieces->iov_base), pieces->iov_len});
@@ -96,15 +96,15 @@ class Wire {
   friend class TlsSession;
 
   // As read(), write() and watch(), on the socket itself. TLS reaches it only through these.
-  ssize_t receive_raw(char* to, size_t most) {
+  ssize_t receive(char* to, size_t most) {
     const ssize_t n = ::recv(fd_, to, most, 0);
     if (n >= 0) return n;
     return errno == EINTR ? -EAGAIN : -errno;
   }
-  ssize_t send_raw(std::string_view bytes) {
+  ssize_t send(std::string_view bytes) {
     return written(::send(fd_, bytes.data(), bytes.size(), MSG_NOSIGNAL));
   }
-  void watch_raw(int events, Callback on_event);
+  void poll(int events, Callback on_event);
 
   static ssize_t written(ssize_t n) {
     if (n >= 0) return n;
