@@ -77,11 +77,21 @@ azimuth_needs(HTTP_PARSER_LIBRARY "llhttp or http-parser ${way_out}")
 add_library(azimuth_flags INTERFACE)
 target_include_directories(azimuth_flags INTERFACE ${PROJECT_SOURCE_DIR})
 target_compile_definitions(azimuth_flags INTERFACE AZIMUTH_VERSION="${PROJECT_VERSION}")
-target_compile_options(azimuth_flags INTERFACE -Wall -Wextra -Wshadow -Wnon-virtual-dtor)
+if(NOT AZIMUTH_SANITIZE STREQUAL "thread")  # the other builds have the same warnings, which take a tenth of the time
+  target_compile_options(azimuth_flags INTERFACE -Wall -Wextra -Wshadow -Wnon-virtual-dtor)
+endif()
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # False alarms of GCC 12 inside the standard library, when it inlines or instruments; and of what is
   # private to a file that is compiled as a part of its folder.
   target_compile_options(azimuth_flags INTERFACE -Wno-restrict -Wno-maybe-uninitialized -Wno-subobject-linkage)
+  cmake_host_system_information(RESULT cores QUERY NUMBER_OF_LOGICAL_CORES)
+  math(EXPR mib_a_core "${memory_mib} / ${cores}")
+  if(AZIMUTH_TESTS AND mib_a_core GREATER 6000)  # GCC collects its garbage from 1 GiB on: the same code, sooner
+    target_compile_options(azimuth_flags INTERFACE --param=ggc-min-heapsize=1048576)
+  endif()
+  if(AZIMUTH_SANITIZE STREQUAL "address,undefined")  # the tests start thousands of processes, which start and run faster so
+    target_link_options(azimuth_flags INTERFACE -static-libasan -static-libubsan -no-pie)
+  endif()
 endif()
 if(AZIMUTH_DEV)
   target_compile_options(azimuth_flags INTERFACE -Werror)

@@ -177,5 +177,7 @@ if(build STREQUAL "release")
   # The linters need no program. They wait for the simulator so as not to delay the binaries.
   azimuth_entry(tidy.linters LABELS standard NEEDS sim IDLE COMMAND ${python} ${tidy}/linters_test.py)
   azimuth_entry(tidy.lint LABELS standard NEEDS sim IDLE COMMAND ${python} ${tidy}/lint_test.py --except clang-tidy)
-  azimuth_entry(tidy.clang-tidy LABELS standard NEEDS sim IDLE COMMAND ${python} ${tidy}/lint_test.py --only clang-tidy)
+  azimuth_entry(tidy.clang-tidy LABELS standard IDLE COMMAND ${python} ${tidy}/lint_test.py --only clang-tidy)
+  # It takes minutes on one core. Begun any later, it would run alone at the end.
+  set_tests_properties(tidy.clang-tidy PROPERTIES DEPENDS tsan.build.azimuth)
 endif()

@@ -21,11 +21,13 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 . tests/packages.sh
 
 builds=(release dev tsan)
+# ASan's checks stay, but it records shorter stacks and reuses freed memory sooner: that saves much of its time.
+thrifty=:malloc_context_size=10:quarantine_size_mb=64:max_uar_stack_size_log=17
 case ${1:--} in
   -h | --help) usage; exit 0 ;;
   -*) selection=(-L standard) ;;
   quick) selection=(-L quick) builds=(release); shift ;;
-  full) selection=(-L 'standard|quick|full'); rm -rf build/release/dist; shift ;; # the release's files are made anew
+  full) selection=(-L 'standard|quick|full') thrifty=; rm -rf build/release/dist; shift ;; # the release's files are made anew
   release | dev | tsan | fuzz) selection=(-LE full -E '(^|[.])build[.]') builds=("$1"); shift ;;
   *) usage >&2; exit 2 ;;
 esac
@@ -45,7 +47,7 @@ done
 ulimit -n "$(ulimit -Hn)" 2>/dev/null || true
 
 # A sanitizer's first finding must fail the test that met it, whichever process it was in.
-export ASAN_OPTIONS=${ASAN_OPTIONS:-detect_leaks=1:strict_string_checks=1:detect_stack_use_after_return=1}
+export ASAN_OPTIONS=${ASAN_OPTIONS:-detect_leaks=1:strict_string_checks=1:detect_stack_use_after_return=1$thrifty}
 export UBSAN_OPTIONS=${UBSAN_OPTIONS:-print_stacktrace=1:halt_on_error=1}
 export TSAN_OPTIONS=${TSAN_OPTIONS:-halt_on_error=1:second_deadlock_stack=1:suppressions=\"$PWD/tests/tsan.supp\"}
 
@@ -59,9 +61,11 @@ budget=$((${AZIMUTH_TEST_JOBS:-$((2 * $(nproc) + 1))} * 25 + 10))
   </dev/null 2>&1 | tee $queue/run.log
 verdict=${PIPESTATUS[0]}
 
-azimuth_say "the 20 longest entries (compilers, linters and the simulator include their wait for an idle core)"
-awk '/Test +#[0-9]+: .* sec$/ { sub(/.*#[0-9]+: /, ""); printf "%6.0f s  %s\n", $(NF - 1), $1 }' $queue/run.log |
-  sort -rn | awk 'NR <= 20'
+azimuth_say "CPU seconds: the sum, and the 20 entries that took most (all are in $queue/cpu.txt)"
+awk '/^[0-9]+\/[0-9]+ Test: / { name = $3 }
+     /^cpu: .* user, .* system$/ { printf "%6.0f s  %s\n", $2 + $4, name; sum += $2 + $4 }
+     END { printf "%6.0f s  in all\n", sum }' $queue/Testing/Temporary/LastTest.log | sort -rn >$queue/cpu.txt
+head -n 21 $queue/cpu.txt
 # ctest shows nothing of tests that pass.
 awk '/^ok .* at the second try$/ { print "== missed a deadline, and passed at the second try: " $2 }' \
   $queue/Testing/Temporary/LastTest.log

@@ -29,7 +29,7 @@ function(azimuth_entry name)
   if(arg_IDLE OR "full" IN_LIST arg_LABELS)
     set(timeout 5400)
   endif()
-  add_test(NAME ${prefix}${name} COMMAND ${arg_COMMAND})
+  add_test(NAME ${prefix}${name} COMMAND ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/timed.sh ${arg_COMMAND})
   set_tests_properties(${prefix}${name} PROPERTIES LABELS "${arg_LABELS}" COST ${arg_SECONDS} TIMEOUT ${timeout}
                        PROCESSORS ${arg_SHARE} RESOURCE_LOCK "${arg_LOCK}" SKIP_RETURN_CODE 77)
   if(arg_NEEDS)

@@ -29,7 +29,8 @@ class Browser:
         with open(os.path.join(home, "log"), "wb") as log:
             with_pipes = ["bash", "-c", f'exec "$@" 3<&{its_input} 4>&{its_output}', "bash"]
             self.process = spawn([*with_pipes, program(), *flags, "about:blank"],
-                                 log, stdout=log, pass_fds=(its_input, its_output), env={**os.environ, "HOME": home})
+                                 log, stdout=log, pass_fds=(its_input, its_output),
+                                 env={**os.environ, "HOME": home, "TMPDIR": home})
         os.close(its_input)
         os.close(its_output)
         self.unread, self.number, self.session = b"", 0, {}

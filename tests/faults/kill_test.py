@@ -6,7 +6,8 @@ acknowledged is lost only if it was acknowledged at the moment of the kill and n
 # load: 50 s, 75 % of a core
 # run: dev --rounds 2
 # run: tsan --rounds 2 --only a_killed_node
-# run: release --server valkey-9
+# run: release --server valkey-9 --rounds 2 --only a_killed_redis
+# full: release --server valkey-9
 # full: release --server redis-8.0
 # full: release --rounds 20
 import signal

@@ -1,7 +1,6 @@
 #!/usr/bin/python3
 """The chart is installed, and lives through the faults of a Kubernetes cluster under `quorum` writers."""
 # load: 80 s, 75 % of a core
-# run: release --only smoke
 # full: release
 import contextlib
 from typing import Any
