@@ -43,7 +43,7 @@ class JobQueue:
             file.touch()
         self.url = f"redis://{address[0]}:{address[1]}/{self.database}"
         self.environment = dict(os.environ, REDIS_URL=self.url, GATE_FILE=self.gate_file, DONE_FILE=self.done_file,
-                                QUEUE_TAG=tag, PYTHONPATH=CLIENTS, PYTHONDONTWRITEBYTECODE="1")
+                                QUEUE_TAG=tag, PYTHONPATH=CLIENTS, PYTHONDONTWRITEBYTECODE="1", TMPDIR=str(files))
         self.workers = []
         self.restarts = 0
 
