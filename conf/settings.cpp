@@ -14,6 +14,7 @@
 #include "conf/settings_meant.h"
 #include "conf/settings_table.h"
 #include "conf/settings_url.h"
+#include "conf/text.h"
 #include "conf/url.h"
 
 namespace azimuth {
@@ -54,15 +55,6 @@ std::vector<std::string_view> keys_of(std::string_view section) {
 std::string in_brackets(const SectionRow& section) {
   const bool repeated = section.kind == SectionRow::Kind::kRepeated;
   return (repeated ? "[[" : "[") + std::string(section.name) + (repeated ? "]]" : "]");
-}
-
-std::string joined(const std::vector<std::string_view>& words) {
-  std::string text;
-  for (const std::string_view word : words) {
-    if (!text.empty()) text += ", ";
-    text += word;
-  }
-  return text;
 }
 
 std::string unknown_section(std::string_view name) {

@@ -22,6 +22,8 @@
 #define TOML_ENABLE_FORMATTERS 0
 #include <toml++/toml.h>
 
+#include "conf/text.h"
+
 namespace azimuth {
 namespace {
 
@@ -129,15 +131,6 @@ std::vector<std::string> split_lines(std::string_view text) {
     if (end == std::string_view::npos) return lines;
     text.remove_prefix(end + 1);
   }
-}
-
-std::string join_lines(const std::vector<std::string>& lines) {
-  std::string text;
-  for (const std::string& line : lines) {
-    if (&line != &lines.front()) text += '\n';
-    text += line;
-  }
-  return text;
 }
 
 bool is_header(std::string_view line) {
@@ -301,7 +294,7 @@ SettingsDocument read_document(std::string_view bytes,
   std::set<std::size_t> blanked;
   std::size_t units = 0;
   while (true) {
-    const toml::parse_result result = parse_toml(join_lines(lines));
+    const toml::parse_result result = parse_toml(joined(lines, "\n"));
     if (result) {
       add_nodes(result.table(), document);
       return document;

@@ -1,13 +1,13 @@
 #include "conf/url.h"
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 
 #include "conf/letters.h"
 #include "conf/limits.h"
 #include "conf/place.h"
 #include "conf/plain_text.h"
+#include "conf/text.h"
 
 namespace azimuth {
 namespace {
@@ -89,19 +89,10 @@ class UrlReader {
   }
 
   std::string decoded(std::string_view text) {
-    std::string out;
-    for (std::size_t i = 0; i < text.size(); ++i) {
-      auto byte = static_cast<unsigned char>(text[i]);
-      if (byte == '%') {
-        const char* const digits = text.data() + i + 1;
-        i += 2;
-        if (i >= text.size() || std::from_chars(digits, digits + 2, byte, 16).ptr != digits + 2) {
-          fail("has a % without two hexadecimal digits behind it: write % itself as %25");
-        }
-      }
-      out += static_cast<char>(byte);
+    if (!has_valid_escapes(text)) {
+      fail("has a % without two hexadecimal digits behind it: write % itself as %25");
     }
-    return out;
+    return percent_decoded(text);
   }
 
   // A login without a colon is a password, as for redis-cli.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "conf/text.h"
 #include "health/base/numbers.h"
 #include "health/config/change.h"
 #include "session/info_fields.h"
@@ -10,13 +11,6 @@ namespace azimuth::config {
 namespace {
 
 using Rules = std::vector<std::string>;
-
-std::string joined(const Rules& rules, char separator) {
-  std::string text;
-  for (const std::string& rule : rules)
-    text += (text.empty() ? "" : std::string(1, separator)) + rule;
-  return text;
-}
 
 // Redis 6 lists bare patterns, and later versions give rules. Neither has spaces in a pattern.
 void add_patterns(Rules& rules, const Reply& field, char sign) {
@@ -54,7 +48,7 @@ Rules rules_of(const Reply& fields) {
       std::sort(rules.end() - std::ssize(field.elements), rules.end());
     } else if (name == "selectors") {
       for (const Reply& each : field.elements) {
-        rules.push_back('(' + joined(rules_of(each), ' ') + ')');
+        rules.push_back('(' + joined(rules_of(each), " ") + ')');
       }
     } else {
       if (name == "channels") rules.emplace_back("resetchannels");  // against acl-pubsub-default
@@ -76,7 +70,7 @@ std::uint64_t successes(std::string_view info, const std::string& command) {
 
 Value user_of(const Reply& reply) {
   if (reply.elements.empty()) return std::nullopt;
-  return joined(rules_of(reply), '\n');
+  return joined(rules_of(reply), "\n");
 }
 
 Value setting_of(const Reply& reply) {

@@ -7,6 +7,7 @@
 #include <cmath>
 #include <utility>
 
+#include "conf/text.h"
 #include "health/gossip/gossip_machine.h"
 
 namespace azimuth {
@@ -14,12 +15,6 @@ namespace {
 
 // A suspect has time to be told and to refute, also when a few packets are lost.
 constexpr unsigned kSuspicionTrips = 4;
-
-std::string joined(const std::vector<std::string>& names) {
-  std::string text;
-  for (const std::string& name : names) text += (text.empty() ? "" : ", ") + name;
-  return text;
-}
 
 }  // namespace
 

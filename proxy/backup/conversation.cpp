@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "proxy/base/clock.h"
-#include "proxy/group/membership.h"
 
 namespace azimuth::backup {
 namespace {
@@ -79,12 +78,6 @@ std::string size_text(std::uint64_t bytes) {
   std::array<char, 32> text{};
   std::snprintf(text.data(), text.size(), "%.1f %s", size, kUnits[unit]);
   return text.data();
-}
-
-std::string random_hex(std::size_t bytes) {
-  std::string text = random_bytes(2 * bytes);
-  for (char& digit : text) digit = "0123456789abcdef"[static_cast<unsigned char>(digit) % 16U];
-  return text;
 }
 
 }  // namespace azimuth::backup

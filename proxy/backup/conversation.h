@@ -53,7 +53,5 @@ class Conversation {
 
 // "1.5 GiB"
 std::string size_text(std::uint64_t bytes);
-// Twice `bytes` random hexadecimal digits.
-std::string random_hex(std::size_t bytes);
 
 }  // namespace azimuth::backup

@@ -1,7 +1,6 @@
 #include "proxy/backup/draft_file.h"
 
 #include <fcntl.h>
-#include <poll.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -10,31 +9,15 @@
 #include <utility>
 
 #include "proxy/backup/conversation.h"
+#include "proxy/base/random.h"
+#include "proxy/net/files.h"
 
 namespace azimuth::backup {
 namespace {
 
 constexpr const char* kOwnFiles = "/proc/self/fd/";
 
-[[noreturn]] void cannot_write(const std::string& name) {
-  throw Failure("cannot write " + name + ": " + std::generic_category().message(errno));
-}
-
 }  // namespace
-
-void write_all(int fd, std::string_view bytes, const std::string& name) {
-  while (!bytes.empty()) {
-    const ssize_t written = ::write(fd, bytes.data(), bytes.size());
-    if (written >= 0) {
-      bytes.remove_prefix(static_cast<std::size_t>(written));
-    } else if (errno == EAGAIN) {
-      pollfd room{fd, POLLOUT, 0};
-      ::poll(&room, 1, -1);
-    } else if (errno != EINTR) {
-      cannot_write(name);
-    }
-  }
-}
 
 DraftFile::DraftFile(std::filesystem::path path)
     : path_(std::move(path)),
@@ -56,7 +39,7 @@ int DraftFile::create() {
   return fd;
 }
 
-void DraftFile::append(std::string_view bytes) { write_all(file_.fd, bytes, path_.string()); }
+void DraftFile::append(std::string_view bytes) { check(write_all(file_.fd, bytes)); }
 
 std::string DraftFile::read(std::uint64_t offset, std::size_t most) const {
   std::string bytes(most, '\0');
@@ -81,7 +64,9 @@ void DraftFile::publish() {
 }
 
 void DraftFile::check(bool succeeded) const {
-  if (!succeeded) cannot_write(path_.string());
+  if (succeeded) return;
+  const std::string why = std::generic_category().message(errno);
+  throw Failure("cannot write " + path_.string() + ": " + why);
 }
 
 }  // namespace azimuth::backup

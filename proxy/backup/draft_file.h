@@ -14,9 +14,6 @@
 
 namespace azimuth::backup {
 
-// Writes all of `bytes`, waiting if need be. `name` stands for `fd` in the error.
-void write_all(int fd, std::string_view bytes, const std::string& name);
-
 class DraftFile {
  public:
   // The draft lies in the folder of `path`, which must be absolute.

@@ -13,6 +13,7 @@
 #include "proxy/backup/rdb_check.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/base/random.h"
 #include "proxy/group/blocking_socket.h"
 #include "proxy/net/socket.h"
 

@@ -6,6 +6,8 @@
 #include <string>
 #include <string_view>
 
+#include "conf/text.h"
+
 namespace azimuth {
 
 // Empty if OpenSSL refuses the algorithm.
@@ -13,13 +15,7 @@ inline std::string hex_digest(std::string_view body, const EVP_MD* algorithm) {
   unsigned char digest[EVP_MAX_MD_SIZE];
   unsigned int size = 0;
   if (EVP_Digest(body.data(), body.size(), digest, &size, algorithm, nullptr) != 1) return {};
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string name;
-  for (unsigned int i = 0; i < size; ++i) {
-    name += kDigits[digest[i] >> 4];
-    name += kDigits[digest[i] & 15];
-  }
-  return name;
+  return to_hex({reinterpret_cast<const char*>(digest), size});
 }
 
 // The script's SHA-1, as EVALSHA takes it.

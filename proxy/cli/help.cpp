@@ -5,6 +5,7 @@
 
 #include "conf/nearest.h"
 #include "conf/quoted.h"
+#include "conf/text.h"
 #include "conf/url.h"
 
 namespace azimuth::cli {
@@ -72,13 +73,6 @@ std::string advice_for(const Command& command, std::string_view word) {
   return "";
 }
 
-template <typename Words>
-std::string with_commas(const Words& words) {
-  std::string text;
-  for (const auto& word : words) text.append(text.empty() ? "" : ", ").append(word);
-  return text;
-}
-
 }  // namespace
 
 std::string help_text(const Commands& commands, const Command& command) {
@@ -93,7 +87,7 @@ std::string help_text(const Commands& commands, const Command& command) {
     }
     if (option.is_bare) arguments += help_row(option.value, "The same as " + option.usage());
     const std::string value = option.value.empty() ? "" : " " + option.value;
-    options += help_row(with_commas(option.names) + value, option.help);
+    options += help_row(joined(option.names) + value, option.help);
   }
   options += help_row("--help, -h", "Print this help");
   if (command.name.empty()) options += help_row("--version", "Print the version");
@@ -120,7 +114,7 @@ std::string unknown_command(const Commands& commands, const Command& parent,
   }
   const std::string meant(nearest(word, words));
   if (!meant.empty()) return start + "Did you mean: " + full_name(parent) + " " + meant;
-  return start + "The commands are " + with_commas(words) + ".";
+  return start + "The commands are " + joined(words) + ".";
 }
 
 std::string unknown_option(const Command& command, std::string_view word) {
@@ -139,7 +133,7 @@ std::string unknown_option(const Command& command, std::string_view word) {
   const std::string start = "there is no option " + shown(word) + ". ";
   if (const std::string advice = advice_for(command, word); !advice.empty()) return start + advice;
   if (!meant.empty()) return start + "Did you mean: --" + meant;
-  return start + (usual.empty() ? "It has none." : "The options are " + with_commas(usual) + ".");
+  return start + (usual.empty() ? "It has none." : "The options are " + joined(usual) + ".");
 }
 
 std::string shown(std::string_view word) {

@@ -1,4 +1,5 @@
 // The commands about the primary region.
+#include "conf/text.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
 #include "proxy/tools/status_client.h"
@@ -33,9 +34,7 @@ void add_region_lost(Commands& commands) {
   command.list("", "NAME", "A region or a node that is lost", names).required().not_empty();
   command.flag("--yes", "Do not ask", confirmed);
   ask_node(command, [&](const std::string& address) {
-    std::string all;
-    for (const std::string& name : names) all.append(all.empty() ? "" : " ").append(name);
-    return run_region_lost(address, all, confirmed);
+    return run_region_lost(address, joined(names, " "), confirmed);
   });
 }
 

@@ -19,11 +19,6 @@ constexpr uint64_t kTickMs = 1000;
 constexpr uint64_t kDepartTickMs = 10;
 constexpr std::array<int, 3> kSignals = {SIGTERM, SIGINT, SIGHUP};
 
-template <class Handle>
-uv_handle_t* handle_of(Handle* handle) {
-  return reinterpret_cast<uv_handle_t*>(handle);
-}
-
 const char* name_of_signal(int number) {
   return number == SIGTERM ? "SIGTERM" : number == SIGINT ? "SIGINT" : "SIGHUP";
 }
@@ -44,7 +39,7 @@ Control::Control(Process& process, const RunOptions& options,
   AZIMUTH_CHECK(uv_loop_init(&loop_) == 0);
   loop_.data = this;
   mailbox_.open(&loop_, [this] { mailbox_.run(); });
-  uv_timer_init(&loop_, &tick_);
+  tick_.open(&loop_, [this] { on_tick(); });
   for (uv_signal_t& each : signals_) uv_signal_init(&loop_, &each);
   if (membership) {
     make_group(std::move(*membership));
@@ -112,9 +107,7 @@ Outcome Control::open() {
 
 void Control::run(const SocketAddress& redis) {
   pulses_.start(process_.workers.size());
-  uv_timer_start(
-      &tick_, [](uv_timer_t* handle) { static_cast<Control*>(handle->loop->data)->on_tick(); }, 0,
-      kTickMs);
+  tick_.start(0, kTickMs);
   redis_address_ = redis;
   if (group_) group_->start(process_.tls);
   if (group_ && settings_->redis) use_password(group_->config().set_login(*settings_->redis));
@@ -421,19 +414,15 @@ void Control::depart() {
   site_->leave();
   group_->leave();
   shutdown_.begin_departure(uv_now(&loop_));
-  uv_timer_start(
-      &tick_,
-      [](uv_timer_t* handle) {
-        auto& self = *static_cast<Control*>(handle->loop->data);
-        if (self.group_->left() || self.shutdown_.departure_overdue(uv_now(&self.loop_))) {
-          self.finish();
-        }
-      },
-      0, kDepartTickMs);
+  tick_.stop();
+  departure_.open(&loop_, [this] {
+    if (group_->left() || shutdown_.departure_overdue(uv_now(&loop_))) finish();
+  });
+  departure_.start(0, kDepartTickMs);
 }
 
 void Control::finish() {
-  if (uv_is_closing(handle_of(&tick_)) != 0) return;
+  if (!tick_.is_open()) return;
   if (group_) group_->close();
   if (following_) following_->close();
   moving_.reset();
@@ -444,8 +433,9 @@ void Control::finish() {
   if (admin_) admin_->close();
   front_door_.close();
   mailbox_.close();
-  uv_close(handle_of(&tick_), nullptr);
-  for (uv_signal_t& each : signals_) uv_close(handle_of(&each), nullptr);
+  tick_.close();
+  departure_.close();
+  for (uv_signal_t& each : signals_) uv_close(reinterpret_cast<uv_handle_t*>(&each), nullptr);
 }
 
 }  // namespace azimuth

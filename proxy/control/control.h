@@ -174,7 +174,7 @@ class Control {
   std::shared_ptr<const Topology> topology_;
 
   uv_loop_t loop_;
-  uv_timer_t tick_;
+  Timer tick_, departure_;
   uv_signal_t signals_[3];
   Mailbox<> mailbox_;
   std::unique_ptr<AdminServer> admin_;

@@ -15,13 +15,12 @@ constexpr std::uint64_t kStopCheckMs = 20;
 
 BlockingLoop::BlockingLoop() {
   if (const int error = uv_loop_init(&loop_); error != 0) throw merge::Failure(uv_strerror(error));
-  uv_timer_init(&loop_, &tick_);
-  uv_timer_start(
-      &tick_, [](uv_timer_t*) {}, kStopCheckMs, kStopCheckMs);
+  tick_.open(&loop_, [] {});
+  tick_.start(kStopCheckMs, kStopCheckMs);
 }
 
 BlockingLoop::~BlockingLoop() {
-  uv_close(reinterpret_cast<uv_handle_t*>(&tick_), nullptr);
+  tick_.close();
   uv_run(&loop_, UV_RUN_DEFAULT);
   uv_loop_close(&loop_);
 }

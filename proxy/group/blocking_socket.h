@@ -10,6 +10,7 @@
 #include <string_view>
 
 #include "conf/instant.h"
+#include "proxy/base/event_loop.h"
 #include "proxy/group/redis_socket.h"
 #include "proxy/merge/redis.h"
 
@@ -29,7 +30,7 @@ class BlockingLoop {
 
  private:
   uv_loop_t loop_{};
-  uv_timer_t tick_{};
+  Timer tick_;
 };
 
 // Starts to connect a socket, and returns 0 or -errno.

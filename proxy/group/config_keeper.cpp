@@ -4,6 +4,7 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/base/random.h"
 #include "proxy/base/script_name.h"
 #include "proxy/group/membership.h"
 #include "proxy/group/topology_of.h"

@@ -2,7 +2,7 @@
 // the local Redis, the file `cluster.config`, datagrams and questions.
 //
 // Invariants: a change is on the disk, and the permission to read is published, before a datagram
-// that reports either leaves (I12). Owned by the control thread; destroy it only once closed().
+// that reports either leaves (I12). Owned by the control thread; destroy it after close().
 #pragma once
 
 #include <uv.h>
@@ -52,7 +52,6 @@ class ConfigKeeper {
   // After the local Redis's control has started.
   void start();
   void close();
-  bool closed() const { return turns_.closed(); }
 
   // Call in each round of the group. `adopted`: as in GroupState. `peers_changed`: gossip has had
   // news since the last call.
@@ -115,8 +114,8 @@ class ConfigKeeper {
 
   RedisClient client_;
   bool connected_ = false;
-  Instant connect_at_{};               // of the next attempt, which ends one that hangs
-  std::string connected_to_;           // the run id that the pilot knew when this one was made
+  Instant connect_at_{};      // of the next attempt, which ends one that hangs
+  std::string connected_to_;  // the run id that the pilot knew when this one was made
   std::uint64_t connections_ = 0;
 };
 

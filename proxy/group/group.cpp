@@ -106,7 +106,7 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
   topology_ = std::make_shared<const Topology>(topology_of(sight()));
 }
 
-Group::~Group() { AZIMUTH_CHECK(closed()); }
+Group::~Group() = default;
 
 Outcome Group::open() {
   if (Outcome read = config_.open(); !read.ok()) return read;
@@ -494,7 +494,5 @@ void Group::close() {
   messenger_.close();
   if (redis_.started()) redis_.control().close();
 }
-
-bool Group::closed() const { return turns_.closed() && config_.closed(); }
 
 }  // namespace azimuth

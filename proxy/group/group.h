@@ -6,7 +6,7 @@
 // Invariants: leadership's messages, orders and leases take effect only after the state that they
 // depend on is on disk. A node without a say (participation.h) sends no leadership messages, fences
 // its Redis and drops its lease (I1, I2). The lease is published before the topology that relies on
-// it. Owned by the control thread; destroy it only once closed() is true.
+// it. Owned by the control thread; destroy it after close(), once the loop has ended.
 //
 // Large because it owns every machine of the group, and each part that feeds one.
 #pragma once
@@ -156,7 +156,6 @@ class Group {
   bool left() const;
   // Idempotent.
   void close();
-  bool closed() const;
 
   const ServerRelease& redis_release() const { return redis_.reported_facts().release; }
   // How the local Redis introduces itself to its primary: "host port".

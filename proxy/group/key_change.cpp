@@ -8,6 +8,7 @@
 
 #include "health/leadership/choice.h"
 #include "proxy/base/log.h"
+#include "proxy/base/random.h"
 #include "proxy/group/membership.h"
 
 namespace azimuth {

@@ -1,22 +1,15 @@
 #include "proxy/group/membership.h"
 
-#include <sys/random.h>
-
 #include <cstring>
 #include <utility>
 
+#include "proxy/base/random.h"
 #include "proxy/group/dissolver.h"
 #include "proxy/group/key_change.h"
 #include "proxy/net/socket.h"
 #include "proxy/peer/datagram_socket.h"
 
 namespace azimuth {
-
-std::string random_bytes(size_t count) {
-  std::string bytes(count, '\0');
-  AZIMUTH_CHECK(::getrandom(bytes.data(), count, 0) == static_cast<ssize_t>(count));
-  return bytes;
-}
 
 Result<Endpoint> numeric_endpoint(const Endpoint& endpoint, std::string_view key) {
   std::string error;
@@ -30,8 +23,8 @@ Result<Endpoint> numeric_endpoint(const Endpoint& endpoint, std::string_view key
 
 namespace {
 
-// The first TCP listener's port, at the host that other nodes use: the listener's own may be any, or
-// this machine's alone.
+// The first TCP listener's port, at the host that other nodes use: the listener's own may be any,
+// or this machine's alone.
 Endpoint client_endpoint(const Settings& settings, const Endpoint& advertise) {
   for (const ListenSettings& each : settings.listen) {
     const bool tcp = each.address.kind == Endpoint::Kind::kTcp && each.address.port != 0;

@@ -35,6 +35,4 @@ Result<Membership> prepare_membership(const Settings& settings, const KeyList& k
 // start-up only.
 Result<Endpoint> numeric_endpoint(const Endpoint& endpoint, std::string_view key);
 
-std::string random_bytes(std::size_t count);
-
 }  // namespace azimuth

@@ -4,6 +4,7 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/base/random.h"
 #include "proxy/group/membership.h"
 
 namespace azimuth {
@@ -34,7 +35,8 @@ void Messenger::seal_and_send(std::string_view address, std::string_view envelop
 }
 
 void Messenger::send_key_notice(std::string_view address, std::string_view message) {
-  if (socket_) seal_and_send(address, keys_envelope(gossip_.self().id, message));
+  if (socket_)
+    seal_and_send(address, envelope_from(DatagramKind::kKeys, gossip_.self().id, message));
 }
 
 bool Messenger::hears_other_key() const { return clock_now() < other_key_until_; }
@@ -70,22 +72,25 @@ void Messenger::send(const std::string& node, const GroupMessage& message) {
     ++messages_unsent_;
     return;
   }
-  seal_and_send(address, leadership_envelope(gossip_.self().id, encode(message)));
+  seal_and_send(address,
+                envelope_from(DatagramKind::kLeadership, gossip_.self().id, encode(message)));
 }
 
 void Messenger::send_config(const std::string& node, std::string_view message) {
   const std::string address = address_of(node);
-  if (!address.empty()) seal_and_send(address, config_envelope(gossip_.self().id, message));
+  if (!address.empty())
+    seal_and_send(address, envelope_from(DatagramKind::kConfig, gossip_.self().id, message));
 }
 
 void Messenger::send_takeover(const std::string& node, std::string_view message) {
   const std::string address = address_of(node);
-  if (!address.empty()) seal_and_send(address, takeover_envelope(gossip_.self().id, message));
+  if (!address.empty())
+    seal_and_send(address, envelope_from(DatagramKind::kTakeover, gossip_.self().id, message));
 }
 
 void Messenger::send_merge_news(std::string_view message) {
   if (message.empty()) return;
-  const std::string text = merge_envelope(gossip_.self().id, message);
+  const std::string text = envelope_from(DatagramKind::kMerge, gossip_.self().id, message);
   for (const NodeRecord* node : gossip_.nodes()) {
     if (node->founding == gossip_.self().founding) seal_and_send(node->address, text);
   }
@@ -94,7 +99,8 @@ void Messenger::send_merge_news(std::string_view message) {
 void Messenger::receive_journals(Receiver receiver) { journal_receiver_ = std::move(receiver); }
 
 void Messenger::send_journal(std::string_view address, std::string_view message) {
-  if (socket_) seal_and_send(address, journal_envelope(gossip_.self().id, message));
+  if (socket_)
+    seal_and_send(address, envelope_from(DatagramKind::kJournal, gossip_.self().id, message));
 }
 
 void Messenger::on_datagram(std::string_view from, std::string_view datagram) {

@@ -13,6 +13,7 @@
 #include "health/base/round_trip.h"
 #include "health/gossip/gossip_packet.h"
 #include "proxy/base/clock.h"
+#include "proxy/base/random.h"
 #include "proxy/group/blocking_socket.h"
 #include "proxy/group/membership.h"
 #include "proxy/net/owned_fd.h"

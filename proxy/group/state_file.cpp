@@ -13,6 +13,8 @@
 #include <utility>
 
 #include "conf/limits.h"
+#include "proxy/net/files.h"
+#include "proxy/net/owned_fd.h"
 
 namespace azimuth {
 namespace {
@@ -41,23 +43,12 @@ Error disk_fault(const std::string& what, int error) {
   return system_fault(what + ": " + std::strerror(error) + std::string(advice_for(error)));
 }
 
-int write_all(int fd, std::string_view bytes) {
-  while (!bytes.empty()) {
-    const ssize_t n = ::write(fd, bytes.data(), bytes.size());
-    if (n < 0 && errno == EINTR) continue;
-    if (n < 0) return errno;
-    bytes.remove_prefix(static_cast<size_t>(n));
-  }
-  return 0;
-}
-
 // Makes `name` in `directory` hold `bytes`, on the disk. 0 or an errno.
 int write_file(int directory, const char* name, std::string_view bytes) {
   const int fd =
       ::openat(directory, name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, kFileMode);
   if (fd < 0) return errno;
-  int error = write_all(fd, bytes);
-  if (error == 0 && ::fsync(fd) != 0) error = errno;
+  int error = write_all(fd, bytes) && ::fsync(fd) == 0 ? 0 : errno;
   // A close that fails may be a write that failed late.
   if (::close(fd) != 0 && error == 0 && errno != EINTR) error = errno;
   return error;
@@ -66,18 +57,8 @@ int write_file(int directory, const char* name, std::string_view bytes) {
 // The file's bytes, at most one more than may be; 0 or an errno.
 int read_file(int directory, const char* name, std::string& out,
               std::size_t bytes_max = kGroupStateFileBytesMax) {
-  const int fd = ::openat(directory, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-  if (fd < 0) return errno;
-  int error = 0;
-  char block[4096];
-  while (error == 0 && out.size() <= bytes_max) {
-    const ssize_t n = ::read(fd, block, sizeof block);
-    if (n == 0) break;
-    if (n > 0) out.append(block, static_cast<size_t>(n));
-    if (n < 0 && errno != EINTR) error = errno;
-  }
-  ::close(fd);
-  return error;
+  const OwnedFd file(::openat(directory, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
+  return file.fd >= 0 && read_up_to(file.fd, bytes_max + 1, out) ? 0 : errno;
 }
 
 }  // namespace
@@ -154,12 +135,11 @@ Result<std::string> StateFile::load_bytes(const char* name, std::size_t bytes_ma
 }
 
 Outcome StateFile::append(const char* name, std::string_view text, bool durable) const {
-  const int fd = ::openat(directory_, name, O_WRONLY | O_APPEND | O_CLOEXEC | O_NOFOLLOW);
-  int error = fd < 0 ? errno : write_all(fd, text);
-  if (error == 0 && durable && ::fdatasync(fd) != 0) error = errno;
-  if (fd >= 0) ::close(fd);
-  if (error != 0) return disk_fault("cannot write " + path_of(name), error);
-  return Done{};
+  const OwnedFd file(::openat(directory_, name, O_WRONLY | O_APPEND | O_CLOEXEC | O_NOFOLLOW));
+  if (file.fd >= 0 && write_all(file.fd, text) && (!durable || ::fdatasync(file.fd) == 0))
+    return Done{};
+  const int error = errno;
+  return disk_fault("cannot write " + path_of(name), error);
 }
 
 std::string StateFile::path_of(const char* name) const {

@@ -16,9 +16,7 @@ constexpr int kRoundsPerTurnMax = 8;
 
 void TurnRunner::start(Hooks hooks) {
   hooks_ = std::move(hooks);
-  uv_timer_init(loop_, &timer_);
-  timer_.data = this;
-  timer_open_ = true;
+  timer_.open(loop_, hooks_.on_timer);
 }
 
 void TurnRunner::run() {
@@ -35,16 +33,12 @@ void TurnRunner::run() {
   const Instant now = clock_now();
   const Instant next = hooks_.next_wakeup(now);
   uv_update_time(loop_);  // the turn may have taken a while
-  uv_timer_start(
-      &timer_, [](uv_timer_t* timer) { static_cast<TurnRunner*>(timer->data)->hooks_.on_timer(); },
-      round_requested_ ? 0 : std::max<std::uint64_t>(ms_until(next, now), 1), 0);
+  timer_.start(round_requested_ ? 0 : std::max<std::uint64_t>(ms_until(next, now), 1));
 }
 
 void TurnRunner::close() {
-  if (std::exchange(closing_, true) || !started()) return;
-  uv_close(reinterpret_cast<uv_handle_t*>(&timer_), [](uv_handle_t* handle) {
-    static_cast<TurnRunner*>(handle->data)->timer_open_ = false;
-  });
+  closing_ = true;
+  timer_.close();
 }
 
 }  // namespace azimuth

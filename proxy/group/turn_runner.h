@@ -2,15 +2,13 @@
 // carries out what the state machines have decided; a round may give them more to decide.
 //
 // Invariants: turns never nest, and run only between start() and close(). A turn has a bounded
-// number of rounds, so it cannot starve the loop. Owned by the control thread; destroy it only once
-// closed() is true.
+// number of rounds, so it cannot starve the loop. Owned by the control thread.
 #pragma once
-
-#include <uv.h>
 
 #include <functional>
 
 #include "conf/instant.h"
+#include "proxy/base/event_loop.h"
 
 namespace azimuth {
 
@@ -24,27 +22,23 @@ class TurnRunner {
   };
 
   explicit TurnRunner(uv_loop_t* loop) : loop_(loop) {}
-  TurnRunner(const TurnRunner&) = delete;
-  TurnRunner& operator=(const TurnRunner&) = delete;
 
   void start(Hooks hooks);
   // Runs a turn now. Called from inside a turn, it only requests another round.
   void run();
   // Adds a round to the turn in progress.
   void request_round() { round_requested_ = true; }
-  // Idempotent. The loop must run for closed() to become true.
+  // Idempotent.
   void close();
 
   uv_loop_t* loop() const { return loop_; }
   bool started() const { return hooks_.round != nullptr; }
   bool closing() const { return closing_; }
-  bool closed() const { return !timer_open_; }
 
  private:
   uv_loop_t* loop_;
   Hooks hooks_;
-  uv_timer_t timer_{};
-  bool timer_open_ = false;
+  Timer timer_;
   bool closing_ = false;
   bool running_ = false;
   bool round_requested_ = false;

@@ -15,6 +15,7 @@
 
 #include "conf/key_patterns.h"
 #include "conf/letters.h"
+#include "conf/text.h"
 #include "proxy/base/log.h"
 #include "proxy/merge/losers.h"
 
@@ -63,9 +64,7 @@ bool matches(const Loser& loser, const LosersOptions& wanted) {
 std::string value_text(const Write& write) {
   if (!write.value) return "(removed)";
   if (write.kind != Kind::kStream && write.kind != Kind::kCommand) return *write.value;
-  std::string text;
-  for (const std::string& word : decode(*write.value)) text += (text.empty() ? "" : " ") + word;
-  return text;
+  return joined(decode(*write.value), " ");
 }
 
 // As in the log: values are escaped, and long ones are clipped.

@@ -18,6 +18,7 @@
 #include "conf/limits.h"
 #include "conf/plain_text.h"
 #include "conf/result.h"
+#include "proxy/net/files.h"
 #include "proxy/net/owned_fd.h"
 
 namespace azimuth {
@@ -93,19 +94,12 @@ Result<std::string> read_small_file(const std::string& path, bool secret) {
   if (secret && (info.st_mode & 07U) != 0) {
     return bad("may be used by everybody on this machine: chmod 600 " + path);
   }
-  std::string text(kCertificateFileBytesMax + 1, '\0');
-  std::size_t size = 0;
-  while (size < text.size()) {
-    const ssize_t got = ::read(fd, text.data() + size, text.size() - size);
-    if (got < 0 && errno == EINTR) continue;
-    if (got < 0) return fault("cannot be read: ");
-    if (got == 0) break;
-    size += static_cast<std::size_t>(got);
-  }
-  if (size > kCertificateFileBytesMax) {
+  std::string text;
+  text.reserve(kCertificateFileBytesMax + 1);
+  if (!read_up_to(fd, kCertificateFileBytesMax + 1, text)) return fault("cannot be read: ");
+  if (text.size() > kCertificateFileBytesMax) {
     return bad("is longer than " + std::to_string(kCertificateFileBytesMax) + " bytes");
   }
-  text.resize(size);
   std::string plain = utf8_text(text);
   OPENSSL_cleanse(text.data(), text.size());
   return plain;

@@ -1,7 +1,6 @@
 #include "proxy/net/socket.h"
 
 #include <arpa/inet.h>
-#include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/ioctl.h>
@@ -13,6 +12,8 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
+
+#include "proxy/net/name_lookup.h"
 
 namespace azimuth {
 namespace {
@@ -38,6 +39,13 @@ void remove_stale_socket(const SocketAddress& address) {
     ::unlink(un->sun_path);
   }
   ::close(probe);
+}
+
+SocketAddress address_by(int (*call)(int, sockaddr*, socklen_t*), int fd) {
+  SocketAddress address;
+  address.size = sizeof(address.storage);
+  if (call(fd, reinterpret_cast<sockaddr*>(&address.storage), &address.size) != 0) return {};
+  return address;
 }
 
 bool is_loopback(const SocketAddress& address) {
@@ -87,20 +95,10 @@ std::optional<SocketAddress> resolve_address(const Endpoint& endpoint, std::stri
     error = "the path of a UNIX socket may have at most 107 bytes";
     return std::nullopt;
   }
-  addrinfo hints{};
-  hints.ai_socktype = SOCK_STREAM;
-  addrinfo* list = nullptr;
-  const int rc =
-      getaddrinfo(endpoint.host.c_str(), std::to_string(endpoint.port).c_str(), &hints, &list);
-  if (rc != 0) {
-    error = gai_strerror(rc);
-    return std::nullopt;
-  }
-  SocketAddress out;
-  std::memcpy(&out.storage, list->ai_addr, list->ai_addrlen);
-  out.size = list->ai_addrlen;
-  freeaddrinfo(list);
-  return out;
+  const NameLookup::Answer answer = look_up(endpoint);
+  if (!answer.addresses.empty()) return answer.addresses.front();
+  error = answer.error;
+  return std::nullopt;
 }
 
 std::string address_text(const SocketAddress& address, bool redis_style) {
@@ -123,26 +121,17 @@ std::string address_text(const SocketAddress& address, bool redis_style) {
   return "?:0";
 }
 
+SocketAddress peer_address(int fd) { return address_by(::getpeername, fd); }
+SocketAddress local_address(int fd) { return address_by(::getsockname, fd); }
+
 std::string peer_text(int fd) {
-  SocketAddress address;
-  address.size = sizeof(address.storage);
-  if (::getpeername(fd, reinterpret_cast<sockaddr*>(&address.storage), &address.size) != 0) {
-    return "?:0";
-  }
+  const SocketAddress address = peer_address(fd);
   // The peer of a UNIX listener has no name of its own; redis-server shows the socket's path.
   return address.family() == AF_UNIX ? local_text(fd) : address_text(address, true);
 }
 
 bool is_remote(const SocketAddress& address) {
   return (address.family() == AF_INET || address.family() == AF_INET6) && !is_loopback(address);
-}
-
-SocketAddress local_address(int fd) {
-  SocketAddress address;
-  address.size = sizeof(address.storage);
-  if (::getsockname(fd, reinterpret_cast<sockaddr*>(&address.storage), &address.size) != 0)
-    return {};
-  return address;
 }
 
 std::string local_text(int fd) { return address_text(local_address(fd), true); }
@@ -159,7 +148,7 @@ std::optional<std::set<std::string>> own_connections_to(const SocketAddress& pee
   return error ? std::nullopt : std::optional(std::move(own));
 }
 
-int listen_on(const SocketAddress& address, unsigned unix_mode) {
+int listen_on(const SocketAddress& address, unsigned unix_mode, bool shared) {
   const bool is_unix = address.family() == AF_UNIX;
   const int fd = ::socket(address.family(), SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (fd < 0) return -errno;
@@ -168,7 +157,7 @@ int listen_on(const SocketAddress& address, unsigned unix_mode) {
     remove_stale_socket(address);
   } else {
     ::setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
-    ::setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof(on));
+    if (shared) ::setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof(on));
     if (address.family() == AF_INET6) {
       ::setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof(on));
     }

@@ -2,6 +2,7 @@
 // The functions are thin wrappers around system calls, and return errors as -errno.
 #pragma once
 
+#include <netinet/in.h>
 #include <sys/socket.h>
 
 #include <cstdint>
@@ -21,6 +22,8 @@ struct SocketAddress {
 
   int family() const { return storage.ss_family; }
   const sockaddr* get() const { return reinterpret_cast<const sockaddr*>(&storage); }
+  // Of an IP address. sin_port and sin6_port are at the same place.
+  uint16_t port() const { return ntohs(reinterpret_cast<const sockaddr_in*>(&storage)->sin_port); }
   friend bool operator==(const SocketAddress& a, const SocketAddress& b) {
     return a.size == b.size && std::memcmp(&a.storage, &b.storage, a.size) == 0;
   }
@@ -41,6 +44,7 @@ std::string address_text(const SocketAddress& address, bool redis_style);
 bool is_remote(const SocketAddress& address);
 // Of size 0 if the socket has none.
 SocketAddress local_address(int fd);
+SocketAddress peer_address(int fd);
 
 // The remote and the local address of a socket, as redis-server prints them; "?:0" if it has none.
 std::string peer_text(int fd);
@@ -48,9 +52,9 @@ std::string local_text(int fd);
 // The local addresses of this process's connections to `peer`, likewise. Nothing without /proc.
 std::optional<std::set<std::string>> own_connections_to(const SocketAddress& peer);
 
-// A listening socket (SO_REUSEPORT for TCP, so that each worker has its own), or -errno.
+// A listening socket or -errno. A `shared` TCP port takes one for each worker (SO_REUSEPORT).
 // A stale UNIX socket file with no listener behind it is removed first.
-int listen_on(const SocketAddress& address, unsigned unix_mode);
+int listen_on(const SocketAddress& address, unsigned unix_mode, bool shared = true);
 
 // Starts a non-blocking connect(), which may complete at once. Returns the socket or -errno.
 int connect_to(const SocketAddress& address);

@@ -20,6 +20,7 @@
 #include <optional>
 
 #include "conf/plain_text.h"
+#include "proxy/net/files.h"
 #include "proxy/net/owned_fd.h"
 
 namespace azimuth {
@@ -166,20 +167,15 @@ Result<KeyList> read_cluster_key(const std::string& path) {
     return named("has mode " + std::string(mode) +
                  ", so that others than its owner may use it: chmod 600 " + path);
   }
-  char text[kFileBytesMax + 1];
-  std::size_t size = 0;
-  while (size < sizeof text) {
-    const ssize_t got = ::read(fd, text + size, sizeof text - size);
-    if (got < 0 && errno == EINTR) continue;
-    if (got < 0) return system("cannot be read");
-    if (got == 0) break;
-    size += static_cast<std::size_t>(got);
-  }
-  std::string lines = utf8_text({text, size});
+  std::string text;
+  text.reserve(kFileBytesMax + 1);
+  if (!read_up_to(fd, kFileBytesMax + 1, text)) return system("cannot be read");
+  std::string lines = utf8_text(text);
   Result<KeyList> keys = keys_in_lines(lines);
-  if (size == sizeof text) keys = bad_key("is longer than two keys: " + std::string(kMakeOne));
+  if (text.size() > kFileBytesMax)
+    keys = bad_key("is longer than two keys: " + std::string(kMakeOne));
   OPENSSL_cleanse(lines.data(), lines.size());
-  OPENSSL_cleanse(text, sizeof text);
+  OPENSSL_cleanse(text.data(), text.size());
   if (!keys) return named(keys.error().message);
   return keys;
 }

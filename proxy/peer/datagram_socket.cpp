@@ -11,6 +11,8 @@
 namespace azimuth {
 namespace {
 
+constexpr int kDatagramsPerTurn = 32;
+
 // "fe80::1%eth0" and the like: libuv resolves the interface's name.
 bool socket_address(const Endpoint& endpoint, sockaddr_storage& out) {
   if (endpoint.kind == Endpoint::Kind::kUnix) return false;
@@ -24,6 +26,10 @@ const sockaddr* plain(const sockaddr_storage& address) {
   return reinterpret_cast<const sockaddr*>(&address);
 }
 
+socklen_t size_of_address(const sockaddr_storage& address) {
+  return address.ss_family == AF_INET6 ? sizeof(sockaddr_in6) : sizeof(sockaddr_in);
+}
+
 // A socket of IPv6 reaches IPv4 by addresses of this form, and hears from it so.
 void map_to_ipv6(sockaddr_storage& address) {
   const auto v4 = *reinterpret_cast<const sockaddr_in*>(&address);
@@ -35,14 +41,6 @@ void map_to_ipv6(sockaddr_storage& address) {
   std::memcpy(&address, &v6, sizeof v6);
 }
 
-std::string envelope_from(DatagramKind kind, std::string_view sender, std::string_view message) {
-  AZIMUTH_CHECK(sender.size() <= kNameBytesMax);
-  return std::string(1, static_cast<char>(kind))
-      .append(1, static_cast<char>(sender.size()))
-      .append(sender)
-      .append(message);
-}
-
 }  // namespace
 
 // --- The envelope --------------------------------------------------------------------------------
@@ -51,28 +49,12 @@ std::string gossip_envelope(std::string_view packet) {
   return std::string(1, static_cast<char>(DatagramKind::kGossip)).append(packet);
 }
 
-std::string leadership_envelope(std::string_view sender, std::string_view message) {
-  return envelope_from(DatagramKind::kLeadership, sender, message);
-}
-
-std::string journal_envelope(std::string_view sender, std::string_view message) {
-  return envelope_from(DatagramKind::kJournal, sender, message);
-}
-
-std::string merge_envelope(std::string_view sender, std::string_view message) {
-  return envelope_from(DatagramKind::kMerge, sender, message);
-}
-
-std::string keys_envelope(std::string_view sender, std::string_view message) {
-  return envelope_from(DatagramKind::kKeys, sender, message);
-}
-
-std::string config_envelope(std::string_view sender, std::string_view message) {
-  return envelope_from(DatagramKind::kConfig, sender, message);
-}
-
-std::string takeover_envelope(std::string_view sender, std::string_view message) {
-  return envelope_from(DatagramKind::kTakeover, sender, message);
+std::string envelope_from(DatagramKind kind, std::string_view sender, std::string_view message) {
+  AZIMUTH_CHECK(sender.size() <= kNameBytesMax);
+  return std::string(1, static_cast<char>(kind))
+      .append(1, static_cast<char>(sender.size()))
+      .append(sender)
+      .append(message);
 }
 
 std::optional<Envelope> open_envelope(std::string_view text) {
@@ -117,105 +99,69 @@ std::string datagram_address_text(const sockaddr* address) {
   return to_string(tcp_endpoint(text, ntohs(v6->sin6_port)));
 }
 
-struct DatagramSocket::Handle {
-  uv_udp_t udp{};
-  OnDatagram on_datagram;
-  Counters counters;
-  std::string last_error;
-  bool ipv6 = false;
-  bool closing = false;
-  // Room for one byte more than is taken, so that what is longer shows.
-  std::array<char, kDatagramBytesMax + 1> block;
-
-  static Handle* of(uv_handle_t* handle) { return static_cast<Handle*>(handle->data); }
-  static void allocate(uv_handle_t* handle, std::size_t, uv_buf_t* buffer) {
-    Handle* self = of(handle);
-    *buffer = uv_buf_init(self->block.data(), static_cast<unsigned>(self->block.size()));
-  }
-  static void received(uv_udp_t* udp, ssize_t size, const uv_buf_t* buffer, const sockaddr* from,
-                       unsigned flags) {
-    Handle* self = static_cast<Handle*>(udp->data);
-    if (size == 0 && from == nullptr) return;  // nothing more in this turn
-    if (size < 0 || (flags & UV_UDP_PARTIAL) != 0 ||
-        static_cast<std::size_t>(size) > kDatagramBytesMax) {
-      ++self->counters.receive_errors;
-      return;
-    }
-    ++self->counters.received;
-    self->counters.received_bytes += static_cast<std::uint64_t>(size);
-    self->on_datagram(datagram_address_text(from), {buffer->base, static_cast<std::size_t>(size)});
-  }
-  void close() {
-    closing = true;
-    uv_close(reinterpret_cast<uv_handle_t*>(&udp), [](uv_handle_t* handle) { delete of(handle); });
-  }
-};
-
 Result<std::unique_ptr<DatagramSocket>> DatagramSocket::open(uv_loop_t* loop,
                                                              const Endpoint& address,
                                                              OnDatagram on_datagram) {
-  const auto failed = [&](int fault) {
-    return make_error(
-        ErrorCode::kSystem, Fault::kSelf,
-        "cannot receive datagrams at " + to_string(address) + ": " + uv_strerror(fault));
-  };
   sockaddr_storage bound{};
   if (!socket_address(address, bound)) {
     return make_error(ErrorCode::kInvalid, Fault::kSelf,
                       to_string(address) + " is no numeric address to receive datagrams at");
   }
-  auto* handle = new Handle;
-  handle->on_datagram = std::move(on_datagram);
-  handle->ipv6 = bound.ss_family == AF_INET6;
-  int fault = uv_udp_init(loop, &handle->udp);
-  if (fault != 0) {
-    delete handle;
-    return failed(fault);
+  auto made = std::make_unique<DatagramSocket>();
+  made->on_datagram_ = std::move(on_datagram);
+  made->ipv6_ = bound.ss_family == AF_INET6;
+  const int fd = ::socket(bound.ss_family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+  if (fd >= 0) made->socket_.open(loop, fd, made.get());
+  if (fd < 0 || ::bind(fd, plain(bound), size_of_address(bound)) != 0) {
+    const std::string why = uv_strerror(-errno);
+    return system_fault("cannot receive datagrams at " + to_string(address) + ": " + why);
   }
-  handle->udp.data = handle;
-  std::unique_ptr<DatagramSocket> socket(new DatagramSocket(handle));
-  fault = uv_udp_bind(&handle->udp, plain(bound), 0);
-  if (fault == 0) fault = uv_udp_recv_start(&handle->udp, Handle::allocate, Handle::received);
-  if (fault != 0) return failed(fault);
-  return socket;
+  made->socket_.watch(Wire::kReadable,
+                      [](void* self, int, int) { static_cast<DatagramSocket*>(self)->receive(); });
+  return made;
 }
 
-DatagramSocket::~DatagramSocket() { handle_->close(); }
+void DatagramSocket::receive() {
+  // Room for one byte more than is taken, so that what is longer shows.
+  std::array<char, kDatagramBytesMax + 1> block;
+  for (int i = 0; i < kDatagramsPerTurn; ++i) {
+    sockaddr_storage from{};
+    socklen_t from_size = sizeof from;
+    const ssize_t n = ::recvfrom(socket_.fd(), block.data(), block.size(), 0,
+                                 reinterpret_cast<sockaddr*>(&from), &from_size);
+    if (n < 0 && errno == EAGAIN) return;
+    const auto size = static_cast<std::size_t>(n);
+    if (n < 0 || size > kDatagramBytesMax) {
+      ++counters_.receive_errors;
+      continue;
+    }
+    ++counters_.received;
+    counters_.received_bytes += size;
+    on_datagram_(datagram_address_text(plain(from)), {block.data(), size});
+  }
+}
 
 bool DatagramSocket::send(std::string_view to, std::string_view datagram) {
-  Handle& handle = *handle_;
   const auto refused = [&](std::string why) {
-    ++handle.counters.send_errors;
-    handle.last_error = std::string(to) + ": " + std::move(why);
+    ++counters_.send_errors;
+    last_error_ = std::string(to) + ": " + std::move(why);
     return false;
   };
   if (datagram.size() > kDatagramBytesMax) return refused("longer than a datagram may be");
   const Result<Endpoint> endpoint = parse_endpoint(to);
   sockaddr_storage address{};
   if (!endpoint || !socket_address(*endpoint, address)) return refused("no numeric address");
-  if (handle.ipv6 && address.ss_family == AF_INET) map_to_ipv6(address);
-  if (!handle.ipv6 && address.ss_family == AF_INET6) {
+  if (ipv6_ && address.ss_family == AF_INET) map_to_ipv6(address);
+  if (!ipv6_ && address.ss_family == AF_INET6) {
     return refused("an IPv6 address cannot be reached from an IPv4 one (peer.address)");
   }
-  uv_buf_t buffer =
-      uv_buf_init(const_cast<char*>(datagram.data()), static_cast<unsigned>(datagram.size()));
-  const int sent = uv_udp_try_send(&handle.udp, &buffer, 1, plain(address));
-  if (sent < 0) return refused(uv_strerror(sent));
-  ++handle.counters.sent;
-  handle.counters.sent_bytes += datagram.size();
-  return true;
-}
-
-const std::string& DatagramSocket::last_error() const { return handle_->last_error; }
-const DatagramSocket::Counters& DatagramSocket::counters() const { return handle_->counters; }
-
-std::string DatagramSocket::local() const {
-  sockaddr_storage address{};
-  int size = sizeof address;
-  if (uv_udp_getsockname(&handle_->udp, reinterpret_cast<sockaddr*>(&address), &size) != 0) {
-    return {};
+  if (::sendto(socket_.fd(), datagram.data(), datagram.size(), 0, plain(address),
+               size_of_address(address)) < 0) {
+    return refused(uv_strerror(-errno));
   }
-  return datagram_address_text(reinterpret_cast<const sockaddr*>(&address));
+  ++counters_.sent;
+  counters_.sent_bytes += datagram.size();
+  return true;
 }
 
 }  // namespace azimuth

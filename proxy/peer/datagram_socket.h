@@ -1,6 +1,6 @@
 // The UDP socket of a node, and the envelope that tells what a datagram is about.
 //
-// Invariants: a turn of the loop receives a bounded number of datagrams (libuv's 32); sending never
+// Invariants: a turn of the loop receives a bounded number of datagrams; sending never
 // blocks nor queues: what the kernel does not take now is counted and gone, as the network may lose
 // anything. Addresses are texts "host:port" with a numeric host; one address has one spelling (an
 // IPv4 address that came in over IPv6 is written as IPv4). Owned by the control thread.
@@ -17,7 +17,7 @@
 
 #include "conf/endpoint.h"
 #include "conf/result.h"
-#include "proxy/net/socket.h"
+#include "proxy/net/polled_socket.h"
 
 namespace azimuth {
 
@@ -39,12 +39,8 @@ struct Envelope {
   std::string_view body;
 };
 std::string gossip_envelope(std::string_view packet);
-std::string leadership_envelope(std::string_view sender, std::string_view message);
-std::string journal_envelope(std::string_view sender, std::string_view message);
-std::string merge_envelope(std::string_view sender, std::string_view message);
-std::string keys_envelope(std::string_view sender, std::string_view message);
-std::string config_envelope(std::string_view sender, std::string_view message);
-std::string takeover_envelope(std::string_view sender, std::string_view message);
+// For the other kinds.
+std::string envelope_from(DatagramKind kind, std::string_view sender, std::string_view message);
 // Points into `text`. Nothing for a kind that this release does not know.
 std::optional<Envelope> open_envelope(std::string_view text);
 
@@ -64,24 +60,25 @@ class DatagramSocket {
   };
 
   // Binds `address` (numeric; port 0 lets the kernel choose) and begins to receive.
+  // `on_datagram` must not destroy the socket.
   static Result<std::unique_ptr<DatagramSocket>> open(uv_loop_t* loop, const Endpoint& address,
                                                       OnDatagram on_datagram);
-  // Closes; the handle's memory goes when the loop has turned once more.
-  ~DatagramSocket();
-  DatagramSocket(const DatagramSocket&) = delete;
-  DatagramSocket& operator=(const DatagramSocket&) = delete;
 
   // False where it could not be sent, with the reason in last_error().
   bool send(std::string_view to, std::string_view datagram);
-  const std::string& last_error() const;
+  const std::string& last_error() const { return last_error_; }
   // What it is bound to.
-  std::string local() const;
-  const Counters& counters() const;
+  std::string local() const { return datagram_address_text(local_address(socket_.fd()).get()); }
+  const Counters& counters() const { return counters_; }
 
  private:
-  struct Handle;
-  explicit DatagramSocket(Handle* handle) : handle_(handle) {}
-  Handle* handle_;
+  void receive();
+
+  PolledSocket socket_;
+  OnDatagram on_datagram_;
+  Counters counters_;
+  std::string last_error_;
+  bool ipv6_ = false;
 };
 
 }  // namespace azimuth

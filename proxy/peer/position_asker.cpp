@@ -55,12 +55,11 @@ void PositionAsker::go_on() {
 }
 
 void PositionAsker::dial() {
-  const int fd = connect_to(address_);
-  if (fd < 0) return fail(std::strerror(-fd));
   const Access access = access_();
+  const int error = socket_.dial(loop_, address_, access.tls, this);
+  if (error != 0) return fail(std::strerror(-error));
   ++dials_;
   connector_.on_dialed(uv_now(loop_) + access.timeout_ms);
-  socket_.open_dialed(loop_, fd, access.tls, this);
   socket_.watch(Wire::kWritable, on_poll);
 }
 

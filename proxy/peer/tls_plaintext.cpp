@@ -7,12 +7,12 @@
 //                                 <-  "azimuth plain 1\n" number
 //     MAC("opener" both)          ->                                 checked first,
 //                                 <-  MAC("acceptor" both)           then answered
-#include <openssl/rand.h>
 
 #include <algorithm>
 #include <cstring>
 
 #include "conf/result.h"
+#include "proxy/base/random.h"
 #include "proxy/peer/tls.h"
 
 namespace azimuth {
@@ -24,9 +24,6 @@ constexpr std::size_t kNumberBytes = 32;
 class PlainChannel final : public SecureChannel {
  public:
   PlainChannel(const Keys& keys, bool opener) : SecureChannel(keys, opener) {
-    own_number_.resize(kNumberBytes);
-    AZIMUTH_CHECK(RAND_bytes(reinterpret_cast<unsigned char*>(own_number_.data()),
-                             static_cast<int>(kNumberBytes)) == 1);
     if (opener_) greet();
   }
 
@@ -82,7 +79,8 @@ class PlainChannel final : public SecureChannel {
     gathered_.clear();
   }
 
-  std::string own_number_, peer_number_;
+  const std::string own_number_ = random_bytes(kNumberBytes);
+  std::string peer_number_;
   std::string gathered_;
   std::string_view in_;
 };

@@ -6,31 +6,13 @@
 #include <utility>
 
 #include "conf/letters.h"
+#include "conf/text.h"
 
 namespace azimuth::rest {
 namespace {
 
 constexpr std::string_view kTokenParameter = "_token";
 constexpr uint64_t kEscapeBytesMax = 6;  // JSON may write one byte as \u0000
-
-bool has_valid_escapes(std::string_view url) {
-  for (size_t at = url.find('%'); at != std::string_view::npos; at = url.find('%', at + 1)) {
-    if (url.size() - at < 3 || hex_value(url[at + 1]) < 0 || hex_value(url[at + 2]) < 0)
-      return false;
-  }
-  return true;
-}
-
-// The escapes must be valid. A plus sign is no space.
-std::string percent_decoded(std::string_view text) {
-  std::string decoded;
-  for (size_t i = 0; i < text.size(); i += text[i] == '%' ? 3 : 1) {
-    decoded += text[i] == '%'
-                   ? static_cast<char>(hex_value(text[i + 1]) * 16 + hex_value(text[i + 2]))
-                   : text[i];
-  }
-  return decoded;
-}
 
 // Removes the leading slashes, and the "http://host" that a client sends to a proxy.
 std::string_view relative_path(std::string_view path) {

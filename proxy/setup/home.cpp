@@ -13,7 +13,9 @@
 #include <memory>
 
 #include "conf/quoted.h"
+#include "conf/text.h"
 #include "proxy/control/reload/reload.h"
+#include "proxy/net/files.h"
 #include "proxy/net/owned_fd.h"
 #include "proxy/setup/refusal.h"
 
@@ -127,21 +129,14 @@ void Files::make_file(const std::string& path, const std::string& text, bool is_
       ::fchmod(file.fd, is_secret ? 0600 : 0640) != 0) {
     cannot_make(path);
   }
-  errno = ENOSPC;  // a short write sets none
-  if (::write(file.fd, text.data(), text.size()) != std::ssize(text) || ::fsync(file.fd) != 0) {
-    cannot_make(path);
-  }
+  if (!write_all(file.fd, text) || ::fsync(file.fd) != 0) cannot_make(path);
 }
 
 void Files::write(const Plan& plan) {
   const Paths& paths = home_.paths;
   make_folder(paths.folder, home_.is_system ? 0755 : 0700, false);
-  std::string key;
-  for (const unsigned char byte : plan.key.view()) {
-    key += {"0123456789abcdef"[byte / 16], "0123456789abcdef"[byte % 16]};
-  }
   // The key comes first: of two commands at once, the second fails here.
-  make_file(paths.key(), key + "\n", true);
+  make_file(paths.key(), to_hex(plan.key.view()) + "\n", true);
   const std::string& password = plan.redis.login.password;
   if (!password.empty()) make_file(paths.password(), password + "\n", true);
   if (plan.source && !plan.source->password.empty()) {

@@ -4,6 +4,7 @@
 #include <string_view>
 
 #include "conf/quoted.h"
+#include "conf/text.h"
 
 namespace azimuth::setup {
 
@@ -70,10 +71,8 @@ std::string settings_text(const Plan& plan) {
     raw("bootstrap_expect", "1", "this node founds the cluster; make it 0 afterwards");
     return text;
   }
-  std::string seeds;
-  for (const Endpoint& seed : plan.seeds) {
-    seeds += (seeds.empty() ? "" : ", ") + azimuth::quoted(to_string(seed));
-  }
+  const std::string seeds = joined(
+      plan.seeds, ", ", [](const Endpoint& seed) { return azimuth::quoted(to_string(seed)); });
   if (!is_first) raw("seeds", "[" + seeds + "]", "the nodes that were there before");
   raw("bootstrap_expect", "0",
       plan.source ? "without its data_dir, this node neither copies nor founds a cluster"

@@ -17,6 +17,7 @@
 #include "conf/url.h"
 #include "health/redis/server_release.h"
 #include "proxy/base/base64.h"
+#include "proxy/base/random.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/group/blocking_socket.h"
 #include "proxy/group/membership.h"

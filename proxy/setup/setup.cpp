@@ -12,6 +12,7 @@
 #include "conf/secret.h"
 #include "health/leadership/group_state.h"
 #include "proxy/base/clock.h"
+#include "proxy/base/random.h"
 #include "proxy/control/admin/status_fields.h"
 #include "proxy/control/reload/places.h"
 #include "proxy/control/reload/reload.h"

@@ -21,6 +21,7 @@
 #include "proxy/backup/draft_file.h"
 #include "proxy/backup/progress_bar.h"
 #include "proxy/backup/rdb_check.h"
+#include "proxy/net/files.h"
 #include "proxy/net/owned_fd.h"
 #include "proxy/net/socket.h"
 #include "proxy/tools/status_client.h"
@@ -84,7 +85,7 @@ class BackupOutput {
   bool is_file() const { return draft_.has_value(); }
   void append(std::string_view bytes) {
     if (draft_) draft_->append(bytes);
-    if (stream_) backup::write_all(stream_->fd, bytes, name_);
+    if (stream_ && !write_all(stream_->fd, bytes)) cannot("write", name_);
   }
   void finish() {
     if (draft_) draft_->publish();

@@ -1,10 +1,7 @@
 #include "proxy/tools/dev_process.h"
 
-#include <arpa/inet.h>
 #include <fcntl.h>
-#include <netinet/in.h>
 #include <sys/prctl.h>
-#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -14,6 +11,9 @@
 #include <cstring>
 #include <filesystem>
 
+#include "proxy/net/owned_fd.h"
+#include "proxy/net/socket.h"
+
 namespace azimuth {
 
 namespace {
@@ -22,36 +22,12 @@ Error errno_error(const std::string& what, int code) {
   return system_fault(what + ": " + std::strerror(code));
 }
 
-sockaddr_in loopback(uint16_t port) {
-  sockaddr_in address{};
-  address.sin_family = AF_INET;
-  address.sin_port = htons(port);
-  address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-  return address;
+// The port that a listener on loopback gets; nothing if `port` is taken.
+std::optional<uint16_t> try_port(uint16_t port) {
+  const auto address = numeric_address(tcp_endpoint("127.0.0.1", port));
+  const OwnedFd socket(listen_on(address.value_or(SocketAddress()), 0, false));
+  return socket.fd < 0 ? std::nullopt : std::optional(local_address(socket.fd).port());
 }
-
-class Socket {
- public:
-  Socket() : fd_(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)) {}
-  ~Socket() {
-    if (fd_ >= 0) ::close(fd_);
-  }
-  Socket(const Socket&) = delete;
-  Socket& operator=(const Socket&) = delete;
-  // The port it is bound to; nothing if that one is taken.
-  std::optional<uint16_t> bind(uint16_t port) const {
-    const int on = 1;
-    ::setsockopt(fd_, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-    sockaddr_in address = loopback(port);
-    socklen_t size = sizeof address;
-    if (::bind(fd_, reinterpret_cast<sockaddr*>(&address), size) != 0) return std::nullopt;
-    if (::getsockname(fd_, reinterpret_cast<sockaddr*>(&address), &size) != 0) return std::nullopt;
-    return ntohs(address.sin_port);
-  }
-
- private:
-  int fd_;
-};
 
 void remove_directory(const std::string& path) {
   // A process that is just dying may still add a file to it.
@@ -82,15 +58,9 @@ void remove_directory(const std::string& path) {
 
 }  // namespace
 
-bool port_is_free(uint16_t port) {
-  const Socket socket;
-  return socket.bind(port).has_value();
-}
+bool port_is_free(uint16_t port) { return try_port(port).has_value(); }
 
-std::optional<uint16_t> any_free_port() {
-  const Socket socket;
-  return socket.bind(0);
-}
+std::optional<uint16_t> any_free_port() { return try_port(0); }
 
 Outcome TemporaryDirectory::make() {
   const char* base = std::getenv("TMPDIR");

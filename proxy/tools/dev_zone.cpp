@@ -1,5 +1,6 @@
 #include "proxy/tools/dev_zone.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 
 #include <cerrno>
@@ -10,11 +11,13 @@
 #include <iterator>
 #include <nlohmann/json.hpp>
 #include <optional>
-#include <random>
 #include <utility>
 
 #include "conf/quoted.h"
+#include "proxy/base/random.h"
 #include "proxy/control/system/brief_question.h"
+#include "proxy/net/files.h"
+#include "proxy/net/owned_fd.h"
 #include "proxy/tools/dev.h"
 #include "proxy/tools/dev_process.h"
 #include "proxy/tools/status_client.h"
@@ -51,23 +54,9 @@ std::optional<uint16_t> port_beside(uint16_t listen_port, unsigned distance) {
 
 // A file that only this user reads.
 Outcome write_file(const std::string& path, const std::string& text) {
-  std::FILE* const file = std::fopen(path.c_str(), "we");
-  if (file == nullptr) return system_fault("cannot write " + path + ": " + std::strerror(errno));
-  const bool written = ::fchmod(::fileno(file), 0600) == 0 &&
-                       std::fwrite(text.data(), 1, text.size(), file) == text.size();
-  if (std::fclose(file) == 0 && written) return Done{};
+  const OwnedFd file(::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
+  if (file.fd >= 0 && ::fchmod(file.fd, 0600) == 0 && write_all(file.fd, text)) return Done{};
   return system_fault("cannot write " + path + ": " + std::strerror(errno));
-}
-
-std::string new_key() {
-  std::random_device random;
-  std::string digits;
-  while (digits.size() < 64) {
-    char part[9];
-    std::snprintf(part, sizeof part, "%08x", random());
-    digits += part;
-  }
-  return digits + "\n";
 }
 
 // Random, because any web page can send requests to localhost. It is kept with the data.
@@ -75,7 +64,7 @@ Result<std::string> rest_password_in(const std::string& directory) {
   const std::string path = directory + "/rest.password";
   std::string password;
   if (std::ifstream(path) >> password) return password;
-  password = new_key().substr(0, 32);
+  password = random_hex(16);
   if (const Outcome written = write_file(path, password + "\n"); !written.ok()) {
     return written.error();
   }
@@ -175,7 +164,8 @@ Result<DevZones> plan_zones(unsigned count, uint16_t base_port, const std::strin
 Outcome write_settings(const DevZones& zones, const std::string& directory, bool keeps_data) {
   const std::string key_file = directory + "/cluster.key";
   if (zones.size() > 1 && !std::filesystem::exists(key_file)) {
-    if (const Outcome written = write_file(key_file, new_key()); !written.ok()) return written;
+    if (const Outcome written = write_file(key_file, random_hex(32) + "\n"); !written.ok())
+      return written;
   }
   std::string seeds;
   for (const auto& zone : zones) {

@@ -37,7 +37,7 @@ class Server {
   }
   ~Server() {
     admin_->close();
-    run_until([this] { return admin_->closed(); });
+    uv_run(&loop_, UV_RUN_DEFAULT);
     admin_.reset();
     CHECK(uv_loop_close(&loop_) == 0);  // no handle was left open
   }
@@ -340,7 +340,7 @@ TEST_CASE("an address that is taken is an error with its name; a UNIX socket lea
     REQUIRE_FALSE(outcome.ok());
     CHECK(outcome.error().message == "cannot listen on " + taken + ": address already in use");
     second.close();
-    while (!second.closed()) uv_run(&loop, UV_RUN_ONCE);
+    uv_run(&loop, UV_RUN_DEFAULT);
   }
   CHECK(uv_loop_close(&loop) == 0);
 

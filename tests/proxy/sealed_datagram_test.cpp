@@ -192,7 +192,8 @@ TEST_CASE("the envelope tells gossip from leadership and names the sender") {
   REQUIRE(gossip);
   CHECK(gossip->kind == DatagramKind::kGossip);
   CHECK(gossip->body == "packet");
-  const std::string message = leadership_envelope("a1", std::string("\0body", 5));
+  const std::string message =
+      envelope_from(DatagramKind::kLeadership, "a1", std::string("\0body", 5));
   const auto leadership = open_envelope(message);
   REQUIRE(leadership);
   CHECK(leadership->kind == DatagramKind::kLeadership);

@@ -1,13 +1,14 @@
 #include "proxy/control/admin/admin_server.h"
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
 
+#include "conf/text.h"
 #include "proxy/base/log.h"
 #include "proxy/control/admin/admin_login.h"
 #include "proxy/control/admin/metrics_text.h"
 #include "proxy/control/admin/status_page.h"
+#include "session/info_fields.h"
 
 namespace azimuth {
 
@@ -146,26 +147,7 @@ AdminServer::AdminServer(uv_loop_t* loop, Handler handler, HttpLimits limits, Ac
           limits) {}
 
 std::string query_value(std::string_view query, std::string_view name) {
-  while (!query.empty()) {
-    const std::string_view pair = query.substr(0, query.find('&'));
-    query.remove_prefix(std::min(pair.size() + 1, query.size()));
-    if (!pair.starts_with(name) || pair.substr(name.size(), 1) != "=") continue;
-    const std::string_view text = pair.substr(name.size() + 1);
-    std::string value;
-    for (size_t i = 0; i < text.size(); ++i) {
-      unsigned byte = 0;
-      const char* const digits = text.data() + i + 1;
-      if (text[i] == '%' && i + 2 < text.size() &&
-          std::from_chars(digits, digits + 2, byte, 16).ptr == digits + 2) {
-        value += static_cast<char>(byte);
-        i += 2;
-      } else {
-        value += text[i];
-      }
-    }
-    return value;
-  }
-  return "";
+  return percent_decoded(named_part(query, name, '&'));
 }
 
 AdminResponse admin_page(std::string_view path, const AdminSources& sources) {

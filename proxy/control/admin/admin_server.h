@@ -49,12 +49,11 @@ class AdminServer {
 
   Outcome listen(const Endpoint& endpoint) { return server_.listen(endpoint); }
   const Endpoint& bound() const { return server_.bound(); }
-  // Idempotent; the loop must run until closed(), and only then may this be destroyed.
+  // Idempotent.
   void close() {
     transfers_.jobs.close();
     server_.close();
   }
-  bool closed() const { return server_.closed(); }
 
  private:
   std::string password_;

@@ -8,7 +8,7 @@
 //    so a connection costs one read buffer, one request of bounded size and one response;
 //  - a request has idle_ms to arrive whole, and its response idle_ms to be taken: dripping bytes
 //    buys no time.
-// Owned by the thread of its loop. The process must ignore SIGPIPE: libuv writes without asking.
+// Owned by the thread of its loop.
 #pragma once
 
 #include <uv.h>
@@ -25,6 +25,8 @@
 #include "conf/endpoint.h"
 #include "conf/limits.h"
 #include "conf/result.h"
+#include "proxy/base/event_loop.h"
+#include "proxy/net/acceptor.h"
 #include "proxy/rest/http_reader.h"
 
 namespace azimuth {
@@ -63,7 +65,6 @@ class HttpServer {
   using Handler = std::function<HttpResponse(const HttpRequest&)>;
 
   HttpServer(uv_loop_t* loop, Handler handler, HttpLimits limits = {});
-  // Only after close() and the loop's next turns: closed() is true.
   ~HttpServer();
   HttpServer(const HttpServer&) = delete;
   HttpServer& operator=(const HttpServer&) = delete;
@@ -72,31 +73,21 @@ class HttpServer {
   Outcome listen(const Endpoint& endpoint);
   // Where it listens: with the port that the kernel chose, if 0 was asked for.
   const Endpoint& bound() const { return bound_; }
-  size_t connections() const { return connections_.size(); }
 
-  // Idempotent. Drops all connections; the loop must run until closed().
+  // Idempotent. Drops all connections; the loop frees them in its next turn.
   void close();
-  bool closed() const { return !listening_ && connections_.empty(); }
 
  private:
   class Connection;
 
-  void on_accept();
-  void make_room();
-  void remove(Connection* connection);
+  void on_accept(int fd);
 
   uv_loop_t* loop_;
   Handler handler_;
   HttpLimits limits_;
   Endpoint bound_;
-  union {
-    uv_handle_t handle;
-    uv_stream_t stream;
-    uv_tcp_t tcp;
-    uv_pipe_t pipe;
-  } listener_;
-  bool listening_ = false;
-  bool closing_ = false;
+  Acceptor acceptor_;
+  Timer pause_;  // runs while the process is out of descriptors
   std::list<std::unique_ptr<Connection>> connections_;
 };
 

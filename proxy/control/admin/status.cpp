@@ -1,24 +1,19 @@
 #include "proxy/control/admin/status.h"
 
 #include <dirent.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <chrono>
-#include <fstream>
 #include <nlohmann/json.hpp>
 
 #include "conf/split_epoch.h"
 #include "proxy/control/admin/status_fields.h"
+#include "proxy/control/system/free_memory.h"
 
 namespace azimuth {
 
 namespace {
-
-double seconds_of(const timeval& time) {
-  return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_usec) / 1e6;
-}
 
 template <size_t N>
 Json by_name(const std::array<std::string_view, N>& names, const std::array<uint64_t, N>& values) {
@@ -306,15 +301,8 @@ Json counters_json(const CounterTotals& totals) {
 
 ProcessFacts read_process_facts() {
   ProcessFacts facts;
-  uint64_t total_pages = 0, resident_pages = 0;
-  std::ifstream statm("/proc/self/statm");
-  if (statm >> total_pages >> resident_pages) {
-    facts.resident_bytes = resident_pages * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
-  }
-  rusage usage{};
-  if (getrusage(RUSAGE_SELF, &usage) == 0) {
-    facts.cpu_seconds = seconds_of(usage.ru_utime) + seconds_of(usage.ru_stime);
-  }
+  facts.resident_bytes = process_resident_bytes();
+  facts.cpu_seconds = static_cast<double>(process_cpu_us()) / 1e6;
   if (DIR* directory = opendir("/proc/self/fd")) {
     while (const dirent* entry = readdir(directory)) {
       if (entry->d_name[0] != '.') ++facts.open_files;

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "conf/text.h"
+
 namespace azimuth {
 
 namespace {
@@ -93,9 +95,7 @@ void append_node(std::string& out, const NodeReport& node) {
   if (node.isolated) row(out, "isolated", "hears from no majority of the voters", "bad");
   row(out, "zone", node.zone.empty() ? "-" : node.zone);
   row(out, "region", node.region.empty() ? "-" : node.region);
-  std::string listen;
-  for (const std::string& each : node.listen) listen += (listen.empty() ? "" : ", ") + each;
-  row(out, "clients connect to", listen);
+  row(out, "clients connect to", joined(node.listen));
   row(out, "version", node.version);
   row(out, "up for", duration_text(node.uptime_s));
   row(out, "workers", std::to_string(node.workers));
@@ -138,9 +138,7 @@ void append_members(std::string& out, const NodeReport& node) {
 void append_cluster(std::string& out, const ClusterReport& cluster) {
   open_table(out, "Cluster");
   row(out, "name", cluster.name);
-  std::string voters;
-  for (const std::string& each : cluster.voters) voters += (voters.empty() ? "" : ", ") + each;
-  row(out, "voters", voters.empty() ? "none yet" : voters);
+  row(out, "voters", cluster.voters.empty() ? "none yet" : joined(cluster.voters));
   for (const WitnessStatus& each : cluster.witnesses) {
     row(out, "witness " + escaped(each.id), each.alive ? "alive" : "dead",
         each.alive ? "good" : "bad");

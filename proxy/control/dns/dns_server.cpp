@@ -46,16 +46,13 @@ Outcome DnsServer::listen(const Endpoint& endpoint) {
   wanted.address = endpoint;
   const Result<Listening> opened = listen_for_workers(wanted, 1);
   if (!opened.ok()) return system_fault("dns.address: " + opened.error().message);
-  tcp_.open(loop_, opened->sockets.front(), this);
-  tcp_.watch(Wire::kReadable, on_accept);
+  tcp_.open(loop_, opened->sockets.front(), [this](int fd) { on_accept(fd); });
 
   const auto fault = [&opened] {
     const std::string why = std::strerror(errno);
     return system_fault("dns.address: cannot listen on " + opened->text + " by UDP: " + why);
   };
-  SocketAddress address;
-  address.size = sizeof(address.storage);
-  ::getsockname(tcp_.fd(), reinterpret_cast<sockaddr*>(&address.storage), &address.size);
+  const SocketAddress address = local_address(opened->sockets.front());
   const int fd = ::socket(address.family(), SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
   if (fd < 0) return fault();
   udp_.open(loop_, fd, this);
@@ -74,7 +71,7 @@ Outcome DnsServer::listen(const Endpoint& endpoint) {
 void DnsServer::on_tick() {
   connections_.remove_if(
       [this](const Connection& each) { return each.deadline_ms <= uv_now(loop_); });
-  tcp_.watch(Wire::kReadable, on_accept);
+  tcp_.resume();
 }
 
 void DnsServer::on_datagrams(void* owner, int, int) {
@@ -107,24 +104,14 @@ bool DnsServer::answer_datagram() {
   return true;
 }
 
-void DnsServer::on_accept(void* owner, int, int) {
-  auto& self = *static_cast<DnsServer*>(owner);
-  SocketAddress sender;
-  sender.size = sizeof(sender.storage);
-  const int fd = ::accept4(self.tcp_.fd(), reinterpret_cast<sockaddr*>(&sender.storage),
-                           &sender.size, SOCK_NONBLOCK | SOCK_CLOEXEC);
-  if (fd < 0) {
-    // Out of descriptors, the loop would spin. The next tick listens again.
-    if (errno != EAGAIN && errno != ECONNABORTED) self.tcp_.watch(0, on_accept);
-    return;
-  }
+void DnsServer::on_accept(int fd) {
   tune(fd, 0);
-  if (self.connections_.size() == kDnsConnectionsMax) self.connections_.pop_front();
-  Connection& connection = self.connections_.emplace_back();
-  connection.server = &self;
-  connection.sender = sender;
-  connection.deadline_ms = uv_now(self.loop_) + kDnsIdleMsMax;
-  connection.socket.open(self.loop_, fd, &connection);
+  if (connections_.size() == kDnsConnectionsMax) connections_.pop_front();
+  Connection& connection = connections_.emplace_back();
+  connection.server = this;
+  connection.sender = peer_address(fd);
+  connection.deadline_ms = uv_now(loop_) + kDnsIdleMsMax;
+  connection.socket.open(loop_, fd, &connection);
   connection.socket.watch(Wire::kReadable, on_connection);
 }
 
@@ -147,9 +134,8 @@ bool DnsServer::read_query(Connection& connection) {
   std::array<char, kDnsLengthBytes + kDnsDatagramBytesMax> bytes;
   while (input.size() < framed_size(input)) {
     if (framed_size(input) > bytes.size()) return false;
-    const ssize_t n =
-        ::recv(connection.socket.fd(), bytes.data(), framed_size(input) - input.size(), 0);
-    if (n <= 0) return n < 0 && errno == EAGAIN;
+    const ssize_t n = connection.socket->read(bytes.data(), framed_size(input) - input.size());
+    if (n <= 0) return n == -EAGAIN;
     input.append(bytes.data(), static_cast<size_t>(n));
   }
   const std::string response = handler_(std::string_view(input).substr(kDnsLengthBytes),
@@ -165,8 +151,8 @@ bool DnsServer::read_query(Connection& connection) {
 bool DnsServer::write_response(Connection& connection) {
   std::string& output = connection.output;
   if (output.empty()) return true;
-  const ssize_t n = ::send(connection.socket.fd(), output.data(), output.size(), MSG_NOSIGNAL);
-  if (n < 0) return errno == EAGAIN;
+  const ssize_t n = connection.socket->write(output);
+  if (n < 0) return false;
   output.erase(0, static_cast<size_t>(n));
   return true;
 }

@@ -17,7 +17,7 @@
 #include "conf/endpoint.h"
 #include "conf/result.h"
 #include "proxy/control/dns/dns_message.h"
-#include "proxy/net/polled_socket.h"
+#include "proxy/net/acceptor.h"
 #include "proxy/net/socket.h"
 
 namespace azimuth {
@@ -45,7 +45,7 @@ class DnsServer {
   };
 
   static void on_datagrams(void* owner, int status, int events);
-  static void on_accept(void* owner, int status, int events);
+  void on_accept(int fd);
   static void on_connection(void* owner, int status, int events);
   // Each returns false if there is nothing more to do with that socket.
   bool answer_datagram();
@@ -54,7 +54,8 @@ class DnsServer {
 
   uv_loop_t* loop_;
   Handler handler_;
-  PolledSocket udp_, tcp_;
+  PolledSocket udp_;
+  Acceptor tcp_;
   std::list<Connection> connections_;  // the oldest first
 };
 

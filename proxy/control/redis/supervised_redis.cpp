@@ -15,6 +15,7 @@
 #include "conf/quoted.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/base/random.h"
 #include "proxy/base/script_name.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/control/system/brief_question.h"

@@ -1,17 +1,19 @@
 #include "proxy/control/reload/reload.h"
 
+#include <fcntl.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
-#include <fstream>
 #include <type_traits>
 #include <variant>
 
 #include "conf/limits.h"
 #include "conf/quoted.h"
 #include "conf/settings_table.h"
+#include "proxy/net/files.h"
+#include "proxy/net/owned_fd.h"
 
 namespace azimuth {
 namespace {
@@ -63,18 +65,11 @@ Settings without_restart(const Settings& running, const Settings& wanted) {
 }
 
 Result<std::string> read_settings_file(const std::string& path) {
-  const auto fault = [&path](const std::string& why) {
-    return make_error(ErrorCode::kSystem, Fault::kSelf,
-                      "cannot read " + printable(path) + ": " + why);
-  };
-  errno = 0;
-  std::ifstream file(path, std::ios::binary);
-  if (!file) return fault(std::strerror(errno));
-  std::string text(kSettingsBytesMax + 1, '\0');
-  file.read(text.data(), static_cast<std::streamsize>(text.size()));
-  if (file.bad() || (file.fail() && errno != 0)) return fault(std::strerror(errno));
-  text.resize(static_cast<size_t>(file.gcount()));
-  return text;
+  const OwnedFd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  std::string text;
+  if (file.fd >= 0 && read_up_to(file.fd, kSettingsBytesMax + 1, text)) return text;
+  const std::string why = std::strerror(errno);
+  return system_fault("cannot read " + printable(path) + ": " + why);
 }
 
 std::string host_name() {

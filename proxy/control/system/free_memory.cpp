@@ -10,9 +10,7 @@
 #include "conf/limits.h"
 
 namespace azimuth {
-namespace {
-
-uint64_t cpu_us() {
+uint64_t process_cpu_us() {
   rusage use{};
   ::getrusage(RUSAGE_SELF, &use);
   const auto us = [](const timeval& time) {
@@ -21,7 +19,7 @@ uint64_t cpu_us() {
   return us(use.ru_utime) + us(use.ru_stime);
 }
 
-size_t resident_bytes() {
+size_t process_resident_bytes() {
   std::FILE* const file = std::fopen("/proc/self/statm", "re");
   if (file == nullptr) return 0;
   unsigned long size = 0, resident = 0;
@@ -30,8 +28,6 @@ size_t resident_bytes() {
   return read ? resident * static_cast<size_t>(::sysconf(_SC_PAGESIZE)) : 0;
 }
 
-}  // namespace
-
 bool worth_trimming(const MemoryUse& use) {
   return use.resident > use.in_use + use.in_use / 4 + kFreeMemoryKeptBytes;
 }
@@ -39,10 +35,10 @@ bool worth_trimming(const MemoryUse& use) {
 void FreeMemory::on_tick(uint64_t now_ms) {
   if (now_ms - looked_ms_ < kFreeMemoryEveryMs) return;
   const uint64_t elapsed_us = (now_ms - std::exchange(looked_ms_, now_ms)) * 1000;
-  const uint64_t now_us = cpu_us();
+  const uint64_t now_us = process_cpu_us();
   if (now_us - std::exchange(cpu_us_, now_us) > elapsed_us / 50) return;
   const struct mallinfo2 heap = ::mallinfo2();
-  if (worth_trimming({resident_bytes(), heap.uordblks + heap.hblkhd})) ::malloc_trim(0);
+  if (worth_trimming({process_resident_bytes(), heap.uordblks + heap.hblkhd})) ::malloc_trim(0);
 }
 
 }  // namespace azimuth

@@ -11,6 +11,10 @@
 
 namespace azimuth {
 
+// Of this process. 0 if the system does not say.
+uint64_t process_cpu_us();
+size_t process_resident_bytes();
+
 struct MemoryUse {
   size_t resident = 0;  // bytes of the process that stand in memory
   size_t in_use = 0;    // ... that somebody has allocated

@@ -31,13 +31,6 @@ std::string_view advice_for(int error) {
   }
 }
 
-SocketAddress bound_address(int fd, const SocketAddress& asked) {
-  SocketAddress bound;
-  bound.size = sizeof(bound.storage);
-  const int rc = ::getsockname(fd, reinterpret_cast<sockaddr*>(&bound.storage), &bound.size);
-  return rc == 0 ? bound : asked;
-}
-
 // Whether another process listens there: the kernel says so only to a socket without SO_REUSEPORT.
 bool shared_with_another(const SocketAddress& address) {
   if (address.family() == AF_UNIX) return false;  // bind() itself refuses
@@ -90,7 +83,7 @@ Result<Listening> listen_for_workers(const ListenSettings& settings, unsigned wo
     if (address->family() == AF_UNIX) {
       opened.socket_file = settings.address.path;
     } else {
-      *address = bound_address(fd, *address);
+      *address = local_address(fd);
     }
   }
   opened.text = address_text(*address, false);

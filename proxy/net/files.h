@@ -1,0 +1,38 @@
+// Whole reads and writes of a descriptor. They block, and return false with errno set.
+#pragma once
+
+#include <poll.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <string>
+#include <string_view>
+
+namespace azimuth {
+
+// Appends to `text` until the file ends or `text` has `most` bytes. With that much reserved, no
+// copy of a secret is left behind.
+inline bool read_up_to(int fd, std::size_t most, std::string& text) {
+  constexpr std::size_t kStepBytes = 16384;
+  while (text.size() < most) {
+    const std::size_t had = text.size();
+    text.resize(std::min(most, had + kStepBytes));
+    const ssize_t n = ::read(fd, text.data() + had, text.size() - had);
+    text.resize(had + static_cast<std::size_t>(std::max<ssize_t>(n, 0)));
+    if (n == 0 || (n < 0 && errno != EINTR)) return n == 0;
+  }
+  return true;
+}
+
+inline bool write_all(int fd, std::string_view bytes) {
+  while (!bytes.empty()) {
+    const ssize_t n = ::write(fd, bytes.data(), bytes.size());
+    if (n < 0 && errno != EINTR && errno != EAGAIN) return false;
+    if (n >= 0) bytes.remove_prefix(static_cast<std::size_t>(n));
+    if (pollfd room{fd, POLLOUT, 0}; n < 0) ::poll(&room, 1, -1);
+  }
+  return true;
+}
+
+}  // namespace azimuth
