@@ -2,10 +2,12 @@
 #include <openssl/ssl.h>
 #include <sys/socket.h>
 
+#include <array>
 #include <random>
 #include <string>
 #include <vector>
 
+#include "proxy/net/handshake_thread.h"
 #include "proxy/net/owned_fd.h"
 #include "proxy/net/polled_socket.h"
 #include "tests/catch.h"
@@ -126,6 +128,31 @@ TEST_CASE("a session does not resume once its client certificate has expired") {
                      [](int, X509_STORE_CTX*) { return 1; });
   CHECK_FALSE(resumes(contexts));
   CHECK(resumes(contexts) == (until_s > 0));
+}
+
+TEST_CASE("handshakes on a thread succeed, though others are closed in any turn of theirs") {
+  const TlsContexts contexts = self_signed_contexts();
+  HandshakeThread thread;
+  Loop loop;
+  std::array<TlsEnd, 16> clients, servers;
+  for (size_t i = 0; i < clients.size(); ++i) {
+    int fds[2];
+    REQUIRE(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds) == 0);
+    clients[i].socket.open(&loop.loop, fds[0], &clients[i]);
+    clients[i].socket->connect_tls({contexts.redis, "node"});
+    clients[i].set_reading(true);
+    servers[i].socket.open(&loop.loop, fds[1], &servers[i]);
+    servers[i].socket->accept_tls(contexts.listener(0), &thread);
+    servers[i].set_reading(true);
+  }
+  for (size_t i = 1; i < servers.size(); ++i) {
+    uv_run(&loop.loop, UV_RUN_NOWAIT);
+    servers[i].socket.close();
+    clients[i].socket.close();
+  }
+  REQUIRE(loop.until([&] { return clients[0].established(); }));
+  REQUIRE(clients[0].socket->write("PING") == 4);
+  CHECK(loop.until([&] { return servers[0].heard == "PING"; }));
 }
 
 TEST_CASE("input inside a TLS session is reported, but only while it is watched") {
