@@ -126,7 +126,7 @@ void pin_target(Worker& worker, Client& target, const Tell& tell) {
   if (worker.backend().login().lets(target) != true) return tell({});
   if (target.dedicated == nullptr) {
     // An AUTH or SELECT under way would leave the connection with the old user or database.
-    if (target.wait == Wait::kAnswer && target.inflight != 0) return tell({});
+    if (target.wait == Wait::kAnswer && target.owed.any()) return tell({});
     worker.backend().pool().lend(target);
   }
   const bool kept_before = target.keep_dedicated;

@@ -437,7 +437,7 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
   if (ShardPath* const shards = worker.shards()) {
     if (const std::optional<Step> step = shards->take(client, request, row)) return *step;
   }
-  const bool queues = client.inflight != 0 && client.upstream == client.dedicated;
+  const bool queues = client.owed.any() && client.owed.allows(client.dedicated);
   if (queues && !room_or_wait(client, *client.dedicated)) return Step::kWait;
   if (hides_a_name(request.args(), row)) [[unlikely]]
     return refuse_name(worker, client, request);

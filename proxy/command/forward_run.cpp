@@ -29,7 +29,7 @@ bool is_plain(const CommandRow& row, const RequestFrame& frame) {
 const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, const BlockRef& block,
                         const char* p, const char* end) {
   Backend& backend = worker.backend();
-  Upstream& upstream = *client.upstream;
+  Upstream& upstream = *client.owed.upstream();
   if (!may_begin_run(backend, client, upstream)) return p;
   const RoleTraits traits = upstream.traits();
   const auto* const replica =
@@ -39,7 +39,7 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
   const bool paced = backend.pace().on();
   const bool clustered = backend.clustered();
   const char* const begin = p;
-  const uint32_t inflight_before = client.inflight;
+  uint32_t requests = 0;
   bool writes = false;
   uint32_t primary_only = 0;
   Entry entry;
@@ -48,7 +48,7 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
   entry.pinned = client.pinned();
   ProtocolError error;
   const uint32_t most = inflight_max(upstream);
-  while (p != end && client.inflight < most) {
+  while (p != end && client.owed.count() + requests < most) {
     const FrameStatus status = frame_request(p, end, kAuthenticatedLimits, frame, error);
     if (status != FrameStatus::kComplete || frame.rewritten) break;
     const CommandRow* const row = find_command(frame.args[0]);
@@ -73,18 +73,15 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
     entry.command = row->id;
     entry.repeatable = repeatable(*row);
     entry.write = write;
-    entry.anywhere =
-        anywhere ||
-        (is_script(*row) &&
-         routed_as(worker, *row, {frame.args.data(), frame.stored}).place == Place::kAnywhere);
+    entry.anywhere = replica_may_answer(worker, *row, frame);
     entry.strong = strong && !write;
     upstream.add_to_run(entry, clustered);
     worker.metrics().count_command(row->id, traits.route);
-    ++client.inflight;
+    ++requests;
     p += frame.size;
   }
   if (p == begin) return p;
-  const uint32_t requests = client.inflight - inflight_before;
+  client.owed.add(&upstream, requests);
   worker.clients().add_to(client, Total::kCommands, requests);
   if (replica != nullptr) {
     const bool near = backend.replica().place(replica->seat()).near;

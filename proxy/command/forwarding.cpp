@@ -13,6 +13,10 @@ namespace {
 
 constexpr uint8_t kMixedCredit = 64;
 
+bool in_order_or_wait(Client& client, const Upstream* upstream) {
+  return client.owed.allows(upstream) || drained_or_wait(client);
+}
+
 // The connection for SCRIPT KILL and the like, always on database 0. While a script hangs, Redis
 // accepts connections but refuses SELECT, so no other could be opened.
 Upstream& urgent_connection(Worker& worker, const Client& client) {
@@ -32,11 +36,11 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   if (quorum && (!reads || strong)) role = Role::kQuorum;
   if (reads && row->place != Place::kAnywhere && worker.backend().clustered()) [[unlikely]] {
     // Behind a request that is on its way to the primary, it goes there too.
-    const bool follows = client.inflight != 0 && !client.upstream->traits().at_replica;
+    const bool follows = client.owed.any() && !client.owed.upstream()->traits().at_replica;
     const bool small = size <= kRetainedRequestBytesMax;
     Upstream* const near =
         follows || !small ? nullptr : NearbyUpstream::find(worker.backend(), client, *row);
-    if (near != nullptr) return client.upstream == near || drained_or_wait(client) ? near : nullptr;
+    if (near != nullptr) return in_order_or_wait(client, near) ? near : nullptr;
   }
   const bool mixes = reads && more && client.mixed_credit != 0 && !quorum;
   if (counts_as_read && worker.backend().clustered() && !mixes) {
@@ -48,8 +52,8 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
     if (counts_as_read) count_follower(worker, client, primary, *row);
     return &primary;
   };
-  if (client.inflight != 0) {
-    Upstream* current = client.upstream;
+  if (client.owed.any()) {
+    Upstream* current = client.owed.upstream();
     if (current == client.dedicated) return follow(*current);
     // A request may follow a write or a script on its connection; only a read may follow a read.
     // With `quorum`, a read does not follow a write, because its reply would be withheld, too.
@@ -83,7 +87,7 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
 // Where a replica could answer the reads, that is worth a look at what has arrived, once, at the
 // pipeline's first request.
 bool may_mix(Worker& worker, Client& client, const Request& request) {
-  const bool looks = request.more && client.inflight == 0 && worker.backend().replica().there();
+  const bool looks = request.more && !client.owed.any() && worker.backend().replica().there();
   if (!looks) return request.more;
   RequestFrame frame;
   ProtocolError error;
@@ -92,10 +96,8 @@ bool may_mix(Worker& worker, Client& client, const Request& request) {
     if (frame_request(p, end, kAuthenticatedLimits, frame, error) != FrameStatus::kComplete) break;
     const CommandRow* const row = find_command(frame.args[0]);
     if (row == nullptr) return true;
-    if (worker.backend().plain_role(*row) != Role::kReads &&
-        routed_as(worker, *row, {frame.args.data(), frame.stored}).place != Place::kAnywhere) {
-      return true;
-    }
+    const bool reads = worker.backend().plain_role(*row) == Role::kReads;
+    if (!reads && !replica_may_answer(worker, *row, frame)) return true;
   }
   client.mixed_credit = 0;
   return false;
@@ -112,9 +114,9 @@ Upstream* by_load(Pool& pool, Client& client, Upstream& picked, const Request& r
       client.last_command, arrived};
   if (!picked.traits().shares_primary()) {
     client.load.end(now);
-  } else if (client.inflight == 0) {
+  } else if (!client.owed.any()) {
     if (client.load.begins_bulk(now)) return &pool.bulk(picked);
-  } else if (client.load.outgrows(now, client.inflight) && !picked.bulk) {
+  } else if (client.load.outgrows(now, client.owed.count()) && !picked.bulk) {
     client.load.move_with(now.command);
     client.wait = Wait::kDrain;
     return nullptr;
@@ -201,10 +203,8 @@ Step forward_plain(Worker& worker, Client& client, const Request& request, const
     return *told;
   Upstream* upstream = client.dedicated;
   // Replies may still be outstanding on a shared connection.
-  if (upstream != nullptr && client.upstream != upstream && !drained_or_wait(client)) {
-    return Step::kWait;
-  }
-  if (upstream == nullptr || (client.inflight == 0 && !client.pinned())) {
+  if (upstream != nullptr && !in_order_or_wait(client, upstream)) return Step::kWait;
+  if (upstream == nullptr || (!client.owed.any() && !client.pinned())) {
     if (upstream != nullptr) worker.backend().pool().take_back(client);  // no longer pinned
     const bool more = client.mixed_credit != 0 && may_mix(worker, client, request);
     upstream = pick(worker, client, row, request.bytes.size(), more);
@@ -213,7 +213,8 @@ Step forward_plain(Worker& worker, Client& client, const Request& request, const
     }
     if (upstream == nullptr) return Step::kWait;
   }
-  if (client.inflight >= inflight_max(*upstream) && !drained_or_wait(client)) return Step::kWait;
+  if (client.owed.count() >= inflight_max(*upstream) && !drained_or_wait(client))
+    return Step::kWait;
   if (!room_or_wait(client, *upstream)) return Step::kWait;
   Entry entry = entry_for(client, row);
   entry.kind = kind;
@@ -236,7 +237,7 @@ void await_reply(Client& client, Upstream& upstream, Entry entry, std::string_vi
 Step ask_redis(Worker& worker, Client& client, const CommandRow* row, std::string_view bytes,
                Continuation then, Topic topic) {
   const bool own = client.pinned();
-  if (own && client.upstream != client.dedicated && !drained_or_wait(client)) return Step::kWait;
+  if (own && !in_order_or_wait(client, client.dedicated)) return Step::kWait;
   Upstream* upstream = own ? client.dedicated : pick(worker, client, row, bytes.size(), false);
   if (upstream == nullptr || !room_or_wait(client, *upstream)) return Step::kWait;
   if (upstream == client.dedicated && !in_step_or_wait(client)) return Step::kWait;
@@ -284,7 +285,7 @@ void answer(Worker& worker, Client& client, std::string_view text) {
 }
 
 bool drained_or_wait(Client& client) {
-  if (client.inflight == 0) return true;
+  if (!client.owed.any()) return true;
   client.wait = Wait::kDrain;
   return false;
 }
@@ -296,7 +297,7 @@ bool in_step_or_wait(Client& client) {
 }
 
 bool own_connection(Worker& worker, Client& client) {
-  const bool there = client.pinned() && client.upstream == client.dedicated;
+  const bool there = client.pinned() && client.owed.allows(client.dedicated);
   if (!there && !drained_or_wait(client)) return false;
   if (client.dedicated == nullptr) worker.backend().pool().lend(client);
   client.dedicated->wear_name();

@@ -78,5 +78,10 @@ void forget_scripts(Worker& worker, bool all_members = true);
 // The row by which a request is routed: as_replica_read() where reads.scripts applies, else `row`.
 const CommandRow& routed_as(Worker& worker, const CommandRow& row,
                             std::span<const std::string_view> args);
+inline bool replica_may_answer(Worker& worker, const CommandRow& row, const RequestFrame& frame) {
+  return row.place == Place::kAnywhere ||
+         (is_script(row) &&
+          routed_as(worker, row, {frame.args.data(), frame.stored}).place == Place::kAnywhere);
+}
 
 }  // namespace azimuth

@@ -176,7 +176,7 @@ void finish_auth(Worker& worker, Client& client, const std::string& reply) {
   // Without a primary the local Redis has checked the password, and there is nothing to connect to.
   if (reads.ready() || worker.backend().topology().vacant()) return answer(worker, client, reply);
   // A replica has checked it, and the connection to the primary is made meanwhile.
-  if (client.upstream->traits().at_replica) return answer(worker, client, reply);
+  if (client.owed.latest()->traits().at_replica) return answer(worker, client, reply);
   // Answer only when the new identity has a connection. The password may change right afterwards,
   // and a client that has logged in must stay logged in.
   Entry entry = entry_on_behalf(client);

@@ -1,8 +1,6 @@
 // One client connection: its socket, its session, and what it has sent but not been answered.
 //
-// Invariant (I7): all outstanding replies of a client are on one upstream. A request that must go
-// elsewhere, or that azimuth answers itself, waits until nothing is outstanding. A waiting client
-// is not read, so TCP passes the pressure on to it.
+// A waiting client is not read, so TCP passes the pressure on to it.
 //
 // Large because it is one packed record: an idle client takes about 0.4 KiB and no allocation, and
 // parts of their own would cost padding and pointers. Owned by one worker, through Clients.
@@ -18,6 +16,7 @@
 #include "proxy/base/buffer.h"
 #include "proxy/base/scopes.h"
 #include "proxy/data/load.h"
+#include "proxy/data/owed_replies.h"
 #include "proxy/data/role.h"
 #include "proxy/net/wire.h"
 #include "proxy/redis/entry.h"
@@ -30,7 +29,6 @@ namespace azimuth {
 
 class DedicatedUpstream;
 class Front;
-class Upstream;
 class Worker;
 struct Client;
 struct Identity;
@@ -123,7 +121,6 @@ struct Client {
   Wire wire;
   Front* front = nullptr;
   Identity* identity = nullptr;
-  Upstream* upstream = nullptr;            // owes the `inflight` replies; stale while that is 0
   DedicatedUpstream* dedicated = nullptr;  // its own connection, while it needs one
   std::unique_ptr<Input> input;
   std::unique_ptr<OutQueue> output;
@@ -134,8 +131,8 @@ struct Client {
   size_t unread = 0;           // bytes of `output` that OutputBufferLimit has counted
   uint64_t id = 0;
   ClientRef self;
+  [[no_unique_address]] OwedReplies owed;  // the next member lies in its padding
   uint32_t span_size = 0;
-  uint32_t inflight = 0;
   uint32_t ending = 0;  // EXEC, DISCARD and UNWATCH that are sent and not answered
   uint32_t created_s = 0;
   uint32_t active_s = 0;
@@ -193,10 +190,12 @@ struct Client {
   }
   // It must keep its own connection: that has state, or may until a reply says otherwise.
   bool pinned() const { return holds_state() || ending != 0; }
+  // Its present command goes on when an answer has come.
+  bool awaits_answer() const { return wait == Wait::kAnswer || wait == Wait::kBlocked; }
   size_t output_size() const { return span_size + (output ? output->size() : 0); }
   // A request of its own has not been answered, or a reply has not left.
   bool is_owed() const {
-    return inflight != 0 || output_size() != 0 || want_write || wait != Wait::kNone || resuming;
+    return owed.any() || output_size() != 0 || want_write || wait != Wait::kNone || resuming;
   }
 };
 

@@ -237,7 +237,7 @@ void Clients::close_when_flushed(Client& client) {
 
 void Clients::close_if_done(Client& client) {
   const bool done =
-      client.eof && client.inflight == 0 && client.wait == Wait::kNone && !client.resuming;
+      client.eof && !client.owed.any() && client.wait == Wait::kNone && !client.resuming;
   if (done || client.close_after_flush) close_when_flushed(client);
 }
 
@@ -338,7 +338,7 @@ void Clients::cut_if_late(Client& client, uint64_t now_ms) {
     return refuse_tls(client, "it did not finish the handshake in time");
   }
   const uint32_t idle_s = settings.limits.client_idle_timeout_s;
-  const bool idle = !client.pinned() && client.wait == Wait::kNone && client.inflight == 0;
+  const bool idle = !client.pinned() && client.wait == Wait::kNone && !client.owed.any();
   if (idle_s != 0 && idle && now_ms / 1000 - client.active_s > idle_s) {
     const ShardPath* const shards = worker_.shards();
     if (shards == nullptr || !shards->holds_state(client)) return cut(client, CutReason::kIdle);
@@ -352,7 +352,8 @@ void Clients::cut_if_late(Client& client, uint64_t now_ms) {
   const bool stalls = client.stream && client.wait == Wait::kNone &&
                       now_ms - client.stream->heard_ms >= kDrainStallMsMax;
   if (now_ms < drain_deadline_ms_ && !stalls) return;
-  if (client.stream && client.inflight == 1 && worker_.backend().losses().hears_errors(client)) {
+  if (client.stream && client.owed.count() == 1 &&
+      worker_.backend().losses().hears_errors(client)) {
     reply(client, kCutShortReply);
     flush(client);
   }

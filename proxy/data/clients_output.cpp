@@ -127,7 +127,7 @@ void Clients::after_flush(Client& client) {
   const size_t left = client.output ? client.output->size() : 0;
   if (left == 0) {
     client.output.reset();
-    if (client.close_after_flush && client.inflight == 0 && !client.want_write) {
+    if (client.close_after_flush && !client.owed.any() && !client.want_write) {
       return cut(client, CutReason::kClosed);
     }
     if (client.unread == 0) [[likely]] {
@@ -149,7 +149,7 @@ void Clients::after_flush(Client& client) {
     if (!keeps_more) client.dedicated->pause_reading(true);
     if (left < kClientOutputLowBytes) client.dedicated->pause_reading(false);
   }
-  if (client.inflight != 0 && client.upstream != nullptr) client.upstream->check_front_reads();
+  if (Upstream* const upstream = client.owed.upstream()) upstream->check_front_reads();
   if (client.wait == Wait::kOutput && keeps_more) resume(client);
 }
 

@@ -41,7 +41,7 @@ bool is_celery_worker(const Subscriptions& subscriptions) {
 // Libraries start a transaction again if they are disconnected after WATCH, but not during it: RQ
 // then records a finished job as failed. So this state is carried over without a cluster, too.
 bool awaits_only_watch(const Client& client, RequestQueue& queue) {
-  return client.inflight == 1 && !queue.empty() && queue.back().is(CommandId::kWatch) &&
+  return client.owed.count() == 1 && !queue.empty() && queue.back().is(CommandId::kWatch) &&
          !client.session.in_multi && !client.session.subscribed;
 }
 
@@ -131,7 +131,7 @@ void DedicatedUpstream::end_with_owner() {
   client->stream.reset();
   client->ending = 0;
   // The target of a REDIRECT may be owed replies by another connection.
-  if (client->upstream == this) client->inflight = 0;
+  if (client->owed.upstream() == this) client->owed.write_off();
   worker_.clients().close_when_flushed(*client);
   worker_.metrics().count_cut(CutReason::kUpstream);
   close();

@@ -40,7 +40,7 @@ void DedicatedUpstream::lend_to(Client& client) {
 void DedicatedUpstream::end_loan() {
   if (Client* const client = owner()) {
     client->dedicated = nullptr;
-    if (client->upstream == this) client->upstream = nullptr;
+    if (client->owed.latest() == this) client->owed.move_to(nullptr);
   }
   owner_ = ClientRef();
 }

@@ -90,7 +90,7 @@ void DedicatedUpstream::renew_login() {
   Client* const client = owner();
   if (client == nullptr) return Upstream::renew_login();
   const bool may_change_user =
-      client->wait == Wait::kAnswer || (client->keep_dedicated && client->inflight != 0);
+      client->wait == Wait::kAnswer || (client->keep_dedicated && client->owed.any());
   const bool other_user = client->identity->listener_login != listener_login() || client->nameless;
   const bool midway = client->session.in_multi || client->ending != 0 || client->refused ||
                       client->stream ||
@@ -99,7 +99,7 @@ void DedicatedUpstream::renew_login() {
   if (!subscribed_ || protocol_ == 3) return Upstream::renew_login();
   // A RESP2 subscriber may not send AUTH. Redis runs what comes in one packet in one go, so no
   // message falls between these three.
-  if (client->inflight != 0 || !client->extra().subscriptions.complete()) return;
+  if (client->owed.any() || !client->extra().subscriptions.complete()) return;
   repeat_subscriptions(*client, false);
   Upstream::renew_login();
   repeat_subscriptions(*client, true);

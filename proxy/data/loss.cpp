@@ -37,9 +37,9 @@ void disown_requests(Worker& worker, Client& client) {
     client.output.reset();
     client.span_size = 0;
   }
-  if (client.inflight != 0 && client.upstream != nullptr) client.upstream->pause_reading(false);
-  client.upstream = nullptr;
-  client.inflight = client.ending = 0;
+  if (Upstream* const upstream = client.owed.upstream()) upstream->pause_reading(false);
+  client.owed.write_off();
+  client.ending = 0;
   if (client.dedicated != nullptr) std::exchange(client.dedicated, nullptr)->close();
 }
 

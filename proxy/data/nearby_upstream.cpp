@@ -1,7 +1,6 @@
 #include "proxy/data/nearby_upstream.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "proxy/data/replies.h"
 #include "proxy/data/worker.h"
@@ -150,25 +149,15 @@ void NearbyUpstream::take_stranded(Backend& backend) {
   backend.pool().for_each([&](Upstream& from) {
     const bool logins = from.identity() == nullptr;
     if (from.ready() || (!logins && from.role() != Role::kReads)) return;
-    from.give_away([&](const Client& client, const Entry& entry) -> Upstream* {
-      if (logins) return find(backend, backend.pool().default_identity(), Role::kNearbyLogin);
-      const bool hello = entry.row() == nullptr && entry.topic == Topic::kSessionChange;
-      const bool stays = hello || (entry.row() && stays_near(backend, client, *entry.row()));
-      return stays ? find(backend, *from.identity()) : nullptr;
+    const auto moves = [&](const Client& client, const Entry& entry) {
+      if (client.owed.count() != 1 || !entry.retained || entry.moved) return false;
+      if (logins) return true;
+      const CommandRow* const row = entry.row();  // null for azimuth's HELLO
+      return row ? stays_near(backend, client, *row) : entry.topic == Topic::kSessionChange;
+    };
+    from.give_away(moves, [&](Client&) -> Upstream& {
+      return logins ? for_login(backend) : for_session(backend, *from.identity());
     });
-  });
-}
-
-void Upstream::give_away(const std::function<Upstream*(const Client&, const Entry&)>& taker) {
-  queue_.for_each([&](Entry& entry, std::string_view request) {
-    Client* const client = entry.injected ? nullptr : worker_.client(entry.client);
-    if (client == nullptr || client->inflight != 1 || !entry.retained || entry.moved) return;
-    Upstream* const other = taker(*client, entry);
-    if (other == nullptr) return;
-    entry.moved = true;
-    client->upstream = other;
-    other->send(entry, {}, request);
-    entry.client = ClientRef();  // the reply that comes here is dropped
   });
 }
 
@@ -214,17 +203,7 @@ void NearbyUpstream::on_tick(uint64_t now_ms) {
   if (owes && now_ms - heard_ms_ > silent_ms) lost("it is silent", false);
 }
 
-// An AUTH must never move to a connection that is lent to others afterwards.
-void NearbyUpstream::check_front_reads() {
-  if (!judges_logins()) SharedUpstream::check_front_reads();
-}
-
 // --- falling back on the primary ---------------------------------------------------------------
-
-Upstream& NearbyUpstream::primary() {
-  Pool& pool = backend_.pool();
-  return judges_logins() ? pool.login_judge() : pool.shared(*identity_, Role::kReads);
-}
 
 Moment NearbyUpstream::moment_for(const Entry&) {
   return {.from_replica = !backend_.topology().cut_off()};
@@ -234,36 +213,17 @@ void NearbyUpstream::judge_error(const std::string& error) {
   const Entry front = queue_.front();
   Client* const client = worker_.client(front.client);
   if (client == nullptr) return;
-  if (!judges_logins() && is_said_everywhere(error)) {
-    queue_[0].client = ClientRef();
-    return on_whole_reply(worker_, front, error);
-  }
-  Upstream& asked = primary();
-  client->upstream = &asked;
-  std::vector<Salvaged> moved;
-  queue_.for_each([&](Entry& entry, std::string_view request) {
-    if (entry.client != front.client) return;
-    moved.push_back({entry, std::string(request)});
-    entry.client = ClientRef();  // the reply that comes here is dropped
-  });
-  for (const Salvaged& each : moved) asked.take_over(each);
+  if (judges_logins() || !is_said_everywhere(error)) return fall_back(*client);
+  queue_.front().client = ClientRef();
+  on_whole_reply(worker_, front, error);
 }
 
 void NearbyUpstream::lost(std::string_view, bool) {
   if (closed()) return;
   disconnect();
   connector_.retry_at(worker_.now_ms() + kNearbyPauseMs);
-  Upstream& asked = primary();
-  for (const Salvaged& each : salvage_outstanding(false)) {
-    Client* const client = worker_.client(each.entry.client);
-    if (client == nullptr) continue;
-    client->upstream = &asked;
-    asked.take_over(each);
-  }
-  asked.deliver_canned();
-  resume_waiting();
+  fall_back_after_loss();
   if (judges_logins()) backend_.login().on_nearby_lost();
-  if (retired()) close();
 }
 
 }  // namespace azimuth

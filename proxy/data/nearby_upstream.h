@@ -37,7 +37,6 @@ class NearbyUpstream final : public SharedUpstream {
   // Makes a new connection, on which the outstanding requests are sent again.
   void reconnect();
 
-  void check_front_reads() override;
   void on_redis_back() override {}
   void retarget() override {}
   void on_tick(uint64_t now_ms) override;
@@ -52,7 +51,6 @@ class NearbyUpstream final : public SharedUpstream {
   void lost(std::string_view why, bool planned) override;
 
   bool judges_logins() const { return role() == Role::kNearbyLogin; }
-  Upstream& primary();
 
   Replica::Place place_;  // that was dialed
   uint64_t changes_ = 0;  // LoginRule::changes() then

@@ -82,14 +82,14 @@ bool OutputBufferLimit::admits(Client& client) {
   resume_reading(client);
   // Move the client to its own connection, where its replies delay nobody else.
   client.large_credit = std::max<uint8_t>(client.large_credit, 1);
-  const bool shares = client.inflight != 0 && client.upstream != client.dedicated;
+  const bool shares = !client.owed.allows(client.dedicated);
   client.wait = shares ? Wait::kDrain : Wait::kNone;
   return !shares;
 }
 
 void OutputBufferLimit::resume_reading(Client& client) const {
   if (client.dedicated != nullptr) client.dedicated->pause_reading(!keeps_more(client));
-  if (client.inflight != 0 && client.upstream != nullptr) client.upstream->check_front_reads();
+  if (Upstream* const upstream = client.owed.upstream()) upstream->check_front_reads();
 }
 
 // Resumes the waiting clients for which there is room now, and cuts those that are deadlocked.

@@ -18,8 +18,7 @@ bool state_allows_retry(const Client& client, const Upstream& from, const Entry&
   const bool other_state =
       session.subscribed || session.tracking || client.opaque || client.keep_dedicated;
   // The client's last reply might not come before it has seen the earlier ones.
-  const bool open_ended =
-      client.stream || client.wait == Wait::kBlocked || client.wait == Wait::kAnswer;
+  const bool open_ended = client.stream || client.awaits_answer();
   if (&from != client.dedicated || other_state || open_ended) return false;
   if (!entry.bound) return !session.in_multi && client.ending == 0;
   // Redis forgets the watched keys when it aborts a transaction.
@@ -72,7 +71,7 @@ bool Refusals::take(Upstream& from, Reply& reply) {
   refused.replies.push_back(std::move(reply));
   if (refused.bytes > kCollectedBytesMax) {
     let_go(from, *client);
-  } else if (refused.replies.size() == client->inflight) {
+  } else if (refused.replies.size() == client->owed.count()) {
     settle(from, *client);
   }
   return true;
@@ -88,7 +87,7 @@ bool Refusals::begin(Upstream& from, Client& client, const Reply& reply) {
   if (!is_temporary(client, reply) || (entry.pinned && !state_allows_retry(client, from, entry))) {
     return false;
   }
-  if (client.wait != Wait::kAnswer && client.wait != Wait::kBlocked) client.wait = Wait::kDrain;
+  if (!client.awaits_answer()) client.wait = Wait::kDrain;
   if (!client.refused) {
     client.refused = std::make_unique<Refused>();
     client.refused->since_us = entry.start_us;
@@ -97,7 +96,7 @@ bool Refusals::begin(Upstream& from, Client& client, const Reply& reply) {
   client.refused->role = from.role();
   if (entry.bound) {  // the answered part of the transaction is outstanding again
     client.refused->replies = client.dedicated->transaction().take();
-    client.inflight += static_cast<uint32_t>(client.refused->replies.size());
+    client.owed.add(&from, static_cast<uint32_t>(client.refused->replies.size()));
   }
   clients_.push_back(client.self);
   return true;
@@ -113,7 +112,7 @@ void Refusals::settle(Upstream& from, Client& client) {
   const uint64_t delay_ms = std::clamp(age_ms / 4, kAgainMsLeast, kAgainMsMost);
   refused.due_ms = worker_.now_ms() + delay_ms;
   backend_.retry_in(delay_ms);
-  client.upstream = client.dedicated;  // a shared connection may close meanwhile
+  client.owed.move_to(client.dedicated);  // a shared connection may close meanwhile
   const auto end = refused.replies.begin() + static_cast<ptrdiff_t>(first);
   const std::vector<Reply> final(std::make_move_iterator(refused.replies.begin()),
                                  std::make_move_iterator(end));
@@ -145,7 +144,7 @@ bool Refusals::send_again(Client& client) {
   Upstream& to = client.dedicated != nullptr ? *client.dedicated
                                              : backend_.pool().shared(*client.identity, role);
   if (to.full()) return false;
-  client.upstream = &to;
+  client.owed.move_to(&to);
   const uint32_t age_us = worker_.now_us() - client.refused->since_us;
   if (client.hung_up && age_us >= kAbandonedMsMin * 1000) {  // as in Upstream::drop_abandoned
     client.close_after_flush = true;

@@ -175,10 +175,10 @@ Replica::Pick Replica::look(const Client& client, uint8_t seat, const CommandRow
 
 Replica::Pick Replica::pick(const Client& client, const CommandRow* row, const SessionView& view,
                             const Scope::Sight& shared, bool blocks, size_t bytes) const {
-  const bool in_flight = client.inflight != 0 && client.upstream->role() == Role::kReplica;
+  const Upstream* const current = client.owed.upstream();
   const bool roams = client.scope != nullptr || !minds_floor(view.consistency);
   uint8_t bound = roams ? kNoSeat : client.seat;
-  if (in_flight) bound = seat_of(*client.upstream);  // I7
+  if (current != nullptr && current->role() == Role::kReplica) bound = seat_of(*current);  // I7
   if (bound == kNoSeat && !several()) bound = home_;
   if (bound != kNoSeat) return look(client, bound, row, view, shared, blocks, bytes);
   // Clients that will be bound to their first seat are spread by id, since they cannot move later.
@@ -203,9 +203,10 @@ Replica::Pick Replica::pick(const Client& client, const CommandRow* row, const S
 }
 
 Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
-  const bool in_flight = client.inflight != 0;
+  const Upstream* const current = client.owed.upstream();
+  const bool in_flight = client.owed.any();
   // Replies are outstanding elsewhere (I7), perhaps on a connection retired for a slow reader.
-  if (in_flight && client.upstream != connection(client, seat_of(*client.upstream))) return nullptr;
+  if (in_flight && current != connection(client, seat_of(*current))) return nullptr;
   Scope::Sight shared = Floors::shared_sight(client);
   SessionView view = backend_.floors().view_of(client, shared);
   if (view.untagged && !in_flight && complete_floor(client)) [[unlikely]] {
@@ -242,8 +243,7 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
     return nullptr;
   }
   ReplicaUpstream& upstream = *connection(client, pick.seat);
-  if (in_flight && client.upstream != &upstream)
-    return nullptr;  // a retired connection still owes it replies
+  if (!client.owed.allows(&upstream)) return nullptr;  // a retired connection still owes it replies
   require(client, pick, view.floor);
   return &upstream;
 }

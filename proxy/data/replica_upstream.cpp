@@ -1,7 +1,6 @@
 #include "proxy/data/replica_upstream.h"
 
 #include <algorithm>
-#include <set>
 #include <utility>
 #include <vector>
 
@@ -17,13 +16,6 @@ namespace {
 constexpr uint32_t kUngatedUsMax = 2000;
 // Redis's default busy-reply-threshold, after which a replica's node ends a script.
 constexpr uint64_t kReplicaScriptMsMax = 5000;
-
-// A client's requests move together (I7). With a script among them they keep off the connection for
-// reads, where other clients and SCRIPT KILL would wait behind it.
-SharedUpstream& at_primary(Backend& backend, Identity& identity, bool with_script) {
-  const Role role = with_script ? Role::kScripts : Role::kReads;
-  return static_cast<SharedUpstream&>(backend.pool().shared(identity, role));
-}
 
 // Whether an error is about the request, and not about the state of the replica.
 bool is_verdict(const Entry& entry, const std::string& error) {
@@ -261,7 +253,7 @@ void ReplicaUpstream::judge_error(const std::string& error) {
       front.is_evalsha() && error.starts_with("-NOSCRIPT ") && load_missing_script();
   const bool stands = (!front.runs_script() && error.starts_with("-WRONGTYPE ")) ||
                       (backend_.topology().cut_off() && !mended && is_verdict(front, error));
-  if (!stands) return move_to_primary(*client);
+  if (!stands) return fall_back(*client);
   if (!front.silent) worker_.clients().reply(*client, error);
 }
 
@@ -274,29 +266,6 @@ bool ReplicaUpstream::load_missing_script() {
   if (!body || load_denied_ || queue_.front().returns != 0) return false;
   send_script(*body);
   return true;
-}
-
-void ReplicaUpstream::move_to_primary(Client& client) {
-  const auto its_script = [&](const Entry& entry, uint64_t) {
-    return entry.client == client.self && entry.runs_script();
-  };
-  SharedUpstream& primary =
-      at_primary(backend_, *identity_, queue_.find(its_script).index != queue_.size());
-  client.upstream = &primary;
-  queue_.for_each([&](Entry& entry, std::string_view request) {
-    if (entry.client != client.self) return;
-    const Salvaged moved{entry, std::string(request)};
-    entry.client = ClientRef();  // the reply that comes here is dropped
-    primary.take_from_replica(moved);
-  });
-}
-
-// A fresh connection to the replica would have to prove itself first.
-void ReplicaUpstream::move_others(const Client& staying) {
-  for (size_t i = 0; i < queue_.size(); ++i) {
-    Client* const other = worker_.client(queue_[i].client);
-    if (other != nullptr && other != &staying) move_to_primary(*other);
-  }
 }
 
 void ReplicaUpstream::leave() {
@@ -319,21 +288,7 @@ void ReplicaUpstream::lost(std::string_view why, bool planned) {
   state_asked_ms_ = 0;
   sampled_end_ = ungated_end_ = gated_series_ = 0;
   backend_.replica().on_lost(seat_, was_ready && !planned, read_by_ms_);
-  const std::vector<Salvaged> owed = salvage_outstanding(false);
-  std::set<ClientRef> with_script;
-  for (const Salvaged& each : owed) {
-    if (each.entry.runs_script()) with_script.insert(each.entry.client);
-  }
-  for (const Salvaged& each : owed) {
-    Client* const client = worker_.client(each.entry.client);
-    if (client == nullptr) continue;
-    SharedUpstream& primary = at_primary(backend_, *identity_, with_script.contains(client->self));
-    client->upstream = &primary;
-    primary.take_from_replica(each);
-  }
-  at_primary(backend_, *identity_, false).deliver_canned();
-  resume_waiting();
-  if (retired()) close();
+  fall_back_after_loss();
 }
 
 // --- time --------------------------------------------------------------------------------------

@@ -64,7 +64,6 @@ class ReplicaUpstream final : public SharedUpstream {
                       const std::string& text) override;
   const char* consume_next(const BlockRef& block, const char* p, const char* end) override;
   void judge_error(const std::string& error) override;
-  void move_others(const Client& staying) override;
   void lost(std::string_view why, bool planned) override;
 
   // Returns what the replica has applied, if it follows the epoch's primary.
@@ -76,7 +75,6 @@ class ReplicaUpstream final : public SharedUpstream {
   void place_reads(std::string_view role);
   void sample_reads();
   bool load_missing_script();
-  void move_to_primary(Client& client);
   bool in_reply() const { return intake_.frame() == ReplyIntake::Frame::kReply; }
 
   const uint8_t seat_;

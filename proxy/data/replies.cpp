@@ -16,11 +16,11 @@ constexpr size_t kLargeReplyBytes = kStreamThresholdBytes;
 constexpr uint8_t kLargeCredit = 16;
 
 void count_off(Client& client, uint32_t replies) {
-  client.inflight -= replies;
+  client.owed.on_answered(replies);
   if (!client.unplaced) [[likely]]
     return;
   if (client.scope != nullptr) client.scope->show_unplaced();
-  client.unplaced = client.inflight != 0;
+  client.unplaced = client.owed.any();
 }
 
 void record_latency(Worker& worker, const Client& client, const Entry& first, uint32_t reads,
@@ -151,7 +151,7 @@ void read_reply(Worker& worker, Client& client, const Entry& entry, const std::s
 void on_run_replied(Worker& worker, Client& client, const Entry& first, const ReplyRun& run) {
   record_latency(worker, client, first, run.replies - run.writes, run.writes);
   count_off(client, run.replies);
-  if (client.inflight == 0) on_drained(worker, client);
+  if (!client.owed.any()) on_drained(worker, client);
 }
 
 void on_replied(Worker& worker, const Entry& entry, char type, size_t bytes) {
@@ -168,7 +168,7 @@ void on_replied(Worker& worker, const Entry& entry, char type, size_t bytes) {
   }
   if (bytes > kLargeReplyBytes && !entry.write) client->large_credit = kLargeCredit;
   if (entry.kind == EntryKind::kNotify) change_session(*client, entry, error);
-  if (client->inflight == 0) on_drained(worker, *client);
+  if (!client->owed.any()) on_drained(worker, *client);
 }
 
 void on_whole_reply(Worker& worker, const Entry& entry, const std::string& text) {
@@ -190,7 +190,7 @@ void on_whole_reply(Worker& worker, const Entry& entry, const std::string& text)
   }
   count_reply(worker, *client, entry, text.starts_with('-'));
   read_reply(worker, *client, entry, text);
-  if (!client->closing && client->inflight == 0) on_drained(worker, *client);
+  if (!client->closing && !client->owed.any()) on_drained(worker, *client);
 }
 
 void on_canned(Worker& worker, const Connector& connector, const Entry& entry) {

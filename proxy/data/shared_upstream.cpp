@@ -1,6 +1,7 @@
 #include "proxy/data/shared_upstream.h"
 
 #include <map>
+#include <set>
 #include <unordered_set>
 
 #include "proxy/data/worker.h"
@@ -55,24 +56,53 @@ void SharedUpstream::return_to_replica() {
     any = true;
   }
   if (!any) return;
-  for (Salvaged& each : salvage_outstanding(false)) {
-    Client* const client = worker_.client(each.entry.client);
-    Upstream* const replica = client != nullptr ? clients[client->self].replica : nullptr;
-    if (replica == nullptr) {
-      requeue(each);
-      continue;
-    }
+  const auto destination = [&](Client& client) -> Upstream& {
+    return clients[client.self].replica != nullptr ? *clients[client.self].replica : *this;
+  };
+  move_requests(salvage_outstanding(false), destination, [this](Upstream& to, Salvaged& each) {
+    if (&to == this) return requeue(each);
     ++each.entry.returns;
     each.entry.start_us = worker_.now_us();
-    client->upstream = replica;
-    replica->take_over(each);
-  }
+    to.take_over(each);
+  });
   deliver_canned();
   resume_waiting();
 }
 
+// A script keeps off the connection for reads, where other clients and SCRIPT KILL would wait.
+Upstream& SharedUpstream::primary(bool for_script) {
+  if (!traits().shared) return backend_.pool().login_judge();
+  return backend_.pool().shared(*identity_, for_script ? Role::kScripts : Role::kReads);
+}
+
+void SharedUpstream::fall_back(std::vector<Salvaged> requests) {
+  std::set<ClientRef> with_script;
+  for (const Salvaged& each : requests) {
+    if (each.entry.runs_script()) with_script.insert(each.entry.client);
+  }
+  const auto destination = [&](Client& client) -> Upstream& {
+    return primary(with_script.contains(client.self));
+  };
+  move_requests(std::move(requests), destination, [](Upstream& to, Salvaged& each) {
+    to.traits().shared ? static_cast<SharedUpstream&>(to).take_from_replica(each)
+                       : to.take_over(each);
+  });
+}
+
+void SharedUpstream::fall_back(const Client& client) {
+  fall_back(withdraw([&](const Client& each, const Entry&) { return &each == &client; }));
+}
+
+void SharedUpstream::fall_back_after_loss() {
+  fall_back(salvage_outstanding(false));
+  primary(false).deliver_canned();
+  resume_waiting();
+  if (retired()) close();
+}
+
 void SharedUpstream::check_front_reads() {
-  if (!ready()) return;
+  // An AUTH must never move to a connection that is lent to others afterwards.
+  if (!ready() || !traits().shared) return;
   Client* const client = queue_.empty() ? nullptr : worker_.client(queue_.front().client);
   const OutputBufferLimit& limit = worker_.clients().output_limit();
   if (paused()) {
@@ -94,33 +124,29 @@ void SharedUpstream::check_front_reads() {
 // was moved before, gets a connection of its own: no read is then sent more than three times,
 // however many clients are slow.
 void SharedUpstream::move_others(const Client& staying) {
-  std::unordered_set<uint32_t> immovable, seen, pipelining;
+  if (role() == Role::kReplica) {  // a fresh connection there would have to prove itself first
+    return fall_back(withdraw([&](const Client& each, const Entry&) { return &each != &staying; }));
+  }
+  std::unordered_set<uint32_t> immovable, seen, apart;
   for (const Reply& each : quorum_.replies()) immovable.insert(each.entry.client.index);
   for (size_t i = 0; i < queue_.size(); ++i) {
     const Entry& entry = queue_[i];
     if (!entry.retained || !entry.repeatable) immovable.insert(entry.client.index);
-    if (!seen.insert(entry.client.index).second) pipelining.insert(entry.client.index);
+    if (!seen.insert(entry.client.index).second || entry.moved) apart.insert(entry.client.index);
   }
   Pool& pool = backend_.pool();
   Upstream& fresh = pool.shared(*identity_, role());
   bool stuck = false;
-  queue_.for_each([&](Entry& entry, std::string_view request) {
-    Client* const client = worker_.client(entry.client);
-    if (client == nullptr || client == &staying) return;
-    if (immovable.contains(entry.client.index)) {
-      stuck = true;
-      return;
-    }
-    if (client->upstream == this) {
-      const bool alone = (entry.moved || pipelining.contains(entry.client.index)) &&
-                         client->dedicated == nullptr && client->identity == identity_;
-      client->upstream = alone ? &pool.lend(*client) : &fresh;
-    }
-    entry.moved = true;
-    client->upstream->send(entry, {}, request);
-    entry.client = ClientRef();  // the reply that comes here is dropped
-    worker_.metrics().commands_resent.add();
-  });
+  const auto moves = [&](const Client& client, const Entry&) {
+    if (&client == &staying) return false;
+    stuck = stuck || immovable.contains(client.self.index);
+    return !immovable.contains(client.self.index);
+  };
+  worker_.metrics().commands_resent.add(give_away(moves, [&](Client& client) -> Upstream& {
+    const bool alone = apart.contains(client.self.index) && client.dedicated == nullptr &&
+                       client.identity == identity_;
+    return alone ? pool.lend(client) : fresh;
+  }));
   if (!stuck || stuck_since_ms_ == 0) stuck_since_ms_ = stuck ? worker_.now_ms() : 0;
 }
 

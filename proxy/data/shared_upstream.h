@@ -16,10 +16,6 @@ class SharedUpstream : public Upstream {
   SharedUpstream(Backend& backend, Identity& identity, Role role)
       : Upstream(backend, &identity, role) {}
 
-  // take_over() for a read that a replica has not answered. While the node is cut off it is not
-  // refused at once, since it may go back there.
-  void take_from_replica(const Salvaged& read);
-
   void check_front_reads() override;
   void on_redis_back() override;
   void retarget() override;
@@ -28,9 +24,17 @@ class SharedUpstream : public Upstream {
  protected:
   bool wanted() const override;
   // Asks again on other connections what every client but `staying` is owed here.
-  virtual void move_others(const Client& staying);
+  void move_others(const Client& staying);
+  // At a replica: the primary is asked for what the client is owed, or for everything.
+  void fall_back(const Client& client);
+  void fall_back_after_loss();
 
  private:
+  Upstream& primary(bool for_script);
+  void fall_back(std::vector<Salvaged> requests);
+  // take_over() for a read that a replica has not answered. While the node is cut off it is not
+  // refused at once, since it may go back there.
+  void take_from_replica(const Salvaged& read);
   void return_to_replica();
 
   // Since when reads wait here although the connector fails fast; 0: none do.

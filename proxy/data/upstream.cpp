@@ -56,10 +56,7 @@ uint32_t Upstream::front_age_us() {
 // --- queueing ----------------------------------------------------------------------------------
 
 void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::string_view bytes) {
-  // The one rule that keeps replies in order (I7).
-  AZIMUTH_CHECK(client.inflight == 0 || client.upstream == this);
-  ++client.inflight;
-  client.upstream = this;
+  client.owed.add(this);
   entry.start_us = worker_.now_us();
   entry.pinned = client.pinned();
   if (backend_.wants_quorum(client) && !traits_.at_replica) {

@@ -80,8 +80,11 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   void send(const Entry& entry, const BlockRef& block, std::string_view bytes);
   // Queues a request that was refused, or that another connection has lost.
   void take_over(const Salvaged& request);
-  // Moves each request that is its client's only one to the connection that `taker` names, if any.
-  void give_away(const std::function<Upstream*(const Client&, const Entry&)>& taker);
+  // Sends the requests that `moves` picks on other connections as well, and drops their replies
+  // here. It must pick all of a client's or none. Returns how many have moved.
+  using Choice = std::function<bool(const Client&, const Entry&)>;
+  using Destination = std::function<Upstream&(Client&)>;
+  size_t give_away(const Choice& moves, const Destination& destination);
   // Queues SCRIPT LOAD if Redis may have forgotten the script that the request `evalsha` names.
   // Waiting for NOSCRIPT and repeating the command would let later commands overtake it.
   void load_lost_script(std::string_view evalsha);
@@ -226,6 +229,13 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   virtual void end_replies();
   // Empties the queue, and disconnects the clients that are to learn of a loss in that way.
   std::vector<Salvaged> salvage_outstanding(bool transactions);
+  // Copies of the requests that `moves` picks. Their replies on this connection will be dropped.
+  std::vector<Salvaged> withdraw(const Choice& moves);
+  // The one way in which requests change their connection (I7). `requests` are all that their
+  // clients are owed here. A client's first one settles the destination, and `queue` puts each
+  // there.
+  void move_requests(std::vector<Salvaged> requests, const Destination& destination,
+                     const std::function<void(Upstream& to, Salvaged&)>& queue);
   void requeue(const Salvaged& request);
   void requeue_outstanding();
   void answer_all(Canned canned);

@@ -69,6 +69,37 @@ std::vector<Salvaged> Upstream::salvage_outstanding(bool transactions) {
   return all;
 }
 
+std::vector<Salvaged> Upstream::withdraw(const Choice& moves) {
+  std::vector<Salvaged> all;
+  queue_.for_each([&](Entry& entry, std::string_view request) {
+    const Client* const client = entry.injected ? nullptr : worker_.client(entry.client);
+    if (client == nullptr || !moves(*client, entry)) return;
+    all.push_back({entry, std::string(request)});
+    entry.client = ClientRef();
+  });
+  return all;
+}
+
+void Upstream::move_requests(std::vector<Salvaged> requests, const Destination& destination,
+                             const std::function<void(Upstream& to, Salvaged&)>& queue) {
+  for (Salvaged& each : requests) {
+    Client* const client = worker_.client(each.entry.client);
+    if (client == nullptr) continue;  // disconnected at an earlier request
+    if (client->owed.upstream() == this) client->owed.move_to(&destination(*client));
+    queue(*client->owed.upstream(), each);
+  }
+}
+
+size_t Upstream::give_away(const Choice& moves, const Destination& destination) {
+  size_t moved = 0;
+  move_requests(withdraw(moves), destination, [&moved](Upstream& to, Salvaged& each) {
+    each.entry.moved = true;
+    to.send(each.entry, {}, each.bytes);
+    ++moved;
+  });
+  return moved;
+}
+
 void Upstream::requeue_outstanding() {
   for (const Salvaged& each : salvage_outstanding(false)) requeue(each);
   deliver_canned();

@@ -120,10 +120,8 @@ const char* RespFront::dispatch_all(Client& client, const BlockRef& block, const
         if (worker_.audit().concerns(client.last_command)) [[unlikely]]
           worker_.audit().on_command(client, frame_, p);
         p += size;
-        if (client.wait != Wait::kAnswer && client.wait != Wait::kBlocked) {
-          end_request(client.session);
-        }
-        if (p != end && client.inflight != 0 && client.wait == Wait::kNone && !worker_.shards()) {
+        if (!client.awaits_answer()) end_request(client.session);
+        if (p != end && client.owed.any() && client.wait == Wait::kNone && !worker_.shards()) {
           p = forward_run(worker_, client, frame_, block, p, end);
         }
         break;

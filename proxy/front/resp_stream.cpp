@@ -89,7 +89,7 @@ void RespFront::end_stream(Client& client) {
   client.stream.reset();
   client.dedicated->end_stream();
   if (worker_.draining()) client.close_after_flush = true;
-  if (client.inflight == 0) on_drained(worker_, client);
+  if (!client.owed.any()) on_drained(worker_, client);
 }
 
 }  // namespace azimuth

@@ -194,7 +194,7 @@ bool RestConnection::run() {
     send_commands();
   } else {
     // The client does not count as waiting, or OutputBufferLimit would buffer a large reply for it.
-    if (client_.inflight == 0) worker_.clients().cut(client_, CutReason::kUpstream);
+    if (!client_.owed.any()) worker_.clients().cut(client_, CutReason::kUpstream);
     return false;
   }
   return true;

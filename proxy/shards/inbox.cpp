@@ -20,7 +20,7 @@ void Inbox::disconnect() {
 bool Inbox::deliver() {
   Worker& worker = context_.shards.worker();
   Client& client = context_.client;
-  const bool home_replies = client.inflight != 0 && client.upstream != nullptr;
+  const bool home_replies = client.owed.upstream() != nullptr;
   if (!frames_.empty() && !home_replies && context_.pipeline.between_replies()) {
     const std::string frames = std::exchange(frames_, {});
     if (!client.close_after_flush) worker.clients().reply(client, frames);

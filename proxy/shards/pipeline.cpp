@@ -104,8 +104,7 @@ void Pipeline::append(Call& call) {
   back_ = &call;
   if (open_ == nullptr) open_ = &call;
   request_bytes_ += cost_of(call);
-  client_.upstream = nullptr;
-  if (call.last) ++client_.inflight;
+  client_.owed.add(nullptr, call.last ? 1 : 0);
 }
 
 void Pipeline::send(Call& call) {
@@ -261,7 +260,7 @@ void Pipeline::pass_command(Call& last) {
   }
   if (gone_) return;
   torn_ = false;
-  --client_.inflight;
+  client_.owed.on_answered();
   drop_through(last);
 }
 

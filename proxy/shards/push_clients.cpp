@@ -102,7 +102,7 @@ void PushClients::follow_map() {
 void PushClients::on_tick() {
   follow_map();
   for (ClientContext* each : members_) {
-    if (each->client.inflight == 0) {  // it may have logged in again
+    if (!each->client.owed.any()) {  // it may have logged in again
       each->pipeline.follow_login();
       if (each->subscriber) each->subscriber->feeds().follow_login();
     }
