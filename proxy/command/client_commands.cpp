@@ -169,8 +169,7 @@ void track_with_redirect(Worker& worker, Client& client, std::string_view id_tex
 
 Step handle_tracking(Worker& worker, Client& client, const Request& request,
                      const CommandRow& row) {
-  std::vector<std::string_view> words;
-  collect_args(request.bytes.data(), request.bytes.data() + request.bytes.size(), words);
+  const std::vector<std::string_view> words = all_args(request);
   const auto at = redirect_position(words);
   // REDIRECT gives another client a connection, so the user's right is checked first.
   if (at && words[*at] != "0") return ask_permission(worker, client, request, row);

@@ -8,7 +8,7 @@
 #include "proxy/command/sentinel_command.h"
 #include "proxy/command/unfamiliar.h"
 #include "proxy/data/front.h"
-#include "proxy/data/nearby_upstream.h"
+#include "proxy/data/replica_login_upstream.h"
 #include "router/emulated_mode.h"
 #include "session/reply_writer.h"
 #include "session/words.h"
@@ -211,8 +211,8 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   Entry entry = entry_for(client, &row);
   entry.repeatable = true;
   worker.record_command(&row, CommandRoute::kReads);
-  await_reply(client, NearbyUpstream::for_session(worker.backend(), there), entry, request.bytes,
-              finish_select, Topic::kSessionChange);
+  await_reply(client, ReplicaLoginUpstream::for_session(worker.backend(), there), entry,
+              request.bytes, finish_select, Topic::kSessionChange);
   return Step::kDone;
 }
 

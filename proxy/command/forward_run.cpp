@@ -12,7 +12,7 @@ bool may_begin_run(Backend& backend, Client& client, const Upstream& upstream) {
       upstream.connector().failing_fast() || upstream.full()) {
     return false;
   }
-  if (upstream.role() == Role::kNearby) return false;
+  if (upstream.role() == Role::kReplicaSession) return false;
   if (backend.clustered() && !backend.floors().carry(client)) return false;
   if (backend.floors().watches_keys(client)) return false;
   // On the client's own connection, each request decides whether it needs a quorum.

@@ -5,7 +5,7 @@
 #include "proxy/command/permission.h"
 #include "proxy/command/unfamiliar.h"
 #include "proxy/data/canned.h"
-#include "proxy/data/nearby_upstream.h"
+#include "proxy/data/replica_login_upstream.h"
 #include "session/own_command.h"
 
 namespace azimuth {
@@ -39,7 +39,7 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
     const bool follows = client.owed.any() && !client.owed.upstream()->traits().at_replica;
     const bool small = size <= kRetainedRequestBytesMax;
     Upstream* const near =
-        follows || !small ? nullptr : NearbyUpstream::find(worker.backend(), client, *row);
+        follows || !small ? nullptr : ReplicaLoginUpstream::find(worker.backend(), client, *row);
     if (near != nullptr) return in_order_or_wait(client, near) ? near : nullptr;
   }
   const bool mixes = reads && more && client.mixed_credit != 0 && !quorum;
@@ -305,12 +305,6 @@ bool own_connection(Worker& worker, Client& client) {
   return true;
 }
 
-std::vector<std::string_view> all_args(const Request& request) {
-  std::vector<std::string_view> args;
-  collect_args(request.bytes.data(), request.bytes.data() + request.bytes.size(), args);
-  return args;
-}
-
 void defer(Client& client, const Request& request) {
   client.extra().deferred.assign(request.bytes);
 }
@@ -318,8 +312,7 @@ void defer(Client& client, const Request& request) {
 std::vector<std::string> take_deferred(Client& client) {
   const std::string bytes = std::move(client.extra().deferred);
   client.extra().deferred.clear();
-  std::vector<std::string_view> args;
-  collect_args(bytes.data(), bytes.data() + bytes.size(), args);
+  const std::vector<std::string_view> args = args_of(bytes);
   return {args.begin(), args.end()};
 }
 

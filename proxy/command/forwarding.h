@@ -22,7 +22,9 @@ struct Request {
   // The first few arguments; all_args() has the rest.
   std::span<const std::string_view> args() const { return {frame.args.data(), frame.stored}; }
 };
-std::vector<std::string_view> all_args(const Request& request);
+inline std::vector<std::string_view> all_args(const Request& request) {
+  return args_of(request.bytes);
+}
 
 // After kWait, client.wait says for what, and the same request is dispatched again later.
 enum class Step : uint8_t { kDone, kWait };

@@ -1,6 +1,6 @@
 // AUTH, HELLO and RESET: the commands that change a client's user or protocol.
 #include "proxy/command/handlers.h"
-#include "proxy/data/nearby_upstream.h"
+#include "proxy/data/replica_login_upstream.h"
 #include "router/emulated_mode.h"
 #include "session/hello.h"
 #include "session/reply_writer.h"
@@ -40,7 +40,7 @@ void answer_login(Worker& worker, Client& client, std::string_view user, std::st
 Step ask_login(Worker& worker, Client& client, std::string_view bytes, Continuation then) {
   Entry entry = entry_on_behalf(client);
   entry.repeatable = true;  // logging in is idempotent
-  await_reply(client, NearbyUpstream::for_login(worker.backend()), entry, bytes, then,
+  await_reply(client, ReplicaLoginUpstream::for_login(worker.backend()), entry, bytes, then,
               Topic::kSessionChange);
   return Step::kDone;
 }
@@ -115,7 +115,7 @@ void switch_protocol(Worker& worker, Client& client, const HelloRequest& hello) 
   worker.backend().pool().renew_identity(client);
   Entry entry = entry_on_behalf(client);
   entry.repeatable = true;
-  await_reply(client, NearbyUpstream::for_session(worker.backend(), *client.identity), entry,
+  await_reply(client, ReplicaLoginUpstream::for_session(worker.backend(), *client.identity), entry,
               hello_again(client.session.protocol), finish_server_info, Topic::kSessionChange);
 }
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "proxy/base/log.h"
-#include "proxy/data/nearby_upstream.h"
+#include "proxy/data/replica_login_upstream.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {
@@ -50,7 +50,7 @@ void Backend::close() {
 
 void Backend::on_tick(uint64_t now_ms) {
   listener_logins_.on_tick(now_ms);
-  NearbyUpstream::take_stranded(*this);
+  ReplicaLoginUpstream::take_stranded(*this);
   pool_.on_tick(now_ms);
   refusals_.on_tick();
   measure_outage(now_ms);

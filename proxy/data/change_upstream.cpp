@@ -1,6 +1,5 @@
 #include "proxy/data/change_upstream.h"
 
-#include <optional>
 #include <utility>
 
 #include "proxy/data/worker.h"
@@ -12,11 +11,7 @@ void ChangeUpstream::run(std::string_view request, Then then) {
   send(own_entry(Topic::kAwaited, worker_.now_us()), {}, request);
 }
 
-void ChangeUpstream::dial() {
-  const Result<Endpoint> reached = parse_endpoint(server_.peer);
-  const auto address = reached.ok() ? numeric_address(*reached) : std::nullopt;
-  dial_server(address.value_or(SocketAddress()), server_.redis);
-}
+void ChangeUpstream::dial() { dial_server(peer_address(server_.peer), server_.redis); }
 
 void ChangeUpstream::on_greeting(Greeting greeting, const std::string& reply) {
   greeting == Greeting::kAccepted ? become_ready() : lost(error_text(reply), false);

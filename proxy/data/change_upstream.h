@@ -26,7 +26,6 @@ class ChangeUpstream final : public Upstream {
   using Then = std::function<void(std::string_view failure)>;
   void run(std::string_view request, Then then);
 
-  void retarget() override {}
   void on_tick(uint64_t now_ms) override;
 
  private:
@@ -34,7 +33,6 @@ class ChangeUpstream final : public Upstream {
   void on_greeting(Greeting greeting, const std::string& reply) override;
   void take_answer(const Entry& question, const std::string& text) override;
   void lost(std::string_view why, bool planned) override;
-  bool wanted() const override { return false; }
 
   const Member server_;
   std::deque<Then> thens_;

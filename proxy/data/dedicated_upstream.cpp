@@ -24,9 +24,7 @@ bool hears_of_all_changes(const Client& client) {
 }  // namespace
 
 DedicatedUpstream::DedicatedUpstream(Backend& backend, Identity& identity)
-    : Upstream(backend, &identity, Role::kDedicated), idle_since_ms_(worker_.now_ms()) {
-  queue_high_bytes_ = kDedicatedQueueHighBytes;
-}
+    : Upstream(backend, &identity, Role::kDedicated), idle_since_ms_(worker_.now_ms()) {}
 
 // --- the loan ----------------------------------------------------------------------------------
 
@@ -94,11 +92,6 @@ void DedicatedUpstream::close() {
   for (const TellId& tell : std::exchange(awaiting_id_, {})) tell({});
 }
 
-bool DedicatedUpstream::blocks() {
-  return ready() && !queue_.empty() && queue_.front().topic == Topic::kBlocking &&
-         queue_.place_of(1) <= queue_.sent() && !io_.backlogged();
-}
-
 // Redis forgets a closed connection only at the end of its loop's turn, and would still give it an
 // element that is pushed in that turn. So CLIENT UNBLOCK goes in front of this worker's next
 // writes.
@@ -160,7 +153,7 @@ void DedicatedUpstream::prepare_wait(std::span<const std::string_view> args) {
 
 // Redis echoes the name of an unknown command, whatever the user's rights are.
 void DedicatedUpstream::prove_in_step() {
-  if (!distrusted_) return;
+  if (!distrusted()) return;
   uint64_t secret = 0;
   AZIMUTH_CHECK(::getrandom(&secret, sizeof secret, 0) == sizeof secret);
   secret_word_ = "azimuth-" + std::to_string(secret);
@@ -220,19 +213,14 @@ const char* DedicatedUpstream::consume_opaque(const BlockRef& block, const char*
   return p + piece.size;
 }
 
-Moment DedicatedUpstream::moment_for(const Entry& entry) {
-  Moment now = Upstream::moment_for(entry);
-  now.inspects_all = now.inspects_all || (entry.topic == Topic::kBlocking && !wait_.trusted());
-  return now;
-}
-
 void DedicatedUpstream::begin_reply(char type) {
   // SUBSCRIBE has no reply but its confirmations. Any other frame ends it, unless it is its error.
   while (!queue_.empty() && queue_.front().topic == Topic::kSubscribe &&
          (type != '-' || queue_.front().confirmed)) {
     finish_subscribe();
   }
-  Upstream::begin_reply(type);
+  const bool blocking = !queue_.empty() && queue_.front().topic == Topic::kBlocking;
+  plan_front(type, blocking && !wait_.trusted());
 }
 
 void DedicatedUpstream::finish_reply() {
@@ -311,7 +299,7 @@ void DedicatedUpstream::on_push(const BlockRef& block, std::string_view bytes, b
 
 // Ends the SUBSCRIBE at the front as if it had an empty reply.
 void DedicatedUpstream::finish_subscribe() {
-  Upstream::begin_reply(0);
+  plan_front(0, false);
   finish_reply();
 }
 

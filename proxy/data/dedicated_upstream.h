@@ -64,8 +64,11 @@ class DedicatedUpstream final : public Upstream {
 
   // --- forged replies
   // Redis may echo line breaks of the owner's choice, and so seem to answer the next request, too.
-  void distrust() { tainted_ = distrusted_ = true; }
-  bool distrusted() const { return distrusted_; }
+  void distrust() {
+    tainted_ = true;
+    positions_.distrust();
+  }
+  bool distrusted() const { return positions_.distrusted(); }
   // Goes in front of a question about rights: an owner who has forged a reply is disconnected.
   // Only one proof may be outstanding.
   void prove_in_step();
@@ -85,10 +88,8 @@ class DedicatedUpstream final : public Upstream {
  private:
   Unfinished unfinished() override;
   void note_sent(const Entry& entry) override;
-  bool may_ask_role() const override { return !distrusted_ && Upstream::may_ask_role(); }
   const char* consume_next(const BlockRef& block, const char* p, const char* end) override;
   void on_push(const BlockRef& block, std::string_view bytes, bool last) override;
-  Moment moment_for(const Entry& entry) override;
   void begin_reply(char type) override;
   void finish_reply() override;
   void take_answer(const Entry& question, const std::string& text) override;
@@ -97,7 +98,6 @@ class DedicatedUpstream final : public Upstream {
   void on_greeting(Greeting greeting, const std::string& reply) override;
   void disconnect() override;
   bool wanted() const override { return turn_ == Turn::kMakes; }
-  bool blocks() override;
   void renew_login() override;
   const char* consume_opaque(const BlockRef& block, const char* p, const char* end);
   void finish_subscribe();
@@ -120,7 +120,6 @@ class DedicatedUpstream final : public Upstream {
 
   ClientRef owner_;
   bool tainted_ = false;
-  bool distrusted_ = false;
   bool watched_ = false;
   bool subscribed_ = false;
   bool opaque_ = false;

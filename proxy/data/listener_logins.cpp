@@ -95,7 +95,7 @@ void DedicatedUpstream::renew_login() {
   const bool midway = client->session.in_multi || client->ending != 0 || client->refused ||
                       client->stream ||
                       client->last_command == static_cast<uint16_t>(CommandId::kClientCaching);
-  if (may_change_user || other_user || midway || opaque_ || distrusted_ || parked()) return;
+  if (may_change_user || other_user || midway || opaque_ || distrusted() || parked()) return;
   if (!subscribed_ || protocol_ == 3) return Upstream::renew_login();
   // A RESP2 subscriber may not send AUTH. Redis runs what comes in one packet in one go, so no
   // message falls between these three.

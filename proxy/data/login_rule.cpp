@@ -3,14 +3,14 @@
 #include <utility>
 
 #include "proxy/data/canned.h"
-#include "proxy/data/nearby_upstream.h"
+#include "proxy/data/replica_login_upstream.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {
 namespace {
 
 constexpr uint64_t kAskEveryMs = 800;  // renews the answer before kAnswerMsMax expires it
-constexpr uint64_t kNearbyAgainMs = 100;
+constexpr uint64_t kReplicaAgainMs = 100;
 
 }  // namespace
 
@@ -56,7 +56,7 @@ void LoginRule::begin(Client& client) {
 
 bool LoginRule::awaits(Client& client) {
   if (lets(client)) return false;
-  if (!ask_nearby_now()) {
+  if (!ask_replica_now()) {
     ask();
     if (given_up_) return false;
   }
@@ -65,22 +65,22 @@ bool LoginRule::awaits(Client& client) {
   return true;
 }
 
-bool LoginRule::ask_nearby_now() {
-  if (worker_.now_ms() < nearby_again_ms_) return false;
-  NearbyUpstream* const judge =
-      NearbyUpstream::find(backend_, backend_.pool().default_identity(), Role::kNearbyLogin);
+bool LoginRule::ask_replica_now() {
+  if (worker_.now_ms() < replica_again_ms_) return false;
+  ReplicaLoginUpstream* const judge =
+      ReplicaLoginUpstream::find(backend_, backend_.pool().default_identity(), Role::kReplicaAuth);
   if (judge == nullptr) return false;
   if (!judge->connector().opening()) judge->reconnect();
   return judge->connector().opening();
 }
 
-void LoginRule::heard_nearby(bool open, uint64_t changes) {
+void LoginRule::heard_replica(bool open, uint64_t changes) {
   adopt(open, changes);
   tell_known();  // if users have changed since, they ask again
 }
 
-void LoginRule::on_nearby_lost() {
-  nearby_again_ms_ = worker_.now_ms() + kNearbyAgainMs;
+void LoginRule::on_replica_lost() {
+  replica_again_ms_ = worker_.now_ms() + kReplicaAgainMs;
   tell_known();  // they ask the primary
 }
 

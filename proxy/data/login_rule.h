@@ -57,12 +57,12 @@ class LoginRule {
   // The handshake is over: waiting clients continue, or the question is repeated.
   void on_answered();
   // Asks a replica of the region for the clients that wait.
-  void ask_nearby() {
-    if (!waiting_.empty()) ask_nearby_now();
+  void ask_replica() {
+    if (!waiting_.empty()) ask_replica_now();
   }
   // That replica's answer, to a question that was asked at `changes`; or it gives none.
-  void heard_nearby(bool open, uint64_t changes);
-  void on_nearby_lost();
+  void heard_replica(bool open, uint64_t changes);
+  void on_replica_lost();
   // Resumes all waiting clients, with or without a valid answer.
   void tell_known();
   // No answer is to be expected soon. Clients do not wait until on_back().
@@ -90,7 +90,7 @@ class LoginRule {
  private:
   LoginUpstream& asker();
   void ask();
-  bool ask_nearby_now();  // false: no replica may be asked
+  bool ask_replica_now();  // false: no replica may be asked
   void adopt(bool open, uint64_t changes);
 
   static void set_why_shut(std::string why);
@@ -107,7 +107,7 @@ class LoginRule {
   uint64_t changes_at_answer_ = 0;
   uint64_t heard_ms_ = 0;  // 0: no valid answer
   uint64_t asked_ms_ = 0;
-  uint64_t nearby_again_ms_ = 0;
+  uint64_t replica_again_ms_ = 0;
   std::vector<ClientRef> waiting_;
 };
 

@@ -16,15 +16,6 @@ void LoginUpstream::dial() {
   Upstream::dial();
 }
 
-void LoginUpstream::reconnect() {
-  if (ready() || connector_.opening()) {
-    disconnect();
-    requeue_outstanding();
-    connector_.retry_at(0);
-  }
-  connect();
-}
-
 void LoginUpstream::on_greeting(Greeting greeting, const std::string& reply) {
   const bool accepted = greeting == Greeting::kAccepted;
   const bool needs_login = greeting == Greeting::kNeedsLogin;
@@ -53,10 +44,6 @@ void LoginUpstream::on_greeting(Greeting greeting, const std::string& reply) {
 
 void LoginUpstream::on_given_up() {
   if (asks_login_rule()) backend_.login().give_up();
-}
-
-void LoginUpstream::on_redis_back() {
-  if (!asleep_) connect();
 }
 
 void LoginUpstream::on_tick(uint64_t now_ms) {

@@ -17,12 +17,10 @@ class LoginUpstream final : public Upstream {
  public:
   LoginUpstream(Backend& backend, Identity* identity) : Upstream(backend, identity, Role::kAuth) {}
 
-  // Drops the socket, if there is one, and makes a new one at once.
-  void reconnect();
+  using Upstream::reconnect;
   // Disconnected on purpose until it is needed again.
   bool asleep() const { return asleep_; }
 
-  void on_redis_back() override;
   void retarget() override { follow_primary(false, !asleep_); }
   void on_tick(uint64_t now_ms) override;
 
@@ -30,7 +28,6 @@ class LoginUpstream final : public Upstream {
   void dial() override;
   void on_greeting(Greeting greeting, const std::string& reply) override;
   void on_given_up() override;
-  void note_sent(const Entry&) override {}
   bool wanted() const override { return !asleep_; }
   bool asks_login_rule() const;
 

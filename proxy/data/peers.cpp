@@ -108,7 +108,7 @@ void Peers::prepare_for_successor() {
   if (!links_ || std::exchange(prepared_ms_, worker_.now_ms()) == worker_.now_ms()) return;
   for (const Member& each : worker_.backend().topology().members) {
     if (each.votes && each.alive && each.region != worker_.settings().node.region)
-      links_->prepare(peer_address(each));
+      links_->prepare(peer_address(each.peer));
   }
 }
 

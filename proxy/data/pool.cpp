@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "proxy/data/change_upstream.h"
-#include "proxy/data/nearby_upstream.h"
+#include "proxy/data/replica_login_upstream.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {
@@ -120,8 +120,8 @@ Upstream& Pool::make(Identity* identity, Role role, uint8_t seat) {
     fresh = std::make_unique<LoginUpstream>(backend_, identity);
   } else if (role == Role::kDedicated) {
     fresh = std::make_unique<DedicatedUpstream>(backend_, *identity);
-  } else if (role == Role::kNearby || role == Role::kNearbyLogin) {
-    fresh = std::make_unique<NearbyUpstream>(backend_, *identity, role);
+  } else if (role == Role::kReplicaSession || role == Role::kReplicaAuth) {
+    fresh = std::make_unique<ReplicaLoginUpstream>(backend_, *identity, role);
   } else if (role == Role::kReplica) {
     auto replica = std::make_unique<ReplicaUpstream>(backend_, *identity, seat);
     backend_.replica().connections().push_back(replica.get());
@@ -252,8 +252,6 @@ void Pool::retire_stuck() {
     if (retired >= kRetiredConnectionsMax) return;
     if (!each->traits().shares_primary() || each->retired()) continue;
     if (!each->is_stuck(kStuckMsMax)) continue;
-    // Megabytes take their time, and a fresh connection would not be faster.
-    if (each->bulk && worker_.now_ms() - each->heard_ms() <= kStuckMsMax) continue;
     each->retire();
     ++retired;
   }

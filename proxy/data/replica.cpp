@@ -59,10 +59,8 @@ std::vector<Replica::Place> Replica::places_of(const Topology& topology) const {
       place.node = member.id;
       place.server = member.redis;
       place.replid = topology.lineage.replid();
-      const Result<Endpoint> endpoint = parse_endpoint(member.peer);
-      const auto address = endpoint.ok() ? numeric_address(*endpoint) : std::nullopt;
-      if (!address) continue;
-      place.address = *address;
+      place.address = peer_address(member.peer);
+      if (place.address.size == 0) continue;
     }
     places.push_back(std::move(place));
   }

@@ -52,9 +52,6 @@ namespace azimuth {
 class Backend;
 class ReplicaUpstream;
 
-// The longest read that goes to a replica. A copy is kept of each, to ask the primary instead.
-inline constexpr std::size_t kReplicaReadBytesMax = 1 * kMiB;
-
 // Reads of a user who may not TOUCH are not counted for eviction. Sets the time of the next try,
 // which is 0 at first, and logs that once.
 void note_touch_denied(const std::string& user, std::uint64_t& denied_until_ms,

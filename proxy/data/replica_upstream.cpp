@@ -67,9 +67,10 @@ void ReplicaUpstream::ask_state() {
   require(0, true);
 }
 
-void ReplicaUpstream::on_proofs(std::string_view note) {
+void ReplicaUpstream::on_stream_note(std::string_view note) {
   const std::optional<PassedProofs> passed = decode_proofs(note, worker_.now_ms());
-  if (!passed || passed->applied.epoch != place_.epoch || retired()) return;
+  if (!passed) return Upstream::on_stream_note(note);
+  if (passed->applied.epoch != place_.epoch || retired()) return;
   for (const Freshness::Proof& each : {passed->reached, passed->youngest}) {
     backend_.replica().freshness().add(each.asked_ms, {place_.epoch, each.offset});
   }
@@ -88,10 +89,6 @@ void ReplicaUpstream::require(uint64_t offset, bool any, bool detached) {
   mark_dirty();
 }
 
-void ReplicaUpstream::note_sent(const Entry& entry) {
-  backend_.floors().on_sent_to_replica(tags_, entry);
-}
-
 void ReplicaUpstream::flush() {
   gates_.end_batch();
   ungated_end_ = std::min(ungated_end_, queue_.end());
@@ -106,9 +103,9 @@ void ReplicaUpstream::take_answer(const Entry& question, const std::string& text
   }
   if (question.topic != Topic::kGate) return place_reads(text);
   // A new series may stand for a copy that has emptied the replica.
-  const uint64_t series = std::exchange(gated_series_, stamps_.series());
+  const uint64_t series = std::exchange(gated_series_, positions_.stamps().series());
   if (series != 0 && series != gated_series_) gates_.refuse_detached();
-  if (stamped_offset_ && stamped_series_ != stamps_.series()) doubt();
+  if (stamped_offset_ && stamped_series_ != positions_.stamps().series()) doubt();
   const std::optional<uint64_t> applied = check_gate(text);
   if (ready() && queue_.has_stand_in()) applied ? vouch(*applied, question.start_us) : doubt();
 }
@@ -131,7 +128,7 @@ std::optional<uint64_t> ReplicaUpstream::check_gate(std::string_view role) {
 
 // The ROLE behind a batch says how much its readers can have seen at most.
 void ReplicaUpstream::place_reads(std::string_view role) {
-  std::optional<BatchTag> tag = tags_.take();
+  std::optional<BatchTag> tag = positions_.tags().take();
   if (!tag) return;
   const GateVerdict verdict = queue_.followed() ? judge(role, ReadGate(), place_.replid)
                                                 : judge(role, ReadGate(), place_.port);
@@ -177,7 +174,7 @@ void ReplicaUpstream::take_unstamped(const Entry& question, PositionStamps::Verd
     if (!check_gate(text) || !again) return;
     state_owed_ = true;
     require(0, true);
-  } else if (std::optional<BatchTag> tag = tags_.take()) {
+  } else if (std::optional<BatchTag> tag = positions_.tags().take()) {
     tag->lose();
     if (!queue_.followed()) return;
     // What was shown may be ahead of the next primary, and no floor says so.
@@ -194,11 +191,11 @@ void ReplicaUpstream::take_unstamped(const Entry& question, PositionStamps::Verd
 void ReplicaUpstream::vouch(uint64_t applied, uint32_t asked_us) {
   gate_asked_us_ = asked_us;
   stamped_offset_ = applied;
-  stamped_series_ = stamps_.series();
+  stamped_series_ = positions_.stamps().series();
   if (following_since_ms_ == 0) following_since_ms_ = worker_.now_ms() + 1;
   if (vouched()) return;
   const auto written = backend_.replica().freshness().needed(place_.epoch, following_since_ms_, 0);
-  if (written && applied >= *written) vouched_series_ = stamps_.series();
+  if (written && applied >= *written) vouched_series_ = positions_.stamps().series();
 }
 
 void ReplicaUpstream::doubt() {
@@ -227,12 +224,12 @@ bool ReplicaUpstream::needs_gate() {
   if (vouched_series_ == 0 || !place_.near || gates_.batch_open()) return true;
   const bool idle = worker_.now_ms() - heard_ms_ > kReplicaSilenceMsMax;  // now_us() wraps
   return idle || worker_.now_us() - gate_asked_us_ > kUngatedUsMax ||
-         io_.server.asker->series() != vouched_series_;
+         positions_.asker_series() != vouched_series_;
 }
 
 const char* ReplicaUpstream::consume_next(const BlockRef& block, const char* p, const char* end) {
   if (queue_.begin() >= ungated_end_ || in_reply() ||
-      io_.server.asker->series() == ungated_series_) {
+      positions_.asker_series() == ungated_series_) {
     return SharedUpstream::consume_next(block, p, end);
   }
   worker_.metrics().gates_closed.add();
@@ -259,9 +256,7 @@ void ReplicaUpstream::judge_error(const std::string& error) {
 
 // Redis replicates no scripts. True: the one that the front request names is on its way here.
 bool ReplicaUpstream::load_missing_script() {
-  const std::string request(queue_.copy_of_front());
-  std::vector<std::string_view> args;
-  collect_args(request.data(), request.data() + request.size(), args);
+  const std::vector<std::string_view> args = args_of(queue_.copy_of_front());
   const ScriptCache::Body body = args.size() > 1 ? backend_.scripts().body(args[1]) : nullptr;
   if (!body || load_denied_ || queue_.front().returns != 0) return false;
   send_script(*body);

@@ -21,9 +21,7 @@ namespace azimuth {
 class ReplicaUpstream final : public SharedUpstream {
  public:
   ReplicaUpstream(Backend& backend, Identity& identity, uint8_t seat)
-      : SharedUpstream(backend, identity, Role::kReplica), seat_(seat) {
-    queue_.set_copy_bytes_max(kReplicaReadBytesMax);
-  }
+      : SharedUpstream(backend, identity, Role::kReplica), seat_(seat) {}
 
   uint8_t seat() const { return seat_; }
   const ReadGates& gates() const { return gates_; }
@@ -49,16 +47,12 @@ class ReplicaUpstream final : public SharedUpstream {
   void leave();
 
   void flush() override;
-  void on_redis_back() override {}
-  void retarget() override {}
   void on_tick(uint64_t now_ms) override;
 
  private:
   void dial() override;
   void on_greeting(Greeting greeting, const std::string& reply) override;
-  void on_proofs(std::string_view note) override;
-  void note_sent(const Entry& entry) override;
-  Moment moment_for(const Entry&) override { return {.from_replica = true}; }
+  void on_stream_note(std::string_view note) override;
   void take_answer(const Entry& question, const std::string& text) override;
   void take_unstamped(const Entry& question, PositionStamps::Verdict verdict,
                       const std::string& text) override;

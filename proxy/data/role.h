@@ -7,11 +7,15 @@
 #include <cstddef>
 #include <cstdint>
 
+#include "conf/limits.h"
 #include "proxy/base/metrics.h"
 #include "router/command_table.h"
 #include "router/route.h"
 
 namespace azimuth {
+
+// The longest read that goes to a replica. A copy is kept of each, to ask the primary instead.
+inline constexpr std::size_t kReplicaReadBytesMax = 1 * kMiB;
 
 // kReplica stays last: an identity has one such connection for each seat.
 enum class Role : uint8_t {
@@ -21,8 +25,8 @@ enum class Role : uint8_t {
   kQuorum,
   kDedicated,
   kAuth,
-  kNearby,
-  kNearbyLogin,
+  kReplicaSession,  // HELLO, SELECT, PING and their like (replica_login_upstream.h)
+  kReplicaAuth,
   kReplica,
 };
 
@@ -33,6 +37,13 @@ struct RoleTraits {
   bool quorum = false;         // every reply waits for the voters
   bool one_at_a_time = false;  // a request leaves only when the one before it is answered
   bool at_replica = false;     // says nothing of the primary, and needs no hand-over
+  bool tagged = true;          // its replies show data, so they may need a position (I4)
+  // Unsent bytes above which clients wait, and below which they go on.
+  size_t queue_high_bytes = kUpstreamQueueHighBytes;
+  size_t queue_low_bytes = kUpstreamQueueLowBytes;
+  // Copies for sending again: of one request, and of all. A distant primary gets more.
+  size_t copy_bytes_max = kRetainedRequestBytesMax;
+  size_t copies_bytes_max = kRetainedBytesMax;
 
   bool reads_only() const { return route == CommandRoute::kReads; }
   bool shares_primary() const { return shared && leased; }
@@ -48,16 +59,34 @@ constexpr RoleTraits traits_of(Role role) {
     case Role::kQuorum:
       return {.quorum = true};
     case Role::kDedicated:
-      return {.route = CommandRoute::kDedicated, .shared = false};
+      // The queue must run empty, so that a large request can be spliced again.
+      return {.route = CommandRoute::kDedicated,
+              .shared = false,
+              .queue_high_bytes = kDedicatedQueueHighBytes,
+              .queue_low_bytes = 1};
     case Role::kAuth:
       // Redis 8.0.2 and Valkey 8.1.1 do not answer a failed AUTH behind a reply that has not left.
-      return {.shared = false, .leased = false, .one_at_a_time = true};
-    case Role::kNearby:
-      return {.route = CommandRoute::kLocal, .leased = false, .at_replica = true};
-    case Role::kNearbyLogin:
-      return {.shared = false, .leased = false, .one_at_a_time = true, .at_replica = true};
+      return {.shared = false, .leased = false, .one_at_a_time = true, .tagged = false};
+    case Role::kReplicaSession:
+      return {.route = CommandRoute::kLocal,
+              .leased = false,
+              .at_replica = true,
+              .tagged = false,
+              .copy_bytes_max = SIZE_MAX,
+              .copies_bytes_max = SIZE_MAX};
+    case Role::kReplicaAuth:
+      return {.shared = false,
+              .leased = false,
+              .one_at_a_time = true,
+              .at_replica = true,
+              .tagged = false,
+              .copy_bytes_max = SIZE_MAX,
+              .copies_bytes_max = SIZE_MAX};
     case Role::kReplica:
-      return {.route = CommandRoute::kReads, .leased = false, .at_replica = true};
+      return {.route = CommandRoute::kReads,
+              .leased = false,
+              .at_replica = true,
+              .copy_bytes_max = kReplicaReadBytesMax};
   }
   return {};
 }

@@ -11,6 +11,7 @@
 #include <unordered_map>
 #include <unordered_set>
 
+#include "conf/letters.h"
 #include "conf/limits.h"
 
 namespace azimuth {
@@ -26,7 +27,7 @@ class ScriptCache {
   // Records a script. The oldest are evicted above kRememberedScriptsBytesMax
   // or kEvaluatedScriptsBytesMax.
   void remember(std::string_view sha, Body body, Origin origin = Origin::kLoaded) {
-    const std::string key = lower(sha);
+    const std::string key = lower_case(sha);
     Shelf& shelf = origin == Origin::kLoaded ? loaded_ : evaluated_;
     if (shelf.scripts.contains(key)) return;
     shelf.put(key, std::move(body), origin == Origin::kRead ? 0 : redis_run_);
@@ -59,7 +60,7 @@ class ScriptCache {
     return script != nullptr && script->loaded_in_run != redis_run_ ? script->body : nullptr;
   }
   void confirm(std::string_view sha) {
-    const std::string key = lower(sha);
+    const std::string key = lower_case(sha);
     for (Shelf* shelf : {&loaded_, &evaluated_}) {
       const auto found = shelf->scripts.find(key);
       if (found != shelf->scripts.end()) found->second.loaded_in_run = redis_run_;
@@ -104,17 +105,12 @@ class ScriptCache {
   };
   const Script* find(std::string_view sha) const {
     if (loaded_.scripts.empty() && evaluated_.scripts.empty()) return nullptr;
-    const std::string key = lower(sha);
+    const std::string key = lower_case(sha);
     for (const Shelf* shelf : {&loaded_, &evaluated_}) {
       const auto found = shelf->scripts.find(key);
       if (found != shelf->scripts.end()) return &found->second;
     }
     return nullptr;
-  }
-  static std::string lower(std::string_view sha) {
-    std::string out(sha);
-    for (char& c : out) c = c >= 'A' && c <= 'Z' ? static_cast<char>(c + 32) : c;
-    return out;
   }
 
   Shelf loaded_{kRememberedScriptsBytesMax};

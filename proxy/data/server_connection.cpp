@@ -34,7 +34,7 @@ void ServerConnection::end_turn() {
 void ServerConnection::dial_server(const SocketAddress& address, const Endpoint& endpoint) {
   connector_.set_over_limit(false);
   if (address.size == 0) return fail("the name " + endpoint.host + " does not resolve");
-  io_.server = {address, endpoint, nullptr};
+  io_.server = {address, endpoint};
   const int error = io_.dial(worker_.loop(), worker_.process().tls.target(endpoint), on_poll, this);
   error == 0 ? start_deadline() : fail(std::strerror(-error));
 }

@@ -4,12 +4,10 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <memory>
 
 #include "proxy/base/event_loop.h"
 #include "proxy/net/polled_socket.h"
 #include "proxy/peer/link.h"
-#include "proxy/peer/position_asker.h"
 
 namespace azimuth {
 
@@ -71,8 +69,7 @@ class ServerIo {
   // The server that an upstream's socket leads to.
   struct Server {
     SocketAddress address;
-    Endpoint endpoint;                     // what `address` was resolved from
-    std::shared_ptr<PositionAsker> asker;  // while the upstream wants stamps
+    Endpoint endpoint;  // what `address` was resolved from
   } server;
 
  private:

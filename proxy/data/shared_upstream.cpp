@@ -156,13 +156,8 @@ bool SharedUpstream::wanted() const {
          (role() == Role::kReads || greeting_of(connector_.refusal()) != Greeting::kWrongPassword);
 }
 
-void SharedUpstream::on_redis_back() {
-  if (!connector_.idle() || retired()) return;
-  connector_.end_outage();
-  connect();
-}
-
 void SharedUpstream::retarget() {
+  if (traits().at_replica) return;
   if (retired() && queue_.empty()) return close();
   follow_primary(true, !retired());
 }

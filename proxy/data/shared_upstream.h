@@ -17,7 +17,6 @@ class SharedUpstream : public Upstream {
       : Upstream(backend, &identity, role) {}
 
   void check_front_reads() override;
-  void on_redis_back() override;
   void retarget() override;
   void on_tick(uint64_t now_ms) override;
 

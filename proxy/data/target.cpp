@@ -15,15 +15,13 @@ Target target_of(const Topology& topology) {
   target.kind = topology.followed || local ? TargetKind::kNear : TargetKind::kFar;
   target.node = primary.id;
   target.peer = primary.peer;
-  target.address = peer_address(primary);
+  target.address = peer_address(primary.peer);
   return target;
 }
 
-SocketAddress peer_address(const Member& member) {
-  if (const auto endpoint = parse_endpoint(member.peer); endpoint.ok()) {
-    if (const auto address = numeric_address(*endpoint)) return *address;
-  }
-  return {};
+SocketAddress peer_address(const std::string& peer) {
+  const Result<Endpoint> endpoint = parse_endpoint(peer);
+  return endpoint.ok() ? numeric_address(*endpoint).value_or(SocketAddress()) : SocketAddress();
 }
 
 }  // namespace azimuth

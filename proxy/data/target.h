@@ -34,7 +34,7 @@ struct Target {
 };
 
 Target target_of(const Topology& topology);
-// Member::peer as an address; of size 0 if it is none.
-SocketAddress peer_address(const Member& member);
+// A numeric "host:port" as an address; of size 0 if it is none.
+SocketAddress peer_address(const std::string& peer);
 
 }  // namespace azimuth

@@ -35,22 +35,30 @@ Upstream::Upstream(Backend& backend, Identity* identity, Role role)
       protocol_(identity != nullptr ? identity->protocol : 2),
       needs_lease_(traits_of(role).leased),
       queue_(backend.topology().followed),
+      positions_(backend, *this, queue_, io_,
+                 [this](const BlockRef& block, std::string_view bytes) { receive(block, bytes); }),
       role_(role),
       traits_(traits_of(role)) {
-  choose_question();
+  positions_.choose_question();
   choose_copies();
 }
 
 void Upstream::choose_copies() {
-  if (traits_.at_replica) return;
-  backend_.distant()
+  backend_.distant() && !traits_.at_replica
       ? queue_.set_copy_bytes_max(kDistantRetainedRequestBytesMax, kDistantRetainedBytesMax)
-      : queue_.set_copy_bytes_max(kRetainedRequestBytesMax);
+      : queue_.set_copy_bytes_max(traits_.copy_bytes_max, traits_.copies_bytes_max);
 }
 
 uint32_t Upstream::front_age_us() {
   if (queue_.empty() || !ready() || quorum_.stalled()) return 0;
   return worker_.now_us() - queue_.front().start_us;
+}
+
+bool Upstream::is_stuck(uint64_t floor_ms) {
+  // Megabytes take their time, and a fresh connection would not be faster.
+  if (bulk && worker_.now_ms() - heard_ms_ <= floor_ms) return false;
+  const uint64_t age_ms = front_age_us() / 1000;
+  return age_ms > floor_ms && age_ms > io_.deadline_ms(floor_ms);
 }
 
 // --- queueing ----------------------------------------------------------------------------------
@@ -112,8 +120,7 @@ void Upstream::answer_in_turn(Entry entry, Canned canned) {
 }
 
 void Upstream::load_lost_script(std::string_view evalsha) {
-  std::vector<std::string_view> args;
-  collect_args(evalsha.data(), evalsha.data() + evalsha.size(), args);
+  const std::vector<std::string_view> args = args_of(evalsha);
   if (args.size() < 2) return;
   const ScriptCache::Body body = backend_.scripts().lost(args[1]);
   if (body && loaded_scripts_.emplace(args[1]).second) send_script(*body);
@@ -131,37 +138,75 @@ void Upstream::mark_dirty() { backend_.pool().mark_dirty(*this); }
 
 void Upstream::wait_for_room(Client& client) { worker_.clients().wait_for_room(client, waiting_); }
 
-// A client's own queue must be empty, so that a large request can be spliced again.
-bool Upstream::has_room() const {
-  const size_t low_bytes = role_ == Role::kDedicated ? 1 : kUpstreamQueueLowBytes;
-  return queue_.unsent_bytes() < low_bytes && outstanding() < kUpstreamInflightMax / 2;
+void Upstream::check_room() {
+  const bool room =
+      queue_.unsent_bytes() < traits_.queue_low_bytes && outstanding() < kUpstreamInflightMax / 2;
+  if (room) resume_waiting();
 }
 
 void Upstream::resume_waiting() { worker_.clients().on_room(waiting_); }
 
 // --- positions ---------------------------------------------------------------------------------
 
-void Upstream::note_sent(const Entry& entry) { backend_.floors().on_sent(tags_, entry); }
-
-bool Upstream::may_ask_role() const {
-  // Some services' INFO names no history.
-  const Topology& topology = backend_.topology();
-  if (topology.followed && !topology.vacant() && topology.lineage.replid().empty()) return false;
-  return !identity_->denies_role(worker_.now_ms());
-}
-
-void Upstream::end_batch() {
-  if (unfinished().transaction) return;  // Redis would queue the ROLE
-  if (may_ask_role()) return tags_.ask(backend_.target().epoch, worker_.now_ms(), worker_.now_us());
-  const BatchTag skipped = tags_.skip();
-  backend_.floors().on_untagged(skipped);
-  if (identity_->denies_role(worker_.now_ms())) backend_.floors().on_tag_denied(skipped);
+void Upstream::note_sent(const Entry& entry) {
+  if (!traits_.tagged) return;
+  traits_.at_replica ? backend_.floors().on_sent_to_replica(positions_.tags(), entry)
+                     : backend_.floors().on_sent(positions_.tags(), entry);
 }
 
 void Upstream::ask_offset() {
-  tags_.open();
+  positions_.tags().open();
   ask_tag();
   mark_dirty();
+}
+
+// --- quorum ------------------------------------------------------------------------------------
+
+// False: no question can be asked, and the requests have been refused.
+bool Upstream::ask_quorum() {
+  using Line = QuorumHold::Line;
+  const bool streams = unfinished().request;
+  const Line line = traits_.shared ? Line::kShared : streams ? Line::kStreaming : Line::kOwn;
+  const char* const refusal =
+      quorum_.ask(line, !identity_->denies_role(worker_.now_ms()), hand_over_.held());
+  if (refusal == nullptr) return true;
+  if (streams && queue_.back().quorum) {
+    lost(refusal, false);
+  } else {
+    quorum_.refuse_uncovered();
+    mark_dirty();
+    deliver_canned();
+  }
+  return false;
+}
+
+void Upstream::on_quorum_count(unsigned replicas) {
+  if (io_.stream() == nullptr) on_stream_quorum(static_cast<uint16_t>(replicas));
+}
+
+void Upstream::on_stream_quorum(uint16_t replicas) {
+  quorum_.on_count(replicas);
+  if (quorum_.due()) mark_dirty();
+}
+
+void Upstream::check_voters() {
+  if (!quorum_.awaited()) return;
+  const bool enough = quorum_.is_reached();
+  if (quorum_.in_time(queue_.front()) && (!enough || !may_use_redis())) return quorum_.await(*this);
+  quorum_.stop_awaiting();
+  if (queue_.unsent_bytes() != 0) mark_dirty();
+  release_withheld(enough);
+  after_replies();
+}
+
+void Upstream::settle_quorum(QuorumHold::Verdict verdict) {
+  mark_dirty();
+  if (verdict != QuorumHold::Verdict::kAskedAgain)
+    release_withheld(verdict == QuorumHold::Verdict::kEnough);
+}
+
+void Upstream::release_withheld(bool enough) {
+  for (Reply& each : quorum_.release(enough)) offer(std::move(each));
 }
 
 // --- writing -----------------------------------------------------------------------------------
@@ -202,7 +247,7 @@ void Upstream::write_up_to(uint64_t limit) {
     queue_.took(static_cast<size_t>(n));
   }
   if (queue_.unsent_bytes() != 0) queue_.settle();
-  if (!waiting_.empty() && has_room()) resume_waiting();
+  if (!waiting_.empty()) check_room();
 }
 
 void Upstream::on_writable() {

@@ -1,17 +1,12 @@
 // One connection to a redis-server. It joins the parts of proxy/redis to a ServerIo and to the
-// clients.
+// clients, and leaves positions to its PositionTracker and the voters to its QuorumWaiter.
 //
 // Requests leave in the order in which they were queued, in one write for each turn of the loop.
 // The reply that arrives belongs to the entry at the front of the queue (I7). The object outlives
 // its socket: after a loss it connects again, and sends again only what cannot have run (I6).
 //
-// This class holds what all connections do. Each kind adds its own rules in a subclass:
-// SharedUpstream, ReplicaUpstream, DedicatedUpstream and LoginUpstream.
-//
-//   upstream.cpp          requests out        upstream_connect.cpp  handshake, retries, hand-over
-//   upstream_replies.cpp  replies in          upstream_loss.cpp     a lost connection
-//   upstream_quorum.cpp   waiting for voters  upstream_stamps.cpp   users who may not ask ROLE
-//   listener_logins.cpp   secrets that change
+// The kinds of connections differ by their RoleTraits, and where they have state of their own, by a
+// subclass.
 //
 // Owned by one worker, through its Pool.
 #pragma once
@@ -25,12 +20,11 @@
 #include <vector>
 
 #include "proxy/data/identity.h"
+#include "proxy/data/position_tracker.h"
+#include "proxy/data/quorum_waiter.h"
 #include "proxy/data/role.h"
 #include "proxy/data/server_connection.h"
-#include "proxy/peer/position_asker.h"
 #include "proxy/redis/hand_over_hold.h"
-#include "proxy/redis/position_tags.h"
-#include "proxy/redis/quorum_hold.h"
 #include "proxy/redis/reply_intake.h"
 #include "proxy/redis/request_queue.h"
 #include "proxy/redis/salvage.h"
@@ -40,12 +34,13 @@ namespace azimuth {
 class Backend;
 struct Client;
 
-class Upstream : public ServerConnection, private StreamUser, private StampListener {
+class Upstream : public ServerConnection, protected StreamUser {
  public:
   Role role() const { return role_; }
   const RoleTraits& traits() const { return traits_; }
   // Null for the connection that judges logins.
   Identity* identity() const { return identity_; }
+  PositionTracker& positions() { return positions_; }
   const Connector& connector() const { return connector_; }
   // It is connected, or connecting, to a server at another address.
   bool leads_past(const SocketAddress& address) const {
@@ -56,12 +51,11 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   size_t outstanding() const { return queue_.size(); }
   // How long Redis has owed the oldest reply; 0 if it owes none.
   uint32_t front_age_us();
-  // When Redis last sent something, by the worker's clock; 0: never.
-  uint64_t heard_ms() const { return heard_ms_; }
 
   // --- requests
   bool full() const {
-    return queue_.unsent_bytes() > queue_high_bytes_ || outstanding() >= kUpstreamInflightMax;
+    return queue_.unsent_bytes() > traits_.queue_high_bytes ||
+           outstanding() >= kUpstreamInflightMax;
   }
   // The client waits (Wait::kUpstream) until the queue is short again.
   void wait_for_room(Client& client);
@@ -114,16 +108,13 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
     if (connector_.idle()) dial();
   }
   // Its oldest request has waited for longer than `floor_ms`, and than the line explains.
-  bool is_stuck(uint64_t floor_ms) {
-    const uint64_t age_ms = front_age_us() / 1000;
-    return age_ms > floor_ms && age_ms > io_.deadline_ms(floor_ms);
-  }
+  bool is_stuck(uint64_t floor_ms);
   // Another connection has reached Redis, so this one need not wait for its back-off.
-  virtual void on_redis_back() {}
+  void on_redis_back();
   // The machine of this node's Redis no longer answers.
   void on_machine_gone();
   // The primary has changed. Outstanding requests are treated as after a loss.
-  virtual void retarget() = 0;
+  virtual void retarget() {}
   virtual void on_tick(uint64_t now_ms);
   void retire();
   // Final. The pool frees the object at the end of the turn.
@@ -154,9 +145,9 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   virtual Unfinished unfinished() { return {}; }
   // Enters a client's request into the batch that is to get a position.
   virtual void note_sent(const Entry& entry);
-  virtual bool may_ask_role() const;
   void ask_tag() {
-    if (tags_.due()) end_batch();
+    // Inside a transaction Redis would queue the ROLE.
+    if (positions_.tags().due() && !unfinished().transaction) positions_.end_batch();
   }
   void mark_dirty() final;
   // False while the lease is missing: nothing is written to Redis or read from it then (I2).
@@ -171,42 +162,41 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   const char* consume_frame(const BlockRef& block, const char* p, const char* end, bool subscribed);
   // A piece of a message or of a confirmation.
   virtual void on_push(const BlockRef& block, std::string_view bytes, bool last);
-  virtual Moment moment_for(const Entry& entry);
-  virtual void begin_reply(char type);
+  virtual void begin_reply(char type) { plan_front(type, false); }
+  // Settles the fate of the reply that begins. `inspected`: it is kept whole, whatever its type.
+  void plan_front(char type, bool inspected);
   virtual void finish_reply();
   // The answer to one of the connection's own questions.
   virtual void take_answer(const Entry& question, const std::string& text);
   // Fate::kJudge. The entry is still at the front of the queue.
   virtual void judge_error(const std::string&) {}
   virtual void flush_replies();
-  void after_replies();
-
-  // --- upstream_stamps.cpp
   // A question for a position has left the queue without one. `text` is the best that is known.
   virtual void take_unstamped(const Entry& question, PositionStamps::Verdict verdict,
                               const std::string& text);
 
   // --- upstream_connect.cpp
   virtual void dial();
+  // Makes a new connection at once, on which the outstanding requests are sent again.
+  void reconnect();
   void dial_near();
   void dial_far(const SocketAddress& address, const std::string& node, StreamKind kind,
                 uint64_t epoch);
   void on_greeting(Greeting greeting, const std::string& reply) override;
-  // A far node's note, which may hold proofs of freshness.
-  virtual void on_proofs(std::string_view) {}
+  void on_stream_note(std::string_view payload) override;
   void become_ready();
   void fail_greeting(Greeting greeting, const std::string& reply);
   // Closes the socket or stream and leaves the queue as it is.
   virtual void disconnect();
   void schedule_connect();
   // Whether to connect even though nothing is queued.
-  virtual bool wanted() const = 0;
+  virtual bool wanted() const { return false; }
   // There has been no connection for hold_timeout_ms, and all that waited is answered.
   virtual void on_given_up() {}
   // The far node hands over, and has answered all that it was sent.
   virtual void leave_far_node();
   // A command is blocked in Redis.
-  virtual bool blocks() { return false; }
+  bool blocks();
   // `recheck`: requests that were waiting for a connection are checked against the new history.
   // `eager`: connect even though nothing is queued.
   void follow_primary(bool recheck, bool eager);
@@ -246,16 +236,14 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   Identity* identity_;
   uint8_t protocol_;
   bool needs_lease_;
-  size_t queue_high_bytes_ = kUpstreamQueueHighBytes;
   uint64_t heard_ms_ = 0;    // when Redis last sent something
   uint64_t read_by_ms_ = 0;  // at a replica: whatever it has answered ran before this
 
   RequestQueue queue_;
   ReplyIntake intake_;
-  QuorumHold quorum_{queue_};
+  QuorumWaiter quorum_{backend_, queue_, io_};
   HandOverHold hand_over_{queue_};
-  PositionTags tags_{queue_};
-  PositionStamps stamps_;
+  PositionTracker positions_;
 
  private:
   // A copy is kept of requests that may have to be sent again, after a loss or a refusal.
@@ -265,13 +253,13 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
     return wanted && queue_.has_room_for_copy(size);
   }
   void choose_copies();
-  bool has_room() const;
-  void end_batch();
+  void check_room();
   void answer_in_turn(Entry entry, Canned canned);
   void write_up_to(uint64_t limit);
   void on_writable() final;
 
   void on_readable() final;
+  void on_stream_data(const BlockRef& block, std::string_view bytes) override;
   void receive(const BlockRef& block, std::string_view bytes);
   void consume(const BlockRef& block, const char* p, const char* end);
   const char* consume_run(const BlockRef& block, const char* p, const char* end);
@@ -282,37 +270,17 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   void note_served(const Entry& entry);
   void offer(Reply reply);
   void deliver_canned_front();
-  void take_tag(std::string_view role);
-
-  void choose_question();
-  void want_stamps();
-  void end_stamps();
-  void on_stream_data(const BlockRef& block, std::string_view bytes) override;
-  void on_stamp(Stamp stamp) override;
-  // Consumes the bytes that have their stamp, or all `anyway`. False: that has ended the
-  // connection.
-  bool receive_kept(bool anyway);
-  // Turns the reply to the question at the queue's front into what the server says of its position.
-  // kStamped also stands for a reply that needs no stamp.
-  PositionStamps::Verdict stamp(std::string& reply);
-  void note_stamps_denied(std::string_view why);
-  void settle_unstamped(BatchTag& tag, PositionStamps::Verdict verdict);
+  void after_replies();
 
   bool ask_quorum();
-  std::optional<Position> safe_position();
-  std::optional<unsigned> quorum_count();
-  void prompt_voters();
-  bool in_time(const Entry& question);
-  void take_quorum_answer(const Entry& question, std::string_view answer);
+  void settle_quorum(QuorumHold::Verdict verdict);
   void release_withheld(bool enough);
-  void bound_withheld();
   void on_stream_quorum(uint16_t replicas) override;
 
   void fail(std::string_view why) final;
   void on_stream_open() override;
   void on_stream_writable() override;
   void on_stream_hold() override;
-  void on_stream_note(std::string_view payload) override;
   void on_stream_end(StreamEnd end, uint64_t delivered) override;
   bool has_destination() const;
   void start_handshake() final;
@@ -320,7 +288,6 @@ class Upstream : public ServerConnection, private StreamUser, private StampListe
   void find_fence();
 
   bool owes_loss_notice(const Entry& entry);
-  void drop_tags();
   void drop_abandoned();
 
   const Role role_;

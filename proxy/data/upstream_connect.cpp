@@ -45,6 +45,24 @@ void Upstream::dial() {
   dial_far(target.address, target.node, StreamKind::kCommands, target.epoch);
 }
 
+void Upstream::reconnect() {
+  if (ready() || connector_.opening()) {
+    disconnect();
+    requeue_outstanding();
+    connector_.retry_at(0);
+  }
+  connect();
+}
+
+void Upstream::on_redis_back() {
+  if (traits_.shares_primary() && connector_.idle() && !retired_) {
+    connector_.end_outage();
+    connect();
+  } else if (role_ == Role::kAuth && wanted()) {
+    connect();
+  }
+}
+
 void Upstream::dial_near() { dial_server(backend_.redis_address(), backend_.redis_endpoint()); }
 
 void Upstream::dial_far(const SocketAddress& address, const std::string& node, StreamKind kind,
@@ -58,7 +76,7 @@ void Upstream::dial_far(const SocketAddress& address, const std::string& node, S
 
 void Upstream::fail(std::string_view why) {
   if (!ready()) worker_.metrics().upstream_connect_failures.add();
-  if (!ready() || receive_kept(true)) lost(why, false);
+  if (!ready() || positions_.release(true)) lost(why, false);
 }
 
 void Upstream::on_machine_gone() {
@@ -77,9 +95,7 @@ void Upstream::on_stream_writable() {
 }
 
 void Upstream::on_stream_note(std::string_view payload) {
-  if (std::optional<Stamp> stamp = decode_stamp(payload)) return on_stamp(std::move(*stamp));
-  if (payload == kStampsFollowNote && stamps_.wanted()) return stamps_.begin();
-  on_proofs(payload);
+  if (positions_.takes_note(payload)) return;
   limit_noted_ = payload == kTooManyNote;
   if (!payload.starts_with(kRedisSaysNote)) return;
   connector_.set_refusal(error_line("-" + blame_own_login(payload.substr(kRedisSaysNote.size()))));
@@ -90,7 +106,7 @@ void Upstream::on_stream_end(StreamEnd end, uint64_t delivered) {
   connector_.set_over_limit(std::exchange(limit_noted_, false) && refused);
   // The far node knows how much Redis was given. The rest cannot have run.
   if (end != StreamEnd::kLost) queue_.sent_only_to(io_.place_after(delivered));
-  if (ready() && !receive_kept(true)) return;
+  if (ready() && !positions_.release(true)) return;
   io_.on_stream_end();
   std::string_view why = "closed by redis";
   if (end == StreamEnd::kLost) {
@@ -127,7 +143,7 @@ void Upstream::start_handshake() {
   }
   Handshake handshake(terms, std::move(proof));
   const size_t size = handshake.request().size();
-  want_stamps();
+  positions_.want_stamps();
   if (stream != nullptr && stream->room() < size) return stream->await_room();
   io_.begin_requests(size + handshake.after_proof().size(), queue_.sent());
   shake_hands(std::move(handshake));
@@ -272,6 +288,11 @@ void Upstream::schedule_connect() {
   backend_.retry_in(connector_.back_off(worker_.now_ms(), worker_.random()));
 }
 
+bool Upstream::blocks() {
+  return ready() && !queue_.empty() && queue_.front().topic == Topic::kBlocking &&
+         queue_.place_of(1) <= queue_.sent() && !io_.backlogged();
+}
+
 // --- ending ------------------------------------------------------------------------------------
 
 bool Upstream::long_unused(uint64_t now_ms) const {
@@ -294,14 +315,14 @@ void Upstream::retire() {
 void Upstream::disconnect() {
   end_turn();
   io_.close();
-  end_stamps();
+  positions_.end_stamps();
   connector_.on_disconnected();
   may_load_ = true;
 }
 
 void Upstream::close() {
   if (closed()) return;
-  drop_tags();
+  positions_.drop_tags(hand_over_.stopped_sending());
   disconnect();
   connector_.close();
   resume_waiting();

@@ -46,14 +46,8 @@ void Upstream::end_replies() {
   }
   release_withheld(false);
   quorum_.forget_question();
-  drop_tags();
+  positions_.drop_tags(hand_over_.stopped_sending());
   loaded_scripts_.clear();
-}
-
-void Upstream::drop_tags() {
-  const std::optional<BatchTag> unplaced =
-      tags_.drop(hand_over_.stopped_sending() && !queue_.followed());
-  if (unplaced) backend_.floors().on_tag_lost(*unplaced);
 }
 
 std::vector<Salvaged> Upstream::salvage_outstanding(bool transactions) {

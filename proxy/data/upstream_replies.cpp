@@ -4,7 +4,6 @@
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
 #include "session/replication_info.h"
-#include "session/role_reply.h"
 
 namespace azimuth {
 namespace {
@@ -42,7 +41,7 @@ void Upstream::on_readable() {
   const ssize_t n = io_.wire()->read(space.data, head_only ? kSmallReceiveBytes : space.size);
   if (n == -EAGAIN) return;
   if (n <= 0) {
-    if (ready() && !receive_kept(true)) return;
+    if (ready() && !positions_.release(true)) return;
     return lost(n == 0 ? "closed by redis" : io_.wire()->describe(n), false);
   }
   worker_.receive_buffer().received(static_cast<size_t>(n));
@@ -50,6 +49,10 @@ void Upstream::on_readable() {
   if (quorum_.asking()) backend_.voters().count();
   Upstream::on_stream_data(space.block, {space.data, static_cast<size_t>(n)});
   if (head_only && intake_.partly_delivered()) splice_reply();
+}
+
+void Upstream::on_stream_data(const BlockRef& block, std::string_view bytes) {
+  if (!positions_.keeps(bytes)) receive(block, bytes);
 }
 
 void Upstream::receive(const BlockRef& block, std::string_view bytes) {
@@ -107,7 +110,7 @@ const char* Upstream::consume_run(const BlockRef& block, const char* p, const ch
   });
   if (run.replies == 0) return p;
   record_until(run.replies);
-  tags_.on_reply();
+  positions_.tags().on_reply();
   if (Client* const client = worker_.client(first.client)) {
     worker_.clients().deliver(*client, block, {p, run.size});
     on_run_replied(worker_, *client, first, run);
@@ -151,24 +154,27 @@ void Upstream::on_push(const BlockRef&, std::string_view, bool last) {
 
 // --- one reply ---------------------------------------------------------------------------------
 
-Moment Upstream::moment_for(const Entry& entry) {
-  return {.withholding = !quorum_.empty(),
-          .withheld_error = quorum_.has_error(),
-          .may_refuse = may_load_ || backend_.clustered(),
-          .inspects_all = backend_.refusals().holds(entry.client)};
-}
-
-void Upstream::begin_reply(char type) {
+void Upstream::plan_front(char type, bool inspected) {
   if (queue_.empty()) return lost("a reply that nobody asked for", false);
   const Entry& entry = queue_.front();
-  intake_.begin_reply(type, plan_reply(entry, type, moment_for(entry)));
+  Moment now;
+  if (traits_.at_replica) {
+    // While the node is cut off, a replica's verdict on a login stands.
+    now.from_replica = role_ == Role::kReplica || !backend_.topology().cut_off();
+  } else {
+    now = {.withholding = !quorum_.empty(),
+           .withheld_error = quorum_.has_error(),
+           .may_refuse = may_load_ || backend_.clustered(),
+           .inspects_all = inspected || backend_.refusals().holds(entry.client)};
+  }
+  intake_.begin_reply(type, plan_reply(entry, type, now));
 }
 
 // False: the reply has to be whole, and is too long for that.
 bool Upstream::take_piece(const BlockRef& block, std::string_view bytes) {
   const Entry& entry = queue_.front();
   const bool unblocked = entry.topic == Topic::kBlocking && intake_.type() == '-';  // shows no data
-  if (!entry.injected && !unblocked) tags_.on_reply();
+  if (!entry.injected && !unblocked) positions_.tags().on_reply();
   switch (intake_.fate()) {
     case Fate::kPass:
       if (Client* const client = worker_.client(entry.client)) {
@@ -178,7 +184,7 @@ bool Upstream::take_piece(const BlockRef& block, std::string_view bytes) {
     case Fate::kDrop:
       break;
     case Fate::kWithhold:
-      bound_withheld();
+      quorum_.bound(intake_, entry.client);
       break;
     case Fate::kCollect:
     case Fate::kInspect:
@@ -209,7 +215,8 @@ bool Upstream::pass_on_long_reply() {
 // Moves the rest of a large body to its client without a copy. False: it has to be read as usual.
 bool Upstream::splice_reply() {
   const uint64_t left = intake_.body_left();
-  if (io_.splice_fd() < 0 || left < kSpliceLeftMin || stamps_.kept_bytes() != 0) return false;
+  if (io_.splice_fd() < 0 || left < kSpliceLeftMin || positions_.stamps().kept_bytes() != 0)
+    return false;
   Client* const client = worker_.client(queue_.front().client);
   const size_t taken =
       client != nullptr ? worker_.clients().splice(*client, io_.splice_fd(), left) : 0;
@@ -232,7 +239,7 @@ void Upstream::finish_reply() {
     worker_.sampler().on_large_reply(entry.client, entry.row(), queue_.copy_of_front(), size);
   std::string request(plan.keeps_request ? queue_.copy_of_front() : std::string_view());
   using Verdict = PositionStamps::Verdict;
-  const Verdict verdict = asks_position(entry) ? stamp(text) : Verdict::kStamped;
+  const Verdict verdict = asks_position(entry) ? positions_.stamp(text) : Verdict::kStamped;
   const bool astray = queue_.followed() && role_ != Role::kReplica && is_replicas_tag(entry, text);
   queue_.pop();
   if (entry.injected ? verdict != Verdict::kStamped : verdict == Verdict::kAskAgain) {
@@ -277,11 +284,11 @@ void Upstream::note_served(const Entry& entry) {
 void Upstream::after_replies() {
   deliver_canned();
   if (hand_over_.held() || traits_.one_at_a_time) mark_dirty();
-  if (!waiting_.empty() && has_room()) resume_waiting();
+  if (!waiting_.empty()) check_room();
 }
 
 void Upstream::flush_replies() {
-  tags_.announce();
+  positions_.tags().announce();
   worker_.clients().flush();
 }
 
@@ -313,8 +320,11 @@ void Upstream::pass_on(const Reply& reply) {
 // --- answers to the connection's own questions -------------------------------------------------
 
 void Upstream::take_answer(const Entry& question, const std::string& text) {
-  if (question.topic == Topic::kTag || question.tags) take_tag(text);
-  if (question.topic == Topic::kQuorum) take_quorum_answer(question, text);
+  if (question.topic == Topic::kTag || question.tags) positions_.take_tag(text);
+  if (question.topic == Topic::kQuorum) {
+    const std::optional<QuorumHold::Verdict> verdict = quorum_.take_answer(question, text);
+    verdict ? settle_quorum(*verdict) : check_voters();
+  }
   if (question.topic == Topic::kTouch && text.starts_with("-NOPERM")) {
     backend_.replica().on_touch_denied(*identity_);
   }
@@ -327,11 +337,19 @@ void Upstream::take_answer(const Entry& question, const std::string& text) {
   if (!text.starts_with("-NOPERM")) loaded_scripts_.clear();  // loading or busy: try again later
 }
 
-void Upstream::take_tag(std::string_view role) {
-  std::optional<BatchTag> tag = tags_.take();
-  if (!tag) return;
-  if (const auto offset = primary_offset(role)) return backend_.floors().on_tag(*tag, *offset);
-  tag->lose();
+void Upstream::take_unstamped(const Entry& question, PositionStamps::Verdict verdict,
+                              const std::string& text) {
+  if (question.topic == Topic::kTag || question.tags) {
+    positions_.take_unstamped_tag(verdict, hand_over_.held());
+  }
+  if (question.topic == Topic::kQuorum) {
+    settle_quorum(quorum_.take_unstamped(question, verdict));
+  } else if (question.topic == Topic::kCopies && verdict != PositionStamps::Verdict::kAskAgain) {
+    take_answer(question, text);
+  } else if (question.topic != Topic::kTag) {  // its client waits, and has sent nothing behind it
+    send(question, {}, queue_.position_question());
+    if (!traits_.shared) ask_tag();
+  }
 }
 
 }  // namespace azimuth

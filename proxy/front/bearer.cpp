@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "proxy/command/handlers.h"
-#include "proxy/data/nearby_upstream.h"
+#include "proxy/data/replica_login_upstream.h"
 #include "session/own_login.h"
 #include "session/reply_writer.h"
 
@@ -95,7 +95,8 @@ void Bearers::ask(Client& client, const rest::Login& login) {
   const std::string auth = auth_request(login.user == "default" ? "" : login.user, login.password);
   Entry entry = entry_on_behalf(client);
   entry.repeatable = true;
-  await_reply(client, NearbyUpstream::for_login(worker_.backend()), entry, auth, pass_to_front);
+  await_reply(client, ReplicaLoginUpstream::for_login(worker_.backend()), entry, auth,
+              pass_to_front);
 }
 
 void Bearers::on_answer(const std::string& token, Attempt& attempt, std::string_view reply) {

@@ -6,9 +6,11 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "router/command_table.h"
 #include "router/route.h"
+#include "session/request_framer.h"
 
 namespace azimuth {
 
@@ -146,6 +148,13 @@ struct Reply {
   std::string text;     // empty if the entry is answered()
   std::string request;  // empty unless the request may have to be sent again
 };
+
+// The words of a whole request in RESP. They point into it.
+inline std::vector<std::string_view> args_of(std::string_view request) {
+  std::vector<std::string_view> args;
+  collect_args(request.data(), request.data() + request.size(), args);
+  return args;
+}
 
 // The entry of one of azimuth's own requests. Without a topic its reply is dropped.
 inline Entry own_entry(Topic topic = Topic::kNone, uint32_t start_us = 0) {

@@ -90,7 +90,7 @@ class RequestQueue {
     return bytes <= copy_bytes_max_ && copies_.size() + run_size_ + bytes < copies_bytes_max_;
   }
   // Of one request, and of all together.
-  void set_copy_bytes_max(size_t one, size_t all = kRetainedBytesMax) {
+  void set_copy_bytes_max(size_t one, size_t all) {
     copy_bytes_max_ = one;
     copies_bytes_max_ = all;
   }

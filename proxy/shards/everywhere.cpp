@@ -81,9 +81,7 @@ void note_broadcast(Worker& worker, const Call& call, std::string_view reply) {
   if (!ReplyReader(reply).next(name) || name.is_error()) return;
   if (call.row->handling == Handling::kScriptFlush) forget_scripts(worker);
   if (call.row->handling != Handling::kScriptLoad) return;
-  std::vector<std::string_view> args;
-  collect_args(call.request.data(), call.request.data() + call.request.size(), args);
-  remember_script(worker, std::string(name.text), args[2], ScriptCache::Origin::kLoaded);
+  remember_script(worker, std::string(name.text), args_of(call.request)[2], ScriptCache::Origin::kLoaded);
 }
 
 Step broadcast(const Command& command, const Broadcast& rule) {

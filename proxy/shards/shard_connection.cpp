@@ -38,9 +38,7 @@ void ShardConnection::dial() {
   // Connections that waited behind one that has failed would each take as long to fail.
   if (turn_ == Turn::kMakes && worker_.now_ms() < server_.retry_at_ms) return close();
   if (via_ == Via::kOwn && !take_turn(shards_.connections().connects(server_))) return;
-  const Result<Endpoint> endpoint = parse_endpoint(server_.address);
-  const auto address = endpoint.ok() ? numeric_address(*endpoint) : std::nullopt;
-  dial_server(address.value_or(SocketAddress()), server_.endpoint);
+  dial_server(peer_address(server_.address), server_.endpoint);
 }
 
 void ShardConnection::mark_dirty() { shards_.connections().mark_dirty(*this); }

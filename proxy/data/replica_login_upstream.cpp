@@ -1,4 +1,4 @@
-#include "proxy/data/nearby_upstream.h"
+#include "proxy/data/replica_login_upstream.h"
 
 #include <algorithm>
 
@@ -9,10 +9,10 @@ namespace azimuth {
 namespace {
 
 // How long a replica may owe an answer while the primary could give it.
-constexpr uint64_t kNearbySilentMsMax = 200;
+constexpr uint64_t kLoginSilenceMsMax = 200;
 // How long the primary is asked after a connection has failed. A Redis that has restarted with
 // older users is noticed meanwhile.
-constexpr uint64_t kNearbyPauseMs = 1000;
+constexpr uint64_t kLoginPauseMs = 1000;
 
 // The primary of this region is near, and has the last word. A cluster of one region waits for the
 // next primary, unless it has a listener that reads without one.
@@ -41,7 +41,7 @@ bool is_left_alone(const Topology& topology, const std::string& region) {
 }
 
 // The replica that may judge users now; null if there is none.
-const Replica::Place* nearby_place(Backend& backend) {
+const Replica::Place* judging_replica(Backend& backend) {
   const Topology& topology = backend.topology();
   if (topology.followed) return nullptr;  // nobody spreads its users
   Worker& worker = backend.worker();
@@ -116,10 +116,10 @@ bool is_said_everywhere(std::string_view error) {
 
 }  // namespace
 
-NearbyUpstream* NearbyUpstream::find(Backend& backend, Identity& identity, Role role) {
-  const Replica::Place* const place = nearby_place(backend);
+ReplicaLoginUpstream* ReplicaLoginUpstream::find(Backend& backend, Identity& identity, Role role) {
+  const Replica::Place* const place = judging_replica(backend);
   if (place == nullptr) return nullptr;
-  auto& upstream = static_cast<NearbyUpstream&>(backend.pool().shared(identity, role));
+  auto& upstream = static_cast<ReplicaLoginUpstream&>(backend.pool().shared(identity, role));
   const uint64_t now_ms = backend.worker().now_ms();
   if (backend.topology().cut_off()) upstream.connector_.retry_at(0);
   if (upstream.connector_.idle())
@@ -128,24 +128,24 @@ NearbyUpstream* NearbyUpstream::find(Backend& backend, Identity& identity, Role 
   return &upstream;
 }
 
-NearbyUpstream* NearbyUpstream::find(Backend& backend, const Client& client,
-                                     const CommandRow& row) {
+ReplicaLoginUpstream* ReplicaLoginUpstream::find(Backend& backend, const Client& client,
+                                                 const CommandRow& row) {
   return stays_near(backend, client, row) ? find(backend, *client.identity) : nullptr;
 }
 
-Upstream& NearbyUpstream::for_login(Backend& backend) {
-  Upstream* const near = find(backend, backend.pool().default_identity(), Role::kNearbyLogin);
+Upstream& ReplicaLoginUpstream::for_login(Backend& backend) {
+  Upstream* const near = find(backend, backend.pool().default_identity(), Role::kReplicaAuth);
   return near != nullptr ? *near : backend.pool().login_judge();
 }
 
-Upstream& NearbyUpstream::for_session(Backend& backend, Identity& identity) {
+Upstream& ReplicaLoginUpstream::for_session(Backend& backend, Identity& identity) {
   Upstream* const near = find(backend, identity);
   return near != nullptr ? *near : backend.pool().shared(identity, Role::kReads);
 }
 
-void NearbyUpstream::take_stranded(Backend& backend) {
-  if (!backend.topology().cut_off() || nearby_place(backend) == nullptr) return;
-  backend.login().ask_nearby();
+void ReplicaLoginUpstream::take_stranded(Backend& backend) {
+  if (!backend.topology().cut_off() || judging_replica(backend) == nullptr) return;
+  backend.login().ask_replica();
   backend.pool().for_each([&](Upstream& from) {
     const bool logins = from.identity() == nullptr;
     if (from.ready() || (!logins && from.role() != Role::kReads)) return;
@@ -163,8 +163,8 @@ void NearbyUpstream::take_stranded(Backend& backend) {
 
 // --- the connection ----------------------------------------------------------------------------
 
-void NearbyUpstream::dial() {
-  const Replica::Place* const place = nearby_place(backend_);
+void ReplicaLoginUpstream::dial() {
+  const Replica::Place* const place = judging_replica(backend_);
   if (place == nullptr) return lost("no replica may judge users", true);
   place_ = *place;
   changes_ = LoginRule::changes();
@@ -173,19 +173,11 @@ void NearbyUpstream::dial() {
   dial_far(place_.address, place_.node, StreamKind::kReads, place_.epoch);
 }
 
-void NearbyUpstream::reconnect() {
-  if (!connector_.idle()) {
-    disconnect();
-    requeue_outstanding();
-  }
-  connect();
-}
-
-void NearbyUpstream::on_greeting(Greeting greeting, const std::string& reply) {
+void ReplicaLoginUpstream::on_greeting(Greeting greeting, const std::string& reply) {
   const bool accepted = greeting == Greeting::kAccepted;
   if (judges_logins() && (accepted || greeting == Greeting::kNeedsLogin)) {
     become_ready();
-    return backend_.login().heard_nearby(accepted, changes_);
+    return backend_.login().heard_replica(accepted, changes_);
   }
   if (accepted) return become_ready();
   if (judges_logins() || greeting == Greeting::kUnavailable || !backend_.topology().cut_off())
@@ -195,21 +187,17 @@ void NearbyUpstream::on_greeting(Greeting greeting, const std::string& reply) {
   answer_all(Canned::kHandshake);
 }
 
-void NearbyUpstream::on_tick(uint64_t now_ms) {
+void ReplicaLoginUpstream::on_tick(uint64_t now_ms) {
   if ((retired() && forsaken()) || long_unused(now_ms)) return close();
   const bool patient = backend_.topology().cut_off() || intake_.partly_delivered();
-  const uint64_t silent_ms = patient ? kLinkSilentMsMax : kNearbySilentMsMax;
+  const uint64_t silent_ms = patient ? kLinkSilentMsMax : kLoginSilenceMsMax;
   const bool owes = connector_.opening() || (!paused() && front_age_us() > silent_ms * 1000);
   if (owes && now_ms - heard_ms_ > silent_ms) lost("it is silent", false);
 }
 
 // --- falling back on the primary ---------------------------------------------------------------
 
-Moment NearbyUpstream::moment_for(const Entry&) {
-  return {.from_replica = !backend_.topology().cut_off()};
-}
-
-void NearbyUpstream::judge_error(const std::string& error) {
+void ReplicaLoginUpstream::judge_error(const std::string& error) {
   const Entry front = queue_.front();
   Client* const client = worker_.client(front.client);
   if (client == nullptr) return;
@@ -218,12 +206,12 @@ void NearbyUpstream::judge_error(const std::string& error) {
   on_whole_reply(worker_, front, error);
 }
 
-void NearbyUpstream::lost(std::string_view, bool) {
+void ReplicaLoginUpstream::lost(std::string_view, bool) {
   if (closed()) return;
   disconnect();
-  connector_.retry_at(worker_.now_ms() + kNearbyPauseMs);
+  connector_.retry_at(worker_.now_ms() + kLoginPauseMs);
   fall_back_after_loss();
-  if (judges_logins()) backend_.login().on_nearby_lost();
+  if (judges_logins()) backend_.login().on_replica_lost();
 }
 
 }  // namespace azimuth

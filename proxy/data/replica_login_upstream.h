@@ -14,43 +14,36 @@
 
 namespace azimuth {
 
-// Role::kNearby speaks for its identity. Role::kNearbyLogin judges everybody's AUTH, and its
-// handshake shows whether the default user is open (login_rule.h).
-class NearbyUpstream final : public SharedUpstream {
+// Role::kReplicaSession speaks for its identity. Role::kReplicaAuth judges everybody's AUTH, and
+// its handshake shows whether the default user is open (login_rule.h).
+class ReplicaLoginUpstream final : public SharedUpstream {
  public:
   // It keeps a copy of every request, for the primary. So give it no large ones but logins.
-  NearbyUpstream(Backend& backend, Identity& identity, Role role)
-      : SharedUpstream(backend, identity, role) {
-    queue_.set_copy_bytes_max(SIZE_MAX, SIZE_MAX);
-  }
+  ReplicaLoginUpstream(Backend& backend, Identity& identity, Role role)
+      : SharedUpstream(backend, identity, role) {}
 
   // The identity's connection of that role; null if the primary has to be asked.
-  static NearbyUpstream* find(Backend& backend, Identity& identity, Role role = Role::kNearby);
+  static ReplicaLoginUpstream* find(Backend& backend, Identity& identity,
+                                    Role role = Role::kReplicaSession);
   // The same for a client's command; null as well if that is not one for a replica to answer.
-  static NearbyUpstream* find(Backend& backend, const Client& client, const CommandRow& row);
-  // Where a login is judged, and where an identity's HELLO and SELECT go: nearby, or the primary.
+  static ReplicaLoginUpstream* find(Backend& backend, const Client& client, const CommandRow& row);
+  // Where a login is judged, and where an identity's HELLO and SELECT go: a replica, or the
+  // primary.
   static Upstream& for_login(Backend& backend);
   static Upstream& for_session(Backend& backend, Identity& identity);
   // While cut off: takes over the questions that were left waiting for the primary.
   static void take_stranded(Backend& backend);
 
-  // Makes a new connection, on which the outstanding requests are sent again.
-  void reconnect();
-
-  void on_redis_back() override {}
-  void retarget() override {}
+  using Upstream::reconnect;
   void on_tick(uint64_t now_ms) override;
 
  private:
   void dial() override;
   void on_greeting(Greeting greeting, const std::string& reply) override;
-  void note_sent(const Entry&) override {}
-  bool wanted() const override { return false; }
-  Moment moment_for(const Entry& entry) override;
   void judge_error(const std::string& error) override;
   void lost(std::string_view why, bool planned) override;
 
-  bool judges_logins() const { return role() == Role::kNearbyLogin; }
+  bool judges_logins() const { return role() == Role::kReplicaAuth; }
 
   Replica::Place place_;  // that was dialed
   uint64_t changes_ = 0;  // LoginRule::changes() then

@@ -1,0 +1,170 @@
+#include "proxy/data/position_tracker.h"
+
+#include <utility>
+
+#include "proxy/base/log.h"
+#include "proxy/data/worker.h"
+#include "session/replication_info.h"
+#include "session/role_reply.h"
+
+namespace azimuth {
+namespace {
+
+// Redis is not read while so many bytes wait for a stamp (I8).
+constexpr size_t kUnstampedBytesMax = 256 * kKiB;
+
+}  // namespace
+
+// --- tags --------------------------------------------------------------------------------------
+
+void PositionTracker::end_batch() {
+  const Topology& topology = backend_.topology();
+  Worker& worker = backend_.worker();
+  // Some services' INFO names no history.
+  const bool nameless =
+      topology.followed && !topology.vacant() && topology.lineage.replid().empty();
+  const bool denied = upstream_.identity()->denies_role(worker.now_ms());
+  if (!distrusted_ && !nameless && !denied) {
+    return tags_.ask(backend_.target().epoch, worker.now_ms(), worker.now_us());
+  }
+  const BatchTag skipped = tags_.skip();
+  backend_.floors().on_untagged(skipped);
+  if (denied) backend_.floors().on_tag_denied(skipped);
+}
+
+void PositionTracker::take_tag(std::string_view role) {
+  std::optional<BatchTag> tag = tags_.take();
+  if (!tag) return;
+  if (const auto offset = primary_offset(role)) return backend_.floors().on_tag(*tag, *offset);
+  tag->lose();
+}
+
+// Any position that the same primary gives later covers the batch. It is asked for on the shared
+// connection, because a client's own may be inside a transaction or a large request by now.
+void PositionTracker::take_unstamped_tag(Verdict verdict, bool handing_over) {
+  std::optional<BatchTag> tag = tags_.take();
+  if (!tag) return;
+  Floors& floors = backend_.floors();
+  tag->lose();
+  if (verdict == Verdict::kDenied) return floors.on_tag_denied(*tag);
+  // A hand-over loses nothing, unless Redis dies in it; and then the stamp is missing.
+  if (verdict == Verdict::kMissing || !handing_over || queue_.followed()) floors.on_tag_lost(*tag);
+  if (verdict != Verdict::kAskAgain) return;
+  Upstream& shared = backend_.pool().shared(*upstream_.identity(), Role::kReads);
+  shared.ready() ? shared.positions().want_stamps() : shared.positions().choose_question();
+  floors.tag_again(*tag, shared.positions().tags_);
+  shared.ask_offset();
+}
+
+void PositionTracker::drop_tags(bool held_back) {
+  const std::optional<BatchTag> unplaced = tags_.drop(held_back && !queue_.followed());
+  if (unplaced) backend_.floors().on_tag_lost(*unplaced);
+}
+
+// --- stamps ------------------------------------------------------------------------------------
+
+// A client may be changing the protocol of its own connection, so HELLO names none there. Redis 6.0
+// insists on one.
+void PositionTracker::choose_question() {
+  constexpr std::string_view kHello = "*1\r\n$5\r\nhellO\r\n";
+  constexpr std::string_view kHello2 = "*2\r\n$5\r\nhellO\r\n$1\r\n2\r\n";
+  constexpr std::string_view kHello3 = "*2\r\n$5\r\nhellO\r\n$1\r\n3\r\n";
+  const Identity* const identity = upstream_.identity();
+  if (upstream_.role() == Role::kAuth || !identity->needs_stamps) return queue_.set_stand_in({});
+  const std::string_view versioned = identity->protocol == 3 ? kHello3 : kHello2;
+  queue_.set_stand_in(upstream_.traits().shared ? versioned : kHello);
+}
+
+void PositionTracker::want_stamps() {
+  choose_question();
+  if (!queue_.has_stand_in() || stamps_.wanted()) return;
+  stamps_.want(queue_.sent());
+  if (io_.stream() != nullptr) return io_.stream()->note(kStampsWantedNote);
+  asker_ = backend_.worker().peers().asker(io_.server.address, io_.server.endpoint);
+  stamps_.begin();
+}
+
+void PositionTracker::end_stamps() {
+  if (asker_) std::exchange(asker_, nullptr)->forget(*this);
+  if (stamps_.wanted()) stamps_ = PositionStamps();
+}
+
+bool PositionTracker::count_and_keep(std::string_view bytes) {
+  const PositionStamps::Intake intake = stamps_.take(bytes);
+  if (intake == PositionStamps::Intake::kPass) return false;
+  io_.await_stamp(stamps_.kept_bytes() > kUnstampedBytesMax);
+  if (intake == PositionStamps::Intake::kKeptAsk && asker_) asker_->ask(*this, stamps_.hellos());
+  return true;
+}
+
+bool PositionTracker::takes_note(std::string_view note) {
+  if (std::optional<Stamp> stamp = decode_stamp(note)) {
+    on_stamp(std::move(*stamp));
+    return true;
+  }
+  const bool begins = note == kStampsFollowNote && stamps_.wanted();
+  if (begins) stamps_.begin();
+  return begins;
+}
+
+void PositionTracker::on_stamp(Stamp stamp) {
+  stamps_.on_stamp(std::move(stamp), queue_.sent());
+  release(false);
+}
+
+bool PositionTracker::release(bool anyway) {
+  while (const BlockRef block = stamps_.release(anyway)) {
+    receive_(block, {block->data(), block->capacity});
+    if (!stamps_.wanted()) return false;
+  }
+  io_.await_stamp(stamps_.kept_bytes() > kUnstampedBytesMax);
+  return true;
+}
+
+PositionTracker::Verdict PositionTracker::stamp(std::string& reply) {
+  Identity& identity = *upstream_.identity();
+  const bool of_replica = upstream_.role() == Role::kReplica;
+  if (reply.starts_with("-NOPERM")) {
+    // Early releases of Redis 6.0 apply the ACL to HELLO, too.
+    const bool hopeless = reply.find("'hello'") != std::string::npos;
+    if (hopeless || identity.denies_role(backend_.worker().now_ms())) return Verdict::kDenied;
+    identity.needs_stamps = true;
+    want_stamps();
+    return Verdict::kAskAgain;
+  }
+  if (!HelloCount::is_hello(reply)) return Verdict::kStamped;
+  // A service's address may lead two connections to different servers. HELLO tells this one's role.
+  const bool at_replica = reply.find("$7\r\nreplica\r\n") != std::string::npos;
+  if (at_replica != of_replica) {
+    reply = at_replica ? "\nrole:slave" : "\nrole:master";  // as much of INFO as is known
+    return Verdict::kMissing;
+  }
+  const PositionStamps::Answer answer = stamps_.answer(queue_.begin());
+  reply = answer.text;
+  if (answer.verdict == Verdict::kAskAgain) want_stamps();
+  if (answer.verdict == Verdict::kDenied) note_denied(reply);
+  if (answer.verdict != Verdict::kStamped || of_replica) return answer.verdict;
+  const std::string_view replid = info_value(reply, "master_replid");
+  if (queue_.followed() && replid != backend_.topology().lineage.replid()) {
+    reply = "-TRYAGAIN azimuth: the primary has moved\r\n";
+  }
+  return primary_offset(reply) ? Verdict::kStamped : Verdict::kMissing;
+}
+
+// The user's own right is tried again after a while, since it may have been granted.
+void PositionTracker::note_denied(std::string_view why) {
+  Identity& identity = *upstream_.identity();
+  identity.needs_stamps = false;
+  choose_question();
+  if (upstream_.role() != Role::kReplica) identity.deny_role(backend_.worker().now_ms());
+  if (std::exchange(identity.denial_logged, true)) return;
+  const std::string right = queue_.followed() ? "+info" : "+role";
+  log_warning("role_denied",
+              {{"user", identity.user},
+               {"reason", error_text(why)},
+               {"effect", "its reads go to the primary"},
+               {"advice", stamps_.begun() ? "give azimuth's own login, or this user, " + right
+                                          : "upgrade all nodes, or give this user " + right}});
+}
+
+}  // namespace azimuth

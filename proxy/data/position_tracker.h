@@ -1,0 +1,82 @@
+// Finds out where one connection's replies lie in the primary's history, and tells Floors (I4). A
+// tag behind each batch asks for that (redis/position_tags.h). If the user may not ask, azimuth's
+// own login does, here or at the far end of the stream (redis/position_stamps.h).
+// Owned by one Upstream.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "proxy/data/server_io.h"
+#include "proxy/peer/position_asker.h"
+#include "proxy/redis/position_tags.h"
+
+namespace azimuth {
+
+class Backend;
+class Upstream;
+
+class PositionTracker final : private StampListener {
+ public:
+  using Verdict = PositionStamps::Verdict;
+  // Takes bytes from Redis that have waited for their stamp. It may end the connection.
+  using Receive = std::function<void(const BlockRef& block, std::string_view bytes)>;
+  PositionTracker(Backend& backend, const Upstream& upstream, RequestQueue& queue, ServerIo& io,
+                  Receive receive)
+      : backend_(backend),
+        upstream_(upstream),
+        queue_(queue),
+        io_(io),
+        receive_(std::move(receive)) {}
+
+  // --- tags
+  PositionTags& tags() { return tags_; }
+  // Queues the tag that is due. If none may be asked, the batch stays without a position.
+  void end_batch();
+  // The connection's answers may be forged from now on.
+  void distrust() { distrusted_ = true; }
+  bool distrusted() const { return distrusted_; }
+  // The primary has answered the oldest tag, with a position or without.
+  void take_tag(std::string_view role);
+  void take_unstamped_tag(Verdict verdict, bool handing_over);
+  // The connection is lost. `held_back`: see PositionTags::drop().
+  void drop_tags(bool held_back);
+
+  // --- stamps
+  const PositionStamps& stamps() const { return stamps_; }
+  // What Stamp::series would be now. Only while a socket's user wants stamps.
+  uint64_t asker_series() const { return asker_->series(); }
+  // Chooses ROLE, or HELLO for a user who needs stamps.
+  void choose_question();
+  // The same on an open socket or stream, which then gets stamps until end_stamps().
+  void want_stamps();
+  void end_stamps();
+  // True: these bytes from Redis wait here for a stamp.
+  bool keeps(std::string_view bytes) { return stamps_.begun() && count_and_keep(bytes); }
+  // True: this note of a far node was about stamps.
+  bool takes_note(std::string_view note);
+  // Passes on the bytes that have their stamp, or all `anyway`. False: the connection has ended.
+  bool release(bool anyway);
+  // Turns the reply to the question at the queue's front into what the server says of its position.
+  // kStamped also stands for a reply that needs no stamp.
+  Verdict stamp(std::string& reply);
+
+ private:
+  bool count_and_keep(std::string_view bytes);
+  void on_stamp(Stamp stamp) override;
+  void note_denied(std::string_view why);
+
+  Backend& backend_;
+  const Upstream& upstream_;
+  RequestQueue& queue_;
+  ServerIo& io_;
+  const Receive receive_;
+  PositionTags tags_{queue_};
+  PositionStamps stamps_;
+  std::shared_ptr<PositionAsker> asker_;
+  bool distrusted_ = false;
+};
+
+}  // namespace azimuth
