@@ -65,16 +65,19 @@ SlotsServers read_slots_servers(std::string_view reply) {
 
 // --- CLUSTER NODES -----------------------------------------------------------------------------
 
-struct NodesLine {
-  ShardView::Node node;
-  std::string_view host_name, port;
-  bool myself = false, suspected = false, joining = false;
-};
-
-bool read_slot_ranges(std::string_view text, std::vector<SlotRange>& ranges) {
+bool read_slots(std::string_view text, NodesLine& line) {
+  std::vector<SlotRange>& ranges = line.node.slots;
   while (!text.empty()) {
     std::string_view last = take_until(text, ' ');
-    if (last.starts_with('[')) continue;  // a slot on the move, which keeps its owner meanwhile
+    if (last.starts_with('[')) {  // [slot->-id] or [slot-<-id]; the slot keeps its owner meanwhile
+      take_until(last, '-');
+      if (take_until(last, '-') == "<") {
+        line.imports = true;
+      } else {
+        line.migrates_to.push_back(take_until(last, ']'));
+      }
+      continue;
+    }
     const std::string_view first = take_until(last, '-');
     SlotRange& range = ranges.emplace_back();
     if (!read_number(first, range.first) || !read_number(last.empty() ? first : last, range.last) ||
@@ -84,41 +87,6 @@ bool read_slot_ranges(std::string_view text, std::vector<SlotRange>& ranges) {
   }
   std::sort(ranges.begin(), ranges.end(), [](auto a, auto b) { return a.first < b.first; });
   return true;
-}
-
-// id ip:port@bus-port[,host-name] flags primary ping pong epoch link slots...
-std::optional<NodesLine> read_nodes_line(std::string_view text) {
-  if (text.ends_with('\r')) text.remove_suffix(1);
-  NodesLine line;
-  ShardView::Node& node = line.node;
-  node.id = azimuth::printable(take_until(text, ' '), kShardNameBytesMax);
-  std::string_view names = take_until(text, ' ');
-  std::string_view ports = take_until(names, ',');
-  const std::string_view address = take_until(ports, '@');
-  const std::size_t colon = address.rfind(':');
-  if (colon == std::string_view::npos) return std::nullopt;
-  node.ip = address.substr(0, colon);
-  line.port = address.substr(colon + 1);
-  line.host_name = take_until(names, ',');
-  for (std::string_view flags = take_until(text, ' '); !flags.empty();) {
-    const std::string_view flag = take_until(flags, ',');
-    if (flag == "myself") line.myself = true;
-    if (flag == "master") node.primary = true;
-    if (flag == "fail" || flag == "noaddr") node.failed = true;
-    if (flag == "fail?") line.suspected = true;
-    if (flag == "handshake") line.joining = true;
-  }
-  const std::string_view primary = take_until(text, ' ');
-  take_until(text, ' ');
-  take_until(text, ' ');
-  const std::string_view epoch = take_until(text, ' ');
-  if (take_until(text, ' ').empty()) return std::nullopt;
-  if (!node.primary) {
-    node.replicates = primary;
-  } else if (!read_number(epoch, node.epoch) || !read_slot_ranges(text, node.slots)) {
-    return std::nullopt;
-  }
-  return line;
 }
 
 // Servers that CLUSTER SLOTS leaves out are announced in the same way as those that it lists.
@@ -189,6 +157,41 @@ Result<ShardView> view_of(std::vector<NodesLine> lines) {
 }
 
 }  // namespace
+
+// id ip:port@bus-port[,host-name] flags primary ping pong epoch link slots...
+std::optional<NodesLine> read_nodes_line(std::string_view text) {
+  if (text.ends_with('\r')) text.remove_suffix(1);
+  NodesLine line;
+  ShardView::Node& node = line.node;
+  node.id = azimuth::printable(take_until(text, ' '), kShardNameBytesMax);
+  std::string_view names = take_until(text, ' ');
+  std::string_view ports = take_until(names, ',');
+  const std::string_view address = take_until(ports, '@');
+  const std::size_t colon = address.rfind(':');
+  if (colon == std::string_view::npos) return std::nullopt;
+  node.ip = address.substr(0, colon);
+  line.port = address.substr(colon + 1);
+  line.host_name = take_until(names, ',');
+  for (std::string_view flags = take_until(text, ' '); !flags.empty();) {
+    const std::string_view flag = take_until(flags, ',');
+    if (flag == "myself") line.myself = true;
+    if (flag == "master") node.primary = true;
+    if (flag == "fail" || flag == "noaddr") node.failed = true;
+    if (flag == "fail?") line.suspected = true;
+    if (flag == "handshake") line.joining = true;
+  }
+  const std::string_view primary = take_until(text, ' ');
+  take_until(text, ' ');
+  take_until(text, ' ');
+  const std::string_view epoch = take_until(text, ' ');
+  if (take_until(text, ' ').empty()) return std::nullopt;
+  if (!node.primary) {
+    node.replicates = primary;
+  } else if (!read_number(epoch, node.epoch) || !read_slots(text, line)) {
+    return std::nullopt;
+  }
+  return line;
+}
 
 const ShardView::Node* ShardView::find(std::string_view id) const {
   const auto before = [id](const Node& node) { return node.id < id; };

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -39,6 +40,18 @@ struct ShardView {
   // Null if there is none.
   const Node* find(std::string_view id) const;
 };
+
+// One line of CLUSTER NODES. The views point into it.
+struct NodesLine {
+  ShardView::Node node;  // without endpoint and zone
+  std::string_view host_name, port;
+  bool myself = false, suspected = false, joining = false;
+  bool imports = false;  // a slot is on its way to this primary
+  std::vector<std::string_view>
+      migrates_to;  // ids of those to which its own slots are on their way
+};
+// Nothing if it is malformed.
+std::optional<NodesLine> read_nodes_line(std::string_view text);
 
 // The requests whose replies make a view.
 std::vector<std::string> shard_questions();

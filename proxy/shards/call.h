@@ -13,6 +13,7 @@
 
 #include "proxy/data/scripts.h"
 #include "proxy/shards/joins.h"
+#include "router/route.h"
 #include "router/slots.h"
 
 namespace azimuth::shards {
@@ -84,6 +85,53 @@ struct Call : CallTerms, CallProgress {
 
   // Its reply goes to the client as it is.
   bool plain() const { return last && join == nullptr && !then; }
+  bool is_exec() const { return row->handling == Handling::kExec; }
+  bool changes_data() const {
+    return writes && (has_flag(*row, kWrite) || is_script(*row) || is_exec());
+  }
+  bool shows_data() const {
+    return via != Via::kNotifying && (has_flag(*row, kReadonly) || is_exec());
+  }
+};
+
+// One client's calls in the order of its requests, and the memory that they take.
+class CallList {
+ public:
+  bool empty() const { return front_ == nullptr; }
+  Call* front() const { return front_; }
+  Call* back() const { return back_; }
+  // All calls in front of this one are answered. Null: all are.
+  Call* open() const { return open_; }
+  size_t request_bytes() const { return request_bytes_; }
+  size_t reply_bytes() const { return reply_bytes_; }
+
+  void push(Call& call) {
+    (empty() ? front_ : back_->next) = &call;
+    back_ = &call;
+    if (open_ == nullptr) open_ = &call;
+    request_bytes_ += sizeof(Call) + call.request.size();
+  }
+  void pass_open() { open_ = open_->next; }
+  Call& pop() {
+    request_bytes_ -= sizeof(Call) + front_->request.size();
+    reply_bytes_ -= front_->reply.size();
+    return *std::exchange(front_, front_->next);
+  }
+  void add_to_reply(Call& call, std::string_view bytes) {
+    call.reply.append(bytes);
+    reply_bytes_ += bytes.size();
+  }
+  void set_reply(Call& call, std::string_view reply) {
+    reply_bytes_ += reply.size() - call.reply.size();
+    call.reply = reply;
+  }
+
+ private:
+  Call* front_ = nullptr;
+  Call* back_ = nullptr;
+  Call* open_ = nullptr;
+  size_t request_bytes_ = 0;
+  size_t reply_bytes_ = 0;
 };
 
 // Finished calls keep their buffers, so that a request allocates nothing.

@@ -34,7 +34,7 @@ Step run_at_slot(const Command& command, uint16_t slot) {
   Call& call = pipeline.make(command.row, slot, command.request.bytes);
   if (replica_may_answer) read_router.route(command.context, call, command.keys[0]);
   if (command.row.handling != Handling::kForward) note_script(command, call.scripts);
-  if (command.keys.size() > 1) pipeline.fence(call);
+  if (command.keys.size() > 1) pipeline.fences().fence(call);
   count_shared(command);
   pipeline.send(call);
   return Step::kDone;
@@ -50,7 +50,7 @@ Step run_on_own_connection(const Command& command, uint16_t slot, bool blocks) {
   call.via = Via::kOwn;
   call.blocks = blocks;
   call.then = [&pipeline](const Call& last, std::string_view reply) {
-    if (!last.blocks) pipeline.close_own_connections();
+    if (!last.blocks) pipeline.connections().close_own();
     pipeline.finish(reply);
   };
   pipeline.send(call);
@@ -70,7 +70,7 @@ Step publish(const Command& command) {
   Call& call = pipeline.make(command.row, Call::kNoSlot, command.request.bytes);
   call.publishes = true;
   call.via = Via::kPublish;
-  pipeline.fence_all();
+  pipeline.fences().fence_all();
   count_shared(command);
   pipeline.send(call);
   return Step::kDone;

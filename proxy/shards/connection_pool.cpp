@@ -47,7 +47,8 @@ ShardConnection* ConnectionPool::make(Account& account, Server& server, Via via)
   return connection;
 }
 
-ShardConnection* ConnectionPool::lend(Account& account, Server& server, Pipeline& borrower) {
+ShardConnection* ConnectionPool::lend(Account& account, Server& server,
+                                      ClientConnections& borrower) {
   std::vector<ShardConnection*>& idle = account.at(server).idle;
   ShardConnection* const connection = idle.empty() ? make(account, server, Via::kOwn) : idle.back();
   if (!idle.empty()) idle.pop_back();

@@ -67,7 +67,7 @@ class ConnectionPool {
     if (connection == nullptr) connection = make(account, server, via);
     return connection;
   }
-  ShardConnection* lend(Account& account, Server& server, Pipeline& borrower);
+  ShardConnection* lend(Account& account, Server& server, ClientConnections& borrower);
   ShardConnection* open_feed(Account& account, Server& server, ConnectionListener& listener);
   // The connection must have no state left in Redis.
   void take_back(ShardConnection& connection);

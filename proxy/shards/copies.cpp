@@ -15,6 +15,19 @@ constexpr uint64_t kCopiesUnusedMsMax = 2000;
 // A server that has failed to answer is not asked again sooner.
 constexpr uint64_t kAskAgainMs = 50;
 
+constexpr std::string_view kWriteUncopied =
+    "-UNCERTAIN azimuth: the command ran, but the replicas of its shard were not seen to have "
+    "it\r\n";
+constexpr std::string_view kReadUncopied =
+    "-CLUSTERDOWN azimuth: the shard's replicas were not seen to have what was read, and it may be "
+    "lost: read again\r\n";
+
+constexpr std::string_view kWriteUnproved =
+    "-UNCERTAIN azimuth: the command ran, but to count its copies azimuth's own login needs "
+    "+info\r\n";
+constexpr std::string_view kReadUnproved =
+    "-NOPERM azimuth: to count the copies of a strong read its own login needs +info\r\n";
+
 ShardConnection* replica_connection(Account& account, const Server& replica) {
   return account.at(replica).shared[static_cast<size_t>(Via::kReplica)];
 }
@@ -200,10 +213,7 @@ void Copies::on_replica(ShardConnection& connection, std::string_view info, bool
 
 void Copies::tell_waiting() {
   for (const ClientRef ref : std::exchange(waiting_, {})) {
-    const Client* const client = shards_.worker().client(ref);
-    if (ClientContext* const context = client != nullptr ? shards_.find(*client) : nullptr) {
-      context->on_copies();
-    }
+    if (ClientContext* const context = shards_.find(ref)) context->on_copies();
   }
 }
 
@@ -222,6 +232,33 @@ Copies& CopiesInUse::of(Account& account, Server& primary) {
     used_.emplace_back(account.shared_from_this(), copies.get());
   }
   return *copies;
+}
+
+void CopiesInUse::hold(Account& account, Call& call) {
+  call.answered_ns = shards_.heard_ns();
+  Copies& copies = of(account, *call.server);
+  copies.reach_all_replicas();
+  copies.want(call.answered_ns);
+}
+
+bool CopiesInUse::release(Account& account, ClientRef client, CallList& calls, Call& call) {
+  Worker& worker = shards_.worker();
+  Copies& copies = of(account, *call.server);
+  const bool lost = account.lost_since(*call.server, call.answered_ns);
+  if (!lost && copies.all_have(call.answered_ns)) return true;
+  const uint64_t deadline_ms = call.answered_ns / kNsPerMs + worker.settings().hold.timeout_ms;
+  if (!lost && !copies.denied() && worker.now_ms() < deadline_ms) {
+    copies.reach_all_replicas();
+    copies.await(call.answered_ns, client);
+    return false;
+  }
+  worker.metrics().count_error(call.writes ? ErrorKind::kUncertain : ErrorKind::kClusterDown);
+  if (copies.denied()) {
+    calls.set_reply(call, call.writes ? kWriteUnproved : kReadUnproved);
+  } else {
+    calls.set_reply(call, call.writes ? kWriteUncopied : kReadUncopied);
+  }
+  return true;
 }
 
 void CopiesInUse::hurry() {

@@ -14,6 +14,7 @@
 
 #include "proxy/base/event_loop.h"
 #include "proxy/redis/entry.h"
+#include "proxy/shards/call.h"
 #include "proxy/shards/proof.h"
 
 namespace azimuth::shards {
@@ -81,6 +82,10 @@ class CopiesInUse {
   void close();
 
   Copies& of(Account& account, Server& primary);
+  // A primary has just answered a `held` call.
+  void hold(Account& account, Call& call);
+  // False: its reply still waits for replicas. One that has waited in vain is replaced by an error.
+  bool release(Account& account, ClientRef client, CallList& calls, Call& call);
   // Replicas that are behind are polled until no client waits for them.
   void hurry();
   void on_tick();

@@ -81,7 +81,8 @@ void note_broadcast(Worker& worker, const Call& call, std::string_view reply) {
   if (!ReplyReader(reply).next(name) || name.is_error()) return;
   if (call.row->handling == Handling::kScriptFlush) forget_scripts(worker);
   if (call.row->handling != Handling::kScriptLoad) return;
-  remember_script(worker, std::string(name.text), args_of(call.request)[2], ScriptCache::Origin::kLoaded);
+  remember_script(worker, std::string(name.text), args_of(call.request)[2],
+                  ScriptCache::Origin::kLoaded);
 }
 
 Step broadcast(const Command& command, const Broadcast& rule) {
@@ -98,7 +99,7 @@ Step broadcast(const Command& command, const Broadcast& rule) {
   std::swap(calls.front(), calls[command.worker.random() % calls.size()]);
   const bool forges = may_forge(command.row, command.args);
   calls.back()->then = [&context, forges](const Call& last, std::string_view reply) {
-    forges ? context.pipeline.close_own_connections()
+    forges ? context.pipeline.connections().close_own()
            : note_broadcast(context.shards.worker(), last, reply);
     context.pipeline.finish(reply);
   };

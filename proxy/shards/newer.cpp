@@ -17,9 +17,9 @@ namespace {
 constexpr size_t kFieldsetBytesMax = kMiB;
 
 bool apart_or_wait(ClientContext& context) {
-  if (context.pipeline.apart()) return true;
+  if (context.pipeline.connections().apart()) return true;
   if (!alone_or_wait(context)) return false;
-  context.pipeline.keep_apart();
+  context.pipeline.connections().keep_apart();
   return true;
 }
 
@@ -57,8 +57,9 @@ std::optional<Step> admit_extra(ClientContext& context, const Request& request,
 Step run_without_keys(const Command& command) {
   Pipeline& pipeline = command.context.pipeline;
   if (!pipeline.room_or_wait()) return Step::kWait;
-  if (!pipeline.all_fenced() && !drained_or_wait(command.context.client)) return Step::kWait;
-  pipeline.fence_all();
+  if (!pipeline.fences().all_fenced() && !drained_or_wait(command.context.client))
+    return Step::kWait;
+  pipeline.fences().fence_all();
   command.worker.record_command(&command.row, CommandRoute::kWrites);
   Call& call = pipeline.make(command.row, Call::kNoSlot, command.request.bytes);
   call.keyless = true;
@@ -71,7 +72,7 @@ Step run_without_keys(const Command& command) {
 Step change_fieldsets(const Command& command) {
   ClientContext& context = command.context;
   if (!alone_or_wait(context)) return Step::kWait;
-  Fieldsets next = context.pipeline.fieldsets();
+  Fieldsets next = context.pipeline.connections().fieldsets();
   if (is(command.row, CommandId::kHimportPrepare)) {
     next[std::string(command.args[2])] = command.request.bytes;
   } else if (is(command.row, CommandId::kHimportDiscard)) {
@@ -83,50 +84,17 @@ Step change_fieldsets(const Command& command) {
     return refuse_command(context, error_line("azimuth: over shards, the fieldsets of a connection "
                                               "may take 1 MiB at most; discard some"));
   }
-  context.pipeline.keep_apart();
+  context.pipeline.connections().keep_apart();
   context.client.wait = Wait::kAnswer;
   command.worker.record_command(&command.row, CommandRoute::kDedicated);
   Call& call = context.pipeline.make(command.row, Call::kNoSlot, command.request.bytes);
   call.writes = false;
   call.then = [&context, wanted = std::move(next)](const Call& last, std::string_view reply) {
-    if (!reply.starts_with('-')) context.pipeline.set_fieldsets(wanted, *last.server);
+    if (!reply.starts_with('-')) context.pipeline.connections().set_fieldsets(wanted, *last.server);
     context.pipeline.finish(reply);
   };
   context.pipeline.send(call);
   return Step::kDone;
-}
-
-size_t bytes_of(const Fieldsets& fieldsets) {
-  size_t bytes = 0;
-  for (const auto& [name, request] : fieldsets)
-    bytes += sizeof(Call) + name.size() + request.size();
-  return bytes;
-}
-
-bool Pipeline::keeps_rows_or_wait(const ExtraCommands* rows) {
-  if (rows == nullptr || rows == kept_.rows.get()) return true;
-  if (!drained_or_wait(client_)) return false;
-  kept_.rows = rows->shared_from_this();
-  return true;
-}
-
-void Pipeline::set_fieldsets(const Fieldsets& fieldsets, const Server& informed) {
-  if (fieldsets == kept_.fieldsets) return;
-  kept_.fieldsets = fieldsets;
-  kept_.fieldset_bytes = bytes_of(fieldsets);
-  for (ShardConnection* each : std::vector(own_connections_)) {
-    if (&each->server() != &informed) each->close();
-  }
-}
-
-// A second slot means that the keys are in both.
-bool Pipeline::learn_slot(Call& call, uint16_t slot) {
-  if (call.pinned || std::exchange(call.slot_learnt, true)) return false;
-  const bool counted = shards_.read_router().on();
-  if (counted) leave_underway(call);
-  call.slot = slot;
-  if (counted) enter_underway(call);
-  return true;
 }
 
 }  // namespace azimuth::shards

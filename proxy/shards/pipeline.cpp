@@ -1,6 +1,5 @@
 #include "proxy/shards/pipeline.h"
 
-#include <array>
 #include <string>
 #include <utility>
 
@@ -15,7 +14,11 @@ namespace {
 // A client with more outstanding than this waits for its replies: about 2,000 short requests.
 constexpr size_t kPipelinedBytesMax = 512 * kKiB;
 
-size_t cost_of(const Call& call) { return sizeof(Call) + call.request.size(); }
+bool needs_copies(const Session& session, const Call& call) {
+  const bool strong = session.consistency == Consistency::kStrong;
+  if (!strong && session.durability != Durability::kQuorum) return false;
+  return call.changes_data() || (strong && call.shows_data());
+}
 
 void record_latency(Worker& worker, const Client& client, const Call& call) {
   if (call.row == nullptr || call.blocks) return;
@@ -30,10 +33,17 @@ void record_latency(Worker& worker, const Client& client, const Call& call) {
 
 }  // namespace
 
+Pipeline::Pipeline(Shards& shards, Client& client)
+    : shards_(shards),
+      client_(client),
+      connections_(shards, client),
+      fences_(shards.read_router(), client),
+      retries_(shards, client, calls_, fences_, connections_) {}
+
 Pipeline::~Pipeline() {
-  while (front_ != nullptr) {
-    Call& call = *std::exchange(front_, front_->next);
-    if (call.row != nullptr && shards_.read_router().on()) leave_underway(call);
+  while (!empty()) {
+    Call& call = calls_.pop();
+    fences_.leave(call);
     call.pipeline = nullptr;
     call.then = nullptr;
     if (call.state != Call::State::kSent) shards_.calls().give(call);  // else its connection does
@@ -42,16 +52,8 @@ Pipeline::~Pipeline() {
 
 void Pipeline::abandon() {
   gone_ = true;
-  // Redis would still give an element to a closed connection within the same turn of its loop. So
-  // CLIENT UNBLOCK goes in front of this worker's next writes.
-  for (const ShardConnection* own : own_connections_) {
-    ShardConnection* const shared =
-        account_->at(own->server()).shared[static_cast<size_t>(Via::kShared)];
-    if (empty() || !front_->blocks || !own->ready() || shared == nullptr) continue;
-    const std::string id = std::to_string(own->client_id());
-    shared->say(own_request(std::array<std::string_view, 3>{"CLIENT", "UNBLOCK", id}));
-  }
-  close_own_connections();
+  if (!empty() && calls_.front()->blocks) connections_.unblock();
+  connections_.close_own();
 }
 
 void Pipeline::mark_dirty() {
@@ -62,29 +64,24 @@ void Pipeline::mark_dirty() {
 
 bool Pipeline::room_or_wait() {
   if (!empty()) {
-    const bool same_routes = !redirected_ && version_ == shards_.servers().version();
-    return (same_routes && request_bytes_ < kPipelinedBytesMax) || drained_or_wait(client_);
+    const bool same_routes = !retries_.redirected() && version_ == shards_.servers().version();
+    return (same_routes && calls_.request_bytes() < kPipelinedBytesMax) || drained_or_wait(client_);
   }
   if (!drained_or_wait(client_)) return false;  // the home server owes it replies
   version_ = shards_.servers().version();
-  follow_login();
+  connections_.follow_login();
   return true;
 }
 
-void Pipeline::follow_login() {
-  Identity& identity = *client_.identity;
-  if (account_ == Account::of(identity)) return;
-  close_own_connections();
-  account_ = identity.account;
+bool Pipeline::unfenced_or_wait(uint16_t slot, bool writes, bool replica_may_answer) {
+  return fences_.admits(slot, writes, replica_may_answer) || drained_or_wait(client_);
 }
 
-bool Pipeline::unfenced_or_wait(uint16_t slot, bool writes, bool replica_may_answer) {
-  if (reads_at_replica(slot) &&
-      (!replica_may_answer || shards_.read_router().underway(client_, slot).spoiled)) {
-    return drained_or_wait(client_);
-  }
-  const uint64_t fences = write_fences_ | (writes ? read_fences_ : 0);
-  return (fences & bit(slot)) == 0 || drained_or_wait(client_);
+bool Pipeline::keeps_rows_or_wait(const ExtraCommands* rows) {
+  if (rows == nullptr || rows == rows_.get()) return true;
+  if (!drained_or_wait(client_)) return false;
+  rows_ = rows->shared_from_this();
+  return true;
 }
 
 Call& Pipeline::make(const CommandRow& row, uint16_t slot, std::string_view request) {
@@ -100,21 +97,19 @@ Call& Pipeline::make(const CommandRow& row, uint16_t slot, std::string_view requ
 
 void Pipeline::append(Call& call) {
   call.pipeline = this;
-  (empty() ? front_ : back_->next) = &call;
-  back_ = &call;
-  if (open_ == nullptr) open_ = &call;
-  request_bytes_ += cost_of(call);
+  calls_.push(call);
   client_.owed.add(nullptr, call.last ? 1 : 0);
 }
 
 void Pipeline::send(Call& call) {
-  if (tracker_ != nullptr && call.via != Via::kNotifying && call.via != Via::kQuestions)
+  const Tracker* const tracker = connections_.tracker();
+  if (tracker != nullptr && call.via != Via::kNotifying && call.via != Via::kQuestions)
       [[unlikely]] {
     call.via = Via::kOwn;
-    call.untracked = tracker_->skips(*call.row);
+    call.untracked = tracker->skips(*call.row);
   }
-  call.held = needs_copies(call);
-  if (shards_.read_router().on()) enter_underway(call);
+  call.held = needs_copies(client_.session, call);
+  fences_.enter(call);
   append(call);
   launch(call);
 }
@@ -125,12 +120,8 @@ void Pipeline::launch(Call& call) {
   if (call.publishes) call.server = shards_.push_clients().home();
   call.state = Call::State::kSent;
   ++sent_;
-  if (call.server == nullptr) return on_lost(call, false);
-  const bool own = call.via == Via::kOwn || (alone_ && call.via == Via::kShared);
-  Account& account = call.via == Via::kQuestions ? Account::own(shards_.worker()) : *account_;
   ShardConnection* const connection =
-      own ? own_connection(*call.server)
-          : shards_.connections().shared(account, *call.server, call.via);
+      call.server != nullptr ? connections_.for_call(call) : nullptr;
   connection != nullptr ? connection->send(call) : on_lost(call, false);
 }
 
@@ -139,7 +130,7 @@ void Pipeline::answer(std::string_view reply) {
   Call& call = shards_.calls().take();
   call.silent = !reply_wanted(client_.session);
   call.state = Call::State::kAnswered;
-  set_reply(call, reply);
+  calls_.set_reply(call, reply);
   append(call);
 }
 
@@ -148,40 +139,15 @@ void Pipeline::finish(std::string_view reply) {
   shards_.worker().clients().answered(client_);
 }
 
-// --- own connections ---------------------------------------------------------------------------
-
-ShardConnection* Pipeline::own_connection(Server& server) {
-  for (ShardConnection* each : own_connections_) {
-    if (&each->server() == &server) return each;
-  }
-  ShardConnection* const connection = shards_.connections().lend(*account_, server, *this);
-  if (connection == nullptr) return nullptr;
-  own_connections_.push_back(connection);
-  for (const auto& [name, request] : kept_.fieldsets) connection->say(request);
-  if (tracker_ == nullptr || tracker_->attach(*connection)) return connection;
-  connection->close();
-  return nullptr;
-}
-
-void Pipeline::close_own_connections() {
-  while (!own_connections_.empty()) own_connections_.back()->close();
-}
-
-void Pipeline::on_own_connection_lost(ShardConnection& connection) {
-  std::erase(own_connections_, &connection);
-  ++own_connections_lost_;
-}
-
-void Pipeline::go_alone() {
-  if (!std::exchange(alone_, true)) shards_.servers().note_new_route();
-}
-
 // --- replies in --------------------------------------------------------------------------------
 
 void Pipeline::on_piece(Call& call, std::string_view bytes) {
-  if (call.via == Via::kReplica && drops_piece(call)) return;
-  call.reply.append(bytes);
-  reply_bytes_ += bytes.size();
+  if (call.via == Via::kReplica) {
+    // Decided at the reply's first byte, since a large one may pass to the client in pieces.
+    if (call.reply.empty() && !is_torn(call) && fences_.spoiled(call.slot)) call.unwanted = true;
+    if (call.unwanted) return;
+  }
+  calls_.add_to_reply(call, bytes);
   mark_dirty();
 }
 
@@ -189,22 +155,76 @@ void Pipeline::on_reply(Call& call, std::string_view queue_error) {
   if (call.via == Via::kReplica) return on_replica_reply(call);
   --sent_;
   call.state = Call::State::kAnswered;
-  raise_floor(call);
+  shards_.read_router().raise_floor(call);
   if (call.reply.starts_with('-') && !is_torn(call)) [[unlikely]] {
-    on_error(call, queue_error);
+    retries_.on_error(call, queue_error);
   }
   if (call.state != Call::State::kAnswered) return;
-  trouble_ = {};
-  if (!call.refused && !gone_) on_primary_reply(call);
+  retries_.on_answered();
+  if (call.refused || gone_) return;
+  if (call.changes_data()) {
+    if (!call.reply.starts_with('-')) call.server->refusing = {};
+    shards_.context_of(client_).copy_count.note_write(*call.server, shards_.heard_ns());
+  }
+  if (call.held) shards_.copies().hold(account(), call);
+}
+
+void Pipeline::on_replica_reply(Call& call) {
+  if (!gone_ && !is_torn(call) && !shows_a_key(call.reply)) {
+    return ask_primary(call, call.unwanted ? Reason::kWriteInFlight : Reason::kNotReplicaSafe);
+  }
+  fences_.leave(call);
+  --sent_;
+  call.state = Call::State::kAnswered;
+  shards_.worker().metrics().count_read(Reason::kReadRegion);
+  Monitors& monitors = shards_.worker().monitors();
+  if (monitors.recording() && !gone_) monitors.record(client_.self, call.request);
+}
+
+// The slot's later reads follow, or their replies could be older than this one's.
+void Pipeline::ask_primary(Call& call, Reason why) {
+  shards_.worker().metrics().count_read(why);
+  fences_.spoil(call.slot);
+  fences_.leave(call);
+  --sent_;
+  calls_.set_reply(call, {});
+  call.via = Via::kShared;
+  call.second_choice = true;
+  fences_.enter(call);
+  launch(call);
+}
+
+void Pipeline::on_shut_out(Call& call, const ShardConnection& connection) {
+  if (call.via == Via::kReplica) return on_lost(call, false);
+  --sent_;
+  mark_dirty();
+  retries_.on_shut_out(call, connection.refusal());
+  // Questions go under azimuth's own login, which says nothing of the client's.
+  if (connection.login_expired() && !gone_ && call.via != Via::kQuestions) {
+    shards_.worker().backend().pool().on_request_refused(client_);
+  }
+  shards_.worker().metrics().count_error(ErrorKind::kRedis);
+}
+
+void Pipeline::on_lost(Call& call, bool may_have_run) {
+  mark_dirty();
+  if (call.via == Via::kReplica) {
+    if (!gone_ && !is_torn(call)) return ask_primary(call, Reason::kNotReady);
+    fences_.leave(call);
+  }
+  --sent_;
+  if (!gone_) return retries_.on_lost(call, may_have_run, is_torn(call));
+  call.state = Call::State::kAnswered;
 }
 
 bool Pipeline::has_room_for(const Call& call) const {
   Worker& worker = shards_.worker();
   const uint64_t most = worker.settings().limits.client_output_bytes_max / 4;
   // A reply that must be whole, or that a retry waits for, would never make room.
-  if (gone_ || reply_bytes_ + client_.unread < most || bounced_ != 0) return true;
-  if (open_ != nullptr && open_ != &call && open_->second_choice) return true;
-  if (call.plain() && &call != front_) return false;
+  if (gone_ || calls_.reply_bytes() + client_.unread < most || retries_.any()) return true;
+  const Call* const open = calls_.open();
+  if (open != nullptr && open != &call && open->second_choice) return true;
+  if (call.plain() && &call != calls_.front()) return false;
   return worker.clients().output_limit().keeps_more(client_);
 }
 
@@ -212,9 +232,12 @@ void Pipeline::advance() {
   dirty_ = false;
   if (gone_) return;
   if (empty()) return shards_.context_of(client_).copy_count.check();
-  if (bounced_ != 0 && sent_ == 0) retry();
-  while (!gone_ && open_ != nullptr && open_->state == Call::State::kAnswered && release(*open_)) {
-    Call& call = *std::exchange(open_, open_->next);
+  if (retries_.any() && sent_ == 0) retries_.retry([this](Call& call) { launch(call); });
+  while (!gone_ && calls_.open() != nullptr && calls_.open()->state == Call::State::kAnswered) {
+    Call& call = *calls_.open();
+    if (call.answered_ns != 0 && !shards_.copies().release(account(), client_.self, calls_, call))
+      break;
+    calls_.pass_open();
     if (call.last) pass_command(call);
   }
   if (!gone_ && !empty()) pass_partial();
@@ -222,9 +245,9 @@ void Pipeline::advance() {
   if (gone_) return;
   if (empty()) return on_empty();
   Worker& worker = shards_.worker();
-  if (reply_bytes_ <= worker.settings().limits.client_output_bytes_max) return;
+  if (calls_.reply_bytes() <= worker.settings().limits.client_output_bytes_max) return;
   log_warning("client_cut",
-              {{"reason", "output-limit"}, {"id", client_.id}, {"bytes", reply_bytes_}});
+              {{"reason", "output-limit"}, {"id", client_.id}, {"bytes", calls_.reply_bytes()}});
   worker.clients().cut(client_, CutReason::kOutputLimit);
 }
 
@@ -233,7 +256,8 @@ void Pipeline::pass_command(Call& last) {
   Worker& worker = shards_.worker();
   Output& output = shards_.output();
   bool lost = false;
-  for (const Call* each = front_; each != last.next; each = each->next) lost = lost || each->lost;
+  for (const Call* each = calls_.front(); each != last.next; each = each->next)
+    lost = lost || each->lost;
   Losses& losses = worker.backend().losses();
   const uint16_t command = last.row != nullptr ? last.row->id : client_.last_command;
   if (lost && (torn_ || last.blocks || !losses.hears_errors(client_))) {
@@ -241,7 +265,8 @@ void Pipeline::pass_command(Call& last) {
     if (!gone_) losses.end(client_);
     return;
   }
-  const std::string_view reply = last.join != nullptr ? output.join(*front_, last) : last.reply;
+  const std::string_view reply =
+      last.join != nullptr ? output.join(*calls_.front(), last) : last.reply;
   record_latency(worker, client_, last);
   if (const size_t bytes = std::exchange(passed_bytes_, 0) + reply.size();
       bytes > kStreamThresholdBytes) [[unlikely]] {
@@ -261,42 +286,28 @@ void Pipeline::pass_command(Call& last) {
   if (gone_) return;
   torn_ = false;
   client_.owed.on_answered();
-  drop_through(last);
-}
-
-// A large reply whose turn has come passes piece by piece.
-void Pipeline::pass_partial() {
-  Call& call = *front_;
-  if (!call.plain() || call.held || call.reply.size() < kStreamThresholdBytes) return;
-  if (!torn_) raise_floor(call);
-  torn_ = true;
-  passed_bytes_ += call.reply.size();
-  if (!call.silent) shards_.output().add(client_, call.reply);
-  set_reply(call, {});
-}
-
-void Pipeline::drop_through(const Call& last) {
-  for (const Call* const end = last.next; front_ != end && front_ != nullptr;) {
-    Call& call = *std::exchange(front_, front_->next);
-    if (call.row != nullptr && shards_.read_router().on()) leave_underway(call);
-    request_bytes_ -= cost_of(call);
-    reply_bytes_ -= call.reply.size();
+  for (const Call* const end = last.next; !empty() && calls_.front() != end;) {
+    Call& call = calls_.pop();
+    fences_.leave(call);
     shards_.calls().give(call);
   }
 }
 
+// A large reply whose turn has come passes piece by piece.
+void Pipeline::pass_partial() {
+  Call& call = *calls_.front();
+  if (!call.plain() || call.held || call.reply.size() < kStreamThresholdBytes) return;
+  if (!torn_) shards_.read_router().raise_floor(call);
+  torn_ = true;
+  passed_bytes_ += call.reply.size();
+  if (!call.silent) shards_.output().add(client_, call.reply);
+  calls_.set_reply(call, {});
+}
+
 void Pipeline::on_empty() {
-  read_fences_ = write_fences_ = 0;
-  redirected_ = false;
-  trouble_ = {};
-  if (kept_.apart && client_.translated) [[unlikely]] {
-    close_own_connections();
-    alone_ = kept_.apart = false;
-  }
-  for (; !kept_.connections && !kept_.apart && tracker_ == nullptr && !own_connections_.empty();
-       own_connections_.pop_back()) {
-    shards_.connections().take_back(*own_connections_.back());
-  }
+  fences_.lift();
+  retries_.on_drained();
+  connections_.on_drained();
   on_drained(shards_.worker(), client_);
 }
 

@@ -63,8 +63,7 @@ void PushClients::mark_due(const ClientContext& context) { due_.push_back(contex
 void PushClients::deliver() {
   if (due_.empty()) return;
   for (const ClientRef ref : std::exchange(due_, {})) {
-    const Client* const client = shards_.worker().client(ref);
-    ClientContext* const context = client != nullptr ? shards_.find(*client) : nullptr;
+    ClientContext* const context = shards_.find(ref);
     if (context != nullptr && context->inbox && !context->inbox->deliver()) due_.push_back(ref);
   }
 }
@@ -103,7 +102,7 @@ void PushClients::on_tick() {
   follow_map();
   for (ClientContext* each : members_) {
     if (!each->client.owed.any()) {  // it may have logged in again
-      each->pipeline.follow_login();
+      each->pipeline.connections().follow_login();
       if (each->subscriber) each->subscriber->feeds().follow_login();
     }
     if (each->subscriber) each->subscriber->feeds().on_tick();

@@ -29,7 +29,7 @@ bool ReadRouter::allows(const ClientContext& context, const CommandRow& row) {
   if (session.consistency == Consistency::kStrong || session.bound_in_writes) return false;
   // A REST client's token may stand for anything up to now.
   if (context.client.stateless && minds_floor(session.consistency)) return false;
-  return context.pipeline.shares_connections() &&
+  return context.pipeline.connections().shares() &&
          !(context.transaction && context.transaction->watching());
 }
 
@@ -125,8 +125,9 @@ void ReadRouter::route(ClientContext& context, Call& call, std::string_view key)
   }
   if (verdict.passes()) {
     count_at_primary(context, *primary, key);
-  } else if (verdict.connection != nullptr && context.pipeline.reads_at_replica(call.slot)) {
-    underway(context.client, call.slot).spoiled = true;  // it must not overtake those reads
+  } else if (verdict.connection != nullptr &&
+             context.pipeline.fences().reads_at_replica(call.slot)) {
+    context.pipeline.fences().spoil(call.slot);  // it must not overtake those reads
   } else {
     return shards_.worker().metrics().count_read(verdict.reason);
   }
@@ -165,8 +166,15 @@ void ReadRouter::on_tick() {
   }
 }
 
+void ReadRouter::raise_floor(const Call& call) {
+  if (call.via == Via::kReplica || call.via == Via::kNotifying || !on()) return;
+  if (call.slot == Call::kNoSlot && !call.changes_data() && !call.shows_data()) return;
+  const bool by_read = call.replica_may_answer && shows_a_key(call.reply);
+  floors_->note(call.keyless ? Call::kNoSlot : call.slot, {shards_.heard_ns(), by_read});
+}
+
 void ReadRouter::raise_all_floors() {
-  if (on()) raise_floor(kSlotCount, {monotonic_ns()});
+  if (on()) floors_->note(kSlotCount, {monotonic_ns()});
 }
 
 }  // namespace azimuth::shards

@@ -47,8 +47,10 @@ class ReadRouter {
   // What route() would choose now.
   ShardPath::ReadRoute foresee(ClientContext& context, uint16_t slot);
 
+  // The client is about to see the call's reply, which has just arrived.
+  void raise_floor(const Call& call);
+
   // --- only while on()
-  void raise_floor(uint16_t slot, SlotFloors::Moment moment) { floors_->note(slot, moment); }
   // Pairs of client and slot may share an entry, which costs a read at the primary or a short wait.
   Underway& underway(const Client& client, uint16_t slot) {
     return underway_[(client.self.index * kClientStride + slot) % kUnderwayEntries];

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "conf/letters.h"
-#include "health/base/numbers.h"
+#include "health/shards/shard_view.h"
 #include "session/reply_framer.h"
 
 namespace azimuth::shards {
@@ -46,33 +46,22 @@ struct Listed {
   std::optional<uint64_t> first_slot;
   bool has_told = false, primary = false, failed = false, imports = false;
 };
-using Listing = std::map<std::string_view, Listed>;
+using Listing = std::map<std::string, Listed>;
 
-// id address flags primary ping pong epoch link slots... [slot->-id] [slot-<-id]
-void read_listed(std::string_view line, Listing& listing) {
-  Listed& node = listing[take_until(line, ' ')];
-  take_until(line, ' ');
-  const std::string flags = "," + std::string(take_until(line, ' ')) + ",";
-  const auto has = [&flags](const char* flag) { return flags.find(flag) != std::string::npos; };
-  for (int skipped = 0; skipped < 3; ++skipped) take_until(line, ' ');
-  const uint64_t epoch = leading_number(take_until(line, ' '));
-  take_until(line, ' ');
-  const bool own = has(",myself,"), primary = has(",master,");
-  const bool counts = own || (!node.has_told && primary && epoch >= node.epoch);
-  if (primary) node.epoch = std::max(node.epoch, epoch);
+void add_listed(const NodesLine& line, Listing& listing) {
+  const ShardView::Node& said = line.node;
+  Listed& node = listing[said.id];
+  const bool counts = line.myself || (!node.has_told && said.primary && said.epoch >= node.epoch);
+  node.epoch = std::max(node.epoch, said.epoch);
   if (!counts) return;
-  node.has_told = own;
-  node.primary = primary;
-  node.failed = has(",fail,");
-  if (own) node.first_slot.reset();
-  if (!line.empty() && !line.starts_with('[')) node.first_slot = leading_number(line);
-  while (own && primary && !line.empty()) {
-    const std::string_view word = take_until(line, ' ');
-    if (word.find("-<-") != std::string_view::npos) node.imports = true;
-    if (const size_t arrow = word.find("->-"); arrow != std::string_view::npos) {
-      listing[word.substr(arrow + 3, word.size() - arrow - 4)].imports = true;
-    }
-  }
+  node.has_told = line.myself;
+  node.primary = said.primary;
+  node.failed = said.failed;
+  if (line.myself) node.first_slot.reset();
+  if (!said.slots.empty()) node.first_slot = said.slots.front().first;
+  if (!line.myself) return;
+  node.imports = node.imports || line.imports;
+  for (const std::string_view id : line.migrates_to) listing[std::string(id)].imports = true;
 }
 
 // By epoch and id. A server that others still list with the slots of its heir is left out.
@@ -117,7 +106,10 @@ std::optional<ScanRoute> ScanRoute::read(std::string_view replies) {
   Listing listing;
   ReplyReader reader(replies);
   for (ReplyElement reply; reader.next(reply);) {
-    while (!reply.text.empty()) read_listed(take_until(reply.text, '\n'), listing);
+    while (!reply.text.empty()) {
+      if (const auto line = read_nodes_line(take_until(reply.text, '\n')))
+        add_listed(*line, listing);
+    }
   }
   const auto owners = slot_owners(listing);
   if (owners.empty()) return std::nullopt;

@@ -258,7 +258,7 @@ void ShardConnection::check_pause() {
   }
   heard_ms_ = now_ms;
   io_.pause(true);
-  slow->go_alone();
+  slow->connections().go_alone();
   shards_.connections().on_paused(*this);
 }
 
@@ -317,7 +317,7 @@ void ShardConnection::close() {
   connector_.close();
   shards_.connections().bury(*this);
   if (listener != nullptr) std::exchange(listener, nullptr)->on_closed(*this);
-  if (borrower != nullptr) std::exchange(borrower, nullptr)->on_own_connection_lost(*this);
+  if (borrower != nullptr) std::exchange(borrower, nullptr)->on_closed(*this);
   for (Ring<Call*>* calls : {&sent_, &unsent_}) {
     for (; !calls->empty(); calls->pop()) {
       Call* const call = calls->front();

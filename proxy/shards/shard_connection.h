@@ -21,6 +21,7 @@
 
 namespace azimuth::shards {
 
+class ClientConnections;
 class ShardConnection;
 class Shards;
 struct Account;
@@ -91,7 +92,7 @@ class ShardConnection final : public ServerConnection {
   };
   std::unique_ptr<Replica> replica;
   std::function<void(std::string_view frame)> on_push;  // gets whole RESP3 pushes
-  Pipeline* borrower = nullptr;                         // of a kOwn connection that is not idle
+  ClientConnections* borrower = nullptr;                // of a kOwn connection that is not idle
   ConnectionListener* listener = nullptr;
   bool single_use = false;  // it is not lent again
   bool dirty = false;       // in the list of connections to flush

@@ -115,7 +115,7 @@ void Shards::forget(Client& client) {
 ShardPath::ReadRoute Shards::read_route(Client& client, const CommandRow& row, uint16_t slot) {
   ClientContext& context = context_of(client);
   if (!read_router_.may_serve(context, row)) return {};
-  context.pipeline.follow_login();
+  context.pipeline.connections().follow_login();
   return read_router_.foresee(context, slot);
 }
 
@@ -175,9 +175,7 @@ void Shards::arm_timer() {
 void Shards::on_timer() {
   while (!alarms_.empty() && alarms_.begin()->first <= worker_.now_ms()) {
     const Alarm alarm = alarms_.extract(alarms_.begin()).mapped();
-    const Client* const client = worker_.client(alarm.client);
-    if (ClientContext* const context = client != nullptr ? find(*client) : nullptr)
-      alarm.wake(*context);
+    if (ClientContext* const context = find(alarm.client)) alarm.wake(*context);
   }
   arm_timer();
 }

@@ -68,6 +68,10 @@ class Shards final : public ShardPath {
   ClientContext& context_of(Client& client);
   // Null for a client that has sent no command.
   ClientContext* find(const Client& client) const;
+  // Null as well for one that has gone.
+  ClientContext* find(ClientRef ref) const {
+    return worker_.client(ref) != nullptr ? find(*worker_.client(ref)) : nullptr;
+  }
 
   // A connection has just read. Whatever its replies show had happened by heard_ns(), of
   // monotonic_ns().

@@ -45,7 +45,7 @@ std::string Shards::begin_unblock(Client& blocked, bool with_error) {
   ClientContext& context = context_of(blocked);
   if (context.waiter && context.waiter->unblock(with_error)) return "\n";
   std::string lines;
-  for (ShardConnection* each : context.pipeline.own_connections()) {
+  for (ShardConnection* each : context.pipeline.connections().own()) {
     if (!each->ready() || each->outstanding() == 0) continue;
     each->single_use = true;  // no other client gets it while its id travels
     lines += each->server().id + ' ' + std::to_string(each->client_id()) + '\n';

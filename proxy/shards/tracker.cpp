@@ -92,8 +92,8 @@ void Tracker::apply(const TrackingRequest& request, Recipient recipient) {
   recipient_ = recipient;
   caching_ = broken_ = false;
   starting_ = true;
-  pipeline.close_own_connections();
-  pipeline.set_tracker(state_.on ? this : nullptr);
+  pipeline.connections().close_own();
+  pipeline.connections().set_tracker(state_.on ? this : nullptr);
   const auto finish = [this, was_on = before.on] {
     starting_ = false;
     if (was_on) invalidate(kInvalidateAll);
@@ -229,7 +229,7 @@ void Tracker::on_tick() {
   settle();
   if (!state_.bcast) return;
   for (Server* each : context_.shards.push_clients().primaries()) {
-    if (!tracked_.contains(each)) context_.pipeline.own_connection(*each);
+    if (!tracked_.contains(each)) context_.pipeline.connections().own(*each);
   }
 }
 

@@ -155,8 +155,8 @@ Step Transaction::watch(const Command& command) {
   call.via = Via::kOwn;
   call.writes = false;
   call.then = [this, key = std::string(command.keys[0]),
-               connections_lost = pipeline.own_connections_lost()](const Call& last,
-                                                                   std::string_view reply) {
+               connections_lost = pipeline.connections().lost()](const Call& last,
+                                                                 std::string_view reply) {
     // A transaction that the client has pipelined behind WATCH must not run without it.
     if (last.lost) return context_.shards.worker().backend().losses().end(context_.client);
     if (last.refused) context_.shards.worker().clients().close_when_flushed(context_.client);
@@ -164,7 +164,7 @@ Step Transaction::watch(const Command& command) {
       if (!watching()) watch_ = {last.server, connections_lost, last.asking};
       if (!first_key_) first_key_ = key;
       watch_.scattered = watch_.scattered || watch_.server != last.server;
-      context_.pipeline.keep_own_connections(true);
+      context_.pipeline.connections().keep_own(true);
     }
     context_.pipeline.finish(reply);
   };
@@ -173,7 +173,7 @@ Step Transaction::watch(const Command& command) {
 }
 
 bool Transaction::watch_holds() const {
-  return !watch_.scattered && watch_.connections_lost == context_.pipeline.own_connections_lost();
+  return !watch_.scattered && watch_.connections_lost == context_.pipeline.connections().lost();
 }
 
 void Transaction::send_to_watched(Call& call, Then then) {
@@ -184,7 +184,7 @@ void Transaction::send_to_watched(Call& call, Then then) {
   call.asking = watch_.asking;
   call.then = [this, go_on = std::move(then)](const Call& last, std::string_view reply) {
     if (reply.starts_with('-'))
-      context_.pipeline.close_own_connections();  // keys may still be watched
+      context_.pipeline.connections().close_own();  // keys may still be watched
     go_on(last, reply);
   };
   context_.pipeline.send(call);
@@ -213,8 +213,8 @@ Step Transaction::execute(const Command& command) {
       context_.pipeline.finish(last.refused ? nil_array(context_.client) : reply);
     });
   } else {
-    if (queue_.several_keys) pipeline.fence(call);
-    if (!first_key_) pipeline.fence_all();  // a redirect may yet show that it has keys
+    if (queue_.several_keys) pipeline.fences().fence(call);
+    if (!first_key_) pipeline.fences().fence_all();  // a redirect may yet show that it has keys
     pipeline.send(call);
   }
   clear();
@@ -233,7 +233,7 @@ Step Transaction::end_with(std::string reply) {
       pipeline.finish(text);
     });
   } else {
-    if (watching()) pipeline.close_own_connections();
+    if (watching()) pipeline.connections().close_own();
     pipeline.answer(reply);
   }
   clear();
@@ -244,7 +244,7 @@ void Transaction::clear() {
   std::exchange(queue_, {});  // an assignment would keep a large transaction's memory
   watch_ = {};
   first_key_.reset();
-  context_.pipeline.keep_own_connections(false);
+  context_.pipeline.connections().keep_own(false);
 }
 
 }  // namespace azimuth::shards

@@ -42,7 +42,7 @@ class Transaction {
   };
   struct Watch {
     Server* server = nullptr;
-    uint32_t connections_lost = 0;  // Pipeline::own_connections_lost() when it began
+    uint32_t connections_lost = 0;  // ClientConnections::lost() when it began
     bool asking = false;
     bool scattered = false;  // its keys are on two servers, because their slot is moving
   };

@@ -1,4 +1,5 @@
-// What becomes of a call that a server turns away, or whose connection ends.
+#include "proxy/shards/retries.h"
+
 #include <algorithm>
 #include <bitset>
 #include <string>
@@ -8,7 +9,6 @@
 
 #include "proxy/base/log.h"
 #include "proxy/data/canned.h"
-#include "proxy/shards/pipeline.h"
 #include "proxy/shards/shards.h"
 
 namespace azimuth::shards {
@@ -39,18 +39,22 @@ std::string slot_name(const Call& call) { return "slot " + std::to_string(call.s
 
 }  // namespace
 
-void Pipeline::set_reply(Call& call, std::string_view reply) {
-  reply_bytes_ += reply.size() - call.reply.size();
-  call.reply = reply;
+// A second slot means that the keys are in both.
+bool Retries::learn_slot(Call& call, uint16_t slot) {
+  if (call.pinned || std::exchange(call.slot_learnt, true)) return false;
+  fences_.leave(call);
+  call.slot = slot;
+  fences_.enter(call);
+  return true;
 }
 
-void Pipeline::on_error(Call& call, std::string_view queue_error) {
+void Retries::on_error(Call& call, std::string_view queue_error) {
   using Kind = Redirect::Kind;
   Servers& servers = shards_.servers();
   const std::string error(queue_error.empty() ? call.reply : queue_error);
   // Redis 7.0 says this of a stream that has moved, too. If it was deleted, the next try tells.
   constexpr std::string_view kStreamGone = "-UNBLOCKED the stream key no longer exists\r\n";
-  if (call.unblocked && error.starts_with("-NOGROUP")) return set_reply(call, kStreamGone);
+  if (call.unblocked && error.starts_with("-NOGROUP")) return calls_.set_reply(call, kStreamGone);
   if (call.blocks && error == kStreamGone) {
     call.unblocked = true;
     return bounce(call);
@@ -59,7 +63,7 @@ void Pipeline::on_error(Call& call, std::string_view queue_error) {
   const bool names_server = redirect.kind != Kind::kNone;
   const bool guessed = has_flag(*call.row, kExtra) || call.queued != 0;
   if (guessed && names_server && redirect.slot != call.slot && !learn_slot(call, redirect.slot)) {
-    return set_reply(call, kSlotsDifferReply);
+    return calls_.set_reply(call, kSlotsDifferReply);
   }
   const Transient transient = transient_of(error, queue_error.empty() && is_script(*call.row));
   // No new primary mends -NOREPLICAS, and the reads behind a refused write would overtake it.
@@ -70,18 +74,19 @@ void Pipeline::on_error(Call& call, std::string_view queue_error) {
     // itself has discarded nothing.
     const bool aborted = !queue_error.empty() && call.reply.starts_with("-EXECABORT") &&
                          call.queued > 1 && !error.starts_with("-UNCERTAIN");
-    return set_reply(
+    return calls_.set_reply(
         call, aborted ? "-EXECABORT Transaction discarded because of: " + error.substr(1) : error);
   }
   // No failover will help with a gap that lasts, so nothing is held.
   const uint64_t gap_ms = shards_.worker().settings().hold.timeout_ms / kGapsPerHold;
   const bool gap_lasts = servers.has_gap_for(gap_ms, shards_.worker().now_ms());
   if (gap_lasts && transient == Transient::kUnserved) {
-    return set_reply(call, did_not_run(slot_name(call) + " is not served by any node"));
+    return calls_.set_reply(call, did_not_run(slot_name(call) + " is not served by any node"));
   }
   if (gap_lasts && transient == Transient::kClusterDown) {
-    return set_reply(call, did_not_run("the cluster is down, because some slots are not served "
-                                       "(see cluster-require-full-coverage)"));
+    return calls_.set_reply(call,
+                            did_not_run("the cluster is down, because some slots are not served "
+                                        "(see cluster-require-full-coverage)"));
   }
   const bool refuses_slot = !names_server && transient != Transient::kTryAgain;
   if (refuses_slot && refuses_past_hold(*call.server, transient) && fails_at_once(call)) {
@@ -103,10 +108,10 @@ void Pipeline::on_error(Call& call, std::string_view queue_error) {
   if (!call.asking && transient != Transient::kTryAgain) shards_.doubt_map();
   bounce(call);
   if (call.blocks && error.starts_with("-UNBLOCKED"))
-    close_own_connections();  // as Redis is about to
+    connections_.close_own();  // as Redis is about to
 }
 
-bool Pipeline::refuses_past_hold(Server& server, Transient refusal) {
+bool Retries::refuses_past_hold(Server& server, Transient refusal) {
   const Worker& worker = shards_.worker();
   return server.refusing.outlasts(worker.settings().hold.timeout_ms, worker.now_ms()) ||
          shards_.lost().past_hold(server) ||
@@ -115,46 +120,30 @@ bool Pipeline::refuses_past_hold(Server& server, Transient refusal) {
 
 // A job queue's worker ends at an error but recovers from a lost connection, so a blocking command
 // waits on. And with no shard left, the client had better try another azimuth.
-bool Pipeline::fails_at_once(const Call& call) const {
+bool Retries::fails_at_once(const Call& call) const {
   return client_.wait != Wait::kBlocked && !call.pinned &&
          !shards_.worker().backend().topology().vacant();
 }
 
 // The call did not run, and that costs the client's other calls nothing (I14).
-void Pipeline::fail(Call& call, const std::string& why) {
+void Retries::fail(Call& call, const std::string& why) {
   if (call.state == Call::State::kBounced) --bounced_;
   call.state = Call::State::kAnswered;
   call.refused = true;
   call.lost = call.silent;  // only a disconnect would tell that client
-  set_reply(call, did_not_run(why));
+  calls_.set_reply(call, did_not_run(why));
   shards_.worker().metrics().count_error(ErrorKind::kClusterDown);
 }
 
-void Pipeline::on_shut_out(Call& call, const ShardConnection& connection) {
-  if (call.via == Via::kReplica) return on_lost(call, false);
-  --sent_;
-  mark_dirty();
+void Retries::on_shut_out(Call& call, std::string_view refusal) {
   call.state = Call::State::kAnswered;
   redirected_ = true;
   call.refused = !call.pinned;
-  set_reply(call, connection.refusal());
-  // Questions go under azimuth's own login, which says nothing of the client's.
-  if (connection.login_expired() && !gone_ && call.via != Via::kQuestions) {
-    shards_.worker().backend().pool().on_request_refused(client_);
-  }
-  shards_.worker().metrics().count_error(ErrorKind::kRedis);
+  calls_.set_reply(call, refusal);
 }
 
-void Pipeline::on_lost(Call& call, bool may_have_run) {
-  mark_dirty();
-  if (call.via == Via::kReplica) {
-    if (!gone_ && !is_torn(call)) return ask_primary(call, Reason::kNotReady);
-    leave_underway(call);
-  }
-  --sent_;
-  if (gone_) {
-    call.state = Call::State::kAnswered;
-  } else if (may_have_run && (call.writes || call.blocks || is_torn(call))) {
+void Retries::on_lost(Call& call, bool may_have_run, bool torn) {
+  if (may_have_run && (call.writes || call.blocks || torn)) {
     give_up(call, kUncertainReply, ErrorKind::kUncertain);
   } else if (call.server != nullptr && call.server->unreachable() &&
              shards_.lost().past_hold(*call.server) && fails_at_once(call)) {
@@ -167,29 +156,29 @@ void Pipeline::on_lost(Call& call, bool may_have_run) {
   }
 }
 
-void Pipeline::bounce(Call& call) {
+void Retries::bounce(Call& call) {
   if (call.pinned) {
     call.state = Call::State::kAnswered;
     call.refused = true;
-    return set_reply(call, did_not_run(to_string(call.server->endpoint) + " is not available"));
+    return calls_.set_reply(call,
+                            did_not_run(to_string(call.server->endpoint) + " is not available"));
   }
-  set_reply(call, {});
+  calls_.set_reply(call, {});
   call.state = Call::State::kBounced;
   ++bounced_;
   redirected_ = true;
 }
 
-void Pipeline::give_up(Call& call, std::string_view reply, ErrorKind kind) {
+void Retries::give_up(Call& call, std::string_view reply, ErrorKind kind) {
   if (call.state == Call::State::kBounced) --bounced_;
   call.state = Call::State::kAnswered;
   call.lost = true;
   redirected_ = true;
-  set_reply(call, reply);
+  calls_.set_reply(call, reply);
   shards_.worker().metrics().count_error(kind);
 }
 
-// Every call is back, and some have bounced.
-void Pipeline::retry() {
+void Retries::retry(const Launch& launch) {
   Worker& worker = shards_.worker();
   const uint64_t now_ms = worker.now_ms();
   if (now_ms < trouble_.due_ms) return;
@@ -200,7 +189,7 @@ void Pipeline::retry() {
     return worker.clients().cut(client_, CutReason::kClosed);
   }
   if (held_ms >= worker.settings().hold.timeout_ms && trouble_.tries >= kPromptTries) {
-    for (Call* call = open_; call != nullptr; call = call->next) {
+    for (Call* call = calls_.open(); call != nullptr; call = call->next) {
       if (call->state != Call::State::kBounced) continue;
       if (call->server != nullptr && !call->migrating) {
         call->server->refusing.outlasts(worker.settings().hold.timeout_ms, now_ms);
@@ -213,7 +202,7 @@ void Pipeline::retry() {
     return;
   }
   give_up_overtaken();
-  resend();
+  resend(launch);
   trouble_.due_ms = now_ms;
   if (++trouble_.tries < kPromptTries) return;
   trouble_.due_ms += std::min(1 + held_ms / 2, kRetryDelayMsMax);
@@ -224,9 +213,9 @@ void Pipeline::retry() {
 // A server may refuse one call and accept the next, as it finishes loading or finds the cluster up
 // again. The first cannot run in its turn any more. (A slot that moves is another matter: it
 // refuses key by key.)
-void Pipeline::give_up_overtaken() {
+void Retries::give_up_overtaken() {
   std::vector<Call*> calls;
-  for (Call* call = open_; call != nullptr; call = call->next) calls.push_back(call);
+  for (Call* call = calls_.open(); call != nullptr; call = call->next) calls.push_back(call);
   std::bitset<kSlotCount + 1> ran, wrote;
   const Call* overtaken = nullptr;
   for (auto each = calls.rbegin(); each != calls.rend(); ++each) {
@@ -246,10 +235,10 @@ void Pipeline::give_up_overtaken() {
 }
 
 // A slot's first bounced call leaves, and with it those behind it that take the same connection.
-void Pipeline::resend() {
+void Retries::resend(const Launch& launch) {
   std::unordered_map<uint16_t, const Server*> destinations;  // null: no further call may follow
   bool behind_loss = false;
-  for (Call* call = open_; call != nullptr; call = call->next) {
+  for (Call* call = calls_.open(); call != nullptr; call = call->next) {
     behind_loss = behind_loss || call->lost;
     if (call->state != Call::State::kBounced) continue;
     if (behind_loss && call->writes) {

@@ -1,0 +1,69 @@
+// What becomes of one client's calls that a server turns away, or whose connection ends.
+//
+// Such a call has *bounced*. Until it is answered the client sends nothing new, and it is sent
+// again only when all other calls are back, so that a slot's calls run in order. A write that may
+// have run is never sent again (I6). Owned by its Pipeline.
+#pragma once
+
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "proxy/shards/client_connections.h"
+#include "proxy/shards/slot_fences.h"
+
+namespace azimuth::shards {
+
+class Retries {
+ public:
+  using Launch = std::function<void(Call&)>;
+  Retries(Shards& shards, Client& client, CallList& calls, SlotFences& fences,
+          ClientConnections& connections)
+      : shards_(shards),
+        client_(client),
+        calls_(calls),
+        fences_(fences),
+        connections_(connections) {}
+
+  bool any() const { return bounced_ != 0; }
+  // A call has bounced or was lost since on_drained().
+  bool redirected() const { return redirected_; }
+
+  // Each leaves the call answered or bounced. `queue_error`: see Pipeline::on_reply().
+  void on_error(Call& call, std::string_view queue_error);
+  // `torn`: the client has part of the reply.
+  void on_lost(Call& call, bool may_have_run, bool torn);
+  void on_shut_out(Call& call, std::string_view refusal);
+  void on_answered() { trouble_ = {}; }
+  void on_drained() {
+    redirected_ = false;
+    trouble_ = {};
+  }
+  // Every call is back: launches the bounced ones that are due, or gives them up.
+  void retry(const Launch& launch);
+
+ private:
+  bool learn_slot(Call& call, uint16_t slot);
+  bool refuses_past_hold(Server& server, Transient refusal);
+  bool fails_at_once(const Call& call) const;
+  void fail(Call& call, const std::string& why);
+  void bounce(Call& call);
+  void give_up(Call& call, std::string_view reply, ErrorKind kind);
+  void give_up_overtaken();
+  void resend(const Launch& launch);
+
+  Shards& shards_;
+  Client& client_;
+  CallList& calls_;
+  SlotFences& fences_;
+  ClientConnections& connections_;
+  struct Trouble {
+    uint64_t since_ms = 0;  // when a call bounced and none has been answered since; 0: no such call
+    uint64_t due_ms = 0;    // of the next try
+    uint32_t tries = 0;
+  } trouble_;
+  uint32_t bounced_ = 0;
+  bool redirected_ = false;
+};
+
+}  // namespace azimuth::shards
