@@ -8,16 +8,7 @@
 
 namespace azimuth {
 
-void ask_all(Worker& worker, Client& client, Ask ask, Gathered done) {
-  const auto at_once = [ask = std::move(ask)](Worker& each, const Tell& tell) {
-    std::string found;
-    ask(each, found);
-    tell(found);
-  };
-  ask_all_later(worker, client, at_once, std::move(done));
-}
-
-void ask_all_later(Worker& worker, Client& client, const AskLater& ask, Gathered done) {
+void ask_all(Worker& worker, Client& client, const Ask& ask, Gathered done) {
   client.wait = Wait::kAnswer;
   const auto finish = [&worker, ref = client.self, done = std::move(done)](const std::string& all) {
     end_wait(worker, ref, [&](Client& asking) { done(worker, asking, all); });
@@ -33,7 +24,7 @@ void end_wait(Worker& worker, ClientRef ref, const std::function<void(Client&)>&
   if (!client->closing && client->wait == Wait::kNone) worker.clients().answered(*client);
 }
 
-void gather_from_workers(Worker& worker, const AskLater& ask,
+void gather_from_workers(Worker& worker, const Ask& ask,
                          std::function<void(std::string all)> done) {
   struct Gathering {
     std::mutex mutex;

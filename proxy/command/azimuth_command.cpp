@@ -311,10 +311,13 @@ void perform_slowlog(Worker& worker, Client& client, std::span<const std::string
   };
   const auto gathered = std::make_shared<Logs>();
   const bool reset = same_word(what, "reset");
-  const auto ask = [gathered, reset](Worker& each, std::string&) {
+  const auto ask = [gathered, reset](Worker& each, const Tell& tell) {
     if (reset) each.slowlog().reset();
-    const std::lock_guard<std::mutex> lock(gathered->mutex);
-    gathered->logs.push_back(each.slowlog().copy());
+    {
+      const std::lock_guard<std::mutex> lock(gathered->mutex);
+      gathered->logs.push_back(each.slowlog().copy());
+    }
+    tell({});
   };
   const std::string word(what);
   ask_all(worker, client, ask,

@@ -149,7 +149,7 @@ void track_with_redirect(Worker& worker, Client& client, std::string_view id_tex
     Client* one = each.clients().find_by_id(id);
     one != nullptr ? pin_target(each, *one, tell) : tell({});
   };
-  ask_all_later(worker, client, ask, [](Worker& home, Client& asking, const std::string& redis_id) {
+  ask_all(worker, client, ask, [](Worker& home, Client& asking, const std::string& redis_id) {
     const std::vector<std::string> args = take_deferred(asking);
     std::vector<std::string_view> sent = views(args);
     const std::string_view target = redis_id.empty() ? std::string_view("0") : redis_id;

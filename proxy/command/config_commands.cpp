@@ -189,10 +189,6 @@ void advance_batch(Worker& worker, const std::shared_ptr<UserBatch>& batch) {
   if (batch->awaited) worker.clients().resume(*client);
 }
 
-void finish_in_batch(Worker& worker, Client& client, const std::string& reply) {
-  answer(worker, client, reply);
-}
-
 Step run_in_batch(Worker& worker, Client& client, const Request& request, const CommandRow& row,
                   const config::Change& change) {
   const std::shared_ptr<UserBatch> batch = client.extra().batch;
@@ -212,7 +208,7 @@ Step run_in_batch(Worker& worker, Client& client, const Request& request, const 
               });
   ++batch->commands;
   batch->running = client.corked = true;
-  const Step step = ask_redis(worker, client, &row, request.bytes, finish_in_batch);
+  const Step step = ask_redis(worker, client, &row, request.bytes, pass_reply);
   if (step == Step::kDone) return step;
   sent.expect(client.self, worker.now_ms(), nullptr);
   batch->running = false;

@@ -239,14 +239,18 @@ bool sync_allowed(Worker& worker, const Client& client) {
   return allows_sync(worker.settings(), worker.settings().listen[client.listener]);
 }
 
-Step refuse_as(Worker& worker, Client& client, std::string_view command, const char* why) {
+Step refuse_with(Worker& worker, Client& client, std::string_view error) {
   if (client.session.in_multi) return poison(client);
   if (!drained_or_wait(client)) return Step::kWait;
+  worker.metrics().count_error(ErrorKind::kRefused);
+  answer(worker, client, error);
+  return Step::kDone;
+}
+
+Step refuse_as(Worker& worker, Client& client, std::string_view command, const char* why) {
   std::string name = upper(command);
   std::replace(name.begin(), name.end(), '|', ' ');
-  worker.metrics().count_error(ErrorKind::kRefused);
-  answer(worker, client, error_line("azimuth: " + name + why));
-  return Step::kDone;
+  return refuse_with(worker, client, error_line("azimuth: " + name + why));
 }
 
 Step refuse(Worker& worker, Client& client, const CommandRow& row) {
@@ -256,12 +260,6 @@ Step refuse(Worker& worker, Client& client, const CommandRow& row) {
                      "azimuth backup FILE");
   }
   return refuse_as(worker, client, row.name, " is refused: replication is azimuth's to control");
-}
-
-// For commands that the client's next one must wait for: a change of users may shut it out, and the
-// connection for SCRIPT KILL may be on another database.
-void pass_reply(Worker& worker, Client& client, const std::string& reply) {
-  answer(worker, client, reply);
 }
 
 Step special(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
@@ -368,11 +366,7 @@ Step unfamiliar(Worker& worker, Client& client, const Request& request, const Co
 }
 
 Step refuse_name(Worker& worker, Client& client, const Request& request) {
-  if (client.session.in_multi) return poison(client);
-  if (!drained_or_wait(client)) return Step::kWait;
-  worker.metrics().count_error(ErrorKind::kRefused);
-  answer(worker, client, unknown_command(request.args()));
-  return Step::kDone;
+  return refuse_with(worker, client, unknown_command(request.args()));
 }
 
 bool may_log_in(const Client& client, const Request& request, const CommandRow* row) {
@@ -408,13 +402,6 @@ Step pass_on(Worker& worker, Client& client, const Request& request, const Comma
     client.dedicated->send_more(request.block, request.bytes);
   }
   return Step::kDone;
-}
-
-// Handles the rare commands of needs_look(). Returns nothing if dispatch is to continue as usual.
-std::optional<Step> handle_guarded(Worker& worker, Client& client, const Request& request,
-                                   const CommandRow& row) {
-  if (may_forge(row, request.args())) return forward_single_use(worker, client, request, row);
-  return keep_local(worker, client, request, &row);
 }
 
 }  // namespace
@@ -454,8 +441,8 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
   }
   if (row != nullptr && has_flag(*row, kNoScript) && needs_look(*row, request.args()))
       [[unlikely]] {
-    if (const std::optional<Step> step = handle_guarded(worker, client, request, *row))
-      return *step;
+    if (may_forge(*row, request.args())) return forward_single_use(worker, client, request, *row);
+    if (const std::optional<Step> step = keep_local(worker, client, request, row)) return *step;
   }
   if (row != nullptr && is_script(*row)) row = &routed_as(worker, *row, request.args());
   if (row != nullptr && (row->handling == Handling::kForward || row->handling == Handling::kPing))

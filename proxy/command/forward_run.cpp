@@ -29,7 +29,7 @@ bool is_plain(const CommandRow& row, const RequestFrame& frame) {
 const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, const BlockRef& block,
                         const char* p, const char* end) {
   Backend& backend = worker.backend();
-  Upstream& upstream = *client.owed.upstream();
+  Upstream& upstream = *client.owed.latest();
   if (!may_begin_run(backend, client, upstream)) return p;
   const RoleTraits traits = upstream.traits();
   const auto* const replica =

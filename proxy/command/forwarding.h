@@ -81,6 +81,11 @@ std::vector<std::string_view> views(const std::vector<std::string>& args);
 // --- answering
 // A reply of azimuth's own, unless CLIENT REPLY has turned replies off. Nothing may be outstanding.
 void answer(Worker& worker, Client& client, std::string_view text);
+// The Continuation for a command that is only awaited, so that the client's next one meets its
+// effect.
+inline void pass_reply(Worker& worker, Client& client, const std::string& reply) {
+  answer(worker, client, reply);
+}
 // Answers that a failover has lost data which the session has seen. False: another connection of
 // the session has just been told, and the command may run.
 bool tell_lost_write(Worker& worker, Client& client);

@@ -22,14 +22,7 @@ Upstream& asker(Worker& worker, Client& client) {
 
 // The same for azimuth's own login, which may have more rights than the user.
 Upstream& own_asker(Worker& worker) {
-  const auto& redis = worker.settings().redis;
-  if (!redis || redis->password.empty()) {
-    return worker.backend().pool().shared(worker.backend().pool().default_identity(), Role::kAuth);
-  }
-  const std::string_view user =
-      redis->username.empty() ? std::string_view("default") : redis->username;
-  return worker.backend().pool().shared(
-      worker.backend().pool().identity(true, user, redis->password, 2, 0), Role::kAuth);
+  return worker.backend().pool().shared(worker.backend().pool().own_identity(), Role::kAuth);
 }
 
 // Whether the server is new enough for FAILOVER. RESET came in the same release, and shows that

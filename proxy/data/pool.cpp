@@ -53,6 +53,13 @@ Identity& Pool::identity(bool logged_in, std::string_view user, std::string_view
   return fresh;
 }
 
+Identity& Pool::own_identity() {
+  const auto& redis = worker_.settings().redis;
+  if (!redis || redis->password.empty()) return default_identity();
+  return identity(true, redis->username.empty() ? "default" : redis->username, redis->password, 2,
+                  0);
+}
+
 Identity* Pool::known(const Identity* identity) {
   for (const auto& each : identities_) {
     if (each.get() == identity) return each.get();

@@ -41,6 +41,8 @@ class Pool {
     return identity(other.logged_in, other.user, other.secret, protocol, db, other.listener_login);
   }
   Identity& default_identity() { return *identities_.front(); }
+  // That of redis.username and redis.password; without a password, the default user.
+  Identity& own_identity();
   // Returns `identity` if it still exists, else null.
   Identity* known(const Identity* identity);
   void adopt(Client& client, Identity& identity);

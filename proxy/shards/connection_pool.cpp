@@ -24,10 +24,7 @@ const std::shared_ptr<Account>& Account::of(Identity& identity) {
 }
 
 Account& Account::own(Worker& worker) {
-  const auto& redis = *worker.settings().redis;
-  const bool logs_in = !redis.password.empty();
-  const std::string name = logs_in && !redis.username.empty() ? redis.username : "default";
-  Identity& identity = worker.backend().pool().identity(logs_in, name, redis.password, 2, 0);
+  Identity& identity = worker.backend().pool().own_identity();
   identity.unused_since_ms = 0;
   return *of(identity);
 }
