@@ -53,6 +53,7 @@ find_package(CLI11 2 QUIET)
 find_package(nlohmann_json 3.9 QUIET)
 find_package(tomlplusplus 3.3 QUIET)
 pkg_check_modules(UV QUIET IMPORTED_TARGET libuv>=1.44)
+pkg_check_modules(URING QUIET IMPORTED_TARGET liburing>=2.3)
 pkg_check_modules(HIREDIS QUIET IMPORTED_TARGET hiredis>=0.14)
 pkg_check_modules(ZSTD QUIET IMPORTED_TARGET libzstd>=1.5)
 find_path(TOMLPP_INCLUDE_DIR toml++/toml.h)  # its target would link the shared library
@@ -70,6 +71,7 @@ azimuth_needs(CLI11_FOUND "CLI11 2 ${way_out}")
 azimuth_needs(nlohmann_json_FOUND "nlohmann-json 3.9 or later ${way_out}")
 azimuth_needs(tomlplusplus_FOUND "toml++ 3.3 or later ${way_out}")
 azimuth_needs(UV_FOUND "libuv 1.44 or later ${way_out}")
+azimuth_needs(URING_FOUND "liburing 2.3 or later ${way_out}")
 azimuth_needs(HIREDIS_FOUND "hiredis 0.14 or later ${way_out}")
 azimuth_needs(ZSTD_FOUND "zstd 1.5 or later ${way_out}")
 azimuth_needs(HTTP_PARSER_LIBRARY "llhttp or http-parser ${way_out}")
@@ -168,8 +170,8 @@ target_include_directories(azimuth_conf SYSTEM PRIVATE ${TOMLPP_INCLUDE_DIR})
 azimuth_room(session azimuth_conf)
 azimuth_room(router azimuth_session)
 azimuth_room(health azimuth_router)
-azimuth_room(proxy azimuth_health PkgConfig::UV PkgConfig::HIREDIS PkgConfig::ZSTD CLI11::CLI11
-             nlohmann_json::nlohmann_json OpenSSL::SSL ${HTTP_PARSER_LIBRARY} resolv
+azimuth_room(proxy azimuth_health PkgConfig::UV PkgConfig::URING PkgConfig::HIREDIS PkgConfig::ZSTD
+             CLI11::CLI11 nlohmann_json::nlohmann_json OpenSSL::SSL ${HTTP_PARSER_LIBRARY} resolv
              Threads::Threads)
 target_include_directories(azimuth_proxy SYSTEM PRIVATE ${HTTP_PARSER_INCLUDE_DIR})
 if(LLHTTP_INCLUDE_DIR)

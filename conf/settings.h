@@ -22,12 +22,17 @@
 
 namespace azimuth {
 
+// How workers wait for their sockets.
+enum class Io : std::uint8_t { kAuto, kEpoll, kIoUring };
+inline constexpr std::array<std::string_view, 3> kIoNames = {"auto", "epoll", "io_uring"};
+
 struct NodeSettings {
   std::string id;  // never empty once parsed
   std::string region;
   std::string zone;
   std::string data_dir = "/var/lib/azimuth";
   std::uint32_t workers = 1;
+  Io io = Io::kAuto;
 
   friend bool operator==(const NodeSettings&, const NodeSettings&) = default;
 };

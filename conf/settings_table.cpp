@@ -36,6 +36,7 @@ Field ref(std::vector<Endpoint>& field) { return &field; }
 Field ref(std::optional<Endpoint>& field) { return &field; }
 Field ref(std::vector<std::string>& field) { return &field; }
 Field ref(std::vector<FollowedNode>& field) { return &field; }
+Field ref(Io& field) { return ChoiceField{as_byte(field), kIoNames}; }
 Field ref(Protocol& field) { return ChoiceField{as_byte(field), kProtocolNames}; }
 Field ref(TlsClientAuth& field) { return ChoiceField{as_byte(field), kTlsClientAuthNames}; }
 Field ref(Consistency& field) { return ChoiceField{as_byte(field), kConsistencyNames}; }
@@ -186,6 +187,12 @@ constexpr SettingRow kRows[] = {
             "connections or large values.",
      .least = 1,
      .most = kWorkersMax,
+     .needs_restart = true},
+    {.section = "node",
+     .key = "io",
+     .field = field<&Settings::node, &NodeSettings::io>,
+     .doc = "How workers wait for their sockets. io_uring takes less CPU than epoll. auto: "
+            "io_uring on Linux 6.15 and later, unless it is forbidden, as it is in Docker.",
      .needs_restart = true},
 
     // [redis]

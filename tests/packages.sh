@@ -6,7 +6,7 @@
 # have them all. Ubuntu 24.04 and later should too, but were not tried.
 
 # The libraries that the binary links, and those that are headers only.
-AZIMUTH_LINKED_PACKAGES="libuv1-dev libhiredis-dev libzstd-dev libssl-dev libllhttp-dev|libhttp-parser-dev"
+AZIMUTH_LINKED_PACKAGES="libuv1-dev liburing-dev libhiredis-dev libzstd-dev libssl-dev libllhttp-dev|libhttp-parser-dev"
 AZIMUTH_HEADER_PACKAGES="libtomlplusplus-dev libcli11-dev nlohmann-json3-dev"
 
 # To compile the binary.

@@ -23,6 +23,9 @@ class EventLoop : public uv_loop_t {
   // `before_sleep`, until then.
   void run(std::function<void()> before_sleep);
   void finish();
+  bool finished() const {
+    return uv_is_closing(reinterpret_cast<const uv_handle_t*>(&turn_end_)) != 0;
+  }
   // Monotonic. It stands still during a turn.
   std::uint64_t now_ms() const { return uv_now(this); }
 

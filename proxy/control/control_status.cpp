@@ -94,6 +94,7 @@ NodeReport Control::status_without_secrets() {
   node.version = AZIMUTH_VERSION;
   node.epoch = topology_->epoch;
   node.workers = settings_->node.workers;
+  node.io = name_of(kIoNames, process_.rings.empty() ? Io::kEpoll : Io::kIoUring);
   node.uptime_s = board_.uptime_s();
   node.listen = front_door_.listening();
   node.certificates = certificates_.expiries(*settings_);
@@ -114,8 +115,8 @@ NodeReport Control::status_without_secrets() {
     syncs_->describe(clock_now(), group_->pilot(), *node.cluster);
     append_links(*node.cluster);
     add_reason(node.why, trouble_with_login());
-    node.ready_for_reads |= reads_while_cut_off(*topology_, node) &&
-                            listener_secrets_.why_not_ready().empty();
+    node.ready_for_reads |=
+        reads_while_cut_off(*topology_, node) && listener_secrets_.why_not_ready().empty();
     return node;
   }
   // A single Redis takes the writes, unless it is itself somebody's replica.

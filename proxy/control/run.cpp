@@ -103,6 +103,20 @@ std::unique_ptr<Front> make_front(Worker& worker, const ListenSettings& listener
   return std::make_unique<RespFront>(worker);
 }
 
+// A ring for each worker, or none at all for epoll.
+Outcome make_rings(const NodeSettings& node, std::vector<std::unique_ptr<IoRing>>& rings) {
+  while (node.io != Io::kEpoll && rings.size() < node.workers) {
+    Result<std::unique_ptr<IoRing>> ring = IoRing::make();
+    if (node.io == Io::kAuto && (!ring.ok() || (*ring)->sleeps_as_iowait())) {
+      rings.clear();
+      break;
+    }
+    if (!ring.ok()) return system_fault("node.io is io_uring, but " + ring.error().message);
+    rings.push_back(std::move(*ring));
+  }
+  return Done{};
+}
+
 // Starts the worker threads with all signals blocked. The main thread handles signals, so that no
 // worker is interrupted in a system call.
 std::vector<std::thread> start_workers(Process& process, Control& control) {
@@ -115,7 +129,7 @@ std::vector<std::thread> start_workers(Process& process, Control& control) {
     threads.emplace_back([&process, &control, i] {
       const std::string name = "worker-" + std::to_string(i);
       pthread_setname_np(pthread_self(), name.c_str());
-      process.workers[i]->run();
+      process.workers[i]->run(process.rings.empty() ? nullptr : process.rings[i].get());
       control.worker_ended(i);
     });
   }
@@ -129,6 +143,9 @@ int run_node(const RunOptions& options, const std::shared_ptr<const Settings>& s
   Process process;
   process.tls = options.tls;
   process.memory_bytes = usable_memory_bytes();
+  if (const Outcome made = make_rings(settings->node, process.rings); !made.ok()) {
+    return fail_start(made.error().message);
+  }
   std::optional<Membership> membership;
   if (settings->cluster) {
     Result<Membership> prepared = prepare_membership(*settings, *options.keys);

@@ -15,7 +15,7 @@ constexpr std::string_view kCutShortReply =
     "-CLUSTERDOWN azimuth: this node stops; the command had not come whole and did not run\r\n";
 
 size_t bytes_held(const Client& client, const ShardPath* shards) {
-  return client.output_size() + client.wire.backlog() +
+  return client.output_size() + client.wire.backlog() + client.wire.received_ahead() +
          (client.input ? client.input->bytes.capacity() : 0) +
          (client.refused ? client.refused->bytes : 0) +
          (shards != nullptr ? shards->bytes_held(client) : 0) +

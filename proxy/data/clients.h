@@ -123,6 +123,7 @@ class Clients {
   void mark_dirty(Client& client);
   void note_sent(Client& client, size_t bytes);
   OutQueue& output_of(Client& client);
+  void send_together(IoRing& ring);
   void flush(Client& client);
   void after_flush(Client& client);
 
@@ -135,7 +136,8 @@ class Clients {
   bool crowded_ = false;
   std::vector<ClientRef> resumed_;
   std::vector<Client*> dirty_;
-  BlockRef span_block_;  // holds every Client::span
+  std::vector<IoRing::Send> sends_;  // one for each of dirty_; a member so that it keeps its memory
+  BlockRef span_block_;              // holds every Client::span
   OutputBufferLimit output_limit_;
   HandshakeThread handshakes_;
   uint64_t drain_deadline_ms_ = 0;

@@ -16,6 +16,15 @@ uint64_t under_way(Worker& worker) {
   return std::min<uint64_t>(grown, kStreamWindowBytesMax);
 }
 
+// The bytes that the client's socket is offered next, if they may go without its wire's help.
+std::string_view first_piece(const Client& client) {
+  if (client.corked || client.want_write || client.wire.splice_fd() < 0) return {};
+  iovec piece{};
+  if (!client.output || client.output->fill(&piece, 1) == 0) return {client.span, client.span_size};
+  if (piece.iov_len != client.output_size()) return {};  // one sendmsg is cheaper
+  return {static_cast<const char*>(piece.iov_base), piece.iov_len};
+}
+
 }  // namespace
 
 void Clients::mark_dirty(Client& client) {
@@ -75,6 +84,7 @@ size_t Clients::splice(Client& client, int from, size_t most) {
 
 void Clients::flush() {
   if (dirty_.empty()) return;
+  if (IoRing::current() != nullptr && dirty_.size() > 1) send_together(*IoRing::current());
   // By index, because flushing one client may give others something to send.
   for (size_t i = 0; i < dirty_.size(); ++i) {
     Client& client = *dirty_[i];
@@ -83,6 +93,29 @@ void Clients::flush() {
   }
   dirty_.clear();
   span_block_ = BlockRef();  // lets the receive block be used again from its start
+}
+
+// Sends to all waiting clients with one system call. What is left, and each error, is met again by
+// flush(Client&).
+void Clients::send_together(IoRing& ring) {
+  sends_.clear();
+  for (const Client* const client : dirty_) {
+    sends_.push_back({client->wire.fd(), first_piece(*client)});
+  }
+  ring.send(sends_);
+  for (size_t i = 0; i < sends_.size(); ++i) {
+    Client& client = *dirty_[i];
+    const size_t taken = sends_[i].taken;
+    if (taken == 0) continue;
+    note_sent(client, taken);
+    if (client.span_size != 0) {
+      client.span += taken;
+      client.span_size -= static_cast<uint32_t>(taken);
+    } else {
+      client.output->consume(taken);
+      output_limit_.on_taken(client);
+    }
+  }
 }
 
 void Clients::uncork(Client& client) {

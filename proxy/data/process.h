@@ -22,6 +22,7 @@
 #include "proxy/base/read_log.h"
 #include "proxy/base/scopes.h"
 #include "proxy/base/shard_counts.h"
+#include "proxy/net/io_ring.h"
 #include "proxy/net/tls_context.h"
 #include "proxy/net/tls_faults.h"
 #include "proxy/peer/links.h"
@@ -33,6 +34,7 @@ class Worker;
 
 struct Process {
   std::vector<std::unique_ptr<Worker>> workers;
+  std::vector<std::unique_ptr<IoRing>> rings;  // one for each worker, or none for epoll
   std::atomic<uint64_t> next_client_id{1};
   std::atomic<int64_t> clients{0};
   std::atomic<uint64_t> slowlog_ids{0};

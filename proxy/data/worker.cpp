@@ -24,10 +24,11 @@ void Worker::add_listener(int fd, size_t index, std::unique_ptr<Front> front) {
   listeners_.push_back(std::make_unique<Listener>(*this, fd, index, std::move(front)));
 }
 
-void Worker::run() {
+void Worker::run(IoRing* ring) {
   tick_.start(kTickMs, kTickMs);
   backend_.start();
-  loop_.run([this] { end_turn(); });
+  const auto before_sleep = [this] { end_turn(); };
+  ring != nullptr ? ring->run(loop_, before_sleep) : loop_.run(before_sleep);
 }
 
 void Worker::end_turn() {

@@ -48,8 +48,8 @@ class Worker {
   void add_listener(int fd, size_t index, std::unique_ptr<Front> front);
   // Before run(), in front of a Redis Cluster.
   void set_shards(std::unique_ptr<ShardPath> shards) { shards_ = std::move(shards); }
-  // Runs the loop until drain() has finished.
-  void run();
+  // Runs the loop until drain() has finished. Without a `ring` it uses epoll alone.
+  void run(IoRing* ring = nullptr);
   // Accepts no more clients, and ends the loop when the last one has gone.
   void drain();
   bool draining() const { return draining_; }

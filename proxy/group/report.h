@@ -170,6 +170,7 @@ struct NodeReport {
   bool ready_for_reads = false;  // it is ready, or cut off with a replica to read
   bool draining = false;
   uint32_t workers = 0;
+  std::string_view io;  // "epoll" or "io_uring"
   uint64_t uptime_s = 0;
   std::vector<std::string> listen;  // endpoints as text
   std::optional<RedisFacts> redis;  // unset if this node has no Redis

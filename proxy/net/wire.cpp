@@ -11,6 +11,13 @@
 
 namespace azimuth {
 
+namespace {
+
+// Moving to the ring and back costs four system calls, which a short connection would not regain.
+constexpr uint8_t kSmallReadsBeforeRing = 3;
+
+}  // namespace
+
 static_assert(std::is_standard_layout_v<Wire>);
 
 void Wire::open(uv_loop_t* loop, int fd, void* owner) {
@@ -21,6 +28,7 @@ void Wire::open(uv_loop_t* loop, int fd, void* owner) {
 
 void Wire::close(Callback closed) {
   if (std::exchange(secure_, false)) poll_.data = session().close();
+  if (inbox_) IoRing::release(std::move(inbox_));
   callback_ = closed;
   uv_close(reinterpret_cast<uv_handle_t*>(&poll_), [](uv_handle_t* handle) {
     reinterpret_cast<Wire*>(handle)->callback_(handle->data, 0, 0);
@@ -45,14 +53,31 @@ void Wire::watch(int events, Callback on_event) {
 }
 
 void Wire::poll(int events, Callback on_event) {
-  if (events == 0) {
-    uv_poll_stop(&poll_);
-  } else {
-    callback_ = on_event;
-    uv_poll_start(&poll_, events, [](uv_poll_t* handle, int status, int ready) {
-      reinterpret_cast<Wire*>(handle)->callback_(handle->data, status, ready);
-    });
+  events_ = static_cast<uint8_t>(events);
+  callback_ = on_event;
+  if (IoRing* const ring = inbox_ ? IoRing::current() : nullptr) {
+    if (!wants_input()) ring->stop(*inbox_);
+    if (wants_input() && in_inbox()) ring->announce(*inbox_);
   }
+  update_poll();
+}
+
+void Wire::update_poll() {
+  const int events = inbox_ && inbox_->receiving() ? events_ & ~kReadable : events_;
+  if (events == 0) return void(uv_poll_stop(&poll_));
+  uv_poll_start(&poll_, events, [](uv_poll_t* handle, int status, int ready) {
+    Wire& self = *reinterpret_cast<Wire*>(handle);
+    if (status < 0) self.events_ = 0;  // libuv has stopped the handle
+    self.report(status, ready);
+  });
+}
+
+void Wire::consider_ring(size_t bytes_read) {
+  small_reads_ = bytes_read <= IoRing::kSmallInputBytes / 2 && wants_input() ? small_reads_ + 1 : 0;
+  if (small_reads_ < kSmallReadsBeforeRing) return;
+  small_reads_ = 0;
+  if (!inbox_) inbox_ = std::make_unique<Inbox>(*this);
+  IoRing::current()->receive(*inbox_, fd_);
 }
 
 uint32_t Wire::round_trip_ms() const { return hearing_of(fd_).round_trip_ms; }
@@ -60,18 +85,19 @@ uint32_t Wire::round_trip_ms() const { return hearing_of(fd_).round_trip_ms; }
 bool Wire::has_input() const {
   if (secure_) return session().peek() > 0;
   int waiting = 0;
-  return ::ioctl(fd_, FIONREAD, &waiting) == 0 && waiting > 0;
+  return received_ahead() != 0 || (::ioctl(fd_, FIONREAD, &waiting) == 0 && waiting > 0);
 }
 
 bool Wire::at_end() const {
   if (secure_) return session().peek() == 0;
   char next = 0;
-  return ::recv(fd_, &next, 1, MSG_PEEK) == 0;
+  return received_ahead() == 0 && ::recv(fd_, &next, 1, MSG_PEEK) == 0;
 }
 
 // libuv reports every error as EBADF; the socket knows the real one.
 int Wire::take_error(int status) {
-  const int error = secure_ && tls()->error() != 0 ? tls()->error() : connect_result(fd_);
+  int error = secure_ && tls()->error() != 0 ? tls()->error() : connect_result(fd_);
+  if (error == 0 && inbox_) error = inbox_->error();
   return error == 0 && status < 0 ? -ECONNRESET : error;
 }
 

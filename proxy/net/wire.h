@@ -1,8 +1,11 @@
 // A connected socket that a loop watches: the transport under clients and connections to Redis.
 //
 // Every byte of theirs passes through read() and write(), or is spliced by splice_fd(). With TLS
-// the owner sees the same events and results, and has one more duty: see backlog(). Owned by one
-// thread.
+// the owner sees the same events and results, and has one more duty: see backlog().
+//
+// Events come from epoll. On a thread with a ring (io_ring.h), a wire that gets small messages
+// leaves the receiving to the ring, and returns to epoll when that ends. Its owner sees no
+// difference. Owned by one thread.
 #pragma once
 
 #include <sys/socket.h>
@@ -15,6 +18,7 @@
 #include <string>
 #include <string_view>
 
+#include "proxy/net/io_ring.h"
 #include "proxy/net/socket.h"
 #include "proxy/net/tls_session.h"
 
@@ -89,22 +93,32 @@ class Wire {
   uv_loop_t* loop() const { return poll_.loop; }
   // For addresses and socket options only.
   int fd() const { return fd_; }
-  // The descriptor that payload may be spliced from and to; -1 if it may not.
-  int splice_fd() const { return secure_ ? -1 : fd_; }
+  // The descriptor that payload may be spliced from and to, or sent to by a ring; else -1.
+  int splice_fd() const { return secure_ || in_inbox() ? -1 : fd_; }
+  // Bytes that have left the socket, and that read() has not returned yet.
+  size_t received_ahead() const { return inbox_ ? inbox_->size() : 0; }
 
  private:
+  friend class IoRing;
   friend class TlsSession;
 
   // As read(), write() and watch(), on the socket itself. TLS reaches it only through these.
   ssize_t receive(char* to, size_t most) {
+    if (in_inbox()) return inbox_->take(to, most);
     const ssize_t n = ::recv(fd_, to, most, 0);
-    if (n >= 0) return n;
-    return errno == EINTR ? -EAGAIN : -errno;
+    if (n < 0) return errno == EINTR ? -EAGAIN : -errno;
+    if (n > 0 && IoRing::current() != nullptr) consider_ring(static_cast<size_t>(n));
+    return n;
   }
   ssize_t send(std::string_view bytes) {
     return written(::send(fd_, bytes.data(), bytes.size(), MSG_NOSIGNAL));
   }
   void poll(int events, Callback on_event);
+  void update_poll();
+  void report(int status, int events) { callback_(poll_.data, status, events); }
+  bool wants_input() const { return (events_ & kReadable) != 0; }
+  bool in_inbox() const { return inbox_ && inbox_->holds_input(); }
+  void consider_ring(size_t bytes_read);
 
   static ssize_t written(ssize_t n) {
     if (n >= 0) return n;
@@ -118,7 +132,10 @@ class Wire {
 
   uv_poll_t poll_{};  // first, so that a callback finds the wire by it
   Callback callback_ = nullptr;
+  std::unique_ptr<Inbox> inbox_;  // once a ring has received for it
   int fd_ = -1;
+  uint8_t events_ = 0;
+  uint8_t small_reads_ = 0;  // in a row
   bool secure_ = false;
   bool given_up_ = false;
 };

@@ -223,8 +223,9 @@ Result<std::string> status_table(std::string_view document) {
   const Json& clients = member(counters, "clients");
   const Json& latency = member(counters, "latency_us");
   std::vector<std::vector<std::string>> rows;
+  const std::string io = status.contains("io") ? ", " + text_of(status, "io") : "";
   rows.push_back({"node", text_of(status, "node") + " (azimuth " + text_of(status, "version") +
-                              ", up " + text_of(status, "uptime_s") + " s)"});
+                              ", up " + text_of(status, "uptime_s") + " s" + io + ")"});
   rows.push_back(
       {"ready", is_true(status, "ready") ? "yes" : "no: " + text_of(status, "not_ready_reason")});
   if (is_true(status, "ready") && is_out_of_sync(status)) {

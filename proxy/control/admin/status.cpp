@@ -390,6 +390,7 @@ std::string status_json_without_info(const NodeReport& node) {
   told.region = node.region;
   told.version = node.version;
   told.workers = node.workers;
+  told.io = node.io;
   told.ready = node.ready;
   told.ready_for_reads = node.ready_for_reads;
   told.draining = node.draining;
@@ -413,6 +414,7 @@ std::string status_json(const NodeReport& node, WorkerMetricsView workers) {
   document["version"] = node.version;
   document["uptime_s"] = node.uptime_s;
   document["workers"] = node.workers;
+  document["io"] = node.io;
   document["listen"] = node.listen;
   document["redis"] = node.redis ? redis_json(*node.redis) : Json(nullptr);
   document["members"] = Json::array();
