@@ -123,8 +123,10 @@ void IoRing::turn(EventLoop& loop) {
     enter(0);
   }
   uv_update_time(&loop);
-  report_ready();
+  // Ends of connections come through libuv. They go first, so that a blocked client that has left
+  // is not given an element that was pushed afterwards.
   if (!watches_epoll_ || uv_backend_timeout(&loop) == 0) uv_run(&loop, UV_RUN_NOWAIT);
+  report_ready();
 }
 
 void IoRing::cancel_all() {
@@ -241,7 +243,7 @@ void IoRing::report_ready() {
   };
   reporting_.swap(ready_);
   for (Inbox* const inbox : reporting_) {
-    if (is_due(*inbox)) inbox->wire_->report(0, Wire::kReadable);
+    if (is_due(*inbox)) inbox->wire_->report(inbox->size() == 0 ? inbox->error_ : 0, Wire::kReadable);
     inbox->listed_ = false;
     is_due(*inbox) ? announce(*inbox) : free_if_unused(*inbox);
   }

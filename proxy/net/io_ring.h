@@ -83,9 +83,9 @@ class IoRing {
   // lack of buffers. Does nothing unless `fd` is a TCP socket and the last receive has ended.
   void receive(Inbox& inbox, int fd);
   void stop(Inbox& inbox);
-  // Reports the wire as readable in each turn, while it wants input and its inbox holds some.
+  // Reports the inbox's bytes, and then its error, in each turn in which the wire wants input.
   void announce(Inbox& inbox);
-  // Takes the inbox of a wire that closes. The peer sees the socket close before the loop sleeps.
+  // Takes the inbox of a wire that closes. The ring lets go of its socket before the loop sleeps.
   static void release(std::unique_ptr<Inbox> inbox);
 
   struct Send {

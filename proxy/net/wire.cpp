@@ -28,7 +28,10 @@ void Wire::open(uv_loop_t* loop, int fd, void* owner) {
 
 void Wire::close(Callback closed) {
   if (std::exchange(secure_, false)) poll_.data = session().close();
-  if (inbox_) IoRing::release(std::move(inbox_));
+  if (inbox_ != nullptr) {
+    ::shutdown(fd_, SHUT_WR);  // the ring may keep the socket open until the turn ends
+    IoRing::release(std::unique_ptr<Inbox>(std::exchange(inbox_, nullptr)));
+  }
   callback_ = closed;
   uv_close(reinterpret_cast<uv_handle_t*>(&poll_), [](uv_handle_t* handle) {
     reinterpret_cast<Wire*>(handle)->callback_(handle->data, 0, 0);
@@ -66,17 +69,20 @@ void Wire::update_poll() {
   const int events = inbox_ && inbox_->receiving() ? events_ & ~kReadable : events_;
   if (events == 0) return void(uv_poll_stop(&poll_));
   uv_poll_start(&poll_, events, [](uv_poll_t* handle, int status, int ready) {
-    Wire& self = *reinterpret_cast<Wire*>(handle);
-    if (status < 0) self.events_ = 0;  // libuv has stopped the handle
-    self.report(status, ready);
+    reinterpret_cast<Wire*>(handle)->report(status, ready);
   });
+}
+
+void Wire::report(int status, int events) {
+  if (status < 0) poll(0, callback_);  // a failure ends the watch
+  callback_(poll_.data, status, status < 0 ? 0 : events);
 }
 
 void Wire::consider_ring(size_t bytes_read) {
   small_reads_ = bytes_read <= IoRing::kSmallInputBytes / 2 && wants_input() ? small_reads_ + 1 : 0;
   if (small_reads_ < kSmallReadsBeforeRing) return;
   small_reads_ = 0;
-  if (!inbox_) inbox_ = std::make_unique<Inbox>(*this);
+  if (!inbox_) inbox_ = new Inbox(*this);
   IoRing::current()->receive(*inbox_, fd_);
 }
 

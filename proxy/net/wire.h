@@ -115,7 +115,7 @@ class Wire {
   }
   void poll(int events, Callback on_event);
   void update_poll();
-  void report(int status, int events) { callback_(poll_.data, status, events); }
+  void report(int status, int events);
   bool wants_input() const { return (events_ & kReadable) != 0; }
   bool in_inbox() const { return inbox_ && inbox_->holds_input(); }
   void consider_ring(size_t bytes_read);
@@ -132,7 +132,7 @@ class Wire {
 
   uv_poll_t poll_{};  // first, so that a callback finds the wire by it
   Callback callback_ = nullptr;
-  std::unique_ptr<Inbox> inbox_;  // once a ring has received for it
+  Inbox* inbox_ = nullptr;  // from a ring's first receive until close() releases it
   int fd_ = -1;
   uint8_t events_ = 0;
   uint8_t small_reads_ = 0;  // in a row

@@ -32,7 +32,7 @@ def _redis_connections(redis_port):
 
 
 def idle(starter, name, redis_port, count):
-    """A fresh proxy with `count` clients, all but the first counted, that each sent one GET.
+    """A fresh proxy with `count` clients, all but the first counted, that each sent four GETs.
 
     Returns (KiB a client, connections to Redis before, after). The GET runs before the first
     reading too, so that what is made once (pools, buffers of the loop) is not counted.
@@ -49,7 +49,8 @@ def idle(starter, name, redis_port, count):
             for _ in range(count - 1):  # the first is there already; proxies stop at 10,000
                 link = connect(target.port)
                 links.append(link)
-                _ask(link, _GET)
+                for _ in range(4):  # enough for azimuth to move it to the ring
+                    _ask(link, _GET)
             time.sleep(_SETTLE_S)
             target.daemon.check_alive()
             rss_after, links_after = rss_kib(pid), _redis_connections(redis_port)
@@ -63,13 +64,14 @@ def idle(starter, name, redis_port, count):
     return (rss_after - rss_before) / (count - 1), links_before, links_after
 
 
-def build_pacer(directory):
-    pacer = os.path.join(directory, "pacer")
-    done = subprocess.run(["g++", "-std=c++20", "-O2", "-o", pacer,
-                           os.path.join(_HERE, "pacer.cpp")], capture_output=True, text=True)
+def build(name, directory, *libraries):
+    """Compiles NAME.cpp of this folder; returns the program's path."""
+    program = os.path.join(directory, name)
+    done = subprocess.run(["g++", "-std=c++20", "-O2", "-o", program, os.path.join(_HERE, name + ".cpp"), *libraries],
+                          capture_output=True, text=True)
     if done.returncode != 0:
-        raise BenchError("g++ cannot build pacer.cpp:\n" + done.stderr[-2000:])
-    return pacer
+        raise BenchError(f"g++ cannot build {name}.cpp:\n" + done.stderr[-2000:])
+    return program
 
 
 def _pace(pacer, port, seconds):

@@ -43,7 +43,7 @@ SYSCALLS_MAX = {"p1": 2.5, "p16": 0.16}
 INSTRUCTIONS_MAX = {"p1": 3000, "p16": 600}
 
 IDLE_CLIENTS = 10_000
-IDLE_KIB_MAX = 0.4
+IDLE_KIB_MAX = 0.5
 # "No Redis connection per client": the idle ones may add only what pools hold anyway.
 IDLE_REDIS_CONNECTIONS_MAX = 16
 PEAK_RSS_MIB_MAX = 16

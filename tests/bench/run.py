@@ -21,7 +21,7 @@ import time
 from contextlib import ExitStack
 
 import report
-from clients import build_pacer, idle, pace
+from clients import build, idle, pace
 from counts import instructions, syscalls
 from loads import BY_NAME, IDLE_CLIENTS, INSTRUCTIONS_MAX, LOADS, SYSCALLS_MAX
 from machine import BenchError, facts, peak_rss_kib, raise_file_limit
@@ -149,7 +149,7 @@ class Run:
                 f"{before} -> {after}")
 
     def pace(self):
-        pacer = build_pacer(self.directory)
+        pacer = build("pacer", self.directory)
         rounds, seconds = (3, 1) if self.args.quick else (5, 3)
         with ExitStack() as stack:
             self.extras["pace"] = found = pace(pacer, self.start_all(stack), rounds, seconds)

@@ -119,6 +119,8 @@ def start_azimuth(stack, directory, redis_port, binary, extra=(), wrapper=(), ti
 # strace and callgrind make requests slow; azimuth would put each of them into its SLOWLOG, and
 # that is not what is to be counted.
 _SLOWED = ("--set", "slowlog.threshold_us=60000000")
+# valgrind does not know io_uring's provided buffers.
+EPOLL = ("--set", 'node.io="epoll"')
 
 
 class Starter:
@@ -134,7 +136,7 @@ class Starter:
 
     def start(self, stack, name, redis_port, wrapper=(), timeout_s=15, slowed=False):
         if name == "azimuth":
-            extra = [*self.extra, *(_SLOWED if slowed else ())]
+            extra = [*self.extra, *(_SLOWED if slowed else ()), *(EPOLL if wrapper else ())]
             return start_azimuth(stack, self.directory, redis_port, self.binary, extra, wrapper,
                                  timeout_s)
         start = {"nutcracker": start_nutcracker, "haproxy": start_haproxy}[name]

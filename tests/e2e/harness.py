@@ -29,6 +29,7 @@ import traceback
 
 import pki
 import sanitizer
+import seccomp
 from resp import TLS_PORTS, Client, Closed
 from sanitizer import is_sanitized
 
@@ -590,6 +591,7 @@ def parse_options(description, add=None):
     parser.add_argument("--server", default=os.environ.get("AZIMUTH_TEST_SERVER"),
                         help="instead of the machine's redis-server: a name of tests/servers.sh, or a path")
     parser.add_argument("--tls", action="store_true", help="TLS towards clients and towards Redis")
+    parser.add_argument("--epoll", action="store_true", help="forbid io_uring, as Docker does")
     parser.add_argument("--seed", type=int, default=None)
     parser.add_argument("--workers", type=int, default=0)
     parser.add_argument("--only", nargs="+", default=[""], help="run tests whose name holds one of these")
@@ -600,6 +602,8 @@ def parse_options(description, add=None):
         use_server(options.server)
     if options.tls:
         use_tls()
+    if options.epoll:
+        seccomp.forbid_io_uring()
     if options.seed is None:
         options.seed = int.from_bytes(os.urandom(4), "big")
     return options

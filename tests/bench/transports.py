@@ -1,0 +1,54 @@
+#!/usr/bin/python3
+"""CPU for a request on io_uring and on epoll, beside a relay on io_uring that parses nothing (relay.cpp).
+
+    tests/bench/transports.py --azimuth build/release/azimuth [--previous OLDER_BINARY]
+
+The proxies take turns, as in run.py. A ratio is the median over the rounds, to the first proxy of its load.
+"""
+import argparse
+import os
+import sys
+import tempfile
+from contextlib import ExitStack
+
+sys.dont_write_bytecode = True
+
+from clients import build  # noqa: E402
+from loads import BY_NAME  # noqa: E402
+from machine import Daemon, free_port, raise_file_limit  # noqa: E402
+from rounds import run_load  # noqa: E402
+from targets import EPOLL, Target, answers_ping, start_azimuth, start_redis  # noqa: E402
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--azimuth", required=True, type=os.path.abspath)
+    parser.add_argument("--previous", type=os.path.abspath, help="another build, with its default settings")
+    parser.add_argument("--loads", default="p1,c1000,p16,10k", help="some of " + ",".join(BY_NAME))
+    parser.add_argument("--rounds", type=int, default=7)
+    parser.add_argument("--seconds", type=float, default=0.5)
+    options = parser.parse_args()
+    raise_file_limit()
+    with tempfile.TemporaryDirectory(prefix="azimuth-bench-") as folder, ExitStack() as stack:
+        redis, port = start_redis(stack, folder), free_port()
+        relay = stack.enter_context(Daemon("relay", [build("relay", folder, "-luring"), port, redis.port], folder))
+        relay.wait_until(lambda: answers_ping(port))
+        azimuths = []
+        for name, binary, extra in (("epoll", options.azimuth, EPOLL), ("previous", options.previous, ()),
+                                    ("io_uring", options.azimuth, ("--set", 'node.io="io_uring"'))):
+            if binary:
+                azimuths.append(start_azimuth(stack, folder, redis.port, binary, extra))
+                azimuths[-1].name = name
+        print("| load | through | CPU, us a request | ratio (range) | requests/s |\n|" + " --- |" * 5)
+        for load in (BY_NAME[name] for name in options.loads.split(",")):
+            relays = load.pipeline == 1 and load.value_bytes < 1000
+            proxies = [Target("relay", port, relay)] * relays + azimuths
+            result = run_load(load, [redis, *proxies], options.rounds, options.seconds)
+            for name in (proxy.name for proxy in proxies):
+                ratio, low, high = result.against(name, proxies[0].name, "cpu")
+                print(f"| {load.title}{' (noisy)' * result.noisy()} | {name} | {result.median(name, 'cpu'):.2f} | "
+                      f"{ratio:.2f} ({low:.2f} to {high:.2f}) | {result.median(name, 'rate'):,.0f} |", flush=True)
+
+
+if __name__ == "__main__":
+    main()

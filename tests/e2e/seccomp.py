@@ -1,0 +1,20 @@
+"""Forbids io_uring as Docker's default seccomp profile does, so that azimuth has to fall back to epoll."""
+import ctypes
+import struct
+
+IO_URING_SETUP = 425  # on every architecture
+PR_SET_SECCOMP, SECCOMP_MODE_FILTER, PR_SET_NO_NEW_PRIVS = 22, 2, 38
+LOAD_CALL, JUMP_IF_EQUAL, RETURN = 0x20, 0x15, 0x06
+FAIL_WITH_EPERM, ALLOW = 0x50001, 0x7FFF0000
+
+
+def forbid_io_uring() -> None:
+    """Holds for the calling thread, and for all that it starts from now on."""
+    steps = [(LOAD_CALL, 0, 0, 0), (JUMP_IF_EQUAL, 0, 1, IO_URING_SETUP), (RETURN, 0, 0, FAIL_WITH_EPERM),
+             (RETURN, 0, 0, ALLOW)]
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
+    program = struct.pack("HP", len(steps), ctypes.addressof(code))
+    prctl = ctypes.CDLL(None, use_errno=True).prctl
+    if prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, program, 0, 0) != 0:  # only root may do so at once
+        prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
+        assert prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, program, 0, 0) == 0, ctypes.get_errno()
