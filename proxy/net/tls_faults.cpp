@@ -39,6 +39,7 @@ std::string server_fingerprint_seen(const SSL* ssl) {
 
 std::string describe_tls_fault(const TlsEngine& engine, const std::string& host) {
   using End = TlsEngine::End;
+  if (engine.end() == End::kGoodbye) return "it closed the connection during the handshake";
   if (engine.end() == End::kRenegotiation) return "it tried to renegotiate, which is not allowed";
   if (engine.end() == End::kFlood) return "it sent a flood of key updates or tickets";
   const SSL* const ssl = engine.ssl();

@@ -223,7 +223,7 @@ ssize_t TlsSession::decrypt(char* to, size_t most, bool consume) {
 }
 
 void TlsSession::end_with_engine() {
-  if (engine_.end() == TlsEngine::End::kGoodbye) return end(0);
+  if (engine_.end() == TlsEngine::End::kGoodbye && engine_.secured()) return end(0);
   if (engine_.end() != TlsEngine::End::kNone)
     end(-EPROTO, describe_tls_fault(engine_, target_.host));
 }
