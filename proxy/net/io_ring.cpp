@@ -243,8 +243,7 @@ void IoRing::report_ready() {
   };
   reporting_.swap(ready_);
   for (Inbox* const inbox : reporting_) {
-    if (is_due(*inbox))
-      inbox->wire_->report(inbox->size() == 0 ? inbox->error_ : 0, Wire::kReadable);
+    if (is_due(*inbox)) inbox->wire_->report(0, Wire::kReadable);
     inbox->listed_ = false;
     is_due(*inbox) ? announce(*inbox) : free_if_unused(*inbox);
   }

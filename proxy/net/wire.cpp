@@ -74,6 +74,8 @@ void Wire::update_poll() {
 }
 
 void Wire::report(int status, int events) {
+  // An error that the ring has taken from the socket is one that epoll no longer shows.
+  if (status == 0 && inbox_ != nullptr && inbox_->size() == 0) status = inbox_->error();
   if (status < 0) poll(0, callback_);  // a failure ends the watch
   callback_(poll_.data, status, status < 0 ? 0 : events);
 }

@@ -312,7 +312,8 @@ def random_conversations(stage):
     commands = stage.options.commands or (60_000 if stage.slow else 210_000)
     options = ("--enable-debug-command", "yes", "--hz", "500")  # hz: how fast a blocking command times out
     redis_a, redis_b = stage.redis(*options), stage.redis(*options)
-    front = stage.azimuth(redis_b, workers=stage.options.workers or 2)
+    # A slow command must not pass for a restart, after which azimuth loads the scripts that it has seen.
+    front = stage.azimuth(redis_b, workers=stage.options.workers or 2, settings=["redis.connect_timeout_ms=30000"])
     run = Differential(stage, redis_a, front, redis_b)
     started = said = time.monotonic()
     while run.done < commands:
