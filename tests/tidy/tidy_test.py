@@ -8,6 +8,7 @@ Without a binary or a build directory the checks that need one are left out (and
 
 import argparse
 import ast
+import collections
 import functools
 import json
 import os
@@ -21,6 +22,7 @@ from proxy_rules import FILE_LINES_MAX, without_comments_and_strings
 
 REPOSITORY = pathlib.Path(__file__).resolve().parent.parent.parent
 OWN_DIRECTORY = pathlib.Path(__file__).resolve().parent
+MANUAL = REPOSITORY / "examples/manual"
 
 ROOMS = ["conf", "session", "router", "health", "proxy"]  # each includes only itself and its left
 PURE_ROOMS = ROOMS[:-1]
@@ -52,7 +54,13 @@ MUTABLE_GLOBAL = re.compile(
 
 FUNCTION_LINES_MAX = 70
 
-INVARIANTS_IN_FORCE = ["I1", "I2", "I3", "I4", "I5", "I6", "I7", "I8", "I9", "I10", "I11", "I12"]
+# The code's own words, which the manual does not use; and phrases in which they have their common sense.
+PRIVATE_WORDS = re.compile(
+    r"\b(?:(?:floor|tail|fork|loser|home|tunnel|tap|pilot|reign|mark|group|reader)s?|filed|fenc(?:e[sd]?|ing)"
+    r"|vacant|packing|wish(?:es)?|(?:next|front)\s+door|(?:a|the|its|their)\s+promises?)\b", re.I)
+PUBLIC_PHRASES = re.compile(
+    r"\b(?:SSH\s+tunnel|home\s+(?:folder|directory)|(?:consumer|security)\s+group|Redis(?:'s)?\s+fork"
+    r"|reader\s+endpoint|question\s+mark)s?", re.I)
 
 # Written in pieces, so that this file does not contain what it looks for.
 REGISTRY_HOSTS = [".".join(pieces) for pieces in (
@@ -256,22 +264,154 @@ def check_links_between_pages():
                 find(relative(page), f"links to a heading that is not there: {target}")
 
 
-def check_reference_pages_are_complete():
-    """Each settings key, metric and log event has its place on the page where users look it up."""
-    rows = re.findall(r'\.section = "(\w+)",\s*\.key = "(\w+)"', text_of(REPOSITORY / "conf/settings_table.cpp"))
-    metrics = re.findall(r'"((?:azimuth|process)_\w+)"', text_of(REPOSITORY / "proxy/control/admin/metrics_text.cpp"))
-    events = set()
-    for path in sources(["health", "proxy"], (".cpp",)):
-        for call in re.findall(r"\b(?:log_(?:debug|info|warning|error)|event|emit)\(([^;,{]*)", text_of(path)):
-            events.update(re.findall(r'"([a-z]\w+)"', call))
-    for what, names, page in (("setting", {f"{section}.{key}" for section, key in rows}, "conf/settings.md"),
-                              ("metric", set(metrics), "proxy/control/admin/monitoring.md"),
-                              ("event", events, "proxy/control/admin/monitoring.md")):
-        if len(names) < 40:
-            find("tests/tidy", f"finds only {len(names)} names of the kind {what}: the sources look different now")
-        told = set(re.findall(r"`([\w.]+)", text_of(REPOSITORY / page)))
-        for name in sorted(names - told):
-            find(page, f"lacks the {what} {name}")
+def check_pages_named_elsewhere():
+    """A page that a comment, a message, an alert rule or the chart names is there, with the heading if one is named."""
+    pages = [path for path in project_files() if path.suffix == ".md"]
+    for path in project_files():
+        if path.suffix == ".md" or "corpus" in path.parts or path == pathlib.Path(__file__).resolve():
+            continue
+        for number, line in enumerate((text_of(path) or "").splitlines(), 1):
+            for name, anchor in re.findall(r"(?<![\w*-])/?((?:[\w.-]+/)*[\w-]+\.md)\b(?:#([\w-]+))?", line):
+                # From the file's folder or one above it; a bare name may be the manual's.
+                meant = {(folder / name).resolve() for folder in [*path.parents, MANUAL]}
+                if not any(page in meant and (not anchor or anchor in headings_of(page)) for page in pages):
+                    find(f"{relative(path)}:{number}", f"names a page or heading that is not there: {name} {anchor}")
+
+
+def table_rows(page, heading=None):
+    """The cells of each table row of a page of the manual, or of the part under one of its ## headings."""
+    text = without_code(text_of(MANUAL / page))
+    if heading:
+        text = text.partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    return [[cell.strip() for cell in re.split(r"(?<!\\)\|", line)[1:-1]]
+            for line in text.splitlines() if line.startswith("|")]
+
+
+def listed(rows, pattern=r"`([\w.]+)", column=0):
+    return [name for row in rows if len(row) > column for name in re.findall(pattern, row[column])]
+
+
+def compare(page, what, in_code, on_page, least=0):
+    """The page has what the code has, and nothing else. If it is a list, it has each name once."""
+    where = relative(MANUAL / page)
+    if len(in_code) < least:
+        find("tests/tidy", f"finds only {len(in_code)} names of the kind {what}: the sources look different now")
+    for name in sorted(set(in_code) - set(on_page)):
+        find(where, f"lacks the {what} {name}")
+    for name in sorted(set(on_page) - set(in_code)):
+        find(where, f"has the {what} {name}, which the code lacks")
+    for name, count in collections.Counter(on_page).items():
+        if count > 1:
+            find(where, f"has the {what} {name} {count} times")
+
+
+def in_source(pattern, *names):
+    paths = [REPOSITORY / name for name in names] or sources(ROOMS)
+    return [found for path in paths for found in re.findall(pattern, text_of(path), re.S)]
+
+
+def setting_rows():
+    rows = in_source(r'\.section = "(\w+)",\s*\.key = "(\w+)"(.*?)(?=\{\.section|\n\};)', "conf/settings_table.cpp")
+    return {f"{section}.{key}": rest for section, key, rest in rows}
+
+
+def check_reference_of_settings():
+    rows, table = setting_rows(), table_rows("settings.md", "Settings")
+    compare("settings.md", "setting", rows, listed(table), 100)
+    compare("settings.md", "R at", [key for key, rest in rows.items() if ".needs_restart = true" in rest],
+            listed([row for row in table if row[0].endswith(" R")]))
+
+
+def check_reference_of_defaults(azimuth):
+    """A default that begins with code is what --print-defaults prints. Where that prints an example, words will do."""
+    printed, section, rows = {}, "", setting_rows()
+    for name, key, value in re.findall(r"^#?(?:\[+(\w+)\]+|(\w+) = (.*))$", output_of(azimuth, "run", "--print-defaults"), re.M):
+        section = name or section
+        printed[f"{section}.{key}"] = value.strip('"')
+    for row in table_rows("settings.md", "Settings"):
+        code = re.match(r"`([^`]+)`", row[1])
+        told = re.sub(r"(\d+) MiB", lambda size: str(int(size[1]) << 20), code[1]) if code else row[1]
+        for key in set(listed([row])) & set(rows):
+            in_words = not code and (".sample = " in rows[key] or (told, printed.get(key)) == ("none", "[]"))
+            if not in_words and told != printed.get(key):
+                find("examples/manual/settings.md", f"the default of {key} is {printed.get(key)}, not {row[1]}")
+
+
+def output_of(*command):
+    return subprocess.run(command, capture_output=True, text=True, timeout=60).stdout
+
+
+def check_reference_of_the_command_line(azimuth):
+    def uses(*words):
+        text = output_of(azimuth, *words, "--help")
+        below = re.findall(r"^  (\w+)", text.partition("\nCommands:\n")[2].partition("\n\n")[0], re.M)
+        if below:
+            return [use for word in below for use in uses(*words, word)]
+        return [" ".join([*words, option]).strip() for option in ["", *re.findall(r"^  (--(?!help)[\w-]+)", text, re.M)]]
+
+    told = [f"{command} {option}".strip() for row in table_rows("settings.md", "The command line")
+            for command in listed([row], "`(.+?)`") for option in ["", *re.findall(r"--[\w-]+", row[-1])]]
+    compare("settings.md", "command or option", uses(), told, 100)
+
+
+def check_reference_of_commands_and_errors():
+    """The subcommands of AZIMUTH, and the codes of the errors that azimuth words itself."""
+    help_text = "".join(in_source(r'"AZIMUTH <subcommand>(.*?)\n\};', "proxy/command/azimuth_command.cpp"))
+    subcommands = set(re.findall(r'^ +"([A-Z]+)', help_text, re.M))
+    told = set(listed(table_rows("commands.md", "AZIMUTH"), r"`(?:AZIMUTH )?([A-Z]+)")) - {"AZIMUTH"}
+    told -= set(re.findall(r"\| ([A-Z]+)", help_text))  # SLOWLOG GET | LEN | RESET
+    compare("commands.md", "AZIMUTH subcommand", subcommands, told, 10)
+    told = set(listed(table_rows("commands.md", "Errors"), r"`-?([A-Z]{3,})"))
+    compare("commands.md", "error", set(in_source(r'"-?([A-Z]{3,}) azimuth: ')), told, 5)
+
+
+def check_reference_of_metrics_and_routes():
+    metrics = in_source(r'"((?:azimuth|process)_\w+)"', "proxy/control/admin/metrics_text.cpp")
+    compare("metrics.md", "metric", metrics, listed(table_rows("metrics.md", "Metrics")), 60)
+    routes = in_source(r'path [=!]= "(/(?!live/)[\w/]*)"')
+    compare("metrics.md", "route", routes, listed(table_rows("metrics.md", "HTTP routes"), "`(/.*?)`"), 10)
+
+
+def check_reference_of_events():
+    # Where a name stands: as a call's argument, in a machine's outbox, in a constant, or in a table.
+    places = in_source(r"\b(?:log_(?:debug|info|warning|error)|event|emit)\(([^;,{]*)")
+    places += in_source(r"\blog_event\([^;,{]*,([^;,{]*)")
+    places += in_source(r'\b(?:events_?\.push_back|on_event)\(\s*\{("\w+")')
+    places += in_source(r"\bk\w*Event(?:Names)? = ([^;]*)")
+    places += in_source(r"const what = ([^;]*)", "health/leadership/members.cpp")
+    events = set(re.findall(r'"([a-z]\w+)"', " ".join(places)))
+    events.update(in_source(r"event=(log_\w+)", "proxy/base/log.cpp"))
+    events.update(in_source(r'Level::k\w+, "(\w+)"', "health/operations/scaling.cpp"))
+    # Names that are put together. Only the giving side of a copy finds it slow.
+    steps = in_source(r'\(name \+ "(_\w+)"', "proxy/group/syncs.cpp")
+    events.update({side + step for side in ("sync", "feed") for step in steps} - {"sync_slow"})
+    asked = in_source(r'case Wish::Kind::k\w+:\s+return "(\w+)";', "proxy/control/control_group.cpp")
+    events.update(name + end for name in asked for end in ("", "_refused"))
+    compare("metrics.md", "event", events, listed(table_rows("metrics.md", "Events")), 200)
+
+
+def check_troubleshooting_quotes_the_code():
+    """What it quotes in a table's first column is in the code's strings (`...` is any text), and it has each finding."""
+    code = re.sub(r'"\s+"', "", "".join(map(text_of, sources(ROOMS))))
+    strings = "\n".join(re.findall(r'"((?:[^"\\\n]|\\.)*)"', code))
+    for quote in listed(table_rows("troubleshooting.md"), "`(.+?)`"):
+        if not all(piece.strip() in strings for piece in quote.split("...")):
+            find("examples/manual/troubleshooting.md", f"quotes what the code does not say: {quote}")
+    names = in_source(r'\b(?:problem_of|split_at|found)\(\s*"(\w+)"', "health/operations/findings.cpp")
+    names += in_source(r'Level::k\w+, "(\w+)"', "health/operations/scaling.cpp")
+    told = listed(table_rows("troubleshooting.md", "Findings of status and doctor"), column=1)
+    compare("troubleshooting.md", "finding", names, told, 20)
+
+
+def check_manual_has_no_private_words():
+    """Names and quoted messages may have them, written as code."""
+    for page in sorted(MANUAL.glob("*.md")):
+        prose = re.sub(r"`[^`]*`|\]\([^)]*\)", "", without_code(text_of(page)))
+        words = PRIVATE_WORDS.findall(PUBLIC_PHRASES.sub("", prose))
+        if page.name != "consistency.md":
+            words += re.findall(r"\bI\d\d?\b", prose)
+        for word in sorted(set(words)):
+            find(relative(page), f"has a private word, for which glossary.md or plain English has another: {word}")
 
 
 def check_nothing_of_this_machine():
@@ -300,7 +440,10 @@ def check_scripts_run():
 
 
 def check_invariants_are_named():
-    for invariant in INVARIANTS_IN_FORCE:
+    invariants = in_source(r"\n\| (I\d+) \|", "session/invariants.md")
+    if len(invariants) < 14:
+        find("tests/tidy", f"finds only {len(invariants)} invariants: session/invariants.md looks different now")
+    for invariant in invariants:
         named = any(re.search(rf"\b{invariant}\b", text_of(path) or "") for path in project_files()
                     if path.relative_to(REPOSITORY).parts[0] == "tests" and OWN_DIRECTORY not in path.parents
                     and re.search(r"_(?:test|fuzz)\.", path.name))
