@@ -229,7 +229,7 @@ def haproxy_leaves_out_a_node_that_is_not_ready(stage: Stage) -> None:
     redises = [stage.redis() for _ in range(2)]
     nodes = [Node(stage, redis) for redis in redises]
     port = free_port()
-    manual = (pathlib.Path(__file__).parents[2] / "examples/front-door.md").read_text()
+    manual = (pathlib.Path(__file__).parents[2] / "examples/manual/applications.md").read_text()
     sample = re.findall(r"```haproxy\n(.*?)```", manual, re.S)[0]
     text = re.sub(r"(?m)^ +(bind|server) .*\n", "", sample) + f"    bind 127.0.0.1:{port}\n"
     for index, node in enumerate(nodes):

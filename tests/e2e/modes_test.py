@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Every scenario (scenario.py) in the other three modes, and the table of examples/manual/differences.md in all four.
+"""Every scenario (scenario.py) in the other three modes, and the table of examples/manual/commands.md in all four.
 
 A test's name is that of the mode and that of the scenario. Each mode has one stage, which is tidied between them.
 """
@@ -27,7 +27,8 @@ from sharded import Sharded
 PROGRAMS = ("blocking", "client_command", "connections", "pubsub", "users")
 LONG = ("long_pipelines", "a_connection_of_ones_own", "selects_of_many")  # a round trip for each command
 MODES = ("single", "cluster", "following", "shards")
-PAGE = pathlib.Path(__file__).parents[2] / "examples/manual/differences.md"
+PAGE = pathlib.Path(__file__).parents[2] / "examples/manual/commands.md"
+MODE_BY_WORD = dict(zip(("standalone", "cluster", "follow", "Redis Cluster"), MODES, strict=True))
 # Azimuth and the replicas keep their login when a scenario gives the default user a password.
 OWN_USER = ("--user", "own", "on", ">own", "~*", "+@all", "--masteruser", "own", "--masterauth", "own")
 OWN_LOGIN = ('username="own"', 'password="own"')
@@ -40,9 +41,11 @@ class Row(NamedTuple):
 
 
 def read_table() -> dict[str, Row]:
-    rows = re.findall(r"^\| \*\*(.+?)\*\*.* \| ([a-z, ]+) \|(?: `(.+)` \| `(.+)` | \| )\|$", PAGE.read_text(), re.M)
-    assert len(rows) == PAGE.read_text().count("\n|") - 2, "a row of the table cannot be read"
-    return {name: Row(list(MODES) if modes == "all" else modes.split(", "), *rest) for name, modes, *rest in rows}
+    table = PAGE.read_text().split("\n## Where the modes differ\n")[1].split("\n## ")[0]
+    rows = re.findall(r"^\| \*\*(.+?)\*\*.* \| ([A-Za-z, ]+) \|(?: `(.+)` \| `(.+)` | \| )\|$", table, re.M)
+    assert len(rows) == table.count("\n|") - 2, "a row of the table cannot be read"
+    return {name: Row(list(MODES) if modes == "all" else [MODE_BY_WORD[word] for word in modes.split(", ")], *rest)
+            for name, modes, *rest in rows}
 
 
 TABLE = read_table()
