@@ -56,10 +56,10 @@ FUNCTION_LINES_MAX = 70
 
 # The code's own words, which the manual does not use; and phrases in which they have their common sense.
 PRIVATE_WORDS = re.compile(
-    r"\b(?:(?:floor|tail|fork|loser|home|tunnel|tap|pilot|reign|mark|group|reader)s?|filed|fenc(?:e[sd]?|ing)"
-    r"|vacant|packing|wish(?:es)?|(?:next|front)\s+door|(?:a|the|its|their)\s+promises?)\b", re.I)
+    r"\b(?:(?:floor|tail|loser|home|tunnel|tap|pilot|reign|mark|group|reader)s?|filed|fenc(?:e[sd]?|ing)"
+    r"|vacant|packing|wish(?:es)?|(?:next|front)\s+door|(?:a|the|its|their)\s+(?:promise|fork)s?)\b", re.I)
 PUBLIC_PHRASES = re.compile(
-    r"\b(?:SSH\s+tunnel|home\s+(?:folder|directory)|(?:consumer|security)\s+group|Redis(?:'s)?\s+fork"
+    r"\b(?:SSH\s+tunnel|home\s+(?:folder|directory)|(?:consumer|security)\s+group"
     r"|reader\s+endpoint|question\s+mark)s?", re.I)
 
 # Written in pieces, so that this file does not contain what it looks for.
