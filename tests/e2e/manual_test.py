@@ -1,0 +1,221 @@
+"""The manual's tutorial and main procedures: their commands run as written, and print what the pages say.
+
+In a ```console block, `$ command` runs on the machine a, and `b$ command` on b. The lines below it are its output:
+`...` stands for any text within a line, and a line of only `...` for any lines.
+"""
+# load: 16 s, 20 % of a core
+import contextlib
+import dataclasses
+import os
+import pathlib
+import re
+import sys
+import textwrap
+from collections.abc import Iterator
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "faults"))
+
+import netns  # noqa: E402
+from harness import Late, Stage, only_azimuth, wait_until  # noqa: E402
+from machines import ORDINARY_USER, Machine, Machines, Program  # noqa: E402
+
+MANUAL = pathlib.Path(__file__).resolve().parents[2] / "examples/manual"
+PATIENCE_SECONDS = 60
+PASSWORD = "s3cret"
+# These change nothing, so they are repeated until the cluster has caught up with the page.
+ONLY_LOOKS = re.compile(r"(sudo )?azimuth (status|doctor)\b|.*redis-cli .*\bGET\b")
+# A word in the pages' commands, and where the reader finds its value in an earlier output.
+PLACEHOLDERS = {"TOKEN": r"azimuth join (azimuth1-\S+)", "PID": r"kill -9 (\d+)\n"}
+SUDO = '#!/bin/sh\nexec env -u REDISCLI_AUTH "$@"\n'
+# The output goes to a file here, but the pages show what redis-cli prints in a terminal.
+REDIS_CLI = '#!/bin/sh\n[ -f /dev/stdout ] && set -- --no-raw "$@"\nPATH=${PATH#*:} exec redis-cli "$@"\n'
+
+
+@dataclasses.dataclass
+class Step:
+    machine: str
+    command: str
+    output: list[str]
+
+    def matches(self, printed: str) -> bool:
+        pattern = "".join(r"(?:.*\n)*" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + "\n"
+                          for line in self.output)
+        return bool(re.fullmatch(pattern, "".join(line.rstrip() + "\n" for line in printed.splitlines())))
+
+    def complaint(self, printed: str) -> str:
+        return "\n".join([f"{self.machine}$ {self.command}", "--- the page:", *self.output, "--- printed:", printed])
+
+
+# operations.md asks for this before each change.
+ALL_IN_SYNC = Step("a", "azimuth status", ["...", *(f"{name} ... yes    yes ..." for name in "abc"), "..."])
+
+
+def steps_in(text: str) -> list[Step]:
+    steps: list[Step] = []
+    for _, block in re.findall(r"(?ms)^( *)```console\n(.*?)^\1```$", text):
+        for line in textwrap.dedent(block).replace("\\\n", "").splitlines():
+            if prompt := re.fullmatch(r"([a-d]?)\$ (.*)", line):
+                steps.append(Step(prompt[1] or "a", prompt[2], []))
+            else:
+                steps[-1].output.append(line.rstrip())
+    return steps
+
+
+def steps_of(page: str, heading: str) -> list[Step]:
+    """Of that section, with its subsections."""
+    text = (MANUAL / page).read_text()
+    start = re.search(rf"(?m)^(#+) {re.escape(heading)}$", text)
+    assert start, f"{page} has no heading {heading!r}"
+    steps = steps_in(re.split(rf"\n\n#{{1,{len(start[1])}}} ", text[start.end():])[0])
+    assert steps, f"{page} has no commands under {heading!r}"
+    return steps
+
+
+class Reader:
+    """Types the manual's commands, as an ordinary user with one shell on each machine. Owned by the main thread."""
+
+    def __init__(self, machines: Machines, names: str) -> None:
+        self.machines = {name: machines.add(name) for name in names}
+        self.exported: dict[str, dict[str, str]] = {name: {} for name in names}
+        self.values: dict[str, str] = {}
+        self.dev: Program | None = None
+        for machine in self.machines.values():
+            machine.script("sudo", SUDO)
+            machine.script("redis-cli", REDIS_CLI)
+
+    def follow(self, page: str, heading: str) -> None:
+        for step in steps_of(page, heading):
+            self.take(step)
+
+    def take(self, step: Step) -> None:
+        if variable := re.match(r"export (\w+)=", step.command):
+            program = self._start(step.machine, f"{step.command}; printenv {variable[1]}")
+            assert program.exit_code() == 0, program.output()
+            self.exported[step.machine][variable[1]] = program.output().rstrip("\n")
+            return
+        printed = self._look(step) if ONLY_LOOKS.match(step.command) else self._do(step)
+        for word, pattern in PLACEHOLDERS.items():
+            if found := re.search(pattern, printed):
+                self.values[word] = found[1]
+
+    def _start(self, name: str, command: str) -> Program:
+        for word, value in self.values.items():
+            command = re.sub(rf"\b{word}\b", value, command)
+        user = 0 if "sudo " in command else ORDINARY_USER
+        return self.machines[name].start("bash", "-c", f"cd && {command}", user=user, TMPDIR="/run/home",
+                                         **self.exported[name])
+
+    def _do(self, step: Step) -> str:
+        program = self._start(step.machine, step.command)
+        if step.command.startswith("azimuth dev"):  # it keeps its terminal
+            self.dev = program
+            printed = program.says(r"(?s).*azimuth dev ready [^\n]*\n")[0]
+        else:
+            assert program.exit_code() == 0, step.complaint(program.output())
+            printed = program.output()
+        assert step.matches(printed), step.complaint(printed)
+        return printed
+
+    def _look(self, step: Step) -> str:
+        printed = ""
+
+        def agrees() -> bool:
+            nonlocal printed
+            program = self._start(step.machine, step.command)
+            code, printed = program.exit_code(), program.output()
+            return code == 0 and step.matches(printed)
+
+        try:
+            wait_until(agrees, PATIENCE_SECONDS)
+        except Late:
+            raise Late(step.complaint(printed)) from None
+        return printed
+
+
+@contextlib.contextmanager
+def reader_at(stage: Stage, names: str) -> Iterator[Reader]:
+    """The machines have the addresses 10.0.0.1 and up."""
+    with Machines(stage) as machines:
+        yield Reader(machines, names)
+
+
+def start_redis(machine: Machine) -> None:
+    """A Redis as its operator has set it up: with a file and a password."""
+    (machine.root / "etc/redis").mkdir()
+    (machine.root / "etc/redis/redis.conf").write_text(
+        f"requirepass {PASSWORD}\ndir /var/lib\nrepl-diskless-sync-delay 0\n")
+    (machine.root / "run/home/password").write_text(PASSWORD + "\n")
+    machine.start("redis-server", "/etc/redis/redis.conf").says("Ready to accept")
+
+
+def holds_greeting(machine: Machine, port: int) -> None:
+    wait_until(lambda: machine.ask("GET", "greeting", port=port, password=PASSWORD) == b"hello", PATIENCE_SECONDS,
+               f"the data is at {machine.name}:{port}")
+
+
+@only_azimuth
+def an_output_that_differs_from_the_page_is_noticed(_: Stage) -> None:
+    first, second = steps_in("1.\n\n   ```console\n   $ one\n   ...\n   is (a), epoch ...\n   b$ two\n   ```\n")
+    assert (first.machine, first.command, second.machine, second.command) == ("a", "one", "b", "two")
+    assert first.matches("is (a), epoch 2\n") and first.matches("x\n\nis (a), epoch 2") and second.matches("")
+    for printed in ("", "is (b), epoch 2\n", "it is (a), epoch 2\n", "is (a), epoch 2\nmore\n"):
+        assert not first.matches(printed), printed
+    assert not second.matches("an error\n")
+
+
+@only_azimuth
+def the_tutorial(stage: Stage) -> None:
+    with reader_at(stage, "a") as reader:
+        reader.follow("tutorial.md", "Tutorial")
+        assert reader.dev and reader.dev.interrupt() == 0
+        assert os.listdir(reader.machines["a"].root / "run/home") == ["tutorial.rdb"]
+
+
+@only_azimuth
+def a_new_cluster_and_its_operation(stage: Stage) -> None:
+    with reader_at(stage, "abcd") as reader:
+        reader.follow("install.md", "A new cluster")
+        reader.take(Step("a", "export REDISCLI_AUTH=$(sudo cat /etc/azimuth/redis.password)", []))
+        for page, heading in (("security.md", "Add a user"), ("security.md", "Change a password"),
+                              ("operations.md", "Move the primary"), ("backup.md", "Back up"), ("backup.md", "Restore"),
+                              ("operations.md", "Add a member"), ("operations.md", "Remove a member")):
+            for step in steps_of(page, heading):
+                reader.take(ALL_IN_SYNC)
+                reader.take(step)
+        reader.take(Step("b", "REDISCLI_AUTH=n3w redis-cli -p 6380 --user billing GET billing:1", ['"paid"']))
+
+
+@only_azimuth
+def a_live_redis_moves_in_and_leaves(stage: Stage) -> None:
+    with reader_at(stage, "abcd") as reader:
+        a, b, c, d = reader.machines.values()
+        for machine in (a, b, c):
+            start_redis(machine)
+        with d.client(6379, PASSWORD, a.address) as application:
+            assert application.cmd("SET", "greeting", "hello") == "OK"
+            reader.follow("moving.md", "From one Redis")
+        for machine in (a, b, c):
+            assert "min-replicas-to-write 999999" in (machine.root / "etc/redis/redis.conf").read_text()
+            holds_greeting(machine, 6380)
+
+        reader.follow("moving.md", "Leave")
+        for machine in (c, b, a):
+            machine.run("systemctl", "disable", "--now", "azimuth.service")
+        assert a.ask("SET", "after", 1, port=6379, password=PASSWORD) == "OK"
+        wait_until(lambda: c.ask("GET", "after", port=6379, password=PASSWORD) == b"1", PATIENCE_SECONDS, "a replica")
+
+
+@only_azimuth
+def a_redis_moves_in_from_another_machine(stage: Stage) -> None:
+    with reader_at(stage, "abcd") as reader:
+        source = reader.machines["d"]
+        start_redis(source)
+        assert source.ask("SET", "greeting", "hello", port=6379, password=PASSWORD) == "OK"
+        reader.follow("moving.md", "From another machine")
+        source.power_off()
+        holds_greeting(reader.machines["a"], 6380)
+
+
+if __name__ == "__main__":
+    netns.SUBNET = "10.0.0"  # as in the pages
+    netns.run(__doc__)
