@@ -1,4 +1,4 @@
-# In front of a managed service, with TLS and a password. All settings: ../../following.md
+# In front of a managed service, with TLS and a password. All settings: ../../manual/proxy.md
 #   kubectl create secret generic orders-auth --from-file=password --from-file=ca.crt
 resources: [../application]
 components: [../container]

@@ -1,4 +1,4 @@
-# In front of a Redis Cluster or Valkey Cluster. All settings: ../../shards.md
+# In front of a Redis Cluster or Valkey Cluster. All settings: ../../manual/proxy.md
 resources: [../application]
 components: [../container]
 configMapGenerator:

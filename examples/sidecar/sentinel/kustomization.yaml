@@ -1,4 +1,4 @@
-# In front of Sentinel. All settings: ../../following.md
+# In front of Sentinel. All settings: ../../manual/proxy.md
 resources: [../application]
 components: [../container]
 configMapGenerator:
