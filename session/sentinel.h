@@ -2,7 +2,7 @@
 //
 // Every node takes writes and reads, so any that serves will do as a client's master, and the other
 // nodes are its Sentinels. A node that knows of none answers in the ways that make clients try
-// their next Sentinel. examples/front-door.md says what each library demands. Pure.
+// their next Sentinel. examples/manual/applications.md lists the libraries. Pure.
 #pragma once
 
 #include <cstdint>

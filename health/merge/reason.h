@@ -1,4 +1,4 @@
-// Why a value is in the file of losers; examples/merging.md explains each.
+// Why a value is in the file of losers; examples/manual/splits.md explains each.
 #pragma once
 
 #include <array>

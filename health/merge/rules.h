@@ -1,5 +1,5 @@
 // The rules of a merge for one key: from the loser's change and the winner's touch to the commands
-// for the winner, and the values that are given up. session/guarantees.md has them as a table.
+// for the winner, and the values that are given up. rules.md has them as a table.
 //
 // Invariants: a write of the winner gives way only to a later write by a client to that same key or
 // field (I3), and never if a unit made it (I11). Every value of the change is in the commands or

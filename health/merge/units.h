@@ -1,4 +1,4 @@
-// Divides a loser's changes among its units. session/guarantees.md says which writes share a fate.
+// Divides a loser's changes among its units. rules.md says which writes share a fate.
 //
 // Only the last value of a key, field or member is known. So units that wrote the same one are
 // joined, and count as one from here on. Increments, elements and entries each belong to one unit,
