@@ -1,5 +1,5 @@
 // Commands that may block or leave state on their connection, for all that azimuth knows
-// (router/newer.md). Called on the thread that owns the client.
+// (examples/manual/commands.md). Called on the thread that owns the client.
 #pragma once
 
 #include <string_view>

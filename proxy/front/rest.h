@@ -1,6 +1,6 @@
-// The front for clients that speak the Upstash REST protocol (rest.md). It keeps a RestConnection
-// for each client that is in use; an idle one costs no more than a RESP client. Owned by one
-// worker.
+// The front for clients that speak the Upstash REST protocol (examples/manual/applications.md). It
+// keeps a RestConnection for each client that is in use; an idle one costs no more than a RESP
+// client. Owned by one worker.
 #pragma once
 
 #include <memory>

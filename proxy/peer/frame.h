@@ -1,5 +1,5 @@
 // The frames of a link: a header of eight bytes (type, length in three bytes, stream; big-endian)
-// and what belongs to the type. proxy/peer/README.md has the table.
+// and what belongs to the type. proxy/peer/frames.md has the table.
 //
 // Invariants: a reader keeps at most kLinkControlFrameBytesMax bytes, hands out DATA in pieces as
 // they come, passes over frames of types that it does not know, and is done for good after a length

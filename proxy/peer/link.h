@@ -11,7 +11,7 @@
 //   kConnecting -> kSecuring -> kGreeting -> kUp -> kDead        (an accepted link begins securing)
 //        connected     TLS or proof    HELLO, both ways
 //
-// Owned by one worker. The format: proxy/peer/README.md.
+// Owned by one worker. The format: proxy/peer/frames.md.
 //
 // Large because a link joins its socket, channel, streams, timeouts and packing.
 #pragma once

@@ -1,5 +1,5 @@
 // Questions that this node asks other nodes, and its answers to theirs. Each question and its
-// answer take one stream. Both are opaque bytes here; proxy/peer/README.md has the exchange.
+// answer take one stream. Both are opaque bytes here; proxy/peer/frames.md has the exchange.
 //
 // Invariants: a node is asked at most once, and its answer counts only if it is whole. Every ask()
 // ends in bounded time, whatever the nodes do. Open questions and buffered answers are bounded for

@@ -1,5 +1,5 @@
-// Turns a command into calls. commands.md says the same for users. Called on the thread that owns
-// the client.
+// Turns a command into calls. examples/manual/commands.md says the same for users. Called on the
+// thread that owns the client.
 #pragma once
 
 #include <optional>

@@ -1,4 +1,5 @@
-// Commands that the table lacks, and HIMPORT's fieldsets. router/newer.md says the same for users.
+// Commands that the table lacks, and HIMPORT's fieldsets. examples/manual/commands.md says the same
+// for users.
 #include <string>
 #include <utility>
 

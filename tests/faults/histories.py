@@ -226,7 +226,7 @@ def may_be_expiry(case):
 
 
 def rule_for(case):
-    """The row of the table in session/guarantees.md that the key falls under."""
+    """The row of the table in health/merge/rules.md that the key falls under."""
     ours, theirs = hows(case.ours), hows(case.theirs)
     if not ours:
         return "winner"
