@@ -22,8 +22,8 @@ from targets import EPOLL, Target, answers_ping, start_azimuth, start_redis  # n
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--azimuth", required=True, type=os.path.abspath)
-    parser.add_argument("--previous", type=os.path.abspath, help="another build, with its default settings")
+    parser.add_argument("--azimuth", required=True)
+    parser.add_argument("--previous", help="another build, with its default settings")
     parser.add_argument("--loads", default="p1,c1000,p16,10k", help="some of " + ",".join(BY_NAME))
     parser.add_argument("--rounds", type=int, default=7)
     parser.add_argument("--seconds", type=float, default=0.5)
@@ -37,7 +37,7 @@ def main() -> None:
         for name, binary, extra in (("epoll", options.azimuth, EPOLL), ("previous", options.previous, ()),
                                     ("io_uring", options.azimuth, ("--set", 'node.io="io_uring"'))):
             if binary:
-                azimuths.append(start_azimuth(stack, folder, redis.port, binary, extra))
+                azimuths.append(start_azimuth(stack, folder, redis.port, os.path.abspath(binary), extra))
                 azimuths[-1].name = name
         print("| load | through | CPU, us a request | ratio (range) | requests/s |\n|" + " --- |" * 5)
         for load in (BY_NAME[name] for name in options.loads.split(",")):
