@@ -69,8 +69,8 @@ class Checker {
   }
 
   void check_required() {
-    const bool needs_address = has_own_redis(settings_) && !runs_redis(settings_) &&
-                               origins_.sound("redis", 0, "command");
+    const bool needs_address =
+        has_own_redis(settings_) && !runs_redis(settings_) && origins_.sound("redis", 0, "command");
     for (const SettingRow& row : setting_rows()) {
       if (!row.required || (!needs_address && row.section == "redis")) continue;
       const std::size_t count = find_section(row.section)->count(settings_);
@@ -276,7 +276,8 @@ class Checker {
           "[\"10.0.1.5:6379\"]");
     } else if (!follow.sentinels.empty() && follow.name.empty()) {
       say("follow", "sentinels",
-          "the Sentinels know a group by its master name: write name = \"mymaster\" too");
+          "the Sentinels know the followed servers by a master name: write name = \"mymaster\" "
+          "too");
     }
     check_needs("follow", 0, "sentinel_password", "sentinels");
   }

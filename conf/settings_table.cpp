@@ -130,7 +130,7 @@ constexpr SectionRow kSections[] = {
      "In a cluster: the writes that only a former primary has, when it returns.",
      add<&Settings::merge>, count<&Settings::merge>},
     {"reads", Kind::kAlways, true,
-     "In a cluster: reads at the replica next door, by the consistency of the session.",
+     "In a cluster: reads from the local replica, at the session's consistency level.",
      add<&Settings::reads>, count<&Settings::reads>},
     {"back_pressure", Kind::kAlways, true,
      "In a cluster: how the primary slows writes down, by a little and more and more, while a "
@@ -176,8 +176,8 @@ constexpr SettingRow kRows[] = {
     {.section = "node",
      .key = "data_dir",
      .field = field<&Settings::node, &NodeSettings::data_dir>,
-     .doc = "Where a cluster's node keeps its promises, its membership, the cluster's users and "
-            "what lost in merges; and where the Redis of redis.command keeps its data.",
+     .doc = "Where a cluster's node keeps its election history, its membership, the cluster's "
+            "users and the conflict log. The Redis of redis.command keeps its data there too.",
      .text = TextRule::kFolder,
      .needs_restart = true},
     {.section = "node",
@@ -280,14 +280,14 @@ constexpr SettingRow kRows[] = {
     {.section = "follow",
      .key = "sentinels",
      .field = field<&Settings::follow, &FollowSettings::sentinels>,
-     .doc = "The Sentinels that watch the group.",
+     .doc = "The Sentinels that watch the followed servers.",
      .sample = "[\"10.0.1.5:26379\", \"10.0.2.5:26379\"]",
      .endpoint = EndpointRule::kConnect,
      .needs_restart = true},
     {.section = "follow",
      .key = "name",
      .field = field<&Settings::follow, &FollowSettings::name>,
-     .doc = "The master name under which the Sentinels know the group.",
+     .doc = "The master name under which the Sentinels know the followed servers.",
      .sample = "\"mymaster\"",
      .needs_restart = true},
     {.section = "follow",
@@ -309,7 +309,7 @@ constexpr SettingRow kRows[] = {
     {.section = "follow",
      .key = "nodes",
      .field = field<&Settings::follow, &FollowSettings::nodes>,
-     .doc = "The servers of the group, each an address or a table with address and zone. Names are "
+     .doc = "The followed servers, each an address or a table with address and zone. Names are "
             "resolved at every connect. Beside sentinels, it gives the servers their zones.",
      .sample = "[{address = \"10.0.1.5:6379\", zone = \"use1-az1\"}, \"10.0.2.5:6379\"]",
      .endpoint = EndpointRule::kConnect,
@@ -344,8 +344,8 @@ constexpr SettingRow kRows[] = {
     {.section = "listen",
      .key = "consistency",
      .field = field<&Settings::listen, &ListenSettings::consistency>,
-     .doc = "What reads promise; a session changes it with AZIMUTH CONSISTENCY. causal: one's own "
-            "writes are seen, and reads never go back."},
+     .doc = "The consistency level of reads. A session changes it with AZIMUTH CONSISTENCY. "
+            "causal: one's own writes are seen, and reads never go back."},
     {.section = "listen",
      .key = "staleness_ms",
      .field = field<&Settings::listen, &ListenSettings::staleness_ms>,
@@ -577,7 +577,7 @@ constexpr SettingRow kRows[] = {
      .key = "name",
      .field = field<&Settings::sentinel, &SentinelSettings::name>,
      .doc = "The master name that clients ask for. Unset: both mymaster and the name of the "
-            "cluster or the followed group.",
+            "cluster or of the followed servers.",
      .sample = "\"mymaster\""},
     {.section = "sentinel",
      .key = "names_itself",
@@ -747,10 +747,9 @@ constexpr SettingRow kRows[] = {
     {.section = "cluster",
      .key = "force_after_ms",
      .field = field<&Settings::cluster, &ClusterSettings::force_after_ms>,
-     .doc =
-         "How long the group waits for nodes that are away and may hold acknowledged writes which "
-         "no other has, as after a power failure; then it goes on with the best of what is "
-         "there, as by `azimuth elect --force`. 0: until an operator says so.",
+     .doc = "How long the cluster waits for nodes that are away and may hold acknowledged writes "
+            "which no other has, as after a power failure; then it goes on with the best of what "
+            "is there, as by `azimuth elect --force`. 0: until an operator says so.",
      .least = 0,
      .most = 86'400'000,
      .needs_restart = true},
@@ -878,7 +877,7 @@ constexpr SettingRow kRows[] = {
      .key = "keys",
      .field = field<&Settings::merge, &MergeSettings::keys>,
      .doc = "The keys whose writes may be merged, as patterns like those of KEYS; the others go to "
-            "the file of losers. A ! in front leaves keys out: [\"!bull:*\"] merges all others. [] "
+            "the conflict log. A ! in front leaves keys out: [\"!bull:*\"] merges all others. [] "
             "merges nothing. Set the same on all members.",
      .text = TextRule::kPattern},
 
@@ -886,7 +885,7 @@ constexpr SettingRow kRows[] = {
     {.section = "reads",
      .key = "wait_ms",
      .field = field<&Settings::reads, &ReadSettings::wait_ms>,
-     .doc = "How long a read waits for the replica next door to apply what the session has seen, "
+     .doc = "How long a read waits for the local replica to apply what the session has seen, "
             "before it goes to the primary. 0: it goes at once.",
      .least = 0,
      .most = 1000},

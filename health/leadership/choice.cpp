@@ -255,7 +255,7 @@ Choice await(const Question& q, const Names& missing, const Names& unseen) {
   if (!broken.empty()) why += "; the Redis of " + listed(broken) + " has restarted";
   if (!unseen.empty()) why += "; the Redis of " + listed(unseen) + " does not answer";
   if (!disobedient.empty())
-    why += "; the Redis of " + with_troubles(q, disobedient) + " cannot be driven";
+    why += "; the Redis of " + with_troubles(q, disobedient) + " cannot be controlled";
   return only_by_force(why + force, without);
 }
 
@@ -276,17 +276,17 @@ Choice choose_by_content(const Question& q) {
   });
   std::erase_if(full, [&](const std::string& voter) { return is_copy(q, voter); });
   if (full.size() > 1 && q.bootstrap) {
-    return only_by_force("the Redis of " + listed(full) +
-                         " hold data of unknown origin; the group takes one and the others "
-                         "become its copies: choose it by AZIMUTH ELECT FORCE <node>, or empty "
-                         "all but one");
+    return only_by_force(
+        "the Redis of " + listed(full) +
+        " hold data of unknown origin; the cluster takes one and the others become its copies: "
+        "choose it by AZIMUTH ELECT FORCE <node>, or empty all but one");
   }
   const std::string best = full.empty() ? std::string() : fullest(q, full);
   if (!best.empty() && !promise_of(q, best).trouble.empty()) {
     return {{},
             "the Redis of " + with_troubles(q, {best}) +
                 (full.size() == 1 ? " alone holds data" : " holds more than the others") +
-                ", and cannot be driven: mend that"};
+                ", and cannot be controlled: fix that"};
   }
   const bool disk = !best.empty() && all_restarted(q);
   const std::string held = held_by_others(q, {}, false, disk);
@@ -302,7 +302,7 @@ Choice choose_by_content(const Question& q) {
   if (members.empty()) {
     const Names disobedient = voters_where(q, disobeys);
     if (disobedient.empty()) return {{}, "no voter has a Redis that answers"};
-    return {{}, "no Redis can be driven: " + with_troubles(q, disobedient)};
+    return {{}, "no Redis can be controlled: " + with_troubles(q, disobedient)};
   }
   // Who has just failed comes last; then an application's Redis is preferred, and one whose copies
   // others can load.
@@ -328,7 +328,7 @@ Choice choose_by_marks(const Question& q, const Names& known, const Names& marke
   if (!promise.trouble.empty()) {
     return {{},
             "the Redis of " + with_troubles(q, {best}) +
-                " holds more than the others, and cannot be driven: mend that"};
+                " holds more than the others, and cannot be controlled: fix that"};
   }
   const std::string held = held_by_others(q, promise.appended, false, true);
   if (!held.empty()) return only_by_force(best + " is the most current of the voters; " + held);
@@ -390,7 +390,7 @@ std::string with_most_writes(const Question& q, std::string best) {
 
 // To promote a replica whose primary lives elsewhere would make two primaries of one data set.
 Choice choose_first(const Question& q, const Names& missing) {
-  if (!missing.empty()) return {{}, "waiting for the promise of " + listed(missing)};
+  if (!missing.empty()) return {{}, "waiting for the vote of " + listed(missing)};
   Choice choice = choose_by_content(q);
   if (choice.winner.empty() || !promise_of(q, choice.winner).provenance.linked) return choice;
   return {{},
@@ -403,12 +403,13 @@ Choice choose_forced(const Question& q) {
   const Names missing = silent(q);
   const std::size_t promised = q.electorate.voters.size() - missing.size();
   if (promised < q.electorate.majority() || (q.bootstrap && !missing.empty()))
-    return {{}, "an election by force needs the promise of more voters: " + listed(missing)};
+    return {{}, "an election by force needs the votes of more voters: " + listed(missing)};
   const auto found = q.promises.find(q.forced);
   if (found == q.promises.end() || !found->second.has_redis || !found->second.alive)
     return {{}, std::string(q.forced) + " has no Redis that answers"};
   if (!found->second.trouble.empty())
-    return {{}, "the Redis of " + with_troubles(q, {std::string(q.forced)}) + " cannot be driven"};
+    return {{},
+            "the Redis of " + with_troubles(q, {std::string(q.forced)}) + " cannot be controlled"};
   return {std::string(q.forced), {}};
 }
 
@@ -453,7 +454,7 @@ Choice choose(const Question& q) {
   if (eligible.empty()) {
     if (missing.empty() && unseen.empty()) return choose_by_content(q);
     return {{},
-            "no Redis of the group's lineage answers; waiting for " +
+            "no Redis with the cluster's data answers; waiting for " +
                 listed(missing.empty() ? unseen : missing)};
   }
   if (!whole) {
@@ -469,10 +470,9 @@ Choice choose(const Question& q) {
       return !promise.trouble.empty() || promise.position < most;
     });
     if (eligible.empty()) {
-      return only_by_force(
-          "the Redis of " + with_troubles(q, {winner}) +
-          " holds more than the others, and cannot be driven: mend that; AZIMUTH ELECT "
-          "FORCE <node> goes on without what it alone holds");
+      return only_by_force("the Redis of " + with_troubles(q, {winner}) +
+                           " holds more than the others, and cannot be controlled: fix that; "
+                           "AZIMUTH ELECT FORCE <node> goes on without what it alone holds");
     }
     winner = highest(q, eligible);
   }

@@ -163,7 +163,7 @@ void Leadership::Machine::ballot_progress(Instant now) {
   }
   const Electorate& electorate = ballot->electorate;
   if (electorate.removes(ballot->forced))
-    return fail_ballot(now, ballot->forced + " was taken out of the group");
+    return fail_ballot(now, ballot->forced + " was taken out of the cluster");
   const Choice choice =
       choose({electorate, ballot->promises, state.forks, ballot->preferred, ballot->forced,
               ballot->bootstrap, ballot->others, witnesses_of(electorate), place_ranks(electorate),

@@ -156,8 +156,8 @@ Error damaged(std::string_view what) {
   return make_error(
       ErrorCode::kInvalid, Fault::kSelf,
       "the group state is damaged (" + std::string(what) +
-          "); it holds promises to the other nodes, so do not restore an old copy: with a majority "
-          "of the other voters alive, move the file away, and this node joins them anew");
+          "); it holds this node's election history, so do not restore an old copy: with a "
+          "majority of the other voters alive, move the file away, and this node joins them anew");
 }
 
 }  // namespace

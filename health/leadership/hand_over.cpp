@@ -29,7 +29,7 @@ std::string Leadership::Machine::unfit(Instant now, const std::string& node) con
   if (found == peers.end()) return node + " is not known";
   const Peer& known = found->second;
   if (!known.facts.member) return node + " has no Redis";
-  if (state.electorate.removes(node)) return node + " was taken out of the group";
+  if (state.electorate.removes(node)) return node + " was taken out of the cluster";
   if (state.electorate.has(node)) return unready(now, node);
   if (!is_outside(node)) return node + " does not vote";
   return node + " does not vote, as the primary region is " + state.electorate.region +
@@ -230,7 +230,8 @@ Outcome Leadership::Machine::begin_force(Instant now, std::string_view node) {
                    "; AZIMUTH SWITCHOVER moves it");
   }
   if (state.electorate.removes(node)) {
-    return refused(std::string(node) + " was taken out of the group; it takes azimuth member add " +
+    return refused(std::string(node) +
+                   " was taken out of the cluster; it takes azimuth member add " +
                    std::string(node) + ", and a primary, to let it in again");
   }
   if (removed()) return refused(taken_out());
@@ -242,7 +243,7 @@ Outcome Leadership::Machine::begin_force(Instant now, std::string_view node) {
     std::string first = settings.has_redis && settings.wants_vote ? settings.node : "";
     for (const auto& [other, known] : peers) {
       if (known.facts.alive && known.facts.has_state)
-        return refused("this node is not in the group yet: ask " + other);
+        return refused("this node is not in the cluster yet: ask " + other);
       const bool could = known.facts.alive && known.facts.member && known.facts.wants_vote;
       if (could && (first.empty() || other < first)) first = other;
     }

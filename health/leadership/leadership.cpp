@@ -82,7 +82,7 @@ bool Leadership::Machine::is_foreign(std::string_view from, std::uint32_t foundi
 }
 
 std::string Leadership::Machine::other_group(const std::vector<std::string>& nodes) const {
-  return listed(nodes) + (nodes.size() == 1 ? " is" : " are") + " of another group named " +
+  return listed(nodes) + (nodes.size() == 1 ? " is" : " are") + " of another cluster named " +
          settings.cluster + ", founded apart from the one of " + settings.node +
          ": keep one of them, stop all nodes of the other, and start those with an empty data_dir "
          "and an empty Redis";
@@ -304,7 +304,7 @@ std::string Leadership::Machine::reason(Instant now) const {
   if (state.electorate.voters.size() - missing.size() - forgetful.size() <
       state.electorate.majority()) {
     return listed(forgetful) +
-           " lost what had been promised, and without there is no majority of the voters " +
+           " lost the election history, and the others are no majority of the voters " +
            listed(state.electorate.voters) + "; AZIMUTH ELECT FORCE <node> goes on" +
            std::string(kForceCosts);
   }

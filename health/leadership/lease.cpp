@@ -57,7 +57,7 @@ void Leadership::Machine::end_lead(Instant now, std::string_view reason) {
 
 void Leadership::Machine::lead_progress(Instant now) {
   if (!lead) return;
-  if (removed()) return end_lead(now, "it was taken out of the group");
+  if (removed()) return end_lead(now, "it was taken out of the cluster");
   if (const std::string lost = redis_lost(); !lost.empty()) return re_elect(now, lost);
   renew_lease(now);
   hold_or_lose(now);
@@ -80,7 +80,7 @@ void Leadership::Machine::lead_progress(Instant now) {
     }
     if (lead->refused_since != kNever && !hand_over &&
         now >= lead->refused_since + times.fence_wait && now >= may_re_elect_at())
-      return re_elect(now, "a voter has promised a later epoch");
+      return re_elect(now, "a voter has voted in a later epoch");
     // A new era overrules any other electorate, so it must carry one that a majority has.
     const bool may_outrun = followed != era_end(followed) || (committed() && !in_split());
     if (followed > lead->epoch && may_outrun && lead->ready && !hand_over &&

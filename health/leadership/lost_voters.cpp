@@ -245,7 +245,7 @@ std::uint64_t Leadership::Machine::draw_era(std::uint64_t after) const {
 // pass an era of that group, the same voters begin a new one.
 void Leadership::Machine::outrun_sidecars(Instant now) {
   const std::string_view reason =
-      "sidecars have followed a later epoch, of a group before this one";
+      "sidecars have followed a later epoch, of a cluster before this one";
   if (followed != era_end(followed)) return re_elect(now, reason);
   Electorate same = state.electorate;
   same.epoch = same.version = draw_era(followed);

@@ -19,10 +19,10 @@ void insert_sorted(std::vector<std::string>& names, const std::string& name) {
 
 std::string Leadership::Machine::taken_out() const {
   if (pods.replicas != 0 && pod_ordinal(settings.stateful_set, settings.node) >= pods.replicas) {
-    return settings.node + " is out of the group until the replicas of the StatefulSet " +
+    return settings.node + " is out of the cluster until the replicas of the StatefulSet " +
            settings.stateful_set + " include it";
   }
-  return settings.node + " was taken out of the group by an operator; `azimuth member add " +
+  return settings.node + " was taken out of the cluster by an operator; `azimuth member add " +
          settings.node + "` at any other node takes it in again";
 }
 
@@ -69,8 +69,8 @@ Leadership::Machine::Objection Leadership::Machine::objection_to_add(
   if (found != peers.end() && (found->second.facts.member || found->second.facts.wants_vote)) {
     return {WishStanding::kAlready,
             node +
-                " is in the group already, and votes once its copy is whole, if it wants a "
-                "vote; azimuth status there says what it waits for"};
+                " is in the cluster already, and votes once its copy is whole, if it wants a vote; "
+                "azimuth status there says what it waits for"};
   }
   return {WishStanding::kRefused,
           "no node " + node +
@@ -85,7 +85,7 @@ Leadership::Machine::Objection Leadership::Machine::objection_to_removal(
     return Objection{WishStanding::kRefused, std::move(text)};
   };
   if (state.electorate.removes(node))
-    return {WishStanding::kAlready, node + " has been taken out of the group already"};
+    return {WishStanding::kAlready, node + " has been taken out of the cluster already"};
   const bool voter = state.electorate.has(node);
   const auto found = peers.find(node);
   if (!is_self(node) && !voter && found == peers.end())

@@ -57,7 +57,8 @@ std::string Leadership::Machine::bootstrap_obstacle(std::vector<std::string>* vo
     const PeerFacts& facts = known.facts;
     if (!facts.alive || (!facts.member && !facts.wants_vote)) continue;
     if (facts.has_state)
-      return "this node is new to the group (" + node + " is in it) and waits to hear its leader";
+      return "this node is new to the cluster (" + node +
+             " is in it) and waits to hear from the primary";
     if (settings.bootstrap_expect == 0) continue;
     const std::optional<std::uint32_t> ordinal = pod_ordinal(settings.stateful_set, node);
     if (ordinal && pods.founders != 0 && *ordinal >= pods.founders) continue;

@@ -68,7 +68,7 @@ bool Leadership::Machine::may_adopt() {
     stays_out = "the Redis of " + settings.node +
                 " holds data of unknown origin, and to join would wipe them: stop that "
                 "redis-server, move its dump and append-only files away and start it empty; or, if "
-                "the group has no primary, make it that by AZIMUTH ELECT FORCE " +
+                "the cluster has no primary, make it the primary with AZIMUTH ELECT FORCE " +
                 settings.node + std::string(kForceCosts);
     return false;
   }

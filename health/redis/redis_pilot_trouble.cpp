@@ -63,7 +63,7 @@ void RedisPilot::Machine::tell_persistence() {
   told_unsaved = known.run_id;
   emit("redis_keeps_nothing",
        "appendonly is no and save is empty: what this Redis holds is gone when its process ends; "
-       "should that happen to all of the group's at once, everything is");
+       "if every Redis of the cluster ends at once, all data is lost");
 }
 
 // An order that was carried out, and is undone in the same process, was undone by somebody else.

@@ -58,7 +58,7 @@ void add_setup_commands(Commands& commands) {
   join.examples = {"join TOKEN", "join < FILE  # keeps the token out of the shell's history"};
   auto& next = join.keep<setup::Options>();
   join.text("", "TOKEN", "Without it: AZIMUTH_TOKEN, or standard input", next.token).secret();
-  join.flag("--reader", "A member without a vote, as in a further region", next.reader);
+  join.flag("--reader", "Join as a non-voting replica", next.reader);
   add_new_node_options(join, next);
   join.action = new_node_action(join, next, setup::run_join);
 

@@ -223,7 +223,7 @@ constexpr std::string_view kHelp[] = {
     "STATUS",
     "    The node's state as JSON.",
     "MEMBERS",
-    "    The members of the group: id, zone, region, role, alive, ready.",
+    "    The members of the cluster: id, zone, region, role, alive, ready.",
     "ROUTE <command> [<arg> ...]",
     "    Where this command of this session would go, and why.",
     "CONSISTENCY [<level> [<bound>]]",
@@ -245,7 +245,7 @@ constexpr std::string_view kHelp[] = {
     "    Makes a member the primary though it may lack acknowledged writes: when no fit one is "
     "left.",
     "MEMBER REMOVE <node>",
-    "    Takes a node out of the group for good, a dead one too; the primary hands over first.",
+    "    Takes a node out of the cluster for good, a dead one too; the primary hands over first.",
     "MEMBER ADD <node>",
     "    Lets a node that was taken out in again. A new one joins by itself.",
     "REGION MOVE <region> [FEWER-VOTERS]",

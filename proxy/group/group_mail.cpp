@@ -228,7 +228,7 @@ std::string Group::why_not_ready() const {
   if (published_.removed && has_say()) return published_.why;
   if (serves) return published_.leading ? "" : published_.why;
   if (!has_say() && !participation_.leaving()) return participation_.why_no_say();
-  return published_.why.empty() ? "the group has no primary" : published_.why;
+  return published_.why.empty() ? "the cluster has no primary" : published_.why;
 }
 
 }  // namespace azimuth

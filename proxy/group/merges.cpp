@@ -213,11 +213,10 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
     const std::uint64_t led = reign.forks.empty() ? 0 : reign.forks.back().epoch;
     if ((!redis.empty || is_split_epoch(led)) &&
         !position_of(sight.forks, redis.replid, redis.offset, redis.replid2, redis.second_offset)) {
-      log_warning("merge_impossible",
-                  {{"epoch", led},
-                   {"reason",
-                    "the data of this former primary is gone, or has no place in the "
-                    "group's history and will be overwritten"}});
+      log_warning("merge_impossible", {{"epoch", led},
+                                       {"reason",
+                                        "the data of this former primary is gone, or has no place "
+                                        "in the cluster's history and will be overwritten"}});
     }
     return true;
   }
@@ -226,7 +225,8 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
       failures_ == 0 && !quorum_only_ && split->evidence != merge::Evidence::kNone;
   const Duration within = !will_merge && is_needed(sight) ? kSaveWithinIfNeeded : kSaveWithin;
   if (sight.now - rejoin_.found > within) {
-    give_up_saving(sight.now, failures_ == 0 ? "saving the tail took too long" : last_error_);
+    give_up_saving(sight.now,
+                   failures_ == 0 ? "saving the unreplicated writes took too long" : last_error_);
   }
   if (rejoin_.given_up != kNever) return has_no_time_for_snapshot(*split, sight);
   if (may_start(sight.now)) start_saving(*split, sight);

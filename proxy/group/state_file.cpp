@@ -102,10 +102,9 @@ Result<std::optional<GroupState>> StateFile::load(const std::string& cluster,
   if (error != 0) return disk_fault("cannot read " + path_, error);
   // A node that has lost its promises is safe to start as a new one: it waits before it votes.
   const std::string advice =
-      ". This node does not start, since it might go back on a promise. Put a copy of the file "
-      "back "
-      "that is known to be the latest; or, if there is none, move the file away: the node then "
-      "joins as one that knows nothing";
+      ". This node does not start, since it might vote twice in one election. Put a copy of the "
+      "file back that is known to be the latest; or, if there is none, move the file away: the "
+      "node then joins as one that knows nothing";
   if (text.size() > kGroupStateFileBytesMax) {
     return system_fault(path_ + " is larger than a state can be" + advice);
   }

@@ -125,7 +125,9 @@ class Applier {
       return;
     }
     const std::optional<std::uint64_t> fork = fork_in(primary_.forks, split_);
-    if (!fork) throw LastingFailure("the group's history no longer leads through the fork");
+    if (!fork)
+      throw LastingFailure(
+          "the cluster's history no longer includes the point where the histories diverge");
     Spool spool(spool_path_, primary_.forks, *fork);
     if (spool.notes().finished != 0) {
       status_.counts = spool.notes().counts;

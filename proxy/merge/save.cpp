@@ -95,7 +95,7 @@ class Saver {
     std::optional<int> db = survey.find_database(loser_.server, split_.begin);
     pops_are_sure_ = db.has_value();
     if (!db) db = survey.guess_database(loser_.server);
-    if (!db) throw LastingFailure("the tail does not say which database it is of");
+    if (!db) throw LastingFailure("the database of the unreplicated writes is unknown");
     first_db_ = *db;
     if (split_.inherits() && info_.backlog_reaches(split_.inherited_from())) keep_inherited();
 
@@ -103,7 +103,8 @@ class Saver {
     const Stamp untimed = std::min(split_.epoch, kBeforeMarks - 1);
     each_command(split_.begin, split_.end, [&](const Words& words, std::uint64_t offset) {
       touches.add(words, offset, survey.timeline().at(offset, untimed));
-      if (touches.bytes() > kTouchesBytesMax) throw LastingFailure("the tail has too many writes");
+      if (touches.bytes() > kTouchesBytesMax)
+        throw LastingFailure("there are too many unreplicated writes");
     });
     return touches;
   }
@@ -124,7 +125,8 @@ class Saver {
     for (const auto& [db, keys] : info_.keyspace()) total += keys;
     if (total > kComparedKeysMax || info_.number("used_memory_dataset") > kComparedBytesMax) {
       throw LastingFailure(
-          "the local Redis no longer has its tail in the backlog, and too much data to compare");
+          "the local Redis no longer has its unreplicated writes in the backlog, and too much data "
+          "to compare");
     }
     Touches touches = Touches::of_loser(0);
     redis_.scan([&](int db, const std::string& key) {
@@ -210,7 +212,8 @@ class Saver {
         if (waits) waiting[share.share.unit] += record;
         waiting_bytes += waits ? record.size() : 0;
       }
-      if (waiting_bytes > kTouchesBytesMax) throw LastingFailure("the tail's units are too large");
+      if (waiting_bytes > kTouchesBytesMax)
+        throw LastingFailure("the units of the unreplicated writes are too large");
     };
     for (std::span<Source> rest = sources; !rest.empty();) {
       const std::span<Source> some = rest.first(std::min(rest.size(), kKeysPerRead));
@@ -272,7 +275,8 @@ class Saver {
   void leave_unread(Change& change, const Source& source, std::string_view why) {
     if (!has_tail_ && why == reason::kForbidden) {
       throw LastingFailure(
-          "the tail is lost, and azimuth's login may not read all keys to compare");
+          "the unreplicated writes have left the backlog, and azimuth's login may not read all "
+          "keys to compare");
     }
     change.withheld = why;
     if (why == reason::kForbidden) change.did = {};

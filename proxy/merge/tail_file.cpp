@@ -74,7 +74,7 @@ TailWriter::~TailWriter() { removed(draft_); }
 void TailWriter::add_encoded(std::string_view records) {
   compress(records, ZSTD_e_continue);
   if (file_.size() <= kTailFileBytesMax) return;
-  throw LastingFailure("the values of the tail take more than " +
+  throw LastingFailure("the values of the unreplicated writes take more than " +
                        std::to_string(kTailFileBytesMax / kMiB) + " MiB on disk");
 }
 

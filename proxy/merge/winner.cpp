@@ -245,7 +245,8 @@ void Winner::read_in(int db, std::span<Item* const> items, std::size_t received_
   }
   const std::int64_t now_ms = unix_ms();
   for (std::size_t i = 0; i < items.size(); ++i) {
-    if (facts[i].forbidden) throw Forbidden("azimuth's login may not use a key of the tail");
+    if (facts[i].forbidden)
+      throw Forbidden("azimuth's login may not use a key of the unreplicated writes");
     Present& present = items[i]->present;
     present.type = kind_named(facts[i].type);
     present.expires_ms = facts[i].expires_ms;

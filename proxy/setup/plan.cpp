@@ -66,7 +66,7 @@ std::string settings_text(const Plan& plan) {
   table("[cluster]");
   put("name", plan.cluster);
   put("key_file", plan.paths.key());
-  if (plan.reader) raw("voter", "false", "a reader");
+  if (plan.reader) raw("voter", "false", "a non-voting replica");
   if (plan.founds) {
     raw("bootstrap_expect", "1", "this node founds the cluster; make it 0 afterwards");
     return text;

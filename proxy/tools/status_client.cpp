@@ -209,7 +209,8 @@ int run_member_change(const std::string& address, bool add, const std::string& n
   const std::string target = std::string("/member?") + (add ? "add=" : "remove=");
   return run_wish("member", address, target + percent_encoded(node), [&](const Json& status) {
     const Json& cluster = member(status, "cluster");
-    std::string text = without_controls(node) + (add ? " may join again" : " is out of the group");
+    std::string text =
+        without_controls(node) + (add ? " may join again" : " is out of the cluster");
     // (A sidecar does not know who votes.)
     if (!member(cluster, "voters").empty()) text += "; voters: " + names_of(cluster, "voters");
     std::printf("%s\n", text.c_str());

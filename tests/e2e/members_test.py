@@ -109,7 +109,7 @@ def a_dead_voter_is_taken_out_and_the_loss_of_another_is_survived(stage):
         cluster.wait_same_data()
         dead.kill(redis=True)
         text = change(stage, lost, "remove", dead.id)
-        assert f"{dead.id} is out of the group" in text and dead.id not in voters(primary), text
+        assert f"{dead.id} is out of the cluster" in text and dead.id not in voters(primary), text
         lost.kill(redis=True)
         rest = [node for node in cluster.nodes if node not in (dead, lost)]
         cluster.write(rest[1], "k", "two of three")
@@ -184,7 +184,7 @@ def refusals_are_clear_and_change_nothing(stage):
         assert primary.status()["epoch"] == epoch, "it was not even begun"
         assert len(voters(primary)) == 3
         # Down to one, twice the same, and no further.
-        assert change(stage, sidecar, "remove", replicas[1].id) == f"{replicas[1].id} is out of the group"
+        assert change(stage, sidecar, "remove", replicas[1].id) == f"{replicas[1].id} is out of the cluster"
         assert "already" in refused(stage, replicas[0], "remove", replicas[1].id)
         change(stage, primary, "remove", replicas[0].id)
         assert "last member" in refused(stage, primary, "remove", primary.id)
@@ -205,7 +205,7 @@ def who_joins_with_data_of_its_own_or_anothers_id_is_refused(stage):
             assert client.cmd("SET", "precious", "x") == "OK"
         foreign.start()
         wait_until(lambda: "unknown origin" in foreign.status().get("why", ""), 20, "the reason")
-        assert "in the group already" in refused(stage, primary, "add", "d1")
+        assert "in the cluster already" in refused(stage, primary, "add", "d1")
         with foreign.redis.connect(timeout=5) as client:
             assert client.cmd("GET", "precious") == b"x"
         assert "d1" not in voters(primary)

@@ -214,11 +214,11 @@ void append_merges(Text& text, const merge::MergeReport& merges) {
   for (size_t i = 0; i < merges.counts.size(); ++i) {
     text.sample(merges.counts[i], {{"outcome", merge::kVerdictNames[i]}});
   }
-  text.counter("azimuth_merge_losers_total", "Lines added to the file of losers.", merges.losers);
+  text.counter("azimuth_merge_losers_total", "Lines added to the conflict log.", merges.losers);
 }
 
 void append_member_facts(Text& text, const NodeReport& node) {
-  text.gauge("azimuth_vacant", "Whether the group has no primary, as far as the node knows.",
+  text.gauge("azimuth_vacant", "Whether the cluster has no primary, as far as the node knows.",
              node.primary ? 0 : 1);
   const auto of_members = [&](std::string_view name, std::string_view help, auto value) {
     text.family(name, "gauge", help);
@@ -235,7 +235,7 @@ void append_member_facts(Text& text, const NodeReport& node) {
 }
 
 void append_sentinels(Text& text, const FollowReport& follow) {
-  text.family("azimuth_sentinel_up", "gauge", "Whether a Sentinel answers for the followed group.");
+  text.family("azimuth_sentinel_up", "gauge", "Whether a Sentinel answers for the master name.");
   for (const FollowReport::Polled& each : follow.sentinels) {
     text.sample(each.answers && each.trouble.empty() ? 1 : 0, {{"sentinel", each.address}});
   }
