@@ -22,8 +22,8 @@ from machines import ORDINARY_USER, Machine, Machines, Program  # noqa: E402
 MANUAL = pathlib.Path(__file__).resolve().parents[2] / "examples/manual"
 PATIENCE_SECONDS = 60
 PASSWORD = "s3cret"
-# These change nothing, so they are repeated until the cluster has caught up with the page.
-ONLY_LOOKS = re.compile(r"(sudo )?azimuth (status|doctor)\b|.*redis-cli .*\bGET\b")
+# These change nothing in the cluster, so they are repeated until the cluster has caught up with the page.
+ONLY_LOOKS = re.compile(r"(sudo )?azimuth (status|doctor|backup)\b|.*redis-cli .*\bGET\b")
 # A word in the pages' commands, and where the reader finds its value in an earlier output.
 PLACEHOLDERS = {"TOKEN": r"azimuth join (azimuth1-\S+)", "PID": r"kill -9 (\d+)\n"}
 SUDO = '#!/bin/sh\nexec env -u REDISCLI_AUTH "$@"\n'
