@@ -157,7 +157,7 @@ void Retries::on_lost(Call& call, bool may_have_run, bool torn) {
 }
 
 void Retries::bounce(Call& call) {
-  if (call.pinned) {
+  if (call.pinned && call.server != nullptr) {
     call.state = Call::State::kAnswered;
     call.refused = true;
     return calls_.set_reply(call,
