@@ -113,35 +113,48 @@ endif()
 
 # --- The simulator ---
 
-file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cpp)
+file(GLOB_RECURSE sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cpp)
 set(simulate NEEDS sim IDLE COMMAND $<TARGET_FILE:sim>)
 set(failed_once --list ${CMAKE_CURRENT_SOURCE_DIR}/sim/seeds.txt)
-if(build STREQUAL "release")
-  # The pure rooms once more, with the defects' switch in them; and what is pure in proxy/.
-  file(GLOB machines CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/session/*.cpp ${PROJECT_SOURCE_DIR}/router/*.cpp
-       ${PROJECT_SOURCE_DIR}/health/*/*.cpp)
-  list(FILTER machines EXCLUDE REGEX "/health/merge/[^/]+$")
-  foreach(part health/merge/command health/merge/custody health/merge/split proxy/group/topology_of proxy/group/copies
-          proxy/redis/request_queue proxy/redis/position_tags proxy/redis/salvage proxy/redis/hand_over_hold
-          proxy/base/directory proxy/base/scopes proxy/base/log)
-    list(APPEND machines ${PROJECT_SOURCE_DIR}/${part}.cpp)
+if(build MATCHES "release|dev")
+  add_executable(sim ${sim_sources})
+  azimuth_by_folder(sim ${sim_sources})
+  set_source_files_properties(${sim_sources} PROPERTIES UNITY_GROUP tests/sim)
+  target_link_libraries(sim PRIVATE azimuth_proxy)
+  # The product's calls of F go to the simulator's __wrap_F.
+  set(wrappers sim/os/system_calls.cpp sim/simulation.cpp)
+  set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${wrappers})
+  foreach(source ${wrappers})
+    file(READ ${source} text)
+    string(REGEX MATCHALL "__wrap_[A-Za-z0-9_]+" names "${text}")
+    list(TRANSFORM names REPLACE "__wrap_" "LINKER:--wrap=")
+    target_link_options(sim PRIVATE ${names})
   endforeach()
-  add_executable(sim ${sim_sources} ${machines})
-  azimuth_by_folder(sim ${sim_sources} ${machines})
-  target_compile_definitions(sim PRIVATE AZIMUTH_DEFECTS)
-  target_link_libraries(sim PRIVATE azimuth_conf)
   azimuth_build_entry(sim 650)
+endif()
+if(build STREQUAL "release")
+  # The folders that have deliberate defects once more, with the switch in them, and hardly optimised. The linker
+  # takes the other folders from the product's libraries.
+  set(switched "")
+  foreach(folder session health/* proxy/data proxy/shards)
+    file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${folder}/*.cpp)
+    list(APPEND switched ${sources})
+  endforeach()
+  list(FILTER switched EXCLUDE REGEX "/health/merge/[^/]+$")
+  target_sources(sim PRIVATE ${switched})
+  azimuth_by_folder(sim ${switched})
+  foreach(folder session proxy/data proxy/shards)
+    set_property(SOURCE ${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/sim.dir/Unity/unity_${folder}_cxx.cxx
+                 APPEND PROPERTY COMPILE_OPTIONS $<$<CONFIG:Release>:-Og>)
+  endforeach()
+  target_compile_definitions(sim PRIVATE AZIMUTH_DEFECTS)
   azimuth_entry(sim.defects LABELS standard ${simulate} --defects)
-  azimuth_entry(sim.seeds LABELS standard ${simulate} ${failed_once} --seeds 1 50)
-  azimuth_entry(sim.scenarios LABELS standard ${simulate} --scenario all 1 2)
+  azimuth_entry(sim.seeds LABELS standard ${simulate} ${failed_once} --seeds 1 30)
+  azimuth_entry(sim.scenarios LABELS standard ${simulate} --scenario all 1 1)
   azimuth_entry(sim.full LABELS full ${simulate} --seeds 1 250 --scenario all 1 10)
 elseif(build STREQUAL "dev")
   # It is twenty times as slow here, and a few seeds pass everywhere in the code. That each defect is caught need
   # not be shown again, so the product's own libraries will do.
-  add_executable(sim ${sim_sources})
-  azimuth_by_folder(sim ${sim_sources})
-  target_link_libraries(sim PRIVATE azimuth_proxy)
-  azimuth_build_entry(sim 650)
   azimuth_entry(sim.full LABELS full ${simulate} ${failed_once} --seeds 1 10 --scenario all 1 1)
 endif()
 

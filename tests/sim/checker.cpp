@@ -77,7 +77,7 @@ void Checker::on_disk_lost(std::size_t loser) {
   if (remember >= newest.majority()) return;
   majority_forgot_ = true;
   world_.user_checker.give_up();
-  history_.give_up();
+  world_.history.give_up();
   for (Write& write : writes_) {
     if (write.quorum_acked && !write.forgiven) ++quorum_forgiven_;
     write.forgiven = true;
@@ -113,7 +113,7 @@ void Checker::on_turn(std::size_t index) {
   if (view.leader_ready && !view.replid.empty()) lineages_.insert(view.replid);
   if (is_split_epoch(view.epoch)) {
     if (view.leader_ready && server.redis() != nullptr && ready_splits_.insert(view.epoch).second) {
-      history_.on_leader(view.epoch, server.redis()->data());
+      world_.history.on_leader(view.epoch, server.redis()->data());
     }
     return;
   }
@@ -169,7 +169,7 @@ void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
   if (redis == nullptr) return;  // it has died a moment ago
   ready_.insert(epoch);
   ++elections_;
-  history_.on_leader(epoch, redis->data());
+  world_.history.on_leader(epoch, redis->data());
   // All that older epochs ever acknowledge must be in here.
   if (epoch == *ready_.rbegin()) newest_ = redis->data();
   world_.trace(index, "leads epoch " + std::to_string(epoch) + " with " +
@@ -221,7 +221,7 @@ void Checker::on_flush(std::size_t node, std::uint64_t epoch) {
 void Checker::on_executed(std::size_t node, WriteId id, std::uint64_t epoch, const Values& before) {
   writes_[id].epoch = epoch;
   if (world_.plan.splits) world_.merges.on_executed(node, id);
-  history_.on_executed(node, id, epoch, before);
+  world_.history.on_executed(node, id, epoch, before);
 }
 
 void Checker::on_acked(std::size_t node, WriteId id, bool quorum) {
@@ -270,7 +270,7 @@ void Checker::on_full_sync(std::size_t node, const DataSet& old, const Snapshot&
 }
 
 void Checker::on_forced() {
-  history_.give_up();
+  world_.history.give_up();
   for (Write& write : writes_) write.forgiven = write.forgiven || write.acked;
 }
 

@@ -23,7 +23,6 @@
 #include "health/leadership/group_state.h"
 #include "health/leadership/leadership_messages.h"
 #include "tests/sim/fake_redis.h"
-#include "tests/sim/history.h"
 #include "tests/sim/node.h"
 
 namespace azimuth::sim {
@@ -32,7 +31,7 @@ class World;
 
 class Checker {
  public:
-  explicit Checker(World& world) : world_(world), history_(world) {}
+  explicit Checker(World& world) : world_(world) {}
 
   WriteId new_write(bool quorum);
   void on_save(std::size_t node, const GroupState* before, const GroupState& after);
@@ -55,7 +54,6 @@ class Checker {
   void expect_no_loss(std::optional<std::size_t> failed);
   void stop_expecting() { expecting_ = false; }
 
-  History& history() { return history_; }
   std::uint64_t elections() const { return elections_; }
   std::uint64_t acked() const { return acked_; }
   std::uint64_t quorum_acked() const { return quorum_acked_; }
@@ -81,7 +79,6 @@ class Checker {
   bool held_elsewhere(std::size_t node, WriteId id) const;
 
   World& world_;
-  History history_;
   std::vector<Write> writes_{1};
   std::map<std::uint64_t, std::string> leader_of_;
   std::map<std::pair<std::size_t, std::uint64_t>, std::string> promised_;  // by node and epoch

@@ -107,20 +107,22 @@ void FakeRedis::trim_backlog() {
 WriteResult FakeRedis::write(WriteId id, std::uint64_t bytes) {
   if (loading()) return WriteResult::kLoading;
   if (!master()) return WriteResult::kReadOnly;
-  const long wanted = number("min-replicas-to-write");
-  if (wanted > 0 && number("min-replicas-max-lag") > 0 &&
-      good_replicas_ < static_cast<std::size_t>(wanted)) {
-    return WriteResult::kFenced;
-  }
+  if (fenced()) return WriteResult::kFenced;
   data_.add(id);
   // Without a backlog the offset stands still.
   if (has_backlog_) append({0, bytes, id, false, 0});
   return WriteResult::kDone;
 }
 
-std::optional<WriteId> FakeRedis::read(std::size_t key) const {
-  if (loading()) return std::nullopt;
-  return data_.values[key];
+void FakeRedis::erase(WriteId id) {
+  data_.erase(id);
+  if (has_backlog_) append({0, 30, id, false, 0, true});
+}
+
+bool FakeRedis::fenced() const {
+  const long wanted = number("min-replicas-to-write");
+  return wanted > 0 && number("min-replicas-max-lag") > 0 &&
+         good_replicas_ < static_cast<std::size_t>(wanted);
 }
 
 void FakeRedis::wait(std::uint64_t offset, std::size_t replicas, std::function<void()> held) {

@@ -40,6 +40,7 @@ struct DataSet {
   std::uint64_t digest = 0;
 
   void add(WriteId id);
+  void erase(WriteId id) { values[key_of(id)] = 0; }
   bool holds(WriteId id) const { return id < has.size() && has[id]; }
   bool empty() const { return count == 0; }
 };
@@ -56,6 +57,7 @@ struct StreamItem {
   WriteId write = 0;                 // 0: a PING or a GETACK
   bool getack = false;
   std::uint64_t digest = 0;  // of the primary's data, behind this item
+  bool erases = false;  // the key that `write` had set
 };
 
 // What a replication connection carries.
@@ -101,8 +103,8 @@ class FakeRedis {
 
   // A client's write; `bytes` long in the stream.
   WriteResult write(WriteId id, std::uint64_t bytes);
-  // A client's read: the key's value. Nothing: -LOADING.
-  std::optional<WriteId> read(std::size_t key) const;
+  // The key that has this value has moved to another shard.
+  void erase(WriteId id);
   // ROLE, as a client gets it.
   std::string role_reply() const;
   // WAIT: `held` is called once `replicas` have it (at once, perhaps); never after a change of
@@ -128,6 +130,7 @@ class FakeRedis {
 
   bool master() const { return !port_; }
   bool loading() const { return scheduler_.now() < loaded_at_; }
+  bool fenced() const;  // by min-replicas-to-write
   bool linked() const { return link_ == Link::kConnected; }
   const DataSet& data() const { return data_; }
   const std::deque<StreamItem>& backlog() const { return backlog_; }

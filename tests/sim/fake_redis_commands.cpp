@@ -163,8 +163,14 @@ std::string FakeRedis::info_replication() const {
   } else {
     text += "role:master\r\n";
   }
-  text += "connected_slaves:" + std::to_string(replicas_.size() + (tap_ ? 1 : 0)) +
-          "\r\nmin_slaves_good_slaves:" + std::to_string(good_replicas_) +
+  text += "connected_slaves:" + std::to_string(replicas_.size() + (tap_ ? 1 : 0));
+  std::size_t listed = 0;
+  for (const auto& [wire, replica] : replicas_) {
+    text += "\r\nslave" + std::to_string(listed++) + ":ip=127.0.0.1,port=6379,state=" +
+            (replica.online ? "online" : "wait_bgsave") +
+            ",offset=" + std::to_string(replica.acked) + ",lag=0";
+  }
+  text += "\r\nmin_slaves_good_slaves:" + std::to_string(good_replicas_) +
           "\r\nmaster_failover_state:no-failover\r\nmaster_replid:" + replid_ +
           "\r\nmaster_replid2:" +
           (replid2_.empty() ? "0000000000000000000000000000000000000000" : replid2_) +

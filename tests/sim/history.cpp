@@ -1,6 +1,6 @@
 #include "tests/sim/history.h"
 
-#include "tests/sim/world.h"
+#include "tests/sim/simulation.h"
 
 namespace azimuth::sim {
 
@@ -21,7 +21,7 @@ void History::on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
   Version& made = version(id);
   if (made.depth != 0) world_.fail(machine, "I6", "write " + std::to_string(id) + " runs twice");
   if (world_.verbose()) {
-    world_.trace(machine, "write " + std::to_string(id) + " runs in epoch " +
+    world_.say(machine, "write " + std::to_string(id) + " runs in epoch " +
                               std::to_string(epoch) + ", key " + std::to_string(key) + " was " +
                               std::to_string(before[key]));
   }
@@ -29,7 +29,7 @@ void History::on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
   made.epoch = epoch;
   made.depth = version(made.before).depth + 1;
   // (Of a leader whose epoch is over, nobody will read it.)
-  if (begins_.empty() || begins_.rbegin()->first <= epoch || world_.plan.has_sides()) {
+  if (begins_.empty() || begins_.rbegin()->first <= epoch || world_.has_sides()) {
     truth_[key].emplace_back(world_.scheduler.now(), id);
   }
   const auto sent = sent_.find(id);
@@ -47,9 +47,16 @@ void History::on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
 
 void History::on_leader(std::uint64_t epoch, const DataSet& data) {
   begins_[epoch] = data;
-  if (begins_.rbegin()->first != epoch || world_.plan.has_sides()) return;
+  if (begins_.rbegin()->first != epoch || world_.has_sides()) return;
   for (auto& versions : truth_) {
     while (!versions.empty() && !data.holds(versions.back().second)) versions.pop_back();
+  }
+}
+
+void History::forgive_loss(std::size_t key, WriteId value) {
+  for (auto& versions = truth_[key]; !versions.empty() && versions.back().second != value;) {
+    version(versions.back().second).forgiven = true;
+    versions.pop_back();
   }
 }
 
@@ -82,10 +89,13 @@ void History::on_read(std::size_t machine, std::size_t index, std::size_t key, W
 }
 
 WriteId History::missing(std::size_t machine, WriteId value, Known& known, std::size_t key) {
+  for (WriteId* each : {&known.written[key], &known.read[key]}) {
+    while (version(*each).forgiven) *each = version(*each).before;
+  }
   if (!at_least(value, known.written[key])) return known.written[key];
   if (at_least(value, known.read[key])) return 0;
   // In a split, the newest epoch may be another side's.
-  auto newest = world_.plan.has_sides() ? begins_.upper_bound(world_.node(machine).view().epoch)
+  auto newest = world_.has_sides() ? begins_.upper_bound(world_.epoch_at(machine))
                                         : begins_.end();
   if (newest == begins_.begin() || !cut_back(known.read, (--newest)->first)) return known.read[key];
   ++lost_reads_;
@@ -99,7 +109,7 @@ void History::on_bounded_read(std::size_t machine, std::size_t key, WriteId valu
   const auto& versions = truth_[key];
   auto due = versions.rbegin();
   const auto of_other_side = [&](WriteId id) {
-    return world_.plan.has_sides() && version(id).epoch != world_.node(machine).view().epoch;
+    return world_.has_sides() && version(id).epoch != world_.epoch_at(machine);
   };
   while (due != versions.rend() && (due->first > invoked - bound || of_other_side(due->second)))
     ++due;

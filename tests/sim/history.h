@@ -31,15 +31,19 @@
 
 namespace azimuth::sim {
 
-class World;
+class Simulation;
 
 class History {
  public:
-  explicit History(World& world) : world_(world) {}
+  explicit History(Simulation& world) : world_(world) {}
 
   // The data sets. `before`: what the write finds.
   void on_executed(std::size_t machine, WriteId id, std::uint64_t epoch, const Values& before);
   void on_leader(std::uint64_t epoch, const DataSet& data);
+  // A failover in a Redis Cluster has set `key` back to `value`. No session is told of that.
+  void forgive_loss(std::size_t key, WriteId value);
+  // A server has answered a read.
+  void on_served(bool by_replica) { replica_reads_ += by_replica; }
   // An operator has overruled the group: nothing is promised of what was before, in this run.
   void give_up() { given_up_ = true; }
 
@@ -59,6 +63,7 @@ class History {
   void on_reborn(std::size_t session) { sessions_[session] = {}; }
 
   std::uint64_t checked() const { return checked_; }
+  std::uint64_t replica_reads() const { return replica_reads_; }
   std::uint64_t told() const { return told_; }
   // ... and nothing that it had read or written was gone: a tag lies at or beyond its write.
   std::uint64_t told_in_vain() const { return told_in_vain_; }
@@ -70,6 +75,7 @@ class History {
     WriteId before = 0;
     std::uint32_t depth = 0;  // 0: not executed
     std::uint64_t epoch = 0;
+    bool forgiven = false;
   };
   struct Known {  // by key: this, or something newer
     Values written{}, read{};
@@ -87,7 +93,7 @@ class History {
   WriteId missing(std::size_t machine, WriteId value, Known& known, std::size_t key);
   void settle(Session& session);
 
-  World& world_;
+  Simulation& world_;
   std::vector<Version> versions_{1};
   std::map<std::uint64_t, DataSet> begins_;  // by epoch
   // Of each key, what the primary had, and from when on; without what was lost.
@@ -95,7 +101,7 @@ class History {
   std::vector<Session> sessions_;
   std::unordered_map<WriteId, Known> sent_;  // what their sessions had seen
   bool given_up_ = false;
-  std::uint64_t checked_ = 0, told_ = 0, told_in_vain_ = 0, lost_reads_ = 0;
+  std::uint64_t checked_ = 0, replica_reads_ = 0, told_ = 0, told_in_vain_ = 0, lost_reads_ = 0;
 };
 
 }  // namespace azimuth::sim

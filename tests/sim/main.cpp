@@ -2,6 +2,7 @@
 //
 //   sim --seed S [--nodes N] [--verbose]   one run, told in full
 //   sim --seeds FROM COUNT [--nodes N]     many; the line that replays a failure is printed
+//   sim --mode MODE ...                    these two run each seed in all four modes, or in that one
 //   sim --list FILE                        the seeds of a file, one a line
 //   sim --scenario NAME FROM COUNT         of the troubles made for a purpose; NAME may be "all"
 //   sim --defects                          each deliberate defect must be caught
@@ -11,6 +12,7 @@
 #include <cstdio>
 #include <cstring>
 #include <fstream>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -28,10 +30,12 @@ std::uint64_t number(const char* text) {
   return value;
 }
 
+constexpr unsigned kRepeatedRuns = 3;
+
 struct Totals {
   std::uint64_t runs = 0, failures = 0, events = 0, elections = 0, acked = 0, quorum = 0,
                 full_syncs = 0, forced = 0, lost_all = 0, reads = 0, replica_reads = 0, told = 0,
-                told_in_vain = 0, lost_reads = 0, lost_region = 0;
+                told_in_vain = 0, lost_reads = 0, lost_region = 0, cuts = 0;
 };
 
 void print_failure(const RunOptions& options, const RunResult& result) {
@@ -40,7 +44,7 @@ void print_failure(const RunOptions& options, const RunResult& result) {
               failure.machine.c_str(), failure.kind.c_str(), failure.what.c_str(),
               result.plan.c_str());
   const std::string seed = std::to_string(options.seed);
-  std::string again = "--seed " + seed;
+  std::string again = "--seed " + seed + " --mode " + std::string(name_of(kModeNames, options.mode));
   if (options.nodes > 0) again += " --nodes " + std::to_string(options.nodes);
   if (options.scenario != nullptr)
     again = "--scenario " + std::string(options.scenario->name) + " " + seed + " 1";
@@ -48,7 +52,8 @@ void print_failure(const RunOptions& options, const RunResult& result) {
   std::fflush(stdout);
 }
 
-void run_one(const RunOptions& options, Totals& totals) {
+// Returns the run's fingerprint.
+std::uint64_t run_one(const RunOptions& options, Totals& totals) {
   const RunResult result = run(options);
   ++totals.runs;
   totals.events += result.events;
@@ -58,6 +63,7 @@ void run_one(const RunOptions& options, Totals& totals) {
   totals.full_syncs += result.full_syncs;
   totals.reads += result.reads;
   totals.replica_reads += result.replica_reads;
+  totals.cuts += result.cuts;
   totals.told += result.told;
   totals.lost_reads += result.lost_reads;
   totals.told_in_vain += result.told_in_vain;
@@ -74,27 +80,31 @@ void run_one(const RunOptions& options, Totals& totals) {
     ++totals.failures;
     print_failure(options, result);
   }
+  return result.fingerprint;
 }
 
 int run_all(const std::vector<RunOptions>& runs) {
   Totals totals;
-  for (const RunOptions& options : runs) run_one(options, totals);
-  // The first seed once more: what differs is drawn from outside of the seed.
-  RunOptions again = runs[0];
-  again.verbose = false;
-  if (run(again).fingerprint != run(again).fingerprint) {
-    std::printf("FAILED: two runs of seed %llu differ\n",
-                static_cast<unsigned long long>(again.seed));
+  std::map<Mode, unsigned> repeated;
+  for (const RunOptions& options : runs) {
+    const std::uint64_t fingerprint = run_one(options, totals);
+    // The first runs of each mode once more: what differs is drawn from outside of the seed.
+    RunOptions again = options;
+    again.verbose = false;
+    if (++repeated[options.mode] > kRepeatedRuns || run(again).fingerprint == fingerprint) continue;
+    RunResult differs;
+    differs.failure = {0, "sim", "chance", "two runs of this seed differ"};
+    print_failure(options, differs);
     ++totals.failures;
   }
   const auto count = [](std::uint64_t value) { return static_cast<unsigned long long>(value); };
   std::printf(
-      "%llu runs, %llu failed; %llu events, %llu elections, %llu writes acknowledged "
+      "%llu runs, %llu failed; %llu events, %llu connections cut, %llu elections, %llu writes acknowledged "
       "(%llu by quorum), %llu reads of sessions (%llu at a replica), %llu told of a loss (%llu "
       "where nothing of theirs was lost), %llu not told that what they had read was, %llu full "
       "syncs over data, %llu runs needed an operator, %llu "
       "runs lost all holders of a write, %llu runs gave up a region\n",
-      count(totals.runs), count(totals.failures), count(totals.events), count(totals.elections),
+      count(totals.runs), count(totals.failures), count(totals.events), count(totals.cuts), count(totals.elections),
       count(totals.acked), count(totals.quorum), count(totals.reads), count(totals.replica_reads),
       count(totals.told), count(totals.told_in_vain), count(totals.lost_reads),
       count(totals.full_syncs), count(totals.forced), count(totals.lost_all),
@@ -105,7 +115,7 @@ int run_all(const std::vector<RunOptions>& runs) {
 int usage() {
   std::fprintf(stderr,
                "usage: sim --seed S [--nodes N] [--verbose] | --seeds FROM COUNT [--nodes N] | "
-               "--list FILE | --scenario NAME|all FROM COUNT | --defects | --defect NAME ... | "
+               "--mode single|following|shards|cluster ... | --list FILE | --scenario NAME|all FROM COUNT | --defects | --defect NAME ... | "
                "--scale N\n");
   return 2;
 }
@@ -123,18 +133,23 @@ bool add_scenarios(const std::string& name, std::uint64_t from, std::uint64_t co
 
 int main_of(int argc, char** argv) {
   RunOptions common;
+  std::vector<std::uint64_t> seeds;
+  std::vector<Mode> modes = {Mode::kSingle, Mode::kFollowing, Mode::kShards, Mode::kCluster};
   std::vector<RunOptions> runs;
   for (int i = 1; i < argc; ++i) {
     const std::string argument = argv[i];
     if (argument == "--seed" && i + 1 < argc) {
-      runs.push_back({.seed = number(argv[++i])});
+      seeds.push_back(number(argv[++i]));
     } else if (argument == "--seeds" && i + 2 < argc) {
       const std::uint64_t from = number(argv[i + 1]);
       for (std::uint64_t seed = 0; seed < number(argv[i + 2]); ++seed)
-        runs.push_back({.seed = from + seed});
+        seeds.push_back(from + seed);
       i += 2;
     } else if (argument == "--nodes" && i + 1 < argc) {
       common.nodes = static_cast<unsigned>(number(argv[++i]));
+    } else if (argument == "--mode" && i + 1 < argc) {
+      const std::string_view name = argv[++i];
+      std::erase_if(modes, [name](Mode each) { return name_of(kModeNames, each) != name; });
     } else if (argument == "--verbose") {
       common.verbose = true;
     } else if (argument == "--list" && i + 1 < argc) {
@@ -156,6 +171,9 @@ int main_of(int argc, char** argv) {
     } else {
       return usage();
     }
+  }
+  for (const std::uint64_t seed : seeds) {
+    for (const Mode mode : modes) runs.push_back({.seed = seed, .mode = mode});
   }
   if (runs.empty()) return usage();
   for (RunOptions& options : runs) {

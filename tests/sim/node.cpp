@@ -1,8 +1,9 @@
 // The process: its start and end, and how what the machines say is carried out. Its Redis is in
-// node_redis.cpp, the data path in node_writes.cpp, users and settings in node_config.cpp.
+// node_redis.cpp, its workers in node_workers.cpp, clients that only write in node_writes.cpp, users and settings in node_config.cpp.
 #include "tests/sim/node.h"
 
 #include "proxy/group/topology_of.h"
+#include "proxy/redis/redis_proof.h"
 #include "tests/sim/process.h"
 
 namespace azimuth::sim {
@@ -79,6 +80,7 @@ void Node::start() {
   settings.splits = world_.plan.splits;
   if (settings.splits) world_.merges.on_start(index_);
   process_ = std::make_unique<Process>(world_, *this, index_, record, settings, saved, now());
+  connect_workers();
   process_->told_record = record;
   process_->gossip.set_seeds(world_.seeds(index_));
   if (setup_.member) {
@@ -94,6 +96,7 @@ void Node::crash(Crash how) {
   if (!process_) return;
   world_.trace(index_, "crashes");
   ++generation_;
+  if (how == Crash::kMachine) process_->workers.lose_machine();
   process_.reset();
   if (FakeRedis* redis = world_.server(index_).redis()) redis->detach_tap();
   world_.on_node_gone(index_, how == Crash::kMachine);
@@ -106,31 +109,6 @@ void Node::later(Time delay, std::function<void()> happen) {
     turn(generation, happen);
   });
 }
-
-void Node::work(std::function<void(DataPath&)> happen) {
-  if (!process_) return;
-  work_turn(generation_, [this, happen = std::move(happen)] { happen(process_->data); });
-}
-
-void Node::work_later(Time delay, std::function<void()> happen) {
-  world_.scheduler.after(delay, [this, generation = generation_, happen = std::move(happen)] {
-    work_turn(generation, happen);
-  });
-}
-
-// The worker is another thread than the one that runs the machines.
-void Node::work_turn(std::uint64_t generation, const std::function<void()>& happen) {
-  if (generation != generation_ || !process_) return;
-  standstill_.run([this, generation, happen] {
-    if (generation != generation_ || !process_) return;
-    happen();
-    if (!process_) return;
-    process_->data.flush();
-    mind_drain();
-  });
-}
-
-DataPath& Node::data() { return process_->data; }
 
 bool Node::promoted(const FakeRedis& redis) const {
   return process_ && process_->promoted == redis.run_id();
@@ -159,7 +137,6 @@ void Node::pump() {
     if (!moved) {
       publish();
       if (process_->keeper && setup_.sidecar() && view() != process_->keeper->sight.view) continue;
-      process_->data.flush();
       mind_drain();
       world_.on_turn(index_);
       return arm();
@@ -200,6 +177,7 @@ bool Node::feed_leadership() {
     }
     if (process_->told_redis.done == OrderKind::kLead) {
       process_->promoted = process_->told_redis.run_id;
+      process_->workers.shared().lease.set_process(process_of(process_->promoted));
     }
     if (!disk_full_) aof_mark_ = process_->pilot->aof_mark();
     process_->leadership.on_redis(now(), process_->told_redis);
@@ -274,6 +252,7 @@ bool Node::carry_out_leadership() {
       process_->unsaved = false;
     }
   }
+  publish_lease();
   if (view().leading) {
     process_->quorum = std::max<std::size_t>(view().quorum_copies, 1) - 1;
     process_->counted = view().counted;
@@ -337,6 +316,8 @@ bool Node::carry_out_gossip() {
       world_.node(to).on_gossip(world_.address_of(index_), bytes);
     });
   }
+  for (const std::string& node : out.pinged)
+    process_->workers.shared().pings.set(node, process_->gossip.pings_of(node));
   process_->topology_stale |= !out.events.empty();
   if (process_->keeper) process_->keeper->peers_changed |= !out.events.empty();
   for (const auto& event : out.events) {
@@ -374,10 +355,7 @@ void Node::publish() {
   Topology topology = topology_of(sight);
   if (topology == *process_->topology) return;
   process_->topology = std::make_shared<const Topology>(std::move(topology));
-  process_->topology_due = std::max(process_->topology_due, world_.scheduler.now()) +
-                           world_.random.between(us(10), us(300));
-  work_later(process_->topology_due - world_.scheduler.now(),
-             [this, fresh = process_->topology] { process_->data.set_topology(fresh); });
+  process_->workers.set_topology(process_->topology);
 }
 
 void Node::on_gossip(const std::string& from, const std::string& bytes) {

@@ -15,6 +15,7 @@
 #include <string_view>
 #include <vector>
 
+#include "conf/settings.h"
 #include "health/config/cluster_config.h"
 #include "health/gossip/gossip.h"
 #include "health/leadership/leadership.h"
@@ -26,7 +27,6 @@
 namespace azimuth::sim {
 
 class World;
-class DataPath;
 
 struct NodeSetup {
   std::string id, zone, region = "r";
@@ -96,10 +96,8 @@ class Node {
   // 0: no such port is open here.
   std::uint64_t tunnel_epoch(std::uint16_t port) const;
 
-  // A turn of the worker's loop, unless the process is gone by then; later while it is paused.
-  void work(std::function<void(DataPath&)> happen);
+  // On a worker's thread, unless the process is gone by then; later while it is paused.
   void work_later(Time delay, std::function<void()> happen);
-  DataPath& data();
   std::uint64_t boot() const { return generation_; }
   // This process of Redis is the one that was promoted here.
   bool promoted(const FakeRedis& redis) const;
@@ -128,10 +126,12 @@ class Node {
   struct Process;
   struct Keeper;
 
+  Settings worker_settings();
+  void connect_workers();
+  void publish_lease();
   void later(Time delay, std::function<void()> happen);
   void turn(std::uint64_t generation, const std::function<void()>& happen);
   void pump();
-  void work_turn(std::uint64_t generation, const std::function<void()>& happen);
   bool feed_leadership();
   void feed_record();
   bool carry_out_leadership();

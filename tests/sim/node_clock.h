@@ -15,15 +15,18 @@ struct NodeClock {
   std::int64_t offset_ms = 0;
   std::int64_t drift_ppm = 0;  // parts per million; positive: runs fast
 
-  Instant at(Time now) const {
-    return {offset_ms + now * (1'000'000 + drift_ppm) / 1'000'000 / 1000};
+  std::int64_t micros_at(Time now) const {
+    return offset_ms * 1000 + now * (1'000'000 + drift_ppm) / 1'000'000;
   }
-  // The first true time at which at() is `instant` or later.
-  Time when(Instant instant) const {
-    Time guess = (instant.ms - offset_ms) * 1000 * 1'000'000 / (1'000'000 + drift_ppm) - 2;
-    while (at(guess) < instant) ++guess;
+  Instant at(Time now) const { return {micros_at(now) / 1000}; }
+
+  // The first true time at which the clock shows that or more.
+  Time when_micros(std::int64_t micros) const {
+    Time guess = (micros - offset_ms * 1000) * 1'000'000 / (1'000'000 + drift_ppm) - 2;
+    while (micros_at(guess) < micros) ++guess;
     return guess;
   }
+  Time when(Instant instant) const { return when_micros(instant.ms * 1000); }
 };
 
 }  // namespace azimuth::sim

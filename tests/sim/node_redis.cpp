@@ -73,7 +73,6 @@ void Node::on_redis_gone() {
     process_->upstream = 0;
     process_->upstream_from = world_.scheduler.now() + ms(10);
     process_->in_flight = 0;
-    work_later(0, [this] { process_->data.on_redis_gone(); });
     // Control may be busy: it writes the state file.
     const Time late = world_.random.between(0, world_.random.chance(0.2) ? ms(60) : ms(3));
     later(late, [this, number] {
@@ -148,7 +147,7 @@ void Node::on_tap_bytes(std::uint64_t offset) {
       return look_at_safe();
     }
     if (!is_readable(facts(), seen)) return;
-    process_->data.set_applied({seen.epoch, offset});
+    process_->workers.shared().applied.set({seen.epoch, offset});
     if (process_->tap_replid == seen.replid && !seen.leader.empty()) {
       process_->copies.on_applied(now(), seen.leader, {seen.epoch, offset});
     }

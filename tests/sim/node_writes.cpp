@@ -106,7 +106,7 @@ void Node::await_safe(const Awaited& awaited) {
 }
 
 void Node::look_at_safe() {
-  const Position safe = process_->safe.get();
+  const Position safe = process_->workers.shared().lease.safe.get();
   std::vector<Awaited>& all = process_->awaited;
   for (const Awaited& each : all) {
     if (each.reign != process_->reign || safe.epoch < each.epoch || safe.offset < each.offset) {
@@ -180,7 +180,7 @@ void Node::mind_drain() {
     process_->told_drained = false;
     return;
   }
-  const bool quiet = process_->in_flight == 0 && process_->data.quiet();
+  const bool quiet = process_->in_flight == 0 && process_->workers.quiet();
   if (!quiet || process_->told_drained) return;
   process_->told_drained = true;
   later(us(100), [this] { process_->leadership.on_drained(now()); });

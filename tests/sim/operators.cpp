@@ -102,7 +102,7 @@ void Operators::pass_on(std::size_t from, std::size_t to, std::uint64_t boot,
   world_.scheduler.after(from == to ? us(20) : world_.network.delay(from, to),
                          [this, to, boot, happen = std::move(happen)] {
                            Node& node = world_.node(to);
-                           if (node.boot() == boot) node.work([happen](DataPath&) { happen(); });
+                           if (node.boot() == boot) node.work_later(0, happen);
                          });
 }
 

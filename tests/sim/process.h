@@ -6,7 +6,7 @@
 #include <string>
 
 #include "proxy/group/copies.h"
-#include "tests/sim/data_path.h"
+#include "tests/sim/azimuth_process.h"
 #include "tests/sim/node.h"
 #include "tests/sim/world.h"
 
@@ -38,8 +38,8 @@ struct Node::Process {
           const LeadershipSettings& settings, std::optional<GroupState> saved, Instant now)
       : gossip(record, GossipTimes{}, now),
         leadership(settings, std::move(saved), record.boot, now),
-        data(world, node, index),
-        copies(safe, [&node](const std::string& to, const GroupMessage& message) {
+        workers(world, index, node.clock_, node.standstill_, node.worker_settings()),
+        copies(workers.shared().lease.safe, [&node](const std::string& to, const GroupMessage& message) {
           node.send(to, message);
         }) {}
 
@@ -47,8 +47,7 @@ struct Node::Process {
   Leadership leadership;
   std::unique_ptr<RedisPilot> pilot;  // of a member
   std::unique_ptr<Keeper> keeper;     // where the plan changes users
-  DataPath data;                      // of its worker
-  Applied safe;
+  AzimuthProcess workers;
   Copies copies;
 
   // What has been passed on, so that only what is new is.
@@ -86,7 +85,6 @@ struct Node::Process {
   std::vector<Fork> history;
   bool topology_stale = true;
   std::shared_ptr<const Topology> topology = std::make_shared<const Topology>();
-  Time topology_due = 0;
   std::string promoted;  // run_id of the process that was last seen promoted
 
   // The data path of those who only write.

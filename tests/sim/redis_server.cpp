@@ -1,10 +1,11 @@
 #include "tests/sim/redis_server.h"
 
-#include "tests/sim/world.h"
+#include "tests/sim/simulation.h"
+#include "tests/sim/traffic/redis_connection.h"
 
 namespace azimuth::sim {
 
-RedisServer::RedisServer(World& world, std::size_t machine, RedisSetup setup)
+RedisServer::RedisServer(Simulation& world, std::size_t machine, RedisSetup setup)
     : users(setup.has_acl_file),
       world_(world),
       machine_(machine),
@@ -42,6 +43,10 @@ void RedisServer::start() {
                                        disk_ ? &*disk_ : nullptr,
                                        setup_.persistence == Persistence::kAof);
   users.start(redis_->run_id());
+  world_.tcp.listen({machine_, kRedisPort}, [this](const std::shared_ptr<Socket>& socket) {
+    std::erase_if(connections_, [](const auto& each) { return each->closed(); });
+    connections_.push_back(std::make_shared<RedisConnection>(world_, socket, ++accepted_));
+  });
   world_.trace(machine_, "redis up, " + std::to_string(redis_->data().count) + " writes");
   run_at(world_.scheduler.now() + ms(100), [this] { cron(); });
 }
@@ -57,6 +62,8 @@ void RedisServer::kill() {
   if (setup_.persistence == Persistence::kAof) disk_ = redis_->snapshot();
   ++generation_;
   forgot = true;
+  world_.tcp.stop_listening({machine_, kRedisPort});
+  connections_.clear();
   redis_->close_all();
   redis_.reset();
   world_.on_redis_gone(machine_);
@@ -90,7 +97,7 @@ void RedisServer::run(std::uint64_t generation, const std::function<void()>& hap
 }
 
 std::shared_ptr<Wire> RedisServer::dial(std::uint16_t port) {
-  return world_.dial_tunnel(machine_, port);
+  return world_.dial_primary(machine_, port);
 }
 
 void RedisServer::on_tap_bytes(std::uint64_t offset) { world_.on_tap_bytes(machine_, offset); }

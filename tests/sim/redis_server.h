@@ -9,6 +9,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "tests/sim/fake_redis.h"
 #include "tests/sim/fake_users.h"
@@ -16,7 +17,9 @@
 
 namespace azimuth::sim {
 
-class World;
+class RedisConnection;
+class Sharding;
+class Simulation;
 
 enum class Persistence : std::uint8_t { kNone, kRdb, kAof };
 
@@ -29,7 +32,7 @@ struct RedisSetup {
 
 class RedisServer final : public RedisHost {
  public:
-  RedisServer(World& world, std::size_t machine, RedisSetup setup);
+  RedisServer(Simulation& world, std::size_t machine, RedisSetup setup);
   ~RedisServer() override;
 
   void start();
@@ -48,6 +51,7 @@ class RedisServer final : public RedisHost {
   // Whether it has lost memory since its node last found it whole.
   bool forgot = false;
   FakeUsers users;
+  const Sharding* sharding = nullptr;  // null: it is no part of a Redis Cluster
 
   std::shared_ptr<Wire> dial(std::uint16_t port) override;
   void run_at(Time when, std::function<void()> happen) override;
@@ -61,13 +65,15 @@ class RedisServer final : public RedisHost {
   void cron();
   void run(std::uint64_t generation, const std::function<void()>& happen);
 
-  World& world_;
+  Simulation& world_;
   std::size_t machine_;
   RedisSetup setup_;
   std::unique_ptr<FakeRedis> redis_;
   std::uint64_t generation_ = 0;
   Standstill standstill_;
   std::optional<Snapshot> disk_;
+  std::vector<std::shared_ptr<RedisConnection>> connections_;
+  std::uint64_t accepted_ = 0;
 };
 
 }  // namespace azimuth::sim

@@ -4,6 +4,7 @@
 #include <cstdio>
 
 #include "health/leadership/era.h"
+#include "tests/sim/modes/front_run.h"
 #include "tests/sim/region_scenarios.h"
 #include "tests/sim/scenarios.h"
 #include "tests/sim/user_scenarios.h"
@@ -24,20 +25,12 @@ class Run {
     begin();
     if (expect_whole("at the start")) trouble();
     if (going()) finish();
-    RunResult result;
-    result.failure = world_.failure();
+    RunResult result = result_of(world_);
     result.plan = describe(plan_);
-    result.fingerprint = world_.scheduler.fingerprint();
-    result.events = world_.scheduler.events();
     result.elections = world_.checker.elections();
-    result.acked = world_.checker.acked();
     result.quorum_acked = world_.checker.quorum_acked();
+    result.acked = world_.checker.acked();
     result.full_syncs = world_.full_syncs_over_data();
-    result.reads = world_.sessions.reads();
-    result.replica_reads = world_.sessions.replica_reads();
-    result.lost_reads = world_.checker.history().lost_reads();
-    result.told = world_.checker.history().told();
-    result.told_in_vain = world_.checker.history().told_in_vain();
     const std::set<std::uint64_t>& epochs = world_.checker.ready_epochs();
     result.lost_region = !epochs.empty() && era_of(*epochs.rbegin()) > 0;
     result.forced = forced_;
@@ -55,12 +48,38 @@ class Run {
       world_.scheduler.at(world_.random.between(0, ms(800)), [this, i] { world_.start(i); });
     }
     next_write();
-    world_.sessions.start(plan_.sessions);
+    start_sessions();
+  }
+
+  void start_sessions() {
+    Random& random = world_.random;
+    world_.traffic.proxies = world_.size();
+    world_.traffic.think_max = ms(500);
+    // A scenario has only the troubles that it is about.
+    if (plan_.trouble == Trouble::kChaos || plan_.trouble == Trouble::kMild) {
+      world_.traffic.slow_reads = 1;
+      world_.traffic.floods = random.chance(0.2) ? 1 : 0;
+      cut_connections(random.chance(0.5) ? ms(100) : seconds_of(1));
+    }
+    for (std::size_t i = 0; i < plan_.sessions; ++i) {
+      Promises promises;
+      promises.quorum = i % 4 == 2 && random.chance(0.5);
+      const bool bounded = i % 4 == 3, far = plan_.has_far_regions;
+      if (bounded) promises.bound_ms = static_cast<std::uint32_t>(random.between(50, far ? 5000 : 1000));
+      // A write would hold up the reads with a bound, which go on in a region that is cut off.
+      world_.sessions.emplace_back(world_, world_.traffic, promises, !(bounded && far));
+    }
+  }
+
+  void cut_connections(Time every) {
+    if (healed_) return;
+    world_.tcp.cut_any();
+    world_.scheduler.after(world_.random.between(0, 2 * every), [this, every] { cut_connections(every); });
   }
 
   void set_writing(bool writing) {
     writing_ = writing;
-    world_.sessions.set_writing(writing);
+    world_.traffic.writing = writing;
   }
 
   void next_write() {
@@ -218,7 +237,7 @@ class Run {
   }
 
   void finish() {
-    joined_ = true;
+    joined_ = healed_ = true;
     faults_.heal();
     if (plan_.changes_members || plan_.trouble == Trouble::kStaged) world_.members.let_all_in();
     if (!wait_whole()) {
@@ -347,13 +366,29 @@ class Run {
   Stage stage_;
   Faults& faults_;
   bool writing_ = true;
-  bool joined_ = false;
+  bool joined_ = false, healed_ = false;
   bool forced_ = false;
 };
 
 }  // namespace
 
+RunResult result_of(const Simulation& simulation) {
+  RunResult result;
+  result.failure = simulation.failure();
+  result.fingerprint = simulation.scheduler.fingerprint();
+  result.events = simulation.scheduler.events();
+  result.acked = simulation.ledger.acked();
+  result.cuts = simulation.tcp.cuts;
+  result.reads = simulation.history.checked();
+  result.replica_reads = simulation.history.replica_reads();
+  result.lost_reads = simulation.history.lost_reads();
+  result.told = simulation.history.told();
+  result.told_in_vain = simulation.history.told_in_vain();
+  return result;
+}
+
 RunResult run(const RunOptions& options) {
+  if (options.mode != Mode::kCluster) return run_in_front(options);
   const Plan plan = options.scenario != nullptr ? draw_plan(options.seed, *options.scenario)
                                                 : draw_plan(options.seed, options.nodes);
   return Run(plan, options).go();

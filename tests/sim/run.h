@@ -5,12 +5,14 @@
 #include <optional>
 #include <string>
 
+#include "tests/sim/modes/mode.h"
 #include "tests/sim/world.h"
 
 namespace azimuth::sim {
 
 struct RunOptions {
   std::uint64_t seed = 1;
+  Mode mode = Mode::kCluster;
   unsigned nodes = 0;  // 0: as the seed will have it
   const Scenario* scenario = nullptr;
   bool verbose = false;
@@ -21,13 +23,16 @@ struct RunResult {
   std::string plan;
   std::uint64_t fingerprint = 0, events = 0;
   std::uint64_t elections = 0, acked = 0, quorum_acked = 0, full_syncs = 0;
-  std::uint64_t reads = 0, replica_reads = 0;
+  std::uint64_t reads = 0, replica_reads = 0, cuts = 0;
   // Sessions, that something is lost; and reads that went back with nobody told.
   std::uint64_t told = 0, told_in_vain = 0, lost_reads = 0;
   bool lost_region = false;  // the survivors went on in a new era
   bool forced = false;       // an operator was needed, and that was right
   bool lost_all = false;     // quorum writes all of whose holders lost their memory
 };
+
+// The figures that runs of all modes have.
+RunResult result_of(const Simulation& simulation);
 
 RunResult run(const RunOptions& options);
 

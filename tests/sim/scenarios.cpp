@@ -343,7 +343,7 @@ void reads_next_door(Stage& stage) {
 // One after the other falls behind for a while, and sessions come to it from where they have read
 // more.
 void sessions_move_to_one_that_lags(Stage& stage) {
-  stage.world.sessions.set_moving(0.3);
+  stage.world.traffic.moving = 0.3;
   for (int round = 0; round < 6 && stage.going(); ++round) {
     const auto cast = stage.cast();
     if (!cast) return;

@@ -27,19 +27,12 @@ class Stage {
   std::optional<std::size_t> origin;
   std::uint64_t write_bytes_most = 0;  // 0: as planned
 
-  bool going() const { return !world.failure(); }
+  bool going() const { return world.going(); }
   Time now() const { return world.scheduler.now(); }
-  void pass(Time how_long) {
-    world.scheduler.run_until(now() + how_long, [this] { return !going(); });
-  }
+  void pass(Time how_long) { world.pass(how_long); }
   template <class Condition>
   bool wait_for(Time how_long, Condition condition, Time step = ms(20)) {
-    const Time end = now() + how_long;
-    while (going() && now() < end) {
-      if (condition()) return true;
-      pass(step);
-    }
-    return going() && condition();
+    return world.wait_for(how_long, condition, step);
   }
 
   // Waits for a whole group; its leader, and the other machines in the order of their ids.

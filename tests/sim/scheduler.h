@@ -47,6 +47,10 @@ class Scheduler {
     if (now_ < end && !stop()) now_ = end;
   }
 
+  void mix(std::uint64_t value) {
+    fingerprint_ = (fingerprint_ ^ value) * 0x100000001b3;  // FNV-1a's prime
+    fingerprint_ ^= fingerprint_ >> 29;
+  }
   void note(std::string_view what) {
     for (const char c : what) mix(static_cast<unsigned char>(c));
   }
@@ -62,11 +66,6 @@ class Scheduler {
       return a.when != b.when ? a.when > b.when : a.order > b.order;
     }
   };
-
-  void mix(std::uint64_t value) {
-    fingerprint_ = (fingerprint_ ^ value) * 0x100000001b3;  // FNV-1a's prime
-    fingerprint_ ^= fingerprint_ >> 29;
-  }
 
   std::priority_queue<Event, std::vector<Event>, Later> queue_;
   Time now_ = 0;

@@ -5,30 +5,17 @@
 #include <cstdio>
 
 #include "conf/split_epoch.h"
-#include "tests/sim/data_path.h"
 
 namespace azimuth::sim {
 
 World::World(const Plan& of, bool verbose)
-    : random(of.seed * 2),
-      network(scheduler, random, of.machines.size()),
-      checker(*this),
-      sessions(*this),
-      plan(of),
-      verbose_(verbose) {
+    : Simulation(of.seed, of.machines.size(), verbose), checker(*this), plan(of) {
   network.weather = of.weather;
   for (std::size_t i = 0; i < of.machines.size(); ++i) {
     const MachinePlan& machine = of.machines[i];
     network.regions.push_back(machine.node.region);
     servers_.push_back(std::make_unique<RedisServer>(*this, i, machine.redis));
     nodes_.push_back(std::make_unique<Node>(*this, i, machine.node, machine.clock));
-  }
-}
-
-// What is on its way over a link names the link.
-World::~World() {
-  for (const std::weak_ptr<Link>& each : links_) {
-    if (const LinkRef link = each.lock()) link->up.queue.clear(), link->down.queue.clear();
   }
 }
 
@@ -108,7 +95,7 @@ std::vector<std::string> World::seeds(std::size_t index) const {
   return addresses;
 }
 
-std::shared_ptr<Wire> World::dial_tunnel(std::size_t machine, std::uint16_t port) {
+std::shared_ptr<Wire> World::dial_primary(std::size_t machine, std::uint16_t port) {
   const std::uint64_t epoch = nodes_[machine]->tunnel_epoch(port);
   if (epoch == 0) return nullptr;
   std::erase_if(tunnels_, [](const auto& tunnel) { return tunnel->closed(); });
@@ -132,35 +119,10 @@ void World::on_redis_gone(std::size_t machine) {
 
 void World::on_node_gone(std::size_t machine, bool machine_too) {
   for (const auto& tunnel : std::vector(tunnels_)) tunnel->on_node_gone(machine, machine_too);
-  for (const auto& each : std::vector(links_)) {
-    const LinkRef link = each.lock();
-    if (!link) continue;
-    if (link->near == machine) link->up.queue.clear();
-    if (link->far != machine || link->far_boot == 0) continue;
-    // A dead machine says nothing: the other end finds out by its silence.
-    link->far_gone = true;
-    scheduler.after(machine_too ? seconds_of(2) : network.delay(),
-                    [this, link] { break_link(link); });
-  }
-  sessions.on_node_gone(machine);
 }
 
-void World::add_link(const LinkRef& link) {
-  std::erase_if(links_, [](const auto& each) { return each.expired(); });
-  links_.push_back(link);
-}
-
-void World::break_link(const LinkRef& link) {
-  link->far_gone = true;
-  link->up.queue.clear();
-  link->down.queue.clear();
-  nodes_[link->near]->work([link](DataPath& data) { data.on_link_end(link, UINT64_MAX); });
-}
-
-void World::reply_to_session(std::size_t session, std::uint64_t connection, Time when,
-                             const Reply& reply) {
-  scheduler.at(
-      when, [this, session, connection, reply] { sessions.on_reply(session, connection, reply); });
+std::uint64_t World::writable_epoch(std::size_t machine) const {
+  return node(machine).lease_holds(epoch_at(machine)) ? epoch_at(machine) : 0;
 }
 
 void World::on_tap_bytes(std::size_t machine, std::uint64_t offset) {
@@ -205,13 +167,6 @@ void World::on_acked(std::size_t machine, WriteId id, bool quorum) {
   checker.on_acked(machine, id, quorum);
 }
 
-void World::trace(std::size_t machine, std::string_view what) {
-  scheduler.note(what);
-  if (!verbose_) return;
-  std::printf("%9.3f %-4s %.*s\n", static_cast<double>(scheduler.now()) / 1000.0,
-              nodes_[machine]->setup().id.c_str(), static_cast<int>(what.size()), what.data());
-}
-
 void World::trace_state() {
   for (std::size_t i = 0; i < size(); ++i) {
     const LocalRedis& redis = nodes_[i]->facts();
@@ -238,13 +193,10 @@ void World::trace_state() {
 }
 
 void World::fail(std::size_t machine, std::string_view kind, std::string_view what) {
-  trace(machine, std::string(kind) + ": " + std::string(what));
-  if (failure_) return;
   // With the last voters' disks the group is gone, and one that was taken out may found another.
-  if (plan.changes_members && checker.majority_forgot()) return;
+  if (!going() || (plan.changes_members && checker.majority_forgot())) return trace(machine, what);
+  Simulation::fail(machine, kind, what);
   trace_state();
-  failure_ =
-      Failure{scheduler.now(), nodes_[machine]->setup().id, std::string(kind), std::string(what)};
 }
 
 }  // namespace azimuth::sim

@@ -1,10 +1,11 @@
-// All of a simulation: machines, network, tunnels, checkers; and what one part asks of another.
+// A simulation of azimuth's own cluster: nodes, tunnels, checkers; and what one part asks of another.
 //
 // Invariant: nothing here draws from anywhere but `random`, so that a seed replays. Owned by the
 // run.
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <memory>
 #include <optional>
 #include <string>
@@ -20,38 +21,29 @@
 #include "tests/sim/plan.h"
 #include "tests/sim/redis_server.h"
 #include "tests/sim/scheduler.h"
-#include "tests/sim/sessions.h"
+#include "tests/sim/simulation.h"
+#include "tests/sim/traffic/session.h"
 #include "tests/sim/tunnel.h"
 #include "tests/sim/user_checker.h"
 
 namespace azimuth::sim {
 
-struct Failure {
-  Time at = 0;
-  std::string machine, kind, what;
-};
-
-class World {
+class World final : public Simulation {
  public:
   World(const Plan& plan, bool verbose);
-  ~World();
 
-  Scheduler scheduler;
-  Random random;
-  Network network;
   Checker checker;
-  Sessions sessions;
   const Plan& plan;
   Members members{*this};
   Merges merges{*this};
   Operators operators{*this};
   UserChecker user_checker{*this};
+  Traffic traffic;
+  std::deque<Session> sessions;
 
   std::size_t size() const { return nodes_.size(); }
   Node& node(std::size_t index) { return *nodes_[index]; }
   const Node& node(std::size_t index) const { return *nodes_[index]; }
-  RedisServer& server(std::size_t index) { return *servers_[index]; }
-  const RedisServer& server(std::size_t index) const { return *servers_[index]; }
   bool member(std::size_t index) const { return nodes_[index]->setup().member; }
 
   // A whole machine: its Redis, if it has one, and its azimuth.
@@ -73,43 +65,35 @@ class World {
   std::uint16_t next_port() { return ports_++; }
   std::uint64_t next_id() { return ++ids_; }
 
-  std::shared_ptr<Wire> dial_tunnel(std::size_t machine, std::uint16_t port);
+  std::shared_ptr<Wire> dial_primary(std::size_t machine, std::uint16_t port) override;
   void cut_tunnels(std::size_t near);
-  void on_redis_gone(std::size_t machine);
+  void on_redis_gone(std::size_t machine) override;
   void on_node_gone(std::size_t machine, bool machine_too);
-  void on_tap_bytes(std::size_t machine, std::uint64_t offset);
-  void on_tap_end(std::size_t machine);
-  void on_full_sync(std::size_t machine, const Snapshot& incoming);
-  void on_fence_lifted(std::size_t machine);
+  void on_tap_bytes(std::size_t machine, std::uint64_t offset) override;
+  void on_tap_end(std::size_t machine) override;
+  void on_full_sync(std::size_t machine, const Snapshot& incoming) override;
+  void on_fence_lifted(std::size_t machine) override;
   void on_turn(std::size_t machine);
   void on_save(std::size_t machine, const GroupState* before, const GroupState& after);
   void on_group_message(std::size_t machine, std::string_view to, const GroupMessage& message);
   void on_flush(std::size_t machine, std::uint64_t epoch);
   // `before`: what the write found.
-  void on_executed(std::size_t machine, WriteId id, std::uint64_t epoch, const Values& before);
-  void on_acked(std::size_t machine, WriteId id, bool quorum);
+  void on_executed(std::size_t machine, WriteId id, std::uint64_t epoch, const Values& before) override;
+  void on_acked(std::size_t machine, WriteId id, bool quorum) override;
 
-  // Connections of workers to the Redis of other nodes.
-  void add_link(const LinkRef& link);
-  void break_link(const LinkRef& link);  // the network does it: neither end knows how far it got
-  void reply_to_session(std::size_t session, std::uint64_t connection, Time when,
-                        const Reply& reply);
-
-  bool verbose() const { return verbose_; }
-  void trace(std::size_t machine, std::string_view what);
-  void fail(std::size_t machine, std::string_view kind, std::string_view what);
-  const std::optional<Failure>& failure() const { return failure_; }
+  std::string name_of(std::size_t machine) const override { return node(machine).setup().id; }
+  WriteId new_write() override { return checker.new_write(false); }
+  std::uint64_t epoch_at(std::size_t machine) const override { return node(machine).view().epoch; }
+  std::uint64_t writable_epoch(std::size_t machine) const override;
+  bool has_sides() const override { return plan.has_sides(); }
+  void fail(std::size_t machine, std::string_view kind, std::string_view what) override;
   // What each node knows and holds, into the trace.
   void trace_state();
   std::uint64_t full_syncs_over_data() const { return full_syncs_over_data_; }
 
  private:
-  bool verbose_;
   std::vector<std::unique_ptr<Node>> nodes_;
-  std::vector<std::unique_ptr<RedisServer>> servers_;
   std::vector<std::shared_ptr<Tunnel>> tunnels_;
-  std::vector<std::weak_ptr<Link>> links_;
-  std::optional<Failure> failure_;
   std::uint16_t ports_ = 10000;
   std::uint64_t ids_ = 0;
   std::uint64_t full_syncs_over_data_ = 0;

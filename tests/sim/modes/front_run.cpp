@@ -1,0 +1,199 @@
+#include "tests/sim/modes/front_run.h"
+
+#include <algorithm>
+
+#include "tests/sim/modes/front_world.h"
+
+namespace azimuth::sim {
+namespace {
+
+constexpr Time kFrontTroubleFor = seconds_of(8);
+constexpr Time kServedWithin = seconds_of(30);
+constexpr std::size_t kFrontSessions = 5;
+
+class FrontRun {
+ public:
+  explicit FrontRun(const RunOptions& options) : world_(options.mode, options.seed, options.verbose) {}
+
+  RunResult go() {
+    begin();
+    while (world_.going() && now() < end_) {
+      world_.pass(random_.mostly_little(ms(10), seconds_of(1)));
+      any_trouble();
+      expect_whole();
+    }
+    expect_service();
+    RunResult result = result_of(world_);
+    result.plan = name_of(kModeNames, world_.mode);
+    result.elections = world_.epoch_at(0) - 1;
+    return result;
+  }
+
+ private:
+  Time now() const { return world_.scheduler.now(); }
+  // Mostly a moment, and sometimes longer than hold_timeout_ms.
+  Time a_while() { return random_.mostly_little(ms(5), random_.chance(0.1) ? seconds_of(12) : seconds_of(1)); }
+
+  void begin() {
+    expect_whole();
+    Traffic& traffic = world_.traffic;
+    traffic.think_max = ms(200);
+    traffic.slow_reads = 2;
+    traffic.floods = random_.chance(0.3) ? 1 : 0;
+    traffic.patience = seconds_of(60);
+    traffic.must_answer = true;
+    for (std::size_t i = 0; i < traffic.proxies; ++i) world_.start_proxy(i);
+    for (std::size_t i = 0; i < kFrontSessions; ++i) {
+      Promises promises;
+      promises.quorum = i == 0 && world_.mode != Mode::kSingle && random_.chance(0.3);
+      promises.order_by_key = world_.mode == Mode::kShards;
+      world_.sessions.emplace_back(world_, traffic, promises, true);
+    }
+    end_ = now() + kFrontTroubleFor;
+    disturb(random_.chance(0.5) ? ms(40) : ms(400));
+  }
+
+  void expect_whole() {
+    const auto whole = [this] { return world_.whole(); };
+    if (!world_.wait_for(kServedWithin, whole, us(500)) && world_.going())
+      world_.fail(0, "broken", "the simulated replicas do not catch up");
+  }
+
+  void expect_service() {
+    world_.network.heal();
+    const Time healed = now();
+    const auto served = [&] {
+      return std::ranges::all_of(world_.sessions,
+                                 [&](const Session& each) { return each.served_at() > healed; });
+    };
+    if (!world_.wait_for(kServedWithin, served) && world_.going())
+      world_.fail(0, "liveness", "all is well, and a session is not served");
+  }
+
+  // --- all the time
+
+  void disturb(Time every) {
+    if (now() >= end_) return;
+    world_.scheduler.after(random_.between(0, 2 * every), [this, every] { disturb(every); });
+    const std::size_t proxy = random_.below(world_.traffic.proxies);
+    const std::size_t server = random_.pick(any_shard().machines());
+    if (random_.chance(every < ms(100) ? 0.95 : 0.6)) return world_.tcp.cut_any();
+    switch (random_.below(4)) {
+      case 0:
+        world_.trace(proxy, "azimuth is paused");
+        return world_.pause_proxy(proxy, now() + random_.mostly_little(ms(1), ms(500)));
+      case 1:
+        world_.trace(server, "redis is paused");
+        return world_.server(server).pause(now() + a_while());
+      default:
+        return part(proxy, server, a_while());
+    }
+  }
+
+  void part(std::size_t proxy, std::size_t server, Time how_long) {
+    world_.trace(proxy, "cannot reach " + world_.name_of(server));
+    const auto cut = [this, proxy, server](bool is_cut) {
+      world_.network.cut(proxy, server, is_cut);
+      world_.network.cut(server, proxy, is_cut);
+    };
+    cut(true);
+    world_.scheduler.after(how_long, [cut] { cut(false); });
+  }
+
+  // --- one after another
+
+  ReplicaSet& any_shard() { return world_.shards[random_.below(world_.shards.size())]; }
+
+  void any_trouble() {
+    const std::size_t shard = random_.below(world_.shards.size());
+    if (random_.chance(0.05)) return restart_proxy();
+    if (world_.mode == Mode::kSingle) return restart(shard, world_.shards[0].primary());
+    const std::size_t replica = world_.shards[shard].any_replica();
+    switch (random_.below(world_.sharding ? 8 : 5)) {
+      case 0:
+        return restart(shard, replica);
+      case 1:
+        return lag(shard, a_while());
+      case 2:
+        return switch_over(shard, replica);
+      case 3:
+        return lose_primary(shard, replica);
+      default:
+        return world_.sharding ? move_slot(shard) : depose_primary(replica);
+    }
+  }
+
+  void restart_proxy() {
+    const std::size_t proxy = random_.below(world_.traffic.proxies);
+    world_.trace(proxy, "is killed");
+    world_.kill_proxy(proxy);
+    world_.pass(random_.mostly_little(ms(1), ms(300)));
+    world_.start_proxy(proxy);
+  }
+
+  void restart(std::size_t shard, std::size_t machine) {
+    world_.server(machine).kill();
+    world_.pass(a_while());
+    world_.shards[shard].rejoin(machine);
+  }
+
+  // Half of that time passes.
+  void lag(std::size_t shard, Time how_long) {
+    world_.trace(world_.shards[shard].primary(), "has replicas that lag");
+    for (const std::size_t machine : world_.shards[shard].machines())
+      world_.shards[shard].delay_stream(machine, now() + random_.between(how_long / 2, how_long));
+    world_.pass(how_long / 2);
+  }
+
+  void switch_over(std::size_t shard, std::size_t replica) {
+    expect_whole();
+    const std::size_t old = world_.shards[shard].primary();
+    world_.fail_over(shard, replica);
+    world_.shards[shard].rejoin(old);
+  }
+
+  void lose_primary(std::size_t shard, std::size_t replica) {
+    const std::size_t old = world_.shards[shard].primary();
+    const bool lossy = random_.chance(0.5);
+    if (lossy) lag(shard, seconds_of(1));
+    world_.server(old).kill();
+    if (!lossy) world_.pass(a_while());
+    if (world_.sharding) world_.sharding->set_failed(old);
+    world_.pass(random_.mostly_little(0, ms(300)));
+    world_.fail_over(shard, replica);
+    world_.pass(a_while());
+    if (world_.sharding) world_.sharding->set_failed(std::nullopt);
+    world_.shards[shard].rejoin(old);
+  }
+
+  // It goes on taking writes for a while, which are lost.
+  void depose_primary(std::size_t replica) {
+    const std::size_t old = world_.shards[0].primary();
+    world_.fail_over(0, replica);
+    world_.pass(a_while());
+    world_.shards[0].rejoin(old);
+  }
+
+  void move_slot(std::size_t to) {
+    const std::size_t key = random_.below(kKeys);
+    if (world_.sharding->shard_of(key) == to) return;
+    const auto pause = [this] { world_.pass(random_.mostly_little(us(100), ms(400))); };
+    world_.sharding->begin_move(key, to);
+    for (const std::size_t each : {key, (key + kKeySlots) % kKeys}) {
+      pause();
+      world_.sharding->move_key(each);
+    }
+    pause();
+    world_.sharding->end_move();
+  }
+
+  FrontWorld world_;
+  Random& random_ = world_.random;
+  Time end_ = 0;
+};
+
+}  // namespace
+
+RunResult run_in_front(const RunOptions& options) { return FrontRun(options).go(); }
+
+}  // namespace azimuth::sim

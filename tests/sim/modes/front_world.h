@@ -1,0 +1,60 @@
+// One or two azimuths in front of servers that they do not control: a single Redis, a followed
+// group of three, or a Redis Cluster of three shards with a replica each. The azimuths have the
+// first machines, and are in the zone of the replicas.
+#pragma once
+
+#include <deque>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "tests/sim/azimuth_process.h"
+#include "tests/sim/modes/mode.h"
+#include "tests/sim/modes/replica_set.h"
+#include "tests/sim/modes/sharding.h"
+#include "tests/sim/traffic/session.h"
+
+namespace azimuth::sim {
+
+class FrontWorld final : public Simulation {
+ public:
+  // The servers start at once, and nothing else.
+  FrontWorld(Mode its_mode, std::uint64_t seed, bool verbose);
+
+  const Mode mode;
+  std::deque<ReplicaSet> shards;  // one, without a Redis Cluster
+  std::optional<Sharding> sharding;
+  Traffic traffic;
+  std::deque<Session> sessions;
+
+  void start_proxy(std::size_t machine);
+  void kill_proxy(std::size_t machine) { proxies_[machine].process.reset(); }
+  void pause_proxy(std::size_t machine, Time until) { proxies_[machine].standstill.stop(until); }
+  // Promotes a replica, and tells the judges. What only the old primary has is lost.
+  void fail_over(std::size_t shard, std::size_t to);
+  bool whole() const;
+
+  std::string name_of(std::size_t machine) const override;
+  WriteId new_write() override { return ++writes_; }
+  std::uint64_t epoch_at(std::size_t) const override { return epoch_; }
+  std::uint64_t writable_epoch(std::size_t) const override { return epoch_; }
+  void on_executed(std::size_t machine, WriteId id, std::uint64_t, const Values& before) override;
+  std::shared_ptr<Wire> dial_primary(std::size_t machine, std::uint16_t port) override;
+  void on_redis_gone(std::size_t machine) override { shard_with(machine).on_redis_gone(machine); }
+
+ private:
+  struct Proxy {
+    explicit Proxy(Scheduler& scheduler) : standstill(scheduler) {}
+    Standstill standstill;
+    std::unique_ptr<AzimuthProcess> process;
+  };
+
+  ReplicaSet& shard_with(std::size_t machine);
+
+  std::deque<Proxy> proxies_;
+  WriteId writes_ = 0;
+  std::uint64_t epoch_ = 1;                 // counts the failovers
+  std::vector<std::uint64_t> promoted_in_;  // by machine
+};
+
+}  // namespace azimuth::sim

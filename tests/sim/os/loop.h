@@ -1,0 +1,54 @@
+// A libuv loop in virtual time. The scheduler turns it whenever the real one would wake up, a few
+// microseconds later or, if its thread is busy, a millisecond.
+//
+// Invariant: a turn has libuv's phases in libuv's order, and takes no time.
+#pragma once
+
+#include <uv.h>
+
+#include <memory>
+#include <vector>
+
+#include "tests/sim/os/program.h"
+
+namespace azimuth::sim {
+
+class Loop : public std::enable_shared_from_this<Loop> {
+ public:
+  Loop(Program& program, uv_loop_t* loop) : program_(program), loop_(loop) { update_time(); }
+  static Loop& of(const uv_loop_t* loop) { return *static_cast<Loop*>(loop->internal_fields); }
+
+  // --- handles
+  void add(uv_handle_t* handle, uv_handle_type type);
+  void start(uv_handle_t* handle);
+  void stop(const uv_handle_t* handle) { std::erase(active_, handle); }
+  bool is_active(const uv_handle_t* handle) const;
+  void close(uv_handle_t* handle);
+  bool has_handles() const { return handles_ != 0; }
+
+  // --- turns
+  void wake();
+  void wake_if_ready();
+  void turn();
+
+ private:
+  void update_time();
+  void run_polls();
+  void run_timers();
+  template <class Handle, class Call>
+  void for_each(uv_handle_type type, const Call& call);
+  // In libuv's bits; negative for an error.
+  int ready_events(const uv_poll_t* poll) const;
+  uv_timer_t* next_timer() const;
+  void sleep();
+
+  Program& program_;
+  uv_loop_t* const loop_;
+  std::vector<uv_handle_t*> active_, closing_;  // in the order in which they became so
+  std::size_t handles_ = 0;
+  bool waking_ = false;
+  Time alarm_ = 0;  // the earliest that is set, unless it has passed
+  unsigned turns_without_sleep_ = 0;
+};
+
+}  // namespace azimuth::sim

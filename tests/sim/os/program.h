@@ -1,0 +1,71 @@
+// A process on a simulated machine that runs the product's own code: its descriptors, its clock and
+// its event loops. The product reaches it through system_calls.cpp and libuv.cpp.
+//
+// Invariant: the product's code runs only while a `Running` exists.
+#pragma once
+
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "tests/sim/node_clock.h"
+#include "tests/sim/os/tcp.h"
+#include "tests/sim/standstill.h"
+
+namespace azimuth::sim {
+
+class Loop;
+
+class Program {
+ public:
+  // Makes a program the one that system calls are for, until the end of the scope.
+  class Running {
+   public:
+    explicit Running(Program& program) : before_(std::exchange(current, &program)) {}
+    ~Running() { current = before_; }
+    Running(const Running&) = delete;
+    Running& operator=(const Running&) = delete;
+
+   private:
+    Program* before_;
+  };
+  static inline Program* current = nullptr;
+
+  Program(Tcp& its_tcp, std::size_t its_machine, NodeClock its_clock, Standstill& its_standstill)
+      : tcp(its_tcp), machine(its_machine), clock(its_clock), standstill(its_standstill) {}
+
+  // Returns the lowest free descriptor, so numbers are used again as soon as they can be.
+  int open(std::shared_ptr<File> file);
+  // Null if `fd` is not open, or is another kind of file.
+  template <class Kind = File>
+  Kind* file(int fd) const {
+    const auto index = static_cast<std::size_t>(fd - kFirstDescriptor);
+    return index < files_.size() ? dynamic_cast<Kind*>(files_[index].get()) : nullptr;
+  }
+  void close(int fd);
+  // Opens `count` listening sockets that share a port, as with SO_REUSEPORT.
+  std::vector<int> listen(std::uint16_t port, std::size_t count);
+
+  // Ends all its connections. Its code may still run in order to free its memory, but reaches
+  // nobody.
+  void kill(bool machine_too);
+  bool killed() const { return killed_; }
+
+  Tcp& tcp;
+  const std::size_t machine;
+  const NodeClock clock;
+  Standstill& standstill;
+  std::vector<std::shared_ptr<Loop>> loops;
+  // A loop turns again and again, and never sleeps.
+  std::function<void()> on_spin;
+
+ private:
+  // No real descriptor is so high, so a call that is not simulated fails with EBADF.
+  static constexpr int kFirstDescriptor = 1 << 30;
+
+  std::vector<std::shared_ptr<File>> files_;
+  std::vector<std::uint16_t> ports_;
+  bool killed_ = false;
+};
+
+}  // namespace azimuth::sim

@@ -1,0 +1,173 @@
+// The system calls of workers, answered by the running Program. The linker sends the product's
+// calls here (--wrap; tests/CMakeLists.txt finds the names in this file). Shared libraries keep
+// the real ones.
+#include <arpa/inet.h>
+#include <sys/ioctl.h>
+#include <sys/socket.h>
+#include <sys/timerfd.h>
+
+#include <algorithm>
+#include <cstring>
+
+#include "tests/sim/os/local_files.h"
+#include "tests/sim/os/program.h"
+
+namespace azimuth::sim {
+namespace {
+
+constexpr std::uint32_t kSimulatedNet = 0x0a000000;  // 10.0.0.0
+
+Program& caller() { return *Program::current; }
+
+// Turns -errno into -1 and errno.
+template <class Number>
+Number as_libc(Number result) {
+  if (result >= 0) return result;
+  errno = static_cast<int>(-result);
+  return -1;
+}
+
+ssize_t read_file(int fd, void* to, std::size_t most, bool consumes) {
+  File& file = *caller().file(fd);
+  const std::size_t size = file.input().copy(static_cast<char*>(to), most);
+  if (size == 0) return as_libc(file.why_no_input());
+  if (consumes) file.consume(size);
+  return static_cast<ssize_t>(size);
+}
+
+int give_address(Address address, sockaddr* to, socklen_t* size) {
+  sockaddr_in text{};
+  text.sin_family = AF_INET;
+  text.sin_port = htons(address.port);
+  text.sin_addr.s_addr = htonl(kSimulatedNet + static_cast<std::uint32_t>(address.machine));
+  std::memcpy(to, &text, *size = sizeof text);
+  return 0;
+}
+
+}  // namespace
+
+// NOLINTBEGIN(bugprone-reserved-identifier,readability-identifier-naming): the linker's names
+extern "C" {
+
+// --- connections ---------------------------------------------------------------------------------
+
+int __wrap_socket(int, int, int) {
+  if (caller().killed()) return as_libc(-ENETDOWN);
+  return caller().open(caller().tcp.make_socket({caller().machine, 0}));
+}
+
+int __wrap_connect(int fd, const sockaddr_in* to, socklen_t) {
+  if (to->sin_family != AF_INET) return as_libc(-EAFNOSUPPORT);
+  const std::uint32_t ip = ntohl(to->sin_addr.s_addr);
+  const std::size_t machine = ip == INADDR_LOOPBACK ? caller().machine : ip - kSimulatedNet;
+  caller().file<Socket>(fd)->connect({machine, ntohs(to->sin_port)});
+  return as_libc(-EINPROGRESS);
+}
+
+int __wrap_accept4(int fd, sockaddr*, socklen_t*, int) {
+  std::shared_ptr<Socket> socket = caller().file<Backlog>(fd)->take();
+  return socket ? caller().open(std::move(socket)) : as_libc(-EAGAIN);
+}
+
+int __wrap_close(int fd) {
+  caller().close(fd);
+  return 0;
+}
+
+int __wrap_getsockname(int fd, sockaddr* to, socklen_t* size) {
+  const Socket* const socket = caller().file<Socket>(fd);
+  return socket != nullptr ? give_address(socket->local(), to, size) : as_libc(-EBADF);
+}
+
+int __wrap_getpeername(int fd, sockaddr* to, socklen_t* size) {
+  const Socket* const socket = caller().file<Socket>(fd);
+  if (socket == nullptr || !socket->connected()) return as_libc(-ENOTCONN);
+  return give_address(socket->remote(), to, size);
+}
+
+int __wrap_setsockopt(int, int, int, const void*, socklen_t) { return 0; }
+
+int __wrap_getsockopt(int fd, int level, int option, int* value, socklen_t*) {
+  if (level != SOL_SOCKET || option != SO_ERROR) return as_libc(-ENOPROTOOPT);
+  *value = caller().file<Socket>(fd)->take_error();
+  return 0;
+}
+
+int __wrap_ioctl(int fd, unsigned long request, int* value) {
+  if (request != FIONREAD) return as_libc(-ENOTTY);
+  *value = static_cast<int>(caller().file(fd)->input().size());
+  return 0;
+}
+
+// --- bytes ---------------------------------------------------------------------------------------
+
+ssize_t __wrap_read(int fd, void* to, size_t most) { return read_file(fd, to, most, true); }
+
+ssize_t __wrap_recv(int fd, void* to, size_t most, int flags) {
+  return read_file(fd, to, most, (flags & MSG_PEEK) == 0);
+}
+
+// What the two above are called with _FORTIFY_SOURCE.
+ssize_t __wrap___read_chk(int fd, void* to, size_t most, size_t) { return __wrap_read(fd, to, most); }
+ssize_t __wrap___recv_chk(int fd, void* to, size_t most, size_t, int flags) {
+  return __wrap_recv(fd, to, most, flags);
+}
+
+ssize_t __wrap_send(int fd, const char* bytes, size_t size, int) {
+  return as_libc(caller().file(fd)->write({bytes, size}));
+}
+
+ssize_t __wrap_sendmsg(int fd, const msghdr* message, int flags) {
+  constexpr std::size_t kEnoughBytes = 262'144;  // a short write is always allowed
+  std::string joined;
+  for (std::size_t i = 0; i < message->msg_iovlen && joined.size() < kEnoughBytes; ++i)
+    joined.append(static_cast<char*>(message->msg_iov[i].iov_base), message->msg_iov[i].iov_len);
+  return __wrap_send(fd, joined.data(), joined.size(), flags);
+}
+
+int __wrap_pipe2(int ends[2], int) {
+  const auto pipe = std::make_shared<Pipe>();
+  ends[0] = caller().open(pipe);
+  ends[1] = caller().open(pipe);
+  return 0;
+}
+
+ssize_t __wrap_splice(int from, loff_t*, int to, loff_t*, size_t most, unsigned) {
+  File& source = *caller().file(from);
+  if (source.input().empty()) return as_libc(source.why_no_input());
+  const ssize_t moved = caller().file(to)->write(source.input().substr(0, most));
+  if (moved > 0) source.consume(static_cast<std::size_t>(moved));
+  return as_libc(moved);
+}
+
+// --- time and chance -----------------------------------------------------------------------------
+
+// All clocks are one, and computing takes no time.
+int __wrap_clock_gettime(clockid_t, timespec* now) {
+  const std::int64_t micros = caller().clock.micros_at(caller().tcp.scheduler.now());
+  *now = {micros / 1'000'000, micros % 1'000'000 * 1000};
+  return 0;
+}
+
+int __wrap_timerfd_create(int, int) { return caller().open(std::make_shared<TimerFile>()); }
+
+int __wrap_timerfd_settime(int fd, int, const itimerspec* at, itimerspec*) {
+  const std::int64_t micros = at->it_value.tv_sec * 1'000'000 + at->it_value.tv_nsec / 1000;
+  caller().file<TimerFile>(fd)->set(caller().tcp.scheduler, caller().clock.when_micros(micros));
+  return 0;
+}
+
+ssize_t __wrap_getrandom(char* to, size_t size, unsigned) {
+  std::generate_n(to, size, [] { return static_cast<char>(caller().tcp.random.next()); });
+  return static_cast<ssize_t>(size);
+}
+
+// std::random_device::operator() of libstdc++.
+unsigned __wrap__ZNSt13random_device9_M_getvalEv(void*) {
+  return static_cast<unsigned>(caller().tcp.random.next());
+}
+
+}  // extern "C"
+// NOLINTEND(bugprone-reserved-identifier,readability-identifier-naming)
+
+}  // namespace azimuth::sim

@@ -1,0 +1,54 @@
+// All TCP sockets of a simulation, and who listens where. Machine N has the address 10.0.0.N.
+#pragma once
+
+#include <map>
+#include <memory>
+#include <vector>
+
+#include "tests/sim/network.h"
+#include "tests/sim/os/socket.h"
+
+namespace azimuth::sim {
+
+class Tcp {
+ public:
+  using Accept = std::function<void(const std::shared_ptr<Socket>&)>;
+
+  Tcp(Scheduler& its_scheduler, Random& its_random, Network& its_network)
+      : scheduler(its_scheduler), random(its_random), network(its_network) {}
+
+  // With port 0 it gets a free one.
+  std::shared_ptr<Socket> make_socket(Address local) {
+    if (local.port == 0) local.port = static_cast<std::uint16_t>(32768 + made_++ % 28000);
+    std::erase_if(sockets_, [](const auto& each) { return each.expired(); });
+    auto socket = std::make_shared<Socket>(*this, local);
+    sockets_.push_back(socket);
+    return socket;
+  }
+
+  void listen(Address address, Accept accept) { listeners_[address] = std::move(accept); }
+  void stop_listening(Address address) { listeners_.erase(address); }
+  const Accept* listener_at(Address address) const {
+    const auto found = listeners_.find(address);
+    return found != listeners_.end() ? &found->second : nullptr;
+  }
+
+  // Breaks one connection, at one of its next bytes in one direction.
+  void cut_any() {
+    if (sockets_.empty()) return;
+    const std::size_t bytes = random.below(std::size_t{1} << random.between(4, 16));
+    if (const auto socket = random.pick(sockets_).lock()) socket->cut_after(bytes);
+  }
+
+  Scheduler& scheduler;
+  Random& random;
+  Network& network;
+  std::uint64_t cuts = 0;  // that have happened
+
+ private:
+  std::map<Address, Accept> listeners_;
+  std::vector<std::weak_ptr<Socket>> sockets_;
+  std::uint64_t made_ = 0;
+};
+
+}  // namespace azimuth::sim

@@ -1,0 +1,56 @@
+#include "tests/sim/simulation.h"
+
+#include <cstdio>
+
+#include "proxy/base/log.h"
+#include "tests/sim/os/program.h"
+
+namespace azimuth::sim {
+namespace {
+
+const Simulation* under_way = nullptr;
+
+}  // namespace
+
+// Takes the place of event_log(), as in os/system_calls.cpp: what a worker logs is part of what a
+// verbose run prints.
+// NOLINTNEXTLINE(bugprone-reserved-identifier,readability-identifier-naming): the linker's name
+extern "C" EventLog* __wrap__ZN7azimuth9event_logEv() {
+  static EventLog log(
+      [](std::string_view line) {
+        line.remove_suffix(1);
+        under_way->say(Program::current->machine, line.substr(line.find("event=")));
+        return true;
+      },
+      [] {
+        return EventLog::Clock::time_point(std::chrono::microseconds(under_way->scheduler.now()));
+      });
+  return &log;
+}
+
+Simulation::Simulation(std::uint64_t seed, std::size_t machines, bool verbose)
+    : random(seed * 2), network(scheduler, random, machines), verbose_(verbose) {
+  under_way = this;
+  set_log_level(verbose ? LogLevel::kDebug : LogLevel::kError);
+}
+
+Simulation::~Simulation() = default;
+
+void Simulation::trace(std::size_t machine, std::string_view what) {
+  scheduler.note(what);
+  say(machine, what);
+}
+
+void Simulation::say(std::size_t machine, std::string_view what) const {
+  if (!verbose_) return;
+  std::printf("%9.3f %-4s %.*s\n", static_cast<double>(scheduler.now()) / 1000.0,
+              name_of(machine).c_str(), static_cast<int>(what.size()), what.data());
+}
+
+void Simulation::fail(std::size_t machine, std::string_view kind, std::string_view what) {
+  trace(machine, std::string(kind) + ": " + std::string(what));
+  if (failure_) return;
+  failure_ = Failure{scheduler.now(), name_of(machine), std::string(kind), std::string(what)};
+}
+
+}  // namespace azimuth::sim

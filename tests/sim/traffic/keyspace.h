@@ -1,0 +1,53 @@
+// The eight keys, and the value that each write gives its key. A value names its write, and follows
+// from it, so whoever reads one knows whether it is whole and where it came from. Pure.
+#pragma once
+
+#include <array>
+#include <charconv>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "tests/sim/fake_redis.h"
+
+namespace azimuth::sim {
+
+// Keys that are kKeySlots apart share a slot of a Redis Cluster.
+constexpr std::size_t kKeySlots = 4;
+constexpr std::array<std::string_view, kKeys> kKeyNames = {"{b}0", "{c}1", "{d}2", "{a}3",
+                                                           "{b}4", "{c}5", "{d}6", "{a}7"};
+// Their values lie around the size up to which requests are kept, and that from which they stream.
+constexpr std::size_t kMediumKey = 6, kLargeKey = 7;
+
+inline std::optional<std::size_t> key_named(std::string_view name) {
+  for (std::size_t key = 0; key < kKeys; ++key) {
+    if (kKeyNames[key] == name) return key;
+  }
+  return std::nullopt;
+}
+
+// It looks like replies, so a parser that loses its place finds something to believe.
+inline std::string_view padding_of(WriteId id) {
+  static const std::string text = [] {
+    std::string made;
+    while (made.size() < 170'000) made.append("+OK\r\n:").append(std::to_string(made.size())) += "\r\n";
+    return made;
+  }();
+  const std::uint64_t mixed = Random(id).next();
+  const std::size_t size = key_of(id) == kLargeKey    ? 30'000 + mixed % 130'000
+                           : key_of(id) == kMediumKey ? mixed % 8000
+                                                      : mixed % 40;
+  return std::string_view(text).substr(id % 1000, size);
+}
+
+inline std::string value_of(WriteId id) { return (std::to_string(id) + ':').append(padding_of(id)); }
+
+// Nothing unless `value` is exactly what a write of `key` has set.
+inline std::optional<WriteId> write_of(std::size_t key, std::string_view value) {
+  WriteId id = 0;
+  value.remove_prefix(std::from_chars(value.begin(), value.end(), id).ptr - value.begin());
+  const bool whole = value.starts_with(':') && value.substr(1) == padding_of(id);
+  return whole && key_of(id) == key ? std::optional(id) : std::nullopt;
+}
+
+}  // namespace azimuth::sim

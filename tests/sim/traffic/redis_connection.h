@@ -1,0 +1,46 @@
+// A connection that a simulated redis-server has accepted: bytes in, commands run, bytes out.
+//
+// Invariants: a command runs when its last byte has been read, even if its sender has gone by then.
+// Unlike Redis it runs no further one while many replies are unsent, so that it needs no memory
+// that azimuth could be blamed for (memory_watch.h).
+#pragma once
+
+#include <deque>
+#include <memory>
+#include <string>
+
+#include "tests/sim/os/socket.h"
+#include "tests/sim/traffic/redis_session.h"
+
+namespace azimuth::sim {
+
+class RedisConnection : public std::enable_shared_from_this<RedisConnection> {
+ public:
+  RedisConnection(Simulation& simulation, std::shared_ptr<Socket> socket, std::uint64_t id);
+  ~RedisConnection() { socket_->close(); }
+
+  bool closed() const { return closed_; }
+
+ private:
+  // Where a write of the other end has ended, and in which epoch it was allowed.
+  struct Mark {
+    std::uint64_t end = 0, epoch = 0;
+  };
+
+  void serve_soon();
+  void serve();
+  bool run_next();
+  void close();
+
+  Simulation& simulation_;
+  const std::shared_ptr<Socket> socket_;
+  const std::size_t machine_;
+  RedisSession session_;
+  std::string input_, output_;
+  std::size_t parsed_ = 0;  // of `input_`
+  std::uint64_t sent_bytes_ = 0, run_bytes_ = 0;
+  std::deque<Mark> marks_;
+  bool due_ = false, closed_ = false;
+};
+
+}  // namespace azimuth::sim

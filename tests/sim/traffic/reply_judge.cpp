@@ -1,0 +1,120 @@
+#include "tests/sim/traffic/reply_judge.h"
+
+#include <algorithm>
+
+#include "tests/sim/simulation.h"
+#include "tests/sim/traffic/keyspace.h"
+
+namespace azimuth::sim {
+namespace {
+
+// The errors that say that a command did not run (session/guarantees.md).
+constexpr std::string_view kRefusals[] = {"CLUSTERDOWN azimuth:", "TRYAGAIN azimuth:", "EXECABORT ",
+                                          "LOADING ", "NOREPLICAS ", "READONLY "};
+
+// Clocks are up to 1 % off, and count whole milliseconds.
+constexpr Time slack_of(std::uint32_t bound_ms) { return ms(bound_ms) / 50 + ms(3); }
+
+}  // namespace
+
+void ReplyJudge::on_request(const Request& request, bool alone) {
+  for (const Step& step : request.steps) {
+    if (step.write == 0 || request.kind == Request::Kind::kExec) continue;
+    unanswered_.push_back(step.write);
+    if (request.kind == Request::Kind::kQueued) simulation_.ledger.on_queued(step.write);
+    // Behind another request, it may run before the client has heard that one tell of a loss.
+    if (alone && promises_.bound_ms == 0 && !promises_.order_by_key)
+      simulation_.history.on_send(promises_.session, step.write);
+  }
+}
+
+void ReplyJudge::on_reply(const Request& request, const resp::Value& reply) {
+  const auto line = [&] {
+    std::string text = "session " + std::to_string(promises_.session) + ": " + request.text();
+    const auto add = [&text](const resp::Value& value) {
+      const std::string_view start = value.text.substr(0, value.is_error() ? 200 : 40);
+      text.append(" ").append(1, value.type);
+      text.append(start.substr(0, start.find_first_of(value.is_error() ? "\r" : ":\r")));
+    };
+    text += " ->";
+    add(reply);
+    std::ranges::for_each(reply.elements, add);
+    return text;
+  };
+  simulation_.scheduler.mix(reply.text.size());
+  if (simulation_.verbose()) simulation_.say(machine_, line());
+  if (!fits(request, reply)) simulation_.fail(machine_, "I7", "no reply to this request: " + line());
+  if (request.kind == Request::Kind::kQueued) return;
+  for (const Step& step : request.steps) std::erase(unanswered_, step.write);
+}
+
+bool ReplyJudge::fits(const Request& request, const resp::Value& reply) {
+  using Kind = Request::Kind;
+  if (reply.is_error()) return take_error(request, reply.text);
+  switch (request.kind) {
+    case Kind::kSetting:
+      return reply.is_status("OK") || reply.type == '%';
+    case Kind::kTakeToken:
+    case Kind::kMulti:
+      return reply.is_status("OK");
+    case Kind::kGiveToken:
+      return reply.text.starts_with("az1.");
+    case Kind::kEcho:
+      return reply.text == request.words[1];
+    case Kind::kQueued:
+      return reply.is_status("QUEUED");
+    case Kind::kSingle:
+    case Kind::kMset:
+      return std::ranges::all_of(request.steps,
+                                 [&](const Step& step) { return take_step(request, step, reply); });
+    case Kind::kMget:
+    case Kind::kExec:
+      break;
+  }
+  if (reply.elements.size() != request.steps.size()) return false;
+  for (std::size_t i = 0; i < request.steps.size(); ++i) {
+    if (!take_step(request, request.steps[i], reply.elements[i])) return false;
+  }
+  return true;
+}
+
+bool ReplyJudge::take_error(const Request& request, std::string_view error) {
+  if (error.starts_with("UNCERTAIN azimuth:")) return true;
+  if (std::ranges::none_of(kRefusals, [&](auto each) { return error.starts_with(each); }))
+    return false;
+  if (error.find("lost in a failover") != std::string_view::npos)
+    simulation_.history.on_told(promises_.session, simulation_.epoch_at(machine_));
+  for (const Step& step : request.steps) {
+    if (step.write != 0) simulation_.ledger.on_refused(machine_, step.write);
+  }
+  return true;
+}
+
+bool ReplyJudge::take_step(const Request& request, const Step& step, const resp::Value& reply) {
+  if (step.write != 0) {
+    if (reply.is_status("OK")) take_ack(step);
+    return reply.is_status("OK");
+  }
+  const std::optional<WriteId> value = reply.type == '_' ? 0 : write_of(step.key, reply.text);
+  // A read must not show a write that was sent behind it.
+  if (!value || std::ranges::count(unanswered_, *value) != 0) return false;
+  const std::uint32_t bound_ms = promises_.bound_ms;
+  if (bound_ms == 0) {
+    simulation_.history.on_read(machine_, promises_.session, step.key, *value);
+  } else {
+    simulation_.history.on_bounded_read(machine_, step.key, *value, request.asked,
+                                        ms(bound_ms) + slack_of(bound_ms));
+  }
+  return true;
+}
+
+void ReplyJudge::take_ack(const Step& step) {
+  simulation_.ledger.on_acked(machine_, step.write, promises_.quorum);
+  if (promises_.bound_ms == 0) simulation_.history.on_acked(promises_.session, step.write);
+  const WriteId before = std::exchange(last_acked_[promises_.order_by_key ? step.key : 0], step.write);
+  if (before == 0 || simulation_.ledger.ran_before(before, step.write)) return;
+  simulation_.fail(machine_, "I7",
+                   "write " + std::to_string(step.write) + " has overtaken " + std::to_string(before));
+}
+
+}  // namespace azimuth::sim

@@ -1,0 +1,44 @@
+// I7, watched from outside: each reply of one connection must be one that its request can have.
+// What the replies say of data goes on to the History (I4) and the Ledger (I6).
+#pragma once
+
+#include <string>
+
+#include "tests/sim/traffic/request.h"
+#include "tests/sim/traffic/resp.h"
+
+namespace azimuth::sim {
+
+// What a connection has been promised.
+struct Promises {
+  std::size_t session = 0;     // in the History
+  std::uint32_t bound_ms = 0;  // of its reads' staleness; 0: they are `causal`
+  bool quorum = false;
+  bool order_by_key = false;  // its writes keep their order for each key, and not all together
+};
+
+class ReplyJudge {
+ public:
+  // `machine`: of the azimuth that the connection leads to.
+  ReplyJudge(Simulation& simulation, std::size_t machine, const Promises& promises)
+      : simulation_(simulation), machine_(machine), promises_(promises) {}
+
+  // `alone`: no earlier request is unanswered.
+  void on_request(const Request& request, bool alone);
+  void on_reply(const Request& request, const resp::Value& reply);
+
+ private:
+  // These return false if the reply cannot be that request's.
+  bool fits(const Request& request, const resp::Value& reply);
+  bool take_error(const Request& request, std::string_view error);
+  bool take_step(const Request& request, const Step& step, const resp::Value& reply);
+  void take_ack(const Step& step);
+
+  Simulation& simulation_;
+  const std::size_t machine_;
+  const Promises promises_;
+  std::vector<WriteId> unanswered_;
+  Values last_acked_{};
+};
+
+}  // namespace azimuth::sim

@@ -1,0 +1,82 @@
+#include "tests/sim/traffic/request.h"
+
+#include "tests/sim/simulation.h"
+#include "tests/sim/traffic/keyspace.h"
+#include "tests/sim/traffic/resp.h"
+
+namespace azimuth::sim {
+namespace {
+
+std::vector<std::string> words_of(const Request& request, std::string (*value)(WriteId)) {
+  if (!request.words.empty()) return request.words;
+  std::vector<std::string> words = {request.steps[0].write != 0 ? "SET" : "GET"};
+  if (request.steps.size() > 1) words[0].insert(0, "M");
+  for (const Step& step : request.steps) {
+    words.emplace_back(kKeyNames[step.key]);
+    if (step.write != 0) words.push_back(value(step.write));
+  }
+  return words;
+}
+
+}  // namespace
+
+std::string Request::bytes() const { return resp::command(words_of(*this, value_of)); }
+
+std::string Request::text() const {
+  std::string line;
+  for (const std::string& word : words_of(*this, [](WriteId id) { return std::to_string(id); }))
+    line.append(line.empty() ? "" : " ").append(word);
+  return line;
+}
+
+std::vector<Request> Workload::batch(bool may_write) {
+  Random& random = simulation_.random;
+  std::vector<Request> requests;
+  for (auto left = random.chance(0.7) ? 1 : random.mostly_little(2, 16); left > 0; --left)
+    add_any(requests, may_write);
+  return requests;
+}
+
+std::vector<Request> Workload::large_reads(std::size_t count) {
+  return std::vector<Request>(count, {Request::Kind::kSingle, {{kLargeKey, 0}}, {}});
+}
+
+void Workload::add_any(std::vector<Request>& batch, bool may_write) {
+  using Kind = Request::Kind;
+  Random& random = simulation_.random;
+  const auto writes = [&](double chance) { return may_write && random.chance(chance); };
+  const std::size_t key = any_key();
+  const std::uint64_t which = random.below(100);
+  if (which < 80) {
+    batch.push_back({Kind::kSingle, {step_at(key, writes(0.3))}, {}});
+  } else if (which < 86) {
+    batch.push_back({Kind::kEcho, {}, {"ECHO", std::to_string(random.next())}});
+  } else if (which < 93) {
+    const bool sets = writes(0.3);
+    const std::size_t other = (key + 1 + random.below(kKeys - 1)) % kKeys;
+    batch.push_back({sets ? Kind::kMset : Kind::kMget, {step_at(key, sets), step_at(other, sets)}, {}});
+  } else {
+    const std::vector<Step> steps = {step_at(key, writes(0.7)),
+                                     step_at((key + kKeySlots) % kKeys, writes(0.5))};
+    batch.push_back({Kind::kMulti, {}, {"MULTI"}});
+    for (const Step& step : steps) batch.push_back({Kind::kQueued, {step}, {}});
+    batch.push_back({Kind::kExec, steps, {"EXEC"}});
+  }
+}
+
+// Large values take most of a run's time, so they are rarer.
+std::size_t Workload::any_key() {
+  Random& random = simulation_.random;
+  if (random.chance(0.5)) return last_key_;
+  return random.chance(0.03) ? kLargeKey : random.below(kLargeKey);
+}
+
+Step Workload::step_at(std::size_t key, bool writes) {
+  if (!writes) return {key, 0};
+  WriteId id = simulation_.new_write();
+  while (key_of(id) != key) id = simulation_.new_write();
+  last_key_ = key;
+  return {key, id};
+}
+
+}  // namespace azimuth::sim

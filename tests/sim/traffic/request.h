@@ -1,0 +1,62 @@
+// What a client asks, and what it asks next. Pure.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "tests/sim/fake_redis.h"
+
+namespace azimuth::sim {
+
+class Simulation;
+
+// One key that a request reads, or sets to the value of `write`.
+struct Step {
+  std::size_t key = 0;
+  WriteId write = 0;
+};
+
+struct Request {
+  enum class Kind : std::uint8_t {
+    kSetting,    // HELLO, or AZIMUTH with a value: anything but an error will do
+    kTakeToken,  // AZIMUTH TOKEN with one
+    kGiveToken,  // ... without
+    kEcho,
+    kSingle,  // GET or SET
+    kMget,
+    kMset,
+    kMulti,
+    kQueued,  // GET or SET behind MULTI
+    kExec,    // with the steps of those
+  };
+
+  Kind kind = Kind::kSetting;
+  std::vector<Step> steps;
+  std::vector<std::string> words;  // unless the steps say it all
+  Time asked = 0;
+
+  std::string bytes() const;
+  // For people.
+  std::string text() const;
+};
+
+// The requests of one client, which come back to the key that it wrote last.
+class Workload {
+ public:
+  explicit Workload(Simulation& simulation) : simulation_(simulation) {}
+
+  // Mostly one request, sometimes a pipeline of a dozen with transactions in it.
+  std::vector<Request> batch(bool may_write);
+  // So many reads of about 100 kB each.
+  static std::vector<Request> large_reads(std::size_t count);
+
+ private:
+  void add_any(std::vector<Request>& batch, bool may_write);
+  std::size_t any_key();
+  Step step_at(std::size_t key, bool writes);
+
+  Simulation& simulation_;
+  std::size_t last_key_ = 0;
+};
+
+}  // namespace azimuth::sim
