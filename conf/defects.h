@@ -1,5 +1,5 @@
-// Deliberate defects, by which the simulator proves that it would notice: each is a line in a pure
-// room, or in the simulator's stand-in for the data path, that does the wrong thing while its
+// Deliberate defects, by which the simulator proves that it would notice: each is a line in the
+// product, or in the simulator's stand-in for a part of it, that does the wrong thing while its
 // defect is switched on.
 //
 // Invariant: outside of the simulator's own build (AZIMUTH_DEFECTS) every one is off, and known to
@@ -33,7 +33,6 @@ enum class Defect : std::uint8_t {
   kWriteAfterLease,        // the leader goes by its lease for longer than it was granted
   kEpochsCompared,         // an offset of an older epoch is taken for one of this epoch
   kTapOfAnotherProcess,    // what the tap has pushed is believed of whatever process answers
-  kTagBeforeWrite,         // a write's position is asked for in front of it
   kFloorLostAtReconnect,   // a token does not raise the floor
   kTooFewDirect,           // too few replicate straight from the primary for `quorum` writes
   kOwnSource,              // a replica chooses its source itself, among its neighbours
@@ -49,6 +48,17 @@ enum class Defect : std::uint8_t {
   kConfigNotRestored,      // a Redis that has restarted keeps the users of its file
   kReadsWithOldUsers,      // a replica answers reads without the leader's permission
   kDriftIgnored,           // the record keeps a right that an operator has taken away directly
+  kReadBeforeTag,          // a read goes to a replica before the last write's position is known
+  kTagIgnored,             // a write's position does not raise the floor
+  kLossNotTold,            // a session is not told that a failover has lost its write
+  kLostLinkRepeats,        // what a lost link had not confirmed is sent again
+  kHalfReplyKept,          // a client with half of a reply stays when the rest is lost
+  kUncertainAsUnsent,      // a write that may have run is said not to have
+  kOutputUnbounded,        // all that a client does not read is buffered
+  kSentCallRepeats,        // a write that a lost shard may have run is sent again
+  kQueuedCountKept,        // a transaction's replies are counted for the next call too
+  kAskingAnswered,         // the reply to an ASKING is taken for the call's
+  kReplicaAsCurrent,       // a shard's replica is believed to have all
 };
 
 #ifdef AZIMUTH_DEFECTS

@@ -1,5 +1,6 @@
 #include "proxy/data/canned.h"
 
+#include "conf/defects.h"
 #include "conf/split_epoch.h"
 
 namespace azimuth {
@@ -34,6 +35,7 @@ std::string why_unreachable(Canned canned, const Topology& topology, const Conne
 
 std::string canned_text(Canned canned, const Topology& topology, const Connector& connector,
                         bool logged_in) {
+  if (defective(Defect::kUncertainAsUnsent)) canned = Canned::kNotSent;
   switch (canned) {
     case Canned::kUncertain:
       return std::string(kUncertainReply);

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "conf/defects.h"
 #include "proxy/base/log.h"
 #include "proxy/data/worker.h"
 
@@ -39,7 +40,7 @@ void Floors::on_sent(PositionTags& tags, const Entry& entry) {
 void Floors::join_batch(BatchTag& tag, Client& client) {
   if (tag.batch == 0) tag.batch = ++batches_;
   if (std::exchange(client.batch, tag.batch) == tag.batch) return;
-  client.tagged = false;
+  client.tagged = defective(Defect::kReadBeforeTag);
   tag.clients.push_back(client.self);
 }
 
@@ -80,6 +81,7 @@ void Floors::on_tag(const BatchTag& tag, uint64_t offset) {
     const bool covers_all = client->batch == tag.batch;
     if (floor < position || (floor.offset == kUnplaced && covers_all)) floor = position;
     if (!covers_all) continue;
+    if (defective(Defect::kTagIgnored)) floor.offset = 0;
     client->tagged = true;
     client->sightings = backend_.replica().generation();
     client->seat = kNoSeat;
@@ -175,7 +177,7 @@ bool Floors::carry(Client& client) {
     return clear;
   const Position before = floor;
   if (azimuth::carry(floor, topology.starts) != FloorFate::kLost) return clear;
-  if (recover(client, before)) return clear;
+  if (recover(client, before) || defective(Defect::kLossNotTold)) return clear;
   // A scope's user is told once. But unrelated applications may share a follower's default scope,
   // so there each connection is told, as the failover itself would have cut each.
   if (client.scope != nullptr && !topology.followed &&

@@ -3,6 +3,7 @@
 #include <utility>
 #include <vector>
 
+#include "conf/defects.h"
 #include "proxy/base/log.h"
 #include "proxy/data/worker.h"
 
@@ -32,6 +33,7 @@ uint64_t OutputBufferLimit::spare() const {
 }
 
 uint64_t OutputBufferLimit::most_for(const Client& client) const {
+  if (defective(Defect::kOutputUnbounded)) return UINT32_MAX;
   const LimitSettings& limits = worker_.settings().limits;
   const auto found = slow_.find(client.self.index);
   // A subscriber's PING is no pipeline.
@@ -70,6 +72,7 @@ bool OutputBufferLimit::keeps_more_for(const Client& client) const {
 }
 
 bool OutputBufferLimit::absorbs(const Client& client) const {
+  if (defective(Defect::kOutputUnbounded)) return true;
   return client.unread < worker_.settings().limits.client_output_bytes_max / 2 &&
          bytes_ < std::min<uint64_t>(kAbsorbedBytesMax, share() / 2);
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "conf/defects.h"
 #include "proxy/base/log.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
@@ -36,7 +37,7 @@ void Upstream::recover(bool was_ready) {
 }
 
 void Upstream::end_replies() {
-  if (intake_.partly_delivered())
+  if (intake_.partly_delivered() && !defective(Defect::kHalfReplyKept))
     worker_.clients().cut(queue_.front().client, CutReason::kUpstream);
   intake_ = ReplyIntake();
   // A write that too few voters are known to have may be lost with the primary.

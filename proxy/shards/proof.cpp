@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "conf/defects.h"
 #include "session/replication_info.h"
 #include "session/reply_framer.h"
 
@@ -20,7 +21,8 @@ std::optional<Mark> Mark::of(std::string_view info, uint64_t asked_ns, uint64_t 
 }
 
 bool Proof::take(std::string_view info, const Mark& latest, uint64_t now_ns, uint64_t patience_ns) {
-  const std::optional<uint64_t> applied = applied_offset(info, latest.replid);
+  const std::optional<uint64_t> applied =
+      defective(Defect::kReplicaAsCurrent) ? latest.offset : applied_offset(info, latest.replid);
   if (goal_.asked_ns <= proved_ns_ || goal_.replid != latest.replid || applied >= latest.offset) {
     goal_ = latest;
   }

@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "conf/defects.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/shards/shards.h"
@@ -120,6 +121,7 @@ void ShardConnection::stage(Call& call) {
   }
   if (call.untracked) say(own_request(std::array<std::string_view, 3>{"CLIENT", "CACHING", "NO"}));
   if (call.asking) say(own_request(std::array<std::string_view, 1>{"ASKING"}));
+  if (call.asking && defective(Defect::kAskingAnswered)) out_.append("*1\r\n$6\r\nASKING\r\n");
   out_.append(call.request);
   has_written_ = has_written_ || call.writes;
   sent_.push(&call);
@@ -234,7 +236,7 @@ void ShardConnection::finish_front() {
   if (!call.scripts.empty() && call.reply.starts_with("-NOSCRIPT")) scripts_.clear();
   call.pipeline != nullptr ? call.pipeline->on_reply(call, queue_error_)
                            : shards_.calls().give(call);
-  queued_ = 0;
+  if (!defective(Defect::kQueuedCountKept)) queued_ = 0;
   queue_error_.clear();
 }
 
@@ -325,7 +327,7 @@ void ShardConnection::close() {
       if (call->pipeline == nullptr) {
         shards_.calls().give(*call);
       } else if (connector_.refusal().empty()) {
-        call->pipeline->on_lost(*call, calls == &sent_);
+        call->pipeline->on_lost(*call, calls == &sent_ && !defective(Defect::kSentCallRepeats));
       } else {
         call->pipeline->on_shut_out(*call, *this);
       }

@@ -18,11 +18,11 @@ constexpr std::uint64_t kRunsMost = 100;
 struct Row {
   Defect defect;
   const char* name;
-  const char* scenario;
-  std::uint64_t first;  // the seed that last caught it, so that there is nothing to look for
+  const char* scenario;  // or a mode
+  std::uint64_t first;   // the seed that last caught it, so that there is nothing to look for
 };
 
-constexpr std::array<Row, 38> kRows = {{
+constexpr std::array<Row, 48> kRows = {{
     {Defect::kPromiseNotSaved, "promise_not_saved", "leader_dies", 1},
     {Defect::kLineagesCompared, "lineages_compared", "longer_history_of_an_old_epoch", 1},
     {Defect::kLeaseFromReply, "lease_from_reply", "grants_wait_in_the_socket", 1},
@@ -45,7 +45,6 @@ constexpr std::array<Row, 38> kRows = {{
     {Defect::kWriteAfterLease, "write_after_lease", "leader_is_cut_off", 1},
     {Defect::kEpochsCompared, "epochs_compared", "leader_is_cut_off", 100},
     {Defect::kTapOfAnotherProcess, "tap_of_another_process", "replicas_restart", 27},
-    {Defect::kTagBeforeWrite, "tag_before_write", "reads_next_door", 1},
     {Defect::kTooFewDirect, "too_few_direct", "one_of_the_direct_dies", 1},
     {Defect::kOwnSource, "own_source", "neighbours", 1},
     {Defect::kBehindFeeds, "behind_feeds", "source_lags", 1},
@@ -61,6 +60,17 @@ constexpr std::array<Row, 38> kRows = {{
     {Defect::kConfigNotRestored, "config_not_restored", "users_and_restarts", 1},
     {Defect::kReadsWithOldUsers, "reads_with_old_users", "one_lacks_a_user", 1},
     {Defect::kDriftIgnored, "drift_ignored", "user_is_changed_directly", 2},
+    {Defect::kReadBeforeTag, "read_before_tag", "following", 1},
+    {Defect::kTagIgnored, "tag_ignored", "reads_next_door", 1},
+    {Defect::kLossNotTold, "loss_not_told", "following", 1},
+    {Defect::kLostLinkRepeats, "lost_link_repeats", "cluster", 1},
+    {Defect::kHalfReplyKept, "half_reply_kept", "single", 1},
+    {Defect::kUncertainAsUnsent, "uncertain_as_unsent", "single", 1},
+    {Defect::kOutputUnbounded, "output_unbounded", "single", 1},
+    {Defect::kSentCallRepeats, "sent_call_repeats", "shards", 1},
+    {Defect::kQueuedCountKept, "queued_count_kept", "shards", 1},
+    {Defect::kAskingAnswered, "asking_answered", "shards", 1},
+    {Defect::kReplicaAsCurrent, "replica_as_current", "shards", 1},
 }};
 
 // A group that only hangs has not shown what the defect does.
@@ -73,6 +83,9 @@ std::string shown_by(const Row& row, std::uint64_t seed) {
   RunOptions options;
   options.seed = seed;
   options.scenario = scenario_named(row.scenario);
+  for (const Mode mode : {Mode::kSingle, Mode::kFollowing, Mode::kShards}) {
+    if (name_of(kModeNames, mode) == row.scenario) options.mode = mode;
+  }
   const RunResult result = run(options);
   if (!result.failure || !against_safety(result.failure->kind)) return {};
   return result.failure->kind + ": " + result.failure->what;
@@ -89,9 +102,10 @@ bool catch_defect(const Row& row) {
   }
   switch_on(Defect::kNone);
   if (failure.empty()) {
-    std::printf("%-24s NOT CAUGHT in %llu runs: sim --defect %s --scenario %s 1 %llu\n", row.name,
-                static_cast<unsigned long long>(runs), row.name, row.scenario,
-                static_cast<unsigned long long>(runs));
+    const bool staged = scenario_named(row.scenario) != nullptr;
+    std::printf("%-24s NOT CAUGHT in %llu runs: sim --defect %s --%s %s%s 1 %llu\n", row.name,
+                static_cast<unsigned long long>(runs), row.name, staged ? "scenario" : "mode",
+                row.scenario, staged ? "" : " --seeds", static_cast<unsigned long long>(runs));
   } else {
     std::printf("%-24s caught by run %llu, seed %llu of %s: %s\n", row.name,
                 static_cast<unsigned long long>(runs), static_cast<unsigned long long>(seed),

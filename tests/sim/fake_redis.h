@@ -57,7 +57,7 @@ struct StreamItem {
   WriteId write = 0;                 // 0: a PING or a GETACK
   bool getack = false;
   std::uint64_t digest = 0;  // of the primary's data, behind this item
-  bool erases = false;  // the key that `write` had set
+  bool erases = false;       // the key that `write` had set
 };
 
 // What a replication connection carries.

@@ -166,8 +166,8 @@ std::string FakeRedis::info_replication() const {
   text += "connected_slaves:" + std::to_string(replicas_.size() + (tap_ ? 1 : 0));
   std::size_t listed = 0;
   for (const auto& [wire, replica] : replicas_) {
-    text += "\r\nslave" + std::to_string(listed++) + ":ip=127.0.0.1,port=6379,state=" +
-            (replica.online ? "online" : "wait_bgsave") +
+    text += "\r\nslave" + std::to_string(listed++) +
+            ":ip=127.0.0.1,port=6379,state=" + (replica.online ? "online" : "wait_bgsave") +
             ",offset=" + std::to_string(replica.acked) + ",lag=0";
   }
   text += "\r\nmin_slaves_good_slaves:" + std::to_string(good_replicas_) +

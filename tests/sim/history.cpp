@@ -21,9 +21,8 @@ void History::on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
   Version& made = version(id);
   if (made.depth != 0) world_.fail(machine, "I6", "write " + std::to_string(id) + " runs twice");
   if (world_.verbose()) {
-    world_.say(machine, "write " + std::to_string(id) + " runs in epoch " +
-                              std::to_string(epoch) + ", key " + std::to_string(key) + " was " +
-                              std::to_string(before[key]));
+    world_.say(machine, "write " + std::to_string(id) + " runs in epoch " + std::to_string(epoch) +
+                            ", key " + std::to_string(key) + " was " + std::to_string(before[key]));
   }
   made.before = before[key];
   made.epoch = epoch;
@@ -95,8 +94,7 @@ WriteId History::missing(std::size_t machine, WriteId value, Known& known, std::
   if (!at_least(value, known.written[key])) return known.written[key];
   if (at_least(value, known.read[key])) return 0;
   // In a split, the newest epoch may be another side's.
-  auto newest = world_.has_sides() ? begins_.upper_bound(world_.epoch_at(machine))
-                                        : begins_.end();
+  auto newest = world_.has_sides() ? begins_.upper_bound(world_.epoch_at(machine)) : begins_.end();
   if (newest == begins_.begin() || !cut_back(known.read, (--newest)->first)) return known.read[key];
   ++lost_reads_;
   return at_least(value, known.read[key]) ? 0 : known.read[key];

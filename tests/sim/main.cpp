@@ -2,12 +2,11 @@
 //
 //   sim --seed S [--nodes N] [--verbose]   one run, told in full
 //   sim --seeds FROM COUNT [--nodes N]     many; the line that replays a failure is printed
-//   sim --mode MODE ...                    these two run each seed in all four modes, or in that one
-//   sim --list FILE                        the seeds of a file, one a line
-//   sim --scenario NAME FROM COUNT         of the troubles made for a purpose; NAME may be "all"
-//   sim --defects                          each deliberate defect must be caught
-//   sim --defect NAME --scenario ...       runs with that defect switched on
-//   sim --scale N                          gossip alone, with N nodes: rows of a table
+//   sim --mode MODE ...                    these two run each seed in all four modes, or in that
+//   one sim --list FILE                        the seeds of a file, one a line sim --scenario NAME
+//   FROM COUNT         of the troubles made for a purpose; NAME may be "all" sim --defects each
+//   deliberate defect must be caught sim --defect NAME --scenario ...       runs with that defect
+//   switched on sim --scale N                          gossip alone, with N nodes: rows of a table
 #include <charconv>
 #include <cstdio>
 #include <cstring>
@@ -44,7 +43,8 @@ void print_failure(const RunOptions& options, const RunResult& result) {
               failure.machine.c_str(), failure.kind.c_str(), failure.what.c_str(),
               result.plan.c_str());
   const std::string seed = std::to_string(options.seed);
-  std::string again = "--seed " + seed + " --mode " + std::string(name_of(kModeNames, options.mode));
+  std::string again =
+      "--seed " + seed + " --mode " + std::string(name_of(kModeNames, options.mode));
   if (options.nodes > 0) again += " --nodes " + std::to_string(options.nodes);
   if (options.scenario != nullptr)
     again = "--scenario " + std::string(options.scenario->name) + " " + seed + " 1";
@@ -99,23 +99,25 @@ int run_all(const std::vector<RunOptions>& runs) {
   }
   const auto count = [](std::uint64_t value) { return static_cast<unsigned long long>(value); };
   std::printf(
-      "%llu runs, %llu failed; %llu events, %llu connections cut, %llu elections, %llu writes acknowledged "
+      "%llu runs, %llu failed; %llu events, %llu connections cut, %llu elections, %llu writes "
+      "acknowledged "
       "(%llu by quorum), %llu reads of sessions (%llu at a replica), %llu told of a loss (%llu "
       "where nothing of theirs was lost), %llu not told that what they had read was, %llu full "
       "syncs over data, %llu runs needed an operator, %llu "
       "runs lost all holders of a write, %llu runs gave up a region\n",
-      count(totals.runs), count(totals.failures), count(totals.events), count(totals.cuts), count(totals.elections),
-      count(totals.acked), count(totals.quorum), count(totals.reads), count(totals.replica_reads),
-      count(totals.told), count(totals.told_in_vain), count(totals.lost_reads),
-      count(totals.full_syncs), count(totals.forced), count(totals.lost_all),
-      count(totals.lost_region));
+      count(totals.runs), count(totals.failures), count(totals.events), count(totals.cuts),
+      count(totals.elections), count(totals.acked), count(totals.quorum), count(totals.reads),
+      count(totals.replica_reads), count(totals.told), count(totals.told_in_vain),
+      count(totals.lost_reads), count(totals.full_syncs), count(totals.forced),
+      count(totals.lost_all), count(totals.lost_region));
   return totals.failures > 0 ? 1 : 0;
 }
 
 int usage() {
   std::fprintf(stderr,
                "usage: sim --seed S [--nodes N] [--verbose] | --seeds FROM COUNT [--nodes N] | "
-               "--mode single|following|shards|cluster ... | --list FILE | --scenario NAME|all FROM COUNT | --defects | --defect NAME ... | "
+               "--mode single|following|shards|cluster ... | --list FILE | --scenario NAME|all "
+               "FROM COUNT | --defects | --defect NAME ... | "
                "--scale N\n");
   return 2;
 }
@@ -142,8 +144,7 @@ int main_of(int argc, char** argv) {
       seeds.push_back(number(argv[++i]));
     } else if (argument == "--seeds" && i + 2 < argc) {
       const std::uint64_t from = number(argv[i + 1]);
-      for (std::uint64_t seed = 0; seed < number(argv[i + 2]); ++seed)
-        seeds.push_back(from + seed);
+      for (std::uint64_t seed = 0; seed < number(argv[i + 2]); ++seed) seeds.push_back(from + seed);
       i += 2;
     } else if (argument == "--nodes" && i + 1 < argc) {
       common.nodes = static_cast<unsigned>(number(argv[++i]));

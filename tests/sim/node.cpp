@@ -1,5 +1,6 @@
 // The process: its start and end, and how what the machines say is carried out. Its Redis is in
-// node_redis.cpp, its workers in node_workers.cpp, clients that only write in node_writes.cpp, users and settings in node_config.cpp.
+// node_redis.cpp, its workers in node_workers.cpp, clients that only write in node_writes.cpp,
+// users and settings in node_config.cpp.
 #include "tests/sim/node.h"
 
 #include "proxy/group/topology_of.h"

@@ -91,7 +91,8 @@ bool Node::carry_out_config() {
     return false;
   }
   keeper.reads_until = keeper.machine.reads_until();
-  process_->workers.shared().lease.reads_until_ms = static_cast<std::uint64_t>(keeper.reads_until.ms);
+  process_->workers.shared().lease.reads_until_ms =
+      static_cast<std::uint64_t>(keeper.reads_until.ms);
   keeper.outdated = setup_.member && view().leader != setup_.id && now() >= keeper.reads_until;
   keeper.wakeup = earlier_of(keeper.machine.next_wakeup(now()), dials ? keeper.connect_at : kNever);
   for (const config::Event& event : out.events) {

@@ -52,26 +52,26 @@ void Node::execute(const WriteRequest& request, std::uint64_t epoch) {
   world_.on_flush(index_, epoch);
   if (process_->upstream != server.generation()) return;  // into a connection that has ended
   ++process_->in_flight;
-  server.post(world_.random.between(us(10), us(80)), [this, request, epoch,
-                                                      generation = generation_,
-                                                      reign = process_->reign](FakeRedis& redis) {
-    const Values before = redis.data().values;
-    const WriteResult result = redis.write(request.id, request.bytes);
-    if (result == WriteResult::kDone) {
-      world_.on_executed(index_, request.id, epoch, before);
-    }
-    const std::uint64_t offset = redis.offset();
-    if (generation != generation_ || !process_) return;
-    later(world_.random.between(us(10), us(80)),
-          [this, request, epoch, result] { on_executed(request, epoch, result); });
-    if (result != WriteResult::kDone || !request.quorum) return;
-    const Awaited awaited{request, index_, epoch,
-                          reign,   offset, request.asked.value_or(process_->quorum)};
-    // Half of them come from nodes of a release that leaves the counting to Redis. (A position is
-    // believed of the promoted process alone: proxy/redis/redis_proof.h.)
-    const bool by_position = request.id % 2 == 0 && promoted(redis);
-    by_position ? await_safe(awaited) : await_copies(awaited);
-  });
+  server.post(
+      world_.random.between(us(10), us(80)),
+      [this, request, epoch, generation = generation_, reign = process_->reign](FakeRedis& redis) {
+        const Values before = redis.data().values;
+        const WriteResult result = redis.write(request.id, request.bytes);
+        if (result == WriteResult::kDone) {
+          world_.on_executed(index_, request.id, epoch, before);
+        }
+        const std::uint64_t offset = redis.offset();
+        if (generation != generation_ || !process_) return;
+        later(world_.random.between(us(10), us(80)),
+              [this, request, epoch, result] { on_executed(request, epoch, result); });
+        if (result != WriteResult::kDone || !request.quorum) return;
+        const Awaited awaited{request, index_, epoch,
+                              reign,   offset, request.asked.value_or(process_->quorum)};
+        // Half of them come from nodes of a release that leaves the counting to Redis. (A position
+        // is believed of the promoted process alone: proxy/redis/redis_proof.h.)
+        const bool by_position = request.id % 2 == 0 && promoted(redis);
+        by_position ? await_safe(awaited) : await_copies(awaited);
+      });
 }
 
 const std::vector<std::string>& Node::counted() const { return process_->counted; }

@@ -39,9 +39,10 @@ struct Node::Process {
       : gossip(record, GossipTimes{}, now),
         leadership(settings, std::move(saved), record.boot, now),
         workers(world, index, node.clock_, node.standstill_, node.worker_settings()),
-        copies(workers.shared().lease.safe, [&node](const std::string& to, const GroupMessage& message) {
-          node.send(to, message);
-        }) {}
+        copies(workers.shared().lease.safe,
+               [&node](const std::string& to, const GroupMessage& message) {
+                 node.send(to, message);
+               }) {}
 
   Gossip gossip;
   Leadership leadership;

@@ -65,7 +65,8 @@ class Run {
       Promises promises;
       promises.quorum = i % 4 == 2 && random.chance(0.5);
       const bool bounded = i % 4 == 3, far = plan_.has_far_regions;
-      if (bounded) promises.bound_ms = static_cast<std::uint32_t>(random.between(50, far ? 5000 : 1000));
+      if (bounded)
+        promises.bound_ms = static_cast<std::uint32_t>(random.between(50, far ? 5000 : 1000));
       // A write would hold up the reads with a bound, which go on in a region that is cut off.
       world_.sessions.emplace_back(world_, world_.traffic, promises, !(bounded && far));
     }
@@ -74,7 +75,8 @@ class Run {
   void cut_connections(Time every) {
     if (healed_) return;
     world_.tcp.cut_any();
-    world_.scheduler.after(world_.random.between(0, 2 * every), [this, every] { cut_connections(every); });
+    world_.scheduler.after(world_.random.between(0, 2 * every),
+                           [this, every] { cut_connections(every); });
   }
 
   void set_writing(bool writing) {

@@ -21,7 +21,9 @@ namespace azimuth::sim {
 
 constexpr std::uint16_t kRedisPort = 6379, kClientPort = 6380, kPeerPort = 7380;
 
-inline std::string ip_of_machine(std::size_t machine) { return "10.0.0." + std::to_string(machine); }
+inline std::string ip_of_machine(std::size_t machine) {
+  return "10.0.0." + std::to_string(machine);
+}
 
 struct Failure {
   Time at = 0;

@@ -1,4 +1,5 @@
-// A simulation of azimuth's own cluster: nodes, tunnels, checkers; and what one part asks of another.
+// A simulation of azimuth's own cluster: nodes, tunnels, checkers; and what one part asks of
+// another.
 //
 // Invariant: nothing here draws from anywhere but `random`, so that a seed replays. Owned by the
 // run.
@@ -78,7 +79,8 @@ class World final : public Simulation {
   void on_group_message(std::size_t machine, std::string_view to, const GroupMessage& message);
   void on_flush(std::size_t machine, std::uint64_t epoch);
   // `before`: what the write found.
-  void on_executed(std::size_t machine, WriteId id, std::uint64_t epoch, const Values& before) override;
+  void on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
+                   const Values& before) override;
   void on_acked(std::size_t machine, WriteId id, bool quorum) override;
 
   std::string name_of(std::size_t machine) const override { return node(machine).setup().id; }

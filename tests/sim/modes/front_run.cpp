@@ -13,7 +13,8 @@ constexpr std::size_t kFrontSessions = 5;
 
 class FrontRun {
  public:
-  explicit FrontRun(const RunOptions& options) : world_(options.mode, options.seed, options.verbose) {}
+  explicit FrontRun(const RunOptions& options)
+      : world_(options.mode, options.seed, options.verbose) {}
 
   RunResult go() {
     begin();
@@ -32,7 +33,9 @@ class FrontRun {
  private:
   Time now() const { return world_.scheduler.now(); }
   // Mostly a moment, and sometimes longer than hold_timeout_ms.
-  Time a_while() { return random_.mostly_little(ms(5), random_.chance(0.1) ? seconds_of(12) : seconds_of(1)); }
+  Time a_while() {
+    return random_.mostly_little(ms(5), random_.chance(0.1) ? seconds_of(12) : seconds_of(1));
+  }
 
   void begin() {
     expect_whole();

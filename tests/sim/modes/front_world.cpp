@@ -54,7 +54,8 @@ void FrontWorld::start_proxy(std::size_t machine) {
   Proxy& proxy = proxies_[machine];
   proxy.standstill.reset();
   const NodeClock clock{random.between(1'000, 1'000'000'000), random.between(-10'000, 10'000)};
-  proxy.process = std::make_unique<AzimuthProcess>(*this, machine, clock, proxy.standstill, settings);
+  proxy.process =
+      std::make_unique<AzimuthProcess>(*this, machine, clock, proxy.standstill, settings);
 }
 
 void FrontWorld::fail_over(std::size_t shard, std::size_t to) {

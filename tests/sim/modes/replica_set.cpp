@@ -32,7 +32,9 @@ struct ReplicaSet::Link {
 ReplicaSet::ReplicaSet(Simulation& simulation, std::vector<std::size_t> machines)
     : simulation_(simulation), machines_(std::move(machines)), primary_(machines_[0]) {}
 
-bool ReplicaSet::has(std::size_t machine) const { return std::ranges::count(machines_, machine) != 0; }
+bool ReplicaSet::has(std::size_t machine) const {
+  return std::ranges::count(machines_, machine) != 0;
+}
 
 std::size_t ReplicaSet::any_replica() {
   const std::size_t machine = simulation_.random.pick(machines_);

@@ -63,7 +63,8 @@ std::string Sharding::redirect(std::size_t machine, const Access& access) const 
     return "CLUSTERDOWN The cluster is down";
 
   const auto send_to = [&](const std::string& verb, std::size_t shard) {
-    return verb + " " + std::to_string(kSlotsOfKeys[slot]) + " " + server_address(view.primaries[shard]);
+    return verb + " " + std::to_string(kSlotsOfKeys[slot]) + " " +
+           server_address(view.primaries[shard]);
   };
   const char* const try_again = "TRYAGAIN Multiple keys request during rehashing of slot";
   if (move_ && move_->slot == slot) {
@@ -84,7 +85,8 @@ std::vector<Sharding::Range> Sharding::ranges(const View& view) const {
   for (const unsigned slot : kSlotsOfKeys) starts.insert({slot, slot + 1});
   std::vector<Range> all;
   for (const unsigned start : starts) {
-    const auto key = static_cast<std::size_t>(std::ranges::find(kSlotsOfKeys, start) - kSlotsOfKeys.begin());
+    const auto key =
+        static_cast<std::size_t>(std::ranges::find(kSlotsOfKeys, start) - kSlotsOfKeys.begin());
     const std::size_t shard = key < kKeySlots ? view.owners[key] : first_owner(start);
     if (!all.empty() && all.back().shard == shard) continue;
     if (!all.empty()) all.back().last = start - 1;
@@ -98,7 +100,8 @@ std::string Sharding::nodes(std::size_t machine) const {
   std::vector<std::string> slots(shards_.size());
   for (const Range& range : ranges(view)) {
     slots[range.shard].append(" ").append(std::to_string(range.first));
-    if (range.last != range.first) slots[range.shard].append("-").append(std::to_string(range.last));
+    if (range.last != range.first)
+      slots[range.shard].append("-").append(std::to_string(range.last));
   }
   std::string text;
   for (std::size_t shard = 0; shard < shards_.size(); ++shard) {
@@ -108,7 +111,8 @@ std::string Sharding::nodes(std::size_t machine) const {
       text.append(each == machine ? "myself," : "").append(leads ? "master" : "slave");
       text.append(failed ? ",fail " : " ").append(leads ? "-" : node_id_of(view.primaries[shard]));
       text.append(" 0 0 ").append(std::to_string(view.epochs[shard]));
-      text.append(failed ? " disconnected" : " connected").append(leads ? slots[shard] : "") += '\n';
+      text.append(failed ? " disconnected" : " connected").append(leads ? slots[shard] : "") +=
+          '\n';
     }
   }
   return text;
@@ -126,7 +130,9 @@ std::string Sharding::slots(std::size_t machine) const {
     reply.append(resp::array_head(2 + servers.size()));
     reply.append(resp::integer(range.first)).append(resp::integer(range.last));
     for (const std::size_t each : servers) {
-      reply.append("*4\r\n").append(resp::bulk(ip_of_machine(each))).append(resp::integer(kRedisPort));
+      reply.append("*4\r\n")
+          .append(resp::bulk(ip_of_machine(each)))
+          .append(resp::integer(kRedisPort));
       reply.append(resp::bulk(node_id_of(each))).append("*0\r\n");
     }
   }

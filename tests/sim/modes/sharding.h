@@ -1,5 +1,5 @@
-// Redis Cluster's part of its servers: who has which slot, as each of them has heard; redirects; and
-// a slot that moves key by key. Only the slots of the simulator's keys ever move.
+// Redis Cluster's part of its servers: who has which slot, as each of them has heard; redirects;
+// and a slot that moves key by key. Only the slots of the simulator's keys ever move.
 #pragma once
 
 #include <array>
@@ -54,7 +54,7 @@ class Sharding {
     std::size_t shard = 0;
   };
   struct Move {
-    std::size_t slot = 0;  // a key's, below kKeySlots
+    std::size_t slot = 0;          // a key's, below kKeySlots
     std::size_t from = 0, to = 0;  // shards
   };
 

@@ -108,7 +108,9 @@ ssize_t __wrap_recv(int fd, void* to, size_t most, int flags) {
 }
 
 // What the two above are called with _FORTIFY_SOURCE.
-ssize_t __wrap___read_chk(int fd, void* to, size_t most, size_t) { return __wrap_read(fd, to, most); }
+ssize_t __wrap___read_chk(int fd, void* to, size_t most, size_t) {
+  return __wrap_read(fd, to, most);
+}
 ssize_t __wrap___recv_chk(int fd, void* to, size_t most, size_t, int flags) {
   return __wrap_recv(fd, to, most, flags);
 }

@@ -30,7 +30,8 @@ inline std::optional<std::size_t> key_named(std::string_view name) {
 inline std::string_view padding_of(WriteId id) {
   static const std::string text = [] {
     std::string made;
-    while (made.size() < 170'000) made.append("+OK\r\n:").append(std::to_string(made.size())) += "\r\n";
+    while (made.size() < 170'000)
+      made.append("+OK\r\n:").append(std::to_string(made.size())) += "\r\n";
     return made;
   }();
   const std::uint64_t mixed = Random(id).next();
@@ -40,7 +41,9 @@ inline std::string_view padding_of(WriteId id) {
   return std::string_view(text).substr(id % 1000, size);
 }
 
-inline std::string value_of(WriteId id) { return (std::to_string(id) + ':').append(padding_of(id)); }
+inline std::string value_of(WriteId id) {
+  return (std::to_string(id) + ':').append(padding_of(id));
+}
 
 // Nothing unless `value` is exactly what a write of `key` has set.
 inline std::optional<WriteId> write_of(std::size_t key, std::string_view value) {

@@ -9,8 +9,9 @@ namespace azimuth::sim {
 namespace {
 
 // The errors that say that a command did not run (session/guarantees.md).
-constexpr std::string_view kRefusals[] = {"CLUSTERDOWN azimuth:", "TRYAGAIN azimuth:", "EXECABORT ",
-                                          "LOADING ", "NOREPLICAS ", "READONLY "};
+constexpr std::string_view kRefusals[] = {
+    "CLUSTERDOWN azimuth:", "TRYAGAIN azimuth:", "EXECABORT ", "LOADING ",
+    "NOREPLICAS ",          "READONLY "};
 
 // Clocks are up to 1 % off, and count whole milliseconds.
 constexpr Time slack_of(std::uint32_t bound_ms) { return ms(bound_ms) / 50 + ms(3); }
@@ -43,7 +44,8 @@ void ReplyJudge::on_reply(const Request& request, const resp::Value& reply) {
   };
   simulation_.scheduler.mix(reply.text.size());
   if (simulation_.verbose()) simulation_.say(machine_, line());
-  if (!fits(request, reply)) simulation_.fail(machine_, "I7", "no reply to this request: " + line());
+  if (!fits(request, reply))
+    simulation_.fail(machine_, "I7", "no reply to this request: " + line());
   if (request.kind == Request::Kind::kQueued) return;
   for (const Step& step : request.steps) std::erase(unanswered_, step.write);
 }
@@ -111,10 +113,12 @@ bool ReplyJudge::take_step(const Request& request, const Step& step, const resp:
 void ReplyJudge::take_ack(const Step& step) {
   simulation_.ledger.on_acked(machine_, step.write, promises_.quorum);
   if (promises_.bound_ms == 0) simulation_.history.on_acked(promises_.session, step.write);
-  const WriteId before = std::exchange(last_acked_[promises_.order_by_key ? step.key : 0], step.write);
+  const WriteId before =
+      std::exchange(last_acked_[promises_.order_by_key ? step.key : 0], step.write);
   if (before == 0 || simulation_.ledger.ran_before(before, step.write)) return;
-  simulation_.fail(machine_, "I7",
-                   "write " + std::to_string(step.write) + " has overtaken " + std::to_string(before));
+  simulation_.fail(
+      machine_, "I7",
+      "write " + std::to_string(step.write) + " has overtaken " + std::to_string(before));
 }
 
 }  // namespace azimuth::sim

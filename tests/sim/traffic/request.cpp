@@ -54,7 +54,8 @@ void Workload::add_any(std::vector<Request>& batch, bool may_write) {
   } else if (which < 93) {
     const bool sets = writes(0.3);
     const std::size_t other = (key + 1 + random.below(kKeys - 1)) % kKeys;
-    batch.push_back({sets ? Kind::kMset : Kind::kMget, {step_at(key, sets), step_at(other, sets)}, {}});
+    batch.push_back(
+        {sets ? Kind::kMset : Kind::kMget, {step_at(key, sets), step_at(other, sets)}, {}});
   } else {
     const std::vector<Step> steps = {step_at(key, writes(0.7)),
                                      step_at((key + kKeySlots) % kKeys, writes(0.5))};

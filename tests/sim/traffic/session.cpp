@@ -22,9 +22,10 @@ Session::Session(Simulation& simulation, Traffic& traffic, Promises promises, bo
 // --- connections ---------------------------------------------------------------------------------
 
 void Session::later(Time delay, std::function<void()> happen) {
-  simulation_.scheduler.after(delay, [weak = std::weak_ptr(connection_), happen = std::move(happen)] {
-    if (!weak.expired()) happen();
-  });
+  simulation_.scheduler.after(delay,
+                              [weak = std::weak_ptr(connection_), happen = std::move(happen)] {
+                                if (!weak.expired()) happen();
+                              });
 }
 
 // With its token, or as one that has seen nothing yet.
@@ -70,8 +71,9 @@ void Session::mind_patience() {
   const Request& oldest = connection_->unanswered.front();
   if (simulation_.scheduler.now() - oldest.asked <= traffic_.patience) return;
   if (traffic_.must_answer) {
-    simulation_.fail(machine_, "I7", "session " + std::to_string(promises_.session) +
-                                         " never gets a reply to " + oldest.text());
+    simulation_.fail(
+        machine_, "I7",
+        "session " + std::to_string(promises_.session) + " never gets a reply to " + oldest.text());
   }
   reconnect();
 }
@@ -154,7 +156,8 @@ void Session::on_change() {
   take_replies();
   if (!connection_ || socket.why_no_input() == -EAGAIN) return;
   if (socket.was_accepted())
-    simulation_.trace(machine_, "session " + std::to_string(promises_.session) + " is disconnected");
+    simulation_.trace(machine_,
+                      "session " + std::to_string(promises_.session) + " is disconnected");
   reconnect();
 }
 
