@@ -151,6 +151,8 @@ if(build STREQUAL "release")
   azimuth_entry(sim.defects LABELS standard ${simulate} --defects)
   azimuth_entry(sim.seeds LABELS standard ${simulate} ${failed_once} --seeds 1 30)
   azimuth_entry(sim.scenarios LABELS standard ${simulate} --scenario all 1 1)
+  azimuth_entry(sim.conversations LABELS standard NEEDS sim
+                COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/sim/conversations_test.py --sim $<TARGET_FILE:sim>)
   azimuth_entry(sim.full LABELS full ${simulate} --seeds 1 250 --scenario all 1 10)
 elseif(build STREQUAL "dev")
   # It is twenty times as slow here, and a few seeds pass everywhere in the code. That each defect is caught need

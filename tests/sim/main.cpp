@@ -2,11 +2,13 @@
 //
 //   sim --seed S [--nodes N] [--verbose]   one run, told in full
 //   sim --seeds FROM COUNT [--nodes N]     many; the line that replays a failure is printed
-//   sim --mode MODE ...                    these two run each seed in all four modes, or in that
-//   one sim --list FILE                        the seeds of a file, one a line sim --scenario NAME
-//   FROM COUNT         of the troubles made for a purpose; NAME may be "all" sim --defects each
-//   deliberate defect must be caught sim --defect NAME --scenario ...       runs with that defect
-//   switched on sim --scale N                          gossip alone, with N nodes: rows of a table
+//   sim --mode MODE ...                    those two in one mode, and not in all four
+//   sim --list FILE                        the seeds of a file, one a line, in the mode `cluster`
+//   sim --scenario NAME FROM COUNT         of the troubles made for a purpose; NAME may be "all"
+//   sim --defects                          each deliberate defect must be caught
+//   sim --defect NAME --scenario ...       runs with that defect switched on
+//   sim --converse MODE                    for conversations_test.py
+//   sim --scale N                          gossip alone, with N nodes: rows of a table
 #include <charconv>
 #include <cstdio>
 #include <cstring>
@@ -16,6 +18,7 @@
 #include <vector>
 
 #include "tests/sim/defects.h"
+#include "tests/sim/modes/conversation.h"
 #include "tests/sim/run.h"
 #include "tests/sim/scale.h"
 #include "tests/sim/scenarios.h"
@@ -162,6 +165,8 @@ int main_of(int argc, char** argv) {
       if (!add_scenarios(argv[i + 1], number(argv[i + 2]), number(argv[i + 3]), runs))
         return usage();
       i += 3;
+    } else if (argument == "--converse" && i + 1 < argc) {
+      return converse(argv[++i] == std::string_view("shards") ? Mode::kShards : Mode::kFollowing);
     } else if (argument == "--defects") {
       return catch_all_defects() ? 0 : 1;
     } else if (argument == "--defect" && i + 1 < argc) {

@@ -61,9 +61,11 @@ void ReplicaSet::promote(std::size_t machine) {
 }
 
 void ReplicaSet::rejoin(std::size_t machine) {
-  simulation_.server(machine).start();
-  if (machine == primary_) return;
-  simulation_.server(machine).redis()->execute(
+  RedisServer& server = simulation_.server(machine);
+  if (machine == primary_) return server.start();
+  server.lose_disk();  // or it would refuse REPLICAOF while it loads
+  server.start();
+  server.redis()->execute(
       {"REPLICAOF", ip_of_machine(primary_), std::to_string(kFirstPrimaryPort + primary_)});
 }
 

@@ -15,7 +15,9 @@ constexpr const char* kOkBytes = "+OK\r\n";
 constexpr std::size_t kStreamedBytesMax = 200;
 
 bool is_write(const RedisSession::Words& words) { return words[0] == "SET" || words[0] == "MSET"; }
-bool is_read(const RedisSession::Words& words) { return words[0] == "GET" || words[0] == "MGET"; }
+bool is_read(const RedisSession::Words& words) {
+  return words[0] == "GET" || words[0] == "MGET" || words[0] == "TOUCH";
+}
 
 bool waits_for_loading(const RedisSession::Words& words) {
   return is_write(words) || is_read(words) || words[0] == "PING";
@@ -93,6 +95,8 @@ std::string RedisSession::exec() {
 
 std::string RedisSession::run(const Words& words) {
   const std::string& name = words[0];
+  if (name == "TOUCH")
+    return resp::integer(redis().data().values[key_named(words.at(1)).value_or(0)] != 0 ? 1 : 0);
   if (is_read(words)) {
     std::string reply = name == "MGET" ? resp::array_head(words.size() - 1) : "";
     for (std::size_t i = 1; i < words.size(); ++i) reply += get(words[i]);

@@ -1,0 +1,145 @@
+#!/usr/bin/env python3
+"""The simulator's Redis answers as redis-server does: the same conversations are played against both.
+
+modes/conversation.h explains the lines. Servers have the numbers of the simulator's machines, from 2 on.
+"""
+import argparse
+import os
+import re
+import subprocess
+import sys
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+import harness  # noqa: E402
+import redis_cluster  # noqa: E402
+import resp  # noqa: E402
+
+KEYS = "{b}0 {c}1 {d}2 {a}3 {b}4 {c}5 {d}6 {a}7".split()
+INFO_FIELDS = (b"role", b"master_link_status", b"loading", b"connected_slaves")
+
+FOLLOWING = """
+2 PING; 2 ECHO x; 2 HELLO 2; 3 HELLO 2; 2 GET {b}0; 2 SET {b}0 #8; 2 MSET {c}1 #9 {d}2 #10; 2 MGET {b}0 {a}3 {d}2
+3 GET {c}1; 3 SET {b}0 #16; 2 TOUCH {b}0; 2 TOUCH {a}3; 2 INFO replication; 3 INFO replication; 2 ROLE; 3 ROLE
+2 EXEC; 2 DISCARD; 2 MULTI; 2 MULTI; 2 SET {b}0 #24; 2 GET {b}0; 2 EXEC; 2 MULTI; 2 SET {b}0 #32; 2 DISCARD
+3 MULTI; 3 SET {b}0 #40; 3 GET {b}0; 3 EXEC; 3 GET {b}0
+2 MULTI; 2 SET {b}0 #48; promote 3; 2 EXEC; 2 SET {b}0 #56; 3 SET {b}0 #64; 2 GET {b}0; 2 ROLE; 3 ROLE
+4 HELLO 3; 4 GET {a}3; 4 MGET {a}3 {b}0; 4 INFO replication; 4 HELLO
+"""
+
+SHARDS = """
+2 HELLO 2; 2 CLUSTER SLOTS; 2 CLUSTER NODES; 2 SET {b}0 #8; 2 SET {b}4 #12; 2 GET {c}1; 6 GET {d}2; 6 GET {a}3
+2 MGET {b}0 {c}1; 3 GET {b}0; 3 READONLY; 3 GET {b}0; 3 SET {b}0 #16; 3 GET {c}1
+2 MULTI; 2 GET {c}1; 2 GET {b}0; 2 EXEC
+begin_move 0 1; 2 GET {b}0; 4 GET {b}0; 2 MULTI; 2 SET {b}0 #24
+move_key 0; 2 EXEC; 2 GET {b}0; 2 GET {b}4; 2 MGET {b}0 {b}4; 3 GET {b}0
+2 MULTI; 2 GET {b}4; 2 GET {b}0; 2 EXEC
+4 ASKING; 4 GET {b}0; 4 GET {b}0; 4 ASKING; 4 MGET {b}0 {b}4; 4 ASKING; 4 MULTI; 4 SET {b}0 #32; 4 GET {b}0; 4 EXEC
+move_key 4; 2 MGET {b}0 {b}4; end_move; 2 GET {b}0; 4 MGET {b}0 {b}4; 4 CLUSTER SLOTS; 2 CLUSTER NODES
+"""
+
+
+def gist(words: list[str], reply: Any, addresses: list[str]) -> Any:
+    """A reply without what differs from one server to the next: ids, offsets and addresses."""
+    if words[0] == "INFO":
+        return [line for line in reply.split() if line.split(b":")[0] in INFO_FIELDS]
+    if words[0] == "ROLE":
+        return reply[0], [type(each) for each in reply]
+    if words[0] == "HELLO":
+        fields = reply if isinstance(reply, dict) else dict(zip(reply[::2], reply[1::2]))
+        return type(reply), list(fields), [fields[name] for name in (b"proto", b"mode", b"role")]
+    if words == ["CLUSTER", "SLOTS"]:
+        return sorted((first, last, [addresses.index(f"{each[0].decode()}:{each[1]}") for each in servers])
+                      for first, last, *servers in reply)
+    if words == ["CLUSTER", "NODES"]:
+        lines = [line.split() for line in reply.decode().splitlines()]
+        return sorted((addresses.index(each[1].split("@")[0]), each[2].replace(",nofailover", ""), each[8:])
+                      for each in lines)
+    if isinstance(reply, list):
+        return [gist(words, each, addresses) for each in reply]
+    if isinstance(reply, str):
+        return type(reply), re.sub(r"[\d.]+:\d+", lambda found: str(addresses.index(found[0])), reply)
+    return reply.split(b":")[0] if isinstance(reply, bytes) else reply
+
+
+def simulated(sim: str, mode: str, lines: list[list[str]]) -> list[Any]:
+    script = "".join(" ".join(line) + "\n" for line in lines).encode()
+    output = subprocess.run([sim, "--converse", mode], input=script, stdout=subprocess.PIPE, check=True).stdout
+    return [resp.parse(frame)[0] for frame in resp.split_frames(output)]
+
+
+class RealServers:
+    """Plays the lines against redis-servers."""
+
+    def __init__(self, mode: str) -> None:
+        self.shards: list[Any]
+        if mode == "shards":
+            self.cluster = redis_cluster.RedisCluster(shards=3, replicas=1)
+            self.shards = self.cluster.shards
+        else:
+            options = ("--cluster-enabled", "no", "--repl-diskless-sync", "no")
+            self.shards = [redis_cluster.Shard([Standalone(options, None) for _ in range(3)])]
+            self.promote(self.shards[0].nodes[0])
+        self.nodes = [node for shard in self.shards for node in shard.nodes]
+        self.clients = [node.connect(timeout=60) for node in self.nodes]
+        self.move: Any = None
+
+    def promote(self, heir: Any) -> None:
+        self.shards[0].primary = heir
+        heir.do("REPLICAOF", "NO", "ONE")
+        for replica in self.shards[0].replicas:
+            replica.do("REPLICAOF", heir.host, heir.port)
+
+    def play(self, verb: str, *words: str) -> list[Any]:
+        """The line's reply, if it is a command."""
+        for shard in self.shards:
+            shard.wait_in_sync()
+        if verb == "promote":
+            self.promote(self.nodes[int(words[0]) - 2])
+        elif verb == "begin_move":
+            self.move = self.cluster.move(redis_cluster.slot_of(KEYS[int(words[0])]), int(words[1]))
+        elif verb == "move_key":
+            self.move.carry(KEYS[int(words[0])])
+        elif verb == "end_move":
+            self.move.finish()
+        else:
+            return [resp.parse(self.clients[int(verb) - 2].raw(*(word.lstrip("#") for word in words)))[0]]
+        return []
+
+
+class Standalone(redis_cluster.ClusterNode):
+    """A server outside any Redis Cluster that can be asked as a node of one can."""
+
+    def ask(self, *command: Any) -> Any:
+        return b"" if command == ("CLUSTER", "MYID") else super().ask(*command)
+
+
+def differences(sim: str, mode: str, conversation: str) -> int:
+    lines = [line.split() for line in re.split(r"[;\n]", conversation) if line.strip()]
+    servers = RealServers(mode)
+    real = [reply for line in lines for reply in servers.play(*line)]
+    fake = simulated(sim, mode, lines)
+    commands = [line for line in lines if line[0].isdigit()]
+    assert len(real) == len(fake) == len(commands)
+    real_addresses = [node.endpoint for node in servers.nodes]
+    fake_addresses = [f"10.0.0.{2 + index}:6379" for index in range(len(servers.nodes))]
+    count = 0
+    for line, theirs, ours in zip(commands, real, fake):
+        if gist(line[1:], theirs, real_addresses) != gist(line[1:], ours, fake_addresses):
+            print(f"{mode}: {' '.join(line)}\n  redis-server: {theirs!r}\n  simulator:    {ours!r}")
+            count += 1
+    print(f"{mode}: {len(commands)} commands, {count} answered differently")
+    return count
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--sim", required=True)
+    sim = parser.parse_args().sim
+    if not harness.server_has(redis=(7, 0)):
+        return 77
+    return 1 if differences(sim, "following", FOLLOWING) + differences(sim, "shards", SHARDS) else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
