@@ -74,17 +74,19 @@ void History::on_acked(std::size_t session, WriteId id) {
   known.written[key_of(id)] = known.read[key_of(id)] = id;
 }
 
-void History::on_read(std::size_t machine, std::size_t index, std::size_t key, WriteId value) {
+void History::on_read(std::size_t machine, std::size_t index, std::size_t key, WriteId value,
+                      bool overlaps) {
   ++checked_;
   Session& session = sessions_[index];
   settle(session);
   if (session.told_epoch != 0 || given_up_) return;
-  if (const WriteId wanted = missing(machine, value, session.known, key)) {
+  Known own{session.known.written, {}};
+  if (const WriteId wanted = missing(machine, value, overlaps ? own : session.known, key)) {
     world_.fail(machine, "I4",
                 "session " + std::to_string(index) + " reads " + std::to_string(value) +
                     " at key " + std::to_string(key) + ", and has seen " + std::to_string(wanted));
   }
-  session.known.read[key] = value;
+  if (!overlaps || at_least(value, session.known.read[key])) session.known.read[key] = value;
 }
 
 WriteId History::missing(std::size_t machine, WriteId value, Known& known, std::size_t key) {

@@ -51,7 +51,9 @@ class History {
   std::size_t add_session();
   void on_send(std::size_t session, WriteId id);
   void on_acked(std::size_t session, WriteId id);
-  void on_read(std::size_t machine, std::size_t session, std::size_t key, WriteId value);
+  // `overlaps`: it may have run before the session's last reads, and is held only to its writes.
+  void on_read(std::size_t machine, std::size_t session, std::size_t key, WriteId value,
+               bool overlaps);
   // The same with a bound. `invoked`: when it was asked.
   void on_bounded_read(std::size_t machine, std::size_t key, WriteId value, Time invoked,
                        Time bound);

@@ -103,10 +103,14 @@ bool ReplyJudge::take_step(const Request& request, const Step& step, const resp:
   // A known gap in I4: a transaction that waits for the next primary runs there, and only the
   // command behind it hears of a lost write.
   const bool waited = request.epoch == 0 || request.epoch != simulation_.settled_epoch(machine_);
-  if (request.kind == Request::Kind::kExec && waited && simulation_.epoch_at(machine_) > 1) return true;
+  if (request.kind == Request::Kind::kExec && waited && simulation_.epoch_at(machine_) > 1)
+    return true;
   const std::uint32_t bound_ms = promises_.bound_ms;
   if (bound_ms == 0) {
-    simulation_.history.on_read(machine_, promises_.session, step.key, *value);
+    // Over shards, a read that is redirected runs after those behind it in its pipeline.
+    const bool overlaps = std::exchange(last_read_asked_, request.asked) == request.asked;
+    simulation_.history.on_read(machine_, promises_.session, step.key, *value,
+                                overlaps && promises_.order_by_key);
   } else {
     simulation_.history.on_bounded_read(machine_, step.key, *value, request.asked,
                                         ms(bound_ms) + slack_of(bound_ms));
