@@ -106,8 +106,8 @@ void Upstream::on_stream_end(StreamEnd end, uint64_t delivered) {
   const bool refused = end == StreamEnd::kRefused;
   connector_.set_over_limit(std::exchange(limit_noted_, false) && refused);
   // The far node knows how much Redis was given. The rest cannot have run.
-  if (end != StreamEnd::kLost || defective(Defect::kLostLinkRepeats))
-    queue_.sent_only_to(io_.place_after(delivered));
+  if (end != StreamEnd::kLost) queue_.sent_only_to(io_.place_after(delivered));
+  if (defective(Defect::kLostLinkRepeats)) queue_.sent_only_to(io_.place_after(0));
   if (ready() && !positions_.release(true)) return;
   io_.on_stream_end();
   std::string_view why = "closed by redis";

@@ -31,7 +31,7 @@ constexpr std::array<Row, 48> kRows = {{
     {Defect::kIntactIgnored, "intact_ignored", "one_lags_and_one_forgets", 1},
     {Defect::kLowestWins, "lowest_wins", "one_lags", 1},
     {Defect::kAnyDiskWins, "any_disk_wins", "power_cut", 100},
-    {Defect::kAnyFullSync, "any_full_sync", "redis_restarts_empty", 1},
+    {Defect::kAnyFullSync, "any_full_sync", "redis_restarts_empty", 2},
     {Defect::kPromiseToAnyone, "promise_to_anyone", "two_coordinators", 1},
     {Defect::kFenceLiftedEarly, "fence_lifted_early", "leader_dies", 1},
     {Defect::kAmnesiacVotes, "amnesiac_votes", "disk_is_lost_after_a_promise", 1},

@@ -42,7 +42,7 @@ class FrontRun {
     Traffic& traffic = world_.traffic;
     traffic.think_max = ms(200);
     traffic.slow_reads = 2;
-    traffic.floods = random_.chance(0.3) ? 1 : 0;
+    traffic.floods = random_.chance(0.5) ? 1 : 0;
     traffic.patience = seconds_of(60);
     traffic.must_answer = true;
     for (std::size_t i = 0; i < traffic.proxies; ++i) world_.start_proxy(i);

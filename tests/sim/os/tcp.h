@@ -36,7 +36,7 @@ class Tcp {
   // Breaks one connection, at one of its next bytes in one direction.
   void cut_any() {
     if (sockets_.empty()) return;
-    const std::size_t bytes = random.below(std::size_t{1} << random.between(4, 16));
+    const std::size_t bytes = random.below(std::size_t{1} << random.mostly_little(2, 18));
     if (const auto socket = random.pick(sockets_).lock()) socket->cut_after(bytes);
   }
 

@@ -37,8 +37,10 @@ std::vector<Request> Workload::batch(bool may_write) {
   return requests;
 }
 
-std::vector<Request> Workload::large_reads(std::size_t count) {
-  return std::vector<Request>(count, {Request::Kind::kSingle, {{kLargeKey, 0}}, {}});
+std::vector<Request> Workload::large_reads(std::size_t count, bool may_write) {
+  std::vector<Request> requests(count, {Request::Kind::kSingle, {{kLargeKey, 0}}, {}});
+  requests[0].steps[0] = step_at(kLargeKey, may_write);
+  return requests;
 }
 
 void Workload::add_any(std::vector<Request>& batch, bool may_write) {

@@ -48,8 +48,8 @@ class Workload {
 
   // Mostly one request, sometimes a pipeline of a dozen with transactions in it.
   std::vector<Request> batch(bool may_write);
-  // So many reads of about 100 kB each.
-  static std::vector<Request> large_reads(std::size_t count);
+  // So many reads of about 100 kB each, behind a write that gives them something to read.
+  std::vector<Request> large_reads(std::size_t count, bool may_write);
 
  private:
   void add_any(std::vector<Request>& batch, bool may_write);

@@ -112,7 +112,7 @@ void Session::read_late(std::size_t replies, bool ever) {
   connection_->deaf_until = simulation_.scheduler.now() + how_long;
   later(how_long, [this, ever] { ever ? on_change() : reconnect(); });
   if (!ever) watch_memory(simulation_, machine_, connection_->deaf_until);
-  send(Workload::large_reads(replies));
+  send(workload_.large_reads(replies, writes_ && traffic_.writing));
   if (ever) send(workload_.batch(writes_ && traffic_.writing));
 }
 
