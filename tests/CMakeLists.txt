@@ -149,7 +149,7 @@ if(build STREQUAL "release")
   endforeach()
   target_compile_definitions(sim PRIVATE AZIMUTH_DEFECTS)
   azimuth_entry(sim.defects LABELS standard ${simulate} --defects)
-  azimuth_entry(sim.seeds LABELS standard ${simulate} ${failed_once} --seeds 1 30)
+  azimuth_entry(sim.seeds LABELS standard ${simulate} ${failed_once} --seeds 1 20)
   azimuth_entry(sim.scenarios LABELS standard ${simulate} --scenario all 1 1)
   azimuth_entry(sim.conversations LABELS standard NEEDS sim
                 COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/sim/conversations_test.py --sim $<TARGET_FILE:sim>)

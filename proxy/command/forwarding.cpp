@@ -364,6 +364,10 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   }
   if (worker.backend().login().lets(client) != true || !may_stream(row))
     return StreamDecision::kGather;
+  if (worker.backend().clustered() && !client.session.in_multi && reply_wanted(client.session) &&
+      !worker.backend().floors().carry(client)) {
+    return StreamDecision::kGather;  // it must not run: see tell_of_loss()
+  }
   if (row != nullptr &&
       worker.backend().replica().may_take(client, routed_as(worker, *row, args), needed))
     return StreamDecision::kGather;

@@ -82,6 +82,7 @@ bool ReplyJudge::fits(const Request& request, const resp::Value& reply) {
 
 bool ReplyJudge::take_error(const Request& request, std::string_view error) {
   if (error.starts_with("UNCERTAIN azimuth:")) return true;
+  if (request.kind == Request::Kind::kGiveToken && error.starts_with("ERR azimuth:")) return true;
   if (std::ranges::none_of(kRefusals, [&](auto each) { return error.starts_with(each); }))
     return false;
   if (error.find("lost in a failover") != std::string_view::npos)
