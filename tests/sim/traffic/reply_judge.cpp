@@ -8,7 +8,7 @@
 namespace azimuth::sim {
 namespace {
 
-// The errors that say that a command did not run (session/guarantees.md).
+// The errors that say that a command did not run.
 constexpr std::string_view kRefusals[] = {
     "CLUSTERDOWN azimuth:", "TRYAGAIN azimuth:", "EXECABORT ", "LOADING ",
     "NOREPLICAS ",          "READONLY "};
