@@ -18,11 +18,11 @@ constexpr std::uint64_t kRunsMost = 100;
 struct Row {
   Defect defect;
   const char* name;
-  const char* scenario;
-  std::uint64_t first;  // the seed that last caught it, so that there is nothing to look for
+  const char* scenario;  // or a mode
+  std::uint64_t first;   // the seed that last caught it, so that there is nothing to look for
 };
 
-constexpr std::array<Row, 38> kRows = {{
+constexpr std::array<Row, 48> kRows = {{
     {Defect::kPromiseNotSaved, "promise_not_saved", "leader_dies", 1},
     {Defect::kLineagesCompared, "lineages_compared", "longer_history_of_an_old_epoch", 1},
     {Defect::kLeaseFromReply, "lease_from_reply", "grants_wait_in_the_socket", 1},
@@ -31,7 +31,7 @@ constexpr std::array<Row, 38> kRows = {{
     {Defect::kIntactIgnored, "intact_ignored", "one_lags_and_one_forgets", 1},
     {Defect::kLowestWins, "lowest_wins", "one_lags", 1},
     {Defect::kAnyDiskWins, "any_disk_wins", "power_cut", 100},
-    {Defect::kAnyFullSync, "any_full_sync", "redis_restarts_empty", 1},
+    {Defect::kAnyFullSync, "any_full_sync", "redis_restarts_empty", 2},
     {Defect::kPromiseToAnyone, "promise_to_anyone", "two_coordinators", 1},
     {Defect::kFenceLiftedEarly, "fence_lifted_early", "leader_dies", 1},
     {Defect::kAmnesiacVotes, "amnesiac_votes", "disk_is_lost_after_a_promise", 1},
@@ -44,23 +44,34 @@ constexpr std::array<Row, 38> kRows = {{
     {Defect::kAllAcksCount, "all_acks_count", "beside_one_that_does_not_vote", 1},
     {Defect::kWriteAfterLease, "write_after_lease", "leader_is_cut_off", 1},
     {Defect::kEpochsCompared, "epochs_compared", "leader_is_cut_off", 100},
-    {Defect::kTapOfAnotherProcess, "tap_of_another_process", "replicas_restart", 27},
-    {Defect::kTagBeforeWrite, "tag_before_write", "reads_next_door", 1},
+    {Defect::kTapOfAnotherProcess, "tap_of_another_process", "replicas_restart", 12},
     {Defect::kTooFewDirect, "too_few_direct", "one_of_the_direct_dies", 1},
     {Defect::kOwnSource, "own_source", "neighbours", 1},
     {Defect::kBehindFeeds, "behind_feeds", "source_lags", 1},
-    {Defect::kFloorLostAtReconnect, "floor_lost_at_reconnect", "sessions_move_to_one_that_lags", 1},
+    {Defect::kFloorLostAtReconnect, "floor_lost_at_reconnect", "sessions_move_to_one_that_lags",
+     100},
     {Defect::kSplitOutranks, "split_outranks", "three_sides", 1},
-    {Defect::kMostWritesWin, "most_writes_win", "two_against_two", 1},
+    {Defect::kMostWritesWin, "most_writes_win", "two_against_two", 100},
     {Defect::kSidesShareEpoch, "sides_share_epoch", "three_sides", 1},
-    {Defect::kSplitOverwrites, "split_overwrites", "one_changes_sides", 1},
+    {Defect::kSplitOverwrites, "split_overwrites", "one_changes_sides", 100},
     {Defect::kQuorumInSplit, "quorum_in_split", "two_against_two", 1},
-    {Defect::kConfigNotSaved, "config_not_saved", "users_and_restarts", 5},
+    {Defect::kConfigNotSaved, "config_not_saved", "users_and_restarts", 100},
     {Defect::kConfigAnsweredEarly, "config_answered_early", "user_is_on_one_disk", 1},
     {Defect::kConfigNotGathered, "config_not_gathered", "one_lacks_a_user", 1},
-    {Defect::kConfigNotRestored, "config_not_restored", "users_and_restarts", 1},
+    {Defect::kConfigNotRestored, "config_not_restored", "users_and_restarts", 100},
     {Defect::kReadsWithOldUsers, "reads_with_old_users", "one_lacks_a_user", 1},
     {Defect::kDriftIgnored, "drift_ignored", "user_is_changed_directly", 2},
+    {Defect::kReadBeforeTag, "read_before_tag", "following", 1},
+    {Defect::kTagIgnored, "tag_ignored", "reads_next_door", 1},
+    {Defect::kLossNotTold, "loss_not_told", "following", 1},
+    {Defect::kLostLinkRepeats, "lost_link_repeats", "cluster", 1},
+    {Defect::kHalfReplyKept, "half_reply_kept", "single", 1},
+    {Defect::kUncertainAsUnsent, "uncertain_as_unsent", "single", 11},
+    {Defect::kOutputUnbounded, "output_unbounded", "single", 18},
+    {Defect::kSentCallRepeats, "sent_call_repeats", "shards", 1},
+    {Defect::kQueuedCountKept, "queued_count_kept", "shards", 1},
+    {Defect::kAskingAnswered, "asking_answered", "shards", 1},
+    {Defect::kReplicaAsCurrent, "replica_as_current", "shards", 1},
 }};
 
 // A group that only hangs has not shown what the defect does.
@@ -73,6 +84,9 @@ std::string shown_by(const Row& row, std::uint64_t seed) {
   RunOptions options;
   options.seed = seed;
   options.scenario = scenario_named(row.scenario);
+  for (const Mode mode : {Mode::kSingle, Mode::kFollowing, Mode::kShards}) {
+    if (name_of(kModeNames, mode) == row.scenario) options.mode = mode;
+  }
   const RunResult result = run(options);
   if (!result.failure || !against_safety(result.failure->kind)) return {};
   return result.failure->kind + ": " + result.failure->what;
@@ -89,9 +103,10 @@ bool catch_defect(const Row& row) {
   }
   switch_on(Defect::kNone);
   if (failure.empty()) {
-    std::printf("%-24s NOT CAUGHT in %llu runs: sim --defect %s --scenario %s 1 %llu\n", row.name,
-                static_cast<unsigned long long>(runs), row.name, row.scenario,
-                static_cast<unsigned long long>(runs));
+    const bool staged = scenario_named(row.scenario) != nullptr;
+    std::printf("%-24s NOT CAUGHT in %llu runs: sim --defect %s --%s %s%s 1 %llu\n", row.name,
+                static_cast<unsigned long long>(runs), row.name, staged ? "scenario" : "mode",
+                row.scenario, staged ? "" : " --seeds", static_cast<unsigned long long>(runs));
   } else {
     std::printf("%-24s caught by run %llu, seed %llu of %s: %s\n", row.name,
                 static_cast<unsigned long long>(runs), static_cast<unsigned long long>(seed),
