@@ -181,6 +181,11 @@ Step forward_dedicated(Worker& worker, Client& client, const Request& request,
   return Step::kDone;
 }
 
+bool must_hear_of_loss(Worker& worker, Client& client) {
+  return worker.backend().clustered() && !client.session.in_multi && reply_wanted(client.session) &&
+         !worker.backend().floors().carry(client);
+}
+
 bool tell_lost_write(Worker& worker, Client& client) {
   if (!worker.backend().floors().take_loss_notice(client)) return false;
   if (!worker.backend().losses().ends_for_lost_write(client, client.last_command)) {
@@ -364,9 +369,13 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   }
   if (worker.backend().login().lets(client) != true || !may_stream(row))
     return StreamDecision::kGather;
-  if (worker.backend().clustered() && !client.session.in_multi && reply_wanted(client.session) &&
-      !worker.backend().floors().carry(client)) {
-    return StreamDecision::kGather;  // it must not run: see tell_of_loss()
+  if (must_hear_of_loss(worker, client)) {
+    if (needed <= kGatheredRequestBytesMax) return StreamDecision::kGather;  // for tell_of_loss()
+    if (!drained_or_wait(client)) return StreamDecision::kWait;
+    if (tell_lost_write(worker, client)) {  // the rest of the request cannot be skipped
+      worker.clients().close_when_flushed(client);
+      return StreamDecision::kWait;
+    }
   }
   if (row != nullptr &&
       worker.backend().replica().may_take(client, routed_as(worker, *row, args), needed))

@@ -89,6 +89,8 @@ inline void pass_reply(Worker& worker, Client& client, const std::string& reply)
 // Answers that a failover has lost data which the session has seen. False: another connection of
 // the session has just been told, and the command may run.
 bool tell_lost_write(Worker& worker, Client& client);
+// Whether the client's next command must not run, because its session is owed that notice.
+bool must_hear_of_loss(Worker& worker, Client& client);
 
 // How many requests of one client may be in flight there. A bulk connection crosses a long line,
 // where this number limits the rate.

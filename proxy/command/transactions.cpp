@@ -84,14 +84,10 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
     case Handling::kMulti:
     case Handling::kWatch:
       if (session.in_multi) return forward_plain(worker, client, request, &row);
-      if (row.handling == Handling::kMulti && worker.backend().clustered() &&
-          !worker.backend().floors().carry(client)) [[unlikely]] {
+      if (row.handling == Handling::kMulti && must_hear_of_loss(worker, client)) [[unlikely]] {
         if (!drained_or_wait(client)) return Step::kWait;
-        if (tell_lost_write(worker, client)) {
-          // What follows a refused MULTI must not run by itself, so the connection ends.
-          worker.clients().close_when_flushed(client);
+        if (!worker.backend().losses().fail_transaction(client, client.extra().lost))
           return Step::kDone;
-        }
       }
       if (!own_connection(worker, client)) return Step::kWait;
       if (row.handling == Handling::kMulti) {

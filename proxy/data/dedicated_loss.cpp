@@ -210,10 +210,15 @@ void DedicatedUpstream::requeue_transactions(Client& client, std::span<Salvaged>
   }
   if (open) {
     send(own_entry(), {}, "*1\r\n$5\r\nMULTI\r\n");
-    lost = LostState::kTransaction;
+    lost = std::max(lost, LostState::kTransaction);
   }
   for (Salvaged& each : requests) {
     const Handling handling = handling_of(each);
+    const bool begins = !each.entry.answered() && each.entry.opens_transaction();
+    if (begins && !each.entry.silent && backend_.clustered() && !backend_.floors().carry(client) &&
+        !backend_.losses().fail_transaction(client, lost)) {
+      return;
+    }
     if (lost != LostState::kNothing && handling == Handling::kExec) {
       each.entry.abort_exec(abort_topic(lost));
       each.bytes = kDiscardRequest;
@@ -223,6 +228,7 @@ void DedicatedUpstream::requeue_transactions(Client& client, std::span<Salvaged>
     }
     if (handling == Handling::kWatch && each.entry.topic == Topic::kBegin) watched_ = true;
     requeue(each);
+    if (closed()) return;
   }
   client.extra().lost = lost;
 }

@@ -78,6 +78,13 @@ bool Losses::ends_for_lost_write(Client& client, uint16_t command) {
   return true;
 }
 
+bool Losses::fail_transaction(Client& client, LostState& lost) {
+  if (!worker_.backend().floors().take_loss_notice(client)) return true;
+  if (ends_for_lost_write(client, static_cast<uint16_t>(CommandId::kMulti))) return false;
+  lost = LostState::kWrite;
+  return true;
+}
+
 void Losses::end(Client& client) {
   worker_.metrics().count_cut(CutReason::kUpstream);
   disown_requests(worker_, client);

@@ -44,6 +44,9 @@ class Losses {
   bool ends_unknown(Client& client, uint16_t command, bool blocks);
   // The same for a client whose session has lost a write in a failover.
   bool ends_for_lost_write(Client& client, uint16_t command);
+  // Call at a MULTI of a session that is owed the notice of a lost write. Either disconnects the
+  // client and returns false, or raises `lost` so that EXEC gives the notice instead of running.
+  bool fail_transaction(Client& client, LostState& lost);
   // Disconnects the client once its earlier replies are flushed.
   void end(Client& client);
 

@@ -111,6 +111,7 @@ std::string end_aborted(Worker& worker, Client& client, Topic why, const std::st
   end_transaction(client);
   if (why == Topic::kExecLost)
     return failed ? text : client.session.protocol == 3 ? "_\r\n" : "*-1\r\n";
+  if (why == Topic::kExecAfterLoss) return std::string(kLostFloorReply);
   if (why == Topic::kUncounted)
     return canned_text(Canned::kNotCounted, worker.backend().topology(), Connector(), true);
   return "-EXECABORT azimuth: the primary moved while this transaction was open; it did not "
@@ -136,6 +137,7 @@ void read_reply(Worker& worker, Client& client, const Entry& entry, const std::s
                          "it has to reach all members before it is answered\r\n");
     case Topic::kExecLost:
     case Topic::kExecBroken:
+    case Topic::kExecAfterLoss:
     case Topic::kUncounted:
       return reply(end_aborted(worker, client, entry.topic, text));
     case Topic::kProtocolNow:

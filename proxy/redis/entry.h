@@ -41,9 +41,10 @@ enum class Topic : uint8_t {
   kDiscard,
   kUnwatch,
   // A DISCARD that is sent instead of the client's EXEC, because ...
-  kExecLost,    // the watched keys may have changed unseen
-  kExecBroken,  // the transaction began at a primary that is gone
-  kUncounted,   // the primary does not say how many replicas a quorum takes
+  kExecLost,       // the watched keys may have changed unseen
+  kExecBroken,     // the transaction began at a primary that is gone
+  kExecAfterLoss,  // a failover has lost what the session wrote or read before the transaction
+  kUncounted,      // the primary does not say how many replicas a quorum takes
   // The client waits for this reply, and its continuation reads it (ClientExtra::then).
   kAwaited,
   kSessionChange,  // later requests depend on its success: AUTH, SELECT ...

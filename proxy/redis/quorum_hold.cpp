@@ -14,8 +14,9 @@ namespace {
 
 bool unpins(const Entry& entry) {
   return entry.topic == Topic::kExec || entry.topic == Topic::kExecLost ||
-         entry.topic == Topic::kExecBroken || entry.topic == Topic::kUncounted ||
-         entry.topic == Topic::kDiscard || entry.topic == Topic::kUnwatch;
+         entry.topic == Topic::kExecBroken || entry.topic == Topic::kExecAfterLoss ||
+         entry.topic == Topic::kUncounted || entry.topic == Topic::kDiscard ||
+         entry.topic == Topic::kUnwatch;
 }
 
 }  // namespace

@@ -476,18 +476,41 @@ def i4_where_the_one_next_door_does_not_follow_another_is_read(stage):
 
 
 @only_azimuth
-def i4_a_lost_write_is_told_behind_the_transaction_not_inside(stage):
+def i4_a_lost_write_is_told_by_exec_and_the_transaction_does_not_run(stage):
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         others = replicas_of(cluster, primary)
         with others[0].client(timeout=20) as client:
             lose_a_write(cluster, client, primary)
-            for command in (["MULTI"], ["GET", "k"], ["ECHO", "here"], ["EXEC"], ["GET", "k"], ["GET", "k"]):
+            for command in (["MULTI"], ["GET", "k"], ["SET", "k", "later"], ["EXEC"], ["GET", "k"]):
                 client.send(*command)
-            replies = [client.read() for _ in range(6)]
+            replies = [client.read() for _ in range(5)]
             assert replies[:3] == ["OK", "QUEUED", "QUEUED"], replies
-            assert replies[3] == [b"kept", b"here"], replies
-            assert str(replies[4]).startswith("TRYAGAIN azimuth: ") and replies[5] == b"kept", replies
+            assert str(replies[3]).startswith("TRYAGAIN azimuth: ") and replies[4] == b"kept", replies
+
+
+@only_azimuth
+def i4_a_transaction_that_waits_for_a_primary_is_told_of_the_loss(stage):
+    with Cluster(stage, text="hold_timeout_ms = 60000\n") as cluster:
+        primary = cluster.wait_whole()
+        with replicas_of(cluster, primary)[0].client(timeout=90) as client:
+            commands = [["MULTI"], ["SET", "k", "later"], ["EXEC"], ["GET", "k"]]
+            lose_a_write(cluster, client, primary, meanwhile=lambda: client.send_raw(b"".join(map(encode, commands))))
+            replies = [client.read() for _ in commands]
+            assert str(replies[2]).startswith("TRYAGAIN azimuth: ") and replies[3] == b"kept", replies
+
+
+@only_azimuth
+def i4_a_large_write_is_told_of_the_loss_and_does_not_run(stage):
+    with Cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        node = replicas_of(cluster, primary)[0]
+        with node.client(timeout=60) as client, node.client(timeout=60) as huge:
+            lose_a_write(cluster, client, primary, repeated_by=[huge])
+            assert str(client.cmd("SET", "k", "x" * 200_000)).startswith("TRYAGAIN azimuth: ")
+            huge.send_raw(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$40000000\r\nxxxx")
+            assert str(huge.read()).startswith("TRYAGAIN azimuth: ")
+            assert client.cmd("GET", "k") == b"kept"
 
 
 @only_azimuth

@@ -133,14 +133,6 @@ void AzimuthProcess::set_topology(std::shared_ptr<const Topology> topology) {
   }
 }
 
-std::uint64_t AzimuthProcess::settled_epoch() const {
-  for (const std::unique_ptr<Worker>& worker : shared_.workers) {
-    const Topology& known = worker->backend().topology();
-    if (known.vacant() || known.epoch != topology_->epoch) return 0;
-  }
-  return topology_->epoch;
-}
-
 bool AzimuthProcess::quiet() const {
   for (std::size_t i = 0; i < shared_.workers.size(); ++i) {
     if (!topology_->holding || !quiet_.is_quiet(i)) return false;

@@ -33,8 +33,6 @@ class AzimuthProcess {
   void set_topology(std::shared_ptr<const Topology> topology);
   // A hand-over is under way, and no worker has anything in flight.
   bool quiet() const;
-  // The epoch of the primary that all workers know of; 0: there is none.
-  std::uint64_t settled_epoch() const;
 
   // A worker has become quiet.
   std::function<void()> on_quiet = [] {};

@@ -98,7 +98,6 @@ class Node {
 
   // On a worker's thread, unless the process is gone by then; later while it is paused.
   void work_later(Time delay, std::function<void()> happen);
-  std::uint64_t settled_epoch() const;  // of its workers
   std::uint64_t boot() const { return generation_; }
   // This process of Redis is the one that was promoted here.
   bool promoted(const FakeRedis& redis) const;

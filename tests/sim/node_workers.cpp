@@ -41,10 +41,6 @@ void Node::work_later(Time delay, std::function<void()> happen) {
   });
 }
 
-std::uint64_t Node::settled_epoch() const {
-  return process_ ? process_->workers.settled_epoch() : 0;
-}
-
 void Node::publish_lease() {
   Lease& lease = process_->workers.shared().lease;
   const GroupView& seen = view();

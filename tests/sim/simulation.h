@@ -74,8 +74,6 @@ class Simulation {
   virtual WriteId new_write() = 0;
   // The newest epoch that azimuth on this machine may know of.
   virtual std::uint64_t epoch_at(std::size_t machine) const = 0;
-  // AzimuthProcess::settled_epoch() there; 0 if none runs.
-  virtual std::uint64_t settled_epoch(std::size_t machine) const = 0;
   // The epoch in which this machine's Redis may be sent writes at this moment; 0: none.
   virtual std::uint64_t writable_epoch(std::size_t machine) const = 0;
   // Several primaries may take writes at once, each for its side of a split.

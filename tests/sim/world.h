@@ -86,9 +86,6 @@ class World final : public Simulation {
   std::string name_of(std::size_t machine) const override { return node(machine).setup().id; }
   WriteId new_write() override { return checker.new_write(false); }
   std::uint64_t epoch_at(std::size_t machine) const override { return node(machine).view().epoch; }
-  std::uint64_t settled_epoch(std::size_t machine) const override {
-    return node(machine).settled_epoch();
-  }
   std::uint64_t writable_epoch(std::size_t machine) const override;
   bool has_sides() const override { return plan.has_sides(); }
   void fail(std::size_t machine, std::string_view kind, std::string_view what) override;

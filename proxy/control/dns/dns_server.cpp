@@ -112,7 +112,7 @@ void DnsServer::on_accept(int fd) {
   connection.sender = peer_address(fd);
   connection.deadline_ms = uv_now(loop_) + kDnsIdleMsMax;
   connection.socket.open(loop_, fd, &connection);
-  connection.socket.watch(Wire::kReadable, on_connection);
+  on_connection(&connection, 0, 0);  // in a burst, it may be dropped before the next turn
 }
 
 void DnsServer::on_connection(void* owner, int status, int) {

@@ -77,10 +77,6 @@ std::string FrontWorld::name_of(std::size_t machine) const {
   return (machine < kProxiesMax ? "p" : "r") + std::to_string(machine);
 }
 
-std::uint64_t FrontWorld::settled_epoch(std::size_t machine) const {
-  return proxies_[machine].process ? proxies_[machine].process->settled_epoch() : 0;
-}
-
 void FrontWorld::on_executed(std::size_t machine, WriteId id, std::uint64_t, const Values& before) {
   history.on_executed(machine, id, sharding ? 1 : promoted_in_[machine], before);
 }

@@ -37,7 +37,6 @@ class FrontWorld final : public Simulation {
   std::string name_of(std::size_t machine) const override;
   WriteId new_write() override { return ++writes_; }
   std::uint64_t epoch_at(std::size_t) const override { return epoch_; }
-  std::uint64_t settled_epoch(std::size_t machine) const override;
   std::uint64_t writable_epoch(std::size_t) const override { return epoch_; }
   void on_executed(std::size_t machine, WriteId id, std::uint64_t, const Values& before) override;
   std::shared_ptr<Wire> dial_primary(std::size_t machine, std::uint16_t port) override;

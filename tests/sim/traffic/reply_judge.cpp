@@ -43,7 +43,6 @@ void ReplyJudge::on_reply(const Request& request, const resp::Value& reply) {
     return text;
   };
   simulation_.scheduler.mix(reply.text.size());
-  if (request.kind == Request::Kind::kMulti) transaction_asked_ = request.asked;
   if (simulation_.verbose()) simulation_.say(machine_, line());
   if (!fits(request, reply))
     simulation_.fail(machine_, "I7", "no reply to this request: " + line());
@@ -102,11 +101,6 @@ bool ReplyJudge::take_step(const Request& request, const Step& step, const resp:
   const std::optional<WriteId> value = reply.type == '_' ? 0 : write_of(step.key, reply.text);
   // A read must not show a write that was sent behind it.
   if (!value || std::ranges::count(unanswered_, *value) != 0) return false;
-  // A known gap in I4: a transaction that waits for the next primary runs there with what is
-  // pipelined behind it, and only the next command hears of a lost write.
-  const bool waited = request.epoch == 0 || request.epoch != simulation_.settled_epoch(machine_);
-  if (request.asked == transaction_asked_ && waited && simulation_.epoch_at(machine_) > 1)
-    return true;
   const std::uint32_t bound_ms = promises_.bound_ms;
   if (bound_ms == 0) {
     // Over shards, a read that is redirected runs after those behind it in its pipeline.

@@ -39,7 +39,7 @@ class ReplyJudge {
   const Promises promises_;
   std::vector<WriteId> unanswered_;
   Values last_acked_{};
-  Time last_read_asked_ = 0, transaction_asked_ = 0;
+  Time last_read_asked_ = 0;
 };
 
 }  // namespace azimuth::sim

@@ -34,7 +34,6 @@ struct Request {
   std::vector<Step> steps;
   std::vector<std::string> words;  // unless the steps say it all
   Time asked = 0;
-  std::uint64_t epoch = 0;  // Simulation::settled_epoch() at that time
 
   std::string bytes() const;
   // For people.

@@ -121,7 +121,6 @@ void Session::send(std::vector<Request> batch) {
   Random& random = simulation_.random;
   for (Request& request : batch) {
     request.asked = simulation_.scheduler.now();
-    request.epoch = simulation_.settled_epoch(machine_);
     connection.judge.on_request(request, connection.unanswered.empty());
     connection.output += request.bytes();
     connection.unanswered.push_back(std::move(request));
