@@ -58,8 +58,16 @@ bool can_carry_over(const Client& client, bool handed_over) {
 }  // namespace
 
 void DedicatedUpstream::retarget() {
-  const Client* const client = owner();
+  Client* const client = owner();
   if (client == nullptr) return close();
+  // A transaction that waits was let in before anybody knew what the new primary lacks.
+  const bool waits = !ready() && !client->session.subscribed && can_carry_over(*client, false);
+  if (waits && backend_.clustered() && !backend_.floors().carry(*client)) {
+    std::vector<Salvaged> waiting = salvage_outstanding(true);
+    requeue_transactions(*client, waiting, transaction_is_open(client->session, waiting), false);
+    if (!closed()) deliver_canned();
+    if (closed()) return;
+  }
   // A followed primary or a source may go on serving, and what is popped there is lost.
   const Stream* const stream = io_.stream();
   const bool at_source = stream != nullptr ? stream->epoch() == 0 : !backend_.clustered();
