@@ -125,7 +125,7 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
       return Step::kDone;
     default:  // DISCARD
       if (!session.in_multi) break;
-      take_lost(client);
+      if (take_lost(client) == LostState::kWrite) client.lost_floor = true;  // still to be told
       if (client.extra_) client.extra_->login_in_multi.clear();
       session.in_multi = session.watching = false;
       ++client.ending;

@@ -12,7 +12,8 @@ namespace azimuth {
 namespace {
 
 Handling handling_of(const Salvaged& request) {
-  const CommandRow* const row = request.entry.answered() ? nullptr : request.entry.row();
+  const bool counts = request.entry.bound && !request.entry.answered();  // not EXEC without MULTI
+  const CommandRow* const row = counts ? request.entry.row() : nullptr;
   return row != nullptr ? row->handling : Handling::kForward;
 }
 
@@ -61,9 +62,12 @@ void DedicatedUpstream::retarget() {
   Client* const client = owner();
   if (client == nullptr) return close();
   // A transaction that waits was let in before anybody knew what the new primary lacks.
-  const bool waits = !ready() && !client->session.subscribed && can_carry_over(*client, false);
+  const bool waits =
+      !ready() && !client->session.subscribed && !client->opaque && can_carry_over(*client, false);
   if (waits && backend_.clustered() && !backend_.floors().carry(*client)) {
     std::vector<Salvaged> waiting = salvage_outstanding(true);
+    name_.clear();
+    wear_name();
     requeue_transactions(*client, waiting, transaction_is_open(client->session, waiting), false);
     if (!closed()) deliver_canned();
     if (closed()) return;

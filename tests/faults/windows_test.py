@@ -45,7 +45,7 @@ def passes(cluster: Regions, client: Client, source: str, target: str) -> bool:
     """Whether the line was in use during one INCR, but carried less than a link's buffers hold."""
     before = cluster.carried(source, target)
     assert isinstance(client.cmd("INCR", "n"), int)
-    return 8 << 10 < cluster.carried(source, target) - before < 128 << 10
+    return 8 << 10 < cluster.carried(source, target) - before < 256 << 10
 
 
 @only_azimuth

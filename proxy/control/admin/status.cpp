@@ -390,7 +390,6 @@ std::string status_json_without_info(const NodeReport& node) {
   told.region = node.region;
   told.version = node.version;
   told.workers = node.workers;
-  told.io = node.io;
   told.ready = node.ready;
   told.ready_for_reads = node.ready_for_reads;
   told.draining = node.draining;
