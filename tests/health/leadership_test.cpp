@@ -418,7 +418,7 @@ TEST_CASE("an operator's word goes on even where most voters have lost their dis
   for (const char* id : {"a1", "b2"}) world.start(id);
   world.run(5000);
   REQUIRE(world.leader().empty());
-  CHECK_THAT(world.machine("c3").view().why, Catch::Contains("a1 and b2 lost what"));
+  CHECK_THAT(world.machine("c3").view().why, Catch::Contains("a1 and b2 lost the election"));
   CHECK_FALSE(world.force("a1", "c3").ok());  // it knows of no group
   const std::uint64_t before = world.epoch();
   REQUIRE(world.force("c3", "c3").ok());
