@@ -191,7 +191,7 @@ constexpr SettingRow kRows[] = {
     {.section = "node",
      .key = "io",
      .field = field<&Settings::node, &NodeSettings::io>,
-     .doc = "How workers wait for their sockets. io_uring takes less CPU than epoll. auto: "
+     .doc = "How workers wait for their sockets. io_uring needs fewer system calls. auto: "
             "io_uring on Linux 6.15 and later, unless it is forbidden, as it is in Docker.",
      .needs_restart = true},
 

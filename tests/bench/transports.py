@@ -41,8 +41,7 @@ def main() -> None:
                 azimuths[-1].name = name
         print("| load | through | CPU, us a request | ratio (range) | requests/s |\n|" + " --- |" * 5)
         for load in (BY_NAME[name] for name in options.loads.split(",")):
-            relays = load.pipeline == 1 and load.value_bytes < 1000
-            proxies = [Target("relay", port, relay)] * relays + azimuths
+            proxies = [Target("relay", port, relay)] * (load.name == "p1") + azimuths  # it serves no other load
             result = run_load(load, [redis, *proxies], options.rounds, options.seconds)
             for name in (proxy.name for proxy in proxies):
                 ratio, low, high = result.against(name, proxies[0].name, "cpu")
