@@ -150,6 +150,8 @@ if(build STREQUAL "release")
   target_compile_definitions(sim PRIVATE AZIMUTH_DEFECTS)
   azimuth_entry(sim.defects LABELS standard ${simulate} --defects)
   azimuth_entry(sim.seeds LABELS standard ${simulate} ${failed_once} --seeds 1 20)
+  # In this seed a read loses its connection while its slot moves, and a later write has run.
+  azimuth_entry(sim.lost_read LABELS standard ${simulate} --seed 100043 --mode shards)
   azimuth_entry(sim.scenarios LABELS standard ${simulate} --scenario all 1 1)
   azimuth_entry(sim.conversations LABELS standard NEEDS sim
                 COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/sim/conversations_test.py --sim $<TARGET_FILE:sim>)

@@ -151,6 +151,7 @@ void Retries::on_lost(Call& call, bool may_have_run, bool torn) {
                    ", has been out of reach for longer than hold_timeout_ms");
   } else {
     call.asking = false;
+    call.migrating = false;  // unlike a redirect, a loss lets later calls for its key overtake it
     call.probing = true;
     bounce(call);
   }
