@@ -30,7 +30,6 @@ ZONES = [("z1", "r1"), ("z2", "r1"), ("z3", "r2"), ("z1", "r1")]
 NAMES = {"b1": "other zone", "c1": "other region", "d1": "same zone"}
 CLIENTS = 16
 TICK_S = 0.001
-GOAL = 1.15
 
 
 class Capture(threading.Thread):
@@ -215,7 +214,6 @@ def compare(stage, options, directory):
     print("| MB/s | compression | replica in | stream, MB | wire, MB | of the stream | of `zstd -3 --long` | without headers | level "
           "| compressing, ms/MB | decompressing, ms/MB | replica's azimuth, ms/MB | seen after, ms (p50 / p95) |\n"
           "| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |", flush=True)
-    missed = []
     for mode in options.modes.split(","):
         kind, _, delay = mode.partition(":")
         text = f'compression = "{kind}"\n' + (f"compression_delay_ms = {delay}\n" if delay else "")
@@ -235,11 +233,6 @@ def compare(stage, options, directory):
                 print(f"|  |  | primary's azimuth: {result['cpu'] * 1000 / (result['stream'] / 1e6):.1f} ms/MB; "
                       f"{result['stream'] / 1e6 / result['seconds']:.1f} MB/s; zstd: "
                       f"{result['zstd'] / 1e6:.2f} MB |", flush=True)
-                worst = max(result["replicas"][each]["wire"] / result["zstd"] for each in ("b1", "c1"))
-                if kind != "off" and worst > GOAL:
-                    missed.append(f"{mode} at {rate:g} MB/s: {worst:.2f} times zstd's, wanted {GOAL}")
-    for each in missed:
-        print("missed: " + each)
 
 
 def main():

@@ -44,7 +44,7 @@ def _strace(pid, directory, work):
 def syscalls(target, load_name, directory, requests):
     """Returns (calls per request, "name share, ..." of the four most frequent)."""
     load = BY_NAME[load_name]
-    short = 2 * load.clients * load.pipeline
+    short = 8 * load.clients * load.pipeline  # enough for azimuth to move each client to its ring
     low, low_calls = _strace(target.daemon.pid, directory,
                              lambda: redis_benchmark(target.port, load, short))
     high, high_calls = _strace(target.daemon.pid, directory,

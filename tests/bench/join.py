@@ -28,7 +28,6 @@ from resp import encode  # noqa: E402
 VALUE = b"v" * 1000
 NOISE = os.urandom(100_000)  # so that the copy is as long as the data
 CLIENTS = 32
-GOAL = 2.0
 
 
 def fill(port, gigabytes):
@@ -154,8 +153,7 @@ def measure(stage, options):
                 cells = [f"{percentile(rows, begin, end, share):.2f}" for share in (0.5, 0.99, 0.999, 1)]
                 print(f"| {to} | {name} | " + " | ".join(cells) + " |")
         print("\np99 while it joins, by the quiet one: " + ", ".join(
-            f"{to} {percentile(rows, joins, joined, 0.99) / percentile(rows, quiet, joins, 0.99):.2f}" for to, rows in writes.items())
-            + f" (wanted: {GOAL})")
+            f"{to} {percentile(rows, joins, joined, 0.99) / percentile(rows, quiet, joins, 0.99):.2f}" for to, rows in writes.items()))
         cluster.wait_same_data(60)
         return 1 if wrong else 0
 

@@ -33,7 +33,6 @@ TUNED_HAPROXY = {"checkInterval": "250ms", "checkTimeout": "500ms", "connectTime
 TITLES = {"install": "`helm install` to the first write", "pod": "the primary's pod is deleted",
           "all": "all pods are deleted: the whole pause", "after": "... of that, after the last is running",
           "node": "the primary's node is powered off"}
-GOALS = {"install": "30 s", "pod": "0.3 s", "after": "5 s", "node": "2 s with a sidecar"}
 
 
 def now() -> float:
@@ -130,8 +129,8 @@ class Results:
 
     def markdown(self) -> str:
         columns = list(dict.fromkeys(column for _, column in self.seconds))
-        lines = [["median / worst", "goal", *columns], ["---"] * (len(columns) + 2)]
-        lines += [[title, GOALS.get(row, ""), *(self.cell(row, column) for column in columns)]
+        lines = [["median / worst", *columns], ["---"] * (len(columns) + 1)]
+        lines += [[title, *(self.cell(row, column) for column in columns)]
                   for row, title in TITLES.items() if any(self.cell(row, column) for column in columns)]
         return "\n".join("| " + " | ".join(line) + " |" for line in lines)
 

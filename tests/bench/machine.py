@@ -12,6 +12,7 @@ import re
 import resource
 import signal
 import socket
+import statistics
 import subprocess
 import time
 
@@ -132,7 +133,7 @@ def peak_rss_kib(pid):
 class Strangers:
     """The share of the machine that others took while the block ran (None if it was too short).
 
-    `own_pids` are the servers; the clients are the children waited for inside the block.
+    Ours are `own_pids`, and the children waited for inside the block.
     """
 
     def __init__(self, own_pids):
@@ -159,6 +160,17 @@ class Strangers:
         if took > 0.3:
             others = (self._busy_s() - self._start[1]) - (self._own_s() - self._start[2])
             self.share = max(0.0, others / (took * (os.cpu_count() or 1)))
+
+
+def median_interval(values: list[float]) -> tuple[float, float, float]:
+    """The median, and the ends of its confidence interval of about 95 %. Below seven values, the ends are the range."""
+    ordered = sorted(values)
+    outside = max(0, int(len(ordered) / 2 - len(ordered) ** 0.5))
+    return statistics.median(ordered), ordered[outside], ordered[-1 - outside]
+
+
+def ratio_text(ratio: tuple[float, float, float]) -> str:
+    return "%.2f (%.2f to %.2f)" % ratio
 
 
 def _version(argv, pattern):

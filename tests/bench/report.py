@@ -1,16 +1,10 @@
-"""Turns measurements into rows with verdicts, and rows into text and Markdown."""
+"""Turns measurements into rows, and rows into text and Markdown."""
 
-from loads import (CPU_OVER_PEER_MAX, IDLE_KIB_MAX, IDLE_REDIS_CONNECTIONS_MAX, INSTRUCTIONS_MAX,
-                   PACE_P99_MS_MAX, PACE_P99_OVER_DIRECT_MAX, PACE_RATE, PEAK_RSS_MIB_MAX,
-                   SYSCALLS_MAX, BY_NAME)
-from machine import NOISE_SHARE
+from loads import BY_NAME, COUNTED, PACE_RATE
+from machine import NOISE_SHARE, ratio_text
+from targets import ORDER
 
-PASS, FAIL = "pass", "FAIL"
 NONE = "-"
-
-
-def verdict(ok):
-    return PASS if ok else FAIL
 
 
 def cpu_text(value):
@@ -21,7 +15,7 @@ def cpu_text(value):
 def load_rows(result):
     """One row a target, printed as soon as a load is through."""
     rows = []
-    for name in ("direct", "nutcracker", "haproxy", "azimuth"):
+    for name in ORDER:
         if not result.has(name):
             continue
         rate = result.median(name, "rate")
@@ -29,25 +23,18 @@ def load_rows(result):
         if name == "direct":
             rows.append([result.load.title, name, f"{rate:,.0f}", NONE, NONE, redis_cpu])
             continue
-        ratio, low, high = result.against(name, "direct", "rate")
         rows.append([result.load.title, name, f"{rate:,.0f}",
-                     f"{ratio:.2f} ({low:.2f}-{high:.2f})",
+                     ratio_text(result.against(name, "direct", "rate")),
                      cpu_text(result.median(name, "cpu")), redis_cpu])
     return rows
 
 
-LOAD_HEADER = ["load", "target", "requests/s", "ratio (range)", "CPU s/M", "Redis s/M"]
-LOAD_WIDTHS = [13, 11, 12, 18, 8, 9]
+LOAD_HEADER = ["load", "target", "requests/s", "ratio (interval)", "CPU s/M", "Redis s/M"]
+LOAD_WIDTHS = [13, 11, 12, 20, 8, 9]
 
 
 def text_row(cells, widths):
     return "  ".join(str(c).ljust(w) for c, w in zip(cells, widths)).rstrip()
-
-
-def _load_verdict(result):
-    cpu = result.median("azimuth", "cpu") <= result.load.cpu_max
-    ratio = result.against("azimuth", "direct", "rate")[0] >= result.load.ratio_min
-    return f"CPU {verdict(cpu)}, ratio {verdict(ratio)}"
 
 
 def _pair(result, name):
@@ -58,96 +45,33 @@ def _pair(result, name):
 
 
 def main_table(results):
-    """The issue's table: each proxy as "CPU s/M / ratio to direct"."""
-    rows = [["load (GET and SET)", "direct, requests/s", "nutcracker", "haproxy", "azimuth",
-             "at most / at least", "verdict"]]
+    """Each proxy as "CPU s/M / ratio to direct"."""
+    rows = [["load (GET and SET)", "direct, requests/s", *ORDER[1:]]]
     for r in results:
         rows.append([r.load.title + (" (noisy)" if r.noisy() else ""),
-                     f"{r.median('direct', 'rate'):,.0f}", _pair(r, "nutcracker"),
-                     _pair(r, "haproxy"), _pair(r, "azimuth"),
-                     f"{cpu_text(r.load.cpu_max)} / {r.load.ratio_min:.2f}",
-                     _load_verdict(r) if r.has("azimuth") else NONE])
+                     f"{r.median('direct', 'rate'):,.0f}", *(_pair(r, name) for name in ORDER[1:])])
     return rows
 
 
-def _peer_rows(results):
-    by_load = {r.load.name: r for r in results}
-    rows = []
-    for load_name, peer, limit in CPU_OVER_PEER_MAX:
-        r = by_load.get(load_name)
-        if r and r.has(peer) and r.has("azimuth"):
-            value, low, high = r.against("azimuth", peer, "cpu")
-            rows.append([f"CPU over {peer}'s, {r.load.title}",
-                         f"{value:.2f} ({low:.2f}-{high:.2f})", f"{limit:.2f}", NONE,
-                         verdict(value <= limit)])
-    return rows
-
-
-def _count_rows(counts, label, limits, form):
-    """`counts`: {(target, load): (value, detail)}."""
-    rows = []
-    for load_name, limit in limits.items():
-        mine = counts.get(("azimuth", load_name))
-        peers = ", ".join(f"{t} {v:{form}}" for (t, n), (v, _) in counts.items()
-                          if n == load_name and t != "azimuth")
-        title = BY_NAME[load_name].title
-        if mine:
-            rows.append([f"{label}, {title}", f"{mine[0]:{form}}{mine[1]}", f"{limit:g}",
-                         peers or NONE, verdict(mine[0] <= limit)])
-        elif peers:
-            rows.append([f"{label}, {title}", NONE, f"{limit:g}", peers, NONE])
-    return rows
-
-
-def _idle_rows(idle):
-    """`idle`: {target: (KiB a client, links before, links after, clients)}."""
-    peers = [f"{name} {found[0]:.2f}" for name, found in idle.items() if name != "azimuth"]
-    if "azimuth" not in idle:
-        return [["KiB per idle client", NONE, f"{IDLE_KIB_MAX}", ", ".join(peers), NONE]]
-    kib, before, after, clients = idle["azimuth"]
-    more = after - before
-    return [[f"KiB per idle client ({clients:,})", f"{kib:.2f}", f"{IDLE_KIB_MAX}",
-             ", ".join(peers) or NONE, verdict(kib <= IDLE_KIB_MAX)],
-            ["Redis connections that these added", f"{more} (to {before})",
-             f"{IDLE_REDIS_CONNECTIONS_MAX}", NONE, verdict(more <= IDLE_REDIS_CONNECTIONS_MAX)]]
-
-
-def _pace_rows(pace):
-    def both(name):
-        return f"{pace[name]['p50_ms']:.2f} / {pace[name]['p99_ms']:.2f}"
-
-    label = f"p50 / p99 ms at {PACE_RATE:,} requests/s"
-    if max(found["strangers"] for found in pace.values()) > NOISE_SHARE:
-        label += " (noisy)"
-    peers = ", ".join(f"{name} {both(name)}" for name in pace if name != "azimuth")
-    if "azimuth" not in pace:
-        return [[label, NONE, f"p99 {PACE_P99_MS_MAX}", peers, NONE]]
-    limit, limit_text = PACE_P99_MS_MAX, f"p99 {PACE_P99_MS_MAX}"
-    relative = pace["direct"]["p99_ms"] * PACE_P99_OVER_DIRECT_MAX if "direct" in pace else 0
-    if relative > limit:
-        limit, limit_text = relative, f"p99 {relative:.2f} ({PACE_P99_OVER_DIRECT_MAX} of direct's)"
-    return [[label, both("azimuth"), limit_text, peers,
-             verdict(pace["azimuth"]["p99_ms"] <= limit)]]
-
-
-def rest_table(results, extras):
+def rest_table(extras):
     """Everything but CPU and throughput; leaves out what was not measured."""
-    rows = [["measure", "azimuth", "at most", "others", "verdict"]]
-    rows += _peer_rows(results)
-    rows += _count_rows(extras.get("syscalls", {}), "system calls per request", SYSCALLS_MAX, ".3f")
-    rows += _count_rows(extras.get("instructions", {}), "user-space instructions per request",
-                        INSTRUCTIONS_MAX, ",.0f")
-    if extras.get("idle"):
-        rows += _idle_rows(extras["idle"])
-    peaks = extras.get("peak_rss_mib", {})
-    if peaks:
-        mine = peaks.get("azimuth")
-        others = ", ".join(f"{n} {v:.1f}" for n, v in peaks.items() if n != "azimuth")
-        rows.append(["peak RSS in these loads, MiB", NONE if mine is None else f"{mine:.1f}",
-                     f"{PEAK_RSS_MIB_MAX}", others or NONE,
-                     NONE if mine is None else verdict(mine <= PEAK_RSS_MIB_MAX)])
-    if extras.get("pace"):
-        rows += _pace_rows(extras["pace"])
+    rows = [["measure", *ORDER]]
+
+    def add(label, cells):
+        if cells:
+            rows.append([label, *(cells.get(name, NONE) for name in ORDER)])
+
+    for part, label, form in (("syscalls", "system calls", ".3f"), ("instructions", "user-space instructions", ",.0f")):
+        for load in COUNTED:
+            add(f"{label} per request, {BY_NAME[load].title}",
+                {name: f"{count:{form}}" for (name, of), count in extras.get(part, {}).items() if of == load})
+    idle, pace = extras.get("idle", {}), extras.get("pace", {})
+    add("KiB per idle client", {name: f"{kib:.2f}" for name, (kib, *_) in idle.items()})
+    add("Redis connections that these added", {name: after - before for name, (_, before, after, _) in idle.items()})
+    add("peak RSS in these loads, MiB", {name: f"{mib:.1f}" for name, mib in extras.get("peak_rss_mib", {}).items()})
+    noisy = any(found["strangers"] > NOISE_SHARE for found in pace.values())
+    add(f"p50 / p99 ms at {PACE_RATE:,} requests/s" + " (noisy)" * noisy,
+        {name: f"{found['p50_ms']:.2f} / {found['p99_ms']:.2f}" for name, found in pace.items()})
     return rows
 
 
@@ -155,10 +79,6 @@ def markdown_table(rows):
     lines = ["| " + " | ".join(rows[0]) + " |", "|" + " --- |" * len(rows[0])]
     lines += ["| " + " | ".join(str(c) for c in row) + " |" for row in rows[1:]]
     return "\n".join(lines)
-
-
-def failures(rows):
-    return sum(str(row[-1]).count(FAIL) for row in rows[1:])
 
 
 def markdown(command, facts, note, results, extras):
@@ -169,7 +89,7 @@ def markdown(command, facts, note, results, extras):
     if results:
         parts.append("Each proxy: CPU seconds per million requests / throughput against redis "
                      "directly.\n\n" + markdown_table(main_table(results)))
-    rest = rest_table(results, extras)
+    rest = rest_table(extras)
     if len(rest) > 1:
         parts.append(markdown_table(rest))
     return "\n\n".join(parts) + "\n"

@@ -1,21 +1,38 @@
-"""CPU and throughput: redis-benchmark against each target in turns (A B C D, A B C D, ...)."""
+"""CPU and throughput: redis-benchmark against each target in short turns (A B C, C B A, ...).
 
+Each target has a redis-benchmark of its own, which stays connected and is stopped between its turns. So a turn holds no
+connects or handshakes, and lasts equally long on any machine. Redis counts the requests.
+"""
+
+import os
+import re
+import signal
+import socket
 import subprocess
 import time
+from collections.abc import Sequence
+from contextlib import ExitStack
 from dataclasses import dataclass, field
 from statistics import mean, median
 
-from loads import COMMANDS
-from machine import BenchError, CLIENT_CORE, NOISE_SHARE, Strangers, cpu_ns, pinned
+from loads import COMMANDS, Load
+from machine import BenchError, CLIENT_CORE, NOISE_SHARE, Daemon, Strangers, cpu_ns, median_interval, pinned
+from targets import Target, connect
 
-_SETTLE_S = 0.02  # closes of the last clients are charged to the run that opened them
+_RESUME_S = 0.02  # for a resumed client to reach its rate
+_DRAIN_S = 0.03  # for the last requests of a stopped client to be answered
+_ENDLESS = 2_000_000_000  # requests
 
 
-def redis_benchmark(port, load, requests, commands=COMMANDS, options=()):
-    """Runs the load, all requests once for each command; returns [requests/s] per command."""
-    argv = ["redis-benchmark", "-h", "127.0.0.1", "-p", port, "-c", load.clients,
+def _argv(port, load, requests, commands, options=()):
+    return ["redis-benchmark", "-h", "127.0.0.1", "-p", port, "-c", load.clients,
             "-P", load.pipeline, "-d", load.value_bytes, "-n", requests,
             "-t", ",".join(c.lower() for c in commands), "--csv", *options]
+
+
+def redis_benchmark(port, load, requests, commands=COMMANDS):
+    """Runs the load, all requests once for each command; returns [requests/s] per command."""
+    argv = _argv(port, load, requests, commands)
     try:
         done = subprocess.run(pinned(CLIENT_CORE, argv), capture_output=True, text=True,
                               timeout=180)
@@ -35,7 +52,7 @@ def redis_benchmark(port, load, requests, commands=COMMANDS, options=()):
 @dataclass
 class Sample:
     rate: float  # requests/s
-    cpu: float  # the proxy's CPU seconds per million requests; 0 for direct
+    cpu: float  # the proxy's CPU seconds per million requests
     redis_cpu: float
 
 
@@ -57,68 +74,71 @@ class LoadResult:
         return median(self._rounds(target, attribute))
 
     def against(self, target, base, attribute):
-        """Medians of the quotients of neighbours in time, so that drift cancels out."""
+        """median_interval() of the quotients of neighbours in time, so that drift cancels out."""
         by_command = []
         for c in COMMANDS:
             pairs = zip(self.samples[target, c], self.samples[base, c])
             by_command.append([getattr(a, attribute) / getattr(b, attribute) for a, b in pairs])
-        per_round = [mean(pair) for pair in zip(*by_command)]
-        return median(per_round), min(per_round), max(per_round)
+        return median_interval([mean(pair) for pair in zip(*by_command)])
 
     def noisy(self):
         seen = [s for s in self.strangers if s is not None]
         return bool(seen) and mean(seen) > NOISE_SHARE
 
 
-def _books(target, redis, load, command, requests):
-    """One run: (requests/s, the proxy's CPU ns, Redis's CPU ns)."""
-    before = (cpu_ns(target.daemon.pid), cpu_ns(redis.daemon.pid))
-    rate = redis_benchmark(target.port, load, requests, (command,))[0]
-    time.sleep(_SETTLE_S)
+def _calls(link: socket.socket, command: str) -> int:
+    """How often Redis has run the command."""
+    link.sendall(b"INFO commandstats\r\n")
+    text = b""
+    while not text.endswith(b"\r\n\r\n"):
+        if not (more := link.recv(1 << 16)):
+            raise BenchError("redis-server has gone")
+        text += more
+    found = re.search(rf"cmdstat_{command.lower()}:calls=(\d+)", text.decode())
+    return int(found[1]) if found else 0
+
+
+def _turn(client: Daemon, target: Target, redis: Target, link: socket.socket, command: str, seconds: float) -> Sample:
+    """CPU time is read while nothing is under way, and the rate while the client runs."""
+    def books() -> tuple[int, int, int]:
+        return _calls(link, command), cpu_ns(target.daemon.pid), cpu_ns(redis.daemon.pid)
+
+    before = books()
+    client.process.send_signal(signal.SIGCONT)
+    time.sleep(_RESUME_S)
+    first, began = _calls(link, command), time.monotonic()
+    time.sleep(seconds)
+    client.wait_until(lambda: _calls(link, command) > first)
+    rate = (_calls(link, command) - first) / (time.monotonic() - began)
+    client.process.send_signal(signal.SIGSTOP)
+    time.sleep(_DRAIN_S)
     target.daemon.check_alive()
-    after = (cpu_ns(target.daemon.pid), cpu_ns(redis.daemon.pid))
-    return rate, after[0] - before[0], after[1] - before[1]
+    requests, cpu, redis_cpu = (now - then for now, then in zip(books(), before))
+    return Sample(rate, cpu / requests / 1000, redis_cpu / requests / 1000)
 
 
-def _measure(target, redis, load, command, requests, connecting=(0, 0, 0)):
-    """`connecting`: (requests, CPU ns, Redis's CPU ns) of the run to subtract."""
-    rate, cpu, redis_cpu = _books(target, redis, load, command, requests)
-    requests -= connecting[0]
-    cpu -= connecting[1]
-    redis_cpu -= connecting[2]
-    per_million = 1e6 / requests / 1e9
-    return Sample(rate, cpu * per_million if target.is_proxy else 0.0, redis_cpu * per_million)
-
-
-def _requests(load, rate, seconds):
-    batch = load.clients * load.pipeline
-    return max((20 if load.connects_apart else 2) * batch, 8, int(rate * seconds))
-
-
-def run_load(load, targets, rounds, seconds):
-    """A warm-up finds each target's rate, so that every round lasts about `seconds`."""
-    redis = targets[0]
+def run_load(load: Load, redis: Target, targets: Sequence[Target], rounds: int, seconds: float,
+             options: Sequence[str] = ()) -> LoadResult:
+    """`redis`: the server behind all targets, at a port without TLS. `options`: more words for redis-benchmark."""
     result = LoadResult(load)
-    rates, connecting = {}, {}
-    for target in targets:
-        for command in COMMANDS:
-            key = (target.name, command)
-            result.samples[key] = []
-            rates[key] = _books(target, redis, load, command,
-                                _requests(load, load.rate_guess, 0.1))[0]
-            connecting[key] = (0, 0, 0)
-            if load.connects_apart:
-                little = 2 * load.clients
-                connecting[key] = (little, *_books(target, redis, load, command, little)[1:])
-    pids = {t.daemon.pid for t in targets}
-    for _ in range(rounds):
-        for target in targets:
+    for command in COMMANDS:
+        with ExitStack() as stack:
+            link, turns = stack.enter_context(connect(redis.port)), []
+            for target in targets:
+                argv = _argv(target.port, load, _ENDLESS, [command], options)
+                warm = _calls(link, command) + 5 * load.clients * load.pipeline
+                client = stack.enter_context(
+                    Daemon("redis-benchmark", argv, os.path.dirname(redis.daemon.log_path), CLIENT_CORE))
+                stack.callback(client.process.kill)  # a stopped process does not act on SIGTERM
+                client.wait_until(lambda: _calls(link, command) > warm, 60)
+                _turn(client, target, redis, link, command, seconds)
+                turns.append((client, target))
+            pids = {redis.daemon.pid, *(pid for client, target in turns for pid in (client.pid, target.daemon.pid))}
             with Strangers(pids) as strangers:
-                for command in COMMANDS:
-                    key = (target.name, command)
-                    requests = _requests(load, rates[key], seconds)
-                    sample = _measure(target, redis, load, command, requests, connecting[key])
-                    rates[key] = sample.rate
-                    result.samples[key].append(sample)
+                for _ in range(rounds):
+                    for client, target in turns:
+                        sample = _turn(client, target, redis, link, command, seconds)
+                        result.samples.setdefault((target.name, command), []).append(sample)
+                    turns.reverse()
             result.strangers.append(strangers.share)
     return result

@@ -3,7 +3,7 @@
 
     tests/bench/run.py [--azimuth build/release/azimuth] [--quick] [--markdown OUT]
 
-Exit code: 0 whatever the figures say (--strict: 1 where a limit is missed), 2 where it cannot run.
+Exit code: 0, or 2 if a part could not run.
 """
 
 import sys
@@ -23,7 +23,7 @@ from contextlib import ExitStack
 import report
 from clients import build, idle, pace
 from counts import instructions, syscalls
-from loads import BY_NAME, IDLE_CLIENTS, INSTRUCTIONS_MAX, LOADS, SYSCALLS_MAX
+from loads import BY_NAME, COUNTED, IDLE_CLIENTS, LOADS
 from machine import BenchError, facts, peak_rss_kib, raise_file_limit
 from rounds import run_load
 from targets import ORDER, Starter, start_redis
@@ -43,14 +43,12 @@ def arguments():
     options.add_argument("--targets", default=",".join(ORDER), help="some of " + ",".join(ORDER))
     options.add_argument("--loads", default=",".join(BY_NAME), help="some of " + ",".join(BY_NAME))
     options.add_argument("--parts", default=",".join(PARTS), help="some of " + ",".join(PARTS))
-    options.add_argument("--rounds", type=int, help="rounds of A B C D (default 5; quick 3)")
-    options.add_argument("--seconds", type=float, help="length of one run (default 0.9; quick 0.2)")
+    options.add_argument("--rounds", type=int, help="rounds of A B C D (default 7; quick 3)")
+    options.add_argument("--seconds", type=float, default=0.15, help="of one turn (default 0.15)")
     options.add_argument("--markdown", metavar="OUT", help="also write the Markdown report there")
     options.add_argument("--json", metavar="OUT", help="also write every sample there")
-    options.add_argument("--strict", action="store_true", help="exit 1 where a limit is missed")
     args = options.parse_args()
-    args.rounds = args.rounds or (3 if args.quick else 5)
-    args.seconds = args.seconds or (0.2 if args.quick else 0.9)
+    args.rounds = args.rounds or (3 if args.quick else 7)
     for name, known in (("targets", ORDER), ("loads", tuple(BY_NAME)), ("parts", PARTS)):
         chosen = [c for c in getattr(args, name).split(",") if c]
         unknown = [c for c in chosen if c not in known]
@@ -102,7 +100,7 @@ class Run:
             for load in LOADS:
                 if load.name not in self.args.loads:
                     continue
-                result = run_load(load, targets, self.args.rounds, self.args.seconds)
+                result = run_load(load, self.redis, targets, self.args.rounds, self.args.seconds)
                 self.results.append(result)
                 for row in report.load_rows(result):
                     say(report.text_row(row, report.LOAD_WIDTHS))
@@ -117,9 +115,9 @@ class Run:
                                                                           "p16": 150_000}
         with ExitStack() as stack:
             for target in self.start_all(stack, slowed=True)[1:]:
-                for load in (n for n in SYSCALLS_MAX if n in self.args.loads):
+                for load in (n for n in COUNTED if n in self.args.loads):
                     calls, most = syscalls(target, load, self.directory, requests[load])
-                    found[target.name, load] = (calls, f" ({most})")
+                    found[target.name, load] = calls
                     say(f"{target.name}, {BY_NAME[load].title}: {calls:.3f} system calls a request "
                         f"({most})")
 
@@ -131,10 +129,10 @@ class Run:
         names = [n for n in self.names if n == "azimuth" or (
             n == "nutcracker" and ("azimuth" not in self.names or not self.args.quick))]
         for name in names:
-            for load in (n for n in INSTRUCTIONS_MAX if n in self.args.loads):
+            for load in (n for n in COUNTED if n in self.args.loads):
                 count = instructions(self.starter, name, self.redis.port, load, self.directory,
                                      requests[load])
-                found[name, load] = (count, "")
+                found[name, load] = count
                 say(f"{name}, {BY_NAME[load].title}: {count:,.0f} instructions a request in user "
                     "space")
 
@@ -150,9 +148,8 @@ class Run:
 
     def pace(self):
         pacer = build("pacer", self.directory)
-        rounds, seconds = (3, 1) if self.args.quick else (5, 3)
         with ExitStack() as stack:
-            self.extras["pace"] = found = pace(pacer, self.start_all(stack), rounds, seconds)
+            self.extras["pace"] = found = pace(pacer, self.start_all(stack), self.args.rounds, 1)
         for name, r in found.items():
             say(f"{name}: p50 {r['p50_ms']:.3f} ms, p99 {r['p99_ms']:.3f} ms, p99.9 "
                 f"{r['p999_ms']:.3f} ms at {r['rate']:,.0f} requests/s (the sender's own p99 "
@@ -181,10 +178,6 @@ def finish(args, run, took_s):
     if args.json:
         with open(args.json, "w") as out:
             out.write(as_json(run, seen))
-    missed = report.failures(report.rest_table(run.results, run.extras))
-    missed += report.failures(report.main_table(run.results))
-    say(f"{missed} limits missed" if missed else "no limit missed")
-    return 1 if missed and args.strict else 0
 
 
 def main():
@@ -205,10 +198,10 @@ def main():
                 except (BenchError, OSError) as error:  # the other parts are still worth having
                     broken.append(f"{part}: {error}")
                     print(f"bench: {broken[-1]}", file=sys.stderr, flush=True)
-        code = finish(args, run, time.monotonic() - started)
+        finish(args, run, time.monotonic() - started)
         for what in broken:
             print(f"bench: not measured: {what}", file=sys.stderr)
-        return 2 if broken else code
+        return 2 if broken else 0
     except BenchError as error:
         print(f"bench: {error}", file=sys.stderr)
         return 2

@@ -22,7 +22,8 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
 
 import harness  # noqa: E402
-from machine import CLIENT_CORE, SERVER_CORE, Daemon, cpu_ns, raise_file_limit, rss_kib  # noqa: E402
+from machine import (CLIENT_CORE, SERVER_CORE, Daemon, cpu_ns, median_interval, raise_file_limit,  # noqa: E402
+                     ratio_text, rss_kib)
 from redis_cluster import RedisCluster  # noqa: E402
 from resp import Client, Closed, encode  # noqa: E402
 from sharded import Sharded, SimulatedCluster, expect  # noqa: E402
@@ -88,13 +89,13 @@ def measure(cluster, target, load, requests):
 
 
 def compare(cluster, targets, load, options):
-    """The median sample of each target. Two runs come first, which warm it up and find its rate."""
+    """The samples of each target. Two runs come first, which warm it up and find its rate."""
     samples = {target: [measure(cluster, target, load, 20_000 / len(load.command))] for target in targets}
     for seconds in [options.seconds / 2] + [options.seconds] * options.rounds:
         for target, taken in samples.items():
             longer = 1 if target.pid else 2  # with --cluster, a run ends on a tick of 250 ms
             taken.append(measure(cluster, target, load, taken[-1].rate * seconds * longer))
-    return {target: Sample(*map(statistics.median, zip(*taken[2:]))) for target, taken in samples.items()}
+    return {target.name: taken[2:] for target, taken in samples.items()}
 
 
 @harness.test
@@ -109,13 +110,18 @@ def speed(stage):
     proxies = [("azimuth", not stage.direct and stage.binary, azimuth_words),
                ("predixy", options.predixy, predixy_words),
                ("redis-cluster-proxy", options.cluster_proxy, cluster_proxy_words)]
-    print("| load | through | proxy CPU, us a request | servers' CPU, us | requests/s |\n|" + " --- |" * 5)
+    print("| load | through | proxy CPU, us a request | servers' CPU, us | requests/s | CPU to predixy |")
+    print("|" + " --- |" * 6)
     with contextlib.ExitStack() as stack:
         targets = [start_proxy(stack, cluster, *proxy) for proxy in proxies if proxy[1]]
-        for load in (each for each in LOADS if options.load in each.name):
-            for target, median in compare(cluster, targets + [direct] * load.direct, load, options).items():
-                print(f"| {load.name} | {target.name} | {median.proxy_us:.2f} | {median.servers_us:.2f} | "
-                      f"{median.rate:,.0f} |", flush=True)
+        for load in (each for each in LOADS if each.name.endswith(tuple(options.load))):
+            samples = compare(cluster, targets + [direct] * load.direct, load, options)
+            for name, taken in samples.items():
+                median = Sample(*map(statistics.median, zip(*taken)))
+                ratios = [ours.proxy_us / theirs.proxy_us for ours, theirs in zip(taken, samples.get("predixy", ()))]
+                ratio = ratio_text(median_interval(ratios)) if ratios and name == "azimuth" else ""
+                print(f"| {load.name} | {name} | {median.proxy_us:.2f} | {median.servers_us:.2f} | "
+                      f"{median.rate:,.0f} | {ratio} |", flush=True)
 
 
 @harness.only_azimuth
@@ -176,7 +182,7 @@ def crowd(stage):
 def add_options(parser):
     parser.add_argument("--predixy", help="path of the binary")
     parser.add_argument("--cluster-proxy", help="path of redis-cluster-proxy")
-    parser.add_argument("--load", default="", help="only loads whose name holds this")
+    parser.add_argument("--load", nargs="+", default=[""], help="only loads whose name ends in one of these")
     parser.add_argument("--rounds", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=0.7, help="of one run")
     parser.add_argument("--nodes", type=int, default=100)

@@ -11,11 +11,10 @@ import ssl
 import sys
 import tempfile
 import time
-from statistics import median
 
 from loads import BY_NAME
-from machine import CLIENT_CORE, Daemon, cpu_ns, free_port, raise_file_limit, rss_kib
-from rounds import redis_benchmark
+from machine import CLIENT_CORE, Daemon, free_port, raise_file_limit, ratio_text, rss_kib
+from rounds import run_load
 from targets import Target, connect
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
@@ -24,6 +23,7 @@ import pki  # noqa: E402
 NAMES = ("redis-server", "haproxy", "azimuth", "azimuth, both sides")
 GET = b"*2\r\n$3\r\nGET\r\n$4\r\nnone\r\n"
 PROBE_EVERY_S = 0.005
+IDLE_CLIENTS = 500
 
 
 def ask(link):
@@ -50,7 +50,7 @@ class Bench:
         return Target(name, port, daemon)
 
     def start(self, stack):
-        """One Redis and the proxies in front of it, in the order of NAMES."""
+        """Returns Redis at its port without TLS, and the targets in the order of NAMES."""
         own, plain, ports = self.identity, free_port(), [free_port() for _ in NAMES]
         bundle, config = pathlib.Path(self.directory, "bundle.pem"), pathlib.Path(self.directory, "haproxy.cfg")
         bundle.write_text(pathlib.Path(own.cert).read_text() + pathlib.Path(own.key).read_text())
@@ -67,16 +67,8 @@ class Bench:
                      "--tcp-backlog", 4096, "--tls-auth-clients", "no", *own.server_options()],
                     ["haproxy", "-db", "-q", "-f", config],
                     azimuth(ports[2], plain), azimuth(ports[3], ports[0], own.redis_settings())]
-        return [self.run(stack, *each) for each in zip(NAMES, ports, commands)]
-
-    def cpu(self, target, load):
-        """CPU seconds per million requests, less those of a run that does little but connect."""
-        def spent_ns(requests):
-            before = cpu_ns(target.daemon.pid)
-            redis_benchmark(target.port, load, requests, options=["--tls", "--cacert", self.identity.ca])
-            return cpu_ns(target.daemon.pid) - before
-        few, more = 20 * load.clients * load.pipeline, load.rate_guess // 2
-        return (spent_ns(few + more) - spent_ns(few)) / (2 * more) / 1000
+        targets = [self.run(stack, *each) for each in zip(NAMES, ports, commands)]
+        return Target("direct", plain, targets[0].daemon), targets
 
     def idle_kib(self, target, clients):
         before = rss_kib(target.daemon.pid)
@@ -115,9 +107,11 @@ class Bench:
             while storm.is_alive() or len(waits) < sent:
                 early_s = start + sent * PROBE_EVERY_S - time.monotonic()
                 if select.select([link], [], [], max(early_s, 0))[0]:
-                    for _ in range(link.recv(1 << 16).count(b"\n")):
+                    replies = link.recv(1 << 16)
+                    assert replies, f"{target.name} has closed the probe's connection"
+                    for _ in range(replies.count(b"\n")):
                         waits.append(time.monotonic() - start - len(waits) * PROBE_EVERY_S)
-                else:
+                elif storm.is_alive():
                     link.sendall(GET)
                     sent += 1
         assert storm.exitcode == 0
@@ -131,27 +125,31 @@ def row(*cells):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--azimuth", default="build/release/azimuth")
-    parser.add_argument("--parts", default="idle,storm,p1,p16,10k", help="idle, storm, and names of loads.py")
-    parser.add_argument("--rounds", type=int, default=5)
-    parser.add_argument("--clients", type=int, default=2000, help="that are idle, or storm")
+    parser.add_argument("--parts", default="idle,p1,p16,storm", help="idle, storm, and names of loads.py")
+    parser.add_argument("--rounds", type=int, default=11)
+    parser.add_argument("--seconds", type=float, default=0.1, help="of one turn")
+    parser.add_argument("--clients", type=int, default=2000, help="of the storm")
     options = parser.parse_args()
+    idle_clients = min(IDLE_CLIENTS, options.clients)
     raise_file_limit()
     os.sched_setaffinity(0, {CLIENT_CORE})
     with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:
         bench = Bench(directory, os.path.abspath(options.azimuth))
-        targets = bench.start(stack)
+        redis, targets = bench.start(stack)
         row("", *NAMES, "azimuth / haproxy")
         row(*["---"] * (len(NAMES) + 2))
         for part in options.parts.split(","):
             if part == "idle":
-                row("KiB per idle client", *(f"{bench.idle_kib(each, options.clients):.1f}" for each in targets), "")
+                row("KiB per idle client", *(f"{bench.idle_kib(each, idle_clients):.1f}" for each in targets), "")
             elif part == "storm":
                 row("p99 during the storm; its length",
                     *("%.1f ms; %.1f s" % bench.during_storm(each, options.clients) for each in targets), "")
             else:
-                rounds = [[bench.cpu(each, BY_NAME[part]) for each in targets] for _ in range(options.rounds)]
-                row(f"CPU, {BY_NAME[part].title}", *(f"{median(column):.2f}" for column in zip(*rounds)),
-                    f"{median(ours / haproxy for _, haproxy, ours, _ in rounds):.2f}")
+                result = run_load(BY_NAME[part], redis, targets, options.rounds, options.seconds,
+                                  ["--tls", "--cacert", bench.identity.ca])
+                row(f"CPU, {result.load.title}{' (noisy)' * result.noisy()}",
+                    *(f"{result.median(name, 'cpu'):.2f}" for name in NAMES),
+                    ratio_text(result.against("azimuth", "haproxy", "cpu")))
 
 
 if __name__ == "__main__":

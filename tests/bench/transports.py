@@ -3,7 +3,7 @@
 
     tests/bench/transports.py --azimuth build/release/azimuth [--previous OLDER_BINARY]
 
-The proxies take turns, as in run.py. A ratio is the median over the rounds, to the first proxy of its load.
+The proxies take turns, as in run.py. A ratio is the median over the rounds, with its confidence interval.
 """
 import argparse
 import os
@@ -15,7 +15,7 @@ sys.dont_write_bytecode = True
 
 from clients import build  # noqa: E402
 from loads import BY_NAME  # noqa: E402
-from machine import Daemon, free_port, raise_file_limit  # noqa: E402
+from machine import Daemon, free_port, raise_file_limit, ratio_text  # noqa: E402
 from rounds import run_load  # noqa: E402
 from targets import EPOLL, Target, answers_ping, start_azimuth, start_redis  # noqa: E402
 
@@ -24,9 +24,9 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--azimuth", required=True)
     parser.add_argument("--previous", help="another build, with its default settings")
-    parser.add_argument("--loads", default="p1,c1000,p16,10k", help="some of " + ",".join(BY_NAME))
-    parser.add_argument("--rounds", type=int, default=7)
-    parser.add_argument("--seconds", type=float, default=0.5)
+    parser.add_argument("--loads", default="p1,p16,c1000", help="some of " + ",".join(BY_NAME))
+    parser.add_argument("--rounds", type=int, default=50)
+    parser.add_argument("--seconds", type=float, default=0.08, help="of one turn")
     options = parser.parse_args()
     raise_file_limit()
     with tempfile.TemporaryDirectory(prefix="azimuth-bench-") as folder, ExitStack() as stack:
@@ -39,14 +39,15 @@ def main() -> None:
             if binary:
                 azimuths.append(start_azimuth(stack, folder, redis.port, os.path.abspath(binary), extra))
                 azimuths[-1].name = name
-        print("| load | through | CPU, us a request | ratio (range) | requests/s |\n|" + " --- |" * 5)
+        print("| load | through | CPU, us a request | requests/s | CPU to epoll | to the relay |\n|" + " --- |" * 6)
         for load in (BY_NAME[name] for name in options.loads.split(",")):
             proxies = [Target("relay", port, relay)] * (load.name == "p1") + azimuths  # it serves no other load
-            result = run_load(load, [redis, *proxies], options.rounds, options.seconds)
+            result = run_load(load, redis, proxies, options.rounds, options.seconds)
             for name in (proxy.name for proxy in proxies):
-                ratio, low, high = result.against(name, proxies[0].name, "cpu")
+                ratios = (ratio_text(result.against(name, base, "cpu")) if base != name and result.has(base) else ""
+                          for base in ("epoll", "relay"))
                 print(f"| {load.title}{' (noisy)' * result.noisy()} | {name} | {result.median(name, 'cpu'):.2f} | "
-                      f"{ratio:.2f} ({low:.2f} to {high:.2f}) | {result.median(name, 'rate'):,.0f} |", flush=True)
+                      f"{result.median(name, 'rate'):,.0f} | {' | '.join(ratios)} |", flush=True)
 
 
 if __name__ == "__main__":

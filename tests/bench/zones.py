@@ -17,7 +17,7 @@ import harness  # noqa: E402
 from cluster import Cluster  # noqa: E402
 from machine import cpu_ns  # noqa: E402
 
-REQUESTS = {1: 60_000, 16: 500_000}  # by the depth of the pipelines
+REQUESTS = {1: 30_000, 16: 250_000}  # by the depth of the pipelines
 
 
 def cost(port: int, depth: int, *groups: list[int]) -> list[float]:
@@ -50,7 +50,7 @@ def writes(stage: harness.Stage) -> None:
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--rounds", type=int, default=9)
 
 
 if __name__ == "__main__":
