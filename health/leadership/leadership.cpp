@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "conf/limits.h"
+#include "conf/text.h"
 #include "health/leadership/leadership_machine.h"
 
 namespace azimuth {
@@ -294,7 +295,8 @@ std::string Leadership::Machine::reason(Instant now) const {
     return "no majority of the voters " + listed(state.electorate.voters) + ": no word from " +
            listed(missing) +
            "; if they are lost for good, start empty ones under their names, and then AZIMUTH "
-           "ELECT FORCE <node> with the data, or go on without them by `azimuth region lost`";
+           "ELECT FORCE <node> with the data, or go on without them by `azimuth region lost " +
+           joined(missing, " ") + "`";
   }
   std::vector<std::string> forgetful;
   for (const auto& [node, known] : peers) {

@@ -171,7 +171,8 @@ Leadership::Machine::Objection Leadership::Machine::objection_to_loss(Instant no
 }
 
 // The new voters are the members of one region: that of the survivor with the most data, which the
-// ordinary election among them then finds.
+// ordinary election among them then finds. Members without a region count as one; no primary region
+// is named then, so cluster.voter decides on later votes.
 Leadership::Machine::Objection Leadership::Machine::choose_survivors(Instant now, Electorate& next,
                                                                      std::string& outlook) const {
   const auto reply_of = [&](const std::string& node) -> const ProbeReply& {
@@ -206,11 +207,9 @@ Leadership::Machine::Objection Leadership::Machine::choose_survivors(Instant now
 
   next = state.electorate;
   next.region = region_of(best);
-  if (next.region.empty() || !state.electorate.has_room_for_region(next.region)) {
+  if (!state.electorate.has_room_for_region(next.region)) {
     return {WishStanding::kRefused,
-            best + " has the most data, and " +
-                (next.region.empty() ? "no node.region: give it one, and restart its azimuth"
-                                     : "too many nodes are kept out to record its region")};
+            best + " has the most data, and too many nodes are kept out to record its region"};
   }
   // The others of the region get their votes once they are in sync.
   next.voters.clear();
@@ -226,7 +225,9 @@ Leadership::Machine::Objection Leadership::Machine::choose_survivors(Instant now
   outlook = what_is_missing(best, reply_of(best), last);
   std::erase(unseen, best);
   if (!unseen.empty()) outlook += " What " + listed(unseen) + " may hold is not known.";
-  outlook += " The region " + next.region + " gets the votes: " + listed(next.voters) + ".";
+  outlook += next.region.empty() ? " The new voters: "
+                                 : " The region " + next.region + " gets the votes: ";
+  outlook += listed(next.voters) + ".";
   return {};
 }
 

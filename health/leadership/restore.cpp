@@ -50,7 +50,7 @@ Outcome Leadership::Machine::make_way_for_restore(Instant now, const std::string
   if (known->grant->in_sync) return restore_refused(node + " follows the primary");
   // A forced ballot takes the promises of such voters, which only a person may decide.
   for (const auto& [voter, each] : peers) {
-    if (each.facts.alive && each.grant && each.grant->forgetful) {
+    if (each.facts.alive && has_forgotten(voter, each)) {
       return restore_refused(voter + " has lost its state, and has not been admitted again");
     }
   }

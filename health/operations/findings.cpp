@@ -357,6 +357,13 @@ Finding not_ready(const std::string& reason) {
                     "run azimuth doctor at the other nodes, too");
 }
 
+Finding admin_port_open(const std::string& address, bool local) {
+  const std::string text = "the admin listener at " + address + " has no admin.password, so ";
+  if (local) return fine("admin_open", address, text + "all users of this machine are operators");
+  return as_warning(problem_of("admin_open", address, text + "whoever reaches it is an operator",
+                               "set admin.password on every node, unless a firewall guards it"));
+}
+
 Finding settings_unknown() {
   return as_warning(problem_of("no_settings", "node",
                                "without its settings, only the node's own findings are shown",

@@ -95,5 +95,7 @@ Finding running_finding(const std::string& id, bool runs);
 // For a node of which no other finding says why it is not ready.
 Finding not_ready(const std::string& reason);
 Finding settings_unknown();
+// For an admin listener without a password. `local`: only this machine reaches `address`.
+Finding admin_port_open(const std::string& address, bool local);
 
 }  // namespace azimuth

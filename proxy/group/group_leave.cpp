@@ -57,7 +57,9 @@ std::string Group::why_not_leave() const {
   if (dissolver_.runs_redis()) {
     return id + " runs its Redis itself (redis.command), so that Redis would end with azimuth. " +
            "At one member after the other, start your own redis-server with the same " +
-           "requirepass, put its redis.address in place of redis.command, and restart azimuth";
+           "requirepass, put its redis.address in place of redis.command, restart azimuth, wait " +
+           "until the member is in sync, and run `azimuth align`. An only member would lose its " +
+           "data that way: start your redis-server from a file of `azimuth backup` instead";
   }
   if (is_split_epoch(view.epoch)) return "the cluster is split";
   if (!view.leader_ready || view.handing_over || state.promised != view.epoch) {

@@ -126,7 +126,7 @@ void Files::make_file(const std::string& path, const std::string& text, bool is_
   made_.push_back(path);
   const auto& owner = home_.owner;
   if ((owner && ::fchown(file.fd, is_secret ? owner->user : 0, owner->group) != 0) ||
-      ::fchmod(file.fd, is_secret ? 0600 : 0640) != 0) {
+      ::fchmod(file.fd, is_secret || !owner ? 0600 : 0640) != 0) {
     cannot_make(path);
   }
   if (!write_all(file.fd, text) || ::fsync(file.fd) != 0) cannot_make(path);

@@ -53,6 +53,7 @@ std::string settings_text(const Plan& plan) {
   }
   table("[admin]");
   put("address", to_string(plan.admin), "the status page, and `azimuth status`");
+  put("password", plan.admin_password);
   table("[peer]");
   put("address", to_string(plan.peer), "other nodes, by TCP and UDP");
   put("advertise", to_string(plan.advertise), "where they reach this machine");

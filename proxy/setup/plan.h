@@ -42,9 +42,10 @@ struct Plan {
   std::optional<Url> source;    // that the new cluster copies from
   std::string shared;           // as in Token
   SentinelPort sentinel;
+  std::string admin_password;  // empty: none
 };
 
-// Holds no secret: it names the files of `plan.paths`.
+// Holds no secret but the admin password. For the others it names the files of `plan.paths`.
 std::string settings_text(const Plan& plan);
 
 }  // namespace azimuth::setup

@@ -84,10 +84,14 @@ SentinelPort sentinel_in(const std::string& option) {
   return {option.substr(0, colon), at.port};
 }
 
+void keep_clients_local(Plan& plan) {
+  if (!is_loopback(plan.clients)) plan.clients.host = "127.0.0.1";
+}
+
 // Closes the clients' port if Redis would let strangers in, and reads the settings as the node
 // will.
 Settings complete(Plan& plan) {
-  if (!plan.redis.closed) plan.clients.host = "127.0.0.1";
+  if (!plan.redis.closed) keep_clients_local(plan);
   if (plan.sentinel.port != 0) {
     check_free(tcp_endpoint(plan.clients.host, plan.sentinel.port), false,
                "stop this machine's Sentinel, whose place azimuth takes");
@@ -174,9 +178,11 @@ std::string how_to_connect(const Plan& plan, const Home& home) {
            shown(plan.paths.settings());
   }
   const std::string& user = plan.redis.login.username;
+  const bool is_usual_host = is_wildcard(plan.clients) || plan.clients.host == "127.0.0.1";
   return "Clients connect to port " + port + " of any member, with Redis's password:\n\n" +
          "    REDISCLI_AUTH=$(" + (home.is_system ? "sudo " : "") + "cat " +
          shown(plan.paths.password()) + ") redis-cli -p " + port +
+         (is_usual_host ? "" : " -h " + plan.clients.host) +
          (user.empty() ? "" : " --user " + shown(user));
 }
 
@@ -201,6 +207,7 @@ int carry_out(const Options& options, const Home& home, const Plan& plan,
     return 0;
   }
   Launch node(home);
+  ::setenv(kAdminPasswordVariable, plan.admin_password.c_str(), 1);  // for await_member()
   const Result<Json> status = await_member(plan, node);
   if (!status.ok() && !is_in_cluster(plan.paths)) {
     node.stop();
@@ -304,6 +311,7 @@ int join(const Options& options) {
   plan.key = token.key;
   plan.shared = token.shared;
   plan.sentinel = token.sentinel;
+  plan.admin_password = token.admin_password;
   plan.seeds = {survey.answered};
   std::vector<std::string> replids;
   for (const NodeRecord& node : survey.nodes) {
@@ -316,7 +324,7 @@ int join(const Options& options) {
     }
   }
   plan.redis = choose_next_redis(options.redis, token, replids);
-  if (!token.open) plan.clients.host = "127.0.0.1";
+  if (!token.open) keep_clients_local(plan);
   complete(plan);
   return carry_out(options, home, plan, [&](const Json& status) {
     if (status.is_null()) return;

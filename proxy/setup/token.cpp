@@ -77,6 +77,7 @@ Result<Token> token_of(const Settings& settings, const SecretKey& key) {
                });
   token.configured = settings.redis->command.size() != 1;
   token.shared = shared_settings(settings);
+  if (settings.admin) token.admin_password = settings.admin->password;
   for (const ListenSettings& listener : settings.listen) {
     if (listener.protocol != Protocol::kSentinel || !settings.sentinel.password.empty()) continue;
     token.sentinel = {settings.sentinel.name, listener.address.port};
@@ -97,6 +98,7 @@ std::string to_text(const Token& token) {
   out.text(token.shared);
   out.text(token.sentinel.name);
   out.number(token.sentinel.port);
+  out.text(token.admin_password);
   std::string text = to_base64(out.bytes() + checksum_of(out.bytes()));
   std::erase(text, '=');
   std::ranges::replace(text, '+', '-');
@@ -137,6 +139,7 @@ Result<Token> parse_token(std::string_view given) {
   token.shared = in.text(kFieldBytesMax);
   token.sentinel.name = in.text(kFieldBytesMax);
   token.sentinel.port = static_cast<std::uint16_t>(in.number(UINT16_MAX));
+  if (!in.at_end()) token.admin_password = in.text(kFieldBytesMax);
   if (!in.ok() || key.size() != SecretKey::kBytes || token.nodes.empty()) {
     return unfit("the token is cut short or mistyped" + again);
   }

@@ -2,8 +2,8 @@
 //
 //   azimuth1- | base64url of (fields as in health/base/wire.h | checksum 4)
 //
-// Invariants: a token holds the cluster key and Redis's password, so no error quotes any of it. One
-// that is cut or altered does not decode. A later release may append fields. Pure.
+// Invariants: a token holds the cluster key and passwords, so no error quotes any of it. One that
+// is cut or altered does not decode. A later release may append fields. Pure.
 #pragma once
 
 #include <cstdint>
@@ -37,6 +37,7 @@ struct Token {
   bool configured = false;  // the inviting member's Redis has settings and users from its operator
   std::string shared;       // settings that all members need alike: TOML, within [cluster]
   SentinelPort sentinel;
+  std::string admin_password;  // empty: none
 };
 
 // The token that the member with these settings hands out. An error if it needs more than a token

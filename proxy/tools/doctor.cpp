@@ -250,6 +250,9 @@ int run_doctor(const RunOptions* options, const std::string& admin, bool as_json
   } else {
     const RedisExam redis = examine_redis(*options);
     all = redis.findings;
+    if (const auto& own = options->settings.admin; own && own->password.empty()) {
+      all.push_back(admin_port_open(to_string(own->address), is_loopback(own->address)));
+    }
     if (options->settings.cluster) {
       std::set<std::string> removed;
       for (const Json& each : member(member(status, "cluster"), "removed")) {

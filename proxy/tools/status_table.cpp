@@ -231,19 +231,21 @@ Result<std::string> status_table(std::string_view document) {
   if (is_true(status, "ready") && is_out_of_sync(status)) {
     rows.push_back({"", "this node's Redis is not in sync, so clients are served by the primary"});
   }
-  rows.push_back({"role", text_of(status, "role") +
-                              (is_true(status, "isolated") ? ", isolated" : "") +
-                              (is_true(status, "draining") ? ", draining" : "")});
   const Json& shards = member(status, "shards");
+  const std::string role =
+      shards.is_object() ? "proxy of a Redis Cluster" : text_of(status, "role");
+  rows.push_back({"role", role + (is_true(status, "isolated") ? ", isolated" : "") +
+                              (is_true(status, "draining") ? ", draining" : "")});
   if (shards.is_object()) {
     rows.push_back({"shards", text_of(shards, "slots_served") + " slots served, home server " +
                                   text_of(shards, "home")});
   } else {
     rows.push_back({"primary", text_of(status, "primary") + ", epoch " + text_of(status, "epoch")});
   }
-  if (status.contains("why"))
-    rows.push_back(
-        {"", (text_of(status, "primary") == "-" ? "no primary: " : "") + text_of(status, "why")});
+  const std::string why = text_of(status, "why");
+  if (!text_of(status, "not_ready_reason").ends_with(why) && status.contains("why")) {
+    rows.push_back({"", (text_of(status, "primary") == "-" ? "no primary: " : "") + why});
+  }
   for (const Json& each : member(status, "findings")) {
     rows.push_back({text_of(each, "level"), text_of(each, "text")});
     rows.push_back({"", "to do: " + text_of(each, "advice")});
@@ -269,9 +271,10 @@ Result<std::string> status_table(std::string_view document) {
   }
   const Json& cluster = member(status, "cluster");
   if (cluster.is_object()) {
-    rows.push_back({"cluster", text_of(cluster, "name") + ", voters " +
-                                   names_of(cluster, "voters") + ", sidecars " +
-                                   text_of(cluster, "sidecars")});
+    std::string line = text_of(cluster, "name") + ", voters " + names_of(cluster, "voters");
+    if (number_of(cluster, "sidecars") > 0)
+      line += ", client nodes " + text_of(cluster, "sidecars");
+    rows.push_back({"cluster", line});
     if (cluster.contains("primary_region")) {
       rows.push_back({"votes", "the members in " + text_of(cluster, "primary_region") +
                                    ", by command; cluster.voter does not count"});

@@ -56,6 +56,7 @@ def three_members_become_one_group(stage):
         shown = run(stage, "status", "--addr", f"127.0.0.1:{primary.admin_port}").stdout
         for node in cluster.nodes:
             assert re.search(rf"^{node.id} +z-{node.id} +r1 +(primary|replica) +yes +yes ", shown, re.M), shown
+        assert re.search(r"voters a1, b1, c1$", shown, re.M), shown
         with primary.client() as client:
             info = client.cmd("INFO", "azimuth").decode()
             assert f"azimuth_primary:{primary.id}\r\n" in info and "azimuth_member2:id=c1" in info, info

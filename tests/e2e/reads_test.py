@@ -67,6 +67,7 @@ def what_route_says_is_what_the_next_command_does(stage):
         primary = cluster.wait_whole()
         near = replicas_of(cluster, primary)[0]
         with near.client() as client:
+            wait_until(lambda: route(client, "GET", "k") == (near.id, "read-local"), what="a route before any read")
             client.cmd("SET", "k", "v")
             reads_next_door(client)
 

@@ -64,6 +64,7 @@ def every_view_shows_the_shards(stage):
         views.append(subprocess.check_output(argv, text=True, timeout=60))
     for view in views:
         assert all(node.endpoint in view for node in site.cluster.nodes), view
+    assert "proxy of a Redis Cluster" in views[2], views[2]
 
 
 @only_azimuth

@@ -84,6 +84,19 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
         for machine in (b, c):
             wait_until(lambda: alive_at(machine) == {"b", "c"}, 60, "b and c meet")
 
+        # The last of three voters goes on alone, though no node has a region, and the cluster can grow again.
+        c.power_off()
+        wait_until(lambda: "`azimuth region lost a c`" in b.status()["why"], 60, "the remedy is named")
+        assert b.run("azimuth", "status").count("no majority") == 1
+
+        def has_gone_on() -> bool:
+            b.start("azimuth", "region", "lost", "a", "c", "--yes").exit_code()
+            return b.status()["cluster"]["voters"] == ["b"]
+        wait_until(has_gone_on, 60, "the voters are replaced")
+        writes(b, password)
+        assert "Voters: b, c." in machines.add("c").run("azimuth", "join", token_in(b.run("azimuth", "token")),
+                                                        "--name", "c")
+
 
 @only_azimuth
 def a_live_redis_and_its_replica_become_the_cluster(stage: Stage) -> None:
@@ -157,12 +170,27 @@ def an_ordinary_user_gets_a_node_in_the_foreground_and_no_open_port_without_a_pa
 def a_further_region_joins_without_votes(stage: Stage) -> None:
     with Machines(stage) as machines:
         a, b, c = machines.add("a"), machines.add("b"), machines.add("c")
-        token = token_in(a.run("azimuth", "init", "--region", "eu"))
+        a.run("azimuth", "init", "--region", "eu")
+        assert "has no admin.password" in a.run("azimuth", "doctor")
+        a.settings.write_text(a.settings.read_text().replace("[admin]", '[admin]\npassword = "s3cret"'))
+        token = token_in(a.run("azimuth", "token"))
         assert "Voters: a." in b.run("azimuth", "join", token, "--region", "us", "--reader")
+        b.start("azimuth", "status", "--addr", "127.0.0.1:9380").says("this node has an admin.password")
+        assert "admin.password" not in b.run("azimuth", "doctor")
         # Outside the primary region that an operator has named, no member waits for a vote.
         a.run("azimuth", "region", "move", "eu")
         assert "Voters: a." in c.run("azimuth", "join", token, "--region", "ap")
         assert {each["id"]: each["region"] for each in a.status()["members"]} == {"a": "eu", "b": "us", "c": "ap"}
+
+
+@only_azimuth
+def nodes_on_one_machine_listen_at_their_loopback_addresses(stage: Stage) -> None:
+    with Machines(stage) as machines:
+        a = machines.add("a")
+        token = token_in(a.run("azimuth", "init", "--advertise", "127.0.0.2"))
+        a.start("azimuth", "join", token, "--name", "b", "--advertise", "127.0.0.3", "--dir", "/run/home/b",
+                "--base-port", "6400").says("-p 6400 -h 127.0.0.3")
+        assert a.ask("PING", host="127.0.0.3", port=6400).startswith("NOAUTH")
 
 
 @only_azimuth

@@ -333,7 +333,7 @@ def a_redis_of_azimuths_own_is_replaced_first(stage: Stage) -> None:
         cluster.lead_by(primary.id)
         cluster.write(owner, "key", "value")
         wait_told(stage, primary, "redis.command")
-        fails(leave(stage, primary, "--yes"), "b1 runs its Redis itself", "Nothing was changed")
+        fails(leave(stage, primary, "--yes"), "b1 runs its Redis itself", "azimuth backup", "Nothing was changed")
         owner.end()
         owner.redis, owner.more_text = plain, ""
         owner.start()

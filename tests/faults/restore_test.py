@@ -10,6 +10,7 @@ import argparse
 import gzip
 import itertools
 import os
+import shutil
 import subprocess
 import threading
 
@@ -153,6 +154,22 @@ def a_former_primary_that_was_away_merges_nothing_and_a_power_cut_keeps_the_file
         for node in cluster.nodes:
             node.redis.restart()
             node.start()
+        assert wait_alike(cluster) == wanted
+
+        # A former voter that is back without its state, and wants no vote, is not waited for.
+        reader = replica_of(cluster)
+        voter = next(node for node in cluster.nodes if node is not reader)
+        wait_until(lambda: azimuth(stage, voter, "member", "remove", reader.id).returncode == 0, 60, "it is out")
+        reader.kill()
+        at_redis(reader, "REPLICAOF NO ONE", "CONFIG SET min-replicas-to-write 0", "FLUSHALL")
+        shutil.rmtree(reader.data_dir)
+        reader.voter, reader.bootstrap = False, 0
+        reader.start()
+        wait_until(lambda: reader.status()["cluster"]["removed"] == [reader.id], 60, "it knows that it is out")
+        succeeds(azimuth(stage, voter, "member", "add", reader.id))
+        wait_seen_whole(cluster)
+        file, wanted = saved_file(300)
+        succeeds(azimuth(stage, voter, "restore", file, "--yes"))
         assert wait_alike(cluster) == wanted
 
 
