@@ -405,7 +405,10 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
   const std::string_view sub = args.size() > 1 ? args[1] : std::string_view();
   std::string out;
   if (needs_right(args)) return ask_right(worker, client, request);
-  if (same_word(sub, "route") && !user_exists_or_wait(worker, client)) return Step::kWait;
+  if (same_word(sub, "route") && (!user_exists_or_wait(worker, client) ||
+                                  worker.backend().replica().prepare_or_wait(client))) {
+    return Step::kWait;
+  }
   worker.record_command(&command_row(CommandId::kAzimuth), CommandRoute::kLocal);
   if (same_word(sub, "help")) {
     append_array(out, std::size(kHelp));

@@ -214,15 +214,13 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   const Pick pick = this->pick(client, &row, view, shared, false, bytes);
   const Reason reason = pick.route.reason;
   if (there() && row.place == azimuth::Place::kAnywhere) {
-    last_read_ms_ = worker_.now_ms();
-    last_reader_ = client.identity;
     if (client.session.consistency == Consistency::kBoundedStaleness &&
         !client.session.bound_in_writes) {
       tightest_bound_ms_ = tightest_bound_ms_ == 0
                                ? client.session.staleness_bound
                                : std::min(tightest_bound_ms_, client.session.staleness_bound);
     }
-    start_timer();
+    note_reader(client);
     if (!goes_to_replica(pick) && !in_flight && wait_for_replica(client, pick)) return nullptr;
   }
   if (client.extra_) client.extra_->stranded_ms = 0;
@@ -289,14 +287,27 @@ bool Replica::may_take(const Client& client, const CommandRow& row, uint64_t byt
 
 ReplicaUpstream* Replica::substitute(Client& client, size_t bytes) {
   if (!there() || !needs_no_primary(client.session.consistency)) return nullptr;
-  last_read_ms_ = worker_.now_ms();  // so that the connection is made, and tended
-  last_reader_ = client.identity;
-  start_timer();
+  note_reader(client);
   const SessionView view = backend_.floors().view_of(client, {});
   const Pick pick = this->pick(client, &command_row(CommandId::kGet), view, {}, false, bytes);
   if (!goes_to_replica(pick)) return nullptr;
   require(client, pick, {});
   return connection(client, pick.seat);
+}
+
+bool Replica::prepare_or_wait(Client& client) {
+  if (!there() || client.pinned() || backend_.topology().cut_off()) return false;
+  note_reader(client);
+  const SessionView view = backend_.floors().view_of(client, {});
+  const Pick pick = this->pick(client, &command_row(CommandId::kGet), view, {});
+  return pick.route.reason == Reason::kNotReady && wait_for_replica(client, pick);
+}
+
+// The connections to replicas are made and tended only while somebody reads.
+void Replica::note_reader(const Client& client) {
+  last_read_ms_ = worker_.now_ms();
+  last_reader_ = client.identity;
+  start_timer();
 }
 
 void Replica::count_followers(const Client& client, const Upstream& primary, uint32_t reads) {

@@ -96,6 +96,9 @@ class Replica {
   // While the node is cut off: the connection that would now take a read which waits for the
   // primary, with its gate in place; null if none would.
   ReplicaUpstream* substitute(Client& client, std::size_t bytes);
+  // Gets ready for the client's reads as its first read would, so that pick() knows the replica.
+  // True: the client now waits briefly (Wait::kApplied).
+  bool prepare_or_wait(Client& client);
   // Counts `reads` that follow earlier requests of the client to the primary, without choose().
   void count_followers(const Client& client, const Upstream& primary, std::uint32_t reads);
   // Where a read would go right now. pick() changes nothing; `row` is null for an unknown command.
@@ -154,6 +157,7 @@ class Replica {
   bool has_reached(std::uint8_t seat, const Position& floor) const;
   void wait(Client& client, const CommandRow& row, const SessionView& view,
             const Scope::Sight& shared);
+  void note_reader(const Client& client);
   void on_timer();
   void start_timer(bool anew = false);
   void ask_for_proof();
