@@ -48,19 +48,12 @@ std::vector<std::string_view> split(std::string_view line) {
   return words;
 }
 
-std::optional<std::uint64_t> number(std::string_view word) {
-  std::uint64_t value = 0;
-  if (!read_number(word, value)) return std::nullopt;
-  return value;
-}
-
 std::string name(std::string_view word) { return std::string(word == kNobody ? "" : word); }
 
 bool read_electorate(const std::vector<std::string_view>& words, Electorate& electorate) {
-  const auto epoch = number(words[1]), version = number(words[2]);
-  if (!epoch || !version || words.size() - 3 > kVotersMax) return false;
-  electorate.epoch = *epoch;
-  electorate.version = *version;
+  if (!read_number(words[1], electorate.epoch) || !read_number(words[2], electorate.version) ||
+      words.size() - 3 > kVotersMax)
+    return false;
   electorate.voters.assign(words.begin() + 3, words.end());
   return electorate.well_formed();
 }
@@ -72,21 +65,18 @@ bool read_removed(const std::vector<std::string_view>& words, Electorate& electo
 }
 
 bool read_fork(const std::vector<std::string_view>& words, std::vector<Fork>& forks) {
-  const auto epoch = number(words[1]), begin = number(words[3]);
-  if (!epoch || !begin || words[2].size() > kReplidBytesMax || forks.size() == kForksMax)
-    return false;
-  if (!forks.empty() && forks.back().epoch >= *epoch) return false;
-  forks.push_back({*epoch, std::string(words[2]), *begin});
+  Fork fork{0, std::string(words[2])};
+  if (!read_number(words[1], fork.epoch) || !read_number(words[3], fork.begin)) return false;
+  if (fork.replid.size() > kReplidBytesMax || forks.size() == kForksMax) return false;
+  if (!forks.empty() && forks.back().epoch >= fork.epoch) return false;
+  forks.push_back(std::move(fork));
   return true;
 }
 
 bool read_epoch(const std::vector<std::string_view>& words, std::uint64_t& epoch,
                 std::string& node) {
-  const auto value = number(words[1]);
-  if (!value) return false;
-  epoch = *value;
   node = name(words[2]);
-  return true;
+  return read_number(words[1], epoch);
 }
 
 bool read_split(const std::vector<std::string_view>& words, SplitState& split) {
@@ -133,13 +123,9 @@ bool read_line(std::string_view line, GroupState& state) {
   } else if (what == "intact" && count == 2) {
     state.intact_run_id = name(words[1]);
   } else if (what == "rested" && count == 2) {
-    const auto epoch = number(words[1]);
-    if (!epoch) return false;
-    state.rested = *epoch;
+    return read_number(words[1], state.rested);
   } else if (what == "founding" && count == 2) {
-    const auto founding = number(words[1]);
-    if (!founding || *founding > UINT32_MAX) return false;
-    state.founding = static_cast<std::uint32_t>(*founding);
+    return read_number(words[1], state.founding);
   } else if (what == "forgetful" && count == 1) {
     state.forgetful = true;
   } else if (what == "adopted" && count == 1) {

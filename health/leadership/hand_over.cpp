@@ -17,10 +17,6 @@ namespace {
 // Where no member's disk works, the primary looks for a better one so often.
 constexpr Duration kLeavesBadDiskEvery = seconds(60);
 
-Error refused(std::string why) {
-  return make_error(ErrorCode::kRefused, Fault::kClient, std::move(why));
-}
-
 }  // namespace
 
 // Why `node` cannot take over; empty if it can.

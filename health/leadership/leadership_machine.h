@@ -520,6 +520,11 @@ struct Leadership::Machine {
     WishStanding standing = WishStanding::kTaken;
     std::string why;  // empty: none
   };
+  static Objection refusal(std::string text) { return {WishStanding::kRefused, std::move(text)}; }
+  static Objection not_yet(std::string text) { return {WishStanding::kNotYet, std::move(text)}; }
+  static Error refused(std::string text) {
+    return make_error(ErrorCode::kRefused, Fault::kClient, std::move(text));
+  }
   void on_member_wish(Instant now, std::string_view from, const Wish& wish);
   Objection objection_to(Instant now, const Wish& wish) const;
   Objection objection_to_removal(Instant now, const std::string& node) const;

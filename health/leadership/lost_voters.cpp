@@ -93,11 +93,8 @@ void Leadership::Machine::on_loss_wish(Instant now, const Wish& wish) {
 // `names`: of nodes or regions, with spaces between them.
 Leadership::Machine::Objection Leadership::Machine::find_lost(std::string_view names,
                                                               NodeSet& lost) const {
-  const auto refused = [](std::string text) {
-    return Objection{WishStanding::kRefused, std::move(text)};
-  };
-  if (!in_group()) return refused(settings.node + " is in no cluster yet: ask another member");
-  if (removed()) return refused(taken_out());
+  if (!in_group()) return refusal(settings.node + " is in no cluster yet: ask another member");
+  if (removed()) return refusal(taken_out());
   const std::vector<std::string>& voters = state.electorate.voters;
   const std::string the_voters = "the voters are " + listed(voters);
   for (std::size_t at = 0; at < names.size();) {
@@ -110,17 +107,17 @@ Leadership::Machine::Objection Leadership::Machine::find_lost(std::string_view n
     if (settings.region == name) meant.insert(settings.node);
     if (is_self(name) || state.electorate.has(name) || peers.contains(name)) meant = {name};
     if (meant.empty()) {
-      return refused("no member, witness or region " + name.substr(0, kNameBytesMax) +
+      return refusal("no member, witness or region " + name.substr(0, kNameBytesMax) +
                      " is known here; " + the_voters);
     }
     lost.merge(meant);
   }
-  if (lost.contains(settings.node)) return refused(settings.node + " is this very node");
+  if (lost.contains(settings.node)) return refusal(settings.node + " is this very node");
   std::vector<std::string> left = voters;
   std::erase_if(left, [&](const std::string& voter) { return lost.contains(voter); });
-  if (left == voters) return refused("none of these has a vote; " + the_voters);
+  if (left == voters) return refusal("none of these has a vote; " + the_voters);
   if (left.size() < state.electorate.majority()) return {};
-  return refused(listed(left) + " are still a majority of the voters, and can elect a primary " +
+  return refusal(listed(left) + " are still a majority of the voters, and can elect a primary " +
                  "without loss. If they are lost too, name them; else `azimuth member remove` " +
                  "takes out those that are");
 }
@@ -140,11 +137,8 @@ void Leadership::Machine::ask_survivors(Instant now) {
 
 Leadership::Machine::Objection Leadership::Machine::objection_to_loss(Instant now,
                                                                       const NodeSet& lost) const {
-  const auto not_yet = [](std::string text) {
-    return Objection{WishStanding::kNotYet, std::move(text)};
-  };
   for (const std::string& node : lost)
-    if (survey.answers.contains(node)) return {WishStanding::kRefused, node + " still answers"};
+    if (survey.answers.contains(node)) return refusal(node + " still answers");
   if (now < survey.since + kSurveyTakes) return not_yet("the other members are being asked");
   for (const auto& [node, said] : survey.answers) {
     if (era_of(said.reply.promised) > era()) return not_yet(node + " has gone on already");
@@ -165,9 +159,9 @@ Leadership::Machine::Objection Leadership::Machine::objection_to_loss(Instant no
   }
   // Survivors that are cut off from each other are not both to go on.
   if (answering > silent.size()) return {};
-  if (silent.empty()) return {WishStanding::kRefused, "no member is left"};
-  return {WishStanding::kRefused, "no majority of the other members answers: no word from " +
-                                      listed(silent) + ". Name those that are lost too"};
+  if (silent.empty()) return refusal("no member is left");
+  return refusal("no majority of the other members answers: no word from " + listed(silent) +
+                 ". Name those that are lost too");
 }
 
 // The new voters are the members of one region: that of the survivor with the most data, which the
@@ -199,23 +193,23 @@ Leadership::Machine::Objection Leadership::Machine::choose_survivors(Instant now
                       SIZE_MAX - place_rank(node), neighbours);
   };
   std::ranges::stable_sort(members, std::greater<>(), rank);
-  if (members.empty()) return {WishStanding::kNotYet, "no survivor's Redis is ready"};
+  if (members.empty()) return not_yet("no survivor's Redis is ready");
   const std::string best = members.front();
   const Stock stock = stock_of(reply_of(best));
   if (stock == Stock::kEmpty && !unseen.empty())
-    return {WishStanding::kNotYet, "waiting for the Redis of " + listed(unseen)};
+    return not_yet("waiting for the Redis of " + listed(unseen));
 
   next = state.electorate;
   next.region = region_of(best);
   if (!state.electorate.has_room_for_region(next.region)) {
-    return {WishStanding::kRefused,
-            best + " has the most data, and too many nodes are kept out to record its region"};
+    return refusal(best +
+                   " has the most data, and too many nodes are kept out to record its region");
   }
   // The others of the region get their votes once they are in sync.
   next.voters.clear();
   for (const std::string& node : members) {
     if (!is_self(node) && !peers.at(node).facts.knows_regions)
-      return {WishStanding::kRefused, node + " runs an older azimuth: upgrade it first"};
+      return refusal(node + " runs an older azimuth: upgrade it first");
     const bool fit = region_of(node) == next.region && stock_of(reply_of(node)) == stock;
     if (fit && next.voters.size() < kVotersMax) next.voters.push_back(node);
   }

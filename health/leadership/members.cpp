@@ -51,10 +51,9 @@ Leadership::Machine::Objection Leadership::Machine::objection_to(Instant now,
   if (ordinal && pods.replicas != 0 &&
       (wish.kind == Wish::Kind::kAdd ? *ordinal >= pods.replicas && is_out && alive(wish.node)
                                      : *ordinal < pods.replicas && !is_out)) {
-    return {WishStanding::kRefused, "the StatefulSet " + settings.stateful_set + " has " +
-                                        std::to_string(pods.replicas) +
-                                        " replicas, and that says whether " + wish.node +
-                                        " is a member: change replicas instead"};
+    return refusal("the StatefulSet " + settings.stateful_set + " has " +
+                   std::to_string(pods.replicas) + " replicas, and that says whether " + wish.node +
+                   " is a member: change replicas instead");
   }
   return wish.kind == Wish::Kind::kAdd ? objection_to_add(wish.node)
                                        : objection_to_removal(now, wish.node);
@@ -81,20 +80,17 @@ Leadership::Machine::Objection Leadership::Machine::objection_to_add(
 // Why a node cannot be spared, or is none to take out.
 Leadership::Machine::Objection Leadership::Machine::objection_to_removal(
     Instant now, const std::string& node) const {
-  const auto refused = [](std::string text) {
-    return Objection{WishStanding::kRefused, std::move(text)};
-  };
   if (state.electorate.removes(node))
     return {WishStanding::kAlready, node + " has been taken out of the cluster already"};
   const bool voter = state.electorate.has(node);
   const auto found = peers.find(node);
   if (!is_self(node) && !voter && found == peers.end())
-    return refused("no member or witness " + node + " is known here; a sidecar is just stopped");
+    return refusal("no member or witness " + node + " is known here; a sidecar is just stopped");
   if (!is_self(node) && !voter && !found->second.facts.member && !found->second.facts.wants_vote)
-    return refused(node + " is a sidecar: it has neither a Redis nor a vote; just stop it");
+    return refusal(node + " is a sidecar: it has neither a Redis nor a vote; just stop it");
   const Electorate next = electorate_by({Wish::Kind::kRemove, 0, node});
   if (!state.electorate.has_room_to_remove(node)) {
-    return refused("no more nodes can be kept out than " + listed(state.electorate.removed) +
+    return refusal("no more nodes can be kept out than " + listed(state.electorate.removed) +
                    ": forget one whose process is gone for good by `azimuth member add NODE`");
   }
   return voter ? objection_to_voters(now, next, node) : Objection{};
@@ -102,9 +98,6 @@ Leadership::Machine::Objection Leadership::Machine::objection_to_removal(
 
 Leadership::Machine::Objection Leadership::Machine::objection_to_voters(
     Instant now, const Electorate& next, const std::string& without) const {
-  const auto refused = [](std::string text) {
-    return Objection{WishStanding::kRefused, std::move(text)};
-  };
   std::vector<std::string> silent, behind;
   std::size_t members = 0, live = 0, copies = 0;
   for (const std::string& each : next.voters) {
@@ -122,9 +115,9 @@ Leadership::Machine::Objection Leadership::Machine::objection_to_voters(
     else if (member && !in_sync)
       behind.push_back(each);
   }
-  if (members == 0) return refused(without + " is the last member: nobody else has a Redis");
+  if (members == 0) return refusal(without + " is the last member: nobody else has a Redis");
   if (live < next.majority()) {
-    return refused("without " + without + " the voters are " + listed(next.voters) +
+    return refusal("without " + without + " the voters are " + listed(next.voters) +
                    ", and they make no majority: no word from " + listed(silent));
   }
   const std::size_t needed = copies_for(next);
@@ -141,23 +134,23 @@ void Leadership::Machine::on_member_wish(Instant now, std::string_view from, con
     if (past.by == from && past.result.id == wish.id) return answer_wish(from, past.result);
   }
   if (wished && wished->by == from && wished->wish.id == wish.id) return;
-  const auto not_yet = [&](std::string text) {
+  const auto put_off = [&](std::string text) {
     answer_wish(from, {wish.id, false, std::move(text), WishStanding::kNotYet});
   };
-  if (!lead) return not_yet(not_the_primary());
+  if (!lead) return put_off(not_the_primary());
   if (in_split())
     return answer_wish(from, {wish.id, false, std::string(kNotInSplit), WishStanding::kRefused});
-  if (!leading(now) || !lead->ready) return not_yet("the primary is not ready yet");
+  if (!leading(now) || !lead->ready) return put_off("the primary is not ready yet");
   if (wish.kind == Wish::Kind::kAwaitMove) {
     const Objection left = move_standing(now, wish.node);
     const bool done = left.standing == WishStanding::kDone;
     return answer_wish(from, {wish.id, done, left.why.substr(0, kReasonBytesMax), left.standing});
   }
-  if (hand_over) return not_yet("a switchover to " + hand_over->to + " is under way");
-  if (wished) return not_yet("the members are being changed: " + wished->wish.node);
-  if (!committed()) return not_yet("a majority does not know of the last change of voters yet");
+  if (hand_over) return put_off("a switchover to " + hand_over->to + " is under way");
+  if (wished) return put_off("the members are being changed: " + wished->wish.node);
+  if (!committed()) return put_off("a majority does not know of the last change of voters yet");
   const Objection flaw = objection_to(now, wish);
-  if (flaw.standing == WishStanding::kNotYet) return not_yet(flaw.why);
+  if (flaw.standing == WishStanding::kNotYet) return put_off(flaw.why);
   wished = Wished{wish, std::string(from), false};
   if (!flaw.why.empty()) return answer_wished(flaw.standing, flaw.why);
   change.reset();

@@ -97,26 +97,23 @@ std::string Leadership::Machine::older_members() const {
 
 Leadership::Machine::Objection Leadership::Machine::objection_to_move(Instant now,
                                                                       const Wish& wish) const {
-  const auto refused = [](std::string text) {
-    return Objection{WishStanding::kRefused, std::move(text)};
-  };
   const Electorate& present = state.electorate;
   const std::string& region = wish.node;
-  if (region.empty()) return refused("no region has such a name");
+  if (region.empty()) return refusal("no region has such a name");
   if (region == present.region) return {WishStanding::kAlready, region + " is the primary region"};
   const std::vector<std::string> members = members_in(region);
   if (members.empty()) {
     std::set<std::string> regions{settings.region};
     for (const auto& [node, known] : peers) regions.insert(known.facts.region);
     std::erase_if(regions, [&](auto& each) { return each.empty() || members_in(each).empty(); });
-    return refused("no member is in the region " + region + "; " +
+    return refusal("no member is in the region " + region + "; " +
                    (regions.empty()
                         ? "none has a node.region"
                         : "there are members in " + listed({regions.begin(), regions.end()})));
   }
-  if (std::string older = older_members(); !older.empty()) return refused(std::move(older));
+  if (std::string older = older_members(); !older.empty()) return refusal(std::move(older));
   if (!present.has_room_for_region(region)) {
-    return refused(
+    return refusal(
         "there is no room to record it: it takes a name of at most 63 bytes, or `azimuth member "
         "add NODE` to forget a node that was taken out and is gone for good");
   }
@@ -124,16 +121,16 @@ Leadership::Machine::Objection Leadership::Machine::objection_to_move(Instant no
   const std::size_t before = std::min(
       members_of(present), present.region.empty() ? kVotersMax : members_in(present.region).size());
   if (members.size() < before && wish.kind != Wish::Kind::kMoveToFewer) {
-    return refused(std::to_string(before) + " members vote now, and " + region + " has only " +
+    return refusal(std::to_string(before) + " members vote now, and " + region + " has only " +
                    listed(members) + ": add members there, or confirm it with --fewer-voters");
   }
   for (const std::string& node : members) {
     if (is_self(node)) continue;
     if (!alive(node)) {
       std::string text = node + " has left, or does not answer: start it, or take it out by ";
-      return refused(text.append("`azimuth member remove ").append(node).append("`"));
+      return refusal(text.append("`azimuth member remove ").append(node).append("`"));
     }
-    if (std::string flaw = unready(now, node); !flaw.empty()) return {WishStanding::kNotYet, flaw};
+    if (std::string flaw = unready(now, node); !flaw.empty()) return not_yet(flaw);
   }
   if (settings.region == region) return {};
   // As in a switchover, this member may be the one that is upgraded next.
@@ -144,24 +141,21 @@ Leadership::Machine::Objection Leadership::Machine::objection_to_move(Instant no
     if (older.empty()) return {};
     flaw = why_too_old(older, node);
   }
-  return refused(flaw + " first");
+  return refusal(flaw + " first");
 }
 
 Leadership::Machine::Objection Leadership::Machine::objection_to_reset() const {
   if (state.electorate.region.empty()) return {WishStanding::kAlready, "no region was named"};
   if (settings.wants_vote) return {};
-  return {WishStanding::kRefused,
-          settings.node + " is the primary and has cluster.voter = false: first give each member " +
-              "the setting that it is to have, and restart it"};
+  return refusal(settings.node +
+                 " is the primary and has cluster.voter = false: first give each member " +
+                 "the setting that it is to have, and restart it");
 }
 
 Leadership::Machine::Objection Leadership::Machine::move_standing(Instant now,
                                                                   const std::string& region) const {
-  const auto not_yet = [](std::string text) {
-    return Objection{WishStanding::kNotYet, std::move(text)};
-  };
   if (region.empty() || region != state.electorate.region)
-    return {WishStanding::kRefused, "another command has changed the primary region meanwhile"};
+    return refusal("another command has changed the primary region meanwhile");
   if (const std::vector<std::string> waiting = awaiting_votes(); !waiting.empty()) {
     const std::string& node = waiting.front();
     const std::string flaw = is_self(node) ? std::string() : unready(now, node);

@@ -10,10 +10,6 @@ namespace {
 // The primary is asked for this many times `patience`, which outlasts an election.
 constexpr std::int64_t kRestoreAsks = 2;
 
-Error restore_refused(std::string why) {
-  return make_error(ErrorCode::kRefused, Fault::kClient, std::move(why));
-}
-
 }  // namespace
 
 // A Redis that has restarted or taken another copy has another replication id.
@@ -38,24 +34,24 @@ void Leadership::Machine::restore_progress(Instant now) {
 
 // At the primary. It is a planned hand-over, except that the successor has nothing to catch up.
 Outcome Leadership::Machine::make_way_for_restore(Instant now, const std::string& node) {
-  if (in_split()) return restore_refused(std::string(kNotInSplit));
+  if (in_split()) return refused(std::string(kNotInSplit));
   if (hand_over && hand_over->restores && hand_over->to == node) return Done{};
-  if (hand_over) return restore_refused("a switchover to " + hand_over->to + " is under way");
-  if (!leading(now) || !lead->ready) return restore_refused("the primary is not ready yet");
-  if (change) return restore_refused("the voters are being changed");
+  if (hand_over) return refused("a switchover to " + hand_over->to + " is under way");
+  if (!leading(now) || !lead->ready) return refused("the primary is not ready yet");
+  if (change) return refused("the voters are being changed");
   const Peer* const known = peer(node);
   if (known == nullptr || !known->grant || !state.electorate.has(node)) {
-    return restore_refused(node + " does not vote");
+    return refused(node + " does not vote");
   }
-  if (known->grant->in_sync) return restore_refused(node + " follows the primary");
+  if (known->grant->in_sync) return refused(node + " follows the primary");
   // A forced ballot takes the promises of such voters, which only a person may decide.
   for (const auto& [voter, each] : peers) {
     if (each.facts.alive && has_forgotten(voter, each)) {
-      return restore_refused(voter + " has lost its state, and has not been admitted again");
+      return refused(voter + " has lost its state, and has not been admitted again");
     }
   }
   if (const std::vector<std::string> older = too_old_for(node); !older.empty()) {
-    return restore_refused(why_too_old(older, node));
+    return refused(why_too_old(older, node));
   }
   hand_over = HandOver{};
   hand_over->named = hand_over->restores = true;
@@ -119,13 +115,13 @@ RestoreProgress Leadership::Machine::restore_spreading(Instant now) const {
 Outcome Leadership::begin_restore(Instant now) {
   Machine& m = *machine_;
   const std::string& node = m.settings.node;
-  if (m.restore) return restore_refused("a restore is under way at " + node);
-  if (m.in_split()) return restore_refused(std::string(kNotInSplit));
-  if (m.lead) return restore_refused(node + " is the primary");
-  if (!m.follows(now)) return restore_refused("there is no primary: " + m.view.why);
-  if (!m.votes()) return restore_refused(node + " does not vote");
-  if (!m.in_sync()) return restore_refused(node + " is not in sync with the primary");
-  if (!m.redis.trouble.empty()) return restore_refused(node + ": " + m.redis.trouble);
+  if (m.restore) return Machine::refused("a restore is under way at " + node);
+  if (m.in_split()) return Machine::refused(std::string(kNotInSplit));
+  if (m.lead) return Machine::refused(node + " is the primary");
+  if (!m.follows(now)) return Machine::refused("there is no primary: " + m.view.why);
+  if (!m.votes()) return Machine::refused(node + " does not vote");
+  if (!m.in_sync()) return Machine::refused(node + " is not in sync with the primary");
+  if (!m.redis.trouble.empty()) return Machine::refused(node + ": " + m.redis.trouble);
   m.restore = Machine::Restore{};
   m.restore->run_id = m.redis.run_id;
   m.restore->wish = ++m.next_wish;

@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
@@ -74,12 +75,12 @@ std::vector<std::string> overrides_of(SettingsArguments& arguments, std::string_
 void name_as_typed(const SettingsArguments& arguments, std::vector<SettingsError>& errors) {
   for (const Shorthand& each : arguments.shorthands) {
     const std::string as_set = "--set " + each.key + "=";
-    bool is_overridden = false;
-    for (const std::string& later : arguments.overrides) {
-      is_overridden = is_overridden || later.starts_with(each.key + "=");
-    }
+    const auto overrides = [&](const std::string& later) {
+      return later.starts_with(each.key + "=");
+    };
+    if (std::ranges::any_of(arguments.overrides, overrides)) continue;
     for (SettingsError& error : errors) {
-      if (is_overridden || !error.position.starts_with(as_set)) continue;
+      if (!error.position.starts_with(as_set)) continue;
       error.position.replace(0, as_set.size(), each.option + " ");
     }
   }

@@ -10,7 +10,6 @@
 #include <cstring>
 #include <memory>
 #include <optional>
-#include <sstream>
 
 #include "conf/quoted.h"
 #include "conf/secret.h"
@@ -24,6 +23,7 @@
 #include "proxy/merge/redis.h"
 #include "proxy/setup/addresses.h"
 #include "proxy/setup/refusal.h"
+#include "proxy/tools/doctor_redis.h"
 #include "session/own_login.h"
 
 namespace azimuth::setup {
@@ -50,12 +50,8 @@ struct Found {
 
 // The first that the PATH has; empty if none.
 std::string installed_server() {
-  const char* const path = std::getenv("PATH");
   for (const char* program : {"redis-server", "valkey-server"}) {
-    std::istringstream folders(path != nullptr ? path : "/usr/bin");
-    for (std::string folder; std::getline(folders, folder, ':');) {
-      if (::access(folder.append("/").append(program).c_str(), X_OK) == 0) return program;
-    }
+    if (can_be_run(program)) return program;
   }
   return {};
 }

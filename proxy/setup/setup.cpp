@@ -151,9 +151,8 @@ Result<Json> await_member(const Plan& plan, Launch& node) {
   Instant gives_up = kNever;  // on the source
   while (clock_now() < earlier_of(deadline, gives_up)) {
     if (node.wait()) return system_fault("the node has ended; its log is above");
-    const Result<HttpReply> reply = http_request(plan.admin, "GET", "/status", 1000);
-    if (!reply.ok()) continue;
-    const Json status = Json::parse(reply->body, nullptr, false);
+    const Json status = fetch_status(plan.admin, 1000).value_or(Json());
+    if (status.is_null()) continue;
     const Json& source = member(member(status, "cluster"), "source");
     if (is_member(status, plan) || text_of(source, "stage") == "following") return status;
     why = text_of(status, member(status, "why").is_string() ? "why" : "not_ready_reason");

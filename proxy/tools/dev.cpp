@@ -74,22 +74,18 @@ class Dev {
   bool plan() {
     if (const unsigned kept = zones_kept_in(directory_); kept > options_.zones) {
       const std::string zones = std::to_string(kept);
-      return refuse(directory_ + " holds a cluster of " + zones +
-                    " zones, and fewer may lack some of its data; go on with all of them: azimuth "
-                    "dev --zones " +
-                    zones + " --dir " + directory_ +
-                    ", choose another directory, or delete what is " +
-                    "in this one of zones that are gone for good");
+      return fail(directory_ + " holds a cluster of " + zones +
+                  " zones, and fewer may lack some of its data; go on with all of them: azimuth "
+                  "dev --zones " +
+                  zones + " --dir " + directory_ +
+                  ", choose another directory, or delete what is " +
+                  "in this one of zones that are gone for good");
     }
     Result<DevZones> zones = plan_zones(options_.zones, options_.base_port, directory_);
-    if (!zones.ok()) return refuse(zones.error().message);
+    if (!zones.ok()) return fail(zones.error().message);
     zones_ = std::move(*zones);
     const Outcome written = write_settings(zones_, directory_, keeps_data());
-    return written.ok() || refuse(written.error().message);
-  }
-  bool refuse(const std::string& text) {
-    say(text);
-    return false;
+    return written.ok() || fail(written.error().message);
   }
 
   bool start_azimuth(DevZone& zone) {

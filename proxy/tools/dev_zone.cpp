@@ -3,17 +3,18 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <iterator>
-#include <nlohmann/json.hpp>
 #include <optional>
 #include <utility>
 
 #include "conf/quoted.h"
+#include "conf/text.h"
 #include "proxy/base/random.h"
 #include "proxy/control/system/brief_question.h"
 #include "proxy/net/files.h"
@@ -59,16 +60,14 @@ Outcome write_file(const std::string& path, const std::string& text) {
   return system_fault("cannot write " + path + ": " + std::strerror(errno));
 }
 
-// Random, because any web page can send requests to localhost. It is kept with the data.
-Result<std::string> rest_password_in(const std::string& directory) {
-  const std::string path = directory + "/rest.password";
-  std::string password;
-  if (std::ifstream(path) >> password) return password;
-  password = random_hex(16);
-  if (const Outcome written = write_file(path, password + "\n"); !written.ok()) {
+// The secret in that file, which is made of so many random bytes if there is none yet.
+Result<std::string> secret_in(const std::string& path, size_t bytes) {
+  std::string secret;
+  if (std::ifstream(path) >> secret) return secret;
+  secret = random_hex(bytes);
+  if (const Outcome written = write_file(path, secret + "\n"); !written.ok())
     return written.error();
-  }
-  return password;
+  return secret;
 }
 
 std::string settings_text(const DevZone& zone, const std::string& seeds, size_t members,
@@ -105,13 +104,10 @@ std::string settings_text(const DevZone& zone, const std::string& seeds, size_t 
   return text;
 }
 
-// An empty object if its azimuth does not answer.
-nlohmann::json status_of_zone(const DevZone& zone) {
-  if (!zone.azimuth.running()) return nlohmann::json::object();
-  const Endpoint admin = tcp_endpoint("127.0.0.1", zone.admin_port);
-  const auto reply = http_request(admin, "GET", "/status", kAskMsMax);
-  const auto status = nlohmann::json::parse(reply.ok() ? reply->body : "", nullptr, false);
-  return status.is_object() ? status : nlohmann::json::object();
+// Null if its azimuth does not answer.
+Json status_of_zone(const DevZone& zone) {
+  if (!zone.azimuth.running()) return {};
+  return fetch_status(tcp_endpoint("127.0.0.1", zone.admin_port), kAskMsMax).value_or(Json());
 }
 
 }  // namespace
@@ -153,7 +149,8 @@ Result<DevZones> plan_zones(unsigned count, uint16_t base_port, const std::strin
     std::error_code failed;
     std::filesystem::create_directories(zone->directory, failed);
     if (failed) return system_fault("cannot make " + zone->directory + ": " + failed.message());
-    const Result<std::string> password = rest_password_in(directory);
+    // Random, because any web page can send requests to localhost. It is kept with the data.
+    const Result<std::string> password = secret_in(directory + "/rest.password", 16);
     if (!password.ok()) return password.error();
     zone->rest_password = *password;
     zones.push_back(std::move(zone));
@@ -163,14 +160,11 @@ Result<DevZones> plan_zones(unsigned count, uint16_t base_port, const std::strin
 
 Outcome write_settings(const DevZones& zones, const std::string& directory, bool keeps_data) {
   const std::string key_file = directory + "/cluster.key";
-  if (zones.size() > 1 && !std::filesystem::exists(key_file)) {
-    if (const Outcome written = write_file(key_file, random_hex(32) + "\n"); !written.ok())
-      return written;
+  if (zones.size() > 1) {
+    if (const Result<std::string> key = secret_in(key_file, 32); !key.ok()) return key.error();
   }
-  std::string seeds;
-  for (const auto& zone : zones) {
-    seeds += (seeds.empty() ? "\"" : ", \"") + at(zone->peer_port) + "\"";
-  }
+  const std::string seeds =
+      joined(zones, ", ", [](const auto& zone) { return azimuth::quoted(at(zone->peer_port)); });
   for (const auto& zone : zones) {
     const Outcome written = write_file(
         zone->settings_file(), settings_text(*zone, seeds, zones.size(), key_file, keeps_data));
@@ -215,16 +209,14 @@ bool add_rest_user(const DevZone& zone) {
 std::string rest_token(const DevZone& zone) { return kRestUser + ":" + zone.rest_password; }
 
 bool is_whole(const DevZones& zones) {
-  const nlohmann::json status = status_of_zone(*zones.front());
-  if (!status.contains("members")) return false;
-  size_t ready = 0;
-  for (const auto& member : status["members"]) ready += member.value("ready", false);
-  return ready == zones.size();
+  const Json members = member(status_of_zone(*zones.front()), "members");
+  const auto is_ready = [](const Json& each) { return is_true(each, "ready"); };
+  return std::count_if(members.begin(), members.end(), is_ready) == std::ssize(zones);
 }
 
 uint64_t epoch_led_by(const DevZone& zone) {
-  const nlohmann::json status = status_of_zone(zone);
-  return status.value("role", "") == "primary" ? status.value("epoch", uint64_t{0}) : 0;
+  const Json status = status_of_zone(zone);
+  return text_of(status, "role") == "primary" ? status.value("epoch", uint64_t{0}) : 0;
 }
 
 }  // namespace azimuth

@@ -163,18 +163,6 @@ class NetworkExam {
   std::set<std::string> tried_;
 };
 
-// Returns the document of /status, or why there is none.
-Result<Json> status_for_doctor(const std::string& admin) {
-  const Result<Endpoint> endpoint = admin_endpoint(admin);
-  if (!endpoint.ok()) return endpoint.error();
-  const auto reply = http_request(*endpoint, "GET", "/status", kProbePatience.ms);
-  if (!reply.ok()) return reply.error();
-  Json status = Json::parse(reply->body, nullptr, false);
-  if (status.is_object() && status.contains("node")) return status;
-  return make_error(ErrorCode::kInvalid, Fault::kPeer,
-                    reply->status == 401 ? why_unauthorized() : "what listens there is no azimuth");
-}
-
 // Adds what only the running node can know, such as that others cannot reach it. Where both have
 // judged one thing, the worse finding stays.
 void add_findings_of_node(const Json& status, Findings& all) {
@@ -185,8 +173,9 @@ void add_findings_of_node(const Json& status, Findings& all) {
                     text_of(each, "name"), text_of(each, "subject"), text_of(each, "text"),
                     text_of(each, "advice")});
   }
-  for (const Json& each : member(member(member(status, "cluster"), "config"), "differences")) {
-    if (each.is_string()) told.push_back(members_differ(each.get<std::string>()));
+  for (const std::string& each :
+       texts_of(member(member(status, "cluster"), "config"), "differences")) {
+    told.push_back(members_differ(each));
   }
   for (Finding& finding : told) {
     const auto known = std::ranges::find_if(all, [&](const Finding& each) {
@@ -227,12 +216,13 @@ int print_findings(Findings all, bool as_json) {
 }  // namespace
 
 int run_doctor(const RunOptions* options, const std::string& admin, bool as_json) {
-  if (const Result<Endpoint> endpoint = admin_endpoint(admin);
-      !endpoint.ok() && options == nullptr) {
+  const Result<Endpoint> endpoint = admin_endpoint(admin);
+  if (!endpoint.ok() && options == nullptr) {
     std::fprintf(stderr, "azimuth doctor: --addr %s\n", endpoint.error().message.c_str());
     return kExitMistake;
   }
-  const Result<Json> asked = status_for_doctor(admin);
+  const Result<Json> asked =
+      endpoint.ok() ? fetch_status(*endpoint, kProbePatience.ms) : Result<Json>(endpoint.error());
   if (options == nullptr && !asked.ok()) {
     std::fprintf(stderr,
                  "azimuth doctor: no settings file, and no answer from %s: %s\n"
@@ -254,11 +244,8 @@ int run_doctor(const RunOptions* options, const std::string& admin, bool as_json
       all.push_back(admin_port_open(to_string(own->address), is_loopback(own->address)));
     }
     if (options->settings.cluster) {
-      std::set<std::string> removed;
-      for (const Json& each : member(member(status, "cluster"), "removed")) {
-        if (each.is_string()) removed.insert(each.get<std::string>());
-      }
-      const Findings more = NetworkExam(*options, std::move(removed)).findings(redis);
+      const std::vector<std::string> removed = texts_of(member(status, "cluster"), "removed");
+      const Findings more = NetworkExam(*options, {removed.begin(), removed.end()}).findings(redis);
       all.insert(all.end(), more.begin(), more.end());
     }
   }

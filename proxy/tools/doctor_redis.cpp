@@ -136,16 +136,6 @@ void visit_server(const Endpoint& endpoint, const TlsTarget& tls, Findings& find
   findings.push_back(redis_unreachable(address, error, listening_elsewhere(endpoint)));
 }
 
-bool can_be_run(const std::string& program) {
-  if (program.find('/') != std::string::npos) return ::access(program.c_str(), X_OK) == 0;
-  const char* const path = std::getenv("PATH");
-  std::istringstream directories(path != nullptr ? path : "/usr/bin:/bin");
-  for (std::string each; std::getline(directories, each, ':');) {
-    if (::access(each.append("/").append(program).c_str(), X_OK) == 0) return true;
-  }
-  return false;
-}
-
 // A Redis of redis.command runs only while its node does, which also makes its own login there.
 void excuse_own_redis(const RedisSettings& redis, RedisExam& exam) {
   const std::string& program = redis.command.front();
@@ -161,6 +151,16 @@ void excuse_own_redis(const RedisSettings& redis, RedisExam& exam) {
 
 }  // namespace
 
+bool can_be_run(const std::string& program) {
+  if (program.find('/') != std::string::npos) return ::access(program.c_str(), X_OK) == 0;
+  const char* const path = std::getenv("PATH");
+  std::istringstream directories(path != nullptr ? path : "/usr/bin:/bin");
+  for (std::string each; std::getline(directories, each, ':');) {
+    if (::access(each.append("/").append(program).c_str(), X_OK) == 0) return true;
+  }
+  return false;
+}
+
 RedisExam examine_redis(const RunOptions& options) {
   const Settings& settings = options.settings;
   RedisExam exam;
@@ -168,12 +168,13 @@ RedisExam examine_redis(const RunOptions& options) {
   if (has_own_redis(settings)) servers.push_back({settings.redis->address, {}});
   if (settings.follow) servers = settings.follow->nodes;
   if (settings.shards) servers = settings.shards->nodes;
-  for (const FollowedNode& server : servers) {
-    visit_server(server.address, options.tls.target(server.address), exam.findings,
+  const auto examine = [&](const Endpoint& server) {
+    visit_server(server, options.tls.target(server), exam.findings,
                  [&](merge::Redis& redis, const std::string& address) {
                    ask_server(redis, settings, address, exam);
                  });
-  }
+  };
+  for (const FollowedNode& server : servers) examine(server.address);
   if (runs_redis(settings)) excuse_own_redis(*settings.redis, exam);
   for (const ListenSettings& each : settings.listen) {
     if (each.password_command.empty() || can_be_run(each.password_command.front())) continue;
@@ -197,11 +198,7 @@ RedisExam examine_redis(const RunOptions& options) {
   for (const Endpoint& each : follow.sentinels) {
     visit_server(each, options.tls.sentinel_target(each), exam.findings, ask_sentinel);
   }
-  if (!primary || !servers.empty()) return exam;
-  visit_server(*primary, options.tls.target(*primary), exam.findings,
-               [&](merge::Redis& redis, const std::string& address) {
-                 ask_server(redis, settings, address, exam);
-               });
+  if (primary && servers.empty()) examine(*primary);
   return exam;
 }
 

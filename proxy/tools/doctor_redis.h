@@ -25,4 +25,7 @@ RedisExam examine_redis(const RunOptions& options);
 Findings compare_with_primary(const RedisSettings& login, const RedisExam& own,
                               const NodeRecord& primary, const PeerAccess& access);
 
+// Whether `program` is an executable file, by its path or in the PATH.
+bool can_be_run(const std::string& program);
+
 }  // namespace azimuth

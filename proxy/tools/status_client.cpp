@@ -16,7 +16,6 @@
 #include "health/leadership/leadership_messages.h"
 #include "proxy/control/admin/admin_login.h"
 #include "proxy/control/admin/status.h"
-#include "proxy/control/admin/status_fields.h"
 #include "proxy/control/system/brief_question.h"
 #include "proxy/tools/status_table.h"
 
@@ -49,6 +48,15 @@ Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method
   if (!answer.error.empty()) return make_error(ErrorCode::kUnavailable, Fault::kPeer, answer.error);
   if (std::optional<HttpReply> reply = parse_http_reply(answer.bytes)) return std::move(*reply);
   return make_error(ErrorCode::kInvalid, Fault::kPeer, "what listens there speaks no HTTP");
+}
+
+Result<Json> fetch_status(const Endpoint& endpoint, uint32_t timeout_ms) {
+  const auto reply = http_request(endpoint, "GET", "/status", timeout_ms);
+  if (!reply.ok()) return reply.error();
+  Json status = Json::parse(reply->body, nullptr, false);
+  if (status.is_object() && status.contains("node")) return status;
+  return make_error(ErrorCode::kInvalid, Fault::kPeer,
+                    reply->status == 401 ? why_unauthorized() : "what listens there is no azimuth");
 }
 
 Result<Endpoint> admin_endpoint(const std::string& address) {
@@ -133,9 +141,9 @@ int run_wish(const char* command, const std::string& address, const std::string&
   const std::string wish = body.substr(body.rfind(' ') + 1);
   const auto deadline = Clock::now() + std::chrono::milliseconds(timeout_ms);
   while (Clock::now() < deadline) {
-    const auto reply = http_request(node->endpoint, "GET", "/status", kTimeoutMs);
-    if (!reply.ok()) return node->no_answer(reply.error().message);
-    const Json status = Json::parse(reply->body, nullptr, false);
+    const Result<Json> seen = fetch_status(node->endpoint, kTimeoutMs);
+    if (!seen.ok()) return node->no_answer(seen.error().message);
+    const Json& status = *seen;
     const std::string how = text_of(member(member(status, "cluster"), "wishes"), wish.c_str());
     if (print_steps) print_steps(status);
     if (how == "done") {
@@ -157,19 +165,15 @@ void print_primary(const Json& status) {
 // Null if there is none to be had. The request that follows reports any fault.
 Json status_before(const std::string& address) {
   const auto endpoint = admin_endpoint(address);
-  if (!endpoint.ok()) return {};
-  const auto reply = http_request(*endpoint, "GET", "/status", kTimeoutMs);
-  return reply.ok() ? Json::parse(reply->body, nullptr, false) : Json();
+  return endpoint.ok() ? fetch_status(*endpoint, kTimeoutMs).value_or(Json()) : Json();
 }
 
 // What has changed since `seen`, in the order of a move: new votes, the primary, votes that went.
 void print_move_steps(Json& seen, const Json& status) {
   const auto print_only_in = [](const Json& one, const Json& other, const char* what) {
-    const Json& others = member(member(other, "cluster"), "voters");
-    for (const Json& each : member(member(one, "cluster"), "voters")) {
-      if (!each.is_string() || std::find(others.begin(), others.end(), each) != others.end())
-        continue;
-      std::printf("%s %s\n", without_controls(each.get<std::string>()).c_str(), what);
+    const std::vector<std::string> others = texts_of(member(other, "cluster"), "voters");
+    for (const std::string& each : texts_of(member(one, "cluster"), "voters")) {
+      if (std::ranges::count(others, each) == 0) std::printf("%s %s\n", each.c_str(), what);
     }
   };
   if (!member(status, "primary").is_string()) return;
@@ -183,14 +187,20 @@ void print_move_steps(Json& seen, const Json& status) {
 // What clients would meet at another primary.
 void warn_of_differences(const char* command, const Json& status) {
   const Json& cluster = member(status, "cluster");
-  for (const Json* warnings :
-       {&member(member(cluster, "config"), "differences"), &member(cluster, "bypass")}) {
-    for (const Json& each : *warnings) {
-      if (!each.is_string()) continue;
-      std::fprintf(stderr, "azimuth %s: warning: %s\n", command,
-                   without_controls(each.get<std::string>()).c_str());
+  for (const auto& warnings :
+       {texts_of(member(cluster, "config"), "differences"), texts_of(cluster, "bypass")}) {
+    for (const std::string& each : warnings) {
+      std::fprintf(stderr, "azimuth %s: warning: %s\n", command, each.c_str());
     }
   }
+}
+
+// A sidecar does not know who votes.
+TakeStatus print_with_voters(const std::string& text) {
+  return [text](const Json& status) {
+    const std::string voters = names_of(member(status, "cluster"), "voters");
+    std::puts((without_controls(text) + (voters == "-" ? "" : "; voters: " + voters)).c_str());
+  };
 }
 
 }  // namespace
@@ -207,29 +217,17 @@ int run_elect_force(const std::string& address, const std::string& node) {
 
 int run_member_change(const std::string& address, bool add, const std::string& node) {
   const std::string target = std::string("/member?") + (add ? "add=" : "remove=");
-  return run_wish("member", address, target + percent_encoded(node), [&](const Json& status) {
-    const Json& cluster = member(status, "cluster");
-    std::string text =
-        without_controls(node) + (add ? " may join again" : " is out of the cluster");
-    // (A sidecar does not know who votes.)
-    if (!member(cluster, "voters").empty()) text += "; voters: " + names_of(cluster, "voters");
-    std::printf("%s\n", text.c_str());
-  });
+  return run_wish("member", address, target + percent_encoded(node),
+                  print_with_voters(node + (add ? " may join again" : " is out of the cluster")));
 }
 
 int run_region_move(const std::string& address, const std::string& region, bool fewer_voters) {
   Json seen = status_before(address);
   warn_of_differences("region", seen);
-  const auto print_done = [&](const Json& status) {
-    const Json& cluster = member(status, "cluster");
-    std::string text = without_controls(region) + " is the primary region";
-    if (!member(cluster, "voters").empty()) text += "; voters: " + names_of(cluster, "voters");
-    std::puts(text.c_str());
-  };
   const std::string target =
       "/region?move=" + percent_encoded(region) + (fewer_voters ? "&fewer_voters=yes" : "");
   return run_wish(
-      "region", address, target, print_done,
+      "region", address, target, print_with_voters(region + " is the primary region"),
       [&](const Json& status) { print_move_steps(seen, status); }, kMoveTimeoutMs);
 }
 

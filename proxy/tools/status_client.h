@@ -9,6 +9,7 @@
 #include "conf/endpoint.h"
 #include "conf/result.h"
 #include "health/operations/takeover.h"
+#include "proxy/control/admin/status_fields.h"
 #include "proxy/rest/http_reply.h"
 
 namespace azimuth {
@@ -27,6 +28,8 @@ Endpoint reached_locally(Endpoint bind);
 // With `kept`, an empty reply of status 200 leaves the connection open, and its socket there.
 Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method,
                                std::string_view target, uint32_t timeout_ms, int* kept = nullptr);
+// The document of /status, or why there is none.
+Result<Json> fetch_status(const Endpoint& endpoint, uint32_t timeout_ms);
 // What to tell the user when the status is 401.
 std::string why_unauthorized();
 

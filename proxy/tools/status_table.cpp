@@ -33,11 +33,8 @@ std::string columns(const std::vector<std::vector<std::string>>& rows, std::stri
 // "reads 10, writes 2": what is zero is left out, unless all of it is.
 std::string counts(const Json& object) {
   std::string out;
-  if (object.is_object()) {
-    for (const auto& [key, value] : object.items()) {
-      if (!value.is_number() || value.get<double>() == 0) continue;
-      add_item(out, without_controls(key) + " " + value.dump());
-    }
+  for (const auto& [key, value] : object.items()) {
+    if (value.is_number() && value != 0) add_item(out, without_controls(key) + " " + value.dump());
   }
   return out.empty() ? "none" : out;
 }
@@ -223,6 +220,9 @@ Result<std::string> status_table(std::string_view document) {
   const Json& clients = member(counters, "clients");
   const Json& latency = member(counters, "latency_us");
   std::vector<std::vector<std::string>> rows;
+  const auto add_unless_empty = [&](const char* label, const std::string& text) {
+    if (!text.empty()) rows.push_back({label, text});
+  };
   const std::string io = status.contains("io") ? ", " + text_of(status, "io") : "";
   rows.push_back({"node", text_of(status, "node") + " (azimuth " + text_of(status, "version") +
                               ", up " + text_of(status, "uptime_s") + " s" + io + ")"});
@@ -285,22 +285,15 @@ Result<std::string> status_table(std::string_view document) {
     rows.push_back(
         {"key", names_of(cluster, "keys") + (former == "-" ? "" : "; still accepted: " + former)});
     if (cluster.contains("prefer")) rows.push_back({"prefer", text_of(cluster, "prefer")});
-    for (const auto& [label, list] : {std::pair("differs", "differences"), {"config", "limits"}}) {
-      for (const Json& each : member(member(cluster, "config"), list)) {
-        if (each.is_string()) rows.push_back({label, without_controls(each.get<std::string>())});
-      }
-    }
-    for (const Json& each : member(cluster, "bypass")) {
-      if (each.is_string()) rows.push_back({"bypass", without_controls(each.get<std::string>())});
-    }
-    const std::string slowness = slowness_of(member(cluster, "back_pressure"));
-    if (!slowness.empty()) rows.push_back({"writes", slowness});
-    const std::string chains = chains_of(status);
-    if (!chains.empty()) rows.push_back({"replicates", chains});
-    const std::string sync = sync_line(member(cluster, "sync"));
-    if (!sync.empty()) rows.push_back({"catches up", sync});
-    const std::string merging = merge_line(member(cluster, "merge"));
-    if (!merging.empty()) rows.push_back({"merge", merging});
+    const Json& config = member(cluster, "config");
+    for (const std::string& each : texts_of(config, "differences"))
+      rows.push_back({"differs", each});
+    for (const std::string& each : texts_of(config, "limits")) rows.push_back({"config", each});
+    for (const std::string& each : texts_of(cluster, "bypass")) rows.push_back({"bypass", each});
+    add_unless_empty("writes", slowness_of(member(cluster, "back_pressure")));
+    add_unless_empty("replicates", chains_of(status));
+    add_unless_empty("catches up", sync_line(member(cluster, "sync")));
+    add_unless_empty("merge", merge_line(member(cluster, "merge")));
     for (const Json& each : member(cluster, "copies")) rows.push_back({"copy to", copy_line(each)});
     for (const Json& each : member(cluster, "witnesses")) {
       rows.push_back({"witness", text_of(each, "id") + " in zone " + text_of(each, "zone") +

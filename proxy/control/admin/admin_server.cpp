@@ -14,38 +14,23 @@ namespace azimuth {
 
 namespace {
 
-HttpResponse response_of(AdminResponse page) {
-  HttpResponse response;
-  response.status = page.status;
-  response.content_type = std::move(page.content_type);
-  response.body = std::move(page.body);
-  return response;
-}
-
 bool may_enter(const HttpRequest& request, std::string_view password) {
   const bool is_probe = request.path == "/healthz" || request.path.starts_with("/readyz");
   return password.empty() || is_probe || proves_password(request.authorization, password);
 }
 
 HttpResponse ask_for_password() {
-  HttpResponse response;
-  response.status = 401;
-  response.headers.emplace_back("WWW-Authenticate", R"(Basic realm="azimuth", charset="UTF-8")");
-  response.body = "This needs admin.password, with any user name.\n";
-  return response;
+  return {.status = 401,
+          .body = "This needs admin.password, with any user name.\n",
+          .headers = {{"WWW-Authenticate", R"(Basic realm="azimuth", charset="UTF-8")"}}};
 }
 
 HttpResponse perform(const AdminServer::Action& action, const HttpRequest& request,
                      bool has_password) {
-  HttpResponse response;
   if (request.method == rest::Method::kPost && action && request.path.starts_with('/')) {
     // A browser sends a remembered password with other sites' forms, too.
     const bool is_button = has_password && request.from_own_page && request.path == "/switchover";
-    if (request.from_page && !is_button) {
-      response.status = 403;
-      response.body = "Not for web pages.\n";
-      return response;
-    }
+    if (request.from_page && !is_button) return {.status = 403, .body = "Not for web pages.\n"};
     if (auto done = action(request.path, request.query)) {
       std::string node;
       for (const char* name : {"to", "force", "add", "remove", "move", "reset"}) {
@@ -54,32 +39,26 @@ HttpResponse perform(const AdminServer::Action& action, const HttpRequest& reque
       }
       log_info("admin_command",
                {{"addr", request.peer}, {"command", "POST " + request.path}, {"subject", node}});
-      return response_of(std::move(*done));
+      return std::move(*done);
     }
   }
-  response.status = 405;
-  response.headers.emplace_back("Allow", "GET, HEAD");
-  response.body = "Only GET and HEAD.\n";
-  return response;
+  return {.status = 405, .body = "Only GET and HEAD.\n", .headers = {{"Allow", "GET, HEAD"}}};
 }
 
 HttpResponse begin_transfer(AdminServer::Transfers& transfers, const HttpRequest& request,
                             bool has_password) {
-  HttpResponse response;
   if (!has_password && !is_local_request(request.peer, request.host)) {
-    response.status = 403;
-    response.body =
-        "this node has no admin.password, so it takes this only on its own machine, by a loopback "
-        "address or a UNIX socket\n";
-  } else if (!transfers.jobs.has_room()) {
-    response.status = 503;
-    response.body = "too many backups and restores are under way at this node\n";
-  } else {
-    response.take_over = [&transfers, peer = request.peer](int fd) {
-      transfers.jobs.start(fd, peer, transfers.surroundings());
-    };
+    return {.status = 403,
+            .body =
+                "this node has no admin.password, so it takes this only on its own machine, by a "
+                "loopback address or a UNIX socket\n"};
   }
-  return response;
+  if (!transfers.jobs.has_room()) {
+    return {.status = 503, .body = "too many backups and restores are under way at this node\n"};
+  }
+  return {.take_over = [&transfers, peer = request.peer](int fd) {
+    transfers.jobs.start(fd, peer, transfers.surroundings());
+  }};
 }
 
 HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Action& action,
@@ -97,13 +76,8 @@ HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Acti
   if (request.method != rest::Method::kGet && request.method != rest::Method::kHead) {
     return perform(action, request, !password.empty());
   }
-  if (!request.path.starts_with('/')) {
-    HttpResponse response;
-    response.status = 404;
-    response.body = "Not found.\n";
-    return response;
-  }
-  HttpResponse response = response_of(handler(request.path));
+  if (!request.path.starts_with('/')) return {.status = 404, .body = "Not found.\n"};
+  HttpResponse response = handler(request.path);
   // The page loads nothing from elsewhere, and nobody may frame it.
   response.headers.emplace_back("Content-Security-Policy",
                                 "default-src 'none'; style-src 'self' 'unsafe-inline'; "
@@ -151,29 +125,27 @@ std::string query_value(std::string_view query, std::string_view name) {
 }
 
 AdminResponse admin_page(std::string_view path, const AdminSources& sources) {
-  AdminResponse response;
-  if (path == "/healthz") {
-    response.body = "ok\n";
-  } else if (path == "/readyz" || path == "/readyz/synced") {
-    response = readiness_page(sources.status(), path != "/readyz");
-  } else if (path == "/readyz/reads") {
+  if (path == "/healthz") return {.body = "ok\n"};
+  if (path == "/readyz" || path == "/readyz/synced") {
+    return readiness_page(sources.status(), path != "/readyz");
+  }
+  if (path == "/readyz/reads") {
     const NodeReport node = sources.status();
     const bool only_reads = node.ready_for_reads && !node.ready;
-    response = only_reads ? AdminResponse{.body = "reads only\n"} : readiness_page(node, false);
-  } else if (path == "/status") {
-    response.content_type = "application/json";
-    response.body = status_json(sources.status(), sources.workers) + "\n";
-  } else if (path == "/metrics") {
-    response.content_type = kPrometheusContentType;
-    response.body = prometheus_text(sources.status(), sources.workers);
-  } else if (path == "/tables") {
-    response.content_type = "text/html; charset=utf-8";
-    response.body = status_page(sources.status(), sources.workers);
-  } else {
-    response.status = 404;
-    response.body = "Not found. There are / /tables /status /metrics /healthz /readyz\n";
+    return only_reads ? AdminResponse{.body = "reads only\n"} : readiness_page(node, false);
   }
-  return response;
+  if (path == "/status") {
+    return {200, "application/json", status_json(sources.status(), sources.workers) + "\n"};
+  }
+  if (path == "/metrics") {
+    return {200, std::string(kPrometheusContentType),
+            prometheus_text(sources.status(), sources.workers)};
+  }
+  if (path == "/tables") {
+    return {200, "text/html; charset=utf-8", status_page(sources.status(), sources.workers)};
+  }
+  return {.status = 404,
+          .body = "Not found. There are / /tables /status /metrics /healthz /readyz\n"};
 }
 
 }  // namespace azimuth

@@ -18,11 +18,7 @@
 
 namespace azimuth {
 
-struct AdminResponse {
-  int status = 200;
-  std::string content_type = "text/plain; charset=utf-8";
-  std::string body;
-};
+using AdminResponse = HttpResponse;
 
 class AdminServer {
  public:

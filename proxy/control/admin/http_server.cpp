@@ -129,7 +129,7 @@ class HttpServer::Connection {
 
   void refuse(int status, const char* why) {
     keep_alive_ = false;
-    send({status, "text/plain; charset=utf-8", why, {}}, true);
+    send({.status = status, .body = why}, true);
   }
 
   void respond() {
@@ -140,7 +140,7 @@ class HttpServer::Connection {
       send(server_.handler_(request_), with_body);
     } catch (const std::exception& fault) {
       log_error("http_handler_failed", {{"path", request_.path}, {"reason", fault.what()}});
-      send({500, "text/plain; charset=utf-8", "Internal error.\n", {}}, with_body);
+      send({.status = 500, .body = "Internal error.\n"}, with_body);
     }
   }
 

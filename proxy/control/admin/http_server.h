@@ -47,8 +47,8 @@ struct HttpRequest {
 struct HttpResponse {
   int status = 200;
   std::string content_type = "text/plain; charset=utf-8";
-  std::string body;
-  std::vector<std::pair<std::string, std::string>> headers;  // further ones
+  std::string body = {};
+  std::vector<std::pair<std::string, std::string>> headers = {};  // further ones
   // If set, it gets the connection once the response is written, and must close it.
   std::function<void(int fd)> take_over = {};
 };

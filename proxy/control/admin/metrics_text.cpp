@@ -12,15 +12,8 @@ namespace {
 // Label values: backslash, quote and newline are escaped, and nothing else.
 void append_label_value(std::string& out, std::string_view text) {
   for (const char c : text) {
-    if (c == '\\') {
-      out += "\\\\";
-    } else if (c == '"') {
-      out += "\\\"";
-    } else if (c == '\n') {
-      out += "\\n";
-    } else {
-      out += c;
-    }
+    if (c == '\\' || c == '"' || c == '\n') out += '\\';
+    out += c == '\n' ? 'n' : c;
   }
 }
 
@@ -66,6 +59,14 @@ class Text {
   void gauge(std::string_view name, std::string_view help, Number value) {
     family(name, "gauge", help);
     sample(value);
+  }
+
+  // One sample for each of `names`, as the value of `label`.
+  template <class Names, class Counts>
+  void counters(std::string_view name, std::string_view help, std::string_view label,
+                const Names& names, const Counts& counts) {
+    family(name, "counter", help);
+    for (size_t i = 0; i < counts.size(); ++i) sample(counts[i], {{label, names[i]}});
   }
 
   std::string take() { return std::move(out_); }
@@ -145,22 +146,22 @@ void append_peers(Text& text, const std::vector<PeerReport>& peers) {
     text.sample(way.zstd_seconds,
                 {{"peer", peer.node}, {"zone", peer.zone}, {"direction", direction}});
   });
-  text.family("azimuth_peer_compression_skipped_bytes_total", "counter",
-              "Bytes to another zone that were not compressed, since they do not shrink.");
-  for (const PeerReport& peer : peers) {
-    text.sample(peer.skipped, {{"peer", peer.node}, {"zone", peer.zone}});
-  }
-  text.family(
-      "azimuth_peer_compression_without_memory_bytes_total", "counter",
-      "Bytes to another zone that were not compressed, since all memory for that was used.");
-  for (const PeerReport& peer : peers) {
-    text.sample(peer.passed, {{"peer", peer.node}, {"zone", peer.zone}});
-  }
-  text.family("azimuth_peer_compression_level", "gauge",
-              "The level of zstd in use towards a peer; 0: nothing is compressed.");
-  for (const PeerReport& peer : peers) {
-    text.sample(peer.level, {{"peer", peer.node}, {"zone", peer.zone}});
-  }
+  const auto of_peers = [&](std::string_view name, std::string_view type, std::string_view help,
+                            auto field) {
+    text.family(name, type, help);
+    for (const PeerReport& peer : peers) {
+      text.sample(peer.*field, {{"peer", peer.node}, {"zone", peer.zone}});
+    }
+  };
+  of_peers("azimuth_peer_compression_skipped_bytes_total", "counter",
+           "Bytes to another zone that were not compressed, since they do not shrink.",
+           &PeerReport::skipped);
+  of_peers("azimuth_peer_compression_without_memory_bytes_total", "counter",
+           "Bytes to another zone that were not compressed, since all memory for that was used.",
+           &PeerReport::passed);
+  of_peers("azimuth_peer_compression_level", "gauge",
+           "The level of zstd in use towards a peer; 0: nothing is compressed.",
+           &PeerReport::level);
 }
 
 void append_syncs(Text& text, const SyncsReport& syncs) {
@@ -210,10 +211,8 @@ void append_merges(Text& text, const merge::MergeReport& merges) {
   text.family("azimuth_merges_total", "counter", "Merges that have ended, by outcome.");
   text.sample(merges.done, {{"outcome", "done"}});
   text.sample(merges.failed, {{"outcome", "failed"}});
-  text.family("azimuth_merge_keys_total", "counter", "Their keys, by outcome.");
-  for (size_t i = 0; i < merges.counts.size(); ++i) {
-    text.sample(merges.counts[i], {{"outcome", merge::kVerdictNames[i]}});
-  }
+  text.counters("azimuth_merge_keys_total", "Their keys, by outcome.", "outcome",
+                merge::kVerdictNames, merges.counts);
   text.counter("azimuth_merge_losers_total", "Lines added to the conflict log.", merges.losers);
 }
 
@@ -407,35 +406,20 @@ void append_command_latency(Text& text, WorkerMetricsView workers) {
   }
 }
 
-void append_refusals(Text& text, WorkerMetricsView workers) {
-  text.family("azimuth_refusals_total", "counter",
-              "Logins, commands and connections that were refused, by cause.");
-  for (size_t cause = 0; cause < kRefusalCauseNames.size(); ++cause) {
-    uint64_t count = 0;
-    for (const WorkerMetrics* worker : workers) count += worker->refusals[cause].get();
-    text.sample(count, {{"cause", kRefusalCauseNames[cause]}});
-  }
-}
-
 void append_clients(Text& text, const CounterTotals& totals) {
   text.counter("azimuth_client_connections_accepted_total", "Client connections accepted.",
                totals.connections_accepted);
   text.gauge("azimuth_client_connections", "Client connections open now.",
              totals.connections_current);
-  text.family("azimuth_client_connections_ended_total", "counter",
-              "Client connections that ended, by reason.");
-  for (size_t i = 0; i < totals.cut.size(); ++i) {
-    text.sample(totals.cut[i], {{"reason", kCutReasonNames[i]}});
-  }
+  text.counters("azimuth_client_connections_ended_total",
+                "Client connections that ended, by reason.", "reason", kCutReasonNames, totals.cut);
   text.family("azimuth_client_bytes_total", "counter", "Bytes from and to clients.");
   text.sample(totals.client_bytes_in, {{"direction", "in"}});
   text.sample(totals.client_bytes_out, {{"direction", "out"}});
   text.gauge("azimuth_client_buffered_bytes",
              "Requests held and replies not yet taken, of all clients.", totals.buffered_bytes);
-  text.family("azimuth_errors_total", "counter", "Error replies that clients got, by kind.");
-  for (size_t i = 0; i < totals.errors.size(); ++i) {
-    text.sample(totals.errors[i], {{"kind", kErrorKindNames[i]}});
-  }
+  text.counters("azimuth_errors_total", "Error replies that clients got, by kind.", "kind",
+                kErrorKindNames, totals.errors);
   text.family("azimuth_rest_responses_total", "counter", "Responses of REST listeners, by status.");
   for (size_t i = 0; i < kRestStatuses.size(); ++i) {
     text.sample(totals.rest_responses[i], {{"status", std::to_string(kRestStatuses[i])}});
@@ -491,7 +475,9 @@ std::string prometheus_text(const NodeReport& node, WorkerMetricsView workers) {
   append_histogram(text, {"route", "reads"}, totals.read_latency, totals.read_latency_sum_us);
   append_histogram(text, {"route", "writes"}, totals.write_latency, totals.write_latency_sum_us);
   append_command_latency(text, workers);
-  append_refusals(text, workers);
+  text.counters("azimuth_refusals_total",
+                "Logins, commands and connections that were refused, by cause.", "cause",
+                kRefusalCauseNames, totals.refusals);
   append_clients(text, totals);
   append_upstream(text, totals);
   return text.take();

@@ -15,6 +15,13 @@ namespace azimuth {
 
 namespace {
 
+template <class Items, class JsonOf>
+Json array_of(const Items& items, JsonOf json_of) {
+  Json array = Json::array();
+  for (const auto& each : items) array.push_back(json_of(each));
+  return array;
+}
+
 template <size_t N>
 Json by_name(const std::array<std::string_view, N>& names, const std::array<uint64_t, N>& values) {
   Json object = Json::object();
@@ -36,7 +43,10 @@ Json latency_json(std::span<const uint64_t> buckets) {
           {"p999", quantile_us(buckets, 0.999)}};
 }
 
-Json or_null(std::optional<int64_t> number) { return number ? Json(*number) : Json(nullptr); }
+template <class T>
+Json or_null(const std::optional<T>& value) {
+  return value ? Json(*value) : Json(nullptr);
+}
 
 Json member_json(const MemberStatus& member) {
   return {{"id", member.id},
@@ -75,12 +85,11 @@ Json peer_json(const PeerReport& peer) {
 }
 
 Json progress_json(const CopyProgress& progress, double seconds) {
-  const auto number = [](const auto& value) { return value ? Json(*value) : Json(nullptr); };
   Json object = {{"bytes", progress.bytes()},
                  {"total_bytes", nullptr},
-                 {"percent", number(progress.percent())},
+                 {"percent", or_null(progress.percent())},
                  {"bytes_per_s", progress.bytes_per_s()},
-                 {"seconds_left", number(progress.seconds_left())},
+                 {"seconds_left", or_null(progress.seconds_left())},
                  {"estimated", progress.is_estimate()},
                  {"seconds", seconds}};
   if (progress.total_bytes() != 0) object["total_bytes"] = progress.total_bytes();
@@ -94,15 +103,13 @@ void add_syncs(Json& cluster, const SyncsReport& syncs) {
   sync["from"] = syncs.source;
   sync["reason"] = syncs.reason;
   cluster["sync"] = std::move(sync);
-  Json copies = Json::array();
-  for (const CopyReport& each : syncs.copies) {
+  cluster["copies"] = array_of(syncs.copies, [](const CopyReport& each) {
     Json copy = progress_json(each.progress, each.seconds);
     copy["node"] = each.node;
     copy["state"] = to_string(each.state);
     copy["reason"] = each.reason;
-    copies.push_back(std::move(copy));
-  }
-  cluster["copies"] = std::move(copies);
+    return copy;
+  });
   cluster["syncs"] = {
       {"got",
        {{"partial", syncs.got.partial}, {"full", syncs.got.full}, {"broken", syncs.got.broken}}},
@@ -145,8 +152,6 @@ Json cluster_json(const ClusterReport& cluster) {
   Json datagrams = Json::object(), links = Json::object();
   for (const NamedCount& each : cluster.datagrams) datagrams[each.name] = each.count;
   for (const NamedCount& each : cluster.links) links[each.name] = each.count;
-  Json peers = Json::array();
-  for (const PeerReport& each : cluster.peers) peers.push_back(peer_json(each));
   Json wishes = Json::object();
   for (const WishOutcome& each : cluster.wishes) wishes[std::to_string(each.id)] = each.how;
   Json object = {{"name", cluster.name},
@@ -159,7 +164,7 @@ Json cluster_json(const ClusterReport& cluster) {
                  {"wishes", wishes},
                  {"datagrams", datagrams},
                  {"links", links},
-                 {"peers", peers}};
+                 {"peers", array_of(cluster.peers, peer_json)}};
   if (cluster.certificate_ends_unix_s) {
     object["certificate_ends"] = *cluster.certificate_ends_unix_s;
   }
@@ -202,20 +207,15 @@ Json back_pressure_json(const NodeReport& node) {
 }
 
 Json follow_json(const FollowReport& follow) {
-  const auto list = [](const std::vector<FollowReport::Polled>& all) {
-    Json array = Json::array();
-    for (const FollowReport::Polled& each : all) {
-      array.push_back(
-          {{"address", each.address}, {"answers", each.answers}, {"trouble", each.trouble}});
-    }
-    return array;
+  const auto polled_json = [](const FollowReport::Polled& each) -> Json {
+    return {{"address", each.address}, {"answers", each.answers}, {"trouble", each.trouble}};
   };
   return {{"name", follow.name},
           {"replid", follow.replid},
           {"holding", follow.holding},
           {"quorum_replicas", follow.quorum_replicas},
-          {"servers", list(follow.servers)},
-          {"sentinels", list(follow.sentinels)}};
+          {"servers", array_of(follow.servers, polled_json)},
+          {"sentinels", array_of(follow.sentinels, polled_json)}};
 }
 
 Json shards_json(const ShardsReport& report, const std::string& home) {
@@ -319,16 +319,16 @@ ProcessFacts read_process_facts() {
 
 CounterTotals add_up(WorkerMetricsView workers) {
   CounterTotals sum;
+  const auto add = [](auto& sums, const auto& counters) {
+    for (size_t i = 0; i < sums.size(); ++i) sums[i] += counters[i].get();
+  };
   for (const WorkerMetrics* worker : workers) {
-    for (const auto& row : worker->commands) {
-      for (size_t i = 0; i < row.size(); ++i) sum.commands[i] += row[i].get();
-    }
-    for (size_t i = 0; i < kReasonCount; ++i) sum.reads[i] += worker->reads_by_reason[i].get();
-    for (size_t i = 0; i < sum.cut.size(); ++i) sum.cut[i] += worker->connections_cut[i].get();
-    for (size_t i = 0; i < sum.errors.size(); ++i) sum.errors[i] += worker->errors[i].get();
-    for (size_t i = 0; i < kRestStatuses.size(); ++i) {
-      sum.rest_responses[i] += worker->rest_responses[i].get();
-    }
+    for (const auto& row : worker->commands) add(sum.commands, row);
+    add(sum.reads, worker->reads_by_reason);
+    add(sum.cut, worker->connections_cut);
+    add(sum.errors, worker->errors);
+    add(sum.rest_responses, worker->rest_responses);
+    add(sum.refusals, worker->refusals);
     for (size_t i = 0; i < Histogram::kBuckets; ++i) {
       sum.read_latency[i] += worker->read_latency.bucket(i);
       sum.write_latency[i] += worker->write_latency.bucket(i);
@@ -399,11 +399,10 @@ std::string status_json_without_info(const NodeReport& node) {
 }
 
 std::string status_json(const NodeReport& node, WorkerMetricsView workers) {
-  Json document = {
-      {"node", node.id},           {"zone", node.zone},
-      {"region", node.region},     {"role", node.role},
-      {"epoch", node.epoch},       {"primary", node.primary ? Json(*node.primary) : Json(nullptr)},
-      {"isolated", node.isolated}, {"ready", node.ready}};
+  Json document = {{"node", node.id},           {"zone", node.zone},
+                   {"region", node.region},     {"role", node.role},
+                   {"epoch", node.epoch},       {"primary", or_null(node.primary)},
+                   {"isolated", node.isolated}, {"ready", node.ready}};
   document["ready_for_reads"] = node.ready_for_reads;
   if (!node.ready) document["not_ready_reason"] = node.not_ready_reason;
   if (!node.why.empty()) document["why"] = node.why;
@@ -416,10 +415,7 @@ std::string status_json(const NodeReport& node, WorkerMetricsView workers) {
   document["io"] = node.io;
   document["listen"] = node.listen;
   document["redis"] = node.redis ? redis_json(*node.redis) : Json(nullptr);
-  document["members"] = Json::array();
-  for (const MemberStatus& member : node.members) {
-    document["members"].push_back(member_json(member));
-  }
+  document["members"] = array_of(node.members, member_json);
   document["cluster"] = node.cluster ? cluster_json(*node.cluster) : Json(nullptr);
   if (node.cluster) document["cluster"]["back_pressure"] = back_pressure_json(node);
   if (node.follow) document["follow"] = follow_json(*node.follow);

@@ -27,6 +27,7 @@ struct CounterTotals {
   std::array<uint64_t, kReasonCount> reads{};
   std::array<uint64_t, kCutReasonNames.size()> cut{};
   std::array<uint64_t, kErrorKindNames.size()> errors{};
+  std::array<uint64_t, kRefusalCauseNames.size()> refusals{};
   std::array<uint64_t, kRestStatuses.size()> rest_responses{};
   std::array<uint64_t, Histogram::kBuckets> read_latency{}, write_latency{};
   uint64_t read_latency_sum_us = 0, write_latency_sum_us = 0;

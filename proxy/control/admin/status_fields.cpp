@@ -1,5 +1,7 @@
 #include "proxy/control/admin/status_fields.h"
 
+#include "conf/text.h"
+
 namespace azimuth {
 
 std::string without_controls(std::string text) {
@@ -10,14 +12,10 @@ std::string without_controls(std::string text) {
 }
 
 std::string text_of(const Json& object, const char* key) {
-  if (!object.is_object()) return "-";
-  const auto it = object.find(key);
-  if (it == object.end() || it->is_null()) return "-";
-  if (it->is_string()) {
-    const auto text = it->get<std::string>();
-    return text.empty() ? "-" : without_controls(text);
-  }
-  return it->dump(-1, ' ', false, Json::error_handler_t::replace);
+  const Json& value = member(object, key);
+  if (value.is_null() || value == "") return "-";
+  if (value.is_string()) return without_controls(value.get<std::string>());
+  return value.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
 const Json& member(const Json& object, const char* key) {
@@ -42,15 +40,19 @@ void add_item(std::string& list, const std::string& item, const char* separator)
   list += item;
 }
 
-std::string names_of(const Json& object, const char* key) {
-  std::string out;
+std::vector<std::string> texts_of(const Json& object, const char* key) {
+  std::vector<std::string> texts;
   const Json& list = member(object, key);
-  if (list.is_array()) {
-    for (const Json& each : list) {
-      if (each.is_string()) add_item(out, without_controls(each.get<std::string>()));
-    }
+  for (const Json& each : list) {
+    if (list.is_array() && each.is_string())
+      texts.push_back(without_controls(each.get<std::string>()));
   }
-  return out.empty() ? "-" : out;
+  return texts;
+}
+
+std::string names_of(const Json& object, const char* key) {
+  const std::string names = joined(texts_of(object, key));
+  return names.empty() ? "-" : names;
 }
 
 Json findings_json(const Findings& findings) {

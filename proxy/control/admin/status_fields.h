@@ -4,6 +4,7 @@
 
 #include <nlohmann/json.hpp>
 #include <string>
+#include <vector>
 
 #include "health/operations/findings.h"
 
@@ -21,6 +22,8 @@ bool is_true(const Json& object, const char* key);
 double number_of(const Json& object, const char* key);
 // To what `list` has already, with a separator between.
 void add_item(std::string& list, const std::string& item, const char* separator = ", ");
+// The strings of a list; none if it is no list.
+std::vector<std::string> texts_of(const Json& object, const char* key);
 // The strings of a list, with commas between; "-" if there are none.
 std::string names_of(const Json& object, const char* key);
 

@@ -1,6 +1,7 @@
 #include "proxy/control/admin/status_page.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "conf/text.h"
@@ -32,26 +33,11 @@ footer { margin-top: 2rem; opacity: .7; }
 )";
 
 std::string escaped(std::string_view text) {
-  std::string out;
-  for (const char c : text) {
-    switch (c) {
-      case '&':
-        out += "&amp;";
-        break;
-      case '<':
-        out += "&lt;";
-        break;
-      case '>':
-        out += "&gt;";
-        break;
-      case '"':
-        out += "&quot;";
-        break;
-      default:
-        out += c;
-    }
-  }
-  return out;
+  constexpr std::array kEntities = {"&amp;", "&lt;", "&gt;", "&quot;"};
+  return joined(text, "", [&](char c) {
+    const size_t at = std::string_view("&<>\"").find(c);
+    return at < kEntities.size() ? std::string(kEntities[at]) : std::string(1, c);
+  });
 }
 
 // "1,234,567"
