@@ -86,7 +86,7 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
 
         # The last of three voters goes on alone, though no node has a region, and the cluster can grow again.
         c.power_off()
-        wait_until(lambda: "`azimuth region lost a c`" in b.status()["why"], 60, "the remedy is named")
+        wait_until(lambda: "`azimuth region lost a c`" in b.status().get("why", ""), 60, "the remedy is named")
         assert b.run("azimuth", "status").count("no majority") == 1
 
         def has_gone_on() -> bool:
