@@ -454,10 +454,7 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
     }
   } else if (same_word(sub, "token") && args.size() == 2) {
     // Report a lost write first: a token for the surviving history would hide it.
-    if (worker.backend().clustered() && !worker.backend().floors().carry(client) &&
-        tell_lost_write(worker, client)) {
-      return Step::kDone;
-    }
+    if (const std::optional<Step> told = tell_of_lost_write(worker, client)) return *told;
     // The primary's own offset is at or beyond all that this session has done and seen.
     const CommandRow* const role = &command_row(CommandId::kRole);
     // The connection words the question, for its user and its kind of group.

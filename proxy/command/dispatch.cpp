@@ -94,9 +94,8 @@ Step blocking(Worker& worker, Client& client, const Request& request, const Comm
     worker.clients().close_when_flushed(client);
     return Step::kDone;
   }
+  if (const std::optional<Step> told = tell_of_loss(worker, client, request, &row)) return *told;
   if (!own_connection(worker, client)) return Step::kWait;
-  const bool waits = row.handling == Handling::kWait || is(row, CommandId::kWaitaof);
-  if (waits) client.dedicated->prepare_wait(request.args());
   Entry entry = entry_for(client, &row);
   entry.kind = EntryKind::kNotify;
   entry.topic = Topic::kBlocking;

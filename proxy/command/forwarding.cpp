@@ -129,9 +129,7 @@ Upstream* by_load(Pool& pool, Client& client, Upstream& picked, const Request& r
 std::optional<Step> tell_of_later_write(Worker& worker, Client& client, const Request& request,
                                         const CommandRow* row) {
   Backend& backend = worker.backend();
-  if (!reply_wanted(client.session) || !backend.floors().names_superseded(all_args(request))) {
-    return std::nullopt;
-  }
+  if (!backend.floors().names_superseded(all_args(request))) return std::nullopt;
   if (!drained_or_wait(client)) return Step::kWait;
   Floors::stop_watching(client);
   const bool reads = row != nullptr && has_flag(*row, kReadonly);
@@ -141,24 +139,32 @@ std::optional<Step> tell_of_later_write(Worker& worker, Client& client, const Re
   return Step::kDone;
 }
 
-// Tells the client if a failover has lost what its session has seen. Returns nothing if the command
-// may run.
-std::optional<Step> tell_of_loss(Worker& worker, Client& client, const Request& request,
-                                 const CommandRow* row) {
-  // Not inside MULTI: the transaction would continue without this command.
-  if (!worker.backend().clustered() || client.session.in_multi) return std::nullopt;
-  Floors& floors = worker.backend().floors();
-  if (floors.carry(client)) [[likely]] {
-    if (!floors.watches_keys(client)) [[likely]]
-      return std::nullopt;
-    return tell_of_later_write(worker, client, request, row);
-  }
-  if (!reply_wanted(client.session)) return std::nullopt;
-  if (!drained_or_wait(client)) return Step::kWait;
-  return tell_lost_write(worker, client) ? std::optional(Step::kDone) : std::nullopt;
+// Not inside MULTI, where EXEC is told: the transaction would go on without this command.
+bool may_be_told(Worker& worker, const Client& client) {
+  return worker.backend().clustered() && !client.session.in_multi && reply_wanted(client.session);
 }
 
 }  // namespace
+
+std::optional<Step> tell_of_lost_write(Worker& worker, Client& client) {
+  if (!drained_or_wait(client)) return Step::kWait;
+  if (!worker.backend().floors().take_notice(client)) return std::nullopt;
+  if (!worker.backend().losses().ends_for_lost_write(client, client.last_command)) {
+    answer(worker, client, kLostFloorReply);
+  }
+  return Step::kDone;
+}
+
+std::optional<Step> tell_of_loss(Worker& worker, Client& client, const Request& request,
+                                 const CommandRow* row) {
+  if (!may_be_told(worker, client)) return std::nullopt;
+  Floors& floors = worker.backend().floors();
+  if (floors.owes_notice(client)) [[unlikely]]
+    return tell_of_lost_write(worker, client);
+  if (floors.watches_keys(client)) [[unlikely]]
+    return tell_of_later_write(worker, client, request, row);
+  return std::nullopt;
+}
 
 void count_follower(Worker& worker, const Client& client, const Upstream& primary,
                     const CommandRow& row) {
@@ -179,19 +185,6 @@ Step forward_dedicated(Worker& worker, Client& client, const Request& request,
   worker.record_command(&row, CommandRoute::kDedicated);
   client.dedicated->forward(client, entry, request.block, request.bytes);
   return Step::kDone;
-}
-
-bool must_hear_of_loss(Worker& worker, Client& client) {
-  return worker.backend().clustered() && !client.session.in_multi && reply_wanted(client.session) &&
-         !worker.backend().floors().carry(client);
-}
-
-bool tell_lost_write(Worker& worker, Client& client) {
-  if (!worker.backend().floors().take_loss_notice(client)) return false;
-  if (!worker.backend().losses().ends_for_lost_write(client, client.last_command)) {
-    answer(worker, client, kLostFloorReply);
-  }
-  return true;
 }
 
 Step forward_single_use(Worker& worker, Client& client, const Request& request,
@@ -369,13 +362,12 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   }
   if (worker.backend().login().lets(client) != true || !may_stream(row))
     return StreamDecision::kGather;
-  if (must_hear_of_loss(worker, client)) {
+  if (may_be_told(worker, client) && worker.backend().floors().owes_notice(client)) {
     if (needed <= kGatheredRequestBytesMax) return StreamDecision::kGather;  // for tell_of_loss()
-    if (!drained_or_wait(client)) return StreamDecision::kWait;
-    if (tell_lost_write(worker, client)) {  // the rest of the request cannot be skipped
-      worker.clients().close_when_flushed(client);
-      return StreamDecision::kWait;
-    }
+    const std::optional<Step> told = tell_of_lost_write(worker, client);
+    // The rest of the request cannot be skipped.
+    if (told == Step::kDone) worker.clients().close_when_flushed(client);
+    if (told) return StreamDecision::kWait;
   }
   if (row != nullptr &&
       worker.backend().replica().may_take(client, routed_as(worker, *row, args), needed))

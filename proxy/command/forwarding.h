@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -86,11 +87,12 @@ void answer(Worker& worker, Client& client, std::string_view text);
 inline void pass_reply(Worker& worker, Client& client, const std::string& reply) {
   answer(worker, client, reply);
 }
-// Answers that a failover has lost data which the session has seen. False: another connection of
-// the session has just been told, and the command may run.
-bool tell_lost_write(Worker& worker, Client& client);
-// Whether the client's next command must not run, because its session is owed that notice.
-bool must_hear_of_loss(Worker& worker, Client& client);
+// Gives the notice of a lost write, once nothing is outstanding. Returns nothing if none is owed.
+std::optional<Step> tell_of_lost_write(Worker& worker, Client& client);
+// Call before a request that touches data (I4). Does that, or tells of a key in the request that a
+// merge has superseded. Returns nothing if the request may run.
+std::optional<Step> tell_of_loss(Worker& worker, Client& client, const Request& request,
+                                 const CommandRow* row);
 
 // How many requests of one client may be in flight there. A bulk connection crosses a long line,
 // where this number limits the rate.

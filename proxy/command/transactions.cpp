@@ -62,17 +62,37 @@ void ask_state(Client& client, bool name) {
 
 namespace {
 
-// Sends DISCARD in place of EXEC: the primary that had the watched keys or the transaction is gone.
-void abort_exec(Client& client, const CommandRow& row, LostState lost) {
-  Entry entry = entry_for(client, &row);
-  entry.bound = true;
-  entry.abort_exec(abort_topic(lost));
-  client.dedicated->forward(client, entry, {}, kDiscardRequest);
-}
-
 LostState take_lost(Client& client) {
   return client.extra_ ? std::exchange(client.extra_->lost, LostState::kNothing)
                        : LostState::kNothing;
+}
+
+// DISCARD is sent in place of EXEC if the session is to be told of a lost write, or if the primary
+// that had the watched keys or the transaction is gone.
+Step exec_transaction(Worker& worker, Client& client, const Request& request,
+                      const CommandRow& row) {
+  Entry entry = entry_for(client, &row);
+  entry.topic = Topic::kExec;
+  Losses& losses = worker.backend().losses();
+  if (losses.is_notice_due(entry) && !drained_or_wait(client)) return Step::kWait;
+  if (const LostState lost = take_lost(client); lost != LostState::kNothing) {
+    entry.abort_exec(abort_topic(lost));
+  }
+  std::string unused;
+  losses.give_notice(entry, unused);
+  if (client.dedicated == nullptr) return Step::kDone;  // it is told by being disconnected
+  client.session.in_multi = client.session.watching = false;
+  ++client.ending;
+  if (entry.topic == Topic::kExec) {
+    forward_dedicated(worker, client, request, row, EntryKind::kNotify, Topic::kExec);
+  } else {
+    client.dedicated->forward(client, entry, {}, kDiscardRequest);
+  }
+  if (client.extra_ && std::exchange(client.extra_->ask_after_exec, false)) {
+    ask_state(client, std::exchange(client.extra_->ask_name, false));
+  }
+  if (client.extra_) ask_who(worker, client);
+  return Step::kDone;
 }
 
 }  // namespace
@@ -84,11 +104,6 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
     case Handling::kMulti:
     case Handling::kWatch:
       if (session.in_multi) return forward_plain(worker, client, request, &row);
-      if (row.handling == Handling::kMulti && must_hear_of_loss(worker, client)) [[unlikely]] {
-        if (!drained_or_wait(client)) return Step::kWait;
-        if (!worker.backend().losses().fail_transaction(client, client.extra().lost))
-          return Step::kDone;
-      }
       if (!own_connection(worker, client)) return Step::kWait;
       if (row.handling == Handling::kMulti) {
         // +QUEUED may count as a yes, and no proof can be asked inside MULTI.
@@ -111,21 +126,10 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
       return forward_dedicated(worker, client, request, row, EntryKind::kNotify, Topic::kUnwatch);
     case Handling::kExec:
       if (!session.in_multi) break;
-      session.in_multi = session.watching = false;
-      ++client.ending;
-      if (const LostState lost = take_lost(client); lost != LostState::kNothing) {
-        abort_exec(client, row, lost);
-      } else {
-        forward_dedicated(worker, client, request, row, EntryKind::kNotify, Topic::kExec);
-      }
-      if (client.extra_ && std::exchange(client.extra_->ask_after_exec, false)) {
-        ask_state(client, std::exchange(client.extra_->ask_name, false));
-      }
-      if (client.extra_) ask_who(worker, client);
-      return Step::kDone;
+      return exec_transaction(worker, client, request, row);
     default:  // DISCARD
       if (!session.in_multi) break;
-      if (take_lost(client) == LostState::kWrite) client.lost_floor = true;  // still to be told
+      take_lost(client);
       if (client.extra_) client.extra_->login_in_multi.clear();
       session.in_multi = session.watching = false;
       ++client.ending;

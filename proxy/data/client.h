@@ -81,10 +81,8 @@ enum class LostState : uint8_t {
   kNothing,
   kWatched,      // its watched keys may have changed: EXEC answers nil
   kTransaction,  // it began at the old primary: EXEC answers an error
-  kWrite,        // the session has lost a write before it: EXEC tells of that
 };
 inline Topic abort_topic(LostState lost) {
-  if (lost == LostState::kWrite) return Topic::kExecAfterLoss;
   return lost == LostState::kWatched ? Topic::kExecLost : Topic::kExecBroken;
 }
 

@@ -122,6 +122,8 @@ class Clients {
   // clients_output.cpp
   void mark_dirty(Client& client);
   void note_sent(Client& client, size_t bytes);
+  // The socket has taken the first `bytes` of the span, or of the queue if there is no span.
+  void on_taken(Client& client, size_t bytes);
   OutQueue& output_of(Client& client);
   void send_together(IoRing& ring);
   void flush(Client& client);

@@ -38,6 +38,17 @@ void Clients::note_sent(Client& client, size_t bytes) {
   add_to(client, Total::kBytesOut, bytes);
 }
 
+inline void Clients::on_taken(Client& client, size_t bytes) {
+  note_sent(client, bytes);
+  if (client.span_size != 0) {
+    client.span += bytes;
+    client.span_size -= static_cast<uint32_t>(bytes);
+  } else {
+    client.output->consume(bytes);
+    output_limit_.on_taken(client);
+  }
+}
+
 // The client's queue, with the span moved into it so that the order holds.
 OutQueue& Clients::output_of(Client& client) {
   if (!client.output) client.output = std::make_unique<OutQueue>();
@@ -104,17 +115,7 @@ void Clients::send_together(IoRing& ring) {
   }
   ring.send(sends_);
   for (size_t i = 0; i < sends_.size(); ++i) {
-    Client& client = *dirty_[i];
-    const size_t taken = sends_[i].taken;
-    if (taken == 0) continue;
-    note_sent(client, taken);
-    if (client.span_size != 0) {
-      client.span += taken;
-      client.span_size -= static_cast<uint32_t>(taken);
-    } else {
-      client.output->consume(taken);
-      output_limit_.on_taken(client);
-    }
+    if (sends_[i].taken != 0) on_taken(*dirty_[i], sends_[i].taken);
   }
 }
 
@@ -132,9 +133,7 @@ void Clients::flush(Client& client) {
   if (!backlog && !client.want_write && client.span_size != 0) {
     const ssize_t n = client.wire.write({client.span, client.span_size});
     if (n < 0) return cut(client, CutReason::kReset);
-    note_sent(client, static_cast<size_t>(n));
-    client.span += n;
-    client.span_size -= static_cast<uint32_t>(n);
+    on_taken(client, static_cast<size_t>(n));
     if (client.span_size != 0) client.want_write = true;
   }
   if (client.span_size != 0) output_of(client);
@@ -143,10 +142,7 @@ void Clients::flush(Client& client) {
     const ssize_t n = client.wire.write(pieces, client.output->fill(pieces, kIovecsMax));
     if (n < 0) return cut(client, CutReason::kReset);
     client.want_write = n == 0;
-    if (n == 0) break;
-    note_sent(client, static_cast<size_t>(n));
-    client.output->consume(static_cast<size_t>(n));
-    output_limit_.on_taken(client);
+    if (n != 0) on_taken(client, static_cast<size_t>(n));
   }
   if (client.wire.backlog() != 0 && !client.want_write) [[unlikely]] {
     if (client.wire.flush() != 0) return cut(client, CutReason::kReset);

@@ -61,22 +61,11 @@ bool can_carry_over(const Client& client, bool handed_over) {
 void DedicatedUpstream::retarget() {
   Client* const client = owner();
   if (client == nullptr) return close();
-  // A transaction that waits was let in before anybody knew what the new primary lacks.
-  const bool waits =
-      !ready() && !client->session.subscribed && !client->opaque && can_carry_over(*client, false);
-  if (waits && backend_.clustered() && !backend_.floors().carry(*client)) {
-    std::vector<Salvaged> waiting = salvage_outstanding(true);
-    name_.clear();
-    wear_name();
-    requeue_transactions(*client, waiting, transaction_is_open(client->session, waiting), false);
-    if (!closed()) deliver_canned();
-    if (closed()) return;
-  }
   // A followed primary or a source may go on serving, and what is popped there is lost.
   const Stream* const stream = io_.stream();
   const bool at_source = stream != nullptr ? stream->epoch() == 0 : !backend_.clustered();
   if (!blocks() || queue_.followed() || at_source) {
-    return follow_primary(!client->pinned() && !client->stream, false);
+    return follow_primary(client->pinned() || client->stream, false);
   }
   parked_since_ms_ = worker_.now_ms();
   tainted_ = true;
@@ -226,12 +215,8 @@ void DedicatedUpstream::requeue_transactions(Client& client, std::span<Salvaged>
   }
   for (Salvaged& each : requests) {
     const Handling handling = handling_of(each);
-    const bool begins = !each.entry.answered() && each.entry.opens_transaction();
-    if (begins && !each.entry.silent && backend_.clustered() && !backend_.floors().carry(client) &&
-        !backend_.losses().fail_transaction(client, lost)) {
-      return;
-    }
-    if (lost != LostState::kNothing && handling == Handling::kExec) {
+    const bool tells = each.entry.topic == Topic::kExecAfterLoss;
+    if (lost != LostState::kNothing && handling == Handling::kExec && !tells) {
       each.entry.abort_exec(abort_topic(lost));
       each.bytes = kDiscardRequest;
     }

@@ -146,9 +146,10 @@ void DedicatedUpstream::make_opaque(bool monitors) {
   if (monitors) monitor_.emplace();
 }
 
-void DedicatedUpstream::prepare_wait(std::span<const std::string_view> args) {
-  wait_.prepare(args, protocol_, worker_.now_ms());
-  mark_dirty();
+void DedicatedUpstream::send_preamble(const Entry& entry, std::string_view request) {
+  const bool waits = entry.is(CommandId::kWait) || entry.is(CommandId::kWaitaof);
+  if (!waits || entry.topic != Topic::kBlocking) return Upstream::send_preamble(entry, request);
+  wait_.prepare(args_of(request), protocol_, worker_.now_ms());
 }
 
 // Redis echoes the name of an unknown command, whatever the user's rights are.

@@ -53,8 +53,6 @@ class DedicatedUpstream final : public Upstream {
   void make_opaque(bool monitors);
   // Null unless the owner has sent MONITOR.
   const MonitorFilter* monitor() const { return monitor_ ? &*monitor_ : nullptr; }
-  // Queues what must stand in front of the owner's WAIT or WAITAOF.
-  void prepare_wait(std::span<const std::string_view> args);
   // A command is blocked at a former primary, which will end it when it is demoted.
   bool parked() const { return parked_since_ms_ != 0; }
   // Calls `tell` with Redis's id for the connection once it is ready, or with "" if it closes
@@ -87,6 +85,7 @@ class DedicatedUpstream final : public Upstream {
 
  private:
   Unfinished unfinished() override;
+  void send_preamble(const Entry& entry, std::string_view request) override;
   void note_sent(const Entry& entry) override;
   const char* consume_next(const BlockRef& block, const char* p, const char* end) override;
   void on_push(const BlockRef& block, std::string_view bytes, bool last) override;

@@ -168,21 +168,19 @@ void Floors::reach_invalidations(SessionView& view, uint64_t sent_ms) const {
 
 // --- failovers ---------------------------------------------------------------------------------
 
-bool Floors::carry(Client& client) {
+void Floors::carry(Client& client) {
   const Topology& topology = backend_.topology();
   Position& floor = client.session.floor;
-  const bool clear = !client.lost_floor && (client.scope == nullptr || client.stateless ||
-                                            !client.scope->owes_word(client.identity->user));
   if (floor.epoch == topology.epoch || floor == Position{}) [[likely]]
-    return clear;
+    return;
   const Position before = floor;
-  if (azimuth::carry(floor, topology.starts) != FloorFate::kLost) return clear;
-  if (recover(client, before) || defective(Defect::kLossNotTold)) return clear;
+  if (azimuth::carry(floor, topology.starts) != FloorFate::kLost) return;
+  if (recover(client, before) || defective(Defect::kLossNotTold)) return;
   // A scope's user is told once. But unrelated applications may share a follower's default scope,
   // so there each connection is told, as the failover itself would have cut each.
   if (client.scope != nullptr && !topology.followed &&
       !client.scope->loses(client.identity->user, before)) {
-    return clear;
+    return;
   }
   worker_.metrics().floors_lost.add();
   const std::string offset = before.offset != kUnplaced ? std::to_string(before.offset) : "unknown";
@@ -193,10 +191,18 @@ bool Floors::carry(Client& client) {
                              {"now", floor.epoch}});
   client.lost_floor =
       !client.stateless && worker_.settings().reads.on_lost_write != OnLostWrite::kContinue;
-  return clear && !client.lost_floor;
 }
 
-bool Floors::take_loss_notice(Client& client) {
+bool Floors::owes_notice(Client& client) {
+  if (!backend_.clustered()) return false;
+  carry(client);
+  return client.lost_floor || (client.scope != nullptr && !client.stateless &&
+                               client.scope->owes_word(client.identity->user));
+}
+
+bool Floors::take_notice(Client& client) {
+  if (!owes_notice(client)) return false;
+  // A connection on another worker may have claimed the scope's notice just now.
   const bool of_scope = client.scope != nullptr && client.scope->take_word(client.identity->user);
   if (!client.lost_floor && !of_scope) return false;
   client.lost_floor = client.waited = false;

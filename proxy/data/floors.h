@@ -47,15 +47,17 @@ class Floors {
   SessionView view_of(const Client& client, const Scope::Sight& shared) const;
 
   // --- failovers
-  // Brings the client's floor into the present epoch. False: data that the session has seen is
-  // lost, and it is owed a notice.
-  bool carry(Client& client);
-  // Claims that notice. False: another connection of the session has just had it.
-  bool take_loss_notice(Client& client);
+  // Brings the client's floor into the present epoch.
+  void carry(Client& client);
+  // Does that, and says whether the session is owed a notice: a failover has lost what it has seen.
+  bool owes_notice(Client& client);
+  // The same, and claims the notice. The caller must give it, since it is owed only once.
+  bool take_notice(Client& client);
   void carry_scopes();
 
   // --- merges (session/merged_tail.h)
-  // After carry(): the session is owed a notice if it names a key that a merge has superseded.
+  // After owes_notice(): the session is owed a notice if it names a key that a merge has
+  // superseded.
   bool watches_keys(const Client& client) const { return any_superseded_ && was_merged(client); }
   bool names_superseded(std::span<const std::string_view> args) const;
   static void stop_watching(Client& client);

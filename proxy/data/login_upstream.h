@@ -21,7 +21,7 @@ class LoginUpstream final : public Upstream {
   // Disconnected on purpose until it is needed again.
   bool asleep() const { return asleep_; }
 
-  void retarget() override { follow_primary(false, !asleep_); }
+  void retarget() override { follow_primary(true, !asleep_); }
   void on_tick(uint64_t now_ms) override;
 
  private:

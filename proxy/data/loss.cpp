@@ -24,6 +24,14 @@ bool asks_azimuth(uint16_t command) {
   return command == static_cast<uint16_t>(CommandId::kAzimuth);
 }
 
+// Inside a transaction only EXEC does, or the transaction would go on without one of its commands.
+bool bears_notice(const Entry& entry) {
+  if (entry.silent || entry.answered()) return false;
+  if (entry.bound) return entry.topic == Topic::kExec || entry.topic == Topic::kExecLost;
+  return entry.topic == Topic::kNone || entry.topic == Topic::kToken ||
+         entry.topic == Topic::kBlocking;
+}
+
 }  // namespace
 
 void disown_requests(Worker& worker, Client& client) {
@@ -78,10 +86,18 @@ bool Losses::ends_for_lost_write(Client& client, uint16_t command) {
   return true;
 }
 
-bool Losses::fail_transaction(Client& client, LostState& lost) {
-  if (!worker_.backend().floors().take_loss_notice(client)) return true;
-  if (ends_for_lost_write(client, static_cast<uint16_t>(CommandId::kMulti))) return false;
-  lost = LostState::kWrite;
+bool Losses::is_notice_due(const Entry& entry) {
+  Client* const client = worker_.client(entry.client);
+  return client != nullptr && bears_notice(entry) &&
+         worker_.backend().floors().owes_notice(*client);
+}
+
+bool Losses::give_notice(Entry& entry, std::string& bytes) {
+  Client* const client = is_notice_due(entry) ? worker_.client(entry.client) : nullptr;
+  if (client == nullptr || !worker_.backend().floors().take_notice(*client)) return false;
+  if (ends_for_lost_write(*client, entry.command)) return true;
+  entry.bound ? entry.abort_exec(Topic::kExecAfterLoss) : entry.answer_with(Canned::kLostFloor);
+  bytes = entry.bound ? kDiscardRequest : "";
   return true;
 }
 

@@ -15,6 +15,7 @@
 #include <cstdint>
 #include <deque>
 #include <functional>
+#include <string>
 
 #include "proxy/data/client.h"
 #include "proxy/data/target.h"
@@ -44,9 +45,11 @@ class Losses {
   bool ends_unknown(Client& client, uint16_t command, bool blocks);
   // The same for a client whose session has lost a write in a failover.
   bool ends_for_lost_write(Client& client, uint16_t command);
-  // Call at a MULTI of a session that is owed the notice of a lost write. Either disconnects the
-  // client and returns false, or raises `lost` so that EXEC gives the notice instead of running.
-  bool fail_transaction(Client& client, LostState& lost);
+  // Whether this request must not run, because it is to tell its session of a lost write (I4).
+  bool is_notice_due(const Entry& entry);
+  // If so, disconnects the client, or else turns the request and its `bytes` into that notice. An
+  // EXEC becomes DISCARD, and any other request is answered(). False: the request may run.
+  bool give_notice(Entry& entry, std::string& bytes);
   // Disconnects the client once its earlier replies are flushed.
   void end(Client& client);
 

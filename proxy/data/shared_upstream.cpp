@@ -159,7 +159,7 @@ bool SharedUpstream::wanted() const {
 void SharedUpstream::retarget() {
   if (traits().at_replica) return;
   if (retired() && queue_.empty()) return close();
-  follow_primary(true, !retired());
+  follow_primary(false, !retired());
 }
 
 void SharedUpstream::on_tick(uint64_t now_ms) {

@@ -79,7 +79,8 @@ void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::
   }
   if (entry.topic == Topic::kToken) bytes = queue_.position_question();
   const bool streams = bytes.empty();
-  if (entry.runs_evalsha() && !streams) load_lost_script(bytes);
+  if (!streams && (entry.runs_evalsha() || entry.topic == Topic::kBlocking)) [[unlikely]]
+    send_preamble(entry, bytes);
   send(entry, block, bytes);
   // On a client's own connection the tag follows at once, because the next request may be MULTI.
   if (!traits_.shared && !streams) ask_tag();
@@ -117,6 +118,10 @@ void Upstream::answer_in_turn(Entry entry, Canned canned) {
   entry.answer_with(canned);
   queue_.push(entry, {}, {}, false);
   deliver_canned();
+}
+
+void Upstream::send_preamble(const Entry& entry, std::string_view request) {
+  if (entry.runs_evalsha()) load_lost_script(request);
 }
 
 void Upstream::load_lost_script(std::string_view evalsha) {

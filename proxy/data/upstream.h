@@ -143,6 +143,8 @@ class Upstream : public ServerConnection, protected StreamUser {
 
   // --- upstream.cpp
   virtual Unfinished unfinished() { return {}; }
+  // Queues what must stand in front of a client's request, each time that it is sent.
+  virtual void send_preamble(const Entry& entry, std::string_view request);
   // Enters a client's request into the batch that is to get a position.
   virtual void note_sent(const Entry& entry);
   void ask_tag() {
@@ -197,9 +199,10 @@ class Upstream : public ServerConnection, protected StreamUser {
   virtual void leave_far_node();
   // A command is blocked in Redis.
   bool blocks();
-  // `recheck`: requests that were waiting for a connection are checked against the new history.
+  // Requests that have waited for a connection are checked against the new history (I4).
+  // `has_state`: they depend on azimuth's own requests among them, or on a transaction.
   // `eager`: connect even though nothing is queued.
-  void follow_primary(bool recheck, bool eager);
+  void follow_primary(bool has_state, bool eager);
   // It is a sidecar's or a bulk connection, and unused for so long that it should be closed.
   bool long_unused(uint64_t now_ms) const;
   // No client waits for any outstanding reply, and none of the requests needs to run.
@@ -226,7 +229,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   // there.
   void move_requests(std::vector<Salvaged> requests, const Destination& destination,
                      const std::function<void(Upstream& to, Salvaged&)>& queue);
-  void requeue(const Salvaged& request);
+  void requeue(Salvaged request);
   void requeue_outstanding();
   void answer_all(Canned canned);
   // Unsent writes of a closed client must not run. True: that is settled, by ending the connection.
@@ -287,7 +290,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   void check_proof(const RedisProof& proof) final;
   void find_fence();
 
-  bool owes_loss_notice(const Entry& entry);
+  void recheck_in_place();
   void drop_abandoned();
 
   const Role role_;

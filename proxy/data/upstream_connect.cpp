@@ -240,12 +240,12 @@ void Upstream::leave_far_node() {
   lost("its node hands over", true);
 }
 
-void Upstream::follow_primary(bool recheck, bool eager) {
+void Upstream::follow_primary(bool has_state, bool eager) {
   hand_over_.release();
   const bool was_ready = ready();
   if (!connector_.idle()) lost("the primary has moved", true);
   if (!connector_.idle() || !has_destination()) return;
-  if (recheck && !was_ready) requeue_outstanding();
+  if (!was_ready) has_state ? recheck_in_place() : requeue_outstanding();
   connector_.end_outage();
   connector_.reset_backoff();
   if (eager || !queue_.empty()) connect();

@@ -96,7 +96,7 @@ size_t Upstream::give_away(const Choice& moves, const Destination& destination) 
 }
 
 void Upstream::requeue_outstanding() {
-  for (const Salvaged& each : salvage_outstanding(false)) requeue(each);
+  for (Salvaged& each : salvage_outstanding(false)) requeue(std::move(each));
   deliver_canned();
 }
 
@@ -105,14 +105,11 @@ void Upstream::take_over(const Salvaged& request) {
   answer_in_turn(request.entry, Canned::kClusterDown);
 }
 
-void Upstream::requeue(const Salvaged& request) {
-  Entry entry = request.entry;
-  Client* const client = worker_.client(entry.client);
-  if (client == nullptr) return;  // disconnected at an earlier request
-  if (!entry.answered() && owes_loss_notice(entry)) {
-    if (backend_.losses().ends_for_lost_write(*client, entry.command)) return;
-    entry.answer_with(Canned::kLostFloor);
-  }
+void Upstream::requeue(Salvaged request) {
+  Entry& entry = request.entry;
+  // The client's floor was checked when the request came, but a failover may have lost it since.
+  backend_.losses().give_notice(entry, request.bytes);
+  if (worker_.client(entry.client) == nullptr) return;  // disconnected now, or at an earlier one
   // Redis would not answer a request without bytes, and later replies would go to the wrong
   // clients.
   if (!entry.answered() && request.bytes.empty() && role_ != Role::kDedicated) {
@@ -122,19 +119,22 @@ void Upstream::requeue(const Salvaged& request) {
     queue_.push(entry, {}, {}, false);
     return mark_dirty();
   }
-  if (entry.runs_evalsha()) load_lost_script(request.bytes);
+  send_preamble(entry, request.bytes);
   send(entry, {}, request.bytes);
   if (!traits_.shared) ask_tag();
   worker_.metrics().commands_resent.add();
 }
 
-// The client's floor was checked when the request came, but a failover may have lost it since.
-bool Upstream::owes_loss_notice(const Entry& entry) {
-  Client* const client = worker_.client(entry.client);
-  const bool plain = entry.topic == Topic::kNone || entry.topic == Topic::kToken;
-  if (client == nullptr || !plain || entry.bound || entry.silent) return false;
-  Floors& floors = backend_.floors();
-  return backend_.clustered() && !floors.carry(*client) && floors.take_loss_notice(*client);
+// As requeue_outstanding() does, but azimuth's own requests stay among the clients'.
+void Upstream::recheck_in_place() {
+  Losses& losses = backend_.losses();
+  const auto is_due = [&](const Entry& entry, uint64_t) { return losses.is_notice_due(entry); };
+  if (queue_.find(is_due).index == queue_.size()) return;
+  queue_.rebuild(
+      [&](Entry& entry, bool, std::string& bytes) { return losses.give_notice(entry, bytes); });
+  if (closed()) return;
+  // The rest of a request that streams cannot be skipped.
+  unfinished().request&& queue_.back().answered() ? void(abandon_whole()) : deliver_canned();
 }
 
 void Upstream::answer_all(Canned canned) {

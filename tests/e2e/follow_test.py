@@ -10,6 +10,7 @@ import pki
 from followed import (NAME, QUICK_SYNC, Follower, MockSentinel, Sentinel, ServiceEndpoint, ask, group, info, replicate,
                       wait_in_sync)
 from harness import only_azimuth, wait_until
+from resp import encode
 
 LOST = "TRYAGAIN azimuth: something"
 
@@ -171,6 +172,49 @@ def sessions_and_tokens_learn_what_a_failover_lost(stage):
     assert str(newcomer.cmd("GET", "k")).startswith(LOST)
     stranger = Follower(stage, [stage.redis()]).session()
     assert "does not know" in stranger.cmd("AZIMUTH", "TOKEN", kept)
+
+
+@only_azimuth
+def i4_nothing_that_waits_or_blocks_runs_behind_a_lost_write(stage: harness.Stage) -> None:
+    a, b = group(stage, 2)
+    node = Follower(stage, [a, b], hold_ms=120_000)
+    pinned, popper, streamer, later, spared = (node.session() for _ in range(5))
+    assert ask(a, "RPUSH", "jobs", "job") == 1
+    write(spared, "k", "kept")
+    wait_in_sync(a, b)
+    cut_off(stage, b)
+    for each in (pinned, popper, streamer, later):
+        write(each, "k", "lost")
+    a.kill()
+    node.wait_not_ready("there is no primary")
+    transaction = [["MULTI"], ["SET", "k", "later"], ["SELECT", 1], ["EXEC"]]  # SELECT binds it to its connection
+    pinned.send_raw(b"".join(map(encode, transaction)))
+    popper.send("BLPOP", "jobs", 1)
+    streamer.send_raw(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$40000000\r\nxxxx")
+    spared.send_raw(b"".join(map(encode, [["MULTI"], ["INCR", "n"], ["EXEC"], ["WAIT", 0, 0]])))
+    wait_until(lambda: "azimuth_vacant 1" in node.get("/metrics")[1])
+    promote(b)
+    for told in (pinned.read_n(4)[3], popper.read(), streamer.read(), later.cmd("WAIT", 0, 0)):
+        assert str(told).startswith(LOST), told
+    assert spared.read_n(4) == ["OK", "QUEUED", [1], 0]
+    assert ask(b, "GET", "k") == b"kept" and ask(b, "LLEN", "jobs") == 1
+
+
+@only_azimuth
+def i4_a_refused_transaction_is_not_repeated_behind_a_lost_write(stage: harness.Stage) -> None:
+    a, b = group(stage, 2)
+    node = Follower(stage, [a, b], hold_ms=120_000)
+    client = node.session()
+    write(client, "k", "kept")
+    wait_in_sync(a, b)
+    cut_off(stage, b)
+    write(client, "k", "lost")
+    assert ask(a, "CONFIG", "SET", "min-replicas-to-write", 9) == "OK"
+    client.send_raw(b"".join(map(encode, [["MULTI"], ["SET", "k", "later"], ["EXEC"], ["QUIT"]])))
+    wait_until(lambda: info(a, "commandstats").get("cmdstat_exec"), what="the refusal")
+    promote(b)
+    client.read_to_end()  # the notice, unless an attempt was under way when the primary moved
+    assert ask(b, "GET", "k") == b"kept"
 
 
 @only_azimuth
