@@ -12,44 +12,24 @@
 namespace azimuth {
 namespace {
 
-struct SourceRow {
-  std::string_view name;
-  std::int16_t arity, first_key, last_key, key_step;
-  Place place;
-  Handling handling;
-  std::uint32_t flags;
-};
-
-constexpr std::array<SourceRow, kCommandCount> kSource = {{
-#define ROW(ident, name, arity, first, last, step, place, handling, ...) \
-  {name, arity, first, last, step, Place::place, Handling::handling, __VA_ARGS__},
-#include "router/commands.inc"
-#undef ROW
-}};
-
 constexpr bool is_sub_of(std::string_view name, std::string_view container) {
   return name.size() > container.size() + 1 && name.starts_with(container) &&
          name[container.size()] == '|';
 }
 
 constexpr std::array<CommandRow, kCommandCount> make_rows() {
-  std::array<CommandRow, kCommandCount> rows{};
-  std::size_t container = 0;
-  for (std::size_t i = 0; i < kCommandCount; ++i) {
-    const SourceRow& s = kSource[i];
-    if (!is_sub_of(s.name, kSource[container].name)) container = i;
-    rows[i] = CommandRow{.name = s.name,
-                         .flags = s.flags,
-                         .arity = s.arity,
-                         .first_key = s.first_key,
-                         .last_key = s.last_key,
-                         .key_step = s.key_step,
-                         .id = static_cast<std::uint16_t>(i),
-                         .container = static_cast<std::uint16_t>(container),
-                         .place = s.place,
-                         .handling = s.handling,
-                         .has_subcommands = i + 1 < kCommandCount && container == i &&
-                                            is_sub_of(kSource[i + 1].name, s.name)};
+  std::array<CommandRow, kCommandCount> rows = {{
+#define ROW(ident, name, arity, first, last, step, place, handling, ...) \
+  {name, __VA_ARGS__, arity, first, last, step, 0, 0, Place::place, Handling::handling, false},
+#include "router/commands.inc"
+#undef ROW
+  }};
+  std::uint16_t id = 0, container = 0;
+  for (CommandRow& row : rows) {
+    row.id = id++;
+    if (!is_sub_of(row.name, rows[container].name)) container = row.id;
+    row.container = container;
+    rows[container].has_subcommands = container != row.id;
   }
   return rows;
 }

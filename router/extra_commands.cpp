@@ -99,9 +99,8 @@ Handling handling_of(std::uint32_t flags, const CommandRow* container) {
 bool is_familiar(std::string_view name) noexcept {
   if (name.ends_with("|help")) return true;
   name = name.substr(0, name.find('|'));
-  for (std::size_t at = 1, end = 0; at < kFamiliarNames.size(); at = end + 1) {
-    end = kFamiliarNames.find(' ', at);
-    if (kFamiliarNames.substr(at, end - at) == name) return true;
+  for (std::string_view rest = kFamiliarNames.substr(1); !rest.empty();) {
+    if (take_until(rest, ' ') == name) return true;
   }
   return false;
 }

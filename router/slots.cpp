@@ -5,7 +5,6 @@
 #include <optional>
 #include <utility>
 
-#include "conf/letters.h"
 #include "conf/quoted.h"
 #include "router/key_specs.h"
 #include "session/strict_integer.h"
@@ -68,17 +67,13 @@ constexpr ValuedOption kXreadOptions[] = {{"GROUP", 2}, {"COUNT", 1},    {"BLOCK
 constexpr ValuedOption kSortOptions[] = {{"LIMIT", 2}, {"BY", 1}, {"GET", 1}};
 constexpr ValuedOption kMigrateOptions[] = {{"AUTH", 1}, {"AUTH2", 2}};
 
-bool is_option(std::string_view arg, std::string_view option) {
-  return equal_ignoring_case(until_nul(arg), option);
-}
-
 // The arguments behind the first `option` at or after `from`; empty if there is none.
 KeyArgs behind_option(KeyArgs args, std::size_t from, std::string_view option,
                       std::span<const ValuedOption> others) {
   for (std::size_t i = from; i < args.size(); ++i) {
     const std::string_view arg = args[i];
-    if (is_option(arg, option)) return args.subspan(i + 1);
-    for (const auto& [other, values] : others) i += is_option(arg, other) ? values : 0;
+    if (same_word(arg, option)) return args.subspan(i + 1);
+    for (const auto& [other, values] : others) i += same_word(arg, other) ? values : 0;
   }
   return {};
 }
@@ -93,7 +88,7 @@ void add_sort_destination(KeyArgs args, FoundKeys& keys) {
 
 void add_geo_destination(KeyArgs args, FoundKeys& keys) {
   for (std::size_t i = 5; i + 1 < args.size(); ++i) {
-    if (is_option(args[i], "STORE") || is_option(args[i], "STOREDIST")) keys = {args[1], args[++i]};
+    if (same_word(args[i], "STORE") || same_word(args[i], "STOREDIST")) keys = {args[1], args[++i]};
   }
 }
 

@@ -12,12 +12,8 @@
 namespace azimuth {
 namespace {
 
-Error refused(std::string text) {
-  return make_error(ErrorCode::kInvalid, Fault::kClient, error_line(std::move(text)));
-}
-
-Error refused_as(std::string_view reply) {
-  return make_error(ErrorCode::kInvalid, Fault::kClient, std::string(reply));
+Error refused(std::string_view text) {
+  return make_error(ErrorCode::kInvalid, Fault::kClient, error_line(std::string(text)));
 }
 
 // What Redis says when a container's subcommand does not take so many arguments.
@@ -38,28 +34,29 @@ void append_field(std::string& out, std::string_view key, Number value) {
 }
 
 void append_flags(std::string& out, std::uint32_t flags) {
-  // The bits in order; a monitor counts as a replica in Redis and is told apart by its letter.
-  constexpr std::string_view kLetters = "OSMPxbtRBdcuAUre";
-  if (flags == 0) {
-    out += 'N';
-    return;
-  }
+  constexpr std::string_view kLetters = "OPxbtBUe";  // ClientFlag's bits in order
+  if (flags == 0) out += 'N';
   for (std::size_t bit = 0; bit < kLetters.size(); ++bit) {
     if ((flags >> bit & 1U) != 0) out += kLetters[bit];
   }
 }
 
 Result<ClientType> client_type_of(std::string_view text) {
-  const auto type = parse_client_type(text);
-  if (!type) return refused("Unknown client type '" + std::string(until_nul(text)) + "'");
-  return *type;
+  if (same_word(text, "normal")) return ClientType::kNormal;
+  if (same_word(text, "slave") || same_word(text, "replica")) return ClientType::kReplica;
+  if (same_word(text, "pubsub")) return ClientType::kPubsub;
+  if (same_word(text, "master") || same_word(text, "primary")) return ClientType::kMaster;
+  return refused("Unknown client type '" + std::string(until_nul(text)) + "'");
 }
 
 // Filters whose value is compared as it is.
 constexpr std::pair<std::string_view, std::optional<std::string> ClientFilter::*> kTextFilters[] = {
-    {"addr", &ClientFilter::addr},         {"laddr", &ClientFilter::laddr},
-    {"ip", &ClientFilter::ip},             {"name", &ClientFilter::name},
-    {"lib-name", &ClientFilter::lib_name}, {"lib-ver", &ClientFilter::lib_ver},
+    {"addr", &ClientFilter::addr},
+    {"laddr", &ClientFilter::laddr},
+    {"ip", &ClientFilter::ip},
+    {"name", &ClientFilter::name},
+    {"lib-name", &ClientFilter::lib_name},
+    {"lib-ver", &ClientFilter::lib_ver},
 };
 
 // A whole number of seconds or the like, at least `least`.
@@ -68,7 +65,8 @@ Outcome take_number(std::string_view option, std::string_view value, std::int64_
   const auto number = parse_integer(value);
   const std::string name = lower_case(option);
   if (!number) return refused(name + " is not an integer or out of range");
-  if (*number < least) return refused(name + " should be greater than " + std::to_string(least - 1));
+  if (*number < least)
+    return refused(name + " should be greater than " + std::to_string(least - 1));
   out = *number;
   return Done{};
 }
@@ -97,7 +95,7 @@ Outcome take_filter(std::string_view option, std::string_view value, ClientFilte
   } else if (same_word(option, "skipme") && same_word(value, "no")) {
     filter.skip_self = false;
   } else {
-    return refused_as(kSyntaxErrorReply);
+    return refused(kSyntaxErrorReply);
   }
   return Done{};
 }
@@ -105,7 +103,7 @@ Outcome take_filter(std::string_view option, std::string_view value, ClientFilte
 // Pairs of an option and its value; behind ID may stand several.
 Outcome take_filters(std::span<const std::string_view> args, ClientFilter& filter) {
   for (std::size_t i = 0; i < args.size(); i += 2) {
-    if (i + 1 == args.size()) return refused_as(kSyntaxErrorReply);
+    if (i + 1 == args.size()) return refused(kSyntaxErrorReply);
     if (!same_word(args[i], "id")) {
       const Outcome taken = take_filter(args[i], args[i + 1], filter);
       if (!taken) return taken.error();
@@ -136,21 +134,6 @@ std::string_view ip_of(std::string_view addr) {
 
 }  // namespace
 
-std::optional<ClientType> parse_client_type(std::string_view text) noexcept {
-  if (same_word(text, "normal")) return ClientType::kNormal;
-  if (same_word(text, "slave") || same_word(text, "replica")) return ClientType::kReplica;
-  if (same_word(text, "pubsub")) return ClientType::kPubsub;
-  if (same_word(text, "master") || same_word(text, "primary")) return ClientType::kMaster;
-  return std::nullopt;
-}
-
-ClientType ClientDescription::type() const noexcept {
-  if ((flags & kClientMaster) != 0) return ClientType::kMaster;
-  if ((flags & kClientReplica) != 0) return ClientType::kReplica;
-  if ((flags & kClientPubsub) != 0) return ClientType::kPubsub;
-  return ClientType::kNormal;
-}
-
 void append_client_line(std::string& out, const ClientDescription& client) {
   append_field(out, "id=", client.id);
   out.append(" addr=").append(client.addr);
@@ -168,17 +151,10 @@ void append_client_line(std::string& out, const ClientDescription& client) {
   append_field(out, " ssub=", client.ssub);
   append_field(out, " multi=", client.multi);
   append_field(out, " qbuf=", client.qbuf);
-  append_field(out, " qbuf-free=", client.qbuf_free);
-  append_field(out, " argv-mem=", client.argv_mem);
-  append_field(out, " multi-mem=", client.multi_mem);
-  append_field(out, " rbs=", client.rbs);
-  append_field(out, " rbp=", client.rbp);
-  append_field(out, " obl=", client.obl);
-  append_field(out, " oll=", client.oll);
+  out += " qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0";
   append_field(out, " omem=", client.omem);
   append_field(out, " tot-mem=", client.tot_mem);
-  out.append(" events=").append(client.events);
-  out.append(" cmd=").append(client.cmd.empty() ? "NULL" : client.cmd);
+  out.append(" events=r cmd=").append(client.cmd.empty() ? "NULL" : client.cmd);
   out.append(" user=").append(client.user);
   append_field(out, " redir=", client.redir);
   append_field(out, " resp=", client.resp);
@@ -213,7 +189,7 @@ Result<ClientListRequest> parse_client_list(std::span<const std::string_view> ar
 
 Result<ClientFilter> parse_client_kill(std::span<const std::string_view> args) {
   ClientFilter filter;
-  if (args.size() < 3) return refused_as(kSyntaxErrorReply);
+  if (args.size() < 3) return refused(kSyntaxErrorReply);
   if (args.size() == 3) {
     filter.old_form = true;
     filter.skip_self = false;
@@ -254,7 +230,7 @@ Result<ReplyMode> parse_client_reply(std::span<const std::string_view> args) {
   if (same_word(args[2], "on")) return ReplyMode::kOn;
   if (same_word(args[2], "off")) return ReplyMode::kOff;
   if (same_word(args[2], "skip")) return ReplyMode::kSkip;
-  return refused_as(kSyntaxErrorReply);
+  return refused(kSyntaxErrorReply);
 }
 
 Result<UnblockRequest> parse_client_unblock(std::span<const std::string_view> args) {
@@ -267,7 +243,7 @@ Result<UnblockRequest> parse_client_unblock(std::span<const std::string_view> ar
     }
   }
   const auto id = parse_integer(args[2]);
-  if (!id) return refused_as(kNotAnIntegerReply);
+  if (!id) return refused(kNotAnIntegerReply);
   request.id = *id;
   return request;
 }
@@ -289,14 +265,11 @@ Result<bool> parse_client_no_evict(std::span<const std::string_view> args) {
   if (args.size() != 3) return subcommand_syntax_error(args);
   if (same_word(args[2], "on")) return true;
   if (same_word(args[2], "off")) return false;
-  return refused_as(kSyntaxErrorReply);
+  return refused(kSyntaxErrorReply);
 }
 
 bool valid_client_name(std::string_view name) noexcept {
-  for (const char c : name) {
-    if (c < '!' || c > '~') return false;
-  }
-  return true;
+  return std::ranges::all_of(name, [](char c) { return c >= '!' && c <= '~'; });
 }
 
 }  // namespace azimuth

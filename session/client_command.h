@@ -1,6 +1,6 @@
 // The CLIENT command over azimuth's own clients: what a line of CLIENT LIST says, which clients a
-// filter means, and how the options read, with Redis's own words for what it refuses. What only newer
-// servers know is read everywhere: the server is asked first (permission.h), and says no.
+// filter means, and how the options read, with Redis's own words for what it refuses. What only
+// newer servers know is read everywhere: the server is asked first (permission.h), and says no.
 //
 // A parser takes the whole command ("CLIENT" first, its arity checked) and gives what was asked, or
 // an error whose message is the whole reply, "-ERR ...\r\n". Errors come in Redis's order, with one
@@ -20,30 +20,19 @@
 
 namespace azimuth {
 
-// The letters of "flags=", in their order there; none of them is written "N".
+// The letters of "flags=" that azimuth's clients can have, in their order there; none is "N".
 enum ClientFlag : std::uint32_t {
-  kClientMonitor = 1U << 0,           // O
-  kClientReplica = 1U << 1,           // S
-  kClientMaster = 1U << 2,            // M
-  kClientPubsub = 1U << 3,            // P
-  kClientMulti = 1U << 4,             // x
-  kClientBlocked = 1U << 5,           // b
-  kClientTracking = 1U << 6,          // t
-  kClientBrokenRedirect = 1U << 7,    // R
-  kClientBcast = 1U << 8,             // B
-  kClientDirtyCas = 1U << 9,          // d
-  kClientCloseAfterReply = 1U << 10,  // c
-  kClientUnblocked = 1U << 11,        // u
-  kClientCloseAsap = 1U << 12,        // A
-  kClientUnixSocket = 1U << 13,       // U
-  kClientReadonly = 1U << 14,         // r
-  kClientNoEvict = 1U << 15,          // e
+  kClientMonitor = 1U << 0,     // O
+  kClientPubsub = 1U << 1,      // P
+  kClientMulti = 1U << 2,       // x
+  kClientBlocked = 1U << 3,     // b
+  kClientTracking = 1U << 4,    // t
+  kClientBcast = 1U << 5,       // B
+  kClientUnixSocket = 1U << 6,  // U
+  kClientNoEvict = 1U << 7,     // e
 };
 
 enum class ClientType : std::uint8_t { kNormal, kReplica, kMaster, kPubsub };
-
-// "normal", "slave", "replica", "pubsub", "master", "primary", in any case.
-std::optional<ClientType> parse_client_type(std::string_view text) noexcept;
 
 // One client as CLIENT LIST shows it. Borrows its texts; ages in seconds, sizes in bytes.
 struct ClientDescription {
@@ -61,19 +50,11 @@ struct ClientDescription {
   int ssub = 0;
   int multi = -1;  // commands queued; -1 outside MULTI
   std::uint64_t qbuf = 0;
-  std::uint64_t qbuf_free = 0;
-  std::uint64_t argv_mem = 0;
-  std::uint64_t multi_mem = 0;
-  std::uint64_t rbs = 0;
-  std::uint64_t rbp = 0;
-  std::uint64_t obl = 0;
-  std::uint64_t oll = 0;
   std::uint64_t omem = 0;
   std::uint64_t tot_mem = 0;
   std::uint64_t tot_net_in = 0;
   std::uint64_t tot_net_out = 0;
   std::uint64_t tot_cmds = 0;
-  std::string_view events = "r";
   std::string_view cmd;  // full name, "client|list"; empty: no command yet, shown as NULL
   std::string_view user = "default";
   std::int64_t redir = -1;
@@ -84,7 +65,9 @@ struct ClientDescription {
   bool shows_library = false;  // the server has CLIENT SETINFO
   bool shows_capa = false;
 
-  ClientType type() const noexcept;
+  ClientType type() const noexcept {
+    return (flags & kClientPubsub) != 0 ? ClientType::kPubsub : ClientType::kNormal;
+  }
 };
 
 // The line without its '\n'.
@@ -92,8 +75,8 @@ void append_client_line(std::string& out, const ClientDescription& client);
 
 // Which clients CLIENT KILL means, or CLIENT LIST shows: those of which all of it is true.
 struct ClientFilter {
-  bool old_form = false;  // CLIENT KILL addr: answers +OK or an error instead of a number
-  bool skip_self = true;  // the old form may kill its own client
+  bool old_form = false;          // CLIENT KILL addr: answers +OK or an error instead of a number
+  bool skip_self = true;          // the old form may kill its own client
   std::vector<std::int64_t> ids;  // one of them; none: any
   std::optional<ClientType> type;
   std::optional<std::string> addr, laddr, user, ip, name, lib_name, lib_ver;

@@ -7,20 +7,9 @@ namespace azimuth {
 namespace {
 
 char unescape(char c) {
-  switch (c) {
-    case 'n':
-      return '\n';
-    case 'r':
-      return '\r';
-    case 't':
-      return '\t';
-    case 'b':
-      return '\b';
-    case 'a':
-      return '\a';
-    default:
-      return c;
-  }
+  constexpr std::string_view kLetters = "nrtba", kMeant = "\n\r\t\b\a";
+  const std::size_t at = kLetters.find(c);
+  return at != kLetters.npos ? kMeant[at] : c;
 }
 
 // Reads the quoted part whose opening quote is at p[-1]; returns its closing quote or null.

@@ -3,6 +3,7 @@
 #include <optional>
 #include <vector>
 
+#include "conf/letters.h"
 #include "session/request_framer.h"
 
 namespace azimuth {
@@ -40,8 +41,7 @@ std::optional<bool> is_own_line(std::string_view bytes) noexcept {
 }  // namespace
 
 std::string own_name(std::string_view name) {
-  std::string out(name);
-  for (char& c : out) c = is_upper(c) ? static_cast<char>(c + 32) : c;
+  std::string out = lower_case(name);
   if (!out.empty() && is_lower(out.back())) out.back() = static_cast<char>(out.back() - 32);
   return out;
 }

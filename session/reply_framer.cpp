@@ -7,18 +7,8 @@ namespace azimuth {
 namespace {
 
 bool is_line(char type) {
-  switch (type) {
-    case '+':
-    case '-':
-    case ':':
-    case ',':
-    case '#':
-    case '_':
-    case '(':
-      return true;
-    default:
-      return false;
-  }
+  return type == '+' || type == '-' || type == ':' || type == ',' || type == '#' || type == '_' ||
+         type == '(';
 }
 
 bool is_bulk(char type) { return type == '$' || type == '=' || type == '!'; }

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <cstring>
 
+#include "conf/names.h"
 #include "session/inline_words.h"
+#include "session/reply_writer.h"
 #include "session/words.h"
 
 namespace azimuth {
@@ -37,18 +39,17 @@ FrameStatus fail(ProtocolError& error, ProtocolFault fault, char got = 0) {
   return FrameStatus::kError;
 }
 
+FrameStatus need_more(const char* begin, const char* end, RequestFrame& out) {
+  out.size = static_cast<std::size_t>(end - begin);
+  return FrameStatus::kNeedMore;
+}
+
 FrameStatus frame_inline(const char* begin, const char* end, RequestFrame& out,
                          ProtocolError& error) {
   const char* newline = nullptr;
-  switch (find_line_end(begin, end, '\n', newline)) {
-    case LineStatus::kNeedMore:
-      out.size = static_cast<std::size_t>(end - begin);
-      return FrameStatus::kNeedMore;
-    case LineStatus::kTooBig:
-      return fail(error, ProtocolFault::kTooBigInline);
-    case LineStatus::kWhole:
-      break;
-  }
+  const LineStatus status = find_line_end(begin, end, '\n', newline);
+  if (status == LineStatus::kNeedMore) return need_more(begin, end, out);
+  if (status == LineStatus::kTooBig) return fail(error, ProtocolFault::kTooBigInline);
   const char* line_end = newline != begin && newline[-1] == '\r' ? newline - 1 : newline;
   if (!split_inline({begin, static_cast<std::size_t>(line_end - begin)}, out.inline_args)) {
     return fail(error, ProtocolFault::kUnbalancedQuotes);
@@ -95,11 +96,6 @@ LineStatus read_header(const char* p, const char* end, std::optional<std::int64_
   return LineStatus::kWhole;
 }
 
-FrameStatus need_more(const char* begin, const char* end, RequestFrame& out) {
-  out.size = static_cast<std::size_t>(end - begin);
-  return FrameStatus::kNeedMore;
-}
-
 }  // namespace
 
 FrameStatus frame_request_slow(const char* begin, const char* end, const RequestLimits& limits,
@@ -115,14 +111,9 @@ FrameStatus frame_request_slow(const char* begin, const char* end, const Request
   }
   const char* p = begin;
   std::optional<std::int64_t> number;
-  switch (read_header(p, end, number, p)) {
-    case LineStatus::kNeedMore:
-      return need_more(begin, end, out);
-    case LineStatus::kTooBig:
-      return fail(error, ProtocolFault::kTooBigMultibulkLine);
-    case LineStatus::kWhole:
-      break;
-  }
+  LineStatus status = read_header(p, end, number, p);
+  if (status == LineStatus::kNeedMore) return need_more(begin, end, out);
+  if (status == LineStatus::kTooBig) return fail(error, ProtocolFault::kTooBigMultibulkLine);
   ProtocolFault fault = judge_count(number, limits);
   if (fault != ProtocolFault::kNone) return fail(error, fault);
   if (*number <= 0) {
@@ -132,14 +123,9 @@ FrameStatus frame_request_slow(const char* begin, const char* end, const Request
   out.argc = static_cast<std::uint32_t>(*number);
   for (std::uint32_t i = 0; i < out.argc; ++i) {
     const char* const line = p;
-    switch (read_header(line, end, number, p)) {
-      case LineStatus::kNeedMore:
-        return need_more(begin, end, out);
-      case LineStatus::kTooBig:
-        return fail(error, ProtocolFault::kTooBigBulkLine);
-      case LineStatus::kWhole:
-        break;
-    }
+    status = read_header(line, end, number, p);
+    if (status == LineStatus::kNeedMore) return need_more(begin, end, out);
+    if (status == LineStatus::kTooBig) return fail(error, ProtocolFault::kTooBigBulkLine);
     fault = judge_bulk(*line, number, limits);
     if (fault != ProtocolFault::kNone) return fail(error, fault, *line);
     const auto length = static_cast<std::size_t>(*number);
@@ -186,16 +172,8 @@ void collect_args(const RequestFrame& frame, const char* begin,
 }
 
 void append_request(std::string& out, std::span<const std::string_view> args) {
-  out += '*';
-  out += std::to_string(args.size());
-  out += "\r\n";
-  for (const std::string_view arg : args) {
-    out += '$';
-    out += std::to_string(arg.size());
-    out += "\r\n";
-    out += arg;
-    out += "\r\n";
-  }
+  append_array(out, args.size());
+  for (const std::string_view arg : args) append_bulk(out, arg);
 }
 
 std::string encode_request(std::span<const std::string_view> args) {
@@ -212,40 +190,20 @@ bool is_cross_protocol(std::string_view command_name) noexcept {
 }
 
 std::string protocol_error_reply(ProtocolError error) {
-  std::string text = "Protocol error: ";
-  switch (error.fault) {
-    case ProtocolFault::kNone:
-      break;
-    case ProtocolFault::kTooBigMultibulkLine:
-      text += "too big mbulk count string";
-      break;
-    case ProtocolFault::kTooBigBulkLine:
-      text += "too big bulk count string";
-      break;
-    case ProtocolFault::kTooBigInline:
-      text += "too big inline request";
-      break;
-    case ProtocolFault::kUnbalancedQuotes:
-      text += "unbalanced quotes in request";
-      break;
-    case ProtocolFault::kExpectedDollar:
-      text += "expected '$', got '";
-      text += error.got;
-      text += '\'';
-      break;
-    case ProtocolFault::kInvalidMultibulkLength:
-      text += "invalid multibulk length";
-      break;
-    case ProtocolFault::kInvalidBulkLength:
-      text += "invalid bulk length";
-      break;
-    case ProtocolFault::kUnauthenticatedMultibulkLength:
-      text += "unauthenticated multibulk length";
-      break;
-    case ProtocolFault::kUnauthenticatedBulkLength:
-      text += "unauthenticated bulk length";
-      break;
-  }
+  // In the order of ProtocolFault.
+  constexpr std::array<std::string_view, 10> kTexts = {"",
+                                                       "too big mbulk count string",
+                                                       "too big bulk count string",
+                                                       "too big inline request",
+                                                       "unbalanced quotes in request",
+                                                       "expected '$', got '",
+                                                       "invalid multibulk length",
+                                                       "invalid bulk length",
+                                                       "unauthenticated multibulk length",
+                                                       "unauthenticated bulk length"};
+  static_assert(name_of(kTexts, ProtocolFault::kUnauthenticatedBulkLength) == kTexts.back());
+  std::string text = "Protocol error: " + std::string(name_of(kTexts, error.fault));
+  if (error.fault == ProtocolFault::kExpectedDollar) text += {error.got, '\''};
   return error_line(std::move(text));
 }
 

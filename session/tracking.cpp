@@ -12,10 +12,6 @@ Error not_tracked(std::string_view text) {
   return make_error(ErrorCode::kInvalid, Fault::kClient, error_line(std::string(text)));
 }
 
-Error syntax_error() {
-  return make_error(ErrorCode::kInvalid, Fault::kClient, std::string(kSyntaxErrorReply));
-}
-
 // One begins with the other.
 bool overlap(std::string_view a, std::string_view b) {
   const std::size_t n = std::min(a.size(), b.size());
@@ -33,9 +29,7 @@ Result<TrackingRequest> parse_options(std::span<const std::string_view> args,
         return not_tracked("A client can only redirect to a single other client");
       }
       const auto id = parse_integer(args[j]);
-      if (!id) {
-        return make_error(ErrorCode::kInvalid, Fault::kClient, std::string(kNotAnIntegerReply));
-      }
+      if (!id) return not_tracked(kNotAnIntegerReply);
       if (*id <= 0 || !client_exists(*id)) {
         return not_tracked("The client ID you want redirect to does not exist");
       }
@@ -51,7 +45,7 @@ Result<TrackingRequest> parse_options(std::span<const std::string_view> args,
     } else if (same_word(args[j], "prefix") && more) {
       request.prefixes.emplace_back(args[++j]);
     } else {
-      return syntax_error();
+      return not_tracked(kSyntaxErrorReply);
     }
   }
   return request;
@@ -105,7 +99,7 @@ std::string find_conflict(const TrackingRequest& request, const TrackingState& c
 Result<TrackingRequest> parse_client_tracking(std::span<const std::string_view> args,
                                               const TrackingState& current,
                                               const ClientExists& client_exists) {
-  if (args.size() < 3) return syntax_error();
+  if (args.size() < 3) return not_tracked(kSyntaxErrorReply);
   auto parsed = parse_options(args, client_exists);
   if (!parsed) return parsed;
   if (same_word(args[2], "on")) {
@@ -116,7 +110,7 @@ Result<TrackingRequest> parse_client_tracking(std::span<const std::string_view> 
   }
   // OFF takes options, too, and ignores them.
   if (same_word(args[2], "off")) return TrackingRequest{};
-  return syntax_error();
+  return not_tracked(kSyntaxErrorReply);
 }
 
 void apply_tracking(TrackingState& state, const TrackingRequest& request) {

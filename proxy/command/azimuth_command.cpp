@@ -66,36 +66,28 @@ std::string set_scope(Worker& worker, Client& client, std::string_view wanted) {
 }
 
 // Raises the floor of the client, and of its scope, to the token's position.
-std::string take_token(Worker& worker, Client& client, const Result<Position>& position) {
-  if (!position.ok()) return error_line("azimuth: " + position.error().message);
-  if (position->epoch > worker.backend().topology().epoch) {
-    return "-TRYAGAIN azimuth: the token is of epoch " + std::to_string(position->epoch) +
-           ", and this node knows of " + std::to_string(worker.backend().topology().epoch) +
-           " yet\r\n";
-  }
-  Position& floor = client.session.floor;
-  worker.backend().floors().carry(client);
-  const Position before = floor;
-  floor = *position;
-  worker.backend().floors().carry(client);
-  // Only the token enters the scope. The connection's own floor may have no position yet.
-  if (client.scope != nullptr) client.scope->raise(floor);
-  floor = with_token(before, floor);
-  return std::string(kOkReply);
-}
-
-// Followers share no key, so anybody can make such a token, and it must not raise a floor that
-// other clients share. The scope's next read goes to the primary instead.
-std::string take_followed_token(Worker& worker, Client& client, Position token) {
-  const std::optional<Position> position = worker.backend().topology().lineage.from_token(token);
+std::string take_token(Worker& worker, Client& client, Position token) {
+  const Topology& topology = worker.backend().topology();
+  const std::optional<Position> position =
+      topology.followed ? topology.lineage.from_token(token) : token;
   if (!position) {
     return "-TRYAGAIN azimuth: the token is of a history that this node does not know\r\n";
+  }
+  if (!topology.followed && token.epoch > topology.epoch) {
+    return "-TRYAGAIN azimuth: the token is of epoch " + std::to_string(token.epoch) +
+           ", and this node knows of " + std::to_string(topology.epoch) + " yet\r\n";
   }
   Position& floor = client.session.floor;
   worker.backend().floors().carry(client);
   const Position before = std::exchange(floor, *position);
   worker.backend().floors().carry(client);
-  if (client.scope != nullptr && client.scope->sight().floor < floor) client.scope->show_unplaced();
+  if (client.scope != nullptr && !topology.followed) {
+    client.scope->raise(floor);  // the token alone: the connection's floor may have no position yet
+  } else if (client.scope != nullptr && client.scope->sight().floor < floor) {
+    // Followers share no key, so anybody can make their tokens, which must not raise a floor that
+    // other clients share. The scope's next read goes to the primary instead.
+    client.scope->show_unplaced();
+  }
   floor = with_token(before, floor);
   return std::string(kOkReply);
 }
@@ -280,19 +272,15 @@ bool is_group_wish(std::string_view sub) {
 
 // Asks the primary's Redis for permission, or the local Redis if there is no primary.
 Step ask_right(Worker& worker, Client& client, const Request& request) {
-  std::string why_not;
   if (is_group_wish(request.args()[1]) && !worker.process().ask_group) {
-    why_not = "azimuth: this node is in no cluster";
-  } else if (worker.backend().topology().vacant() && !has_own_redis(worker.settings())) {
-    why_not =
-        "azimuth: there is no primary and no Redis here that could allow it: ask a member, or the "
-        "admin listener";
+    return answer_in_turn(worker, client, "-ERR azimuth: this node is in no cluster\r\n");
   }
-  if (why_not.empty()) {
-    return ask_permission(worker, client, request, command_row(CommandId::kAzimuth));
+  if (worker.backend().topology().vacant() && !has_own_redis(worker.settings())) {
+    return answer_in_turn(worker, client,
+                          "-ERR azimuth: there is no primary and no Redis here that could allow "
+                          "it: ask a member, or the admin listener\r\n");
   }
-  answer(worker, client, error_line(why_not));
-  return Step::kDone;
+  return ask_permission(worker, client, request, command_row(CommandId::kAzimuth));
 }
 
 void perform_slowlog(Worker& worker, Client& client, std::span<const std::string_view> args) {
@@ -364,12 +352,9 @@ void perform_group_wish(Worker& worker, Client& client, std::span<const std::str
   client.wait = Wait::kAnswer;
   const auto tell = [&worker, ref = client.self](const std::string& why_not) {
     worker.post([ref, why_not](Worker& home) {
-      Client* const asking = home.client(ref);
-      if (asking == nullptr || asking->closing) return;
-      asking->wait = Wait::kNone;
-      answer(home, *asking,
-             why_not.empty() ? std::string(kOkReply) : error_line("azimuth: " + why_not));
-      home.clients().answered(*asking);
+      const std::string reply =
+          why_not.empty() ? std::string(kOkReply) : error_line("azimuth: " + why_not);
+      end_wait(home, ref, [&](Client& asking) { answer(home, asking, reply); });
     });
   };
   worker.process().ask_group(kind, node, tell);
@@ -469,15 +454,14 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
       return Step::kWait;
     }
     client.waited = false;
-    out = position.ok() && topology.followed ? take_followed_token(worker, client, *position)
-                                             : take_token(worker, client, position);
+    out = position.ok() ? take_token(worker, client, *position)
+                        : error_line("azimuth: " + position.error().message);
   } else if (same_word(sub, "slowlog")) {
     out = error_line("azimuth: write AZIMUTH SLOWLOG GET [count], LEN or RESET");
   } else {
     out = error_line("azimuth: unknown subcommand or wrong number of arguments. Try AZIMUTH HELP.");
   }
-  answer(worker, client, out);
-  return Step::kDone;
+  return answer_in_turn(worker, client, out);
 }
 
 void perform_azimuth(Worker& worker, Client& client, std::span<const std::string_view> args,

@@ -130,8 +130,7 @@ void pin_target(Worker& worker, Client& target, const Tell& tell) {
     worker.backend().pool().lend(target);
   }
   const bool kept_before = target.keep_dedicated;
-  target.keep_dedicated = true;
-  target.dedicated->taint();
+  target.dedicated->bind_to_owner();
   target.dedicated->when_ready(
       [&worker, ref = target.self, kept_before, tell](std::string_view id) {
         Client* const unlucky = id.empty() ? worker.client(ref) : nullptr;
@@ -234,8 +233,7 @@ Step handle_client(Worker& worker, Client& client, const Request& request, const
   if (same_word(sub, "maint_notifications")) {
     if (!drained_or_wait(client)) return Step::kWait;
     worker.record_command(&row, CommandRoute::kLocal);
-    answer(worker, client, unknown_command(request.args()));
-    return Step::kDone;
+    return answer_in_turn(worker, client, unknown_command(request.args()));
   }
   // An unknown subcommand may change the connection's state, so it must not run on a shared one.
   if (row.container == row.id) return forward_single_use(worker, client, request, row);

@@ -55,8 +55,7 @@ Step handle_cluster(Worker& worker, Client& client, const Request& request, cons
   if (!drained_or_wait(client)) return Step::kWait;
   // These might be answered by a redirect, or by more than azimuth reads of a reply.
   if (is(row, CommandId::kClusterscan) || is(row, CommandId::kClusterGetkeysinslot)) {
-    answer(worker, client, kClusterDisabledReply);
-    return Step::kDone;
+    return answer_in_turn(worker, client, kClusterDisabledReply);
   }
   defer(client, request);
   return ask_redis(worker, client, &row, request.bytes, finish_cluster);

@@ -44,6 +44,18 @@ std::string wrong_arity(const CommandRow& row) {
 
 namespace {
 
+Step quit(Worker& worker, Client& client) {
+  if (answer_in_turn(worker, client, kOkReply) == Step::kWait) return Step::kWait;
+  worker.clients().close_when_flushed(client);
+  return Step::kDone;
+}
+
+Step cut_browser(Worker& worker, Client& client) {
+  if (!drained_or_wait(client)) return Step::kWait;
+  worker.clients().cut(client, CutReason::kCrossProtocol);
+  return Step::kDone;
+}
+
 // Handles a request of a client that has not logged in. If `known`, the default user needs a
 // password. Otherwise Redis has not said so yet, and the client is disconnected or told why.
 Step before_login(Worker& worker, Client& client, const Request& request, const CommandRow* row,
@@ -56,34 +68,22 @@ Step before_login(Worker& worker, Client& client, const Request& request, const 
     }
     return Step::kDone;
   }
-  const bool unknown = row == nullptr || (row->has_subcommands && request.frame.argc > 1);
-  if (row == nullptr && is_cross_protocol(request.frame.args[0])) {
-    worker.clients().cut(client, CutReason::kCrossProtocol);
-  } else if (is_sentinel_command(client, request)) {
-    answer(worker, client, kNoAuthReply);
-  } else if (unknown) {
-    answer(worker, client, unknown_command(request.args()));
-  } else if (!arity_ok(*row, request.frame.argc)) {
-    answer(worker, client, wrong_arity(*row));
-  } else if (row->handling == Handling::kExec) {
-    answer(worker, client,
-           "-EXECABORT Transaction discarded because of: NOAUTH Authentication required.\r\n");
-  } else if (!has_flag(*row, kNoAuth)) {
-    answer(worker, client, kNoAuthReply);
-  } else {
-    switch (row->handling) {
-      case Handling::kAuth:
-        return handle_auth(worker, client, request);
-      case Handling::kHello:
-        return handle_hello(worker, client, request);
-      case Handling::kReset:
-        return handle_reset(worker, client);
-      default:
-        answer(worker, client, "+OK\r\n");
-        worker.clients().close_when_flushed(client);
-    }
+  const auto reject = [&](std::string_view error) { return answer_in_turn(worker, client, error); };
+  if (row == nullptr && is_cross_protocol(request.frame.args[0]))
+    return cut_browser(worker, client);
+  if (is_sentinel_command(client, request)) return reject(kNoAuthReply);
+  if (row == nullptr || (row->has_subcommands && request.frame.argc > 1)) {
+    return reject(unknown_command(request.args()));
   }
-  return Step::kDone;
+  if (!arity_ok(*row, request.frame.argc)) return reject(wrong_arity(*row));
+  if (row->handling == Handling::kExec) {
+    return reject(
+        "-EXECABORT Transaction discarded because of: NOAUTH Authentication required.\r\n");
+  }
+  if (row->handling == Handling::kAuth) return handle_auth(worker, client, request);
+  if (row->handling == Handling::kHello) return handle_hello(worker, client, request);
+  if (row->handling == Handling::kReset) return handle_reset(worker, client);
+  return has_flag(*row, kNoAuth) ? quit(worker, client) : reject(kNoAuthReply);
 }
 
 // A blocking command takes the client's own connection. Later requests wait for it, as in Redis.
@@ -96,9 +96,7 @@ Step blocking(Worker& worker, Client& client, const Request& request, const Comm
   }
   if (const std::optional<Step> told = tell_of_loss(worker, client, request, &row)) return *told;
   if (!own_connection(worker, client)) return Step::kWait;
-  Entry entry = entry_for(client, &row);
-  entry.kind = EntryKind::kNotify;
-  entry.topic = Topic::kBlocking;
+  Entry entry = entry_for(client, &row, EntryKind::kNotify, Topic::kBlocking);
   entry.repeatable = false;
   worker.record_command(&row, CommandRoute::kDedicated);
   client.wait = Wait::kBlocked;
@@ -113,8 +111,7 @@ Step subscribe(Worker& worker, Client& client, const Request& request, const Com
   if (!own.subscribed() && !drained_or_wait(client)) return Step::kWait;
   own.begin_pubsub();
   client.session.subscribed = true;
-  Entry entry = entry_for(client, &row);
-  entry.topic = Topic::kSubscribe;
+  Entry entry = entry_for(client, &row, EntryKind::kReply, Topic::kSubscribe);
   entry.repeatable = request.frame.argc > 1;  // idempotent
   const bool all = request.frame.argc == 1;   // UNSUBSCRIBE from an unknown number of channels
   entry.replies = all ? UINT32_MAX : request.frame.argc - 1;
@@ -176,8 +173,7 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   if (wanted == client.session.db) return forward_plain(worker, client, request, &row);
   if (client.session.in_multi) {
     // Only this connection will know whether EXEC has run the SELECT, so the client keeps it.
-    client.keep_dedicated = true;
-    client.dedicated->taint();
+    client.dedicated->bind_to_owner();
     return forward_plain(worker, client, request, &row);
   }
   if (!drained_or_wait(client)) return Step::kWait;
@@ -187,11 +183,7 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   // handshake.
   const bool shared =
       wanted >= 0 && wanted < kSharedDatabasesMax && same_word(request.frame.args[0], row.name);
-  if (!client.pinned() && !shared) {
-    worker.backend().pool().lend(client);
-    client.keep_dedicated = true;
-    client.dedicated->taint();
-  }
+  if (!client.pinned() && !shared) worker.backend().pool().lend(client).bind_to_owner();
   client.extra().select_db = wanted;
   client.extra().select_changes = LoginRule::changes();
   if (client.pinned()) {
@@ -204,8 +196,7 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   if (has_just_selected(worker, there) && request.frame.args[1] == std::to_string(wanted)) {
     client.session.db = wanted;
     worker.backend().pool().renew_identity(client);
-    answer(worker, client, kOkReply);
-    return Step::kDone;
+    return answer_in_turn(worker, client, kOkReply);
   }
   Entry entry = entry_for(client, &row);
   entry.repeatable = true;
@@ -242,8 +233,7 @@ Step refuse_with(Worker& worker, Client& client, std::string_view error) {
   if (client.session.in_multi) return poison(client);
   if (!drained_or_wait(client)) return Step::kWait;
   worker.metrics().count_error(ErrorKind::kRefused);
-  answer(worker, client, error);
-  return Step::kDone;
+  return answer_in_turn(worker, client, error);
 }
 
 Step refuse_as(Worker& worker, Client& client, std::string_view command, const char* why) {
@@ -265,10 +255,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
   const bool in_multi = client.session.in_multi;
   switch (row.handling) {
     case Handling::kQuit:
-      if (!drained_or_wait(client)) return Step::kWait;
-      answer(worker, client, "+OK\r\n");
-      worker.clients().close_when_flushed(client);
-      return Step::kDone;
+      return quit(worker, client);
     case Handling::kAuth:
       return in_multi ? queue_local(worker, client, request, row)
                       : handle_auth(worker, client, request);
@@ -337,8 +324,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
       return ask_redis(worker, client, &row, request.bytes, pass_reply);
     case Handling::kPinned:
       if (!own_connection(worker, client)) return Step::kWait;
-      client.keep_dedicated = true;
-      client.dedicated->taint();
+      client.dedicated->bind_to_owner();
       // The Lua debugger answers in Redis's place, whatever it is asked.
       if (is(row, CommandId::kScriptDebug)) client.dedicated->distrust();
       break;
@@ -454,11 +440,7 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
                      " is not supported over REST: it blocks, or acts on a connection");
   }
   if (row == nullptr) {
-    if (is_cross_protocol(request.frame.args[0])) {
-      if (!drained_or_wait(client)) return Step::kWait;
-      worker.clients().cut(client, CutReason::kCrossProtocol);
-      return Step::kDone;
-    }
+    if (is_cross_protocol(request.frame.args[0])) return cut_browser(worker, client);
     return forward_plain(worker, client, request, row);
   }
   if (has_flag(*row, kUnfamiliar)) return unfamiliar(worker, client, request, *row);

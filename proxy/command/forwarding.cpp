@@ -177,9 +177,7 @@ void count_follower(Worker& worker, const Client& client, const Upstream& primar
 
 Step forward_dedicated(Worker& worker, Client& client, const Request& request,
                        const CommandRow& row, EntryKind kind, Topic topic) {
-  Entry entry = entry_for(client, &row);
-  entry.kind = kind;
-  entry.topic = topic;
+  Entry entry = entry_for(client, &row, kind, topic);
   // WATCH, UNWATCH, EXEC and DISCARD make sense on this connection only.
   entry.bound = entry.bound || topic != Topic::kNone;
   worker.record_command(&row, CommandRoute::kDedicated);
@@ -214,12 +212,9 @@ Step forward_plain(Worker& worker, Client& client, const Request& request, const
   if (client.owed.count() >= inflight_max(*upstream) && !drained_or_wait(client))
     return Step::kWait;
   if (!room_or_wait(client, *upstream)) return Step::kWait;
-  Entry entry = entry_for(client, row);
-  entry.kind = kind;
-  entry.topic = topic;
   if (client.session.in_multi) ++client.session.multi_commands;
   worker.record_command(row, upstream->traits().route);
-  upstream->forward(client, entry, request.block, request.bytes);
+  upstream->forward(client, entry_for(client, row, kind, topic), request.block, request.bytes);
   return Step::kDone;
 }
 
@@ -244,8 +239,10 @@ Step ask_redis(Worker& worker, Client& client, const CommandRow* row, std::strin
   return Step::kDone;
 }
 
-Entry entry_for(Client& client, const CommandRow* row) {
+Entry entry_for(Client& client, const CommandRow* row, EntryKind kind, Topic topic) {
   Entry entry;
+  entry.kind = kind;
+  entry.topic = topic;
   entry.client = client.self;
   entry.command = row != nullptr ? row->id : kExtraCommandId;
   entry.repeatable = row != nullptr && repeatable(*row);
@@ -257,8 +254,9 @@ Entry entry_for(Client& client, const CommandRow* row) {
   return entry;
 }
 
-Entry entry_on_behalf(Client& client) {
-  Entry entry = entry_for(client, nullptr);
+Entry entry_on_behalf(Client& client, Topic topic) {
+  const EntryKind kind = topic == Topic::kNone ? EntryKind::kReply : EntryKind::kCollect;
+  Entry entry = entry_for(client, nullptr, kind, topic);
   entry.write = false;
   return entry;
 }
@@ -280,6 +278,12 @@ bool paced_or_wait(Worker& worker, Client& client, const CommandRow* row, uint64
 void answer(Worker& worker, Client& client, std::string_view text) {
   if (text.starts_with('-')) worker.audit().on_error(client, client.last_command, text);
   if (reply_wanted(client.session)) worker.clients().reply(client, text);
+}
+
+Step answer_in_turn(Worker& worker, Client& client, std::string_view text) {
+  if (!drained_or_wait(client)) return Step::kWait;
+  answer(worker, client, text);
+  return Step::kDone;
 }
 
 bool drained_or_wait(Client& client) {
@@ -387,7 +391,7 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   if (may) client.dedicated->distrust();
   if (row != nullptr && keeps_apart(worker, *row, args[0])) keep_connection(client);
   if (unnamed) {
-    client.keep_dedicated = client.nameless = true;
+    lose_name(client);
     client.dedicated->distrust();
   }
   Entry entry = entry_for(client, row);

@@ -50,9 +50,11 @@ bool is_slowed(const CommandRow* row);
 bool paced_or_wait(Worker& worker, Client& client, const CommandRow* row, uint64_t bytes);
 
 // --- forwarding
-Entry entry_for(Client& client, const CommandRow* row);
-// For a request that azimuth makes on the client's behalf, and that writes nothing.
-Entry entry_on_behalf(Client& client);
+Entry entry_for(Client& client, const CommandRow* row, EntryKind kind = EntryKind::kReply,
+                Topic topic = Topic::kNone);
+// For a request that azimuth makes on the client's behalf, and that writes nothing. With a `topic`
+// azimuth reads the reply.
+Entry entry_on_behalf(Client& client, Topic topic = Topic::kNone);
 // Counts a read that follows earlier requests of the client to the primary.
 void count_follower(Worker& worker, const Client& client, const Upstream& primary,
                     const CommandRow& row);
@@ -82,6 +84,8 @@ std::vector<std::string_view> views(const std::vector<std::string>& args);
 // --- answering
 // A reply of azimuth's own, unless CLIENT REPLY has turned replies off. Nothing may be outstanding.
 void answer(Worker& worker, Client& client, std::string_view text);
+// The same as a command's last step: waits until nothing is outstanding.
+Step answer_in_turn(Worker& worker, Client& client, std::string_view text);
 // The Continuation for a command that is only awaited, so that the client's next one meets its
 // effect.
 inline void pass_reply(Worker& worker, Client& client, const std::string& reply) {

@@ -236,7 +236,7 @@ bool is_unnamed(const Client& client, std::string_view name) {
 Step forward_unnamed(Worker& worker, Client& client, const Request& request) {
   if (const std::optional<Step> step = keep_local(worker, client, request, nullptr)) return *step;
   if (!own_connection(worker, client)) return Step::kWait;
-  client.keep_dedicated = client.nameless = true;
+  lose_name(client);
   client.dedicated->distrust();
   return forward_plain(worker, client, request, nullptr);
 }
@@ -277,14 +277,15 @@ std::optional<Step> keep_local(Worker& worker, Client& client, const Request& re
     return Step::kWait;
   }
   if (client.session.in_multi) return poison(client);
-  answer(worker, client,
-         error_line(
-             "azimuth: this is for clients of the primary's own machine, unless its Redis has " +
-             std::string(setting) + " yes and this user may read that" +
-             (row == nullptr ? ". If it is no renamed DEBUG, MODULE or CONFIG, allow COMMAND INFO "
-                               "to this user or to azimuth's login"
-                             : "")));
-  return Step::kDone;
+  const char* const advice = row != nullptr
+                                 ? ""
+                                 : ". If it is no renamed DEBUG, MODULE or CONFIG, allow "
+                                   "COMMAND INFO to this user or to azimuth's login";
+  return answer_in_turn(
+      worker, client,
+      error_line(
+          "azimuth: this is for clients of the primary's own machine, unless its Redis has " +
+          std::string(setting) + " yes and this user may read that" + advice));
 }
 
 bool may_forge(const CommandRow& row, std::span<const std::string_view> args) {

@@ -9,11 +9,8 @@ namespace azimuth {
 // For commands that would act on Redis's connections instead of azimuth's clients, or suppress
 // replies. Redis gets a malformed command instead, and the client gets azimuth's error.
 Step poison(Client& client, uint16_t command) {
-  Entry entry = entry_on_behalf(client);
+  Entry entry = entry_on_behalf(client, Topic::kPoison);
   entry.command = command;
-  entry.kind = EntryKind::kCollect;
-  entry.topic = Topic::kPoison;
-  entry.repeatable = false;
   client.dedicated->forward(client, entry, {}, "*1\r\n$6\r\nclient\r\n");
   return Step::kDone;
 }
@@ -39,8 +36,7 @@ Step queue_local(Worker& worker, Client& client, const Request& request, const C
   if (row.handling == Handling::kAuth || (hello && parse_hello(args).auth() != nullptr)) {
     client.extra().login_in_multi = request.bytes;
   }
-  client.keep_dedicated = true;
-  client.dedicated->taint();
+  client.dedicated->bind_to_owner();
   ++client.session.multi_commands;
   return forward_dedicated(worker, client, request, row);
 }
@@ -53,10 +49,7 @@ void ask_state(Client& client, bool name) {
       {Topic::kNameNow, "*2\r\n$6\r\nclienT\r\n$7\r\nGETNAME\r\n"}};
   for (const auto& [topic, question] : questions) {
     if (topic == Topic::kNameNow && !name) continue;
-    Entry entry = entry_on_behalf(client);
-    entry.kind = EntryKind::kCollect;
-    entry.topic = topic;
-    client.dedicated->forward(client, entry, {}, question);
+    client.dedicated->forward(client, entry_on_behalf(client, topic), {}, question);
   }
 }
 
@@ -71,8 +64,7 @@ LostState take_lost(Client& client) {
 // that had the watched keys or the transaction is gone.
 Step exec_transaction(Worker& worker, Client& client, const Request& request,
                       const CommandRow& row) {
-  Entry entry = entry_for(client, &row);
-  entry.topic = Topic::kExec;
+  Entry entry = entry_for(client, &row, EntryKind::kNotify, Topic::kExec);
   Losses& losses = worker.backend().losses();
   if (losses.is_notice_due(entry) && !drained_or_wait(client)) return Step::kWait;
   if (const LostState lost = take_lost(client); lost != LostState::kNothing) {

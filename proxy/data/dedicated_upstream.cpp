@@ -35,6 +35,8 @@ void DedicatedUpstream::lend_to(Client& client) {
   client.dedicated = this;
 }
 
+void DedicatedUpstream::bind_to_owner() { owner()->keep_dedicated = tainted_ = true; }
+
 void DedicatedUpstream::end_loan() {
   if (Client* const client = owner()) {
     client->dedicated = nullptr;

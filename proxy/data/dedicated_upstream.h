@@ -34,6 +34,8 @@ class DedicatedUpstream final : public Upstream {
   bool take_back(bool pool_has_room);
   uint64_t idle_since_ms() const { return idle_since_ms_; }
   void taint() { tainted_ = true; }
+  // The same, and the owner keeps the connection: it has state that azimuth does not track.
+  void bind_to_owner();
 
   // --- state in Redis
   // Gives the connection its owner's name, which Redis shows in SLOWLOG and the like.

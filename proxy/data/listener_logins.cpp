@@ -80,11 +80,6 @@ void Upstream::renew_login() {
   send(own_entry(Topic::kNone, worker_.now_us()), {}, own_request(hello));
 }
 
-void Upstream::take_login(const std::string& reply) {
-  if (reply.starts_with('*') || reply.starts_with('%')) queue_.pop();  // HELLO's: AUTH got none
-  listener_login()->on_reply(login_, reply, worker_.now_ms());
-}
-
 // AUTH must not undo the owner's own login, nor come between commands that belong together.
 void DedicatedUpstream::renew_login() {
   Client* const client = owner();

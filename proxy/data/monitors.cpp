@@ -192,12 +192,10 @@ bool Monitors::recording() const { return worker_.process().read_log.wanted(work
 void Monitors::record(ClientRef reader, std::string_view request) {
   const Client* const client = worker_.client(reader);
   if (client == nullptr || request.empty()) return;
-  std::vector<std::string_view> args;
-  collect_args(request.data(), request.data() + request.size(), args);
   const auto now = std::chrono::system_clock::now().time_since_epoch();
   std::string line;
   append_monitor_line(line, std::chrono::duration_cast<std::chrono::microseconds>(now).count(),
-                      client->session.db, client->wire.peer_text(), args);
+                      client->session.db, client->wire.peer_text(), args_of(request));
   worker_.process().read_log.append(line);
 }
 

@@ -18,10 +18,6 @@ bool is_lent(Upstream& upstream) {
          static_cast<DedicatedUpstream&>(upstream).owner() != nullptr;
 }
 
-void close_idle(Identity& identity) {
-  for (Upstream* each : std::exchange(identity.idle, {})) each->close();
-}
-
 }  // namespace
 
 Pool::Pool(Backend& backend) : worker_(backend.worker()), backend_(backend) {
@@ -209,7 +205,9 @@ bool Pool::any_of(const std::function<bool(Upstream&)>& test) const {
 }
 
 void Pool::retarget() {
-  for (const auto& each : identities_) close_idle(*each);
+  for (const auto& identity : identities_) {
+    for (Upstream* each : std::exchange(identity->idle, {})) each->close();
+  }
   for_each([](Upstream& each) { each.retarget(); });
 }
 

@@ -58,8 +58,7 @@ void Sampler::on_large_reply(ClientRef ref, const CommandRow* row, std::string_v
   LoadSample& sample = add_sample(*client, row, weight);
   sample.reply_bytes = bytes;
   if (row == nullptr || request.empty()) return;
-  std::vector<std::string_view> args, keys;
-  collect_args(request.data(), request.data() + request.size(), args);
+  std::vector<std::string_view> args = args_of(request), keys;
   if (!args.empty()) find_keys(*row, args, keys);
   keys.resize(std::min<size_t>(keys.size(), 1));
   add_keys(sample, keys);

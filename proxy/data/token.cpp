@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "conf/letters.h"
 #include "proxy/base/base64.h"
 
 namespace azimuth {
@@ -62,10 +63,8 @@ Result<Position> Tokens::read(std::string_view token) const {
   if (!token.starts_with(kVersion)) return no_token("of another version");
   std::string text(token.substr(kVersion.size()));
   if (text.size() != kTextBytes) return no_token("cut short, or too long");
-  const bool known = std::all_of(text.begin(), text.end(), [](char c) {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '-' ||
-           c == '_';
-  });
+  const bool known = std::ranges::all_of(
+      text, [](char c) { return is_letter(c) || is_digit(c) || c == '-' || c == '_'; });
   if (!known) return no_token("altered");
   std::replace(text.begin(), text.end(), '-', '+');
   std::replace(text.begin(), text.end(), '_', '/');

@@ -143,12 +143,6 @@ void Upstream::mark_dirty() { backend_.pool().mark_dirty(*this); }
 
 void Upstream::wait_for_room(Client& client) { worker_.clients().wait_for_room(client, waiting_); }
 
-void Upstream::check_room() {
-  const bool room =
-      queue_.unsent_bytes() < traits_.queue_low_bytes && outstanding() < kUpstreamInflightMax / 2;
-  if (room) resume_waiting();
-}
-
 void Upstream::resume_waiting() { worker_.clients().on_room(waiting_); }
 
 // --- positions ---------------------------------------------------------------------------------
@@ -233,13 +227,9 @@ void Upstream::flush() {
     if (!ready()) return;
   }
   if (quorum_.due() && !ask_quorum()) return;
-  if (hand_over_.held()) find_fence();
+  if (hand_over_.held()) hand_over_.find_fence(unfinished().any());
   uint64_t limit = std::min(queue_.fence(), quorum_.send_limit());
   if (traits_.one_at_a_time && !queue_.empty()) limit = std::min(limit, queue_.place_of(1));
-  write_up_to(limit);
-}
-
-void Upstream::write_up_to(uint64_t limit) {
   while (queue_.unsent_bytes() != 0 && queue_.sent() < limit && may_use_redis()) {
     hand_over_.on_sending();
     iovec pieces[kIovecsMax];
@@ -252,7 +242,7 @@ void Upstream::write_up_to(uint64_t limit) {
     queue_.took(static_cast<size_t>(n));
   }
   if (queue_.unsent_bytes() != 0) queue_.settle();
-  if (!waiting_.empty()) check_room();
+  check_room();
 }
 
 void Upstream::on_writable() {

@@ -107,6 +107,8 @@ class Upstream : public ServerConnection, protected StreamUser {
   void connect() {
     if (connector_.idle()) dial();
   }
+  // Makes a new connection at once, on which the outstanding requests are sent again.
+  void reconnect();
   // Its oldest request has waited for longer than `floor_ms`, and than the line explains.
   bool is_stuck(uint64_t floor_ms);
   // Another connection has reached Redis, so this one need not wait for its back-off.
@@ -139,6 +141,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   struct Unfinished {
     bool request = false;
     bool transaction = false;
+    bool any() const { return request || transaction; }
   };
 
   // --- upstream.cpp
@@ -155,6 +158,13 @@ class Upstream : public ServerConnection, protected StreamUser {
   // False while the lease is missing: nothing is written to Redis or read from it then (I2).
   bool may_use_redis();
   void resume_waiting();
+  // Does that if the queue is short again.
+  void check_room() {
+    if (!waiting_.empty() && queue_.unsent_bytes() < traits_.queue_low_bytes &&
+        outstanding() < kUpstreamInflightMax / 2) {
+      resume_waiting();
+    }
+  }
   // Queues SCRIPT LOAD, whose answer has Topic::kScriptAgain.
   void send_script(std::string_view body);
 
@@ -179,8 +189,6 @@ class Upstream : public ServerConnection, protected StreamUser {
 
   // --- upstream_connect.cpp
   virtual void dial();
-  // Makes a new connection at once, on which the outstanding requests are sent again.
-  void reconnect();
   void dial_near();
   void dial_far(const SocketAddress& address, const std::string& node, StreamKind kind,
                 uint64_t epoch);
@@ -212,7 +220,6 @@ class Upstream : public ServerConnection, protected StreamUser {
   ListenerLogin* listener_login() const override;
   void await_secret(const std::string& why) override;
   virtual void renew_login();
-  void take_login(const std::string& reply);
 
   // --- upstream_loss.cpp
   // `planned`: nothing went wrong, so the log need not warn.
@@ -256,20 +263,16 @@ class Upstream : public ServerConnection, protected StreamUser {
     return wanted && queue_.has_room_for_copy(size);
   }
   void choose_copies();
-  void check_room();
   void answer_in_turn(Entry entry, Canned canned);
-  void write_up_to(uint64_t limit);
   void on_writable() final;
 
   void on_readable() final;
   void on_stream_data(const BlockRef& block, std::string_view bytes) override;
   void receive(const BlockRef& block, std::string_view bytes);
-  void consume(const BlockRef& block, const char* p, const char* end);
   const char* consume_run(const BlockRef& block, const char* p, const char* end);
   bool take_piece(const BlockRef& block, std::string_view bytes);
   bool pass_on_long_reply();
   bool splice_reply();
-  void take_reply(Reply reply, Fate fate, char type, size_t size);
   void note_served(const Entry& entry);
   void offer(Reply reply);
   void deliver_canned_front();
@@ -288,7 +291,6 @@ class Upstream : public ServerConnection, protected StreamUser {
   bool has_destination() const;
   void start_handshake() final;
   void check_proof(const RedisProof& proof) final;
-  void find_fence();
 
   void recheck_in_place();
   void drop_abandoned();

@@ -214,13 +214,8 @@ void Upstream::become_ready() {
 void Upstream::hold() {
   if (hand_over_.held() || traits_.at_replica) return;
   hand_over_.hold(worker_.now_ms());
-  find_fence();
+  hand_over_.find_fence(unfinished().any());
   mark_dirty();
-}
-
-void Upstream::find_fence() {
-  const Unfinished begun = unfinished();
-  hand_over_.find_fence(begun.request || begun.transaction);
 }
 
 void Upstream::release() {

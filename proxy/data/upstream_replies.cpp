@@ -62,23 +62,20 @@ void Upstream::receive(const BlockRef& block, std::string_view bytes) {
     read_by_ms_ = monotonic_next_ms();
     if (retired()) backend_.replica().on_earlier_read(read_by_ms_);
   }
+  BlockRef joined;
   if (intake_.has_undecided()) [[unlikely]] {
-    const std::string joined = intake_.take_undecided().append(bytes);
-    const BlockRef copy(Block::make(static_cast<uint32_t>(joined.size())));
-    consume(copy, copy->data(), copy->data() + joined.copy(copy->data(), joined.size()));
-  } else {
-    consume(block, bytes.data(), bytes.data() + bytes.size());
+    const std::string all = intake_.take_undecided().append(bytes);
+    joined = BlockRef(Block::make(static_cast<uint32_t>(all.size())));
+    bytes = {joined->data(), all.copy(joined->data(), all.size())};
   }
-  flush_replies();
-  check_front_reads();
-}
-
-void Upstream::consume(const BlockRef& block, const char* p, const char* end) {
+  const char *p = bytes.data(), *const end = p + bytes.size();
   while (p != end && connector_.state() == Connector::State::kHandshake) {
     p = consume_handshake(p, end);
   }
   deliver_canned();
-  while (p != end && ready()) p = consume_next(block, p, end);
+  while (p != end && ready()) p = consume_next(joined ? joined : block, p, end);
+  flush_replies();
+  check_front_reads();
 }
 
 const char* Upstream::consume_next(const BlockRef& block, const char* p, const char* end) {
@@ -244,32 +241,20 @@ void Upstream::finish_reply() {
   queue_.pop();
   if (entry.injected ? verdict != Verdict::kStamped : verdict == Verdict::kAskAgain) {
     take_unstamped(entry, verdict, text);
+  } else if (plan.fate == Fate::kWithhold) {
+    quorum_.keep({entry, std::move(text), std::move(request)});
+  } else if (plan.fate != Fate::kCollect && plan.fate != Fate::kInspect) {
+    if (!entry.injected) on_replied(worker_, entry, type, size);
+  } else if (entry.topic == Topic::kLogin) {
+    if (text.starts_with('*') || text.starts_with('%')) queue_.pop();  // HELLO's: AUTH got none
+    listener_login()->on_reply(login_, text, worker_.now_ms());
   } else {
-    take_reply({entry, std::move(text), std::move(request)}, plan.fate, type, size);
+    entry.injected ? take_answer(entry, text) : offer({entry, std::move(text), std::move(request)});
   }
   after_replies();
   // Writes under way get their -READONLY first, or their outcome would be unknown.
   if (astray && ready() && queue_.find(is_unrepeatable_request).index == queue_.size()) {
     lost("it is a replica", false);
-  }
-}
-
-void Upstream::take_reply(Reply reply, Fate fate, char type, size_t size) {
-  const Entry entry = reply.entry;
-  switch (fate) {
-    case Fate::kPass:
-    case Fate::kDrop:
-    case Fate::kJudge:
-      if (!entry.injected) on_replied(worker_, entry, type, size);
-      break;
-    case Fate::kCollect:
-    case Fate::kInspect:
-      if (entry.topic == Topic::kLogin) return take_login(reply.text);
-      entry.injected ? take_answer(entry, reply.text) : offer(std::move(reply));
-      break;
-    case Fate::kWithhold:
-      quorum_.keep(std::move(reply));
-      break;
   }
 }
 
@@ -284,7 +269,7 @@ void Upstream::note_served(const Entry& entry) {
 void Upstream::after_replies() {
   deliver_canned();
   if (hand_over_.held() || traits_.one_at_a_time) mark_dirty();
-  if (!waiting_.empty()) check_room();
+  check_room();
 }
 
 void Upstream::flush_replies() {
