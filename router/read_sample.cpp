@@ -3,11 +3,10 @@
 #include <algorithm>
 #include <utility>
 
-#include "router/route.h"
+#include "router/slots.h"
 #include "session/own_command.h"
+#include "session/reply_writer.h"
 #include "session/request_framer.h"
-#include "session/strict_integer.h"
-#include "session/words.h"
 
 namespace azimuth {
 namespace {
@@ -19,32 +18,6 @@ constexpr std::uint32_t kPeriodMsMin = 50;
 constexpr std::uint32_t kBytesOfOneKey = 64;
 
 }  // namespace
-
-std::vector<std::string_view> keys_of_read(const CommandRow& row,
-                                           std::span<const std::string_view> args) {
-  std::vector<std::string_view> keys;
-  const auto argc = static_cast<std::int64_t>(args.size());
-  std::int64_t first = row.first_key, end = 0, step = std::max<std::int64_t>(row.key_step, 1);
-  if (first > 0) {
-    end = (row.last_key < 0 ? argc + row.last_key : row.last_key) + 1;
-  } else if (is(row, CommandId::kXread)) {
-    const auto streams = std::find_if(args.begin(), args.end(), [](std::string_view word) {
-      return equal_ignoring_case(word, "STREAMS");
-    });
-    if (streams == args.end()) return keys;
-    first = streams - args.begin() + 1;
-    end = first + (argc - first) / 2;
-  } else if (has_flag(row, kMovableKeys) && argc > 2) {
-    first = is_script(row) ? 3 : 2;  // EVAL_RO script numkeys key ...; SINTERCARD numkeys key ...
-    const auto count = parse_integer(args[static_cast<std::size_t>(first - 1)]);
-    if (!count || *count < 1 || *count > argc - first) return keys;
-    end = first + *count;
-  }
-  for (std::int64_t i = first; i < std::min(end, argc); i += step) {
-    keys.push_back(args[static_cast<std::size_t>(i)]);
-  }
-  return keys;
-}
 
 std::string ReadSample::Touch::command() const {
   return "*" + std::to_string(keys + 1) + "\r\n$5\r\n" + own_name("touch") + "\r\n" + words;
@@ -76,7 +49,8 @@ void ReadSample::add(const void* reader, std::string_view request) {
   collect_args(request.data(), request.data() + request.size(), args);
   const CommandRow* const row = args.empty() ? nullptr : find_command(args[0]);
   if (row == nullptr) return;
-  const std::vector<std::string_view> keys = keys_of_read(*row, args);
+  std::vector<std::string_view> keys;
+  find_keys(*row, args, keys);
   // From anywhere on: where there is no room for all, the last ones are not always left out.
   const std::size_t first = keys.empty() ? 0 : next_number() % keys.size();
   for (std::size_t i = 0; i < keys.size(); ++i) {
@@ -96,8 +70,7 @@ bool ReadSample::add_key(const void* reader, std::string_view key) {
   left_ -= cost;
   if (touch == touches_.end()) touch = touches_.insert(touch, Touch{reader, 0, {}});
   ++touch->keys;
-  touch->words.append("$").append(std::to_string(key.size())).append("\r\n");
-  touch->words.append(key).append("\r\n");
+  append_bulk(touch->words, key);
   return true;
 }
 

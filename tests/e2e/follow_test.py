@@ -2,6 +2,7 @@
 # run: dev
 # run: tsan --only clients_keep_their_state sessions_and_tokens a_managed_service an_address_moves
 # run: release --server valkey-9 --only zone
+import re
 import subprocess
 import types
 
@@ -178,7 +179,7 @@ def sessions_and_tokens_learn_what_a_failover_lost(stage):
 def i4_nothing_that_waits_or_blocks_runs_behind_a_lost_write(stage: harness.Stage) -> None:
     a, b = group(stage, 2)
     node = Follower(stage, [a, b], hold_ms=120_000)
-    pinned, popper, streamer, later, spared = (node.session() for _ in range(5))
+    pinned, popper, streamer, later, spared, waiter = (node.session() for _ in range(6))
     assert ask(a, "RPUSH", "jobs", "job") == 1
     write(spared, "k", "kept")
     wait_in_sync(a, b)
@@ -192,11 +193,13 @@ def i4_nothing_that_waits_or_blocks_runs_behind_a_lost_write(stage: harness.Stag
     popper.send("BLPOP", "jobs", 1)
     streamer.send_raw(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$40000000\r\nxxxx")
     spared.send_raw(b"".join(map(encode, [["MULTI"], ["INCR", "n"], ["EXEC"], ["WAIT", 0, 0]])))
-    wait_until(lambda: "azimuth_vacant 1" in node.get("/metrics")[1])
+    waiter.send("WAIT", 0, 0)
+    wait_until(lambda: re.search(r"^azimuth_upstream_queued_requests \d\d", node.get("/metrics")[1], re.MULTILINE))
     promote(b)
     for told in (pinned.read_n(4)[3], popper.read(), streamer.read(), later.cmd("WAIT", 0, 0)):
         assert str(told).startswith(LOST), told
-    assert spared.read_n(4) == ["OK", "QUEUED", [1], 0]
+    assert spared.read_n(4) == ["OK", "QUEUED", [1], 0] and waiter.read() == 0
+    assert info(b, "commandstats")["cmdstat_spublish"].startswith("calls=2,")  # so that WAIT covers earlier writes
     assert ask(b, "GET", "k") == b"kept" and ask(b, "LLEN", "jobs") == 1
 
 

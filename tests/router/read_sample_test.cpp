@@ -5,6 +5,7 @@
 #include <string_view>
 #include <vector>
 
+#include "router/slots.h"
 #include "session/request_framer.h"
 #include "tests/catch.h"
 
@@ -16,7 +17,9 @@ using Words = std::vector<std::string_view>;
 std::vector<std::string_view> keys_of(const Words& args) {
   const CommandRow* const row = find_command(args[0]);
   REQUIRE(row != nullptr);
-  return keys_of_read(*row, args);
+  std::vector<std::string_view> keys;
+  find_keys(*row, args, keys);
+  return keys;
 }
 
 TEST_CASE("the keys that a read names") {
