@@ -26,10 +26,6 @@ namespace azimuth {
 inline constexpr std::uint32_t kCountedReadsMax = 8'000;
 inline constexpr std::uint32_t kTouchCost = 64;
 
-// The keys that a read names; none where that is not known.
-std::vector<std::string_view> keys_of_read(const CommandRow& row,
-                                           std::span<const std::string_view> args);
-
 class ReadSample {
  public:
   explicit ReadSample(std::uint64_t seed) : state_(seed) {}

@@ -17,6 +17,7 @@ class LoginUpstream final : public Upstream {
  public:
   LoginUpstream(Backend& backend, Identity* identity) : Upstream(backend, identity, Role::kAuth) {}
 
+  using Upstream::reconnect;
   // Disconnected on purpose until it is needed again.
   bool asleep() const { return asleep_; }
 

@@ -34,6 +34,7 @@ class ReplicaLoginUpstream final : public SharedUpstream {
   // While cut off: takes over the questions that were left waiting for the primary.
   static void take_stranded(Backend& backend);
 
+  using Upstream::reconnect;
   void on_tick(uint64_t now_ms) override;
 
  private:

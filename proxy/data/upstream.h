@@ -107,8 +107,6 @@ class Upstream : public ServerConnection, protected StreamUser {
   void connect() {
     if (connector_.idle()) dial();
   }
-  // Makes a new connection at once, on which the outstanding requests are sent again.
-  void reconnect();
   // Its oldest request has waited for longer than `floor_ms`, and than the line explains.
   bool is_stuck(uint64_t floor_ms);
   // Another connection has reached Redis, so this one need not wait for its back-off.
@@ -189,6 +187,8 @@ class Upstream : public ServerConnection, protected StreamUser {
 
   // --- upstream_connect.cpp
   virtual void dial();
+  // Makes a new connection at once, on which the outstanding requests are sent again.
+  void reconnect();
   void dial_near();
   void dial_far(const SocketAddress& address, const std::string& node, StreamKind kind,
                 uint64_t epoch);

@@ -176,7 +176,7 @@ def sessions_and_tokens_learn_what_a_failover_lost(stage):
 
 
 @only_azimuth
-def i4_nothing_that_waits_or_blocks_runs_behind_a_lost_write(stage: harness.Stage) -> None:
+def i4_nothing_that_waits_or_blocks_runs_behind_a_lost_write(stage):
     a, b = group(stage, 2)
     node = Follower(stage, [a, b], hold_ms=120_000)
     pinned, popper, streamer, later, spared, waiter = (node.session() for _ in range(6))
@@ -204,7 +204,7 @@ def i4_nothing_that_waits_or_blocks_runs_behind_a_lost_write(stage: harness.Stag
 
 
 @only_azimuth
-def i4_a_refused_transaction_is_not_repeated_behind_a_lost_write(stage: harness.Stage) -> None:
+def i4_a_refused_transaction_is_not_repeated_behind_a_lost_write(stage):
     a, b = group(stage, 2)
     node = Follower(stage, [a, b], hold_ms=120_000)
     client = node.session()
