@@ -51,17 +51,14 @@ Result<std::string> place_name(std::string_view bytes) {
   const std::string_view found = trimmed(text);
   const std::string_view name = found.substr(found.rfind('/') + 1);
   if (is_name(name)) return std::string(name);
-  const auto wrong = [](std::string message) {
-    return make_error(ErrorCode::kInvalid, Fault::kSelf, std::move(message));
-  };
-  if (found.empty()) return wrong("it is empty");
+  if (found.empty()) return Error{.message = "it is empty"};
   // (Not every file is a text.)
   std::string shown(found.substr(0, kQuotedInErrorBytesMax + 1));
   std::replace_if(
       shown.begin(), shown.end(), [](char c) { return (c & 0x80) != 0; }, '?');
-  return wrong("it holds " + quoted_in_error(shown) + ", which is no name: 1 to " +
-               std::to_string(kNameBytesMax) +
-               " letters (a to z), digits, dots, underscores and hyphens");
+  return Error{.message = "it holds " + quoted_in_error(shown) + ", which is no name: 1 to " +
+                          std::to_string(kNameBytesMax) +
+                          " letters (a to z), digits, dots, underscores and hyphens"};
 }
 
 }  // namespace azimuth

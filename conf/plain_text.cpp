@@ -28,7 +28,6 @@ Utf16 utf16_of(std::string_view bytes) noexcept {
 }
 
 std::string from_utf16(std::string_view bytes, Utf16 order) {
-  constexpr std::uint32_t kReplacement = 0xFFFD;
   const auto unit = [&](std::size_t at) -> std::uint32_t {
     const auto first = static_cast<unsigned char>(bytes[at]);
     const auto second = static_cast<unsigned char>(bytes[at + 1]);
@@ -43,7 +42,7 @@ std::string from_utf16(std::string_view bytes, Utf16 order) {
       letter = 0x10000 + ((letter - 0xD800) << 10U) + (unit(i + 2) - 0xDC00);
       i += 2;
     } else if (letter >= 0xD800 && letter < 0xE000) {
-      letter = kReplacement;
+      letter = kNoLetter;
     }
     if (i > 0 || letter != 0xFEFF) append_utf8(out, letter);
   }
@@ -71,6 +70,22 @@ void append_utf8(std::string& out, std::uint32_t letter) {
     tail(6);
     tail(0);
   }
+}
+
+std::uint32_t next_letter(std::string_view& text) {
+  const auto byte = static_cast<unsigned char>(text.front());
+  text.remove_prefix(1);
+  if (byte < 0x80) return byte;
+  const std::size_t tail = byte >= 0xF0 ? 3 : byte >= 0xE0 ? 2 : 1;
+  if (byte < 0xC2 || byte > 0xF4 || text.size() < tail) return kNoLetter;
+  std::uint32_t letter = byte & (0x3FU >> tail);
+  for (std::size_t i = 0; i < tail; ++i) {
+    if ((static_cast<unsigned char>(text[i]) & 0xC0U) != 0x80) return kNoLetter;
+    letter = letter << 6U | (static_cast<unsigned char>(text[i]) & 0x3FU);
+  }
+  if (letter >= 0xD800 && letter < 0xE000) return kNoLetter;
+  text.remove_prefix(tail);
+  return letter;
 }
 
 std::string utf8_text(std::string_view bytes) {

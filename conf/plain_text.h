@@ -8,7 +8,11 @@
 
 namespace azimuth {
 
+inline constexpr std::uint32_t kNoLetter = 0xFFFD;
+
 void append_utf8(std::string& out, std::uint32_t letter);
+// Takes one letter off the text; kNoLetter for a byte that is none in UTF-8.
+std::uint32_t next_letter(std::string_view& text);
 
 // The text as UTF-8 without a byte-order mark; UTF-16 is told by its mark, or by its first letter.
 // What is neither comes back as it is. Never allocates twice: a secret leaves no copy behind.

@@ -2,27 +2,10 @@
 
 #include <cstdint>
 
+#include "conf/plain_text.h"
+
 namespace azimuth {
 namespace {
-
-constexpr std::uint32_t kNoLetter = 0xFFFD;
-
-// Takes one letter off the text; kNoLetter for a byte that is none in UTF-8.
-std::uint32_t next_letter(std::string_view& text) {
-  const auto byte = static_cast<unsigned char>(text.front());
-  text.remove_prefix(1);
-  if (byte < 0x80) return byte;
-  const std::size_t tail = byte >= 0xF0 ? 3 : byte >= 0xE0 ? 2 : 1;
-  if (byte < 0xC2 || byte > 0xF4 || text.size() < tail) return kNoLetter;
-  std::uint32_t letter = byte & (0x3FU >> tail);
-  for (std::size_t i = 0; i < tail; ++i) {
-    if ((static_cast<unsigned char>(text[i]) & 0xC0U) != 0x80) return kNoLetter;
-    letter = letter << 6U | (static_cast<unsigned char>(text[i]) & 0x3FU);
-  }
-  if (letter >= 0xD800 && letter < 0xE000) return kNoLetter;
-  text.remove_prefix(tail);
-  return letter;
-}
 
 // What changes the terminal or the text around it, or cannot be told from a blank or from nothing.
 bool is_hidden(std::uint32_t letter) {

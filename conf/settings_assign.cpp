@@ -157,11 +157,8 @@ std::string check_endpoint(const SettingRow& row, std::string_view name, const E
 // The endpoint, or what is wrong with the text.
 Result<Endpoint> read_endpoint(const SettingRow& row, std::string_view name,
                                const TomlValue& value) {
-  const auto wrong = [](std::string message) {
-    return make_error(ErrorCode::kInvalid, Fault::kSelf, std::move(message));
-  };
   if (value.kind != TomlValue::Kind::kText) {
-    return wrong(wrong_type(row, "an address in quotes", value));
+    return Error{.message = wrong_type(row, "an address in quotes", value)};
   }
   std::string text(trimmed(value.text));
   const bool listens = row.endpoint == EndpointRule::kListen || row.endpoint == EndpointRule::kPeer;
@@ -169,10 +166,10 @@ Result<Endpoint> read_endpoint(const SettingRow& row, std::string_view name,
   Result<Endpoint> endpoint = is_url(text) && takes_url(row)
                                   ? address_in_url(row, text)
                                   : parse_endpoint(text, usual_port(row));
-  if (!endpoint) return wrong(std::string(name) + " " + endpoint.error().message);
+  if (!endpoint) return Error{.message = std::string(name) + " " + endpoint.error().message};
   if (*endpoint == Endpoint{}) return endpoint;  // sentinel://
   std::string message = check_endpoint(row, name, *endpoint);
-  if (!message.empty()) return wrong(std::move(message));
+  if (!message.empty()) return Error{.message = std::move(message)};
   return endpoint;
 }
 
@@ -279,11 +276,7 @@ TomlValue list_value(std::string_view text) {
   TomlValue value;
   value.kind = TomlValue::Kind::kList;
   value.type_name = "a list";
-  while (!text.empty()) {
-    const std::size_t comma = std::min(text.find(','), text.size());
-    value.list.push_back(text_value(trimmed(text.substr(0, comma))));
-    text.remove_prefix(std::min(comma + 1, text.size()));
-  }
+  while (!text.empty()) value.list.push_back(text_value(trimmed(take_until(text, ','))));
   return value;
 }
 

@@ -2,11 +2,11 @@
 
 #include <algorithm>
 
-#include "conf/letters.h"
 #include "conf/nearest.h"
 #include "conf/plain_text.h"
 #include "conf/quoted.h"
 #include "conf/settings_assign.h"
+#include "conf/text.h"
 #include "conf/units.h"
 #include "conf/url.h"
 
@@ -35,12 +35,8 @@ std::string address_of(const SettingRow& row, std::string_view typed) {
 std::string list_of(const Field& field, std::string_view typed) {
   if (typed.starts_with('[')) typed.remove_prefix(1);
   if (typed.ends_with(']')) typed.remove_suffix(1);
-  std::string text = "[";
-  for (const TomlValue& item : override_value(field, typed).list) {
-    if (text.size() > 1) text += ", ";
-    text += quoted(without_quotes(item.text));
-  }
-  return text + "]";
+  const auto item_text = [](const TomlValue& item) { return quoted(without_quotes(item.text)); };
+  return "[" + joined(override_value(field, typed).list, ", ", item_text) + "]";
 }
 
 // As TOML; whether it would be taken is not looked at yet.

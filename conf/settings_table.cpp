@@ -26,27 +26,18 @@ unsigned char* as_byte(Enum& value) {
   return reinterpret_cast<unsigned char*>(&value);
 }
 
-Field ref(std::string& field) { return &field; }
-Field ref(std::uint32_t& field) { return &field; }
-Field ref(std::uint64_t& field) { return &field; }
-Field ref(bool& field) { return &field; }
-Field ref(std::optional<bool>& field) { return &field; }
-Field ref(Endpoint& field) { return &field; }
-Field ref(std::vector<Endpoint>& field) { return &field; }
-Field ref(std::optional<Endpoint>& field) { return &field; }
-Field ref(std::vector<std::string>& field) { return &field; }
-Field ref(std::vector<FollowedNode>& field) { return &field; }
-Field ref(Io& field) { return ChoiceField{as_byte(field), kIoNames}; }
-Field ref(Protocol& field) { return ChoiceField{as_byte(field), kProtocolNames}; }
-Field ref(TlsClientAuth& field) { return ChoiceField{as_byte(field), kTlsClientAuthNames}; }
-Field ref(Consistency& field) { return ChoiceField{as_byte(field), kConsistencyNames}; }
-Field ref(Durability& field) { return ChoiceField{as_byte(field), kDurabilityNames}; }
-Field ref(OnLoss& field) { return ChoiceField{as_byte(field), kOnLossNames}; }
-Field ref(SessionScope& field) { return ChoiceField{as_byte(field), kSessionScopeNames}; }
-Field ref(OnLostWrite& field) { return ChoiceField{as_byte(field), kOnLostWriteNames}; }
-Field ref(Compression& field) { return ChoiceField{as_byte(field), kCompressionNames}; }
-Field ref(Partition& field) { return ChoiceField{as_byte(field), kPartitionNames}; }
-Field ref(LogLevel& field) { return ChoiceField{as_byte(field), kLogLevelNames}; }
+Field field_of(auto& field) { return &field; }
+Field field_of(Io& field) { return ChoiceField{as_byte(field), kIoNames}; }
+Field field_of(Protocol& field) { return ChoiceField{as_byte(field), kProtocolNames}; }
+Field field_of(TlsClientAuth& field) { return ChoiceField{as_byte(field), kTlsClientAuthNames}; }
+Field field_of(Consistency& field) { return ChoiceField{as_byte(field), kConsistencyNames}; }
+Field field_of(Durability& field) { return ChoiceField{as_byte(field), kDurabilityNames}; }
+Field field_of(OnLoss& field) { return ChoiceField{as_byte(field), kOnLossNames}; }
+Field field_of(SessionScope& field) { return ChoiceField{as_byte(field), kSessionScopeNames}; }
+Field field_of(OnLostWrite& field) { return ChoiceField{as_byte(field), kOnLostWriteNames}; }
+Field field_of(Compression& field) { return ChoiceField{as_byte(field), kCompressionNames}; }
+Field field_of(Partition& field) { return ChoiceField{as_byte(field), kPartitionNames}; }
+Field field_of(LogLevel& field) { return ChoiceField{as_byte(field), kLogLevelNames}; }
 
 // field<&Settings::redis, &RedisSettings::address>: the way from the settings to one field.
 template <auto Section, auto Member>
@@ -55,12 +46,12 @@ Field field(Settings& settings, std::size_t index) {
   using Holder = std::remove_reference_t<decltype(section)>;
   if constexpr (kIsVector<Holder>) {
     if (index >= section.size()) return std::monostate{};
-    return ref(section[index].*Member);
+    return field_of(section[index].*Member);
   } else if constexpr (kIsOptional<Holder>) {
     if (!section) return std::monostate{};
-    return ref((*section).*Member);
+    return field_of((*section).*Member);
   } else {
-    return ref(section.*Member);
+    return field_of(section.*Member);
   }
 }
 

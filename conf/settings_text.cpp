@@ -1,10 +1,11 @@
 // The settings as text for people: the sample file, and what a reload changed.
 #include <algorithm>
-#include <array>
+#include <charconv>
 
 #include "conf/quoted.h"
 #include "conf/settings.h"
 #include "conf/settings_table.h"
+#include "conf/text.h"
 
 namespace azimuth {
 namespace {
@@ -66,16 +67,6 @@ std::string element_text(const FollowedNode& node) {
   return "{address = " + endpoint_text(node.address) + ", zone = " + element_text(node.zone) + "}";
 }
 
-template <class Element>
-std::string list_text(const std::vector<Element>& list) {
-  std::string text = "[";
-  for (const Element& element : list) {
-    if (text.size() > 1) text += ", ";
-    text += element_text(element);
-  }
-  return text + "]";
-}
-
 // A comment of whole words in lines of at most kSampleColumns.
 void add_comment(std::string& out, std::string_view text) {
   while (!text.empty()) {
@@ -104,12 +95,7 @@ std::string facts_of(const SettingRow& row) {
              number_text(row.most, row.octal) + ".";
   }
   if (const auto* choice = std::get_if<ChoiceField>(&field)) {
-    facts += " One of";
-    for (const std::string_view name : choice->names) {
-      facts += name == choice->names.front() ? " " : ", ";
-      facts += quoted(name);
-    }
-    facts += ".";
+    facts += " One of " + joined(choice->names, ", ", [](auto name) { return quoted(name); }) + ".";
   }
   if (row.needs_restart) facts += " (restart)";
   return facts;
@@ -159,13 +145,9 @@ bool makes_section(const SettingRow& row) {
 }
 
 std::string number_text(std::uint64_t value, bool octal) {
-  if (!octal) return std::to_string(value);
-  std::string digits;
-  do {
-    digits.insert(digits.begin(), static_cast<char>('0' + value % 8));
-    value /= 8;
-  } while (value != 0);
-  return "0o" + digits;
+  char digits[24];
+  char* const end = std::to_chars(digits, std::end(digits), value, octal ? 8 : 10).ptr;
+  return (octal ? "0o" : "") + std::string(digits, end);
 }
 
 std::string value_text(const SettingRow& row, const Field& field) {
@@ -183,7 +165,10 @@ std::string value_text(const SettingRow& row, const Field& field) {
           [](const std::optional<Endpoint>* endpoint) {
             return endpoint_text(endpoint->value_or(Endpoint{}));
           },
-          []<class Element>(const std::vector<Element>* list) { return list_text(*list); },
+          []<class Element>(const std::vector<Element>* list) {
+            const auto text_of = [](const Element& each) { return element_text(each); };
+            return "[" + joined(*list, ", ", text_of) + "]";
+          },
           [](const ChoiceField& choice) { return quoted(choice.names[*choice.index]); },
       },
       field);

@@ -56,9 +56,7 @@ std::string without_separators(std::string_view typed) {
 // Whether `word` is one of the words of the key: "ms" of lag_ms_max.
 bool has_word(std::string_view key, std::string_view word) {
   while (!key.empty()) {
-    const std::size_t end = std::min(key.find('_'), key.size());
-    if (key.substr(0, end) == word) return true;
-    key.remove_prefix(std::min(end + 1, key.size()));
+    if (take_until(key, '_') == word) return true;
   }
   return false;
 }

@@ -181,22 +181,20 @@ bool is_url(std::string_view text) {
 }
 
 Result<Url> parse_url(std::string_view text) {
-  const auto wrong = [](std::string message) {
-    return make_error(ErrorCode::kInvalid, Fault::kSelf, std::move(message));
-  };
   if (text.size() > kSettingTextBytesMax) {
-    return wrong("is longer than " + std::to_string(kSettingTextBytesMax) +
-                 " bytes: write a shorter URL");
+    return Error{.message = "is longer than " + std::to_string(kSettingTextBytesMax) +
+                            " bytes: write a shorter URL"};
   }
   const std::size_t end = text.find(kSchemeEnd);
   for (const Scheme& scheme : kSchemes) {
     if (end == kNowhere || !equal_ignoring_case(text.substr(0, end), scheme.name)) continue;
     return UrlReader(scheme).read(text.substr(end + kSchemeEnd.size()));
   }
-  return wrong(
-      "does not begin with a known scheme: write redis://, rediss://, unix://, cluster:// or "
-      "sentinel://, or "
-      "host:port alone");
+  return Error{
+      .message =
+          "does not begin with a known scheme: write redis://, rediss://, unix://, cluster:// or "
+          "sentinel://, or "
+          "host:port alone"};
 }
 
 bool may_hold_password(std::string_view text) {

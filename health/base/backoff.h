@@ -22,8 +22,6 @@ class Backoff {
   [[nodiscard]] Duration next(uint64_t random);
   // A try succeeded, and lasted: the next row starts from `least`.
   void reset() { failures_ = 0; }
-  // Delays handed out since the last reset.
-  uint32_t failures() const { return failures_; }
 
  private:
   Duration least_;

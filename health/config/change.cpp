@@ -163,9 +163,8 @@ Access access_of(const std::string& user, const PasswordHash& hash) {
 std::vector<std::string> split(std::string_view text, char separator) {
   std::vector<std::string> parts;
   while (!text.empty()) {
-    const std::size_t end = std::min(text.find(separator), text.size());
-    if (end != 0) parts.emplace_back(text.substr(0, end));
-    text.remove_prefix(std::min(end + 1, text.size()));
+    const std::string_view part = take_until(text, separator);
+    if (!part.empty()) parts.emplace_back(part);
   }
   return parts;
 }
@@ -192,7 +191,7 @@ std::string why_managed(std::span<const std::string_view> args) {
       return name + " is managed by azimuth. Set cluster.backlog_bytes_min instead";
     }
     if (is_among(kManaged, name)) {
-      return name + " is managed by azimuth, which controls replication and fences writes by it";
+      return name + " is managed by azimuth, which controls replication and blocks writes by it";
     }
   }
   return {};

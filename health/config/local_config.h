@@ -50,7 +50,6 @@ class LocalConfig {
   // --- azimuth's own login
   // `passwords` are tried in this order, at each connection and whenever the user changes.
   void set_login(std::string user, std::vector<std::string> passwords);
-  const std::string& user() const { return user_; }
   Name own_user() const { return {Kind::kUser, user_.empty() ? "default" : user_}; }
   // The one that Redis has accepted; nothing while that may be about to change.
   std::optional<std::string> password() const;

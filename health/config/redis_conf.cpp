@@ -6,8 +6,8 @@
 #include <utility>
 
 #include "conf/key_patterns.h"
-#include "conf/letters.h"
 #include "conf/quoted.h"
+#include "conf/text.h"
 #include "health/config/change.h"
 #include "health/config/stand_in.h"
 #include "session/inline_words.h"
@@ -106,8 +106,7 @@ Result<RedisConf> parse_lines(std::string_view text, const std::string& file, bo
   RedisConf conf;
   InlineArgs words;
   for (std::size_t number = 1; !text.empty(); ++number) {
-    std::string_view line = text.substr(0, text.find('\n'));
-    text.remove_prefix(std::min(line.size() + 1, text.size()));
+    std::string_view line = take_until(text, '\n');
     while (!line.empty() && is_blank(line.front())) line.remove_prefix(1);
     while (!line.empty() && is_blank(line.back())) line.remove_suffix(1);
     if (line.empty() || line.front() == '#') continue;
@@ -155,12 +154,9 @@ void append_word(std::string& text, std::string_view word, bool always_quoted) {
     text += word;
     return;
   }
-  constexpr std::string_view kDigits = "0123456789abcdef";
   text += '"';
   for (const char c : word) {
-    const auto byte = static_cast<unsigned char>(c);
-    text += plain(c) || c == ' ' ? std::string{c}
-                                 : std::string{'\\', 'x', kDigits[byte / 16], kDigits[byte % 16]};
+    text += plain(c) || c == ' ' ? std::string{c} : "\\x" + to_hex({&c, 1});
   }
   text += '"';
 }

@@ -1,7 +1,6 @@
 #include "health/config/store.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "conf/defects.h"
 #include "health/config/change.h"

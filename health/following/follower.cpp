@@ -2,7 +2,6 @@
 #include "health/following/follower.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "conf/letters.h"
 #include "router/read_sample.h"

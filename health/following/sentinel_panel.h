@@ -5,7 +5,6 @@
 // enough, as among Sentinels themselves, provided that it speaks of the same servers. Pure.
 #pragma once
 
-#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <span>

@@ -18,10 +18,9 @@ void ClockSight::on_answer(Instant asked, Instant now, Duration there, Duration 
   at_ = now;
 }
 
-bool HastyClock::judge(const std::optional<ClockSight::Ahead>& primary) {
-  const Duration most = hasty_ ? kAgreesAgain : kAheadMost;
-  hasty_ = primary && Duration{} - primary->by - primary->give_or_take > most;
-  return hasty_;
+bool is_hasty(const std::optional<ClockSight::Ahead>& primary, bool was_hasty) {
+  const Duration most = was_hasty ? kAgreesAgain : kAheadMost;
+  return primary && Duration{} - primary->by - primary->give_or_take > most;
 }
 
 }  // namespace azimuth

@@ -2,7 +2,6 @@
 // time there at some moment between the question and its answer. Pure.
 #pragma once
 
-#include <cstdint>
 #include <optional>
 
 #include "conf/instant.h"
@@ -28,14 +27,7 @@ class ClockSight {
 
 // Whether this node's clock is so far ahead of the primary's that keys expire too early in reads
 // here. (A replica's Redis hides what has expired by its own clock.)
-class HastyClock {
- public:
-  // `primary`: how far that one's is ahead; none where this node leads, or nobody knows.
-  bool judge(const std::optional<ClockSight::Ahead>& primary);
-  bool hasty() const { return hasty_; }
-
- private:
-  bool hasty_ = false;
-};
+// `primary`: how far that one's is ahead; none where this node leads, or nobody knows.
+bool is_hasty(const std::optional<ClockSight::Ahead>& primary, bool was_hasty);
 
 }  // namespace azimuth

@@ -20,8 +20,6 @@ constexpr std::size_t kGoodbyesTo = 8;
 // A tick that comes this late was held up by something: the machine was paused or starved.
 constexpr Duration kLate = milliseconds(50);
 
-bool is_live(const GossipNode& node) { return node.live(); }
-
 }  // namespace
 
 // --- The calls from outside ----------------------------------------------------------------------
@@ -54,36 +52,39 @@ void Gossip::on_heard(Instant now, std::string_view id) {
   if (GossipNode* node = machine_->nodes.find(id)) node->heard = now;
 }
 PingRecord Gossip::pings_of(std::string_view id) const {
-  const GossipNode* const node = std::as_const(machine_->nodes).find(id);
+  const GossipNode* const node = machine_->nodes.find(id);
   return node == nullptr ? PingRecord() : node->pings;
 }
 void Gossip::ping(Instant now, std::string_view id) {
   GossipNode* const node = machine_->nodes.find(id);
-  if (machine_->left || id_taken() || node == nullptr || !node->live()) return;
+  if (machine_->left || id_taken() || node == nullptr || !node->record.lives()) return;
   if (now - node->pinged < kNewsGap) return;
   node->pinged = now;
   machine_->ping(now, *node);
 }
 void Gossip::set_day(Duration since_1970) { machine_->since_1970 = since_1970; }
 std::optional<ClockSight::Ahead> Gossip::clock_of(std::string_view id) const {
-  const GossipNode* const node = std::as_const(machine_->nodes).find(id);
+  const GossipNode* const node = machine_->nodes.find(id);
   return node == nullptr ? std::nullopt : node->clock.ahead();
 }
 void Gossip::leave(Instant now, std::uint64_t random) {
   machine_->last = now;
-  machine_->leave(random);
+  if (std::exchange(machine_->left, true)) return;
+  machine_->random.stir(random);
+  machine_->self.status = NodeStatus::kLeft;
+  machine_->send_news(kGoodbyesTo);
 }
 Instant Gossip::next_wakeup() const { return machine_->wakeup(); }
 GossipOutbox Gossip::take_outbox() { return std::exchange(machine_->outbox, {}); }
 const NodeRecord& Gossip::self() const { return machine_->self; }
 const NodeRecord* Gossip::find(std::string_view id) const {
-  const GossipNode* node = std::as_const(machine_->nodes).find(id);
+  const GossipNode* node = machine_->nodes.find(id);
   return node == nullptr ? nullptr : &node->record;
 }
 std::vector<const NodeRecord*> Gossip::nodes() const {
   std::vector<const NodeRecord*> records;
   records.reserve(machine_->nodes.size());
-  for (const auto& [id, node] : std::as_const(machine_->nodes).all()) {
+  for (const auto& [id, node] : machine_->nodes.all()) {
     records.push_back(&node.record);
   }
   return records;
@@ -247,7 +248,12 @@ void Gossip::Machine::send(std::string_view to, const GossipHead& head, const Go
 void Gossip::Machine::tell_news(Instant now) {
   news_due = false;
   told_news = now;
-  for (const GossipNode* node : nodes.pick(random, kNewsTo, is_live)) {
+  send_news(kNewsTo);
+}
+
+void Gossip::Machine::send_news(std::size_t to_count) {
+  const auto lives = [](const GossipNode& node) { return node.record.lives(); };
+  for (const GossipNode* node : nodes.pick(random, to_count, lives)) {
     send(node->record.address, {GossipKind::kNews, 0, {}, {}}, nullptr, node->record.id);
   }
 }
@@ -275,19 +281,9 @@ void Gossip::Machine::judge_clock(NodeRecord& own) {
   if (!own.member || own.leader.empty()) return;
   const GossipNode* const leader = nodes.find(own.leader);  // null: this node leads
   const auto clock = leader == nullptr ? std::nullopt : leader->clock.ahead();
-  own.hasty = own_clock.judge(clock);
+  own.hasty = is_hasty(clock, self.hasty);
   if (own.hasty == self.hasty) return;
   emit(News::kClock, own.leader, clock ? std::to_string(-clock->by.ms) + " ms" : std::string());
-}
-
-void Gossip::Machine::leave(std::uint64_t bits) {
-  if (left) return;
-  random.stir(bits);
-  self.status = NodeStatus::kLeft;
-  for (const GossipNode* node : nodes.pick(random, kGoodbyesTo, is_live)) {
-    send(node->record.address, {GossipKind::kNews, 0, {}, {}}, nullptr, node->record.id);
-  }
-  left = true;
 }
 
 void Gossip::Machine::emit(News news, const std::string& id, std::string text) {

@@ -80,6 +80,7 @@ struct NodeRecord {
   // most kGossipAddressBytesMax.
   std::string listing = {};
 
+  bool lives() const { return status == NodeStatus::kAlive || status == NodeStatus::kSuspect; }
   friend bool operator==(const NodeRecord&, const NodeRecord&) = default;
 };
 

@@ -48,8 +48,9 @@ struct GossipRelay {
 // A request for a page of records.
 struct GossipPull {
   std::uint64_t number = 0;
-  std::string to, after;  // address; the id that the page begins behind
-  Instant ask_again;
+  std::string to;          // an address
+  std::string after = {};  // the id that the page begins behind
+  Instant ask_again{};
   unsigned asked = 0, asked_max = 0;
   bool whole = false;    // go on until the last page
   bool tell_on = false;  // what is new here may be new to others
@@ -71,7 +72,6 @@ struct Gossip::Machine {
   void on_tick(Instant now, std::uint64_t bits);
   void on_packet(Instant now, std::string_view from, std::string_view bytes, std::uint64_t bits);
   void update_self(const NodeRecord& facts);
-  void leave(std::uint64_t bits);
   Instant wakeup() const;
   Instant timers() const;
   void forgive(Duration late);
@@ -79,6 +79,7 @@ struct Gossip::Machine {
   void send(std::string_view to, const GossipHead& head, const GossipNode* about = nullptr,
             std::string_view to_id = {});
   void tell_news(Instant now);
+  void send_news(std::size_t to_count);
   void emit(News news, const std::string& id, std::string text = {});
   unsigned sends_max() const;
   bool remote(const NodeRecord& record) const { return record.region != self.region; }
@@ -156,7 +157,6 @@ struct Gossip::Machine {
   bool left = false;
   Instant last;         // the latest instant that we were told
   Duration since_1970;  // what makes the time of day of it; 0: not known
-  HastyClock own_clock;
 
   Instant next_probe, next_meet, next_pull, next_forget;
   Instant told_news;  // when news were pushed last

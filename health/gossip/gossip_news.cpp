@@ -67,7 +67,7 @@ bool Gossip::Machine::tell_accused(const NodeRecord& said) {
 
 void Gossip::Machine::learn_unknown(Instant now, const NodeRecord& record, bool tell_on) {
   // Who is dead and was never known has no claim to memory.
-  if (record.status == NodeStatus::kDead || record.status == NodeStatus::kLeft) return;
+  if (!record.lives()) return;
   GossipNode* node = nodes.add(record, now, random);
   if (node == nullptr) return;
   emit(News::kJoined, record.id);

@@ -115,15 +115,15 @@ void GossipNodes::fill(GossipPacketWriter& writer, unsigned sends_max, std::stri
 }
 
 void GossipNodes::set_status(GossipNode& node, NodeStatus status, Instant now) {
-  const bool was_live = node.live();
+  const bool was_live = node.record.lives();
   if (node.record.status == NodeStatus::kSuspect) std::erase(suspects_, &node);
   if (!was_live) std::erase(dead_, &node);
   node.record.status = status;
   node.since = now;
   if (status != NodeStatus::kSuspect) node.suspicion.reset();
   if (status == NodeStatus::kSuspect) suspects_.push_back(&node);
-  if (!node.live()) dead_.push_back(&node);
-  live_ = live_ - (was_live ? 1 : 0) + (node.live() ? 1 : 0);
+  if (!node.record.lives()) dead_.push_back(&node);
+  live_ = live_ - (was_live ? 1 : 0) + (node.record.lives() ? 1 : 0);
 }
 
 void GossipNodes::shuffle(GossipRandom& random) {

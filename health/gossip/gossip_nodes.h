@@ -13,7 +13,6 @@
 #include <string>
 #include <string_view>
 #include <tuple>
-#include <utility>
 #include <vector>
 
 #include "health/gossip/gossip.h"
@@ -52,10 +51,6 @@ struct GossipNode {
   unsigned excused = 0;                  // probes in a row that only `heard` spoke against
   std::unique_ptr<Suspicion> suspicion;  // while kSuspect
 
-  bool live() const {
-    return record.status == NodeStatus::kAlive || record.status == NodeStatus::kSuspect;
-  }
-
  private:
   friend class GossipNodes;
   unsigned sends_ = 0;
@@ -89,7 +84,7 @@ class GossipNodes {
     for (std::size_t tried = 0; tried < ring_.size(); ++tried) {
       if (turn_ >= ring_.size()) shuffle(random);
       GossipNode* node = ring_[turn_++];
-      if (node->live() && wanted(*node)) return node;
+      if (node->record.lives() && wanted(*node)) return node;
     }
     return nullptr;
   }
@@ -117,7 +112,6 @@ class GossipNodes {
   std::size_t live() const { return live_; }
   std::size_t size() const { return nodes_.size(); }
   const std::map<std::string, GossipNode, std::less<>>& all() const { return nodes_; }
-  std::map<std::string, GossipNode, std::less<>>& all() { return nodes_; }
   const std::vector<GossipNode*>& suspects() const { return suspects_; }
   const std::vector<GossipNode*>& dead() const { return dead_; }
 

@@ -39,7 +39,7 @@ void Gossip::Machine::measure(Instant now, const GossipHead& ack, GossipNode& ta
   const auto asked = std::lower_bound(
       pings.begin(), pings.end(), ack.number,
       [](const GossipPing& each, std::uint64_t number) { return each.number < number; });
-  if (asked == pings.end() || asked->number != ack.number || !target.live()) return;
+  if (asked == pings.end() || asked->number != ack.number || !target.record.lives()) return;
   const Instant sent = asked->sent;
   pings.erase(asked);
   target.pings.round_trip.on_answer(sent, now);
@@ -74,7 +74,7 @@ void Gossip::Machine::probe_region_of(Instant now, const std::string& leader) {
     const NodeRecord& record = node.record;
     const bool matters =
         record.region == lost->record.region && (record.member || record.wants_vote);
-    if (matters && node.live() && !probed(node) && probes.size() < kGossipProbesMax)
+    if (matters && node.record.lives() && !probed(node) && probes.size() < kGossipProbesMax)
       start_probe(now, &node);
   }
 }
@@ -96,7 +96,7 @@ void Gossip::Machine::start_probe(Instant now, const GossipNode* target) {
 void Gossip::Machine::check_probes(Instant now) {
   for (std::size_t i = 0; i < probes.size();) {
     GossipNode* target = nodes.find(probes[i].target);
-    if (target == nullptr || !target->live()) {
+    if (target == nullptr || !target->record.lives()) {
       probes.erase(probes.begin() + static_cast<std::ptrdiff_t>(i));
       continue;
     }
@@ -153,10 +153,7 @@ void Gossip::Machine::on_ping(std::string_view from, const GossipPacket& packet,
 void Gossip::Machine::on_ping_request(Instant now, std::string_view from,
                                       const GossipPacket& packet) {
   const GossipHead& head = packet.head;
-  if (head.target == self.id) {
-    send(from, {GossipKind::kAck, head.number, self.id, {}}, nullptr, packet.sender.id);
-    return;
-  }
+  if (head.target == self.id) return on_ping(from, packet, nullptr);
   if (relays.size() >= kGossipRelaysMax || head.address.empty()) return;
   GossipRelay relay;
   relay.number = ++numbers;

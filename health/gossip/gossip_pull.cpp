@@ -29,15 +29,12 @@ void Gossip::Machine::meet(Instant now) {
   // Members that stopped in order are not lost, and have forgotten the sidecars when they return.
   const bool no_member =
       !self.member && std::none_of(nodes.all().begin(), nodes.all().end(), [](const auto& each) {
-        return each.second.live() && each.second.record.member;
+        return each.second.record.lives() && each.second.record.member;
       });
   const Duration every = milliseconds(2 * times.probe_interval.ms);
   next_meet = now + (alone || lost || no_member ? every : milliseconds(every.ms * kSeedPatience));
   if (pull) return;
-  GossipPull next;
-  next.asked_max = 1;
-  next.whole = true;
-  next.tell_on = !alone;
+  GossipPull next{.to = {}, .asked_max = 1, .whole = true, .tell_on = !alone};
   if (lost && random.below(2) == 0) {
     const GossipNode* dead = nodes.dead()[random.below(nodes.dead().size())];
     if (dead->record.status != NodeStatus::kDead) return;
@@ -56,7 +53,7 @@ std::optional<std::string> Gossip::Machine::unmet_seed() {
     const Seed& seed = seeds[seed_turn++ % seeds.size()];
     if (seed.address == self.address || seed.id == self.id) continue;
     const GossipNode* node = seed.id.empty() ? nullptr : nodes.find(seed.id);
-    if (node != nullptr && node->live()) continue;
+    if (node != nullptr && node->record.lives()) continue;
     return seed.address;
   }
   return std::nullopt;
@@ -69,12 +66,8 @@ void Gossip::Machine::pull_some(Instant now) {
   const auto from = nodes.pick(
       random, 1, [](const GossipNode& node) { return node.record.status == NodeStatus::kAlive; });
   if (from.empty()) return;
-  GossipPull next;
-  next.to = from.front()->record.address;
-  next.after = page_after;
-  next.asked_max = 2;
-  next.tell_on = true;
-  start_pull(now, std::move(next));
+  const std::string& to = from.front()->record.address;
+  start_pull(now, {.to = to, .after = page_after, .asked_max = 2, .tell_on = true});
 }
 
 void Gossip::Machine::start_pull(Instant now, GossipPull next) {
@@ -99,19 +92,14 @@ void Gossip::Machine::check_pull(Instant now) {
 void Gossip::Machine::on_pull(Instant now, std::string_view from, const GossipPacket& packet,
                               bool stranger) {
   GossipPacketWriter page({GossipKind::kPage, packet.head.number, {}, {}}, self);
-  const auto& all = std::as_const(nodes).all();
+  const auto& all = nodes.all();
   for (auto at = all.upper_bound(packet.head.target); at != all.end(); ++at) {
     if (!page.add(at->second.record, {})) break;
   }
   outbox.packets.push_back({std::string(from), page.take()});
   // Whom we did not know may know others whom we do not.
   if (!stranger || pull) return;
-  GossipPull back;
-  back.to = from;
-  back.asked_max = 2;
-  back.whole = true;
-  back.tell_on = true;
-  start_pull(now, std::move(back));
+  start_pull(now, {.to = std::string(from), .asked_max = 2, .whole = true, .tell_on = true});
 }
 
 void Gossip::Machine::on_page(Instant now, std::string_view from, const GossipPacket& packet) {

@@ -7,7 +7,6 @@
 // our address in its settings too shows by exceeding us again and again.
 #include <algorithm>
 #include <limits>
-#include <utility>
 
 #include "health/gossip/gossip_machine.h"
 
@@ -31,8 +30,7 @@ void Gossip::Machine::on_own_record(Instant now, const NodeRecord& record) {
   }
   // What has been exceeded already goes around a little longer.
   if (record.incarnation < self.incarnation) return;
-  const bool gone = record.status == NodeStatus::kDead || record.status == NodeStatus::kLeft;
-  if (gone) return exceed(record.incarnation);
+  if (!record.lives()) return exceed(record.incarnation);
   if (record.address == self.address) {
     if (record.boot != rival_boot) rival_rounds = 0;
     rival_boot = record.boot;

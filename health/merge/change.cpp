@@ -7,6 +7,7 @@
 #include <set>
 #include <utility>
 
+#include "conf/names.h"
 #include "health/merge/reason.h"
 #include "health/merge/record.h"
 
@@ -137,8 +138,7 @@ std::string increment_text(long double sum) {
 }
 
 Kind kind_named(std::string_view name) {
-  const auto found = std::find(kKindNames.begin(), kKindNames.end(), name);
-  return found == kKindNames.end() ? Kind::kDump : static_cast<Kind>(found - kKindNames.begin());
+  return from_name<Kind>(kKindNames, name).value_or(Kind::kDump);
 }
 
 Kind collection_of(Style style) {

@@ -9,7 +9,6 @@
 #include <string>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 #include "conf/letters.h"
 #include "health/base/numbers.h"

@@ -14,8 +14,7 @@ namespace {
 constexpr std::size_t kSamplesMax = 4096;
 
 bool take_number(std::string_view& text, std::uint64_t& sum) {
-  const std::string_view word = text.substr(0, text.find(' '));
-  text.remove_prefix(std::min(word.size() + 1, text.size()));
+  const std::string_view word = take_until(text, ' ');
   std::uint64_t number = 0;
   if (!read_number(word, number) || number >= kBeforeMarks - sum) return false;
   sum += number;

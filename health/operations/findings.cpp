@@ -11,7 +11,7 @@
 namespace azimuth {
 namespace {
 
-constexpr std::int64_t kClocksApartMs = 100;  // from here on a replica is not read (HastyClock)
+constexpr std::int64_t kClocksApartMs = 100;  // from here on a replica is not read (is_hasty)
 
 Finding problem_of(std::string name, std::string subject, std::string text, std::string advice) {
   return {Finding::Level::kProblem, std::move(name), std::move(subject), std::move(text),

@@ -1,19 +1,12 @@
 #include "health/redis/local_redis.h"
 
+#include "conf/names.h"
+
 namespace azimuth {
 
 std::string_view to_string(OrderKind kind) {
-  switch (kind) {
-    case OrderKind::kFence:
-      return "fence";
-    case OrderKind::kFollow:
-      return "follow";
-    case OrderKind::kLead:
-      return "lead";
-    case OrderKind::kStand:
-      return "stand";
-  }
-  return "";
+  constexpr std::array<std::string_view, 4> kNames = {"fence", "follow", "lead", "stand"};
+  return name_of(kNames, kind);
 }
 
 }  // namespace azimuth

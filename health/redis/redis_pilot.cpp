@@ -1,9 +1,9 @@
 #include "health/redis/redis_pilot.h"
 
 #include <algorithm>
-#include <cctype>
 #include <utility>
 
+#include "conf/letters.h"
 #include "conf/limits.h"
 #include "health/base/numbers.h"
 #include "health/redis/redis_pilot_machine.h"
@@ -31,11 +31,6 @@ constexpr Duration kNudgeInterval = milliseconds(50);
 
 constexpr const char* kSaveName = "save";
 constexpr const char* kStopName = "stop-writes-on-bgsave-error";
-
-bool mentions(std::string_view text, std::string_view word) {
-  const auto same = [](char a, char b) { return std::tolower(static_cast<unsigned char>(a)) == b; };
-  return std::search(text.begin(), text.end(), word.begin(), word.end(), same) != text.end();
-}
 
 }  // namespace
 
@@ -218,7 +213,7 @@ void RedisPilot::on_reply(Instant now, const RedisReply& reply) {
   Machine& m = *machine_;
   if (m.phase != Machine::Phase::kOpen) return;
   const bool error = reply.kind == RedisReply::Kind::kError;
-  if (error && m.nudged && mentions(reply.text, "replconf")) return;
+  if (error && m.nudged && lower_case(reply.text).find("replconf") != std::string::npos) return;
   if (m.asked.empty()) {
     m.out.close = true;
     return m.disconnect(now, "a reply to no question", 0);
@@ -416,10 +411,8 @@ void RedisPilot::Machine::update_facts(Instant now) {
 }
 
 void RedisPilot::Machine::publish(const LocalRedis& next) {
-  const bool news = next != facts;
+  if (next != facts) out.facts_changed = true;
   facts = next;
-  if (!news) return;
-  out.facts_changed = true;
 }
 
 void RedisPilot::Machine::emit(std::string name, std::string text, bool error) {

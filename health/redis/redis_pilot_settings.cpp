@@ -13,12 +13,6 @@ namespace {
 // An error's text goes into logs and /status; the rest of a long one helps nobody.
 constexpr std::size_t kErrorBytesMax = 200;
 
-std::int64_t number_or_zero(std::string_view text) {
-  std::int64_t value = 0;
-  read_number(text, value);
-  return value;
-}
-
 bool contains(std::string_view text, std::string_view part) {
   return text.find(part) != std::string_view::npos;
 }
@@ -77,8 +71,7 @@ std::vector<std::string> PilotSettings::names() const {
 void PilotSettings::on_value(std::string_view name, std::optional<std::string_view> value) {
   Setting* setting = find(name);
   if (setting == nullptr) return;
-  setting->value.reset();
-  if (value) setting->value = std::string(*value);
+  setting->value = value;
 }
 
 void PilotSettings::on_changed(std::string_view name) {
@@ -93,11 +86,11 @@ std::vector<PilotSettings::Change> PilotSettings::due() const {
   for (const Setting& setting : settings_) {
     if (!setting.value || *setting.value == setting.needed) continue;
     if (setting.rule == Rule::kAtLeast &&
-        number_or_zero(*setting.value) >= number_or_zero(setting.needed)) {
+        leading_number(*setting.value) >= leading_number(setting.needed)) {
       continue;
     }
     if (setting.rule == Rule::kAtMost &&
-        number_or_zero(*setting.value) <= number_or_zero(setting.needed)) {
+        leading_number(*setting.value) <= leading_number(setting.needed)) {
       continue;
     }
     const auto shown = [&](const std::string& value) {

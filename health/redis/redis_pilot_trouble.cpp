@@ -97,7 +97,6 @@ bool RedisPilot::Machine::pending_refusal(Instant now, const std::string& what) 
 
 void RedisPilot::on_tap_trouble(Instant now, std::string_view reason) {
   Machine& m = *machine_;
-  if (reason.empty()) return m.accepted(now, Machine::kTapName);
   m.refusals[Machine::kTapName] = {std::string(reason), now + kTapRefusedFor};
   m.tell_trouble(now);
 }

@@ -43,8 +43,7 @@ void RedisProbe::on_tick(Instant now, uint64_t random) {
         disconnect(now, "no reply for " + std::to_string((now - asked_).ms) + " ms", random);
         return;
       }
-      set_status(now, RedisStatus::kStuck,
-                 "no reply for " + std::to_string((now - asked_).ms) + " ms");
+      set_status(RedisStatus::kStuck, "no reply for " + std::to_string((now - asked_).ms) + " ms");
       wakeup_ = asked_ + times_.give_up;
       return;
   }
@@ -106,7 +105,7 @@ void RedisProbe::finish_round(Instant now) {
   backoff_.reset();
   has_worked_ = true;
   state_.refusal = round_refusal_;
-  set_status(now, RedisStatus::kUp,
+  set_status(RedisStatus::kUp,
              state_.version.empty() ? "it answers" : "it answers, " + state_.version_text());
   compare_with_last_round();
   last_ = state_;
@@ -122,22 +121,16 @@ void RedisProbe::retry_later(Instant now, uint64_t random) {
 
 void RedisProbe::disconnect(Instant now, std::string_view reason, uint64_t random) {
   retry_later(now, random);
-  set_status(now, RedisStatus::kDown, std::string(reason.substr(0, kProbeReasonBytesMax)));
+  set_status(RedisStatus::kDown, std::string(reason.substr(0, kProbeReasonBytesMax)));
 }
 
-void RedisProbe::set_status(Instant now, RedisStatus status, std::string reason) {
+void RedisProbe::set_status(RedisStatus status, std::string reason) {
   if (told_ && status == status_) return;
   told_ = true;
   status_ = status;
-  since_ = now;
-  switch (status) {
-    case RedisStatus::kUp:
-      return emit(RedisEventKind::kUp, std::move(reason));
-    case RedisStatus::kStuck:
-      return emit(RedisEventKind::kStuck, std::move(reason));
-    case RedisStatus::kDown:
-      return emit(RedisEventKind::kDown, std::move(reason));
-  }
+  constexpr std::array kByStatus = {RedisEventKind::kDown, RedisEventKind::kStuck,
+                                    RedisEventKind::kUp};
+  emit(kByStatus.at(static_cast<std::size_t>(status)), std::move(reason));
 }
 
 void RedisProbe::compare_with_last_round() {

@@ -104,8 +104,6 @@ class RedisProbe {
     return (state_.loading && !state_.async_loading) || state_.refusal == RedisRefusal::kLoading;
   }
   const RedisState& state() const { return state_; }
-  // Since when the status is what it is.
-  Instant since() const { return since_; }
 
  private:
   enum class Phase : uint8_t { kWaitToConnect, kConnecting, kWaitToAsk, kAsking };
@@ -114,7 +112,7 @@ class RedisProbe {
   void finish_round(Instant now);
   void retry_later(Instant now, uint64_t random);
   void disconnect(Instant now, std::string_view reason, uint64_t random);
-  void set_status(Instant now, RedisStatus status, std::string reason);
+  void set_status(RedisStatus status, std::string reason);
   void compare_with_last_round();
   void emit(RedisEventKind kind, std::string reason);
 
@@ -122,7 +120,6 @@ class RedisProbe {
   Phase phase_ = Phase::kWaitToConnect;
   RedisStatus status_ = RedisStatus::kDown;
   bool told_ = false;  // whether any status was an event yet: the first kDown is news, too
-  Instant since_{};
   Instant wakeup_{};
   Instant asked_{};
   size_t answers_ = 0;

@@ -17,8 +17,6 @@ namespace {
 constexpr std::array<std::string_view, 3> kRoleNames = {"unknown", "master", "replica"};
 constexpr std::array<std::string_view, 6> kLinkNames = {"none",       "handshake", "connect",
                                                         "connecting", "sync",      "connected"};
-constexpr std::array<std::string_view, 8> kRefusalNames = {
-    "none", "loading", "noauth", "noperm", "masterdown", "busy", "misconf", "other"};
 
 // More replicas than a Redis will ever have here; a hostile one does not get to fill our memory.
 constexpr size_t kReplicasMax = 1024;
@@ -77,8 +75,6 @@ bool apply_replica_role(RedisState& state, std::span<const std::string> elements
 }  // namespace
 
 std::string_view to_string(RedisRole role) { return name_of(kRoleNames, role); }
-std::string_view to_string(RedisLink link) { return name_of(kLinkNames, link); }
-std::string_view to_string(RedisRefusal refusal) { return name_of(kRefusalNames, refusal); }
 
 RedisRefusal refusal_of(std::string_view error) {
   constexpr std::array<std::pair<std::string_view, RedisRefusal>, 7> kPrefixes = {{

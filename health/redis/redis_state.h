@@ -35,8 +35,6 @@ enum class RedisRefusal : uint8_t {
 };
 
 std::string_view to_string(RedisRole role);
-std::string_view to_string(RedisLink link);
-std::string_view to_string(RedisRefusal refusal);
 
 // `error` as Redis sent it, with or without the leading '-'.
 RedisRefusal refusal_of(std::string_view error);

@@ -75,16 +75,8 @@ bool has_reset(const ServerRelease& release) {
 }
 
 unsigned copy_format(const ServerRelease& release) {
-  switch (release.kind) {
-    case ServerRelease::Kind::kRedis:
-      return format_in(kOfRedis, release);
-    case ServerRelease::Kind::kValkey:
-      return format_in(kOfValkey, release);
-    case ServerRelease::Kind::kUnknown:
-    case ServerRelease::Kind::kOther:
-      break;
-  }
-  return 0;
+  if (release.kind == ServerRelease::Kind::kRedis) return format_in(kOfRedis, release);
+  return release.kind == ServerRelease::Kind::kValkey ? format_in(kOfValkey, release) : 0;
 }
 
 bool loads_copy(unsigned to, unsigned of) {

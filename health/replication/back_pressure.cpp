@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "conf/limits.h"
+#include "conf/names.h"
 
 namespace azimuth {
 namespace {
@@ -61,21 +62,9 @@ Duration note_lack(std::vector<BackPressure::Sample>& lacks, BackPressure::Sampl
 }  // namespace
 
 std::string_view to_string(ReplicaStanding standing) {
-  switch (standing) {
-    case ReplicaStanding::kAway:
-      return "away";
-    case ReplicaStanding::kCatchingUp:
-      return "catching-up";
-    case ReplicaStanding::kNoVote:
-      return "no-vote";
-    case ReplicaStanding::kCounts:
-      return "counts";
-    case ReplicaStanding::kDrowned:
-      return "drowned";
-    case ReplicaStanding::kHopeless:
-      return "hopeless";
-  }
-  return "?";
+  constexpr std::array<std::string_view, 6> kNames = {"away",   "catching-up", "no-vote",
+                                                      "counts", "drowned",     "hopeless"};
+  return name_of(kNames, standing);
 }
 
 double ramp_position(const BackPressureSettings& ramp, std::uint64_t lag_bytes, Duration behind) {

@@ -99,7 +99,6 @@ class BackPressure {
   void on_rest(Instant now);
 
   std::uint32_t delay_us() const { return delay_us_; }
-  double pressure() const { return pressure_; }
   const std::map<std::string, Replica, std::less<>>& replicas() const { return replicas_; }
   // Who is to be asked again, since the answer to the question before is too old to steer by.
   std::vector<std::string> to_ask(Instant now);

@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "conf/names.h"
+
 namespace azimuth {
 
 namespace {
@@ -13,44 +15,14 @@ constexpr Duration kWaitHolds = seconds(5);
 }  // namespace
 
 std::string_view to_string(CatchUpState state) {
-  switch (state) {
-    case CatchUpState::kNone:
-      return "none";
-    case CatchUpState::kAsking:
-      return "asking";
-    case CatchUpState::kWaiting:
-      return "waiting";
-    case CatchUpState::kStreaming:
-      return "streaming";
-    case CatchUpState::kCopying:
-      return "copying";
-    case CatchUpState::kLoading:
-      return "loading";
-    case CatchUpState::kDone:
-      return "done";
-    case CatchUpState::kBroken:
-      return "broken";
-    case CatchUpState::kRefused:
-      return "refused";
-  }
-  return "none";
+  constexpr std::array<std::string_view, 9> kNames = {
+      "none", "asking", "waiting", "streaming", "copying", "loading", "done", "broken", "refused"};
+  return name_of(kNames, state);
 }
 
 bool CatchUp::under_way() const {
-  switch (state_) {
-    case CatchUpState::kStreaming:
-    case CatchUpState::kCopying:
-    case CatchUpState::kLoading:
-      return true;
-    case CatchUpState::kNone:
-    case CatchUpState::kAsking:
-    case CatchUpState::kWaiting:
-    case CatchUpState::kDone:
-    case CatchUpState::kBroken:
-    case CatchUpState::kRefused:
-      return false;
-  }
-  return false;
+  return state_ == CatchUpState::kStreaming || state_ == CatchUpState::kCopying ||
+         state_ == CatchUpState::kLoading;
 }
 
 bool CatchUp::waits(Instant now) const {

@@ -4,6 +4,8 @@
 #include <cmath>
 #include <utility>
 
+#include "conf/names.h"
+
 namespace azimuth {
 
 namespace {
@@ -25,15 +27,8 @@ constexpr double kShareMost = 0.99;
 }  // namespace
 
 std::string_view to_string(CopyState state) {
-  switch (state) {
-    case CopyState::kWaits:
-      return "waiting";
-    case CopyState::kPrepared:
-      return "preparing";
-    case CopyState::kCopies:
-      return "copying";
-  }
-  return "waiting";
+  constexpr std::array<std::string_view, 3> kNames = {"waiting", "preparing", "copying"};
+  return name_of(kNames, state);
 }
 
 CopyQueue::Copy* CopyQueue::find(CopyId id) {
@@ -66,10 +61,7 @@ void CopyQueue::on_partial(Instant now, CopyId id, const std::string& node,
                            const SyncChoice& choice) {
   ++counts_.partial;
   // It was let through for a full copy, and did not need it.
-  if (find(id) != nullptr) {
-    std::erase_if(copies_, [&](const Copy& each) { return each.id == id; });
-    serve(now);
-  }
+  if (std::erase_if(copies_, [&](const Copy& each) { return each.id == id; }) != 0) serve(now);
   CopyProgress progress;
   progress.begin(now, choice.missing_bytes);
   out_.events.push_back(
@@ -115,10 +107,7 @@ void CopyQueue::on_share(double share, std::uint64_t dataset_bytes) {
     if (whole == 0) return;
     const double done = std::min(kShareMost, bytes / whole);
     copy.progress.on_share(done, about);
-    SyncNote note;
-    note.kind = SyncNote::Kind::kShare;
-    note.choice = copy.choice;
-    note.about = about;
+    SyncNote note{.kind = SyncNote::Kind::kShare, .choice = copy.choice, .about = about};
     note.permille = static_cast<std::uint32_t>(std::lround(done * 1000));
     out_.sends.push_back({copy.id, note, false});
     return;
@@ -207,15 +196,11 @@ void CopyQueue::serve(Instant now) {
   if (std::any_of(copies_.begin(), copies_.end(), holds_up)) return;
   next->state = CopyState::kPrepared;
   next->told = next->looked = now;
-  SyncNote note;
-  note.choice = next->choice;
-  out_.sends.push_back({next->id, note, true});
+  out_.sends.push_back({next->id, SyncNote{.choice = next->choice}, true});
 }
 
 void CopyQueue::tell_waiting(Instant now, Copy& copy) {
-  SyncNote note;
-  note.kind = SyncNote::Kind::kWaits;
-  note.choice = copy.choice;
+  SyncNote note{.kind = SyncNote::Kind::kWaits, .choice = copy.choice};
   for (const Copy& each : copies_) {
     if (&each == &copy) break;
     note.ahead += !each.slow && !too_old_.contains(each.node);
@@ -266,14 +251,10 @@ CopyQueue::Outbox CopyQueue::take_outbox() { return std::exchange(out_, {}); }
 std::vector<CopyReport> CopyQueue::report(Instant now) const {
   std::vector<CopyReport> reports;
   for (const Copy& copy : copies_) {
-    CopyReport report;
-    report.node = copy.node;
-    report.state = copy.state;
-    report.reason = explain(copy.choice);
-    if (copy.state == CopyState::kWaits) report.reason += "; waits: " + why_waits(copy);
-    report.progress = copy.progress;
-    report.seconds = static_cast<double>(copy.progress.since(now).ms) / 1000;
-    reports.push_back(std::move(report));
+    std::string reason = explain(copy.choice);
+    if (copy.state == CopyState::kWaits) reason += "; waits: " + why_waits(copy);
+    const double seconds = static_cast<double>(copy.progress.since(now).ms) / 1000;
+    reports.push_back({copy.node, copy.state, std::move(reason), copy.progress, seconds});
   }
   return reports;
 }

@@ -26,8 +26,6 @@ class CopyRetry {
   void on_called_off() { under_way_ = false; }
 
   Instant next_at() const { return next_at_; }
-  // In a row.
-  unsigned failures() const { return failures_; }
 
  private:
   Backoff pauses_{seconds(3), seconds(60)};

@@ -9,15 +9,7 @@
 
 namespace azimuth {
 
-std::string_view to_string(SyncHow how) {
-  switch (how) {
-    case SyncHow::kPartial:
-      return "partial";
-    case SyncHow::kFull:
-      return "full";
-  }
-  return "full";
-}
+std::string_view to_string(SyncHow how) { return how == SyncHow::kPartial ? "partial" : "full"; }
 
 std::optional<SyncHistory> read_sync_history(std::string_view info) {
   const InfoFields fields(info);

@@ -70,7 +70,7 @@ struct SyncNote {
   Kind kind = Kind::kChosen;
   SyncChoice choice;
   std::uint32_t ahead = 0;
-  std::string busy;
+  std::string busy = {};
   std::uint32_t permille = 0;
   bool about = false;    // that is an estimate
   bool too_old = false;  // kWaits: the replica's Redis, to load a copy of this one

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "conf/defects.h"
+#include "conf/letters.h"
 #include "conf/limits.h"
 #include "health/base/numbers.h"
 #include "health/redis/redis_state.h"
@@ -23,10 +24,8 @@ constexpr std::string_view kValkeyTwoChannels = "+DUALCHANNELSYNC";
 
 // The lineage in a reply to PSYNC, found the way that the replica finds it.
 std::string lineage_of_full(std::string_view line) {
-  const std::size_t blank = line.find(' ');
-  if (blank == std::string_view::npos) return {};
-  line.remove_prefix(blank + 1);
-  return std::string(line.substr(0, line.find(' ')));
+  take_until(line, ' ');
+  return std::string(take_until(line, ' '));
 }
 
 std::string lineage_of_partial(std::string_view line) {

@@ -83,10 +83,9 @@ void SyncMeter::on_line(std::string_view line) {
     if (line.starts_with("+CONTINUE")) phase_ = Phase::kPartial;
     if (!line.starts_with("+FULLRESYNC ")) return;
     phase_ = Phase::kFull;
-    line.remove_prefix(line.find(' ') + 1);
-    const std::size_t blank = line.find(' ');
-    replid_ = line.substr(0, blank);
-    if (blank != std::string_view::npos) read_number(line.substr(blank + 1), offset_);
+    take_until(line, ' ');
+    replid_ = take_until(line, ' ');
+    read_number(line, offset_);
     return;
   }
   // Empty lines keep the connection alive while the copy is being prepared.

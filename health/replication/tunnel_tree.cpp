@@ -13,10 +13,6 @@ namespace {
 // Of one source, to one replica.
 constexpr std::uint64_t kBrokenCopiesMost = 2;
 
-void erase_name(std::vector<std::string>& names, std::string_view name) {
-  names.erase(std::remove(names.begin(), names.end(), name), names.end());
-}
-
 }  // namespace
 
 std::vector<TreeChange> TunnelTree::update(Instant now, const TreeSight& sight) {
@@ -430,7 +426,7 @@ void TunnelTree::economize(Instant now, const Wanted& want) {
     if (source.empty()) return order(now, node.id, {}, "it has its place there");
     if (!may_feed(now, source, node.id)) continue;
     Names direct = fit_and_direct();
-    erase_name(direct, node.id);
+    std::erase(direct, node.id);
     std::erase_if(direct, [&](const std::string& id) { return !links_.find(id)->second.settled; });
     if (node.votes && !enough_direct(direct)) continue;
     return order(now, node.id, source, source + " is nearer than the primary");

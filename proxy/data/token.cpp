@@ -43,7 +43,7 @@ void Tokens::set_keys(const KeysInForce& keys) {
 }
 
 std::string Tokens::sealed(const SecretKey& key, std::string_view body) const {
-  const auto digest = keyed_digest(key, cluster_ + '\n' + std::string(body));
+  const auto digest = keyed_digest(key.view(), cluster_ + '\n' + std::string(body));
   return std::string(body) + std::string(reinterpret_cast<const char*>(digest.data()), kMacBytes);
 }
 

@@ -21,8 +21,6 @@ class AofMarkFile {
   explicit AofMarkFile(const StateFile& directory);
   // Waits until the last mark is written.
   ~AofMarkFile();
-  AofMarkFile(const AofMarkFile&) = delete;
-  AofMarkFile& operator=(const AofMarkFile&) = delete;
 
   // The mark last read or set. A missing or damaged file holds none.
   const std::optional<AofMark>& mark() const { return mark_; }

@@ -21,8 +21,6 @@ class BlockingLoop {
  public:
   BlockingLoop();
   ~BlockingLoop();
-  BlockingLoop(const BlockingLoop&) = delete;
-  BlockingLoop& operator=(const BlockingLoop&) = delete;
 
   uv_loop_t* get() { return &loop_; }
   // Asks `done` after each event, and every 20 ms. False: it has not held within `patience`.

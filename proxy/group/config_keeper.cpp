@@ -6,7 +6,6 @@
 #include "proxy/base/log.h"
 #include "proxy/base/random.h"
 #include "proxy/base/script_name.h"
-#include "proxy/group/membership.h"
 #include "proxy/group/topology_of.h"
 
 namespace azimuth {
@@ -212,7 +211,7 @@ void ConfigKeeper::carry_out(config::Outbox outbox) {
   send(outbox.commands);
   if (outbox.applied) hooks_.on_applied();
   for (const config::Outbox::Send& each : outbox.datagrams) {
-    messenger_.send_config(each.to, each.bytes);
+    messenger_.send(DatagramKind::kConfig, messenger_.address_of(each.to), each.bytes);
   }
   for (config::Outbox::Send& each : outbox.questions) {
     const NodeRecord* const record = messenger_.gossip().find(each.to);

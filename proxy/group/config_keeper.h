@@ -11,7 +11,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <optional>
 #include <random>
 #include <string>
 
@@ -69,22 +68,16 @@ class ConfigKeeper {
   // Seals secrets for the disk, by the cluster key.
   config::Cipher cipher() const;
 
-  // The local Redis has the cluster's users and settings, and may be promoted.
-  bool may_lead() const { return standing_.may_lead; }
-  // As a replica it must not answer reads.
-  bool outdated() const { return standing_.outdated; }
-  bool users_alike() const { return standing_.users_alike; }
-  bool reluctant() const { return standing_.reluctant; }
-  bool members_differ() const { return standing_.members_differ; }
+  struct Standing {
+    bool may_lead = false;  // the local Redis has the cluster's users and settings
+    bool outdated = false;  // as a replica it must not answer reads
+    bool reluctant = false, members_differ = false, users_alike = false;
+    friend bool operator==(const Standing&, const Standing&) = default;
+  };
+  const Standing& standing() const { return standing_; }
   std::vector<config::Note> notes() const;
 
  private:
-  struct Standing {
-    bool may_lead = false, outdated = false, reluctant = false, members_differ = false;
-    bool users_alike = false;
-    friend bool operator==(const Standing&, const Standing&) = default;
-  };
-
   void run_round(Instant now);
   void publish(Instant now);
   void carry_out(config::Outbox outbox);

@@ -11,7 +11,6 @@
 #include <optional>
 #include <stop_token>
 #include <string>
-#include <string_view>
 
 #include "conf/settings.h"
 #include "health/operations/dissolution.h"

@@ -16,15 +16,8 @@ constexpr Duration kScoutEvery = seconds(2);
 
 Following::Following(uv_loop_t* loop, const FollowSettings& follow, Lease& lease,
                      OnTopology on_topology)
-    : loop_(loop),
-      lease_(lease),
-      on_topology_(std::move(on_topology)),
-      name_(follow.name),
-      follower_(follow),
-      topology_(std::make_shared<const Topology>(follower_.topology())) {
-  timer_.open(loop, [this] { on_timer(); });
-  uv_check_init(loop, &turn_end_);
-  turn_end_.data = this;
+    : Followed(loop, std::move(on_topology)), lease_(lease), name_(follow.name), follower_(follow) {
+  topology_ = std::make_shared<const Topology>(follower_.topology());
 }
 
 void Following::set_settings(const Settings& settings) {
@@ -50,8 +43,7 @@ void Following::close() {
   scout_.reset();
   servers_.clear();
   sentinels_.clear();
-  timer_.close();
-  uv_close(reinterpret_cast<uv_handle_t*>(&turn_end_), nullptr);
+  Followed::close();
 }
 
 // --- polling -----------------------------------------------------------------------------------
@@ -162,14 +154,6 @@ PolledServer::Hooks Following::sentinel_hooks() {
 }
 
 // --- publishing --------------------------------------------------------------------------------
-
-// Once for all answers that this turn of the loop has brought.
-void Following::decide_soon() {
-  uv_check_start(&turn_end_, [](uv_check_t* handle) {
-    uv_check_stop(handle);
-    static_cast<Following*>(handle->data)->decide();
-  });
-}
 
 void Following::decide() {
   follower_.decide(now());

@@ -2,18 +2,13 @@
 // Sentinels, gives their answers to health/following/follower.h, and publishes what that decides.
 #pragma once
 
-#include <uv.h>
-
-#include <cstdint>
 #include <list>
-#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "conf/settings.h"
 #include "health/following/follower.h"
-#include "proxy/base/event_loop.h"
 #include "proxy/base/lease.h"
 #include "proxy/group/follow_report.h"
 #include "proxy/group/followed.h"
@@ -33,7 +28,6 @@ class Following final : public Followed {
   // `quorum` writes are waiting: polls the replicas without pause for kTellCopiesMs.
   void await_copies();
 
-  const std::shared_ptr<const Topology>& topology() const override { return topology_; }
   void describe(NodeReport& node) const override {
     describe_followed(follower_, *topology_, name_, node);
     node.usage = usage_;
@@ -42,8 +36,7 @@ class Following final : public Followed {
  private:
   using Polls = std::list<PolledServer>;
 
-  Instant now() const { return {static_cast<std::int64_t>(uv_now(loop_))}; }
-  void on_timer();
+  void on_timer() override;
   void poll_all();
   void scout(PolledServer& lone);
   template <typename Wanted>
@@ -51,25 +44,17 @@ class Following final : public Followed {
              const PolledServer::Hooks& hooks);
   PolledServer::Hooks server_hooks();
   PolledServer::Hooks sentinel_hooks();
-  void decide_soon();
-  void decide();
+  void decide() override;
 
-  uv_loop_t* loop_;
   Lease& lease_;
-  const OnTopology on_topology_;
   const std::string name_;
   Follower follower_;
   FollowLog log_;
-  std::shared_ptr<const Topology> topology_;
-  UsageByServer usage_;
 
-  TlsContexts tls_;
   PolledServer::Access server_access_, sentinel_access_;
   Polls servers_, sentinels_;
   std::optional<PolledServer> scout_;  // dials a lone address again and again
   bool address_moved_ = false;         // the scout has reached a new primary
-  Timer timer_;
-  uv_check_t turn_end_{};
   Duration interval_;
   Instant poll_at_, scout_at_, hurry_until_;
 };

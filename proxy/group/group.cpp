@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "conf/pod_name.h"
-#include "conf/split_epoch.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/group/stateful_set.h"
@@ -162,10 +161,10 @@ void Group::share_facts(Instant now) {
   bool holds = false;
   if (redis_.started() && !has_left()) {
     if (const NodeRecord* leader = gossip_.find(published_.leader)) {
-      redis_.control().on_primary(leader->replid, leader->offset);
+      redis_.control().pilot().on_primary(leader->replid, leader->offset);
     }
     LocalRedis facts = redis_.current_facts();
-    facts.refuses_users = config_.reluctant();
+    facts.refuses_users = config_.standing().reluctant;
     const MemberRedis::Changes changed = redis_.refresh_facts(facts);
     if (changed.release) hooks_.on_release(facts.release);
     if (changed.followed_epoch) topology_stale_ = true;
@@ -184,11 +183,11 @@ void Group::share_facts(Instant now) {
     record.offset = facts.offset;
     record.release = release_number(facts.release);
     record.counts_reads = facts.counts_reads;
-    record.outdated = config_.outdated();
-    record.users_alike = config_.users_alike();
+    record.outdated = config_.standing().outdated;
+    record.users_alike = config_.standing().users_alike;
     record.direct_clients = !redis_.bypass().found().clients.empty();
     record.sentinels = !redis_.bypass().found().sentinels.empty();
-    record.members_differ = config_.members_differ();
+    record.members_differ = config_.standing().members_differ;
     // Only a Redis whose data is complete enough for it to be elected may be read.
     const bool intact = leadership_.state().intact_run_id == facts.run_id;
     record.readable = intact && is_readable(facts, published_);
@@ -275,7 +274,8 @@ void Group::order(Instant now, const RedisOrder& wanted) {
     redis_.order(std::move(*copy));
     return;
   }
-  const bool waits = !has_say() || (wanted.kind == OrderKind::kLead && !config_.may_lead());
+  const bool waits =
+      !has_say() || (wanted.kind == OrderKind::kLead && !config_.standing().may_lead);
   RedisOrder now_wanted = waits ? wanted.withheld() : wanted;
   now_wanted = merges_.on_round(now_wanted, {now, redis_.control(), leadership_.view(),
                                              leadership_.state().forks, *topology_, gossip_});

@@ -85,8 +85,6 @@ class Group {
   Group(uv_loop_t* loop, const Settings& settings, Membership membership, Lease& lease,
         Applied& applied, Hooks hooks, Instant now);
   ~Group();
-  Group(const Group&) = delete;
-  Group& operator=(const Group&) = delete;
 
   // Binds the UDP address, and reads the cluster's users and settings. An error means that the node
   // cannot start.

@@ -1,7 +1,6 @@
 // Group during and after `azimuth leave` (dissolver.h). A node that has left keeps the last epoch
 // and its primary for good, so its clients keep their connections. Only gossip goes on, by which
 // the nodes find the primary's.
-#include <algorithm>
 #include <utility>
 
 #include "conf/split_epoch.h"
@@ -13,10 +12,6 @@ namespace {
 
 // Beyond every offset: no `quorum` write waits for copies any more.
 constexpr std::uint64_t kEveryOffset = UINT64_MAX / 2;
-
-bool is_living(const NodeRecord& record) {
-  return record.status == NodeStatus::kAlive || record.status == NodeStatus::kSuspect;
-}
 
 }  // namespace
 
@@ -84,7 +79,7 @@ dissolution::Sight Group::leave_sight() const {
     // The Redis of a node that has never joined is not the cluster's to hand back.
     if (asked && each->founding != gossip_.self().founding) continue;
     std::erase(unseen, each->id);
-    seen.others.push_back({each->id, is_living(*each), each->can_leave, each->member, asked,
+    seen.others.push_back({each->id, each->lives(), each->can_leave, each->member, asked,
                            electorate.removes(each->id), each->has_left});
   }
   for (std::string& id : unseen) seen.others.push_back({.id = std::move(id), .alive = false});

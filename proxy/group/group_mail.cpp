@@ -21,7 +21,7 @@ void Group::start_redis(const TlsContexts& tls) {
   hooks.on_want_tunnel = hooks_.want_tunnel;
   hooks.before_commands = [this] { dissolver_.found().add(redis_.control().pilot().found()); };
   redis_.start(turns_.loop(), membership_.clients, *membership_.file, tls, std::move(hooks));
-  if (redis_.started()) redis_.control().set_found(dissolver_.found().values());
+  if (redis_.started()) redis_.control().pilot().set_found(dissolver_.found().values());
 }
 
 // An offset means something in this epoch only if Redis follows this epoch's primary. Before it is
@@ -119,8 +119,7 @@ void Group::on_gossip_event(Instant now, const GossipOutbox::Event& event) {
   if (has_left()) record = nullptr;  // leadership rests
   if (record != nullptr && !is_sidecar()) ports_.on_node(*record);
   if (record != nullptr && stateful_set_) {
-    const bool lives = record->status <= NodeStatus::kSuspect;
-    stateful_set_->machine().on_node(now, record->id, record->boot, lives);
+    stateful_set_->machine().on_node(now, record->id, record->boot, record->lives());
   }
   watch_ports(now);  // first, since the news may start an election
   if (record != nullptr && (record->member || record->wants_vote || leadership_.knows(event.id))) {

@@ -36,8 +36,7 @@ bool Group::has_successor() const {
   const std::vector<const NodeRecord*> others = gossip_.nodes();
   const Electorate& electorate = leadership_.state().electorate;
   return std::any_of(others.begin(), others.end(), [&](const NodeRecord* each) {
-    return each->member && each->wants_vote && !electorate.removes(each->id) &&
-           (each->status == NodeStatus::kAlive || each->status == NodeStatus::kSuspect);
+    return each->member && each->wants_vote && !electorate.removes(each->id) && each->lives();
   });
 }
 

@@ -1,8 +1,6 @@
 #include "proxy/group/hand_back.h"
 
-#include <algorithm>
 #include <chrono>
-#include <memory>
 #include <thread>
 #include <utility>
 

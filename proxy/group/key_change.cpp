@@ -9,7 +9,6 @@
 #include "health/leadership/choice.h"
 #include "proxy/base/log.h"
 #include "proxy/base/random.h"
-#include "proxy/group/membership.h"
 
 namespace azimuth {
 namespace {
@@ -69,7 +68,7 @@ std::vector<KeyRing::Node> KeyChange::nodes() const {
   const Gossip& gossip = messenger_.gossip();
   std::vector<KeyRing::Node> all;
   for (const NodeRecord* each : gossip.nodes()) {
-    const bool alive = each->status == NodeStatus::kAlive || each->status == NodeStatus::kSuspect;
+    const bool alive = each->lives();
     // A sidecar does not know the electorate.
     const bool votes = electorate_.version > 0 ? electorate_.has(each->id) : each->wants_vote;
     all.push_back({each->id, each->address, each->boot, alive, alive || votes});
@@ -102,7 +101,7 @@ void KeyChange::on_tick(Instant now, Duration limit) {
 
 void KeyChange::send_notice(std::string_view address, bool asks) {
   const KeyNotice notice{asks, messenger_.gossip().self().boot, ring_.ids_in_file()};
-  messenger_.send_key_notice(address, encode(notice));
+  messenger_.send(DatagramKind::kKeys, address, encode(notice));
 }
 
 void KeyChange::on_notice(Instant now, std::string_view from, const Envelope& envelope) {

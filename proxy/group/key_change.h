@@ -14,7 +14,6 @@
 #include <vector>
 
 #include "conf/instant.h"
-#include "health/gossip/gossip.h"
 #include "health/leadership/group_state.h"
 #include "proxy/group/messenger.h"
 #include "proxy/group/report.h"

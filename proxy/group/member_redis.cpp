@@ -45,9 +45,9 @@ void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateF
   control_ = std::make_unique<RedisControl>(loop, *settings_, announced.host, announced.port,
                                             std::move(hooks));
   control_->set_silence(silence_);
-  control_->set_backlog(backlog_);
+  control_->pilot().set_backlog(backlog_);
   aof_mark_ = std::make_unique<AofMarkFile>(state);
-  control_->set_aof_mark(aof_mark_->mark());
+  control_->pilot().set_aof_mark(aof_mark_->mark());
   control_->set_tls(tls);
   control_->start();
   if (!is_loopback(settings_->address)) {
@@ -56,7 +56,7 @@ void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateF
                  {"advice",
                   "the Redis of a cluster's node is to listen on this machine's loopback "
                   "or a UNIX socket alone: it replicates from a port on 127.0.0.1, and "
-                  "who reaches it directly goes past every fence"}});
+                  "a client that reaches it directly bypasses azimuth's checks"}});
   }
 }
 
@@ -110,10 +110,7 @@ void MemberRedis::on_tunnel_port(std::uint64_t epoch, std::uint16_t port) {
   tunnel_epoch_ = epoch;
   tunnel_port_ = port;
   tunnel_source_ = {};
-  TunnelPort opened;
-  opened.epoch = epoch;
-  opened.port = port;
-  control_->on_tunnel_port(opened);
+  control_->on_tunnel_port({epoch, port});
 }
 
 void MemberRedis::route_tunnel(const GroupView& view, const Messenger& messenger,

@@ -19,11 +19,7 @@ bool has_begun(const Wish& wish) { return wish.kind == Wish::Kind::kAwaitMove; }
 void MemberWishes::add(Instant now, Wish wish, Answer answer) {
   if (wishes_.size() >= kWishesMax) return answer("too many wait for one already");
   last_ = "under way";
-  Pending pending;
-  pending.wish = std::move(wish);
-  pending.answer = std::move(answer);
-  pending.offer_at = pending.since = now;
-  wishes_.push_back(std::move(pending));
+  wishes_.push_back({std::move(wish), std::move(answer), now, now, 0, {}});
 }
 
 void MemberWishes::offer(Instant now, const Offer& offer) {

@@ -6,7 +6,6 @@
 // within kMovePatience more; at most kWishesMax wait. Pure; owned by one thread.
 #pragma once
 
-#include <cstdint>
 #include <functional>
 #include <string>
 #include <string_view>

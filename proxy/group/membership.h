@@ -2,7 +2,6 @@
 // others reach. Looked at before anything is started. Owned by the control thread.
 #pragma once
 
-#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <optional>

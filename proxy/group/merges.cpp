@@ -7,7 +7,6 @@
 #include <array>
 #include <cerrno>
 #include <chrono>
-#include <memory>
 #include <system_error>
 #include <utility>
 
@@ -179,7 +178,7 @@ void Merges::store_reign() {
 void Merges::prepare_for_merge(const Sight& sight) {
   const bool apart = is_split_epoch(sight.view.epoch) || is_apart(sight);
   apart_since_ = apart ? earlier_of(apart_since_, sight.now) : kNever;
-  sight.redis.stretch_backlog(apart && sight.now - apart_since_ >= kStretchAfter);
+  sight.redis.pilot().stretch_backlog(apart && sight.now - apart_since_ >= kStretchAfter);
   marks_.on_round(sight.now, apart, sight.view, sight.redis);
 }
 

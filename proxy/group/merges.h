@@ -13,7 +13,6 @@
 #include <filesystem>
 #include <functional>
 #include <future>
-#include <optional>
 #include <stop_token>
 #include <string>
 #include <utility>

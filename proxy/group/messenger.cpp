@@ -34,11 +34,6 @@ void Messenger::seal_and_send(std::string_view address, std::string_view envelop
   }
 }
 
-void Messenger::send_key_notice(std::string_view address, std::string_view message) {
-  if (socket_)
-    seal_and_send(address, envelope_from(DatagramKind::kKeys, gossip_.self().id, message));
-}
-
 bool Messenger::hears_other_key() const { return clock_now() < other_key_until_; }
 
 Outcome Messenger::open(uv_loop_t* loop) {
@@ -68,40 +63,24 @@ void Messenger::send(const GossipOutbox::Packet& packet) {
 
 void Messenger::send(const std::string& node, const GroupMessage& message) {
   const std::string address = address_of(node);
-  if (address.empty()) {
-    ++messages_unsent_;
-    return;
-  }
-  seal_and_send(address,
-                envelope_from(DatagramKind::kLeadership, gossip_.self().id, encode(message)));
+  if (address.empty()) ++messages_unsent_;
+  send(DatagramKind::kLeadership, address, encode(message));
 }
 
-void Messenger::send_config(const std::string& node, std::string_view message) {
-  const std::string address = address_of(node);
-  if (!address.empty())
-    seal_and_send(address, envelope_from(DatagramKind::kConfig, gossip_.self().id, message));
-}
-
-void Messenger::send_takeover(const std::string& node, std::string_view message) {
-  const std::string address = address_of(node);
-  if (!address.empty())
-    seal_and_send(address, envelope_from(DatagramKind::kTakeover, gossip_.self().id, message));
+void Messenger::send(DatagramKind kind, std::string_view address, std::string_view message) {
+  if (!socket_ || address.empty()) return;
+  seal_and_send(address, envelope_from(kind, gossip_.self().id, message));
 }
 
 void Messenger::send_merge_news(std::string_view message) {
   if (message.empty()) return;
-  const std::string text = envelope_from(DatagramKind::kMerge, gossip_.self().id, message);
   for (const NodeRecord* node : gossip_.nodes()) {
-    if (node->founding == gossip_.self().founding) seal_and_send(node->address, text);
+    if (node->founding == gossip_.self().founding)
+      send(DatagramKind::kMerge, node->address, message);
   }
 }
 
 void Messenger::receive_journals(Receiver receiver) { journal_receiver_ = std::move(receiver); }
-
-void Messenger::send_journal(std::string_view address, std::string_view message) {
-  if (socket_)
-    seal_and_send(address, envelope_from(DatagramKind::kJournal, gossip_.self().id, message));
-}
 
 void Messenger::on_datagram(std::string_view from, std::string_view datagram) {
   if (!receiving_) return;
@@ -151,8 +130,7 @@ std::optional<GroupMessage> Messenger::accept(std::string_view from, const Envel
 std::string Messenger::address_of(const std::string& node) const {
   const NodeRecord* record = gossip_.find(node);
   if (record == nullptr) return sender_address(node).value_or("");
-  const bool lives = record->status == NodeStatus::kAlive || record->status == NodeStatus::kSuspect;
-  return lives ? record->address : sender_address(node).value_or(record->address);
+  return record->lives() ? record->address : sender_address(node).value_or(record->address);
 }
 
 std::optional<std::string> Messenger::sender_address(const std::string& node) const {

@@ -42,8 +42,8 @@ class Messenger {
   // Sending is allowed between open() and close(). A message to an unknown node is dropped.
   void send(const GossipOutbox::Packet& packet);
   void send(const std::string& node, const GroupMessage& message);
-  void send_config(const std::string& node, std::string_view message);
-  void send_takeover(const std::string& node, std::string_view message);
+  // Does nothing while the socket is closed, or if `address` is empty.
+  void send(DatagramKind kind, std::string_view address, std::string_view message);
   // To every node of this group, unless `message` is empty.
   void send_merge_news(std::string_view message);
   // Counts a message that the caller dropped instead of sending it.
@@ -54,15 +54,11 @@ class Messenger {
   // The status page's datagrams (proxy/live) have a receiver of their own, and never reach the
   // group.
   void receive_journals(Receiver receiver);
-  // Does nothing while the socket is closed.
-  void send_journal(std::string_view address, std::string_view message);
   const Gossip& gossip() const { return gossip_; }
 
   // The cluster keys. Call take_keys() after the ring has gained or lost one.
   KeyRing& ring() { return ring_; }
   void take_keys();
-  // Does nothing while the socket is closed.
-  void send_key_notice(std::string_view address, std::string_view message);
   // Whether a datagram under a key that this node lacks has arrived in the last few seconds.
   bool hears_other_key() const;
 

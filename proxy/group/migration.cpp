@@ -16,10 +16,6 @@ constexpr Duration kFirstPrimaryWithin = seconds(10);
 constexpr Duration kSourceFencedWithin = seconds(2);
 constexpr Duration kUsersSharedWithin = seconds(30);
 
-bool is_present(const NodeRecord* node) {
-  return node->status == NodeStatus::kAlive || node->status == NodeStatus::kSuspect;
-}
-
 }  // namespace
 
 Migration::Migration(uv_loop_t* loop, const Settings& settings, const StateFile& file,
@@ -89,7 +85,8 @@ bool Migration::on_round(Instant now, const GroupState& state, const GroupView& 
   if (!takeover_.holds()) ports_.clear();
   steer_redis(abstains() && adopted_);
   if (const std::optional<TakeoverNotice> notice = takeover_.take_notice(now)) {
-    for (const std::string& node : seen.others) messenger_.send_takeover(node, encode(*notice));
+    for (const std::string& node : seen.others)
+      messenger_.send(DatagramKind::kTakeover, messenger_.address_of(node), encode(*notice));
   }
   if (!takeover_.holds() && !takeover_.committed()) settle(takeover_.failure());
   if (now >= answer_by_) settle("it has begun, and goes on by itself: " + view.why);
@@ -166,9 +163,8 @@ std::string Migration::about_source(const std::string& what) const {
 // hear that there is no cluster: from all members, or from most if the copying is known to be on.
 std::string Migration::why_not_begun(Instant now) const {
   const std::vector<const NodeRecord*> nodes = gossip_.nodes();
-  const auto present = static_cast<std::size_t>(1 + std::ranges::count_if(nodes, [](auto* each) {
-                                                  return each->member && is_present(each);
-                                                }));
+  const auto present = static_cast<std::size_t>(
+      1 + std::ranges::count_if(nodes, [](auto* each) { return each->member && each->lives(); }));
   const bool on = marked() || std::ranges::any_of(takeover_.notices(), [](const auto& entry) {
                     return entry.second.stage != TakeoverStage::kWaiting;
                   });
@@ -185,7 +181,7 @@ std::string Migration::why_not_adopted(Instant now) const {
   if (std::string why = why_not_begun(now); !why.empty()) return why;
   if (watch_->fenced()) {
     return about_source(
-        " is fenced, as after a takeover: remove [source], or, to copy from it again, send it "
+        " refuses writes, as after a takeover: remove [source], or, to copy from it again, send it "
         "CONFIG SET min-replicas-to-write 0");
   }
   const LocalRedis& local = redis_.control().pilot().facts();
@@ -205,12 +201,12 @@ std::string Migration::why_no_ballot() const {
   const std::size_t expected = gossip_.self().bootstrap_expect;
   std::size_t members = 1, voters = 1;
   for (const NodeRecord* each : gossip_.nodes()) {
-    voters += is_present(each) && each->wants_vote;
+    voters += each->lives() && each->wants_vote;
     if (!each->member) continue;
-    members += is_present(each);
-    if (!is_present(each)) (each->status == NodeStatus::kLeft ? left : away).push_back(each->id);
-    if (is_present(each) && !each->wants_vote && !each->redis_ready) away.push_back(each->id);
-    if (is_present(each) && each->bootstrap_expect != expected) {
+    members += each->lives();
+    if (!each->lives()) (each->status == NodeStatus::kLeft ? left : away).push_back(each->id);
+    if (each->lives() && !each->wants_vote && !each->redis_ready) away.push_back(each->id);
+    if (each->lives() && each->bootstrap_expect != expected) {
       return "bootstrap_expect differs between " + settings_.node.id + " and " + each->id +
              ": make them equal, the number of members";
     }
@@ -232,7 +228,7 @@ std::string Migration::why_no_ballot() const {
 Takeover::Sight Migration::sight(Instant now) const {
   Takeover::Sight seen;
   for (const NodeRecord* each : gossip_.nodes()) {
-    if (each->member && each->wants_vote && is_present(each)) seen.others.push_back(each->id);
+    if (each->member && each->wants_vote && each->lives()) seen.others.push_back(each->id);
   }
   seen.absent = why_no_ballot();
   if (!adopted_) seen.why = why_not_adopted(now);
@@ -371,9 +367,10 @@ void Migration::finish(Instant now, const GroupView& view) {
     const std::string why = watch_->fence_result().value_or("it does not answer");
     report_.text = about_source(
         terms.keep_source ? " still takes writes, which the cluster does not get"
-        : why.empty()     ? " refuses writes now (min-replicas-to-write 999999), and can be stopped"
-                          : " could not be fenced (" + why.substr(0, why.find(", with args")) +
-                            "): stop it, since the cluster does not get its writes");
+        : why.empty()
+            ? " refuses writes now (min-replicas-to-write 999999), and can be stopped"
+            : " could not be made to refuse writes (" + why.substr(0, why.find(", with args")) +
+                  "): stop it, since the cluster does not get its writes");
   }
   if (!mark_.over && !keep_mark()) {
     log_warning("source_not_marked", {{"advice", "remove [source] from the settings"}});
@@ -412,7 +409,7 @@ void Migration::route(Topology& topology) {
   const NodeRecord* way = forwards() ? &self : nullptr;
   if (way == nullptr && topology.epoch == 0 && !over_ && !takeover_.committed()) {
     for (const NodeRecord* each : gossip_.nodes()) {
-      if (each->forwards && is_present(each) && (!way || rank(each) < rank(way))) way = each;
+      if (each->forwards && each->lives() && (!way || rank(each) < rank(way))) way = each;
     }
   }
   gateway_ = way != nullptr && way != &self ? way->id : "";

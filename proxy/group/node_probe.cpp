@@ -6,7 +6,6 @@
 #include <array>
 #include <cerrno>
 #include <cstring>
-#include <functional>
 #include <optional>
 #include <utility>
 
@@ -15,7 +14,6 @@
 #include "proxy/base/clock.h"
 #include "proxy/base/random.h"
 #include "proxy/group/blocking_socket.h"
-#include "proxy/group/membership.h"
 #include "proxy/net/owned_fd.h"
 #include "proxy/peer/datagram_socket.h"
 #include "proxy/peer/frame_writer.h"

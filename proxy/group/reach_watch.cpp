@@ -47,7 +47,7 @@ void ReachWatch::close() {
 
 const NodeRecord* ReachWatch::living(const std::string& id) const {
   const NodeRecord* const record = gossip_.find(id);
-  return record != nullptr && record->status <= NodeStatus::kSuspect ? record : nullptr;
+  return record != nullptr && record->lives() ? record : nullptr;
 }
 
 // Returns the addresses to try, each with the id that gossip has for it.
@@ -62,11 +62,10 @@ std::map<std::string, std::string> ReachWatch::wanted(const GroupView& view,
   const std::vector<const NodeRecord*> nodes = gossip_.nodes();
   // There may be thousands of sidecars, so one tries only while it is alone.
   const bool sidecar = !has_say_or_data(gossip_.self());
-  const auto lives = [this](const NodeRecord* each) { return living(each->id) != nullptr; };
-  if (sidecar && std::ranges::any_of(nodes, lives)) return addresses;
+  if (sidecar && std::ranges::any_of(nodes, &NodeRecord::lives)) return addresses;
   for (const NodeRecord* each : nodes) {
     if (!has_say_or_data(*each) || view.electorate.removes(each->id)) continue;
-    if (lives(each) || view.electorate.has(each->id)) add(each->address, each->id);
+    if (each->lives() || view.electorate.has(each->id)) add(each->address, each->id);
   }
   // A seed that was replaced long ago is no fault of a cluster that works.
   if (vacant_ticks_ <= kReachAfterTicks) return addresses;

@@ -33,7 +33,7 @@ RedisControl::RedisControl(uv_loop_t* loop, const RedisSettings& settings,
 
 RedisClient::Hooks RedisControl::client_hooks() {
   const auto on_refused = [this](const std::string& error) {
-    if (hooks_.on_event) hooks_.on_event({"redis_login_refused", error, true});
+    hooks_.on_event({"redis_login_refused", error, true});
   };
   return {.on_open = [this] { on_open(); },
           .on_lost = [this](std::string_view reason, int) { lost(reason); },
@@ -57,13 +57,13 @@ Tap::Hooks RedisControl::tap_hooks() {
   };
   hooks.on_applied = [this](std::uint64_t offset) {
     pilot_.on_applied(clock_now(), offset);
-    if (hooks_.on_applied) hooks_.on_applied(tap_replid_, offset);
+    hooks_.on_applied(tap_replid_, offset);
     carry_out();
   };
   hooks.may_ack = [this] {
     // A primary that this node cannot command (any more) is not to be kept writable by it (I2).
     const bool commanded = pilot_.facts().alive || !pilot_.facts().master;
-    return commanded && (!hooks_.may_ack || hooks_.may_ack());
+    return commanded && hooks_.may_ack();
   };
   hooks.random = [this] { return random_(); };
   hooks.on_trouble = [this](std::string_view reason) {
@@ -167,7 +167,6 @@ void RedisControl::look_at_process() {
   if (stands_still_ || !leads || !process_.stands_still()) return;
   stands_still_ = true;
   pilot_.set_silence(std::min(silence_, kStandstillMost));
-  if (!hooks_.on_event) return;
   hooks_.on_event({"redis_stands_still",
                    "process " + std::to_string(process_.id()) +
                        " does not run at all: it was stopped, or waits for its disk",
@@ -193,11 +192,9 @@ void RedisControl::carry_out() {
     tap_.set_wanted(outbox.want_tap);
     if (outbox.want_tunnel_epoch != wanted_tunnel_) {
       wanted_tunnel_ = outbox.want_tunnel_epoch;
-      if (hooks_.on_want_tunnel) hooks_.on_want_tunnel(wanted_tunnel_);
+      hooks_.on_want_tunnel(wanted_tunnel_);
     }
-    for (const PilotOutbox::Event& event : outbox.events) {
-      if (hooks_.on_event) hooks_.on_event(event);
-    }
+    for (const PilotOutbox::Event& event : outbox.events) hooks_.on_event(event);
     if (outbox.rewritten && hooks_.on_rewritten)
       std::exchange(hooks_.on_rewritten, {})(*outbox.rewritten);
     const bool news = std::exchange(tap_lost_, false) || outbox.facts_changed;

@@ -15,7 +15,6 @@
 #include <random>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "conf/settings.h"
 #include "health/redis/redis_pilot.h"
@@ -42,7 +41,7 @@ class RedisControl {
     // the stream.
     std::function<void(std::string_view replid, std::uint64_t offset)> on_applied;
     // The dead man's switch, asked before each ACK of the tap: a leader says whether its lease
-    // holds, anybody else yes. Unset: yes.
+    // holds, anybody else yes.
     std::function<bool()> may_ack;
     // In front of commands to Redis: the last moment to save pilot().found().
     std::function<void()> before_commands;
@@ -60,16 +59,9 @@ class RedisControl {
     silence_ = most;
     pilot_.set_silence(most);
   }
-  void set_backlog(const BacklogRules& rules) { pilot_.set_backlog(rules); }
-  void stretch_backlog(bool wanted) { pilot_.stretch_backlog(wanted); }
-  void set_found(std::map<std::string, std::string> saved) { pilot_.set_found(std::move(saved)); }
-  void set_aof_mark(const std::optional<AofMark>& saved) { pilot_.set_aof_mark(saved); }
   // Before start().
   void set_tls(const TlsContexts& tls);
   void start();
-  void on_primary(std::string_view replid, std::uint64_t offset) {
-    pilot_.on_primary(replid, offset);
-  }
   void set_order(const RedisOrder& order);
   void on_tunnel_port(const TunnelPort& port);
   // After a reload. A new login is for the next connection; that is now where the old one is of no
@@ -95,6 +87,7 @@ class RedisControl {
   void close();
 
   const RedisPilot& pilot() const { return pilot_; }
+  RedisPilot& pilot() { return pilot_; }  // only for what leaves its outbox empty
   const RedisSettings& settings() const { return settings_; }
   // Returns a function that opens another socket to the same Redis, on any thread.
   std::function<int(RedisSocket&)> opener() const {

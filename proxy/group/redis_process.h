@@ -6,7 +6,6 @@
 // control thread.
 #pragma once
 
-#include <optional>
 #include <string_view>
 
 #include "health/redis/process_pulse.h"

@@ -29,8 +29,6 @@ class RedisSocket {
   };
 
   RedisSocket(uv_loop_t* loop, Hooks hooks);
-  RedisSocket(const RedisSocket&) = delete;
-  RedisSocket& operator=(const RedisSocket&) = delete;
 
   // Closes what was open. The negative errno of a connect that fails at once; 0 otherwise.
   int open(const SocketAddress& address, const TlsTarget& tls = {});

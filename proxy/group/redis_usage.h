@@ -1,7 +1,6 @@
 // How full a Redis is, for the status page. Pure.
 #pragma once
 
-#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <optional>

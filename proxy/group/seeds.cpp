@@ -1,7 +1,7 @@
 #include "proxy/group/seeds.h"
 
-#include <algorithm>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "proxy/base/log.h"
@@ -71,16 +71,10 @@ bool Seeds::take(NameLookup::Answer answer) {
 }
 
 bool Seeds::gather() {
-  std::vector<std::string> all = numeric_;
-  for (const Seed& each : names_) {
-    all.insert(all.end(), each.addresses.begin(), each.addresses.end());
-  }
-  std::sort(all.begin(), all.end());
-  all.erase(std::unique(all.begin(), all.end()), all.end());
-  std::erase(all, own_);
-  const bool changed = all != addresses_;
-  addresses_ = std::move(all);
-  return changed;
+  std::set<std::string> all(numeric_.begin(), numeric_.end());
+  for (const Seed& each : names_) all.insert(each.addresses.begin(), each.addresses.end());
+  all.erase(own_);
+  return std::exchange(addresses_, {all.begin(), all.end()}) != addresses_;
 }
 
 std::string Seeds::text() const {

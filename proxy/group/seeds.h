@@ -6,7 +6,6 @@
 // owner calls on_tick() when next_wakeup() has come.
 #pragma once
 
-#include <functional>
 #include <string>
 #include <vector>
 

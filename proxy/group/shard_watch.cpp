@@ -33,14 +33,8 @@ void log_shard_change(const Topology& before, const Topology& now) {
 
 ShardWatch::ShardWatch(uv_loop_t* loop, const ShardSettings& shards, ShardCounts& counts,
                        OnTopology on_topology)
-    : loop_(loop),
-      counts_(counts),
-      on_topology_(std::move(on_topology)),
-      survey_(shards),
-      topology_(std::make_shared<const Topology>(survey_.topology())) {
-  timer_.open(loop, [this] { on_timer(); });
-  uv_check_init(loop, &turn_end_);
-  turn_end_.data = this;
+    : Followed(loop, std::move(on_topology)), counts_(counts), survey_(shards) {
+  topology_ = std::make_shared<const Topology>(survey_.topology());
 }
 
 void ShardWatch::set_settings(const Settings& settings) {
@@ -58,8 +52,7 @@ void ShardWatch::start(const TlsContexts& tls) {
 
 void ShardWatch::close() {
   polls_.clear();
-  timer_.close();
-  uv_close(reinterpret_cast<uv_handle_t*>(&turn_end_), nullptr);
+  Followed::close();
 }
 
 void ShardWatch::describe(NodeReport& node) const {
@@ -129,13 +122,6 @@ PolledServer::Hooks ShardWatch::hooks() {
 }
 
 // --- publishing --------------------------------------------------------------------------------
-
-void ShardWatch::decide_soon() {
-  uv_check_start(&turn_end_, [](uv_check_t* handle) {
-    uv_check_stop(handle);
-    static_cast<ShardWatch*>(handle->data)->decide();
-  });
-}
 
 void ShardWatch::decide() {
   survey_.decide(now());

@@ -2,16 +2,12 @@
 // wants, gives it their answers, and publishes what it decides.
 #pragma once
 
-#include <uv.h>
-
 #include <atomic>
 #include <list>
 #include <map>
-#include <memory>
 #include <string>
 
 #include "health/shards/shard_survey.h"
-#include "proxy/base/event_loop.h"
 #include "proxy/base/shard_counts.h"
 #include "proxy/group/followed.h"
 #include "proxy/group/polled_server.h"
@@ -26,7 +22,6 @@ class ShardWatch final : public Followed {
   void set_settings(const Settings& settings) override;
   void start(const TlsContexts& tls) override;
   void close() override;
-  const std::shared_ptr<const Topology>& topology() const override { return topology_; }
   void describe(NodeReport& node) const override;
 
   // Has the map read again within 50 ms, or in a large cluster within 1 ms for each server. Any
@@ -34,28 +29,19 @@ class ShardWatch final : public Followed {
   void doubt() { doubted_.store(true, std::memory_order_relaxed); }
 
  private:
-  Instant now() const { return {static_cast<std::int64_t>(uv_now(loop_))}; }
-  void on_timer();
+  void on_timer() override;
   void read_counts();
   void match_polls();
   PolledServer::Hooks hooks();
-  void decide_soon();
-  void decide();
+  void decide() override;
 
-  uv_loop_t* loop_;
   ShardCounts& counts_;
-  const OnTopology on_topology_;
   ShardSurvey survey_;
-  std::shared_ptr<const Topology> topology_;
   std::map<std::string, std::string> troubles_;  // as last logged
   ShardCounts::ByServer counted_;                // at the last round
-  UsageByServer usage_;
 
-  TlsContexts tls_;
   PolledServer::Access access_;
   std::list<PolledServer> polls_;
-  Timer timer_;
-  uv_check_t turn_end_{};
   Instant round_at_;
   std::atomic<bool> doubted_{false};
 };

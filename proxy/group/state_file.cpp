@@ -14,7 +14,6 @@
 
 #include "conf/limits.h"
 #include "proxy/net/files.h"
-#include "proxy/net/owned_fd.h"
 
 namespace azimuth {
 namespace {
@@ -72,12 +71,9 @@ Result<std::unique_ptr<StateFile>> StateFile::open(const std::string& data_dir) 
   const int directory = ::open(data_dir.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   if (directory < 0) return disk_fault("cannot open " + name, errno);
   const int lock = ::openat(directory, kLockName, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-  if (lock < 0) {
-    const int error = errno;
-    ::close(directory);
-    return disk_fault("cannot write to " + name, error);
-  }
+  const int error = errno;
   std::unique_ptr<StateFile> file(new StateFile(data_dir, directory, lock));
+  if (lock < 0) return disk_fault("cannot write to " + name, error);
   if (::flock(lock, LOCK_EX | LOCK_NB) == 0) return file;
   if (errno != EWOULDBLOCK) return disk_fault("cannot lock " + name, errno);
   return system_fault(
@@ -89,15 +85,10 @@ Result<std::unique_ptr<StateFile>> StateFile::open(const std::string& data_dir) 
 StateFile::StateFile(std::string data_dir, int directory, int lock)
     : path_(std::move(data_dir) + "/" + kName), directory_(directory), lock_(lock) {}
 
-StateFile::~StateFile() {
-  ::close(lock_);
-  ::close(directory_);
-}
-
 Result<std::optional<GroupState>> StateFile::load(const std::string& cluster,
                                                   const std::string& node) const {
   std::string text;
-  const int error = read_file(directory_, kName, text);
+  const int error = read_file(directory_.fd, kName, text);
   if (error == ENOENT) return std::optional<GroupState>();
   if (error != 0) return disk_fault("cannot read " + path_, error);
   // A node that has lost its promises is safe to start as a new one: it waits before it votes.
@@ -123,18 +114,18 @@ Outcome StateFile::save(const GroupState& state) { return replace(kName, encode(
 
 std::string StateFile::read(const char* name) const {
   std::string text;
-  return read_file(directory_, name, text) == 0 ? text : std::string();
+  return read_file(directory_.fd, name, text) == 0 ? text : std::string();
 }
 
 Result<std::string> StateFile::load_bytes(const char* name, std::size_t bytes_max) const {
   std::string text;
-  const int error = read_file(directory_, name, text, bytes_max);
+  const int error = read_file(directory_.fd, name, text, bytes_max);
   if (error == ENOENT || (error == 0 && text.size() <= bytes_max)) return text;
   return disk_fault("cannot read " + path_of(name), error != 0 ? error : EFBIG);
 }
 
 Outcome StateFile::append(const char* name, std::string_view text, bool durable) const {
-  const OwnedFd file(::openat(directory_, name, O_WRONLY | O_APPEND | O_CLOEXEC | O_NOFOLLOW));
+  const OwnedFd file(::openat(directory_.fd, name, O_WRONLY | O_APPEND | O_CLOEXEC | O_NOFOLLOW));
   if (file.fd >= 0 && write_all(file.fd, text) && (!durable || ::fdatasync(file.fd) == 0))
     return Done{};
   const int error = errno;
@@ -148,12 +139,13 @@ std::string StateFile::path_of(const char* name) const {
 Outcome StateFile::replace(const char* name, std::string_view text) const {
   const std::string what = "cannot write " + path_of(name);
   const std::string beside = std::string(name) + ".new";
-  if (const int error = write_file(directory_, beside.c_str(), text); error != 0) {
-    ::unlinkat(directory_, beside.c_str(), 0);  // a full disk needs the room
+  if (const int error = write_file(directory_.fd, beside.c_str(), text); error != 0) {
+    ::unlinkat(directory_.fd, beside.c_str(), 0);  // a full disk needs the room
     return disk_fault(what, error);
   }
-  if (::renameat(directory_, beside.c_str(), directory_, name) != 0) return disk_fault(what, errno);
-  if (::fsync(directory_) != 0) return disk_fault(what, errno);
+  if (::renameat(directory_.fd, beside.c_str(), directory_.fd, name) != 0)
+    return disk_fault(what, errno);
+  if (::fsync(directory_.fd) != 0) return disk_fault(what, errno);
   return Done{};
 }
 

@@ -15,6 +15,7 @@
 
 #include "conf/result.h"
 #include "health/leadership/group_state.h"
+#include "proxy/net/owned_fd.h"
 
 namespace azimuth {
 
@@ -22,9 +23,6 @@ class StateFile {
  public:
   // Makes the directory where it is not there, and locks it. Errors say what to do.
   static Result<std::unique_ptr<StateFile>> open(const std::string& data_dir);
-  ~StateFile();
-  StateFile(const StateFile&) = delete;
-  StateFile& operator=(const StateFile&) = delete;
 
   // What was saved; nothing where there never was a file.
   Result<std::optional<GroupState>> load(const std::string& cluster, const std::string& node) const;
@@ -46,8 +44,8 @@ class StateFile {
   std::string path_of(const char* name) const;
 
   const std::string path_;
-  const int directory_;
-  const int lock_;
+  const OwnedFd directory_;
+  const OwnedFd lock_;
 };
 
 }  // namespace azimuth

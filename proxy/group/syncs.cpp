@@ -19,6 +19,14 @@ void tell(std::string_view side, const SyncEvent& event) {
   const CopyProgress& progress = event.progress;
   const std::string seconds =
       std::to_string(event.took.ms / 1000) + "." + std::to_string(event.took.ms % 1000 / 100);
+  const auto summarize = [&](const std::string& title, LogLevel level) {
+    log_event(level, title,
+              {{node, event.node},
+               {"how", how},
+               {"bytes", progress.bytes()},
+               {"seconds", seconds},
+               {"reason", event.reason}});
+  };
   switch (event.kind) {
     case SyncEvent::Kind::kWaits:
       return log_info(name + "_waits",
@@ -42,23 +50,11 @@ void tell(std::string_view side, const SyncEvent& event) {
                                            {"estimated", progress.is_estimate()}});
     }
     case SyncEvent::Kind::kSlow:
-      return log_warning(name + "_slow", {{node, event.node},
-                                          {"how", how},
-                                          {"bytes", progress.bytes()},
-                                          {"seconds", seconds},
-                                          {"reason", event.reason}});
+      return summarize(name + "_slow", LogLevel::kWarn);
     case SyncEvent::Kind::kDone:
-      return log_info(name + "_done", {{node, event.node},
-                                       {"how", how},
-                                       {"bytes", progress.bytes()},
-                                       {"seconds", seconds},
-                                       {"reason", event.reason}});
+      return summarize(name + "_done", LogLevel::kInfo);
     case SyncEvent::Kind::kBroken:
-      return log_warning(name + "_broken", {{node, event.node},
-                                            {"how", how},
-                                            {"bytes", progress.bytes()},
-                                            {"seconds", seconds},
-                                            {"reason", event.reason}});
+      return summarize(name + "_broken", LogLevel::kWarn);
   }
 }
 

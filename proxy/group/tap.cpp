@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "conf/letters.h"
 #include "conf/limits.h"
 #include "health/base/numbers.h"
 #include "health/redis/redis_pilot_settings.h"
@@ -16,12 +17,8 @@ constexpr Duration kStartInterval = milliseconds(20);
 
 // The n-th word of a line, counted from 0.
 std::string_view word(std::string_view line, int n) {
-  for (; n > 0; --n) {
-    const std::size_t blank = line.find(' ');
-    if (blank == std::string_view::npos) return {};
-    line.remove_prefix(blank + 1);
-  }
-  return line.substr(0, line.find(' '));
+  for (; n > 0; --n) take_until(line, ' ');
+  return take_until(line, ' ');
 }
 
 }  // namespace
@@ -128,33 +125,18 @@ void Tap::on_bytes(std::string_view bytes) {
 }
 
 bool Tap::take_line(std::string_view& bytes) {
-  const std::size_t end_of_line = bytes.find('\n');
-  line_ += bytes.substr(0, end_of_line);
-  if (end_of_line == std::string_view::npos) {
-    bytes = {};
-    return false;
-  }
-  bytes.remove_prefix(end_of_line + 1);
+  const bool whole = bytes.find('\n') != std::string_view::npos;
+  line_ += take_until(bytes, '\n');
+  if (!whole) return false;
   if (line_.ends_with('\r')) line_.pop_back();
   return true;
 }
 
 void Tap::on_line(const std::string& line) {
-  switch (phase_) {
-    case Phase::kGreeting:
-      // Refusals show in what follows; which Redis takes only when nothing else is outstanding.
-      if (--greetings_ == 0) ask_sync();
-      return;
-    case Phase::kAsking:
-      return on_sync_reply(line);
-    case Phase::kCopyHead:
-      return on_copy_head(line);
-    case Phase::kAway:
-    case Phase::kConnecting:
-    case Phase::kCopy:
-    case Phase::kStream:
-      return;
-  }
+  if (phase_ == Phase::kAsking) return on_sync_reply(line);
+  if (phase_ == Phase::kCopyHead) return on_copy_head(line);
+  // Refusals show in what follows; which Redis takes only when nothing else is outstanding.
+  if (phase_ == Phase::kGreeting && --greetings_ == 0) ask_sync();
 }
 
 void Tap::ask_sync() {

@@ -12,25 +12,11 @@
 namespace azimuth {
 namespace {
 
-bool lives(const NodeRecord& record) {
-  return record.status == NodeStatus::kAlive || record.status == NodeStatus::kSuspect;
-}
-
 // All nodes that have not said goodbye, by id, self included.
 std::vector<const NodeRecord*> nodes_of(const GroupSight& sight) {
-  std::vector<const NodeRecord*> nodes;
-  nodes.reserve(sight.others.size() + 1);
-  bool self_is_in = false;
-  const auto add_self_before = [&](const NodeRecord* next) {
-    if (self_is_in || (next != nullptr && next->id < sight.self.id)) return;
-    nodes.push_back(&sight.self);
-    self_is_in = true;
-  };
-  for (const NodeRecord* each : sight.others) {
-    add_self_before(each);
-    if (each->status != NodeStatus::kLeft) nodes.push_back(each);
-  }
-  add_self_before(nullptr);
+  std::vector<const NodeRecord*> nodes = sight.others;
+  std::erase_if(nodes, [](const NodeRecord* each) { return each->status == NodeStatus::kLeft; });
+  nodes.insert(std::ranges::lower_bound(nodes, sight.self.id, {}, &NodeRecord::id), &sight.self);
   return nodes;
 }
 
@@ -61,7 +47,7 @@ bool is_region_cut_off(const GroupSight& sight) {
   if (sight.self.member || sight.self.wants_vote) return false;
   bool any = false;
   for (const NodeRecord* each : sight.others) {
-    if (!each->member || each->region != sight.self.region || !lives(*each)) continue;
+    if (!each->member || each->region != sight.self.region || !each->lives()) continue;
     if (!each->leader.empty()) return false;
     any = any || each->replica_port != 0;
   }
@@ -94,7 +80,7 @@ bool is_shown_alive(const GroupSight& sight, const NodeRecord& record) {
   const auto leads = [&](const NodeRecord* each) {
     return each->id == leader && each->status == NodeStatus::kAlive;
   };
-  return lives(record) && record.epoch == sight.view.epoch &&
+  return record.lives() && record.epoch == sight.view.epoch &&
          (leader == sight.self.id || std::ranges::any_of(sight.others, leads));
 }
 
@@ -167,7 +153,7 @@ Topology topology_of(const GroupSight& sight) {
 std::vector<PeerNode> living_peers(const GroupSight& sight) {
   std::vector<PeerNode> peers;
   for (const NodeRecord* each : sight.others) {
-    if (!lives(*each) || is_foreign(sight.self.founding, *each)) continue;
+    if (!each->lives() || is_foreign(sight.self.founding, *each)) continue;
     peers.push_back({each->id, each->address, each->boot});
   }
   return peers;
@@ -176,7 +162,7 @@ std::vector<PeerNode> living_peers(const GroupSight& sight) {
 std::vector<DirectoryEntry> listed_peers(const GroupSight& sight) {
   std::vector<DirectoryEntry> entries;
   for (const NodeRecord* each : sight.others) {
-    if (each->listing.empty() || !lives(*each) || is_foreign(sight.self.founding, *each)) continue;
+    if (each->listing.empty() || !each->lives() || is_foreign(sight.self.founding, *each)) continue;
     DirectoryEntry& entry = entries.emplace_back(decode_listing(each->listing));
     entry.id = each->id;
     entry.zone = each->zone;
@@ -197,7 +183,7 @@ GroupView view_by_gossip(const std::vector<const NodeRecord*>& others, std::uint
            !is_split_epoch(each->epoch) && !is_foreign(founding, *each);
   });
   for (const NodeRecord* each : others) {
-    if (!lives(*each) || !(each->member || each->wants_vote)) continue;
+    if (!each->lives() || !(each->member || each->wants_vote)) continue;
     if (is_foreign(founding, *each)) {
       foreign = each;
       continue;
@@ -213,7 +199,7 @@ GroupView view_by_gossip(const std::vector<const NodeRecord*>& others, std::uint
   }
   view.isolated = !hears_a_voter;
   const auto leader = std::find_if(others.begin(), others.end(), [&](const NodeRecord* each) {
-    return each->id == view.leader && lives(*each);
+    return each->id == view.leader && each->lives();
   });
   if (view.isolated && foreign != nullptr) {
     view.why = foreign->id +
@@ -252,7 +238,7 @@ std::uint32_t founded_anew(const std::vector<const NodeRecord*>& others,
   std::map<std::uint32_t, std::size_t> moved;
   for (const NodeRecord* each : others) {
     const bool had_a_say = std::find(voters.begin(), voters.end(), each->id) != voters.end();
-    if (!had_a_say || !lives(*each) || !is_foreign(founding, *each)) continue;
+    if (!had_a_say || !each->lives() || !is_foreign(founding, *each)) continue;
     if (++moved[each->founding] > voters.size() / 2) return each->founding;
   }
   return 0;
@@ -277,13 +263,13 @@ config::Sight config_sight(const NodeRecord& self, const std::vector<const NodeR
   for (const NodeRecord* each : others) {
     if (each->status == NodeStatus::kLeft || is_foreign(self.founding, *each)) continue;
     const bool out = view.electorate.removes(each->id);
-    sight.has_outsiders = sight.has_outsiders || ((!each->member || out) && lives(*each));
+    sight.has_outsiders = sight.has_outsiders || ((!each->member || out) && each->lives());
     if (each->id == view.leader) sight.members_differ = each->members_differ;
     const bool sidecar = !each->member && !each->wants_vote;
-    if (sidecar && lives(*each) && !each->shares_config) sight.older_sidecar = each->id;
+    if (sidecar && each->lives() && !each->shares_config) sight.older_sidecar = each->id;
     if (out || sidecar) continue;
     sight.peers.push_back(
-        {each->id, each->member, lives(*each), each->shares_config, each->region != self.region});
+        {each->id, each->member, each->lives(), each->shares_config, each->region != self.region});
   }
   return sight;
 }
@@ -350,7 +336,7 @@ void describe(const GroupSight& sight, NodeReport& report) {
     } else if (record->wants_vote) {
       cluster.witnesses.push_back(
           {record->id, record->zone, record->region, is_shown_alive(sight, *record)});
-    } else if (record != &sight.self && lives(*record)) {
+    } else if (record != &sight.self && record->lives()) {
       ++cluster.sidecars;
     }
   }

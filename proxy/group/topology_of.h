@@ -5,7 +5,6 @@
 // when its Redis is promoted (commands may be sent there). Pure.
 #pragma once
 
-#include <optional>
 #include <string>
 #include <vector>
 

@@ -17,8 +17,6 @@ bool Wishes::has_moved(const Pending& wish, const GroupView& view) {
          !view.leader.empty() && view.leader != wish.from;
 }
 
-std::vector<Wishes::Pending> Wishes::take_all() { return std::exchange(wishes_, {}); }
-
 void Wishes::add(Instant now, Wish::Kind kind, std::string to, Answer answer, Duration within) {
   if (wishes_.size() >= kWishesMax) return answer("too many wait for one already");
   last_ = "under way";
@@ -26,7 +24,7 @@ void Wishes::add(Instant now, Wish::Kind kind, std::string to, Answer answer, Du
 }
 
 void Wishes::offer(Instant now, const GroupView& view, const Offer& offer) {
-  for (Pending& each : take_all()) {
+  for (Pending& each : std::exchange(wishes_, {})) {
     if (each.from.empty()) each.from = view.leader;
     if (has_moved(each, view)) each.offer_at = now + kOfferAgain;
     if (each.taken || now < each.offer_at) {
@@ -53,7 +51,7 @@ void Wishes::put_back(Instant now, Pending wish, std::string_view why) {
 }
 
 void Wishes::refuse(Instant now, std::string_view why) {
-  for (Pending& each : take_all()) {
+  for (Pending& each : std::exchange(wishes_, {})) {
     if (each.taken)
       put_back(now, std::move(each), why);
     else
@@ -62,11 +60,11 @@ void Wishes::refuse(Instant now, std::string_view why) {
 }
 
 void Wishes::end(std::string_view why) {
-  for (const Pending& each : take_all()) settle(each.answer, std::string(why));
+  for (const Pending& each : std::exchange(wishes_, {})) settle(each.answer, std::string(why));
 }
 
 void Wishes::on_view(Instant now, const GroupView& view) {
-  for (Pending& each : take_all()) {
+  for (Pending& each : std::exchange(wishes_, {})) {
     const bool moved = each.taken && view.leader_ready && view.epoch > each.epoch;
     const bool fulfilled = each.to.empty() ? view.leader != each.from : view.leader == each.to;
     const bool stays = each.kind == Wish::Kind::kSwitchOver && each.taken && view.leader_ready &&

@@ -59,7 +59,6 @@ class Wishes {
     Instant deadline{};       // taken
   };
   static bool has_moved(const Pending& wish, const GroupView& view);
-  std::vector<Pending> take_all();
   // To be offered again, while there is time.
   void put_back(Instant now, Pending wish, std::string_view why);
   void settle(const Answer& answer, const std::string& why_not);

@@ -25,7 +25,7 @@ Site::Site(std::string node, std::function<NodeReport()> report, const LoadSampl
       started_(std::to_string(now().ms)),
       collector_(messenger != nullptr ? messenger->gossip().self().boot : 0,
                  [this](std::string_view address, std::string_view message) {
-                   messenger_->send_journal(address, message);
+                   messenger_->send(DatagramKind::kJournal, address, message);
                  }) {
   event_log().keep_recent();
   collector_.rank_by([this, &samples] { return rank_samples(samples.copy(), node_); });

@@ -1,6 +1,5 @@
 #include "proxy/merge/tail_file.h"
 
-#include <algorithm>
 #include <map>
 #include <system_error>
 #include <utility>

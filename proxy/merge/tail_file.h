@@ -8,7 +8,6 @@
 
 #include <zstd.h>
 
-#include <cstdint>
 #include <filesystem>
 #include <fstream>
 #include <memory>
@@ -28,7 +27,7 @@ struct TailHeader {
   Split split;
   // The loser's last epochs, if the changes stand for all that its history has behind the fork.
   std::vector<Position> history = {};
-  bool timed = false;    // its side was writable at the same time as another
+  bool timed = false;  // its side was writable at the same time as another
 };
 
 struct DamagedFile : LastingFailure {

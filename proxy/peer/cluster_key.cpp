@@ -17,8 +17,8 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
-#include <optional>
 
+#include "conf/letters.h"
 #include "conf/plain_text.h"
 #include "proxy/net/files.h"
 #include "proxy/net/owned_fd.h"
@@ -33,13 +33,6 @@ constexpr std::string_view kMakeOne = "make one with \"azimuth keygen\" and copy
 
 Error bad_key(std::string message) {
   return make_error(ErrorCode::kInvalid, Fault::kSelf, std::move(message));
-}
-
-std::optional<std::uint8_t> digit(char c) {
-  if (c >= '0' && c <= '9') return static_cast<std::uint8_t>(c - '0');
-  if (c >= 'a' && c <= 'f') return static_cast<std::uint8_t>(c - 'a' + 10);
-  if (c >= 'A' && c <= 'F') return static_cast<std::uint8_t>(c - 'A' + 10);
-  return std::nullopt;
 }
 
 void* mutable_bytes(std::string_view text) { return const_cast<char*>(text.data()); }
@@ -62,13 +55,13 @@ Result<ClusterKeys> keys_from(std::string_view text) {
   SecretKey key;
   bool all_zero = true;
   for (std::size_t i = 0; i < SecretKey::kBytes; ++i) {
-    const auto high = digit(text[2 * i]);
-    const auto low = digit(text[2 * i + 1]);
-    if (!high || !low) {
+    const int high = hex_value(text[2 * i]);
+    const int low = hex_value(text[2 * i + 1]);
+    if (high < 0 || low < 0) {
       return bad_key("holds something other than a hexadecimal digit at place " +
-                     std::to_string(2 * i + (high ? 2 : 1)) + ": " + std::string(kMakeOne));
+                     std::to_string(2 * i + (high < 0 ? 1 : 2)) + ": " + std::string(kMakeOne));
     }
-    key.data()[i] = static_cast<std::uint8_t>(*high << 4U | *low);
+    key.data()[i] = static_cast<std::uint8_t>(high * 16 + low);
     all_zero = all_zero && key.data()[i] == 0;
   }
   if (all_zero)
@@ -117,10 +110,10 @@ SecretKey derive_key(const SecretKey& key, std::string_view label, std::string_v
   return derived;
 }
 
-std::array<std::uint8_t, 32> keyed_digest(const SecretKey& key, std::string_view text) {
+std::array<std::uint8_t, 32> keyed_digest(std::string_view key, std::string_view text) {
   std::array<std::uint8_t, 32> digest{};
   unsigned size = 0;
-  const bool done = HMAC(EVP_sha256(), key.view().data(), static_cast<int>(SecretKey::kBytes),
+  const bool done = HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()),
                          reinterpret_cast<const unsigned char*>(text.data()), text.size(),
                          digest.data(), &size) != nullptr;
   AZIMUTH_CHECK(done && size == digest.size());
@@ -137,9 +130,9 @@ ClusterKeys keys_of(const SecretKey& root) {
           derive_key(root, "azimuth token v1"), root, id};
 }
 
-Result<ClusterKeys> parse_cluster_key(std::string_view bytes) {
+Result<KeyList> parse_cluster_keys(std::string_view bytes) {
   std::string text = utf8_text(bytes);
-  Result<ClusterKeys> keys = keys_from(trimmed(text));
+  Result<KeyList> keys = keys_in_lines(text);
   OPENSSL_cleanse(text.data(), text.size());
   return keys;
 }
@@ -170,11 +163,9 @@ Result<KeyList> read_cluster_key(const std::string& path) {
   std::string text;
   text.reserve(kFileBytesMax + 1);
   if (!read_up_to(fd, kFileBytesMax + 1, text)) return system("cannot be read");
-  std::string lines = utf8_text(text);
-  Result<KeyList> keys = keys_in_lines(lines);
+  Result<KeyList> keys = parse_cluster_keys(text);
   if (text.size() > kFileBytesMax)
     keys = bad_key("is longer than two keys: " + std::string(kMakeOne));
-  OPENSSL_cleanse(lines.data(), lines.size());
   OPENSSL_cleanse(text.data(), text.size());
   if (!keys) return named(keys.error().message);
   return keys;

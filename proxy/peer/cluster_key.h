@@ -40,7 +40,7 @@ class SecretKey {
 SecretKey derive_key(const SecretKey& key, std::string_view label, std::string_view context = {});
 
 // HMAC-SHA256, all 32 bytes.
-std::array<std::uint8_t, 32> keyed_digest(const SecretKey& key, std::string_view text);
+std::array<std::uint8_t, 32> keyed_digest(std::string_view key, std::string_view text);
 
 struct ClusterKeys {
   SecretKey datagram;  // the root of each session's key, see sealed_datagram.h
@@ -58,10 +58,10 @@ ClusterKeys keys_of(const SecretKey& root);
 using KeyList = std::vector<ClusterKeys>;
 inline constexpr std::size_t kKeysInFileMax = 2;
 
-// 64 hexadecimal digits, whatever an editor has put around them.
-Result<ClusterKeys> parse_cluster_key(std::string_view bytes);
-// The keys in a file of mode 0600 or stricter: one, or two on a line each. The error says what to
-// do; it is kUnavailable where there is no such file.
+// One key, or two on a line each: 64 hexadecimal digits, whatever an editor has put around them.
+Result<KeyList> parse_cluster_keys(std::string_view bytes);
+// The keys in a file of mode 0600 or stricter. The error says what to do; it is kUnavailable where
+// there is no such file.
 Result<KeyList> read_cluster_key(const std::string& path);
 
 }  // namespace azimuth

@@ -142,22 +142,16 @@ void DatagramSocket::receive() {
 }
 
 bool DatagramSocket::send(std::string_view to, std::string_view datagram) {
-  const auto refused = [&](std::string why) {
-    ++counters_.send_errors;
-    last_error_ = std::string(to) + ": " + std::move(why);
-    return false;
-  };
-  if (datagram.size() > kDatagramBytesMax) return refused("longer than a datagram may be");
   const Result<Endpoint> endpoint = parse_endpoint(to);
   sockaddr_storage address{};
-  if (!endpoint || !socket_address(*endpoint, address)) return refused("no numeric address");
+  const bool valid =
+      datagram.size() <= kDatagramBytesMax && endpoint && socket_address(*endpoint, address);
   if (ipv6_ && address.ss_family == AF_INET) map_to_ipv6(address);
-  if (!ipv6_ && address.ss_family == AF_INET6) {
-    return refused("an IPv6 address cannot be reached from an IPv4 one (peer.address)");
-  }
-  if (::sendto(socket_.fd(), datagram.data(), datagram.size(), 0, plain(address),
-               size_of_address(address)) < 0) {
-    return refused(uv_strerror(-errno));
+  const bool reachable = valid && (ipv6_ || address.ss_family == AF_INET);
+  if (!reachable || ::sendto(socket_.fd(), datagram.data(), datagram.size(), 0, plain(address),
+                             size_of_address(address)) < 0) {
+    ++counters_.send_errors;
+    return false;
   }
   ++counters_.sent;
   counters_.sent_bytes += datagram.size();

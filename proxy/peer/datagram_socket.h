@@ -64,9 +64,8 @@ class DatagramSocket {
   static Result<std::unique_ptr<DatagramSocket>> open(uv_loop_t* loop, const Endpoint& address,
                                                       OnDatagram on_datagram);
 
-  // False where it could not be sent, with the reason in last_error().
+  // False where it could not be sent.
   bool send(std::string_view to, std::string_view datagram);
-  const std::string& last_error() const { return last_error_; }
   // What it is bound to.
   std::string local() const { return datagram_address_text(local_address(socket_.fd()).get()); }
   const Counters& counters() const { return counters_; }
@@ -77,7 +76,6 @@ class DatagramSocket {
   PolledSocket socket_;
   OnDatagram on_datagram_;
   Counters counters_;
-  std::string last_error_;
   bool ipv6_ = false;
 };
 

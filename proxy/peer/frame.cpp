@@ -16,13 +16,6 @@ bool known(std::uint8_t type) {
          type <= static_cast<std::uint8_t>(FrameType::kUnused);
 }
 
-// WINDOW, UNUSED, PACKED, PACE, QUORUM: one number.
-std::string encode_number(std::uint64_t value) {
-  WireWriter out;
-  out.number(value);
-  return out.take();
-}
-
 // One that is above `most` makes no sense.
 template <typename Number>
 std::optional<Number> decode_number(std::string_view payload,
@@ -105,10 +98,11 @@ std::optional<EndFrame> decode_end(std::string_view payload) {
   return frame;
 }
 
-std::string encode_window(std::uint64_t credit) { return encode_number(credit); }
-std::string encode_packed(std::uint32_t format) { return encode_number(format); }
-std::string encode_pace(std::uint32_t delay_us) { return encode_number(delay_us); }
-std::string encode_quorum(std::uint16_t replicas) { return encode_number(replicas); }
+std::string encode_number(std::uint64_t value) {
+  WireWriter out;
+  out.number(value);
+  return out.take();
+}
 
 std::string encode_safe(Position safe) {
   WireWriter out;

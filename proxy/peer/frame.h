@@ -88,11 +88,8 @@ struct EndFrame {
 std::string encode(const HelloFrame& frame);
 std::string encode(const OpenFrame& frame);
 std::string encode(const EndFrame& frame);
-// Of WINDOW and UNUSED.
-std::string encode_window(std::uint64_t credit);
-std::string encode_packed(std::uint32_t format);
-std::string encode_pace(std::uint32_t delay_us);
-std::string encode_quorum(std::uint16_t replicas);
+// Of WINDOW, UNUSED, PACKED, PACE and QUORUM.
+std::string encode_number(std::uint64_t value);
 std::string encode_safe(Position safe);
 std::optional<HelloFrame> decode_hello(std::string_view payload);
 // A kind that this release does not know comes back as it is, to be refused.

@@ -165,8 +165,6 @@ class Link {
  public:
   // `for_tunnels`: made here, for replication alone.
   Link(Links& links, std::string name, bool opener, bool for_tunnels = false);
-  Link(const Link&) = delete;
-  Link& operator=(const Link&) = delete;
 
   // Takes the socket: one whose connect() is under way (opener) or an accepted one.
   void start(int fd, std::uint64_t now_ms);

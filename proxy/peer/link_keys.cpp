@@ -3,7 +3,6 @@
 // to this link alone. A link ends once this node accepts no key that the peer has proved.
 #include <openssl/crypto.h>
 
-#include <algorithm>
 #include <utility>
 
 #include "proxy/peer/link.h"

@@ -42,8 +42,6 @@ class LinkPacking {
   LinkPacking(const LinkSettings& own, bool made_here, PackWork& work, PeerTraffic& traffic,
               std::uint64_t now_ms);
   ~LinkPacking();
-  LinkPacking(const LinkPacking&) = delete;
-  LinkPacking& operator=(const LinkPacking&) = delete;
 
   // Replication leaves this way from here on.
   void carry_replication() { purpose_ = PackFor::kReplication; }

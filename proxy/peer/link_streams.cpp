@@ -1,6 +1,5 @@
 // A link's streams: what their users say and hear, and the frames that carry it.
 #include <algorithm>
-#include <cstring>
 #include <utility>
 
 #include "conf/result.h"
@@ -130,10 +129,7 @@ void Stream::end(StreamEnd end, std::uint64_t delivered) {
     user_ = nullptr;  // its link broke a moment ago: nobody is to be told any more
     return;
   }
-  EndFrame frame;
-  frame.end = end;
-  frame.delivered = delivered;
-  link_->put_frame(FrameType::kEnd, id_, encode(frame));
+  link_->put_frame(FrameType::kEnd, id_, encode(EndFrame{end, delivered}));
   // What the peer may have sent meanwhile is passed over, and no window counts it any more.
   // The allowance fades, so it is doubled: it covers the window for about nine seconds of traffic.
   if (link_->unpacking_ != nullptr) link_->unpacking_->allow(2 * window_.open());
@@ -206,12 +202,7 @@ Stream& Link::open(std::string_view node, StreamKind kind, std::uint64_t epoch, 
   streams_.emplace(id, std::move(stream));
   links_.metrics().streams.add(1);
   if (kind == StreamKind::kTunnel) note_tunnel();
-  OpenFrame frame;
-  frame.kind = kind;
-  frame.epoch = epoch;
-  frame.node = node;
-  frame.shared = shared;
-  put_frame(FrameType::kOpen, id, encode(frame));
+  put_frame(FrameType::kOpen, id, encode(OpenFrame{kind, epoch, std::string(node), shared}));
   return opened;
 }
 
@@ -295,35 +286,12 @@ void Link::on_frame(const FrameView& frame) {
     if (frame.stream == 0 || frame.stream > last_id_) protocol_error("a stream never opened");
     return;
   }
-  switch (frame.type) {
-    case FrameType::kOpened:
-      if (opener_) stream->user_->on_stream_open();
-      break;
-    case FrameType::kHold:
-      stream->user_->on_stream_hold();
-      break;
-    case FrameType::kNote:
-      stream->user_->on_stream_note(frame.bytes);
-      break;
-    case FrameType::kWindow:
-      return on_window(*stream, frame.bytes);
-    case FrameType::kUnused:
-      return on_unused(*stream, frame.bytes);
-    case FrameType::kEnd:
-      return on_end(*stream, frame.bytes);
-    case FrameType::kPace:
-    case FrameType::kQuorum:
-    case FrameType::kAwait:
-    case FrameType::kSafe:
-    case FrameType::kKeys:
-    case FrameType::kHello:
-    case FrameType::kOpen:
-    case FrameType::kData:
-    case FrameType::kPing:
-    case FrameType::kPong:
-    case FrameType::kPacked:
-      break;
-  }
+  if (frame.type == FrameType::kOpened && opener_) return stream->user_->on_stream_open();
+  if (frame.type == FrameType::kHold) return stream->user_->on_stream_hold();
+  if (frame.type == FrameType::kNote) return stream->user_->on_stream_note(frame.bytes);
+  if (frame.type == FrameType::kWindow) return on_window(*stream, frame.bytes);
+  if (frame.type == FrameType::kUnused) return on_unused(*stream, frame.bytes);
+  if (frame.type == FrameType::kEnd) on_end(*stream, frame.bytes);
 }
 
 void Link::pass_quorum_to_streams(std::uint16_t replicas) {
@@ -368,9 +336,7 @@ void Link::on_open(std::uint32_t id, std::string_view payload) {
   const bool ours = frame->node.empty() || frame->node == links_.settings().node;
   if (!served || !ours || streams_.size() >= kStreamsPerLinkMax) {
     links_.metrics().relays_refused.add();
-    EndFrame end;
-    end.end = StreamEnd::kRefused;
-    return put_frame(FrameType::kEnd, id, encode(end));
+    return put_frame(FrameType::kEnd, id, encode(EndFrame{StreamEnd::kRefused, 0}));
   }
   std::unique_ptr<Stream> stream(new Stream(*this, id, frame->kind, frame->epoch, nullptr));
   Stream& offered = *stream;

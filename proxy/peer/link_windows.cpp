@@ -33,7 +33,7 @@ void Stream::refill_window() {
   const std::size_t credit =
       window_.refill(loop_time(links), link_->round_trip().smoothed(), widest);
   link_->count_window(grown, window_.grown());
-  link_->put_frame(FrameType::kWindow, id_, encode_window(credit));
+  link_->put_frame(FrameType::kWindow, id_, encode_number(credit));
 }
 
 void Link::on_unused(Stream& stream, std::string_view payload) {
@@ -74,7 +74,7 @@ void Link::give_back_credit(std::uint64_t now_ms) {
     const std::size_t unused = unused_credit(stream->credit_, stream->window_.first(), sent);
     if (unused == 0) continue;
     stream->credit_ -= unused;
-    put_frame(FrameType::kUnused, id, encode_window(unused));
+    put_frame(FrameType::kUnused, id, encode_number(unused));
   }
 }
 

@@ -1,6 +1,5 @@
 // A link where it leaves its zone: whether it packs, and its turns and bytes on their way through
 // link_packing.h. A link inside a zone comes here once, when it meets its peer.
-#include <utility>
 
 #include "proxy/base/log.h"
 #include "proxy/peer/link.h"
@@ -24,7 +23,7 @@ bool Link::offers_packing() {
 // where there is none; each side decides for what it sends.
 void Link::meet_peer() {
   const LinkSettings& own = links_.settings();
-  const auto place = links_.place_of(peer_.node);
+  const auto place = links_.places_ ? links_.places_(peer_.node) : std::nullopt;
   const std::string& zone = place ? place->zone : peer_.zone;
   const std::string& region = place ? place->region : peer_.region;
   if (zone != peer_.zone) {
@@ -38,7 +37,7 @@ void Link::meet_peer() {
       std::make_unique<LinkPacking>(own, opener_, links_.pack_, meter_.peer(), links_.now_ms());
   // Straight to the channel: what waits in plain_ is the first to be packed.
   FrameWriter frame;
-  frame.put(FrameType::kPacked, 0, encode_packed(kPackFormat));
+  frame.put(FrameType::kPacked, 0, encode_number(kPackFormat));
   channel_->write(frame.bytes());
   mark_dirty();
 }
@@ -46,7 +45,7 @@ void Link::meet_peer() {
 void Link::on_packed(std::string_view payload) {
   const auto format = decode_packed(payload);
   if (!offered_ || unpacking_ != nullptr || !format || *format != kPackFormat) {
-    return protocol_error("a PACKED that makes no sense");
+    return protocol_error("the peer begins to compress in a way that was not agreed");
   }
   unpacking_ = std::make_unique<LinkUnpacking>(links_.pack_, meter_.peer());
   if (tunnels_) note_tunnel();

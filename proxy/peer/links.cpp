@@ -5,6 +5,7 @@
 #include <cstring>
 #include <utility>
 
+#include "conf/names.h"
 #include "proxy/base/log.h"
 
 namespace azimuth {
@@ -16,29 +17,8 @@ std::string peer_key(const std::string& address, bool for_tunnels) {
   return for_tunnels ? address + " tunnels" : address;
 }
 
-std::string_view fault_name(LinkFault fault) {
-  switch (fault) {
-    case LinkFault::kConnect:
-      return "connect";
-    case LinkFault::kTimeout:
-      return "timeout";
-    case LinkFault::kUnsafe:
-      return "unsafe";
-    case LinkFault::kForeign:
-      return "foreign";
-    case LinkFault::kProtocol:
-      return "protocol";
-    case LinkFault::kCorrupt:
-      return "corrupt";
-    case LinkFault::kClosed:
-      return "closed";
-    case LinkFault::kIdle:
-      return "idle";
-    case LinkFault::kCrowded:
-      return "crowded";
-  }
-  return "?";
-}
+constexpr std::array<std::string_view, 9> kLinkFaultNames = {
+    "connect", "timeout", "unsafe", "foreign", "protocol", "corrupt", "closed", "idle", "crowded"};
 
 }  // namespace
 
@@ -62,7 +42,7 @@ Links::~Links() { close(); }
 void Links::close() {
   if (closed_) return;
   closed_ = true;
-  stop_listening();
+  listener_.close();
   asker_.close();
   for (Link* link : all_links()) link->die(LinkFault::kClosed, "this node stops");
   on_soon();
@@ -148,7 +128,7 @@ void Links::on_link_dead(Link& link, bool was_up, LinkFault fault, std::string_v
             "link_lost",
             {{"peer", link.name()},
              {"node", link.peer().node},
-             {"fault", fault_name(fault)},
+             {"fault", name_of(kLinkFaultNames, fault)},
              {"reason", why}});
   if (link.opener()) {
     const auto at = peers_.find(peer_key(link.name(), link.for_tunnels_));
@@ -209,8 +189,6 @@ void Links::listen(int listener) {
   listener_.open(
       loop_, listener, [this](int fd) { accept(fd); }, [this](int) { want_tick(); });
 }
-
-void Links::stop_listening() { listener_.close(); }
 
 void Links::accept(int fd) {
   AZIMUTH_CHECK(!closed_);
@@ -303,10 +281,6 @@ void Links::on_tick() {
 }
 
 // --- packing -----------------------------------------------------------------------------------
-
-std::optional<PeerPlace> Links::place_of(std::string_view node) const {
-  return places_ ? places_(node) : std::nullopt;
-}
 
 void Links::wake_at(Link& link, std::uint64_t due_ms) {
   if (std::find(waiting_.begin(), waiting_.end(), &link) == waiting_.end()) {

@@ -92,8 +92,6 @@ class Links {
         std::function<std::uint64_t()> random);
   // The loop has to turn once more after it, for libuv to close the handles.
   ~Links();
-  Links(const Links&) = delete;
-  Links& operator=(const Links&) = delete;
 
   // Where a node is known to stand; without it, or where it does not know, the node's own word is
   // taken.
@@ -116,7 +114,6 @@ class Links {
 
   // Accepts from a listening socket, and owns it.
   void listen(int listener);
-  void stop_listening();
   // For links that are made from now on; those that stand go on.
   void set_certificates(std::shared_ptr<const LinkCertificates> certificates);
   // Links that stand go on, unless their peer has none of these keys.
@@ -173,7 +170,6 @@ class Links {
   void on_link_up(Link& link);
   void count_fault(LinkFault fault, bool was_up);
   void make_room_for_handshake();
-  std::optional<PeerPlace> place_of(std::string_view node) const;
   // The link shall be flushed at that time.
   void wake_at(Link& link, std::uint64_t due_ms);
   void on_wake();

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <cstring>
+#include <utility>
 
 #include "conf/result.h"
 
@@ -75,9 +76,6 @@ void PackSkips::note(std::size_t plain, std::size_t packed) {
 
 void Packer::Free::operator()(ZSTD_CCtx_s* context) const { ZSTD_freeCCtx(context); }
 
-Packer::Packer(PackShape shape, bool skips) : shape_(shape), skips_(skips) {}
-Packer::~Packer() = default;
-
 void Packer::put_chunk(Mode mode, std::string_view bytes, std::string& out) {
   auto header = static_cast<std::uint32_t>(bytes.size() << kModeBits) | static_cast<unsigned>(mode);
   for (; header >= 0x80; header >>= 7U) out += static_cast<char>(header | 0x80U);
@@ -110,7 +108,6 @@ bool Packer::begin() {
     set(ZSTD_c_chainLog, kPackSmallTableLog);
   }
   scratch_.resize(ZSTD_compressBound(kPackChunkBytesMax));
-  ++streams_;
   return true;
 }
 
@@ -165,8 +162,6 @@ std::size_t Packer::memory() const {
 
 void Unpacker::Free::operator()(ZSTD_DCtx_s* context) const { ZSTD_freeDCtx(context); }
 
-Unpacker::~Unpacker() = default;
-
 std::size_t Unpacker::memory() const { return ZSTD_sizeof_DCtx(context_.get()); }
 
 std::size_t Unpacker::read(char* to, std::size_t size) {
@@ -193,10 +188,8 @@ bool Unpacker::read_header() {
     header_ |= (byte & 0x7FU) << header_bits_;
     header_bits_ += 7;
     if ((byte & 0x80U) == 0) {
-      const std::uint32_t header = header_;
-      header_ = 0;
       header_bits_ = 0;
-      return begin_chunk(header);
+      return begin_chunk(std::exchange(header_, 0));
     }
     if (header_bits_ < kHeaderBitsMax) continue;
     fail("a chunk longer than any");

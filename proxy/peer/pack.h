@@ -60,10 +60,7 @@ class PackSkips {
 class Packer {
  public:
   // `skips`: chunks that do not shrink are passed as they are.
-  explicit Packer(PackShape shape, bool skips = true);
-  ~Packer();
-  Packer(const Packer&) = delete;
-  Packer& operator=(const Packer&) = delete;
+  explicit Packer(PackShape shape, bool skips = true) : shape_(shape), skips_(skips) {}
 
   // Appends `plain` to `out`, in chunks.
   void pack(std::string_view plain, std::string& out);
@@ -81,7 +78,6 @@ class Packer {
   bool wants(std::size_t bytes) const { return awake() || bytes >= kPackStartBytes; }
   std::size_t memory() const;
   std::uint64_t skipped() const { return skipped_; }  // bytes passed, for what they looked like
-  std::uint64_t streams() const { return streams_; }  // begun so far
 
  private:
   enum class Mode : std::uint8_t { kPlain, kPacked, kFresh, kRest };
@@ -101,15 +97,11 @@ class Packer {
   std::unique_ptr<ZSTD_CCtx_s, Free> context_;
   std::string scratch_;  // one chunk, packed
   std::uint64_t skipped_ = 0;
-  std::uint64_t streams_ = 0;
 };
 
 class Unpacker {
  public:
   explicit Unpacker(unsigned window_log_max) : window_log_(window_log_max) {}
-  ~Unpacker();
-  Unpacker(const Unpacker&) = delete;
-  Unpacker& operator=(const Unpacker&) = delete;
 
   // Streams that begin from here on may refer back so far.
   void set_window(unsigned window_log_max) { window_log_ = window_log_max; }

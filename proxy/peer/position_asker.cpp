@@ -1,6 +1,5 @@
 #include "proxy/peer/position_asker.h"
 
-#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstring>

@@ -39,7 +39,7 @@ void PrimaryNews::tell_pace(Link& link) {
   if (own_pace_us_ != 0 && now_ms - news.pace_sent_ms_ < kPaceTellMs) return;  // at the next tick
   news.pace_us_ = own_pace_us_;
   news.pace_sent_ms_ = now_ms;
-  link.put_frame(FrameType::kPace, 0, encode_pace(own_pace_us_));
+  link.put_frame(FrameType::kPace, 0, encode_number(own_pace_us_));
 }
 
 void PrimaryNews::on_pace(Link& link, std::string_view payload) {
@@ -77,8 +77,8 @@ void PrimaryNews::look_at_quorum() {
 // number it has heard since the request, so a reply behind these frames is never judged too mildly.
 void PrimaryNews::send_quorum(Link& link, std::uint16_t since, std::uint16_t now) {
   if (link.news_.command_streams_ == 0) return;
-  link.put_frame(FrameType::kQuorum, 0, encode_quorum(since));
-  if (now != since) link.put_frame(FrameType::kQuorum, 0, encode_quorum(now));
+  link.put_frame(FrameType::kQuorum, 0, encode_number(since));
+  if (now != since) link.put_frame(FrameType::kQuorum, 0, encode_number(now));
 }
 
 void PrimaryNews::on_quorum(Link& link, std::string_view payload) {

@@ -3,7 +3,6 @@
 #include <iterator>
 
 #include "conf/endpoint.h"
-#include "conf/limits.h"
 #include "proxy/peer/links.h"
 
 namespace azimuth {

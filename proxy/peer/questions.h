@@ -58,8 +58,6 @@ class Asker {
 
   explicit Asker(Links& links);
   ~Asker();
-  Asker(const Asker&) = delete;
-  Asker& operator=(const Asker&) = delete;
 
   // Asks all `nodes`. Calls `finished` once, from inside this call if no node is asked.
   void ask(std::vector<PeerNode> nodes, std::string question, Finished finished);

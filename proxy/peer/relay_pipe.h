@@ -12,7 +12,6 @@
 
 #include <cstdint>
 #include <memory>
-#include <string>
 #include <string_view>
 #include <vector>
 
@@ -24,9 +23,6 @@ namespace azimuth {
 
 class Pipe : public StreamUser {
  public:
-  Pipe(const Pipe&) = delete;
-  Pipe& operator=(const Pipe&) = delete;
-
   // Writes what waits for the socket.
   void flush();
   // Ends both sides.

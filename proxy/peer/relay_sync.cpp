@@ -66,12 +66,6 @@ bool RelaySync::ask_again() {
   return ++asked_ < kSyncAskedAgainMax;
 }
 
-SyncNote RelaySync::note() const {
-  SyncNote note;
-  note.choice = choice_;
-  return note;
-}
-
 std::string RelaySync::go() {
   step_ = Step::kThrough;
   return asks_.take_held() + std::exchange(more_, {});
@@ -109,16 +103,7 @@ void RelaySync::on_end() {
 }
 
 void RelaySync::tell(CopyNews::Kind kind, bool whole) {
-  if (!on_copy_) return;
-  CopyNews news;
-  news.kind = kind;
-  news.relay = id_;
-  news.node = node_;
-  news.choice = choice_;
-  news.bytes = meter_.bytes();
-  news.total_bytes = meter_.total();
-  news.whole = whole;
-  on_copy_(news);
+  if (on_copy_) on_copy_({kind, id_, node_, choice_, meter_.bytes(), meter_.total(), whole});
 }
 
 }  // namespace azimuth

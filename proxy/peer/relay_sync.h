@@ -86,7 +86,7 @@ class RelaySync {
   enum class Answer : std::uint8_t { kMore, kBad, kGoes, kWaits, kBehind };
   Answer on_answer(std::string_view bytes);
   // kGoes: for the other side.
-  SyncNote note() const;
+  SyncNote note() const { return {.choice = choice_}; }
   bool waits() const { return step_ == Step::kWaits; }
   // kBehind: question() is to be asked again, as long as ask_again() says so.
   bool is_behind() const { return step_ == Step::kBehind; }

@@ -73,20 +73,19 @@ Nonce nonce_of(std::string_view counter) {
 class ReplayWindow {
  public:
   bool fresh(std::uint64_t counter) const {
-    if (!any_ || counter > highest_) return true;
+    if (counter > highest_) return true;
     return highest_ - counter < kReplayWindow && !seen_[counter % kReplayWindow];
   }
   // Only once the datagram has proved authentic: else anybody could move the window on.
   void mark(std::uint64_t counter) {
-    if (!any_ || counter > highest_) {
-      const std::uint64_t steps = any_ ? counter - highest_ : kReplayWindow;
+    if (counter > highest_) {
+      const std::uint64_t steps = counter - highest_;
       if (steps >= kReplayWindow) {
         seen_.reset();
       } else {
         for (std::uint64_t i = 1; i <= steps; ++i) seen_.reset((highest_ + i) % kReplayWindow);
       }
       highest_ = counter;
-      any_ = true;
     }
     seen_.set(counter % kReplayWindow);
   }
@@ -94,7 +93,6 @@ class ReplayWindow {
  private:
   std::bitset<kReplayWindow> seen_;
   std::uint64_t highest_ = 0;
-  bool any_ = false;
 };
 
 struct FreeCipher {
@@ -139,12 +137,11 @@ struct SealedDatagrams::Machine {
   std::unordered_map<std::string_view, Sessions::iterator> by_id;  // keys point into the sessions
   double ration = kDatagramNewSessionsPerSecond;
   Instant ration_at{};
-  std::array<Instant, kDatagramFaults> said{};
-  std::array<bool, kDatagramFaults> ever_said{};
+  std::array<Instant, kDatagramFaults> next_line{};
 
   static std::string mark(const SecretKey& root, std::string_view random, std::string_view what) {
     const auto digest =
-        keyed_digest(root, std::string(what).append(1, '\0').append(random).append(1, '\0'));
+        keyed_digest(root.view(), std::string(what).append(1, '\0').append(random).append(1, '\0'));
     return {reinterpret_cast<const char*>(digest.data()), kMarkBytes};
   }
   std::string cluster_mark(const SecretKey& root, std::string_view random) const {
@@ -199,13 +196,10 @@ struct SealedDatagrams::Machine {
   }
 
   DatagramFault open(Instant now, std::string_view datagram, std::string& text, std::string& key) {
-    if (datagram.empty() || datagram.size() > kDatagramBytesMax) return DatagramFault::kMalformed;
-    if (datagram[0] != kVersion) {
-      // A later release keeps the version's place; what is as short as this is not one's datagram.
-      return datagram.size() < kDatagramSealBytes ? DatagramFault::kMalformed
-                                                  : DatagramFault::kOtherVersion;
-    }
-    if (datagram.size() < kDatagramSealBytes) return DatagramFault::kMalformed;
+    if (datagram.size() < kDatagramSealBytes || datagram.size() > kDatagramBytesMax)
+      return DatagramFault::kMalformed;
+    // A later release keeps the version's place.
+    if (datagram[0] != kVersion) return DatagramFault::kOtherVersion;
     const std::string_view id = datagram.substr(1, kSessionBytes);
     const std::uint64_t number = counter_at(datagram.substr(1 + kSessionBytes));
     const auto known = by_id.find(id);
@@ -234,10 +228,8 @@ struct SealedDatagrams::Machine {
 
   bool worth_a_line(Instant now, DatagramFault fault) {
     const auto at = static_cast<std::size_t>(fault);
-    if (fault == DatagramFault::kNone) return false;
-    if (ever_said[at] && now - said[at] < kLineEvery) return false;
-    ever_said[at] = true;
-    said[at] = now;
+    if (fault == DatagramFault::kNone || now < next_line[at]) return false;
+    next_line[at] = now + kLineEvery;
     return true;
   }
 };
@@ -294,7 +286,6 @@ std::string SealedDatagrams::seal(std::string_view text, std::string_view id) {
       EVP_EncryptFinal_ex(cipher, out + text.size(), &size) == 1 &&
       EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_GET_TAG, kTagBytes, out + text.size()) == 1;
   AZIMUTH_CHECK(done);
-  ++counters_.sealed;
   return datagram;
 }
 

@@ -59,7 +59,6 @@ class SealedDatagrams {
     std::string key;   // no fault: the id of the key that it was sealed with
   };
   struct Counters {
-    std::uint64_t sealed = 0;
     std::array<std::uint64_t, kDatagramFaults> opened{};  // by fault; kNone: accepted
   };
 
@@ -67,8 +66,6 @@ class SealedDatagrams {
   SealedDatagrams(const SecretKey& datagram_key, std::string_view cluster, std::string_view random,
                   std::string_view id = {});
   ~SealedDatagrams();
-  SealedDatagrams(const SealedDatagrams&) = delete;
-  SealedDatagrams& operator=(const SealedDatagrams&) = delete;
 
   // Accepts one more key, unless there is one of that id. `random` must never have been used.
   void add_key(const SecretKey& datagram_key, std::string_view random, std::string_view id);

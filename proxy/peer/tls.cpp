@@ -1,21 +1,16 @@
 #include "proxy/peer/tls.h"
 
 #include <openssl/crypto.h>
-#include <openssl/hmac.h>
 
 #include <utility>
 
-#include "conf/result.h"
+#include "proxy/peer/cluster_key.h"
 
 namespace azimuth {
 
 std::string link_mac(std::string_view key, std::string_view text) {
-  unsigned char mac[EVP_MAX_MD_SIZE];
-  unsigned size = 0;
-  AZIMUTH_CHECK(HMAC(EVP_sha256(), key.data(), static_cast<int>(key.size()),
-                     reinterpret_cast<const unsigned char*>(text.data()), text.size(), mac,
-                     &size) != nullptr);
-  return {reinterpret_cast<const char*>(mac), size};
+  const auto mac = keyed_digest(key, text);
+  return {mac.begin(), mac.end()};
 }
 
 void SecureChannel::sent(std::size_t n) {

@@ -188,15 +188,12 @@ TunnelListener::~TunnelListener() { cut(); }
 Result<std::uint16_t> TunnelListener::open(std::shared_ptr<const TlsContext> tls) {
   const SocketAddress any = *numeric_address(tcp_endpoint("127.0.0.1", 0));
   const int fd = listen_on(any, 0);
-  if (fd < 0) {
-    return make_error(ErrorCode::kSystem, Fault::kSelf,
-                      std::string("a tunnel's port on 127.0.0.1: ") + std::strerror(-fd));
-  }
+  if (fd < 0)
+    return system_fault(std::string("the replication port on 127.0.0.1: ") + std::strerror(-fd));
   tls_ = std::move(tls);
-  port_ = parse_endpoint(local_text(fd))->port;
   socket_.open(links_.loop(), fd, [this](int accepted) { on_accept(accepted); });
   retry_timer_.open(links_.loop(), [this] { begin_all(); });
-  return port_;
+  return local_address(fd).port();
 }
 
 void TunnelListener::on_accept(int fd) {

@@ -24,7 +24,6 @@
 #include "health/replication/copy_retry.h"
 #include "proxy/base/event_loop.h"
 #include "proxy/net/acceptor.h"
-#include "proxy/net/polled_socket.h"
 #include "proxy/net/socket.h"
 #include "proxy/net/tls_faults.h"
 #include "proxy/peer/links.h"
@@ -46,8 +45,6 @@ class TunnelListener {
   // `links` outlives it. `announced`: see SyncGate; empty lets any replica in.
   TunnelListener(Links& links, std::uint64_t epoch, std::string announced, Hooks hooks);
   ~TunnelListener();
-  TunnelListener(const TunnelListener&) = delete;
-  TunnelListener& operator=(const TunnelListener&) = delete;
 
   // The port, chosen by the kernel. With `tls` it speaks only TLS.
   Result<std::uint16_t> open(std::shared_ptr<const TlsContext> tls = nullptr);
@@ -63,7 +60,6 @@ class TunnelListener {
   void cut();
 
   std::uint64_t epoch() const { return epoch_; }
-  std::uint16_t port() const { return port_; }
   std::size_t connections() const { return tunnels_.size(); }
 
  private:
@@ -82,7 +78,6 @@ class TunnelListener {
   std::vector<char> scratch_;
   std::uint64_t accepted_ = 0;
   bool cut_ = false;
-  std::uint16_t port_ = 0;
   Acceptor socket_;
   std::shared_ptr<const TlsContext> tls_;
   TlsRefusalLog tls_refusals_;

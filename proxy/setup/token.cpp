@@ -17,7 +17,7 @@ constexpr std::size_t kTokenNodesMax = 3;
 constexpr std::size_t kFieldBytesMax = 16 * kKiB;
 
 std::string checksum_of(std::string_view bytes) {
-  const auto digest = keyed_digest(SecretKey(), bytes);
+  const auto digest = keyed_digest(SecretKey().view(), bytes);
   return {digest.begin(), digest.begin() + kChecksumBytes};
 }
 

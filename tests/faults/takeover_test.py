@@ -246,7 +246,7 @@ def other_data_and_a_refused_psync_are_named_and_a_lost_source_can_be_left(stage
             wait_says(node, "holds other data")
             assert local.cmd("GET", "k") == b"own"
             cluster.at_source("CONFIG", "SET", "min-replicas-to-write", "999999")
-            wait_says(node, "is fenced")
+            wait_says(node, "refuses writes, as after a takeover")
             local.pipeline(["CONFIG", "SET", "min-replicas-to-write", "0"], ["FLUSHALL"])
         cluster.at_source("CONFIG", "SET", "min-replicas-to-write", "0")
         cluster.wait_refusal("refuses PSYNC", "NOPERM")
@@ -265,7 +265,7 @@ def other_data_and_a_refused_psync_are_named_and_a_lost_source_can_be_left(stage
         node.end()
         node.start()
         cluster.wait_refusal("--without-source")
-        assert "could not be fenced" in cluster.take_over("--without-source")
+        assert "could not be made to refuse writes" in cluster.take_over("--without-source")
         assert at(node, "APPEND", "k", "!") == 6
 
 

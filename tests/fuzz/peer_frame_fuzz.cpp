@@ -51,7 +51,7 @@ void check_payload(std::string_view bytes) {
   }
   if (const auto credit = decode_window(bytes)) AGREE(*credit <= kTunnelWindowBytesMax);
   if (const auto replicas = decode_quorum(bytes)) {
-    AGREE(decode_quorum(encode_quorum(*replicas)) == *replicas);
+    AGREE(decode_quorum(encode_number(*replicas)) == *replicas);
   }
   if (const auto pace = decode_pace(bytes)) AGREE(*pace <= kWriteDelayUsMax);
 }

@@ -354,7 +354,6 @@ TEST_CASE("a hopeless replica does not hide one that lags within reason") {
   CHECK(pressure.replicas().at("a").standing == ReplicaStanding::kHopeless);
   CHECK(pressure.replicas().at("a").weight == 0);
   CHECK(pressure.replicas().at("b").standing == ReplicaStanding::kCounts);
-  CHECK(pressure.pressure() == Approx(0.5));
   CHECK(pressure.delay_us() == delay_us_at(bytes_alone, 0.5));
 }
 

@@ -38,10 +38,8 @@ TEST_CASE("the ends of the range are reached, and not passed") {
 TEST_CASE("a reset starts the row again") {
   Backoff backoff;
   for (int i = 0; i < 10; ++i) (void)backoff.next(7);
-  CHECK(backoff.failures() == 10);
   CHECK(backoff.next(0).ms >= 500);
   backoff.reset();
-  CHECK(backoff.failures() == 0);
   CHECK(backoff.next(0).ms <= 20);
 }
 

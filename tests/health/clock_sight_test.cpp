@@ -20,9 +20,9 @@ TEST_CASE("a clock is known by the quickest answer of late") {
 }
 
 TEST_CASE("a clock is hasty beyond doubt, and until it agrees again") {
-  HastyClock own;
+  bool hasty = false;
   const auto ahead = [&](std::int64_t ms, std::int64_t give_or_take) {
-    return own.judge(ClockSight::Ahead{{-ms}, {give_or_take}});
+    return hasty = is_hasty(ClockSight::Ahead{{-ms}, {give_or_take}}, hasty);
   };
   CHECK_FALSE(ahead(100, 0));
   CHECK_FALSE(ahead(150, 60));
@@ -31,7 +31,7 @@ TEST_CASE("a clock is hasty beyond doubt, and until it agrees again") {
   CHECK(ahead(60, 5));
   CHECK_FALSE(ahead(55, 5));
   CHECK(ahead(1000, 0));
-  CHECK_FALSE(own.judge(std::nullopt));
+  CHECK_FALSE(is_hasty(std::nullopt, hasty));
 }
 
 }  // namespace azimuth::clock_sight_test

@@ -37,7 +37,9 @@ TEST_CASE("copies that come to nothing are repeated once at once, then ever more
   retry.on_copy();
   retry.on_end(now, 0);
   CHECK(retry.next_at() <= now);
-  CHECK(retry.failures() == 1);
+  retry.on_copy();
+  retry.on_end(now, 0);
+  CHECK(retry.next_at() > now);
 }
 
 TEST_CASE("what ends for another reason is no failure") {
@@ -49,7 +51,8 @@ TEST_CASE("what ends for another reason is no failure") {
     retry.on_called_off();
     retry.on_end(now, 0);
   }
-  CHECK(retry.failures() == 0);
+  retry.on_copy();
+  retry.on_end(now, 0);  // the first failure, which has no pause
   CHECK(retry.next_at() <= now);
 }
 

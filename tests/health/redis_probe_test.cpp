@@ -82,7 +82,6 @@ TEST_CASE("a Redis comes up") {
   CHECK(s.events() == "redis_up");
   CHECK(s.out.events[0].reason == "it answers, version 7.0.15");
   CHECK(s.probe.ready());
-  CHECK(s.probe.since() == s.now);
   CHECK(s.probe.next_wakeup() == s.now + milliseconds(1000));
   s.round();
   CHECK(s.events().empty());

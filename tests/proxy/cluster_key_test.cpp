@@ -61,10 +61,10 @@ TEST_CASE("HKDF is RFC 5869's") {
   SecretKey key;
   for (std::size_t i = 0; i < SecretKey::kBytes; ++i) key.data()[i] = static_cast<std::uint8_t>(i);
   const SecretKey zero;  // the salt that stands for none
-  const auto extracted = keyed_digest(zero, key.view());
+  const auto extracted = keyed_digest(zero.view(), key.view());
   SecretKey pseudo;
   std::copy(extracted.begin(), extracted.end(), pseudo.data());
-  const auto block = keyed_digest(pseudo, std::string("\x05labelcontext\x01"));
+  const auto block = keyed_digest(pseudo.view(), std::string("\x05labelcontext\x01"));
   CHECK(hex(derive_key(key, "label", "context").view()) ==
         hex({reinterpret_cast<const char*>(block.data()), block.size()}));
 }
@@ -75,35 +75,36 @@ TEST_CASE("HMAC is RFC 4231's") {
   key.data()[1] = 'e';
   key.data()[2] = 'f';
   key.data()[3] = 'e';
-  const auto digest = keyed_digest(key, "what do ya want for nothing?");
+  const auto digest = keyed_digest(key.view(), "what do ya want for nothing?");
   CHECK(hex({reinterpret_cast<const char*>(digest.data()), digest.size()}) ==
         "5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843");
 }
 
 TEST_CASE("keys of different purposes, and of different cluster keys, differ") {
-  const auto keys = parse_cluster_key(kText + "\n");
+  const auto keys = parse_cluster_keys(kText + "\n");
   REQUIRE(keys.ok());
-  CHECK(keys->datagram.view() != keys->link.view());
+  CHECK(keys->front().datagram.view() != keys->front().link.view());
   std::string other = kText;
   other[0] = '1';
-  const auto others = parse_cluster_key(other + "\n");
+  const auto others = parse_cluster_keys(other + "\n");
   REQUIRE(others.ok());
-  CHECK(keys->datagram.view() != others->datagram.view());
-  CHECK(keys->link.view() != others->link.view());
+  CHECK(keys->front().datagram.view() != others->front().datagram.view());
+  CHECK(keys->front().link.view() != others->front().link.view());
   // A label and its context do not run into each other.
-  CHECK(derive_key(keys->link, "ab", "c").view() != derive_key(keys->link, "a", "bc").view());
+  CHECK(derive_key(keys->front().link, "ab", "c").view() !=
+        derive_key(keys->front().link, "a", "bc").view());
 }
 
 TEST_CASE("a key is 64 hexadecimal digits, in either case, whatever an editor put around them") {
-  const auto plain = parse_cluster_key(kText);
+  const auto plain = parse_cluster_keys(kText);
   REQUIRE(plain.ok());
   std::string wide = "\xFF\xFE";
   for (const char c : kText + "\r\n") wide.append({c, '\0'});
   for (const std::string& text : {kText + "\n", kText + "\r\n", kText + " \n\n", " " + kText,
                                   "\xEF\xBB\xBF" + kText + "\n", wide}) {
-    const auto keys = parse_cluster_key(text);
+    const auto keys = parse_cluster_keys(text);
     REQUIRE(keys.ok());
-    CHECK(keys->datagram.view() == plain->datagram.view());
+    CHECK(keys->front().datagram.view() == plain->front().datagram.view());
   }
 }
 
@@ -117,7 +118,7 @@ TEST_CASE("what is no key is refused with what to do, and never quoted") {
        {Row{"", "is empty"}, Row{" \n", "is empty"}, Row{kText.substr(1), "63 characters"},
         Row{kText + "00", "66 characters"}, Row{kText.substr(0, 63) + "x", "place 64"},
         Row{"g" + kText.substr(1), "place 1"}, Row{zeros, "zeros"}}) {
-    const auto keys = parse_cluster_key(row.text);
+    const auto keys = parse_cluster_keys(row.text);
     REQUIRE_FALSE(keys.ok());
     CHECK(mentions(keys.error().message, row.says));
     CHECK(mentions(keys.error().message, "azimuth keygen"));
@@ -144,7 +145,7 @@ TEST_CASE("a key file may hold a second key on a second line, and no third") {
   const std::string second(64, '2'), third(64, '3');
   const auto two = read_cluster_key(directory.write(kText + "\r\n\r\n" + second + "\r\n", 0600));
   REQUIRE(two.ok());
-  CHECK(*two == KeyList{*parse_cluster_key(kText), *parse_cluster_key(second)});
+  CHECK(*two == KeyList{parse_cluster_keys(kText)->front(), parse_cluster_keys(second)->front()});
   CHECK_FALSE(read_cluster_key(directory.write(kText + "\n" + second.substr(9), 0600)).ok());
   const auto three = read_cluster_key(directory.write(kText + "\n" + second + "\n" + third, 0600));
   REQUIRE_FALSE(three.ok());

@@ -113,7 +113,7 @@ TEST_CASE("payloads read back; what a newer release appends is skipped, what is 
   for (std::size_t n = 0; n < text.size(); ++n) {
     if (n != older && n != fixed) CHECK_FALSE(decode_hello(text.substr(0, n)));
   }
-  CHECK(decode_packed(encode_packed(300)) == 300);
+  CHECK(decode_packed(encode_number(300)) == 300);
   CHECK_FALSE(decode_packed(""));
 
   OpenFrame open;
@@ -132,18 +132,18 @@ TEST_CASE("payloads read back; what a newer release appends is skipped, what is 
   CHECK_FALSE(decode_open(said.substr(0, said.size() - 1))->shared);  // of an older release
   CHECK_FALSE(decode_open(""));
 
-  CHECK(decode_window(encode_window(kTunnelWindowBytesMax)) == kTunnelWindowBytesMax);
-  CHECK_FALSE(decode_window(encode_window(kTunnelWindowBytesMax + 1)));
+  CHECK(decode_window(encode_number(kTunnelWindowBytesMax)) == kTunnelWindowBytesMax);
+  CHECK_FALSE(decode_window(encode_number(kTunnelWindowBytesMax + 1)));
 
-  CHECK(decode_pace(encode_pace(0)) == 0U);
-  CHECK(decode_pace(encode_pace(123'456) + "more") == 123'456U);
-  CHECK(decode_pace(encode_pace(UINT32_MAX)) == kWriteDelayUsMax);
+  CHECK(decode_pace(encode_number(0)) == 0U);
+  CHECK(decode_pace(encode_number(123'456) + "more") == 123'456U);
+  CHECK(decode_pace(encode_number(UINT32_MAX)) == kWriteDelayUsMax);
   CHECK_FALSE(decode_pace(""));
 
-  CHECK(decode_quorum(encode_quorum(0)) == 0);
-  CHECK(decode_quorum(encode_quorum(UINT16_MAX) + "more") == UINT16_MAX);
+  CHECK(decode_quorum(encode_number(0)) == 0);
+  CHECK(decode_quorum(encode_number(UINT16_MAX) + "more") == UINT16_MAX);
   CHECK_FALSE(decode_quorum(""));
-  CHECK_FALSE(decode_quorum(encode_pace(UINT16_MAX + 1)));
+  CHECK_FALSE(decode_quorum(encode_number(UINT16_MAX + 1)));
 }
 
 TEST_CASE("I6: an end for a reason that is not known promises nothing") {

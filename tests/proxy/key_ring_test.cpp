@@ -13,7 +13,7 @@ namespace azimuth::key_ring_test {
 
 namespace {
 
-ClusterKeys key(char digit) { return *parse_cluster_key(std::string(64, digit)); }
+ClusterKeys key(char digit) { return parse_cluster_keys(std::string(64, digit))->front(); }
 
 struct Ring {
   const ClusterKeys old_key = key('1'), new_key = key('2');

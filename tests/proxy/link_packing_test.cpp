@@ -245,8 +245,8 @@ TEST_CASE("I8: a peer whose bytes unpack to more than windows allow loses its li
       hello + bomb,
       hello + swollen,
       hello + chunk(2, "no zstd at all"),
-      hello + packed(framed(FrameType::kPacked, 0, encode_packed(kPackFormat))),  // once more
-      Rogue::hello("z2", kPackFormat) + framed(FrameType::kPacked, 0, encode_packed(2)),
+      hello + packed(framed(FrameType::kPacked, 0, encode_number(kPackFormat))),  // once more
+      Rogue::hello("z2", kPackFormat) + framed(FrameType::kPacked, 0, encode_number(2)),
       hello + packed(std::string(600, '\xFF')),  // a frame longer than any
   };
   std::uint64_t corrupt = 0;

@@ -161,7 +161,7 @@ TEST_CASE("I8: a peer that announces a huge window and stops reading makes nobod
   HelloFrame hello;
   hello.cluster = "orders";
   hello.window_bytes_max = UINT64_MAX;
-  const std::string credit = encode_window(kTunnelWindowBytesMax - kStreamWindowBytes);
+  const std::string credit = encode_number(kTunnelWindowBytesMax - kStreamWindowBytes);
   rogue.channel->write(framed(FrameType::kHello, 0, encode(hello)) + Rogue::open_stream(1) +
                        framed(FrameType::kWindow, 1, credit));
   REQUIRE(rogue.push());

@@ -70,7 +70,7 @@ inline std::string packed(std::string_view plain) {
 }
 
 inline std::string begins_packing() {
-  return framed(FrameType::kPacked, 0, encode_packed(kPackFormat));
+  return framed(FrameType::kPacked, 0, encode_number(kPackFormat));
 }
 
 }  // namespace azimuth::stage

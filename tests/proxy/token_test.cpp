@@ -1,4 +1,5 @@
 #include "proxy/data/token.h"
+
 #include "tests/catch.h"
 
 namespace azimuth::token_test {
@@ -8,7 +9,7 @@ namespace {
 const std::string kText = "00112233445566778899aabbccddeeff0123456789abcdef0123456789abcdef";
 
 Tokens tokens_of(const std::string& cluster) {
-  return Tokens(parse_cluster_key(kText)->token, cluster);
+  return Tokens(parse_cluster_keys(kText)->front().token, cluster);
 }
 
 }  // namespace
