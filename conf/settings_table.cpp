@@ -347,8 +347,7 @@ constexpr SettingRow kRows[] = {
      .key = "durability",
      .field = field<&Settings::listen, &ListenSettings::durability>,
      .doc = "When a write is acknowledged. async: when the primary has it, as Redis does. quorum: "
-            "when every later election must find it; clients' users need the right to WAIT. No "
-            "difference in front of a single Redis."},
+            "when every later election must find it. No difference in front of a single Redis."},
     {.section = "listen",
      .key = "on_loss",
      .field = field<&Settings::listen, &ListenSettings::on_loss>,
@@ -802,7 +801,7 @@ constexpr SettingRow kRows[] = {
      .field = field<&Settings::hold, &HoldSettings::bytes_max>,
      .doc =
          "How many bytes of commands may wait for each shared connection to a Redis that is away; "
-         "more are refused at once. In force without a cluster too.",
+         "more are refused at once. Values above 2 MiB change nothing. In force without a cluster too.",
      .least = 0,
      .most = kConfiguredBytesMax},
 

@@ -1,5 +1,5 @@
 // The file of losers, `data_dir/losers.jsonl`: one JSON object a line for each value that a merge
-// gave up. README.md describes the fields.
+// gave up. examples/manual/splits.md describes the fields.
 //
 // Invariants: a merge that is repeated adds no line twice. A full file becomes `losers.1.jsonl` and
 // replaces the one before, so both take about twice `bytes_max` at most. But a merge never drops

@@ -15,6 +15,8 @@ namespace {
 
 // Moving to the ring and back costs four system calls, which a short connection would not regain.
 constexpr uint8_t kSmallReadsBeforeRing = 3;
+// Half of what makes a wire leave the ring, so that input near that size does not move it each time.
+constexpr size_t kSmallReadBytesMax = IoRing::kSmallInputBytes / 2;
 
 }  // namespace
 
@@ -81,7 +83,7 @@ void Wire::report(int status, int events) {
 }
 
 void Wire::consider_ring(size_t bytes_read) {
-  small_reads_ = bytes_read <= IoRing::kSmallInputBytes / 2 && wants_input() ? small_reads_ + 1 : 0;
+  small_reads_ = bytes_read <= kSmallReadBytesMax && wants_input() ? small_reads_ + 1 : 0;
   if (small_reads_ < kSmallReadsBeforeRing) return;
   small_reads_ = 0;
   if (!inbox_) inbox_ = new Inbox(*this);

@@ -164,6 +164,14 @@ bool Checker::held_elsewhere(std::size_t node, WriteId id) const {
   return false;
 }
 
+bool Checker::held_anywhere(WriteId id) const {
+  for (std::size_t machine = 0; machine < world_.size(); ++machine) {
+    const FakeRedis* redis = world_.server(machine).redis();
+    if (redis != nullptr && redis->data().holds(id)) return true;
+  }
+  return false;
+}
+
 void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
   const FakeRedis* redis = world_.server(index).redis();
   if (redis == nullptr) return;  // it has died a moment ago
@@ -189,7 +197,8 @@ void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
                              " without the acknowledged write " + std::to_string(id) +
                              ", which a survivor has");
     }
-    if (write.quorum_acked || write.acked) {
+    // A client may read its acknowledgement long after all that held the write are gone.
+    if (write.acked || (write.epoch != 0 && !held_anywhere(id))) {
       write.forgiven = true;
       if (write.quorum_acked) ++quorum_forgiven_;
     }
@@ -246,7 +255,8 @@ void Checker::on_acked(std::size_t node, WriteId id, bool quorum) {
   }
   // (What was carried on, and is lost since, was lost with the memory of all that held it.)
   const bool later = !ready_.empty() && *ready_.rbegin() > write.epoch;
-  if (!later || newest_.holds(id) || write.carried) return;
+  if (write.forgiven) ++quorum_forgiven_;
+  if (!later || newest_.holds(id) || write.carried || write.forgiven) return;
   if (era_of(write.epoch) < era_of(*ready_.rbegin())) return;  // its voters were given up
   world_.fail(node, "I3",
               "acknowledges quorum write " + std::to_string(id) + " of epoch " +

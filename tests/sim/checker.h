@@ -77,6 +77,7 @@ class Checker {
   void on_ready(std::size_t node, std::uint64_t epoch);
   bool intact_holder(const Write& write, WriteId id, const Electorate& voters) const;
   bool held_elsewhere(std::size_t node, WriteId id) const;
+  bool held_anywhere(WriteId id) const;
 
   World& world_;
   std::vector<Write> writes_{1};
