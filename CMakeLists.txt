@@ -88,8 +88,9 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   target_compile_options(azimuth_flags INTERFACE -Wno-restrict -Wno-maybe-uninitialized -Wno-subobject-linkage)
   cmake_host_system_information(RESULT cores QUERY NUMBER_OF_LOGICAL_CORES)
   math(EXPR mib_a_core "${memory_mib} / ${cores}")
-  if(AZIMUTH_TESTS AND mib_a_core GREATER 6000)  # GCC collects its garbage from 1 GiB on: the same code, sooner
-    target_compile_options(azimuth_flags INTERFACE --param=ggc-min-heapsize=1048576)
+  if(AZIMUTH_TESTS AND mib_a_core GREATER 6000)  # memory to spare buys compile time
+    target_compile_options(azimuth_flags INTERFACE --param=ggc-min-heapsize=1048576)  # no garbage collection below 1 GiB
+    set(large_units "${AZIMUTH_SANITIZE}")
   endif()
   if(AZIMUTH_SANITIZE STREQUAL "address,undefined")  # the tests start thousands of processes, which start and run faster so
     target_link_options(azimuth_flags INTERFACE -static-libasan -static-libubsan -no-pie)
@@ -143,9 +144,14 @@ function(azimuth_by_folder target)
   foreach(source ${ARGN})
     file(RELATIVE_PATH folder ${PROJECT_SOURCE_DIR} ${source})
     get_filename_component(folder ${folder} DIRECTORY)
-    # These folders share a unit, since each further one lengthens the build. tests/tidy reads the two lines.
+    # These folders share a unit, since each further one lengthens the build. tests/tidy reads these lines.
     string(REGEX REPLACE "^health/(base|gossip|redis|replication|leadership|operations|following|shards)$" health folder ${folder})
     string(REGEX REPLACE "^proxy/(control/.+|tools)$" proxy/control folder ${folder})
+    if(large_units)  # each template is then instantiated in fewer units; the release build stays as it is shipped
+      string(REGEX REPLACE "^health/.+$" health folder ${folder})
+      string(REGEX REPLACE "^proxy/(base|net|redis|command|front|shards)$" proxy/data folder ${folder})
+      string(REGEX REPLACE "^proxy(/backup|/cli|/group|/live|/merge|/peer|/setup)?$" proxy/control folder ${folder})
+    endif()
     set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${folder})
     # On the generated unit: a source with options of its own would be compiled apart from its folder.
     azimuth_folder_options(${folder} options)

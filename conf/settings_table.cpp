@@ -801,7 +801,8 @@ constexpr SettingRow kRows[] = {
      .field = field<&Settings::hold, &HoldSettings::bytes_max>,
      .doc =
          "How many bytes of commands may wait for each shared connection to a Redis that is away; "
-         "more are refused at once. Values above 2 MiB change nothing. In force without a cluster too.",
+         "more are refused at once. Values above 2 MiB change nothing. In force without a cluster "
+         "too.",
      .least = 0,
      .most = kConfiguredBytesMax},
 

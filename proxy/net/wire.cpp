@@ -15,7 +15,8 @@ namespace {
 
 // Moving to the ring and back costs four system calls, which a short connection would not regain.
 constexpr uint8_t kSmallReadsBeforeRing = 3;
-// Half of what makes a wire leave the ring, so that input near that size does not move it each time.
+// Half of what makes a wire leave the ring, so that input near that size does not move it each
+// time.
 constexpr size_t kSmallReadBytesMax = IoRing::kSmallInputBytes / 2;
 
 }  // namespace

@@ -11,7 +11,7 @@
 namespace azimuth {
 namespace {
 
-constexpr std::uint64_t kTickMs = 100;
+constexpr std::uint64_t kLinksTickMs = 100;
 
 std::string peer_key(const std::string& address, bool for_tunnels) {
   return for_tunnels ? address + " tunnels" : address;
@@ -248,7 +248,7 @@ void Links::on_soon() {
 void Links::want_tick() {
   if (tick_.running()) return;
   ticked_ms_ = now_ms();
-  tick_.start(kTickMs, kTickMs);
+  tick_.start(kLinksTickMs, kLinksTickMs);
 }
 
 std::vector<Link*> Links::all_links() {
@@ -264,7 +264,7 @@ void Links::on_tick() {
   const std::uint64_t now = now_ms();
   // A tick that is late says that this process stood still, not that its peers were silent: what
   // they sent in the meantime is yet to be read.
-  const bool was_away = now - ticked_ms_ > kTickMs * 5;
+  const bool was_away = now - ticked_ms_ > kLinksTickMs * 5;
   ticked_ms_ = now;
   for (Link* link : all_links()) {
     if (was_away) {

@@ -100,7 +100,7 @@ struct FreeCipher {
 };
 using OwnedCipher = std::unique_ptr<EVP_CIPHER_CTX, FreeCipher>;
 
-struct Session {
+struct SenderSession {
   std::string id;
   OwnedCipher cipher;
   ReplayWindow window;
@@ -129,7 +129,7 @@ std::string_view to_string(DatagramFault fault) { return name_of(kFaultNames, fa
 std::string_view explain(DatagramFault fault) { return name_of(kExplanations, fault); }
 
 struct SealedDatagrams::Machine {
-  using Sessions = std::list<Session>;  // the last heard from first
+  using Sessions = std::list<SenderSession>;  // the last heard from first
 
   std::map<std::string, SealingKey, std::less<>> keys;  // by id
   std::string cluster;
@@ -204,7 +204,7 @@ struct SealedDatagrams::Machine {
     const std::uint64_t number = counter_at(datagram.substr(1 + kSessionBytes));
     const auto known = by_id.find(id);
     if (known != by_id.end()) {
-      Session& session = *known->second;
+      SenderSession& session = *known->second;
       if (!session.window.fresh(number)) return DatagramFault::kReplayed;
       if (!decrypt(session.cipher.get(), datagram, text)) return DatagramFault::kForged;
       session.window.mark(number);
@@ -214,7 +214,7 @@ struct SealedDatagrams::Machine {
     }
     const DatagramFault fault = look_at(now, id, key);
     if (fault != DatagramFault::kNone) return fault;
-    Session session{std::string(id), make_cipher(keys.at(key).root, id, false), {}, key};
+    SenderSession session{std::string(id), make_cipher(keys.at(key).root, id, false), {}, key};
     if (!decrypt(session.cipher.get(), datagram, text)) return DatagramFault::kForged;
     session.window.mark(number);
     if (sessions.size() == kDatagramSessionsMax) {
@@ -257,7 +257,7 @@ void SealedDatagrams::keep_keys(const KeyList& kept) {
   std::erase_if(machine.keys, [&](const auto& each) {
     return std::ranges::find(kept, each.first, &ClusterKeys::id) == kept.end();
   });
-  const auto orphaned = [&](const Session& each) { return !machine.keys.contains(each.key); };
+  const auto orphaned = [&](const SenderSession& each) { return !machine.keys.contains(each.key); };
   std::erase_if(machine.by_id, [&](const auto& each) { return orphaned(*each.second); });
   machine.sessions.remove_if(orphaned);
 }

@@ -54,7 +54,7 @@ std::optional<uint16_t> port_beside(uint16_t listen_port, unsigned distance) {
 }
 
 // A file that only this user reads.
-Outcome write_file(const std::string& path, const std::string& text) {
+Outcome write_text(const std::string& path, const std::string& text) {
   const OwnedFd file(::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
   if (file.fd >= 0 && ::fchmod(file.fd, 0600) == 0 && write_all(file.fd, text)) return Done{};
   return system_fault("cannot write " + path + ": " + std::strerror(errno));
@@ -65,7 +65,7 @@ Result<std::string> secret_in(const std::string& path, size_t bytes) {
   std::string secret;
   if (std::ifstream(path) >> secret) return secret;
   secret = random_hex(bytes);
-  if (const Outcome written = write_file(path, secret + "\n"); !written.ok())
+  if (const Outcome written = write_text(path, secret + "\n"); !written.ok())
     return written.error();
   return secret;
 }
@@ -166,7 +166,7 @@ Outcome write_settings(const DevZones& zones, const std::string& directory, bool
   const std::string seeds =
       joined(zones, ", ", [](const auto& zone) { return azimuth::quoted(at(zone->peer_port)); });
   for (const auto& zone : zones) {
-    const Outcome written = write_file(
+    const Outcome written = write_text(
         zone->settings_file(), settings_text(*zone, seeds, zones.size(), key_file, keeps_data));
     if (!written.ok()) return written;
   }

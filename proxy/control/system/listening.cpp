@@ -13,7 +13,7 @@
 namespace azimuth {
 namespace {
 
-std::string_view advice_for(int error) {
+std::string_view advice_on_listening(int error) {
   switch (error) {
     case EADDRINUSE:
       return "; stop what listens there, or choose another address";
@@ -70,14 +70,14 @@ Result<Listening> listen_for_workers(const ListenSettings& settings, unsigned wo
                  "; write 127.0.0.1");
   }
   if (shared_with_another(*address)) {
-    return fault(std::strerror(EADDRINUSE), advice_for(EADDRINUSE));
+    return fault(std::strerror(EADDRINUSE), advice_on_listening(EADDRINUSE));
   }
   Listening opened;
   while (opened.sockets.size() < workers) {
     const int fd = one_more(opened, *address, settings.unix_mode);
     if (fd < 0) {
       close_all({opened});
-      return fault(std::strerror(-fd), advice_for(-fd));
+      return fault(std::strerror(-fd), advice_on_listening(-fd));
     }
     opened.sockets.push_back(fd);
     if (address->family() == AF_UNIX) {
