@@ -14,7 +14,7 @@ namespace {
 using namespace azimuth;
 
 // What a reader has made of some bytes: DATA counted by stream and content, the rest as it is.
-struct Story {
+struct FrameLog {
   std::string text;
   std::uint32_t data_stream = 0;
   bool in_data = false;
@@ -56,9 +56,9 @@ void check_payload(std::string_view bytes) {
   if (const auto pace = decode_pace(bytes)) AGREE(*pace <= kWriteDelayUsMax);
 }
 
-Story read(std::string_view bytes, std::size_t step) {
+FrameLog read(std::string_view bytes, std::size_t step) {
   FrameReader reader;
-  Story story;
+  FrameLog story;
   while (!bytes.empty() && !story.bad) {
     const std::size_t n = std::min(step, bytes.size());
     const fuzz::Exact piece(bytes.data(), n);
@@ -96,8 +96,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (size == 0) return 0;
   const std::string_view bytes(reinterpret_cast<const char*>(data) + 1, size - 1);
   check_payload(bytes);
-  const Story whole = read(bytes, bytes.size() + 1);
-  const Story cut = read(bytes, 1 + data[0] % 64U);
+  const FrameLog whole = read(bytes, bytes.size() + 1);
+  const FrameLog cut = read(bytes, 1 + data[0] % 64U);
   AGREE(whole.bad == cut.bad);
   AGREE(whole.text == cut.text);
   return 0;
