@@ -165,9 +165,10 @@ def check_names_are_unique_in_their_unit():
     for path in sources(ROOMS, (".cpp",)):
         folder = relative(path.parent)
         unit = next((name for pattern, name in shared if re.match(pattern, folder)), folder)
+        outer = re.findall(r"^namespace (\S+) \{$", text_of(path), re.M)[:1]
         for inside in re.findall(r"^namespace \{$(.*?)^\}  // namespace$", text_of(path), re.M | re.S):
             for name in re.findall(r"^(?!using|static_assert)[A-Za-z][^=(\n]*?(\w+)\(", inside, re.M):
-                other = seen.setdefault((unit, name), path)
+                other = seen.setdefault((unit, *outer, name), path)
                 if other != path:
                     find(relative(path), f"{name} is a function of {relative(other)}, too: name one of them otherwise")
     if len(seen) < 300:
