@@ -129,6 +129,11 @@ Step opaque(Worker& worker, Client& client, const Request& request, const Comman
   if (!own_connection(worker, client) || !drained_or_wait(client)) return Step::kWait;
   if (row.handling == Handling::kMonitor && !worker.monitors().add_or_wait(client))
     return Step::kWait;
+  // The EXEC will pass unread, so it cannot tell the session of a lost write (I4).
+  if (client.session.in_multi && worker.backend().floors().take_notice(client)) {
+    worker.backend().losses().end(client);
+    return Step::kDone;
+  }
   worker.record_command(&row, CommandRoute::kDedicated);
   client.opaque = true;
   // The result of an AUTH queued in MULTI will pass unparsed, too.

@@ -244,7 +244,10 @@ void DedicatedUpstream::finish_reply() {
 void DedicatedUpstream::pass_on(const Reply& reply) {
   transaction_.clear();
   Client* const client = worker_.client(reply.entry.client);
-  if (client != nullptr && reply.entry.topic == Topic::kBlocking && !reply.entry.answered()) {
+  const bool blocking = reply.entry.topic == Topic::kBlocking;
+  if (blocking && reply.entry.answered()) {
+    wait_.drop();  // or the next blocking command would be taken for this WAIT
+  } else if (blocking && client != nullptr) {
     // Redis has become a replica, and would close its client's connection now.
     if (reply.text.starts_with("-UNBLOCKED force ")) return backend_.losses().end(*client);
     if (!wait_.trusted()) return pass_on_count(wait_.on_untrusted(reply));

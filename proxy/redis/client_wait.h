@@ -32,7 +32,7 @@ class ClientWait {
   std::optional<Reply> on_untrusted(const Reply& reply);
   std::optional<Reply> on_copies(std::string_view role, uint64_t now_ms);
 
-  // The connection is lost. Returns the client whose reply was still being worked out, if any.
+  // Redis will not answer. Returns the client whose reply was still being worked out, if any.
   std::optional<ClientRef> drop();
 
  private:

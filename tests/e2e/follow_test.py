@@ -1,7 +1,7 @@
 """Following a group whose failover belongs to Sentinel or a managed service. Under load: faults/sentinel_test.py."""
 # run: dev
 # run: tsan --only clients_keep_their_state sessions_and_tokens a_managed_service an_address_moves
-# run: release --server valkey-9 --only zone
+# run: release --server valkey-9 --only zone a_wait_that
 import re
 import subprocess
 import types
@@ -179,12 +179,12 @@ def sessions_and_tokens_learn_what_a_failover_lost(stage):
 def i4_nothing_that_waits_or_blocks_runs_behind_a_lost_write(stage):
     a, b = group(stage, 2)
     node = Follower(stage, [a, b], hold_ms=120_000)
-    pinned, popper, streamer, later, spared, waiter = (node.session() for _ in range(6))
+    pinned, popper, streamer, later, subscriber, spared, waiter = (node.session() for _ in range(7))
     assert ask(a, "RPUSH", "jobs", "job") == 1
     write(spared, "k", "kept")
     wait_in_sync(a, b)
     cut_off(stage, b)
-    for each in (pinned, popper, streamer, later):
+    for each in (pinned, popper, streamer, later, subscriber):
         write(each, "k", "lost")
     a.kill()
     node.wait_not_ready("there is no primary")
@@ -200,7 +200,29 @@ def i4_nothing_that_waits_or_blocks_runs_behind_a_lost_write(stage):
         assert str(told).startswith(LOST), told
     assert spared.read_n(4) == ["OK", "QUEUED", [1], 0] and waiter.read() == 0
     assert info(b, "commandstats")["cmdstat_spublish"].startswith("calls=2,")  # so that WAIT covers earlier writes
+    subscriber.send_raw(b"".join(map(encode, [*transaction[:2], ["SUBSCRIBE", "news"], ["EXEC"], ["QUIT"]])))
+    subscriber.read_to_end()
     assert ask(b, "GET", "k") == b"kept" and ask(b, "LLEN", "jobs") == 1
+
+
+@only_azimuth
+def i7_a_wait_that_tells_of_a_lost_write_leaves_the_next_blocking_command_alone(stage):
+    """From Redis 7.2 on, azimuth counts the replicas itself for a user who may not publish."""
+    a, b = group(stage, 2, *"--user app on >secret ~* +@all -@pubsub".split())
+    node = Follower(stage, [a, b], hold_ms=120_000)
+    client = node.session("app", "secret")
+    assert ask(a, "RPUSH", "jobs", "job") == 1
+    write(client, "k", "kept")
+    wait_in_sync(a, b)
+    cut_off(stage, b)
+    write(client, "k", "lost")
+    a.kill()
+    node.wait_not_ready("there is no primary")
+    client.send_raw(encode(["WATCH", "k"]) + encode(["WAIT", 0, 0]))
+    wait_until(lambda: re.search(r"^azimuth_upstream_queued_requests [1-9]", node.get("/metrics")[1], re.MULTILINE))
+    promote(b)
+    assert any(str(reply).startswith(LOST) for reply in client.read_n(2))
+    assert client.cmd("BLPOP", "jobs", 1) == [b"jobs", b"job"]
 
 
 @only_azimuth
