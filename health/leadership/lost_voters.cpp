@@ -166,7 +166,7 @@ Leadership::Machine::Objection Leadership::Machine::objection_to_loss(Instant no
 
 // The new voters are the members of one region: that of the survivor with the most data, which the
 // ordinary election among them then finds. Members without a region count as one; no primary region
-// is named then, so cluster.voter decides on later votes.
+// is named then, so only those with cluster.voter can vote.
 Leadership::Machine::Objection Leadership::Machine::choose_survivors(Instant now, Electorate& next,
                                                                      std::string& outlook) const {
   const auto reply_of = [&](const std::string& node) -> const ProbeReply& {
@@ -186,10 +186,14 @@ Leadership::Machine::Objection Leadership::Machine::choose_survivors(Instant now
     if (member && !reply.forgetful && stock_of(reply) != Stock::kSilent) members.push_back(node);
     if (member && (reply.forgetful || reply.unplaced)) unseen.push_back(node);
   }
+  const auto can_vote = [&](const std::string& node) {
+    return !region_of(node).empty() ||
+           (is_self(node) ? settings.wants_vote : peers.at(node).facts.wants_vote);
+  };
   const auto rank = [&](const std::string& node) {
     const auto neighbours = std::ranges::count_if(
         members, [&](const std::string& other) { return region_of(other) == region_of(node); });
-    return std::tuple(stock_of(reply_of(node)), reply_of(node).position,
+    return std::tuple(stock_of(reply_of(node)), reply_of(node).position, can_vote(node),
                       SIZE_MAX - place_rank(node), neighbours);
   };
   std::ranges::stable_sort(members, std::greater<>(), rank);
@@ -198,6 +202,10 @@ Leadership::Machine::Objection Leadership::Machine::choose_survivors(Instant now
   const Stock stock = stock_of(reply_of(best));
   if (stock == Stock::kEmpty && !unseen.empty())
     return not_yet("waiting for the Redis of " + listed(unseen));
+  if (!can_vote(best)) {
+    return refusal(best + " has the most data, but no vote: give it cluster.voter = true or a " +
+                   "node.region, and restart its azimuth");
+  }
 
   next = state.electorate;
   next.region = region_of(best);
@@ -211,7 +219,7 @@ Leadership::Machine::Objection Leadership::Machine::choose_survivors(Instant now
     if (!is_self(node) && !peers.at(node).facts.knows_regions)
       return refusal(node + " runs an older azimuth: upgrade it first");
     const bool fit = region_of(node) == next.region && stock_of(reply_of(node)) == stock;
-    if (fit && next.voters.size() < kVotersMax) next.voters.push_back(node);
+    if (fit && can_vote(node) && next.voters.size() < kVotersMax) next.voters.push_back(node);
   }
   std::ranges::sort(next.voters);
   next.epoch = next.version = draw_era(state.promised);

@@ -44,15 +44,6 @@ bool read_text(const std::string& name, std::string& text) {
   return file.ok();
 }
 
-std::vector<std::string> overrides_in_environment() {
-  const char* const value = std::getenv(kOverridesVariable);
-  std::vector<std::string> lines;
-  for (const std::string& line : config::split(value != nullptr ? value : "", '\n')) {
-    if (!trimmed(line).empty()) lines.emplace_back(trimmed(line));
-  }
-  return lines;
-}
-
 // The environment and the command line as overrides of the settings in `text`. It numbers the keys
 // with a "+".
 std::vector<std::string> overrides_of(SettingsArguments& arguments, std::string_view text) {
@@ -92,6 +83,15 @@ Option& add_config_option(Command& command, std::string help, std::string& into)
 }
 
 }  // namespace
+
+std::vector<std::string> overrides_in_environment() {
+  const char* const value = std::getenv(kOverridesVariable);
+  std::vector<std::string> lines;
+  for (const std::string& line : config::split(value != nullptr ? value : "", '\n')) {
+    if (!trimmed(line).empty()) lines.emplace_back(trimmed(line));
+  }
+  return lines;
+}
 
 std::string usual_settings_file() {
   const char* const named = std::getenv(kSettingsVariable);

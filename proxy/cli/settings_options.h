@@ -14,6 +14,9 @@ inline constexpr const char* kUsualSettingsFile = "/etc/azimuth/azimuth.toml";
 inline constexpr const char* kSettingsVariable = "AZIMUTH_CONFIG";  // names another usual file
 inline constexpr const char* kOverridesVariable = "AZIMUTH_SET";    // each line is like a --set
 
+// The lines of kOverridesVariable that are not blank.
+std::vector<std::string> overrides_in_environment();
+
 // The file for a command that names none: that of kSettingsVariable, or kUsualSettingsFile if it
 // can be read. Otherwise "".
 std::string usual_settings_file();

@@ -72,6 +72,7 @@ void add_setup_commands(Commands& commands) {
     if (usual != nullptr && member.config_file.empty() && member.folder.empty()) {
       member.config_file = usual;
     }
+    member.overrides = overrides_in_environment();
     return setup::run_token(member);
   };
 }

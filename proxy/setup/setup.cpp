@@ -344,7 +344,7 @@ int print_token(const Options& options) {
     throw Refusal(text.error().message + "; run this on a member, as the user who set it up " +
                   "(with sudo?), or name its settings with --config FILE");
   }
-  SettingsResult result = parse_settings(*text, file, {}, host_name(), std::getenv);
+  SettingsResult result = parse_settings(*text, file, options.overrides, host_name(), std::getenv);
   read_password_file(result);
   if (!result.ok()) throw Mistake(to_string(result.errors.front()));
   const auto& cluster = result.settings.cluster;

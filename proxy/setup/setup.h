@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "proxy/setup/redis_choice.h"
 
@@ -20,12 +21,13 @@ struct Options {
       6380;  // of clients; nodes meet 1,000 above, the admin port is 3,000 above
   RedisOptions redis;
   bool no_start = false;
-  std::string cluster = "main";  // init
-  std::string sentinel;          // init: "NAME" or "NAME:PORT"
-  std::string from;              // init: a source's address or URL
-  std::string token;             // join; empty or "-": AZIMUTH_TOKEN or standard input
-  bool reader = false;           // join
-  std::string config_file;       // token
+  std::string cluster = "main";        // init
+  std::string sentinel;                // init: "NAME" or "NAME:PORT"
+  std::string from;                    // init: a source's address or URL
+  std::string token;                   // join; empty or "-": AZIMUTH_TOKEN or standard input
+  bool reader = false;                 // join
+  std::string config_file;             // token
+  std::vector<std::string> overrides;  // token: as of --set
 };
 
 // Each returns the exit code: 0, kExitFault or kExitMistake. Without systemd, `init` and `join`

@@ -35,6 +35,17 @@ def writes(machine: Machine, password: str) -> None:
     wait_until(lambda: machine.ask("SET", "probe", 1, password=password) == "OK", 60, f"a write at {machine.name}")
 
 
+def give_up(machine: Machine, *lost: str) -> str:
+    command = machine.start("azimuth", "region", "lost", *lost, "--yes")
+    command.exit_code()
+    return command.output()
+
+
+def goes_on_alone(machine: Machine, *lost: str) -> None:
+    wait_until(lambda: give_up(machine, *lost) and machine.status().get("cluster", {}).get("voters") == [machine.name],
+               60, "the voters are replaced")
+
+
 @only_azimuth
 def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: Stage) -> None:
     with Machines(stage) as machines:
@@ -88,11 +99,7 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
         c.power_off()
         wait_until(lambda: "`azimuth region lost a c`" in b.status().get("why", ""), 60, "the remedy is named")
         assert b.run("azimuth", "status").count("no majority") == 1
-
-        def has_gone_on() -> bool:
-            b.start("azimuth", "region", "lost", "a", "c", "--yes").exit_code()
-            return b.status()["cluster"]["voters"] == ["b"]
-        wait_until(has_gone_on, 60, "the voters are replaced")
+        goes_on_alone(b, "a", "c")
         writes(b, password)
         assert "Voters: b, c." in machines.add("c").run("azimuth", "join", token_in(b.run("azimuth", "token")),
                                                         "--name", "c")
@@ -172,8 +179,9 @@ def a_further_region_joins_without_votes(stage: Stage) -> None:
         a, b, c = machines.add("a"), machines.add("b"), machines.add("c")
         a.run("azimuth", "init", "--region", "eu")
         assert "has no admin.password" in a.run("azimuth", "doctor")
+        token = token_in(a.run("env", 'AZIMUTH_SET=admin.password="s3cret"', "azimuth", "token"))
         a.settings.write_text(a.settings.read_text().replace("[admin]", '[admin]\npassword = "s3cret"'))
-        token = token_in(a.run("azimuth", "token"))
+        assert token_in(a.run("azimuth", "token")) == token
         assert "Voters: a." in b.run("azimuth", "join", token, "--region", "us", "--reader")
         b.start("azimuth", "status", "--addr", "127.0.0.1:9380").says("this node has an admin.password")
         assert "admin.password" not in b.run("azimuth", "doctor")
@@ -181,6 +189,19 @@ def a_further_region_joins_without_votes(stage: Stage) -> None:
         a.run("azimuth", "region", "move", "eu")
         assert "Voters: a." in c.run("azimuth", "join", token, "--region", "ap")
         assert {each["id"]: each["region"] for each in a.status()["members"]} == {"a": "eu", "b": "us", "c": "ap"}
+
+
+@only_azimuth
+def a_replica_without_a_region_replaces_lost_voters_only_if_it_may_vote(stage: Stage) -> None:
+    with Machines(stage) as machines:
+        a, b = machines.add("a"), machines.add("b")
+        b.run("azimuth", "join", token_in(a.run("azimuth", "init")), "--reader")
+        a.power_off()
+        wait_until(lambda: "give it cluster.voter = true" in give_up(b, "a"), 60, "the remedy is named")
+        b.settings.write_text(b.settings.read_text().replace("voter = false", "voter = true"))
+        b.run("systemctl", "restart", "azimuth.service")
+        goes_on_alone(b, "a")
+        writes(b, (b.root / "etc/azimuth/redis.password").read_text().strip())
 
 
 @only_azimuth
