@@ -197,8 +197,10 @@ void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
                              " without the acknowledged write " + std::to_string(id) +
                              ", which a survivor has");
     }
-    // A client may read its acknowledgement long after all that held the write are gone.
-    if (write.acked || (write.epoch != 0 && !held_anywhere(id))) {
+    if (write.epoch == 0 && !write.acked) continue;  // it has not run
+    // A client may read its acknowledgement long after all that held the write have died.
+    write.passed_over = write.passed_over || held_anywhere(id);
+    if (write.acked || !write.passed_over) {
       write.forgiven = true;
       if (write.quorum_acked) ++quorum_forgiven_;
     }

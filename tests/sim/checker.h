@@ -66,8 +66,9 @@ class Checker {
   struct Write {
     std::uint64_t epoch = 0;
     bool acked = false, quorum_acked = false;
-    bool forgiven = false;  // all that held it have lost their memory
-    bool carried = false;   // a later leader began with it
+    bool forgiven = false;     // all that held it have lost their memory
+    bool carried = false;      // a later leader began with it
+    bool passed_over = false;  // a later leader began without it, though some Redis held it
     // Machine and generation of the voters' Redis processes that held it when it was acknowledged.
     std::vector<std::pair<std::size_t, std::uint64_t>> holders;
   };
