@@ -1,9 +1,12 @@
 #include "proxy/control/run.h"
 
+#include <fcntl.h>
 #include <malloc.h>
 #include <pthread.h>
 #include <sys/resource.h>
+#include <unistd.h>
 
+#include <algorithm>
 #include <csignal>
 #include <cstdio>
 #include <memory>
@@ -41,6 +44,14 @@ void tune_memory(unsigned workers) {
   ::mallopt(M_TRIM_THRESHOLD, static_cast<int>(1 * kMiB));
 }
 
+// Linux doubles its table of descriptors on demand. In a process with threads each doubling waits
+// for an RCU grace period, which would stall the accepting worker and its clients.
+void reserve_descriptors(rlim_t count) {
+  constexpr rlim_t kReservedMax = 65536;  // half a MiB in the kernel
+  const int last = static_cast<int>(std::min(count, kReservedMax)) - 1;
+  if (const int fd = ::fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, last); fd >= 0) ::close(fd);
+}
+
 // Raises the limit on open files to the hard limit, since each client takes a descriptor. The lower
 // soft limit exists only to protect programs that use select().
 void raise_open_files(const Settings& settings) {
@@ -49,8 +60,9 @@ void raise_open_files(const Settings& settings) {
   limit.rlim_cur = limit.rlim_max;
   ::setrlimit(RLIMIT_NOFILE, &limit);
   constexpr rlim_t kOtherFiles = 256;  // listeners, connections to Redis, the process's own
-  if (limit.rlim_max != RLIM_INFINITY &&
-      limit.rlim_max < settings.limits.clients_max + kOtherFiles) {
+  const rlim_t needed = settings.limits.clients_max + kOtherFiles;
+  reserve_descriptors(std::min(needed, limit.rlim_max));
+  if (limit.rlim_max < needed) {
     log_warning("few_open_files", {{"limit", static_cast<uint64_t>(limit.rlim_max)},
                                    {"clients_max", settings.limits.clients_max}});
   }

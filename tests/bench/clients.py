@@ -41,7 +41,8 @@ def idle(starter, name, redis_port, count):
         target = starter.start(stack, name, redis_port)
         pid = target.daemon.pid
         first = stack.enter_context(connect(target.port))
-        _ask(first, _GET)
+        for _ in range(300):  # through all of the ring's buffers, which clients share
+            _ask(first, _GET)
         time.sleep(_SETTLE_S)
         rss_before, links_before = rss_kib(pid), _redis_connections(redis_port)
         links = []
