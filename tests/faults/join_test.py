@@ -199,6 +199,7 @@ def a_replica_without_a_region_replaces_lost_voters_only_if_it_may_vote(stage: S
         a.power_off()
         wait_until(lambda: "give it cluster.voter = true" in give_up(b, "a"), 60, "the remedy is named")
         b.settings.write_text(b.settings.read_text().replace("voter = false", "voter = true"))
+        b.run("systemctl", "disable", "--now", "azimuth.service")
         b.run("systemctl", "restart", "azimuth.service")
         goes_on_alone(b, "a")
         writes(b, (b.root / "etc/azimuth/redis.password").read_text().strip())
