@@ -306,9 +306,9 @@ void RedisPilot::leave(Instant now) {
            {Machine::Question::kCommand, change.name, {}, 0});
   }
   m.emit("redis_left",
-         spared ? "its settings are as azimuth found them"
-                : "its settings are put back; min-replicas-to-write stays 999999, so that it "
-                  "takes no writes behind azimuth's back");
+         spared ? "its settings are as azimuth found them, except repl-backlog-size"
+                : "its settings are put back, except repl-backlog-size; min-replicas-to-write "
+                  "stays 999999, so that it takes no writes behind azimuth's back");
   m.left = m.asked.empty();
 }
 
