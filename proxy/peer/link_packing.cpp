@@ -104,20 +104,22 @@ void LinkPacking::pack(std::uint64_t now_ms, std::string_view plain, std::string
     return packer_.pass(plain, out);
   }
   const std::uint64_t skipped = packer_.skipped();
+  const std::size_t out_before = out.size();
   const std::uint64_t began_ns = thread_cpu_ns();
   packer_.pack(plain, out);
   const std::uint64_t took_ns = thread_cpu_ns() - began_ns;
-  own_ns_ += took_ns;
+  load_.own_ns += took_ns;
+  load_.plain_bytes += plain.size();
+  load_.packed_bytes += out.size() - out_before;
   work_.zstd_ns += took_ns;
   traffic_.out.zstd_ns.add(took_ns);
   traffic_.skipped.add(packer_.skipped() - skipped);
 }
 
 void LinkPacking::on_tick(std::uint64_t now_ms, bool stuck, std::string& out) {
-  const PackLoad load{.own_ns = std::exchange(own_ns_, 0),
-                      .worker_ns = work_.zstd_ns - work_ns_seen_,
-                      .stuck = stuck};
-  work_ns_seen_ = work_.zstd_ns;
+  PackLoad load = std::exchange(load_, {});
+  load.worker_ns = work_.zstd_ns - std::exchange(work_ns_seen_, work_.zstd_ns);
+  load.stuck = stuck;
   if (adapts_ && level_.on_tick(now_ms, load)) {
     packer_.reshape({level_.level(), packer_.shape().window_log});
     traffic_.level.set(level_.level());

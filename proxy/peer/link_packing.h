@@ -76,7 +76,7 @@ class LinkPacking {
   bool urgent_ = false;   // what this turn has gathered may not wait
   bool starved_ = false;  // it would pack, and has no memory
   bool starving_told_ = false;
-  std::uint64_t own_ns_ = 0;        // in the compressor, since the last tick
+  PackLoad load_;                   // since the last tick
   std::uint64_t work_ns_seen_ = 0;  // what the worker had spent by then
   std::uint64_t used_ms_;           // when it last sent more than a heartbeat
 };

@@ -24,6 +24,11 @@ constexpr double kShareGoal = 0.12;
 constexpr double kShareGoalStuck = 0.40;
 constexpr double kShareMostStuck = 0.60;
 
+// Of a stream that shrinks by this factor, the highest level saves only about a thousandth more
+// than the lowest, in five times the time. That matters unless the time is negligible.
+constexpr std::uint64_t kRepetitiveRatio = 16;
+constexpr double kShareNegligible = 0.02;
+
 // What a level takes beside level 3, measured (in pieces of 8 KiB, with the wide window).
 constexpr std::array<double, kPackLevelMost + 1> kCost = {0,   0.65, 0.75, 1,   1.25,
                                                           1.5, 2,    2.4,  2.9, 3.5};
@@ -40,17 +45,19 @@ PackLevel::PackLevel(int least, int most)
 
 bool PackLevel::on_tick(std::uint64_t now_ms, const PackLoad& load) {
   if (period_began_ms_ == 0) period_began_ms_ = now_ms;
-  own_ns_ += load.own_ns;
-  worker_ns_ += load.worker_ns;
+  period_.own_ns += load.own_ns;
+  period_.worker_ns += load.worker_ns;
+  period_.plain_bytes += load.plain_bytes;
+  period_.packed_bytes += load.packed_bytes;
   ++ticks_;
   stuck_ticks_ += load.stuck ? 1 : 0;
   const std::uint64_t period_ms = now_ms - period_began_ms_;
   if (period_ms < kPeriodMs) return false;
-  const double period_ns = static_cast<double>(period_ms) * 1e6;
-  const bool changed = own_ns_ != 0 && decide(now_ms, static_cast<double>(worker_ns_) / period_ns,
-                                              stuck_ticks_ * 2 > ticks_);
+  const double share =
+      static_cast<double>(period_.worker_ns) / 1e6 / static_cast<double>(period_ms);
+  const bool changed = period_.own_ns != 0 && decide(now_ms, share, stuck_ticks_ * 2 > ticks_);
   period_began_ms_ = now_ms;
-  own_ns_ = worker_ns_ = 0;
+  period_ = {};
   ticks_ = stuck_ticks_ = 0;
   return changed;
 }
@@ -62,9 +69,11 @@ bool PackLevel::decide(std::uint64_t now_ms, double worker, bool slow_network) {
     return worker * kCost[static_cast<std::size_t>(level)] /
            kCost[static_cast<std::size_t>(level_)];
   };
-  if (worker > (slow_network ? kShareMostStuck : kShareMost)) {
+  const bool repetitive = period_.packed_bytes * kRepetitiveRatio < period_.plain_bytes;
+  const bool wasteful = repetitive && !slow_network && worker > kShareNegligible;
+  if (wasteful || worker > (slow_network ? kShareMostStuck : kShareMost)) {
     if (level_ == least_) return false;
-    int level = level_ - 1;
+    int level = wasteful ? least_ : level_ - 1;
     while (level > least_ && share_at(level) > kShareAfterFall) --level;
     ceiling_ms_ = std::clamp(ceiling_ms_ * 2, kCeilingMsLeast, kCeilingMsMost);
     ceiling_until_ms_ = now_ms + ceiling_ms_;

@@ -16,7 +16,8 @@ namespace azimuth {
 struct PackLoad {
   std::uint64_t own_ns = 0;     // time in it
   std::uint64_t worker_ns = 0;  // time in all compressors of the worker, this one included
-  bool stuck = false;           // the network did not take what there was
+  std::uint64_t plain_bytes = 0, packed_bytes = 0;  // what went in, and what came out
+  bool stuck = false;                               // the network did not take what there was
 };
 
 class PackLevel {
@@ -34,7 +35,7 @@ class PackLevel {
   const int least_, most_;
   int level_;
   std::uint64_t period_began_ms_ = 0;
-  std::uint64_t own_ns_ = 0, worker_ns_ = 0;
+  PackLoad period_;  // the sum of its ticks
   unsigned ticks_ = 0, stuck_ticks_ = 0;
   std::uint64_t changed_ms_ = 0;
   // A level that was too much is not tried again for a while, which grows.

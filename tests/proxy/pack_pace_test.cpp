@@ -18,7 +18,8 @@ struct Machine {
   std::uint64_t now_ms = 1000;
   int changes = 0;
   double share_at_3 = 0;
-  double others = 0;  // of the time, other links' compressors
+  double others = 0;        // of the time, other links' compressors
+  std::uint64_t ratio = 3;  // by which the stream shrinks
   bool stuck = false;
 
   void run(std::uint64_t ms) {
@@ -29,6 +30,8 @@ struct Machine {
       PackLoad load;
       load.own_ns = static_cast<std::uint64_t>(share * tick_ns);
       load.worker_ns = static_cast<std::uint64_t>((share + others) * tick_ns);
+      load.packed_bytes = 10'000;
+      load.plain_bytes = load.packed_bytes * ratio;
       load.stuck = stuck;
       changes += level.on_tick(now_ms, load) ? 1 : 0;
     }
@@ -101,6 +104,24 @@ TEST_CASE("a network that is slower still is worth more of the CPU") {
   CHECK(machine.level.level() == 3);
   machine.stuck = true;
   machine.run(30'000);
+  CHECK(machine.level.level() > 3);
+}
+
+TEST_CASE("a repetitive stream gets the lowest level once its time matters") {
+  Machine machine{.level = PackLevel(1, 6)};
+  machine.ratio = 30;
+  machine.share_at_3 = 0.001;
+  machine.run(30'000);
+  CHECK(machine.level.level() == 6);
+  machine.share_at_3 = 0.05;
+  machine.run(2000);
+  CHECK(machine.level.level() == 1);
+  machine.changes = 0;
+  machine.run(600'000);
+  CHECK(machine.changes == 0);
+  SECTION("until the network is the limit") { machine.stuck = true; }
+  SECTION("until the data changes") { machine.ratio = 3; }
+  machine.run(2000);
   CHECK(machine.level.level() > 3);
 }
 
