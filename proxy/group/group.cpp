@@ -364,7 +364,7 @@ void Group::publish(Instant now) {
 // Turns the lag that replicas report in their grants into a delay for writes. There is no delay
 // during a hand-over, which holds writes anyway and should finish quickly.
 void Group::apply_back_pressure(Instant now) {
-  const bool leads = leading() && published_.leader_ready && !published_.handing_over;
+  const bool leads = leads_steadily();
   if (leads && !back_pressure_.due(now)) return;
   if (leads) {
     back_pressure_.on_progress(now, redis_.control().pilot().facts().offset,
@@ -389,7 +389,10 @@ void Group::apply_back_pressure(Instant now) {
 void Group::on_tick() {
   const Instant now = clock_now();
   if (gossip_.next_wakeup() <= now) gossip_.on_tick(now, random());
-  if (!has_left() && leadership_.next_wakeup() <= now) leadership_.on_tick(now, random());
+  if (!has_left() && leadership_.next_wakeup() <= now) {
+    if (leads_steadily()) share_facts(now);  // so that a renewal carries Redis's latest offset
+    leadership_.on_tick(now, random());
+  }
   if (seeds_.on_tick(now, gossip_.nodes().empty())) gossip_.set_seeds(seeds_.addresses());
   if (!is_only_pod()) gossip_log_.warn_if_alone(now, seeds_);
   offer_wishes(now);

@@ -188,6 +188,9 @@ class Group {
   void order(Instant now, const RedisOrder& wanted);
   void route_tunnel();
   void publish(Instant now);
+  bool leads_steadily() const {
+    return leading() && published_.leader_ready && !published_.handing_over;
+  }
   void apply_back_pressure(Instant now);
 
   void on_tick();

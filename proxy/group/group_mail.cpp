@@ -11,7 +11,12 @@ namespace azimuth {
 
 void Group::start_redis(const TlsContexts& tls) {
   RedisControl::Hooks hooks;
-  hooks.on_facts = [this] { turns_.run(); };
+  // A busy primary's offset grows thousands of times a second, and only a hand-over waits for it
+  // in a turn. A `quorum` write learns of it through on_applied().
+  hooks.on_facts = [this](bool only_offset) {
+    if (only_offset && leads_steadily()) return turns_.run_soon();
+    turns_.run();
+  };
   hooks.on_woken = [this] {
     if (!turns_.closing() && leadership_.next_wakeup() <= clock_now()) on_tick();
   };

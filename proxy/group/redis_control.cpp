@@ -58,7 +58,7 @@ Tap::Hooks RedisControl::tap_hooks() {
   hooks.on_applied = [this](std::uint64_t offset) {
     pilot_.on_applied(clock_now(), offset);
     hooks_.on_applied(tap_replid_, offset);
-    carry_out();
+    carry_out(true);
   };
   hooks.may_ack = [this] {
     // A primary that this node cannot command (any more) is not to be kept writable by it (I2).
@@ -173,7 +173,7 @@ void RedisControl::look_at_process() {
                    true});
 }
 
-void RedisControl::carry_out() {
+void RedisControl::carry_out(bool only_offset) {
   if (!running_) return;
   // A hook that comes back here finds the loop below at work, which goes round again.
   again_ = true;
@@ -198,7 +198,8 @@ void RedisControl::carry_out() {
     if (outbox.rewritten && hooks_.on_rewritten)
       std::exchange(hooks_.on_rewritten, {})(*outbox.rewritten);
     const bool news = std::exchange(tap_lost_, false) || outbox.facts_changed;
-    if (news && hooks_.on_facts) hooks_.on_facts();
+    if (news && hooks_.on_facts) hooks_.on_facts(only_offset);
+    only_offset = false;
   }
   carrying_out_ = false;
   const Instant next = earlier_of(pilot_.next_wakeup(), stands_still_ ? kNever : look_at_);

@@ -27,8 +27,9 @@ namespace azimuth {
 class RedisControl {
  public:
   struct Hooks {
-    // pilot().facts() have changed, or the tap is lost.
-    std::function<void()> on_facts;
+    // pilot().facts() have changed, or the tap is lost. `only_offset`: Redis has merely applied
+    // more of its stream.
+    std::function<void(bool only_offset)> on_facts;
     // In front of what Redis says: the process may have been stopped meanwhile, and its timers come
     // behind its sockets. An order that is over must be taken back first.
     std::function<void()> on_woken;
@@ -102,7 +103,7 @@ class RedisControl {
   Tap::Hooks tap_hooks();
   void on_timer();
   // Does what the pilot wants, until it wants nothing more.
-  void carry_out();
+  void carry_out(bool only_offset = false);
   void look_at_process();
   void on_open();
   void before_bytes();

@@ -11,6 +11,7 @@ namespace {
 
 // Further rounds wait for the next iteration of the loop.
 constexpr int kRoundsPerTurnMax = 8;
+constexpr std::uint64_t kSoonMs = 5;
 
 }  // namespace
 
@@ -35,6 +36,8 @@ void TurnRunner::run() {
   uv_update_time(loop_);  // the turn may have taken a while
   timer_.start(round_requested_ ? 0 : std::max<std::uint64_t>(ms_until(next, now), 1));
 }
+
+void TurnRunner::run_soon() { running_ ? request_round() : timer_.start_within(kSoonMs); }
 
 void TurnRunner::close() {
   closing_ = true;

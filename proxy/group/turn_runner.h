@@ -26,6 +26,8 @@ class TurnRunner {
   void start(Hooks hooks);
   // Runs a turn now. Called from inside a turn, it only requests another round.
   void run();
+  // Has `on_timer` called within a few milliseconds, so that frequent news shares one turn.
+  void run_soon();
   // Adds a round to the turn in progress.
   void request_round() { round_requested_ = true; }
   // Idempotent.
