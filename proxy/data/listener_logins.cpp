@@ -42,20 +42,6 @@ void ListenerLogins::on_tick(uint64_t now_ms) {
 
 // --- connections -------------------------------------------------------------------------------
 
-ListenerLogin* Upstream::listener_login() const {
-  return identity_ != nullptr ? identity_->listener_login : nullptr;
-}
-
-// The requests are held as in an outage, but of this connection alone: Redis is there.
-void Upstream::await_secret(const std::string& why) {
-  if (traits_.at_replica) return lost(why, true);
-  worker_.metrics().upstream_connect_failures.add();
-  disconnect();
-  if (!connector_.down()) connector_.count_outage_from(worker_.now_ms());
-  connector_.set_refusal("-ERR the listener's login has failed: " + why + "\r\n");
-  connector_.retry_at(worker_.now_ms() + ListenerLogin::kPauseMs);
-}
-
 void Upstream::tend_login(uint64_t now_ms) {
   const ListenerLogin* const login = listener_login();
   if (login == nullptr) return;

@@ -1,5 +1,6 @@
 // How a worker's connection to a Redis comes about: it takes its turn, dials, and shakes hands.
-// Upstream and ShardConnection add what they carry, and what a failure means. Owned by one worker.
+// BackendConnection and ShardConnection add where it leads, and what a failure means.
+// Owned by one worker.
 #pragma once
 
 #include <deque>

@@ -29,16 +29,10 @@ int cut_to(iovec* pieces, int count, uint64_t bytes) {
 }  // namespace
 
 Upstream::Upstream(Backend& backend, Identity* identity, Role role)
-    : ServerConnection(backend.worker()),
-      backend_(backend),
-      identity_(identity),
-      protocol_(identity != nullptr ? identity->protocol : 2),
-      needs_lease_(traits_of(role).leased),
-      queue_(backend.topology().followed),
+    : BackendConnection(backend, identity, role),
+      queue_(followed_),
       positions_(backend, *this, queue_, io_,
-                 [this](const BlockRef& block, std::string_view bytes) { receive(block, bytes); }),
-      role_(role),
-      traits_(traits_of(role)) {
+                 [this](const BlockRef& block, std::string_view bytes) { receive(block, bytes); }) {
   positions_.choose_question();
   choose_copies();
 }
@@ -249,13 +243,6 @@ void Upstream::on_writable() {
   io_.on_writable();
   flush();
   io_.update_watch();
-}
-
-// At the far end of a stream, that node's relay checks its own lease.
-bool Upstream::may_use_redis() {
-  if (io_.stream() != nullptr || !needs_lease_ || backend_.leads()) return true;
-  io_.await_lease(true);
-  return false;
 }
 
 }  // namespace azimuth

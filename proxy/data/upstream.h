@@ -1,5 +1,6 @@
-// One connection to a redis-server. It joins the parts of proxy/redis to a ServerIo and to the
-// clients, and leaves positions to its PositionTracker and the voters to its QuorumWaiter.
+// The requests and replies on one connection to a redis-server. It joins the parts of proxy/redis
+// to a BackendConnection and to the clients, and leaves positions to its PositionTracker and the
+// voters to its QuorumWaiter.
 //
 // Requests leave in the order in which they were queued, in one write for each turn of the loop.
 // The reply that arrives belongs to the entry at the front of the queue (I7). The object outlives
@@ -13,17 +14,14 @@
 
 #include <cstdint>
 #include <functional>
-#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
-#include "proxy/data/identity.h"
+#include "proxy/data/backend_connection.h"
 #include "proxy/data/position_tracker.h"
 #include "proxy/data/quorum_waiter.h"
-#include "proxy/data/role.h"
-#include "proxy/data/server_connection.h"
 #include "proxy/redis/hand_over_hold.h"
 #include "proxy/redis/reply_intake.h"
 #include "proxy/redis/request_queue.h"
@@ -31,21 +29,11 @@
 
 namespace azimuth {
 
-class Backend;
 struct Client;
 
-class Upstream : public ServerConnection, protected StreamUser {
+class Upstream : public BackendConnection {
  public:
-  Role role() const { return role_; }
-  const RoleTraits& traits() const { return traits_; }
-  // Null for the connection that judges logins.
-  Identity* identity() const { return identity_; }
   PositionTracker& positions() { return positions_; }
-  const Connector& connector() const { return connector_; }
-  // It is connected, or connecting, to a server at another address.
-  bool leads_past(const SocketAddress& address) const {
-    return io_.wire() != nullptr && io_.server.address != address;
-  }
   // It takes no new requests, and closes when the outstanding ones are answered.
   bool retired() const { return retired_; }
   size_t outstanding() const { return queue_.size(); }
@@ -94,8 +82,6 @@ class Upstream : public ServerConnection, protected StreamUser {
   }
   // Gives a reply that was kept whole to its client.
   virtual void pass_on(const Reply& reply);
-  void pause_reading(bool paused) { io_.pause(paused); }
-  bool paused() const { return io_.paused(); }
   // Checks whether the client at the front reads too slowly for the others behind it.
   virtual void check_front_reads() {}
   // A quorum at this node's own primary takes so many replicas now.
@@ -104,15 +90,10 @@ class Upstream : public ServerConnection, protected StreamUser {
   void check_voters();
 
   // --- life cycle
-  void connect() {
-    if (connector_.idle()) dial();
-  }
   // Its oldest request has waited for longer than `floor_ms`, and than the line explains.
   bool is_stuck(uint64_t floor_ms);
   // Another connection has reached Redis, so this one need not wait for its back-off.
   void on_redis_back();
-  // The machine of this node's Redis no longer answers.
-  void on_machine_gone();
   // The primary has changed. Outstanding requests are treated as after a loss.
   virtual void retarget() {}
   virtual void on_tick(uint64_t now_ms);
@@ -153,8 +134,6 @@ class Upstream : public ServerConnection, protected StreamUser {
     if (positions_.tags().due() && !unfinished().transaction) positions_.end_batch();
   }
   void mark_dirty() final;
-  // False while the lease is missing: nothing is written to Redis or read from it then (I2).
-  bool may_use_redis();
   void resume_waiting();
   // Does that if the queue is short again.
   void check_room() {
@@ -186,19 +165,14 @@ class Upstream : public ServerConnection, protected StreamUser {
                               const std::string& text);
 
   // --- upstream_connect.cpp
-  virtual void dial();
+  void dial() override;
   // Makes a new connection at once, on which the outstanding requests are sent again.
   void reconnect();
-  void dial_near();
-  void dial_far(const SocketAddress& address, const std::string& node, StreamKind kind,
-                uint64_t epoch);
   void on_greeting(Greeting greeting, const std::string& reply) override;
   void on_stream_note(std::string_view payload) override;
   void become_ready();
-  void fail_greeting(Greeting greeting, const std::string& reply);
   // Closes the socket or stream and leaves the queue as it is.
-  virtual void disconnect();
-  void schedule_connect();
+  void disconnect() override;
   // Whether to connect even though nothing is queued.
   virtual bool wanted() const { return false; }
   // There has been no connection for hold_timeout_ms, and all that waited is answered.
@@ -217,13 +191,10 @@ class Upstream : public ServerConnection, protected StreamUser {
   bool forsaken();
 
   // --- listener_logins.cpp
-  ListenerLogin* listener_login() const override;
-  void await_secret(const std::string& why) override;
   virtual void renew_login();
 
   // --- upstream_loss.cpp
-  // `planned`: nothing went wrong, so the log need not warn.
-  virtual void lost(std::string_view why, bool planned);
+  void lost(std::string_view why, bool planned) override;
   virtual void recover(bool was_ready);
   // No more replies will come for what is queued.
   virtual void end_replies();
@@ -242,10 +213,6 @@ class Upstream : public ServerConnection, protected StreamUser {
   // Unsent writes of a closed client must not run. True: that is settled, by ending the connection.
   virtual bool abandon_whole() { return false; }
 
-  Backend& backend_;
-  Identity* identity_;
-  uint8_t protocol_;
-  bool needs_lease_;
   uint64_t heard_ms_ = 0;    // when Redis last sent something
   uint64_t read_by_ms_ = 0;  // at a replica: whatever it has answered ran before this
 
@@ -284,24 +251,16 @@ class Upstream : public ServerConnection, protected StreamUser {
   void on_stream_quorum(uint16_t replicas) override;
 
   void fail(std::string_view why) final;
-  void on_stream_open() override;
-  void on_stream_writable() override;
   void on_stream_hold() override;
   void on_stream_end(StreamEnd end, uint64_t delivered) override;
-  bool has_destination() const;
   void start_handshake() final;
-  void check_proof(const RedisProof& proof) final;
 
   void recheck_in_place();
   void drop_abandoned();
 
-  const Role role_;
-  const RoleTraits traits_;
   bool retired_ = false;
-  bool may_load_ = true;      // no command on this socket has touched data: Redis may be loading
-  bool bulky_ = false;        // a large body has just passed, so the next reply may be large, too
-  bool loss_logged_ = false;  // the log has warned of this outage, and is to report its end
-  bool limit_noted_ = false;  // the far node has announced that it has no connection left
+  bool may_load_ = true;  // no command on this socket has touched data: Redis may be loading
+  bool bulky_ = false;    // a large body has just passed, so the next reply may be large, too
   std::vector<ClientRef> waiting_;                     // for room in the queue
   std::set<std::string, std::less<>> loaded_scripts_;  // sent here and not confirmed, by SHA1
 };

@@ -1,49 +1,19 @@
-// An upstream's connection: dialed, greeted, held during a hand-over, closed, tried again.
-#include <algorithm>
+// What an upstream's requests do while its connection is made, moves to another primary, or ends.
+#include <optional>
 #include <utility>
 
 #include "conf/defects.h"
-#include "proxy/base/log.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
-#include "session/reply_writer.h"
-#include "session/words.h"
 
 namespace azimuth {
-namespace {
-
-bool shows_primary(Backend& backend, const RedisProof& proof) {
-  const Topology& topology = backend.topology();
-  return topology.followed ? proof.process() == process_of(topology.lineage.replid())
-                           : backend.worker().process().lease.is_promoted(proof.process());
-}
-
-bool is_login_error(std::string_view why) {
-  return why.starts_with("WRONGPASS") || why.starts_with("NOAUTH");
-}
-
-// A client that reads this error must not think that its own password is meant.
-std::string blame_own_login(std::string_view why) {
-  const char* const blame = "azimuth's own login (redis.username, redis.password) is refused: ";
-  return (is_login_error(why) ? blame : "") + std::string(why);
-}
-
-}  // namespace
 
 // --- dialing -----------------------------------------------------------------------------------
-
-// Without a primary, connections that need no lease go to this node's own Redis.
-bool Upstream::has_destination() const {
-  return backend_.target().kind != TargetKind::kNone ||
-         (!traits_.leased && worker_.settings().redis && !queue_.followed());
-}
 
 void Upstream::dial() {
   if (!has_destination()) return lost("there is no primary", true);
   choose_copies();
-  const Target& target = backend_.target();
-  if (target.kind != TargetKind::kFar) return dial_near();
-  dial_far(target.address, target.node, StreamKind::kCommands, target.epoch);
+  dial_primary();
 }
 
 void Upstream::reconnect() {
@@ -64,15 +34,6 @@ void Upstream::on_redis_back() {
   }
 }
 
-void Upstream::dial_near() { dial_server(backend_.redis_address(), backend_.redis_endpoint()); }
-
-void Upstream::dial_far(const SocketAddress& address, const std::string& node, StreamKind kind,
-                        uint64_t epoch) {
-  start_deadline();
-  const bool serves_many = role_ != Role::kDedicated;
-  io_.open(worker_.peers().links()->open(address, node, kind, epoch, *this, serves_many));
-}
-
 // --- events of the socket or stream ------------------------------------------------------------
 
 void Upstream::fail(std::string_view why) {
@@ -80,91 +41,25 @@ void Upstream::fail(std::string_view why) {
   if (!ready() || positions_.release(true)) lost(why, false);
 }
 
-void Upstream::on_machine_gone() {
-  // A connection that is not ready yet has its own deadline.
-  if (io_.wire() != nullptr && ready()) lost("its machine does not answer any more", false);
-  // It may have noticed the silence by itself, and its requests have waited since that began.
-  if (!traits_.at_replica) connector_.backdate_outage(backend_.away_since_ms());
-}
-
-void Upstream::on_stream_open() {
-  if (connector_.state() == Connector::State::kConnecting) start_handshake();
-}
-
-void Upstream::on_stream_writable() {
-  connector_.state() == Connector::State::kConnecting ? start_handshake() : on_writable();
-}
-
 void Upstream::on_stream_note(std::string_view payload) {
-  if (positions_.takes_note(payload)) return;
-  limit_noted_ = payload == kTooManyNote;
-  if (!payload.starts_with(kRedisSaysNote)) return;
-  connector_.set_refusal(error_line("-" + blame_own_login(payload.substr(kRedisSaysNote.size()))));
+  if (!positions_.takes_note(payload)) BackendConnection::on_stream_note(payload);
 }
 
 void Upstream::on_stream_end(StreamEnd end, uint64_t delivered) {
-  const bool refused = end == StreamEnd::kRefused;
-  connector_.set_over_limit(std::exchange(limit_noted_, false) && refused);
   // The far node knows how much Redis was given. The rest cannot have run.
   if (end != StreamEnd::kLost) queue_.sent_only_to(io_.place_after(delivered));
   if (defective(Defect::kLostLinkRepeats)) queue_.sent_only_to(io_.place_after(0));
   if (ready() && !positions_.release(true)) return;
-  io_.on_stream_end();
-  std::string_view why = "closed by redis";
-  if (end == StreamEnd::kLost) {
-    why = "the link to the primary's node is lost";
-  } else if (connector_.over_limit()) {
-    why = "the primary's node has no connection left for this one's (limits.peer_connections_max)";
-  } else if (refused) {
-    why = "the node leads no longer, or its redis is away";
-  }
-  // A refusal of a new stream usually means an election, which is logged where it is held.
-  const bool turned_away = refused && !ready();
-  // Redis's NOAUTH to an earlier attempt is not why this one has failed.
-  const bool has_reason = turned_away && connector_.refusal() != kNoAuthReply;
-  std::string refusal = has_reason ? connector_.refusal() : std::string();
-  lost(why, turned_away);
-  connector_.set_refusal(std::move(refusal));
+  lose_stream(end);
 }
 
 // --- the handshake -----------------------------------------------------------------------------
 
 void Upstream::start_handshake() {
-  Handshake::Terms terms = identity_ != nullptr ? identity_->terms() : Handshake::Terms();
-  terms.protocol = protocol_;
-  if (role_ == Role::kAuth) terms.db = 0;
-  if (!find_secret(terms)) return;
-  Stream* const stream = io_.stream();
-  // A far node asks for the proof itself, and a replica proves itself in front of each batch.
-  const bool near_primary =
-      stream == nullptr && !traits_.at_replica && backend_.target().kind == TargetKind::kNear;
-  std::optional<RedisProof> proof;
-  if (near_primary && (backend_.topology().provable || !worker_.process().lease.any_process())) {
-    proof.emplace(worker_.settings().redis->username, worker_.settings().redis->password,
-                  queue_.followed() ? RedisProof::Subject::kReplid : RedisProof::Subject::kRunId);
-  }
-  Handshake handshake(terms, std::move(proof));
-  const size_t size = handshake.request().size();
+  std::optional<Handshake> handshake = make_handshake();
+  if (!handshake) return;
   positions_.want_stamps();
-  if (stream != nullptr && stream->room() < size) return stream->await_room();
-  io_.begin_requests(size + handshake.after_proof().size(), queue_.sent());
-  shake_hands(std::move(handshake));
-}
-
-// Only the redis-server that was promoted will do, not another one that listens in its place.
-void Upstream::check_proof(const RedisProof& proof) {
-  if (proof.state() == RedisProof::State::kRefused) {
-    if (is_login_error(proof.why()) && !connector_.down()) {
-      log_warning("redis_login_refused", {{"reason", proof.why()}});
-    }
-    const std::string why = blame_own_login(proof.why());
-    lost(why, false);
-    connector_.set_refusal(error_line("-" + why));
-  } else if (!shows_primary(backend_, proof)) {
-    lost("it is another redis-server than the one that leads", false);
-  } else if (const std::string& rest = connector_.handshake().after_proof(); !rest.empty()) {
-    send_handshake(rest);
-  }
+  greet(std::move(*handshake), queue_.sent());
 }
 
 void Upstream::on_greeting(Greeting greeting, const std::string& reply) {
@@ -181,30 +76,12 @@ void Upstream::on_greeting(Greeting greeting, const std::string& reply) {
   }
 }
 
-// Ends the attempt, and keeps Redis's reason for the clients. kUnavailable is tried again.
-void Upstream::fail_greeting(Greeting greeting, const std::string& reply) {
-  worker_.metrics().upstream_connect_failures.add();
-  const bool needs_login = greeting == Greeting::kNeedsLogin;
-  if (greeting == Greeting::kUnavailable) {
-    lost(error_text(reply), false);
-  } else {
-    log_event(needs_login ? LogLevel::kDebug : LogLevel::kWarn, "upstream_refused",
-              {{"reason", error_text(reply)}});
-    disconnect();
-  }
-  connector_.set_refusal(needs_login ? std::string(kNoAuthReply) : reply);
-}
-
 void Upstream::become_ready() {
   heard_ms_ = worker_.now_ms();
-  if (connector_.down() && loss_logged_) {
-    log_info("upstream_back", {{"after_ms", heard_ms_ - connector_.down_since_ms()}});
-  }
-  connector_.on_ready();
+  note_ready();
   may_load_ = !traits_.at_replica;  // the primary answers for a replica that is loading
   // The time spent waiting for a connection is not Redis's latency.
   for (size_t i = 0; i < queue_.size(); ++i) queue_[i].start_us = worker_.now_us();
-  worker_.metrics().upstream_connects.add();
   mark_dirty();
   backend_.on_upstream_ready(*this);
 }
@@ -275,16 +152,6 @@ void Upstream::on_tick(uint64_t now_ms) {
   if (connector_.may_retry(now_ms) && (!queue_.empty() || wanted())) connect();
 }
 
-void Upstream::schedule_connect() {
-  connector_.set_refusal({});
-  if (!connector_.down()) {
-    // The loss of one client's connection is no evidence that Redis is away.
-    if (role_ != Role::kDedicated) backend_.note_redis_away();
-    connector_.count_outage_from(backend_.away_since_ms());
-  }
-  backend_.retry_in(connector_.back_off(worker_.now_ms(), worker_.random()));
-}
-
 bool Upstream::blocks() {
   return ready() && !queue_.empty() && queue_.front().topic == Topic::kBlocking &&
          queue_.place_of(1) <= queue_.sent() && !io_.backlogged();
@@ -310,10 +177,8 @@ void Upstream::retire() {
 }
 
 void Upstream::disconnect() {
-  end_turn();
-  io_.close();
+  BackendConnection::disconnect();
   positions_.end_stamps();
-  connector_.on_disconnected();
   may_load_ = true;
 }
 

@@ -13,16 +13,7 @@ namespace azimuth {
 void Upstream::lost(std::string_view why, bool planned) {
   if (closed()) return;
   const bool was_ready = ready();
-  if (was_ready || !connector_.down()) {
-    // Silent connections die together, and the log has named the cause for all of them.
-    const bool known = queue_.empty() && io_.wire() != nullptr && io_.wire()->given_up();
-    loss_logged_ = !planned && !known;
-    if (planned) {
-      backend_.log_planned_loss(why);
-    } else if (!known) {
-      log_warning("upstream_lost", {{"reason", why}, {"outstanding", queue_.size()}});
-    }
-  }
+  log_loss(why, planned, queue_.size());
   disconnect();
   if (!backend_.holding()) release();  // a far node's hold ends with its stream
   backend_.scripts().doubt_all();      // before anything is queued again
