@@ -313,7 +313,11 @@ std::pair<size_t, size_t> Control::apply(const Settings& wanted) {
 std::pair<size_t, size_t> Control::put_in_force(const Settings& wanted) {
   const auto applied = std::make_shared<const Settings>(without_restart(*settings_, wanted));
   const std::vector<SettingChange> changed = diff(*settings_, *applied);
-  const std::vector<SettingChange> left = diff(*applied, wanted);
+  std::vector<SettingChange> left = diff(*applied, wanted);
+  // `azimuth init` lowers bootstrap_expect in the file of a running node.
+  if (group_ && wanted.cluster && !group_->would_found_otherwise(wanted)) {
+    std::erase_if(left, [](const auto& each) { return each.key == "cluster.bootstrap_expect"; });
+  }
   settings_ = applied;
   set_log_level(settings_->log.level);
   set_silence_rule(SilenceRule::of(*settings_));

@@ -418,33 +418,6 @@ Instant Group::next_wakeup(Instant now) const {
 
 // --- from outside --------------------------------------------------------------------------------
 
-void Group::on_tunnel_port(std::uint64_t epoch, std::uint16_t port) {
-  if (!redis_.started() || turns_.closing()) return;
-  topology_stale_ = true;
-  redis_.on_tunnel_port(epoch, port);
-  route_tunnel();
-  turns_.run();
-}
-
-void Group::on_tunnel_source(std::uint64_t epoch, const std::string& node) {
-  if (turns_.closing() || !redis_.tunnel_leads_to(epoch, node)) return;
-  leadership_.on_source(clock_now(), epoch, node);
-  turns_.run();
-}
-
-void Group::await_copies() {
-  if (turns_.closing() || has_left() || !leadership_.view().leading) return;
-  const std::vector<std::string> silent = copies_.await();
-  for (const std::string& voter : silent) leadership_.ask_again(clock_now(), voter);
-  if (!silent.empty()) turns_.run();
-}
-
-void Group::on_drained() {
-  leadership_.on_drained(clock_now());
-  migration_.on_drained();
-  turns_.run();
-}
-
 void Group::set_redis_settings(const RedisSettings& settings) {
   dissolver_.set_redis_settings(settings);
   if (redis_.started()) redis_.control().set_settings(settings);
@@ -455,6 +428,11 @@ void Group::set_back_pressure(const BackPressureSettings& settings) {
 }
 
 void Group::set_tunnel_tree(bool wanted) { leadership_.set_tunnel_tree(clock_now(), wanted); }
+
+bool Group::would_found_otherwise(const Settings& wanted) const {
+  const NodeRecord& self = gossip_.self();
+  return !self.has_state && founding_members(wanted, *membership_.file) != self.bootstrap_expect;
+}
 
 void Group::prepare_to_leave() {
   participation_.prepare_to_leave();

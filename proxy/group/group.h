@@ -115,6 +115,9 @@ class Group {
   void set_tunnel_tree(bool wanted);
   void set_preference(const ClusterSettings& cluster);
   void set_merge_keys(const std::vector<std::string>& keys) { merges_.set_keys(keys); }
+  // True if a restart with `wanted`, which has a [cluster], would wait for another number of
+  // members. Once the cluster exists, bootstrap_expect has no effect.
+  bool would_found_otherwise(const Settings& wanted) const;
 
   // An operator's requests for a new primary. `answer` is called once: with an empty string when
   // the new primary is ready, otherwise with the reason for the failure. `to` is a node, a

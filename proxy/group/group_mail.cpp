@@ -1,4 +1,4 @@
-// Group's inputs (the local Redis, datagrams, gossip's events) and its part of /status.
+// Group's inputs (the local Redis, workers, datagrams, gossip's events) and its part of /status.
 #include <utility>
 
 #include "proxy/base/clock.h"
@@ -42,6 +42,33 @@ void Group::on_applied(std::string_view replid, std::uint64_t offset) {
   if (replid == published_.replid && !published_.leader.empty() && has_say()) {
     copies_.on_applied(clock_now(), published_.leader, applied);
   }
+}
+
+void Group::on_tunnel_port(std::uint64_t epoch, std::uint16_t port) {
+  if (!redis_.started() || turns_.closing()) return;
+  topology_stale_ = true;
+  redis_.on_tunnel_port(epoch, port);
+  route_tunnel();
+  turns_.run();
+}
+
+void Group::on_tunnel_source(std::uint64_t epoch, const std::string& node) {
+  if (turns_.closing() || !redis_.tunnel_leads_to(epoch, node)) return;
+  leadership_.on_source(clock_now(), epoch, node);
+  turns_.run();
+}
+
+void Group::await_copies() {
+  if (turns_.closing() || has_left() || !leadership_.view().leading) return;
+  const std::vector<std::string> silent = copies_.await();
+  for (const std::string& voter : silent) leadership_.ask_again(clock_now(), voter);
+  if (!silent.empty()) turns_.run();
+}
+
+void Group::on_drained() {
+  leadership_.on_drained(clock_now());
+  migration_.on_drained();
+  turns_.run();
 }
 
 void Group::set_waits(bool waits) {

@@ -71,6 +71,7 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
             assert all(secret not in machine.journal() + machine.settings.read_text() for secret in (token, password))
         assert a.ask("DBSIZE", port=6379) == 0 and a.ask("SET", "k", 1, port=6379) == "OK"
         assert token_in(a.run("azimuth", "token")) == token
+        assert "setting_needs_restart" not in a.reload()
         for machine, words in ((a, ["init"]), (b, ["init"]), (b, ["join", token])):
             settings, again = machine.settings.read_text(), machine.start("azimuth", *words)
             assert again.exit_code() == 1 and "set up already" in again.output(), again.output()
@@ -81,7 +82,8 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
         writes(b, password)
         assert c.ask("GET", "k", password=password) == b"v"
 
-        # A new machine takes the dead one's place, by a token of a survivor's.
+        # A new machine takes the dead one's place, by a token of a survivor's. A suspected node keeps its name.
+        wait_until(lambda: all("event=node_dead node=a " in each.journal() for each in (b, c)), what="a is dead")
         token, spare = token_in(c.run("azimuth", "token")), machines.add("spare")
         assert "a is a member" in spare.run("azimuth", "join", token, "--name", "a")
         assert spare.ask("GET", "k", password=password) == b"v"

@@ -35,6 +35,7 @@ case "$*" in
   "restart azimuth.service")
     setsid setpriv --reuid azimuth --regid azimuth --clear-groups COMMAND </dev/null >>/run/journal 2>&1 &
     echo $! > /run/azimuth.pid ;;
+  "reload azimuth.service") kill -HUP "$(cat /run/azimuth.pid)" ;;
   *"disable --now azimuth.service")  # systemd returns when the service has ended
     pid=$(cat /run/azimuth.pid)
     kill "$pid" && while grep -qs '^State:.[^Z]' "/proc/$pid/status"; do sleep 0.05; done ;;
@@ -137,6 +138,12 @@ class Machine:
     def journal(self) -> str:
         path = self.root / "run/journal"
         return path.read_text(errors="replace") if path.exists() else ""
+
+    def reload(self) -> str:
+        """Returns the log once the node has read its settings again, for the first time."""
+        self.run("systemctl", "reload", "azimuth.service")
+        wait_until(lambda: "event=reloaded" in self.journal(), what="the reload")
+        return self.journal()
 
     def files(self) -> dict[pathlib.Path, tuple[int, int, str]]:
         """What is where a node keeps its files: owner, mode and content."""

@@ -337,6 +337,7 @@ def init_from_a_source_leads_to_a_cluster_that_others_join(stage: Stage) -> None
         assert b.ask("APPEND", "k", "w", host=a.address, password="old-secret") == 2
         early = b.start("azimuth", "join", token)
         assert early.exit_code() == 1 and "azimuth takeover" in early.output(), early.output()
+        assert "setting_needs_restart" not in a.reload()
         restart(a)
         wait_until(lambda: a.start("azimuth", "takeover").exit_code() == 0, 40, "a takeover")
         assert "b is a member" in b.run("azimuth", "join", token)
