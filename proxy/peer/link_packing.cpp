@@ -121,7 +121,7 @@ void LinkPacking::on_tick(std::uint64_t now_ms, bool stuck, std::string& out) {
   load.worker_ns = work_.zstd_ns - std::exchange(work_ns_seen_, work_.zstd_ns);
   load.stuck = stuck;
   if (adapts_ && level_.on_tick(now_ms, load)) {
-    packer_.reshape({level_.level(), packer_.shape().window_log});
+    packer_.reshape({level_.level(), packer_.shape().window_log, level_.long_distance()});
     traffic_.level.set(level_.level());
   }
   const bool idle = now_ms - used_ms_ >= kPackIdleMsMax;

@@ -102,7 +102,7 @@ bool Packer::begin() {
   set(ZSTD_c_contentSizeFlag, 0);
   if (shape_.window_log > kPackWindowLog) {
     // Replication says again what it said megabytes ago.
-    set(ZSTD_c_enableLongDistanceMatching, 1);
+    set(ZSTD_c_enableLongDistanceMatching, shape_.long_distance ? 1 : 0);
   } else {
     set(ZSTD_c_hashLog, kPackSmallTableLog);
     set(ZSTD_c_chainLog, kPackSmallTableLog);

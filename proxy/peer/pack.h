@@ -34,6 +34,7 @@ inline constexpr std::uint32_t kPackFormat = 1;
 struct PackShape {
   int level = 3;
   unsigned window_log = kPackWindowLog;
+  bool long_distance = true;  // zstd's long-distance matching, in a window wider than the default
 
   friend bool operator==(const PackShape&, const PackShape&) = default;
 };

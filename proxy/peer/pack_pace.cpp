@@ -25,9 +25,11 @@ constexpr double kShareGoalStuck = 0.40;
 constexpr double kShareMostStuck = 0.60;
 
 // Of a stream that shrinks by this factor, the highest level saves only about a thousandth more
-// than the lowest, in five times the time. That matters unless the time is negligible.
+// than the lowest, in five times the time. Long-distance matching multiplies the time by five
+// again. That matters unless the time is negligible.
 constexpr std::uint64_t kRepetitiveRatio = 16;
 constexpr double kShareNegligible = 0.02;
+constexpr std::uint64_t kBusyBytes = 256 * kKiB;  // in a period; fewer say little about the stream
 
 // What a level takes beside level 3, measured (in pieces of 8 KiB, with the wide window).
 constexpr std::array<double, kPackLevelMost + 1> kCost = {0,   0.65, 0.75, 1,   1.25,
@@ -70,25 +72,33 @@ bool PackLevel::decide(std::uint64_t now_ms, double worker, bool slow_network) {
            kCost[static_cast<std::size_t>(level_)];
   };
   const bool repetitive = period_.packed_bytes * kRepetitiveRatio < period_.plain_bytes;
+  if (!long_distance_ && period_.plain_bytes >= kBusyBytes) {
+    if (repetitive && !slow_network) return false;
+    // The stream owed its ratio to distant matches, or has changed.
+    long_distance_until_ms_ = now_ms + kCeilingMsMost;
+    return set(level_, true, now_ms);
+  }
   const bool wasteful = repetitive && !slow_network && worker > kShareNegligible;
   if (wasteful || worker > (slow_network ? kShareMostStuck : kShareMost)) {
-    if (level_ == least_) return false;
+    const bool long_distance = !wasteful || now_ms < long_distance_until_ms_;
+    if (level_ == least_ && long_distance == long_distance_) return false;
     int level = wasteful ? least_ : level_ - 1;
     while (level > least_ && share_at(level) > kShareAfterFall) --level;
     ceiling_ms_ = std::clamp(ceiling_ms_ * 2, kCeilingMsLeast, kCeilingMsMost);
     ceiling_until_ms_ = now_ms + ceiling_ms_;
     ceiling_ = level;
-    return set(level, now_ms);
+    return set(level, long_distance, now_ms);
   }
   if (changed_ms_ != 0 && now_ms - changed_ms_ < kRiseMs) return false;
   int level = now_ms < ceiling_until_ms_ ? std::max(ceiling_, level_) : most_;
   const double goal = slow_network ? kShareGoalStuck : kShareGoal;
   while (level > level_ && share_at(level) > goal) --level;
-  return level > level_ && set(level, now_ms);
+  return level > level_ && set(level, true, now_ms);
 }
 
-bool PackLevel::set(int level, std::uint64_t now_ms) {
+bool PackLevel::set(int level, bool long_distance, std::uint64_t now_ms) {
   level_ = level;
+  long_distance_ = long_distance;
   changed_ms_ = now_ms;
   return true;
 }

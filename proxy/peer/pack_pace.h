@@ -25,15 +25,18 @@ class PackLevel {
   PackLevel(int least, int most);
 
   int level() const { return level_; }
-  // `load`: since the last tick. Whether the level is another now.
+  bool long_distance() const { return long_distance_; }
+  // `load`: since the last tick. Returns true if level() or long_distance() has changed.
   bool on_tick(std::uint64_t now_ms, const PackLoad& load);
 
  private:
   bool decide(std::uint64_t now_ms, double worker, bool slow_network);
-  bool set(int level, std::uint64_t now_ms);
+  bool set(int level, bool long_distance, std::uint64_t now_ms);
 
   const int least_, most_;
   int level_;
+  bool long_distance_ = true;
+  std::uint64_t long_distance_until_ms_ = 0;  // it stays on that long, because it was needed
   std::uint64_t period_began_ms_ = 0;
   PackLoad period_;  // the sum of its ticks
   unsigned ticks_ = 0, stuck_ticks_ = 0;

@@ -20,6 +20,7 @@ struct Machine {
   double share_at_3 = 0;
   double others = 0;        // of the time, other links' compressors
   std::uint64_t ratio = 3;  // by which the stream shrinks
+  bool far_apart = false;   // without long-distance matching, the ratio is 3
   bool stuck = false;
 
   void run(std::uint64_t ms) {
@@ -30,8 +31,8 @@ struct Machine {
       PackLoad load;
       load.own_ns = static_cast<std::uint64_t>(share * tick_ns);
       load.worker_ns = static_cast<std::uint64_t>((share + others) * tick_ns);
-      load.packed_bytes = 10'000;
-      load.plain_bytes = load.packed_bytes * ratio;
+      load.plain_bytes = kMiB;
+      load.packed_bytes = kMiB / (far_apart && !level.long_distance() ? 3 : ratio);
       load.stuck = stuck;
       changes += level.on_tick(now_ms, load) ? 1 : 0;
     }
@@ -116,13 +117,30 @@ TEST_CASE("a repetitive stream gets the lowest level once its time matters") {
   machine.share_at_3 = 0.05;
   machine.run(2000);
   CHECK(machine.level.level() == 1);
+  CHECK_FALSE(machine.level.long_distance());
   machine.changes = 0;
   machine.run(600'000);
   CHECK(machine.changes == 0);
   SECTION("until the network is the limit") { machine.stuck = true; }
   SECTION("until the data changes") { machine.ratio = 3; }
   machine.run(2000);
+  CHECK(machine.level.long_distance());
+  machine.run(11'000);
   CHECK(machine.level.level() > 3);
+}
+
+TEST_CASE("a stream that repeats itself only far apart keeps long-distance matching") {
+  Machine machine{.level = PackLevel(1, 6)};
+  machine.ratio = 30;
+  machine.far_apart = true;
+  machine.share_at_3 = 0.05;
+  int seconds_without = 0;
+  for (int second = 0; second < 3600; ++second) {
+    machine.run(1000);
+    seconds_without += machine.level.long_distance() ? 0 : 1;
+  }
+  CHECK(seconds_without >= 1);
+  CHECK(seconds_without <= 6);
 }
 
 TEST_CASE("replication waits where enough is coming, and no longer than it may") {
