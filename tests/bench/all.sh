@@ -1,5 +1,5 @@
 #!/bin/bash
-# All figures of results.md in one run of at most 24 minutes, the most important first. Run it as root on an idle machine.
+# All figures of results.md in one run of at most 50 minutes, the most important first. Run it as root on an idle machine.
 #
 #   tests/bench/all.sh DIR [--predixy PATH]
 #
@@ -7,7 +7,7 @@
 # A step that fails does not stop the others, but makes the exit code 1. AZIMUTH names another binary than
 # build/release/azimuth, and STEPS="tls zones" runs only those steps.
 set -u
-readonly budget_s=1440 grace_s=15
+readonly budget_s=3000 grace_s=15
 
 if ! [[ $# -eq 1 || ($# -eq 3 && $2 == --predixy && -x $3) ]] || [[ $1 == -* ]]; then
   echo "usage: $0 DIR [--predixy PATH]" >&2
@@ -66,15 +66,18 @@ step transports 105 transports.py
 step proxies 155 run.py --parts cpu,idle,pace
 step counts 80 run.py --parts instructions,syscalls --targets nutcracker,azimuth
 step tls 85 tls.py
-step shards 85 shards.py --only speed --load P=1 P=16 --rounds 9 --seconds 0.4 "$@"
+step shards 170 shards.py --rounds 5 --seconds 0.4 "$@"
 step zones 65 zones.py
 step failover 100 failover.py --only elsewhere sentinel --rounds 15 --sentinel-rounds 3
 step reads 30 reads.py --seconds 3
 step compression 50 compression.py --rates 1,8 --seconds 6
-step kubernetes 230 kubernetes.py --sides azimuth tuned --rows pod node --rounds 2
+step kubernetes 480 kubernetes.py --rounds 2
 step following 85 ../faults/sentinel_test.py --only no_stale_read --compare --rounds 3
-step merge 40 merge.py --only 100000_keys 100000_fields
-step regions 70 oceans.py --only replication forwarded_writes
+step merge 90 merge.py
+step regions 180 oceans.py
 step backpressure 60 backpressure.py --seconds 30
 step rest 30 rest_cost.py --rounds 3
+step join 80 join.py
+step sidecars 90 sidecars.py
+step page 100 page.py --seconds 10 --rounds 6
 exit "$failed"
