@@ -65,19 +65,20 @@ step() {
 step transports 105 transports.py
 step proxies 155 run.py --parts cpu,idle,pace
 step counts 80 run.py --parts instructions,syscalls --targets nutcracker,azimuth
-step tls 85 tls.py
-step shards 170 shards.py --rounds 5 --seconds 0.4 "$@"
+step tls 115 tls.py
+step shards 100 shards.py --rounds 5 --seconds 0.4 "$@"
 step zones 65 zones.py
 step failover 100 failover.py --only elsewhere sentinel --rounds 15 --sentinel-rounds 3
 step reads 30 reads.py --seconds 3
 step compression 50 compression.py --rates 1,8 --seconds 6
-step kubernetes 480 kubernetes.py --rounds 2
+step kubernetes 430 kubernetes.py --rounds 2
 step following 85 ../faults/sentinel_test.py --only no_stale_read --compare --rounds 3
-step merge 90 merge.py
-step regions 180 oceans.py
+step merge 50 merge.py
+step regions 280 oceans.py
 step backpressure 60 backpressure.py --seconds 30
 step rest 30 rest_cost.py --rounds 3
-step join 80 join.py
-step sidecars 90 sidecars.py
-step page 100 page.py --seconds 10 --rounds 6
+step join 150 join.py
+step sidecars 160 sidecars.py
+step many_sidecars 180 sidecars.py --sidecars 8 --workers 63 --clients 252
+step page 60 page.py --seconds 10 --rounds 6
 exit "$failed"

@@ -19,6 +19,7 @@ namespace {
 
 constexpr uint16_t kBuffers = 4096;
 constexpr unsigned kBufferBytes = 2048;
+constexpr int kCallsPerTurnMax = 16;
 
 alignas(4096) io_uring_buf free_buffers[kBuffers];
 char buffers[kBuffers][kBufferBytes];
@@ -79,8 +80,11 @@ size_t reply_size(const std::string& replies, size_t at) {
   size_t answered = 0;  // bytes of `replies`
   for (;;) {
     io_uring_submit_and_wait(&ring, 1);
-    while ((IO_URING_READ_ONCE(*ring.sq.kflags) & IORING_SQ_TASKRUN) != 0)
+    // The kernel can leave this flag set while it has no work, so the loop has a bound.
+    for (int calls = 1; calls < kCallsPerTurnMax; ++calls) {
+      if ((IO_URING_READ_ONCE(*ring.sq.kflags) & IORING_SQ_TASKRUN) == 0) break;
       io_uring_get_events(&ring);
+    }
     requests.clear();
     replies.erase(0, answered);
     for (io_uring_cqe* done = nullptr; io_uring_cq_ready(&ring) != 0;
@@ -101,6 +105,8 @@ size_t reply_size(const std::string& replies, size_t at) {
           waiting.push_back(fd);
         }
         provide(buffer);
+        // The kernel may end a multishot receive at any time.
+        if ((done->flags & IORING_CQE_F_MORE) == 0) receive(fd);
       } else if (fd != 0) {
         close(fd);
       }
