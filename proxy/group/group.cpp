@@ -431,7 +431,9 @@ void Group::set_tunnel_tree(bool wanted) { leadership_.set_tunnel_tree(clock_now
 
 bool Group::would_found_otherwise(const Settings& wanted) const {
   const NodeRecord& self = gossip_.self();
-  return !self.has_state && founding_members(wanted, *membership_.file) != self.bootstrap_expect;
+  if (self.has_state) return false;
+  // A pod's record holds the StatefulSet's size, not the setting.
+  return stateful_set_ || founding_members(wanted, *membership_.file) != self.bootstrap_expect;
 }
 
 void Group::prepare_to_leave() {

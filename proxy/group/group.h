@@ -115,7 +115,7 @@ class Group {
   void set_tunnel_tree(bool wanted);
   void set_preference(const ClusterSettings& cluster);
   void set_merge_keys(const std::vector<std::string>& keys) { merges_.set_keys(keys); }
-  // True if a restart with `wanted`, which has a [cluster], would wait for another number of
+  // True if a restart with `wanted`, which has a [cluster], might wait for another number of
   // members. Once the cluster exists, bootstrap_expect has no effect.
   bool would_found_otherwise(const Settings& wanted) const;
 

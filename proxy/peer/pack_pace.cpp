@@ -71,29 +71,32 @@ bool PackLevel::decide(std::uint64_t now_ms, double worker, bool slow_network) {
     return worker * kCost[static_cast<std::size_t>(level)] /
            kCost[static_cast<std::size_t>(level_)];
   };
-  const bool repetitive = period_.packed_bytes * kRepetitiveRatio < period_.plain_bytes;
+  const std::uint64_t ratio =
+      period_.plain_bytes / std::max<std::uint64_t>(period_.packed_bytes, 1);
   if (!long_distance_ && period_.plain_bytes >= kBusyBytes) {
-    if (repetitive && !slow_network) return false;
+    if (ratio * 2 > long_distance_ratio_ && !slow_network) return false;
     // The stream owed its ratio to distant matches, or has changed.
     long_distance_until_ms_ = now_ms + kCeilingMsMost;
     return set(level_, true, now_ms);
   }
-  const bool wasteful = repetitive && !slow_network && worker > kShareNegligible;
+  const bool wasteful = ratio >= kRepetitiveRatio && !slow_network && worker > kShareNegligible;
   if (wasteful || worker > (slow_network ? kShareMostStuck : kShareMost)) {
-    const bool long_distance = !wasteful || now_ms < long_distance_until_ms_;
-    if (level_ == least_ && long_distance == long_distance_) return false;
-    int level = wasteful ? least_ : level_ - 1;
+    int level = wasteful ? least_ : std::max(level_ - 1, least_);
     while (level > least_ && share_at(level) > kShareAfterFall) --level;
+    const bool goes_without = long_distance_ && wasteful && now_ms >= long_distance_until_ms_;
+    if (level == level_ && !goes_without) return false;
+    if (goes_without) long_distance_ratio_ = ratio;
     ceiling_ms_ = std::clamp(ceiling_ms_ * 2, kCeilingMsLeast, kCeilingMsMost);
     ceiling_until_ms_ = now_ms + ceiling_ms_;
     ceiling_ = level;
-    return set(level, long_distance, now_ms);
+    return set(level, long_distance_ && !goes_without, now_ms);
   }
   if (changed_ms_ != 0 && now_ms - changed_ms_ < kRiseMs) return false;
-  int level = now_ms < ceiling_until_ms_ ? std::max(ceiling_, level_) : most_;
+  const bool capped = now_ms < ceiling_until_ms_;
+  int level = capped ? std::max(ceiling_, level_) : most_;
   const double goal = slow_network ? kShareGoalStuck : kShareGoal;
   while (level > level_ && share_at(level) > goal) --level;
-  return level > level_ && set(level, true, now_ms);
+  return (level > level_ || !(long_distance_ || capped)) && set(level, true, now_ms);
 }
 
 bool PackLevel::set(int level, bool long_distance, std::uint64_t now_ms) {

@@ -36,6 +36,7 @@ class PackLevel {
   const int least_, most_;
   int level_;
   bool long_distance_ = true;
+  std::uint64_t long_distance_ratio_ = 0;  // by which the stream shrank before that was turned off
   std::uint64_t long_distance_until_ms_ = 0;  // it stays on that long, because it was needed
   std::uint64_t period_began_ms_ = 0;
   PackLoad period_;  // the sum of its ticks

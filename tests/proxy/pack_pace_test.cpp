@@ -1,7 +1,9 @@
 // The level of compression by what it costs, and how long replication waits for more of its kind.
 #include "proxy/peer/pack_pace.h"
 
+#include <algorithm>
 #include <cmath>
+#include <random>
 
 #include "conf/limits.h"
 #include "tests/catch.h"
@@ -18,9 +20,10 @@ struct Machine {
   std::uint64_t now_ms = 1000;
   int changes = 0;
   double share_at_3 = 0;
-  double others = 0;        // of the time, other links' compressors
-  std::uint64_t ratio = 3;  // by which the stream shrinks
-  bool far_apart = false;   // without long-distance matching, the ratio is 3
+  double others = 0;             // of the time, other links' compressors
+  std::uint64_t ratio = 3;       // by which the stream shrinks
+  std::uint64_t near_ratio = 0;  // the same without long-distance matching; 0: no different
+  std::uint64_t tick_bytes = kMiB;
   bool stuck = false;
 
   void run(std::uint64_t ms) {
@@ -31,8 +34,9 @@ struct Machine {
       PackLoad load;
       load.own_ns = static_cast<std::uint64_t>(share * tick_ns);
       load.worker_ns = static_cast<std::uint64_t>((share + others) * tick_ns);
-      load.plain_bytes = kMiB;
-      load.packed_bytes = kMiB / (far_apart && !level.long_distance() ? 3 : ratio);
+      load.plain_bytes = tick_bytes;
+      load.packed_bytes =
+          tick_bytes / (near_ratio == 0 || level.long_distance() ? ratio : near_ratio);
       load.stuck = stuck;
       changes += level.on_tick(now_ms, load) ? 1 : 0;
     }
@@ -131,8 +135,8 @@ TEST_CASE("a repetitive stream gets the lowest level once its time matters") {
 
 TEST_CASE("a stream that repeats itself only far apart keeps long-distance matching") {
   Machine machine{.level = PackLevel(1, 6)};
-  machine.ratio = 30;
-  machine.far_apart = true;
+  machine.ratio = 200;
+  machine.near_ratio = GENERATE(3U, 20U);
   machine.share_at_3 = 0.05;
   int seconds_without = 0;
   for (int second = 0; second < 3600; ++second) {
@@ -141,6 +145,33 @@ TEST_CASE("a stream that repeats itself only far apart keeps long-distance match
   }
   CHECK(seconds_without >= 1);
   CHECK(seconds_without <= 6);
+}
+
+TEST_CASE("a stream that goes quiet gets long-distance matching back, also at a fixed level") {
+  Machine machine{.level = PackLevel(2, 2)};
+  machine.ratio = 30;
+  machine.share_at_3 = 0.05;
+  machine.run(2000);
+  REQUIRE_FALSE(machine.level.long_distance());
+  machine.tick_bytes = 1000;
+  machine.share_at_3 = 0.001;
+  machine.run(60'000);
+  CHECK(machine.level.long_distance());
+}
+
+TEST_CASE("no sequence of loads takes the level out of its bounds") {
+  std::mt19937 random(GENERATE(1U, 2U, 3U));
+  const auto often = [&] { return random() % 2 == 0; };
+  Machine machine{.level = PackLevel(2, 6)};
+  for (int phase = 0; phase < 2000; ++phase) {
+    machine.ratio = often() ? 30 : 3;
+    machine.tick_bytes = often() ? kMiB : 1000;
+    machine.share_at_3 = often() ? 0.05 : 0.001;
+    machine.others = often() ? 0.7 : 0;
+    machine.stuck = often() && often();
+    machine.run(often() ? 1000 : 20'000);
+    REQUIRE(machine.level.level() == std::clamp(machine.level.level(), 2, 6));
+  }
 }
 
 TEST_CASE("replication waits where enough is coming, and no longer than it may") {
