@@ -229,7 +229,7 @@ Result<std::string> status_table(std::string_view document) {
   rows.push_back(
       {"ready", is_true(status, "ready") ? "yes" : "no: " + text_of(status, "not_ready_reason")});
   if (is_true(status, "ready") && is_out_of_sync(status)) {
-    rows.push_back({"", "this node's Redis is not in sync, so clients are served by the primary"});
+    rows.push_back({"", "this node's Redis is not in sync, so other members serve its clients"});
   }
   const Json& shards = member(status, "shards");
   const std::string role =

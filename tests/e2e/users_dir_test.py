@@ -310,7 +310,7 @@ def a_member_with_another_password_says_so(stage: Stage) -> None:
         pods.secret = with_password(FIRST)
         pods.start_pod(node, stage.binary)  # without users_dir
         wait_until(lambda: all(words in command_line(node, "status").stdout for words in (
-            "has another password than", "clients are served by the primary")), 40, "status says why")
+            "has another password than", "other members serve its clients")), 40, "status says why")
         assert node.events("password_differs")
 
 
