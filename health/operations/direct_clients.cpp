@@ -32,6 +32,9 @@ DirectClients read_direct_clients(std::string_view list, const std::set<std::str
     const auto has = [&](char flag) { return flags.find(flag) != std::string_view::npos; };
     if (address.empty() || has('M') || own.contains(address) || (has('U') && own_by_unix)) continue;
     const std::string host = host_of_client(address);
+    // Redis lists a closed connection until the end of its turn, and a reset one without its
+    // address. Either may have been azimuth's own.
+    if (has('A') || has('c') || host == "?") continue;
     // A new connection from this machine may be azimuth's own, opened after `own` was read.
     const std::string_view age = named_part(line, "age", ' ');
     if (own_hosts.contains(host) && (age == "0" || age == "1")) continue;

@@ -87,4 +87,12 @@ TEST_CASE("direct clients are those that are neither azimuth nor Redis's own pri
   CHECK_FALSE(read_direct_clients(list, {}, true).clients.contains("/run/redis.sock"));
 }
 
+TEST_CASE("a connection that has just ended is no direct client") {
+  const std::string list =
+      "id=1 addr=127.0.0.1:101 laddr=127.0.0.1:6379 name= age=9 flags=A\n"
+      "id=2 addr=127.0.0.1:102 laddr=127.0.0.1:6379 name= age=9 flags=c\n"
+      "id=3 addr=?:0 laddr=127.0.0.1:6379 name= age=0 flags=N\n";
+  CHECK(read_direct_clients(list, {"127.0.0.1:100"}, false) == DirectClients{});
+}
+
 }  // namespace azimuth::provenance_test
