@@ -62,7 +62,12 @@ void Backend::on_tick(uint64_t now_ms) {
 
 void Backend::set_topology(std::shared_ptr<const Topology> topology,
                            const SocketAddress& redis_address, uint64_t hand_over) {
-  if (!target_of(*topology).same_place(target_)) pause_.begin(stalled_since_ms());
+  if (!target_of(*topology).same_place(target_)) {
+    pause_.begin(stalled_since_ms());
+    // All connections report before any sends its requests again: a client's write may lack its
+    // position on one connection, while its next request is on another (I4).
+    pool_.for_each([](Upstream& each) { each.on_primary_leaves(); });
+  }
   topology_ = std::move(topology);
   redis_address_ = dials_source() ? target_of(*topology_).address : redis_address;
   hand_over_ = hand_over;

@@ -37,6 +37,9 @@ void PositionTracker::take_tag(std::string_view role) {
   if (!tag) return;
   if (const auto offset = primary_offset(role)) return backend_.floors().on_tag(*tag, *offset);
   tag->lose();
+  // Redis was demoted, or became busy, just behind a write. Reads alone do not count: a primary
+  // that has handed over goes on answering them, and nothing was lost.
+  if (tag->wrote) backend_.floors().on_tag_lost(*tag);
 }
 
 // Any position that the same primary gives later covers the batch. It is asked for on the shared
@@ -56,9 +59,14 @@ void PositionTracker::take_unstamped_tag(Verdict verdict, bool handing_over) {
   shared.ask_offset();
 }
 
+void PositionTracker::report_unplaced(bool held_back) {
+  const BatchTag* const unplaced = tags_.unplaced(held_back && !queue_.followed());
+  if (unplaced != nullptr) backend_.floors().on_tag_lost(*unplaced);
+}
+
 void PositionTracker::drop_tags(bool held_back) {
-  const std::optional<BatchTag> unplaced = tags_.drop(held_back && !queue_.followed());
-  if (unplaced) backend_.floors().on_tag_lost(*unplaced);
+  report_unplaced(held_back);
+  tags_.drop();
 }
 
 // --- stamps ------------------------------------------------------------------------------------

@@ -41,7 +41,10 @@ class PositionTracker final : private StampListener {
   // The primary has answered the oldest tag, with a position or without.
   void take_tag(std::string_view role);
   void take_unstamped_tag(Verdict verdict, bool handing_over);
-  // The connection is lost. `held_back`: see PositionTags::drop().
+  // No more tags will be answered: tells Floors who has seen replies without a position.
+  // `held_back`: see PositionTags::unplaced().
+  void report_unplaced(bool held_back);
+  // The connection is lost; call this before the queue is emptied.
   void drop_tags(bool held_back);
 
   // --- stamps

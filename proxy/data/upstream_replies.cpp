@@ -107,7 +107,7 @@ const char* Upstream::consume_run(const BlockRef& block, const char* p, const ch
   });
   if (run.replies == 0) return p;
   record_until(run.replies);
-  positions_.tags().on_reply();
+  positions_.tags().on_reply(run.writes != 0);
   if (Client* const client = worker_.client(first.client)) {
     worker_.clients().deliver(*client, block, {p, run.size});
     on_run_replied(worker_, *client, first, run);
@@ -170,8 +170,9 @@ void Upstream::plan_front(char type, bool inspected) {
 // False: the reply has to be whole, and is too long for that.
 bool Upstream::take_piece(const BlockRef& block, std::string_view bytes) {
   const Entry& entry = queue_.front();
-  const bool unblocked = entry.topic == Topic::kBlocking && intake_.type() == '-';  // shows no data
-  if (!entry.injected && !unblocked) positions_.tags().on_reply();
+  const bool error = intake_.type() == '-';
+  const bool unblocked = entry.topic == Topic::kBlocking && error;  // shows no data
+  if (!entry.injected && !unblocked) positions_.tags().on_reply(entry.changes_data() && !error);
   switch (intake_.fate()) {
     case Fate::kPass:
       if (Client* const client = worker_.client(entry.client)) {

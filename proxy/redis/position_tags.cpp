@@ -40,6 +40,7 @@ std::optional<BatchTag> PositionTags::take() {
   std::optional<BatchTag> tag = std::move(asked_.front());
   asked_.pop_front();
   tag->unannounced = std::exchange(unannounced_, false);
+  tag->wrote = std::exchange(wrote_, false);
   return tag;
 }
 
@@ -49,15 +50,18 @@ bool PositionTags::oldest_was_sent() {
   return role.index != queue_.size() && role.place < queue_.sent();
 }
 
-std::optional<BatchTag> PositionTags::drop(bool held_back) {
+const BatchTag* PositionTags::unplaced(bool held_back) {
+  announce();
+  const bool shown = !asked_.empty() && asked_.front().shown;
+  return shown && (!held_back || oldest_was_sent()) ? &asked_.front() : nullptr;
+}
+
+void PositionTags::drop() {
   announce();
   for (BatchTag& tag : asked_) tag.lose();
   skip().lose();
-  std::optional<BatchTag> unplaced;
-  if (!asked_.empty() && asked_.front().shown && (!held_back || oldest_was_sent()))
-    unplaced = take();
   asked_.clear();
-  return unplaced;
+  wrote_ = false;
 }
 
 }  // namespace azimuth

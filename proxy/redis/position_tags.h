@@ -25,6 +25,7 @@ struct BatchTag {
   uint32_t batch = 0;        // its number; 0 while no client is part of it
   bool shown = false;        // replies to it have left, and the scopes know
   bool unannounced = false;  // replies to it are about to leave, and the scopes do not know
+  bool wrote = false;        // one of those replies acknowledges a write
   uint64_t epoch = 0;        // in which ROLE was asked
   uint64_t asked_ms = 0;
   std::vector<ClientRef> clients;
@@ -53,8 +54,11 @@ class PositionTags {
   BatchTag skip();
 
   // --- the batch that is being answered
-  // A reply has been handed to a client's output.
-  void on_reply() { unannounced_ = true; }
+  // A reply has been handed to a client's output. `wrote`: it acknowledges a write.
+  void on_reply(bool wrote) {
+    unannounced_ = true;
+    wrote_ |= wrote;
+  }
   // Must be called before such replies are written to a socket.
   void announce() {
     if (std::exchange(unannounced_, false) && (due_ || !asked_.empty())) show_oldest();
@@ -62,10 +66,12 @@ class PositionTags {
   // The oldest ROLE is answered: returns its batch.
   std::optional<BatchTag> take();
 
-  // The connection is lost; call this before the queue is emptied. Returns the batch, if any, whose
-  // clients have seen replies that a failover may have lost.
-  // A ROLE that a hand-over has `held_back` is no sign of that, because a hand-over loses nothing.
-  std::optional<BatchTag> drop(bool held_back);
+  // The batch whose clients have seen replies that a failover may lose, if no ROLE is answered any
+  // more; else null. A ROLE that a hand-over has `held_back` is no sign of that, because a
+  // hand-over loses nothing.
+  const BatchTag* unplaced(bool held_back);
+  // The connection is lost: no batch will get a position.
+  void drop();
 
  private:
   void show_oldest();
@@ -74,6 +80,7 @@ class PositionTags {
   RequestQueue& queue_;
   bool due_ = false;
   bool unannounced_ = false;
+  bool wrote_ = false;
   BatchTag open_;
   std::deque<BatchTag> asked_;
 };

@@ -141,9 +141,15 @@ class ServiceEndpoint(MockServer):
         self.target, self.hidden, self.unknown = target, hidden, unknown
         super().__init__(stage)
 
+    def before(self, request, previous):
+        """A subclass may delay a request here. `previous` came before it on the same connection."""
+
     def serve(self, sock):
         with self.target.connect() as server:
+            previous = []
             for request in self.requests(sock):
+                self.before(request, previous)
+                previous = request
                 refused = self.unknown and b" ".join(request).lower().startswith(self.unknown)
                 reply = b"-ERR not available\r\n" if refused else server.raw(*request)
                 if request[0].upper() == b"INFO" and reply.startswith(b"$"):

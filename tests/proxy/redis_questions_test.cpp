@@ -311,7 +311,7 @@ TEST_CASE_METHOD(Tagged, "I4: PositionTags tells the scope of replies that have 
   queue_batch(2);
   tags.announce();
   REQUIRE(scope->sight().whole);
-  tags.on_reply();
+  tags.on_reply(true);
 
   SECTION("the reply leaves before ROLE is answered") {
     tags.announce();
@@ -338,12 +338,23 @@ TEST_CASE("PositionTags reports a loss only if a reply was shown and its ROLE wa
       Tagged line;
       line.queue_batch(1);
       line.send(role_sent ? line.queue.end() : line.queue.place_of(1));
-      if (shown) line.tags.on_reply();
-      CHECK(line.tags.drop(held).has_value() == (shown && (role_sent || !held)));
+      if (shown) line.tags.on_reply(true);
+      CHECK((line.tags.unplaced(held) != nullptr) == (shown && (role_sent || !held)));
+      line.tags.drop();
       CHECK(line.scope->sight().whole == !shown);
       CHECK_FALSE(line.tags.take().has_value());
     }
   }
+}
+
+TEST_CASE_METHOD(Tagged, "PositionTags knows which batch has acknowledged a write") {
+  queue_batch(1);
+  queue_batch(2);
+  tags.on_reply(true);
+  tags.on_reply(false);
+  CHECK(tags.take().value().wrote);
+  tags.on_reply(false);
+  CHECK_FALSE(tags.take().value().wrote);
 }
 
 // --- ReadGates

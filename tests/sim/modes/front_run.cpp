@@ -1,6 +1,8 @@
 #include "tests/sim/modes/front_run.h"
 
 #include <algorithm>
+#include <set>
+#include <utility>
 
 #include "tests/sim/modes/front_world.h"
 
@@ -180,6 +182,9 @@ class FrontRun {
   void move_slot(std::size_t to) {
     const std::size_t key = random_.below(kKeys);
     if (world_.sharding->shard_of(key) == to) return;
+    // ASKING does not say which move it is about. So if a shard imports a slot for the second
+    // time, it runs any client's late command from the first move, whether it has the key or not.
+    if (!imported_.emplace(key % kKeySlots, to).second) return;
     const auto pause = [this] { world_.pass(random_.mostly_little(us(100), ms(400))); };
     world_.sharding->begin_move(key, to);
     for (const std::size_t each : {key, (key + kKeySlots) % kKeys}) {
@@ -193,6 +198,7 @@ class FrontRun {
   FrontWorld world_;
   Random& random_ = world_.random;
   Time end_ = 0;
+  std::set<std::pair<std::size_t, std::size_t>> imported_;  // slot and shard
 };
 
 }  // namespace
