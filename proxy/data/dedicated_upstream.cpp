@@ -46,6 +46,9 @@ void DedicatedUpstream::end_loan() {
 }
 
 bool DedicatedUpstream::take_back(bool pool_has_room) {
+  Client* const client = owner();
+  if (std::exchange(wrote_untagged_, false) && client != nullptr)
+    backend_.floors().tag_later(*client);
   end_loan();
   pause_reading(false);
   idle_since_ms_ = worker_.now_ms();
@@ -128,8 +131,10 @@ Upstream::Unfinished DedicatedUpstream::unfinished() {
 void DedicatedUpstream::note_sent(const Entry& entry) {
   // Nothing of a transaction happens before its EXEC.
   if (opaque_ || (entry.bound && entry.topic != Topic::kExec)) return;
-  if (!subscribed_ || protocol_ != 2) return Upstream::note_sent(entry);
   // A RESP2 subscriber cannot ask ROLE, yet a write may follow its UNSUBSCRIBE.
+  const bool cannot_ask = subscribed_ && protocol_ == 2;
+  wrote_untagged_ |= entry.changes_data() && (cannot_ask || distrusted());
+  if (!cannot_ask) return Upstream::note_sent(entry);
   if (Client* const client = worker_.client(entry.client)) backend_.floors().on_untaggable(*client);
 }
 

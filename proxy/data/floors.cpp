@@ -68,15 +68,14 @@ void Floors::on_read_tag(const BatchTag& tag, Position position) {
   }
 }
 
-void Floors::on_tag(const BatchTag& tag, uint64_t offset) {
-  const Position position{backend_.target().epoch, offset};
+void Floors::on_tag(const BatchTag& tag, Position position) {
   backend_.replica().freshness().add(tag.asked_ms, position);
   for (const ScopePart& part : tag.parts) part.scope->place(position, part.number, part.asked);
   for (const ClientRef ref : tag.clients) {
     Client* const client = worker_.client(ref);
     if (client == nullptr) continue;
-    carry(*client);
     Position& floor = client->session.floor;
+    if (floor.epoch < position.epoch) carry(*client);
     if (floor.epoch > position.epoch) continue;  // from a token of an epoch that is new here
     const bool covers_all = client->batch == tag.batch;
     if (floor < position || (floor.offset == kUnplaced && covers_all)) floor = position;
@@ -114,6 +113,14 @@ void Floors::tag_again(const BatchTag& tag, PositionTags& tags) {
     Client* const client = worker_.client(ref);
     if (client != nullptr && client->batch == tag.batch) join_batch(tags.open(), *client);
   }
+}
+
+void Floors::tag_later(Client& client) {
+  Position& floor = client.session.floor;
+  floor = std::max(floor, Position{backend_.target().epoch, kUnplaced});
+  Upstream& shared = backend_.pool().shared(*client.identity, Role::kReads);
+  join_batch(shared.positions().tags().open(), client);
+  shared.ask_offset();
 }
 
 void Floors::on_tag_denied(const BatchTag& tag) {

@@ -26,8 +26,8 @@ class Floors {
   // Enters a client's request into the open batch of `tags`, if it needs a position.
   void on_sent(PositionTags& tags, const Entry& entry);
   void on_sent_to_replica(PositionTags& tags, const Entry& entry);
-  // The primary had written up to `offset` when the batch was done.
-  void on_tag(const BatchTag& tag, uint64_t offset);
+  // The primary had written up to `position` when the batch was done.
+  void on_tag(const BatchTag& tag, Position position);
   // A replica had applied up to `position` when it had answered the batch.
   void on_read_tag(const BatchTag& tag, Position position);
   // No ROLE can be asked for this batch, or for this client's last request.
@@ -38,6 +38,8 @@ class Floors {
   // Enters the clients of such a batch into the open one of `tags`, which leads to the same
   // primary.
   void tag_again(const BatchTag& tag, PositionTags& tags);
+  // The client's writes were answered where no ROLE could be asked: asks on a shared connection.
+  void tag_later(Client& client);
   // The batch's user gets no positions, so no failover can be measured against its floors.
   void on_tag_denied(const BatchTag& tag);
 

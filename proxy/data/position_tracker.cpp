@@ -32,14 +32,16 @@ void PositionTracker::end_batch() {
   if (denied) backend_.floors().on_tag_denied(skipped);
 }
 
-void PositionTracker::take_tag(std::string_view role) {
+void PositionTracker::take_tag(std::string_view role, bool handing_over) {
   std::optional<BatchTag> tag = tags_.take();
   if (!tag) return;
-  if (const auto offset = primary_offset(role)) return backend_.floors().on_tag(*tag, *offset);
+  if (const auto offset = primary_offset(role))
+    return backend_.floors().on_tag(*tag,
+                                    {behind_ ? tag->epoch : backend_.target().epoch, *offset});
   tag->lose();
   // Redis was demoted, or became busy, just behind a write. Reads alone do not count: a primary
   // that has handed over goes on answering them, and nothing was lost.
-  if (tag->wrote) backend_.floors().on_tag_lost(*tag);
+  if (tag->wrote && !loses_nothing(handing_over)) backend_.floors().on_tag_lost(*tag);
 }
 
 // Any position that the same primary gives later covers the batch. It is asked for on the shared
@@ -50,8 +52,8 @@ void PositionTracker::take_unstamped_tag(Verdict verdict, bool handing_over) {
   Floors& floors = backend_.floors();
   tag->lose();
   if (verdict == Verdict::kDenied) return floors.on_tag_denied(*tag);
-  // A hand-over loses nothing, unless Redis dies in it; and then the stamp is missing.
-  if (verdict == Verdict::kMissing || !handing_over || queue_.followed()) floors.on_tag_lost(*tag);
+  // If Redis dies in a hand-over, the stamp is missing.
+  if (verdict == Verdict::kMissing || !loses_nothing(handing_over)) floors.on_tag_lost(*tag);
   if (verdict != Verdict::kAskAgain) return;
   Upstream& shared = backend_.pool().shared(*upstream_.identity(), Role::kReads);
   shared.ready() ? shared.positions().want_stamps() : shared.positions().choose_question();
@@ -60,13 +62,14 @@ void PositionTracker::take_unstamped_tag(Verdict verdict, bool handing_over) {
 }
 
 void PositionTracker::report_unplaced(bool held_back) {
-  const BatchTag* const unplaced = tags_.unplaced(held_back && !queue_.followed());
+  const BatchTag* const unplaced = tags_.unplaced(loses_nothing(held_back));
   if (unplaced != nullptr) backend_.floors().on_tag_lost(*unplaced);
 }
 
 void PositionTracker::drop_tags(bool held_back) {
   report_unplaced(held_back);
   tags_.drop();
+  behind_ = false;
 }
 
 // --- stamps ------------------------------------------------------------------------------------

@@ -39,8 +39,10 @@ class PositionTracker final : private StampListener {
   void distrust() { distrusted_ = true; }
   bool distrusted() const { return distrusted_; }
   // The primary has answered the oldest tag, with a position or without.
-  void take_tag(std::string_view role);
+  void take_tag(std::string_view role, bool handing_over);
   void take_unstamped_tag(Verdict verdict, bool handing_over);
+  // The connection stays with a former primary, so its offsets are those of an earlier epoch.
+  void stay_behind() { behind_ = true; }
   // No more tags will be answered: tells Floors who has seen replies without a position.
   // `held_back`: see PositionTags::unplaced().
   void report_unplaced(bool held_back);
@@ -67,6 +69,8 @@ class PositionTracker final : private StampListener {
   Verdict stamp(std::string& reply);
 
  private:
+  // Only azimuth's own hand-over waits until the successor has everything.
+  bool loses_nothing(bool handing_over) const { return handing_over && !queue_.followed(); }
   bool count_and_keep(std::string_view bytes);
   void on_stamp(Stamp stamp) override;
   void note_denied(std::string_view why);
@@ -80,6 +84,7 @@ class PositionTracker final : private StampListener {
   PositionStamps stamps_;
   std::shared_ptr<PositionAsker> asker_;
   bool distrusted_ = false;
+  bool behind_ = false;
 };
 
 }  // namespace azimuth

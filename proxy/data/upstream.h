@@ -94,10 +94,8 @@ class Upstream : public BackendConnection {
   bool is_stuck(uint64_t floor_ms);
   // Another connection has reached Redis, so this one need not wait for its back-off.
   void on_redis_back();
-  // The primary is about to change, so the positions of its last replies will not come.
-  void on_primary_leaves() {
-    if (!traits_.at_replica) positions_.report_unplaced(hand_over_.stopped_sending());
-  }
+  // Comes before retarget(), while the floors still belong to the former primary's epoch.
+  void on_primary_leaves();
   // The primary has changed. Outstanding requests are treated as after a loss.
   virtual void retarget() {}
   virtual void on_tick(uint64_t now_ms);

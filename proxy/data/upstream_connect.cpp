@@ -80,6 +80,7 @@ void Upstream::become_ready() {
   heard_ms_ = worker_.now_ms();
   note_ready();
   may_load_ = !traits_.at_replica;  // the primary answers for a replica that is loading
+  positions_.tags().set_epoch(backend_.target().epoch);
   // The time spent waiting for a connection is not Redis's latency.
   for (size_t i = 0; i < queue_.size(); ++i) queue_[i].start_us = worker_.now_us();
   mark_dirty();
@@ -110,6 +111,12 @@ void Upstream::on_stream_hold() {
 void Upstream::leave_far_node() {
   hand_over_.release();
   lost("its node hands over", true);
+}
+
+// The positions of its last replies will not come, except behind a blocked command, which may stay.
+void Upstream::on_primary_leaves() {
+  if (traits_.at_replica) return;
+  blocks() ? positions_.stay_behind() : positions_.report_unplaced(hand_over_.stopped_sending());
 }
 
 void Upstream::follow_primary(bool has_state, bool eager) {

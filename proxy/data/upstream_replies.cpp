@@ -306,7 +306,7 @@ void Upstream::pass_on(const Reply& reply) {
 // --- answers to the connection's own questions -------------------------------------------------
 
 void Upstream::take_answer(const Entry& question, const std::string& text) {
-  if (question.topic == Topic::kTag || question.tags) positions_.take_tag(text);
+  if (question.topic == Topic::kTag || question.tags) positions_.take_tag(text, hand_over_.held());
   if (question.topic == Topic::kQuorum) {
     const std::optional<QuorumHold::Verdict> verdict = quorum_.take_answer(question, text);
     verdict ? settle_quorum(*verdict) : check_voters();

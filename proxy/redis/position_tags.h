@@ -52,6 +52,10 @@ class PositionTags {
   void ask(uint64_t epoch, uint64_t now_ms, uint32_t now_us);
   // Ends the batch without a ROLE.
   BatchTag skip();
+  // The queued batches have waited for a connection, and it leads to the primary of `epoch`.
+  void set_epoch(uint64_t epoch) {
+    for (BatchTag& tag : asked_) tag.epoch = epoch;
+  }
 
   // --- the batch that is being answered
   // A reply has been handed to a client's output. `wrote`: it acknowledges a write.

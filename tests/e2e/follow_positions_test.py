@@ -1,11 +1,11 @@
-"""A followed primary acknowledges a write, and is replaced before it has told the write's position (I4)."""
+"""A followed primary acknowledges a write, and is replaced without having told the write's position (I4)."""
 # run: dev
 import threading
 from collections.abc import Callable
 
 import harness
 from followed import Follower, ServiceEndpoint, ask, group, wait_in_sync
-from harness import RedisServer, Stage, only_azimuth
+from harness import RedisServer, Stage, needs, only_azimuth, wait_until
 from resp import Client
 
 LOST = "TRYAGAIN azimuth: something"
@@ -23,17 +23,21 @@ class Interrupted(ServiceEndpoint):
             self.interruption(request[0])
 
 
+def library(name: str) -> str:
+    return f"#!lua name={name}\nredis.register_function('{name}', function() return 1 end)"
+
+
 def follow_nobody(stage: Stage, server: RedisServer) -> None:
     nobody = stage.redis(start=False)
     assert ask(server, "REPLICAOF", nobody.host, nobody.port) == "OK"
 
 
-def lose_a_write(stage: Stage, node: Follower, primary: RedisServer, replica: RedisServer) -> Client:
+def before_the_loss(stage: Stage, node: Follower, primary: RedisServer, replica: RedisServer) -> Client:
+    """A session with a write that the replica has. The replica gets nothing more."""
     client: Client = node.session()
     assert client.cmd("SET", "k", "kept") == "OK" and client.cmd("AZIMUTH", "TOKEN")
     wait_in_sync(primary, replica)
     follow_nobody(stage, replica)
-    assert client.cmd("SET", "k", "lost") == "OK"
     return client
 
 
@@ -47,7 +51,8 @@ def the_next_read_is_under_way_on_another_connection(stage: Stage) -> None:
             reading.set()
         over.wait(60)
 
-    client = lose_a_write(stage, Follower(stage, [Interrupted(stage, a, stall), b]), a, b)
+    client = before_the_loss(stage, Follower(stage, [Interrupted(stage, a, stall), b]), a, b)
+    assert client.cmd("SET", "k", "lost") == "OK"
     client.send("GET", "k")
     assert reading.wait(60) and ask(b, "REPLICAOF", "NO", "ONE") == "OK"
     told = client.read()
@@ -61,13 +66,34 @@ def the_primary_is_demoted_between_the_write_and_the_question(stage: Stage) -> N
     a, b = group(stage, 2)
     service = Interrupted(stage, a, lambda command: command == b"GET" or follow_nobody(stage, a))
     node = Follower(stage, [service])
-    client = lose_a_write(stage, node, a, b)
+    client = before_the_loss(stage, node, a, b)
+    assert client.cmd("SET", "k", "lost") == "OK"
     node.wait_not_ready("is a replica")
     assert ask(b, "REPLICAOF", "NO", "ONE") == "OK"
     service.target = b
     told = client.cmd("GET", "k")
     assert str(told).startswith(LOST), told
     assert client.cmd("GET", "k") == b"kept"
+
+
+@only_azimuth
+@needs((7, 0))
+def the_write_is_on_a_connection_that_cannot_ask(stage: Stage) -> None:
+    a, b = group(stage, 2)
+    node = Follower(stage, [a, b], near=[b])
+    spared, loader, subscriber = (node.session() for _ in range(3))
+    assert spared.cmd("FUNCTION", "LOAD", library("kept")) == b"kept"
+    wait_until(lambda: b.endpoint.encode() in spared.cmd("AZIMUTH", "ROUTE", "GET", "k"), what="its position is known")
+    wait_in_sync(a, b)
+    follow_nobody(stage, b)
+    assert loader.cmd("FUNCTION", "LOAD", library("lost")) == b"lost"
+    assert subscriber.pipeline(["SUBSCRIBE", "news"], ["UNSUBSCRIBE"], ["SET", "k", "lost"])[2] == "OK"
+    a.kill()
+    assert ask(b, "REPLICAOF", "NO", "ONE") == "OK"
+    node.wait_primary(b)
+    assert spared.cmd("FCALL", "kept", 0) == 1
+    told = [loader.cmd("FCALL", "lost", 0), subscriber.cmd("GET", "k")]
+    assert all(str(each).startswith(LOST) for each in told), told
 
 
 if __name__ == "__main__":
