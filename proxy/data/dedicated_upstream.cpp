@@ -47,7 +47,7 @@ void DedicatedUpstream::end_loan() {
 
 bool DedicatedUpstream::take_back(bool pool_has_room) {
   Client* const client = owner();
-  if (std::exchange(wrote_untagged_, false) && client != nullptr)
+  if (std::exchange(wrote_untagged_, false) && ready() && client != nullptr)
     backend_.floors().tag_later(*client);
   end_loan();
   pause_reading(false);

@@ -124,7 +124,7 @@ class DedicatedUpstream final : public Upstream {
   bool watched_ = false;
   bool subscribed_ = false;
   bool opaque_ = false;
-  bool wrote_untagged_ = false;     // the owner has, and its position is still to be asked
+  bool wrote_untagged_ = false;     // the owner has sent a write that no ROLE follows
   bool reported_quiet_ = false;     // to the far node that is handing over
   uint32_t own_confirmations_ = 0;  // still to come for subscriptions that azimuth has restored
   uint64_t idle_since_ms_ = 0;

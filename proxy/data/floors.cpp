@@ -68,7 +68,8 @@ void Floors::on_read_tag(const BatchTag& tag, Position position) {
   }
 }
 
-void Floors::on_tag(const BatchTag& tag, Position position) {
+void Floors::on_tag(const BatchTag& tag, uint64_t offset) {
+  const Position position{tag.epoch, offset};
   backend_.replica().freshness().add(tag.asked_ms, position);
   for (const ScopePart& part : tag.parts) part.scope->place(position, part.number, part.asked);
   for (const ClientRef ref : tag.clients) {
@@ -116,10 +117,13 @@ void Floors::tag_again(const BatchTag& tag, PositionTags& tags) {
 }
 
 void Floors::tag_later(Client& client) {
-  Position& floor = client.session.floor;
-  floor = std::max(floor, Position{backend_.target().epoch, kUnplaced});
+  if (backend_.topology().vacant()) return;
   Upstream& shared = backend_.pool().shared(*client.identity, Role::kReads);
-  join_batch(shared.positions().tags().open(), client);
+  PositionTags& tags = shared.positions().tags();
+  if (tags.due()) shared.ask_offset();  // the clients of that batch have seen nothing yet
+  BatchTag& tag = tags.open();
+  tag.shown = tag.wrote = true;
+  join_batch(tag, client);
   shared.ask_offset();
 }
 

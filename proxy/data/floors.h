@@ -26,8 +26,8 @@ class Floors {
   // Enters a client's request into the open batch of `tags`, if it needs a position.
   void on_sent(PositionTags& tags, const Entry& entry);
   void on_sent_to_replica(PositionTags& tags, const Entry& entry);
-  // The primary had written up to `position` when the batch was done.
-  void on_tag(const BatchTag& tag, Position position);
+  // The primary had written up to `offset` when the batch was done.
+  void on_tag(const BatchTag& tag, uint64_t offset);
   // A replica had applied up to `position` when it had answered the batch.
   void on_read_tag(const BatchTag& tag, Position position);
   // No ROLE can be asked for this batch, or for this client's last request.

@@ -35,9 +35,8 @@ void PositionTracker::end_batch() {
 void PositionTracker::take_tag(std::string_view role, bool handing_over) {
   std::optional<BatchTag> tag = tags_.take();
   if (!tag) return;
-  if (const auto offset = primary_offset(role))
-    return backend_.floors().on_tag(*tag,
-                                    {behind_ ? tag->epoch : backend_.target().epoch, *offset});
+  if (!left_behind_) tag->epoch = backend_.target().epoch;
+  if (const auto offset = primary_offset(role)) return backend_.floors().on_tag(*tag, *offset);
   tag->lose();
   // Redis was demoted, or became busy, just behind a write. Reads alone do not count: a primary
   // that has handed over goes on answering them, and nothing was lost.
@@ -61,15 +60,21 @@ void PositionTracker::take_unstamped_tag(Verdict verdict, bool handing_over) {
   shared.ask_offset();
 }
 
+void PositionTracker::on_primary_leaves(bool may_stay, bool held_back) {
+  if (!left_behind_) tags_.set_epoch(backend_.target().epoch);  // it may have led several
+  left_behind_ = may_stay;
+  if (!may_stay) report_unplaced(held_back);
+}
+
 void PositionTracker::report_unplaced(bool held_back) {
-  const BatchTag* const unplaced = tags_.unplaced(loses_nothing(held_back));
-  if (unplaced != nullptr) backend_.floors().on_tag_lost(*unplaced);
+  for (const BatchTag* each : tags_.unplaced(loses_nothing(held_back)))
+    backend_.floors().on_tag_lost(*each);
 }
 
 void PositionTracker::drop_tags(bool held_back) {
   report_unplaced(held_back);
   tags_.drop();
-  behind_ = false;
+  left_behind_ = false;
 }
 
 // --- stamps ------------------------------------------------------------------------------------

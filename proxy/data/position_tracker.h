@@ -41,11 +41,9 @@ class PositionTracker final : private StampListener {
   // The primary has answered the oldest tag, with a position or without.
   void take_tag(std::string_view role, bool handing_over);
   void take_unstamped_tag(Verdict verdict, bool handing_over);
-  // The connection stays with a former primary, so its offsets are those of an earlier epoch.
-  void stay_behind() { behind_ = true; }
-  // No more tags will be answered: tells Floors who has seen replies without a position.
-  // `held_back`: see PositionTags::unplaced().
-  void report_unplaced(bool held_back);
+  // Tells Floors who has seen replies without a position, unless the connection `may_stay` with the
+  // former primary and get them there. `held_back`: see PositionTags::unplaced().
+  void on_primary_leaves(bool may_stay, bool held_back);
   // The connection is lost; call this before the queue is emptied.
   void drop_tags(bool held_back);
 
@@ -71,6 +69,7 @@ class PositionTracker final : private StampListener {
  private:
   // Only azimuth's own hand-over waits until the successor has everything.
   bool loses_nothing(bool handing_over) const { return handing_over && !queue_.followed(); }
+  void report_unplaced(bool held_back);
   bool count_and_keep(std::string_view bytes);
   void on_stamp(Stamp stamp) override;
   void note_denied(std::string_view why);
@@ -84,7 +83,7 @@ class PositionTracker final : private StampListener {
   PositionStamps stamps_;
   std::shared_ptr<PositionAsker> asker_;
   bool distrusted_ = false;
-  bool behind_ = false;
+  bool left_behind_ = false;  // its offsets are those of a former primary
 };
 
 }  // namespace azimuth

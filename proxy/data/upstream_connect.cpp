@@ -113,10 +113,8 @@ void Upstream::leave_far_node() {
   lost("its node hands over", true);
 }
 
-// The positions of its last replies will not come, except behind a blocked command, which may stay.
 void Upstream::on_primary_leaves() {
-  if (traits_.at_replica) return;
-  blocks() ? positions_.stay_behind() : positions_.report_unplaced(hand_over_.stopped_sending());
+  if (!traits_.at_replica) positions_.on_primary_leaves(blocks(), hand_over_.stopped_sending());
 }
 
 void Upstream::follow_primary(bool has_state, bool eager) {

@@ -40,7 +40,7 @@ std::optional<BatchTag> PositionTags::take() {
   std::optional<BatchTag> tag = std::move(asked_.front());
   asked_.pop_front();
   tag->unannounced = std::exchange(unannounced_, false);
-  tag->wrote = std::exchange(wrote_, false);
+  tag->wrote |= std::exchange(wrote_, false);
   return tag;
 }
 
@@ -50,10 +50,13 @@ bool PositionTags::oldest_was_sent() {
   return role.index != queue_.size() && role.place < queue_.sent();
 }
 
-const BatchTag* PositionTags::unplaced(bool held_back) {
+std::vector<const BatchTag*> PositionTags::unplaced(bool held_back) {
   announce();
-  const bool shown = !asked_.empty() && asked_.front().shown;
-  return shown && (!held_back || oldest_was_sent()) ? &asked_.front() : nullptr;
+  std::vector<const BatchTag*> found;
+  for (const BatchTag& tag : asked_) {
+    if (tag.shown && (!held_back || oldest_was_sent())) found.push_back(&tag);
+  }
+  return found;
 }
 
 void PositionTags::drop() {

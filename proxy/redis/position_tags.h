@@ -52,7 +52,7 @@ class PositionTags {
   void ask(uint64_t epoch, uint64_t now_ms, uint32_t now_us);
   // Ends the batch without a ROLE.
   BatchTag skip();
-  // The queued batches have waited for a connection, and it leads to the primary of `epoch`.
+  // The ROLEs that are owed will be answered in `epoch`, whenever they were asked.
   void set_epoch(uint64_t epoch) {
     for (BatchTag& tag : asked_) tag.epoch = epoch;
   }
@@ -70,10 +70,9 @@ class PositionTags {
   // The oldest ROLE is answered: returns its batch.
   std::optional<BatchTag> take();
 
-  // The batch whose clients have seen replies that a failover may lose, if no ROLE is answered any
-  // more; else null. A ROLE that a hand-over has `held_back` is no sign of that, because a
-  // hand-over loses nothing.
-  const BatchTag* unplaced(bool held_back);
+  // The batches whose clients have seen replies that a failover may lose if no ROLE is answered.
+  // A ROLE that a hand-over has `held_back` is no sign of that, because a hand-over loses nothing.
+  std::vector<const BatchTag*> unplaced(bool held_back);
   // The connection is lost: no batch will get a position.
   void drop();
 

@@ -339,7 +339,7 @@ TEST_CASE("PositionTags reports a loss only if a reply was shown and its ROLE wa
       line.queue_batch(1);
       line.send(role_sent ? line.queue.end() : line.queue.place_of(1));
       if (shown) line.tags.on_reply(true);
-      CHECK((line.tags.unplaced(held) != nullptr) == (shown && (role_sent || !held)));
+      CHECK(line.tags.unplaced(held).empty() != (shown && (role_sent || !held)));
       line.tags.drop();
       CHECK(line.scope->sight().whole == !shown);
       CHECK_FALSE(line.tags.take().has_value());

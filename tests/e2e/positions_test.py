@@ -1,9 +1,11 @@
-"""A followed primary acknowledges a write, and is replaced without having told the write's position (I4)."""
+"""A primary acknowledges a write, and is replaced without having told the write's position (I4)."""
 # run: dev
 import threading
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 
 import harness
+from cluster import Cluster
 from followed import Follower, ServiceEndpoint, ask, group, wait_in_sync
 from harness import RedisServer, Stage, needs, only_azimuth, wait_until
 from resp import Client
@@ -64,7 +66,12 @@ def the_next_read_is_under_way_on_another_connection(stage: Stage) -> None:
 @only_azimuth
 def the_primary_is_demoted_between_the_write_and_the_question(stage: Stage) -> None:
     a, b = group(stage, 2)
-    service = Interrupted(stage, a, lambda command: command == b"GET" or follow_nobody(stage, a))
+
+    def demote(command: bytes) -> None:
+        if command != b"GET":
+            follow_nobody(stage, a)
+
+    service = Interrupted(stage, a, demote)
     node = Follower(stage, [service])
     client = before_the_loss(stage, node, a, b)
     assert client.cmd("SET", "k", "lost") == "OK"
@@ -94,6 +101,28 @@ def the_write_is_on_a_connection_that_cannot_ask(stage: Stage) -> None:
     assert spared.cmd("FCALL", "kept", 0) == 1
     told = [loader.cmd("FCALL", "lost", 0), subscriber.cmd("GET", "k")]
     assert all(str(each).startswith(LOST) for each in told), told
+
+
+@only_azimuth
+@needs((7, 0))
+def a_switchover_is_no_loss_for_such_writes(stage: Stage) -> None:
+    over = threading.Event()
+
+    def load(client: Client) -> None:
+        while not over.is_set():
+            assert client.cmd("FUNCTION", "LOAD", "REPLACE", library("kept")) == b"kept"
+
+    with Cluster(stage) as cluster, ThreadPoolExecutor() as threads:
+        primary = cluster.wait_whole()
+        loads = [threads.submit(load, node.client()) for node in cluster.nodes]
+        try:
+            for _ in range(3):
+                cluster.switch_over(primary)
+                primary = cluster.wait_whole()
+        finally:
+            over.set()
+        for each in loads:
+            each.result()
 
 
 if __name__ == "__main__":
