@@ -22,7 +22,7 @@ FOLLOWING = """
 2 PING; 2 ECHO x; 2 HELLO 2; 3 HELLO 2; 2 GET {b}0; 2 SET {b}0 #8; 2 MSET {c}1 #9 {d}2 #10; 2 MGET {b}0 {a}3 {d}2
 3 GET {c}1; 3 SET {b}0 #16; 2 TOUCH {b}0; 2 TOUCH {a}3; 2 INFO replication; 3 INFO replication; 2 ROLE; 3 ROLE
 2 EXEC; 2 DISCARD; 2 MULTI; 2 MULTI; 2 SET {b}0 #24; 2 GET {b}0; 2 EXEC; 2 MULTI; 2 SET {b}0 #32; 2 DISCARD
-3 MULTI; 3 SET {b}0 #40; 3 GET {b}0; 3 EXEC; 3 GET {b}0
+3 MULTI; 3 SET {b}0 #40; 3 GET {b}0; 3 EXEC; 3 GET {b}0; 3 WAIT 1 1
 2 MULTI; 2 SET {b}0 #48; promote 3; 2 EXEC; 2 SET {b}0 #56; 3 SET {b}0 #64; 2 GET {b}0; 2 ROLE; 3 ROLE
 4 HELLO 3; 4 GET {a}3; 4 MGET {a}3 {b}0; 4 INFO replication; 4 HELLO
 """

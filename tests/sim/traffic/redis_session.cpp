@@ -11,6 +11,10 @@ namespace azimuth::sim {
 namespace {
 
 constexpr const char* kOkBytes = "+OK\r\n";
+constexpr const char* kWaitAtReplica =
+    "ERR WAIT cannot be used with replica instances. Please also note that since Redis 4.0 if a "
+    "replica is configured to be writable (which is not the default) writes to replicas are just "
+    "local and are not propagated.";
 // A large value takes little of the replication backlog, whose size the scenarios rely on.
 constexpr std::size_t kStreamedBytesMax = 200;
 
@@ -119,6 +123,8 @@ std::string RedisSession::run(const Words& words) {
   if (name == "ECHO") return resp::bulk(words.at(1));
   if (name == "HELLO") return hello(words);
   if (name == "ROLE") return redis().role_reply();
+  // A `quorum` write falls back on WAIT if its primary has just been demoted.
+  if (name == "WAIT" && !redis().master()) return resp::error(kWaitAtReplica);
   if (name == "INFO") return text(redis().execute(words)->text);
 
   const Sharding* const sharding = simulation_.server(machine_).sharding;
