@@ -2,9 +2,7 @@
 """A replica answers as the primary would, in every state that its Redis may be in: random reads, compared between its
 node and the primary's; what Redis does not replicate; caches of clients that are told of changes."""
 # load: 40 s, 50 % of a core
-# run: release
-# run: dev --only scripts_run a_cache whoever what_is_read
-# full: dev
+# checks: dev --only scripts_run a_cache whoever what_is_read
 import hashlib
 import os
 import time

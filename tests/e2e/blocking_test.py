@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """What makes a client wait: blocking commands, CLIENT UNBLOCK, scripts that never end, WAIT; and scripts
 that Redis has forgotten. Each scenario plays on redis-server and behind azimuth."""
-# run: dev
-# run: tsan --only client_unblock served_in_order many_blocked
+# checks: dev
+# checks: tsan --only client_unblock served_in_order many_blocked
 import harness
 from harness import held, needs, only_azimuth, test, wait_until
 from resp import Closed, RespError, encode

@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """CLIENT ID, INFO, LIST, KILL, PAUSE and the like: what azimuth says of its clients is true, and what it
 does to them is what Redis would."""
+# checks: dev
 import time
 
 import harness

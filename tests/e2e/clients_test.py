@@ -1,10 +1,9 @@
 #!/usr/bin/python3
 """redis-py with its Python parser and with hiredis's, and libhiredis from C: the same program must
 print the same transcript against redis-server and against azimuth."""
-# run: dev
-# run: release --tls --only hiredis
-# run: release --server redis-8.0
-# run: release --server valkey-9
+# checks: release --tls --only hiredis
+# checks: release --server redis-8.0
+# checks: release --server valkey-9
 import difflib
 import os
 import subprocess

@@ -1,5 +1,4 @@
 """Machines whose clocks are apart: when keys expire in reads at a replica (I4)."""
-# run: release
 import harness
 from cluster import Cluster
 from harness import only_azimuth, wait_until

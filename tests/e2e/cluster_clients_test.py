@@ -1,6 +1,6 @@
 """CLIENT LIST, KILL and UNBLOCK at one node of a cluster cover the clients of all its nodes."""
-# run: dev
-# run: tsan
+# checks: dev
+# checks: tsan
 import contextlib
 import os
 import signal

@@ -1,10 +1,10 @@
 """A group of real azimuths and redis-servers: bootstrap, failover, switchover, witnesses, and what is set up wrongly."""
 # load: 85 s, 40 % of a core
-# run: dev
-# run: tsan --only three_members a_killed_redis a_killed_node a_switchover_moves told_to_stop a_sidecar_follows
-# run: release --server redis-8.0 --only empty
-# run: release --server valkey-9 --only empty
-# run: release --server redis-6.0 --only may_not_switch_over
+# checks: dev
+# checks: tsan --only three_members a_killed_redis a_killed_node a_switchover_moves told_to_stop a_sidecar_follows
+# checks: release --server redis-8.0 --only empty
+# checks: release --server valkey-9 --only empty
+# checks: release --server redis-6.0 --only may_not_switch_over
 import json
 import os
 import re

@@ -1,7 +1,7 @@
 """Users, settings and scripts that are changed at any node belong to the whole cluster (I12), and what is refused."""
 # load: 30 s, 25 % of a core
-# run: dev
-# run: tsan --only any_node two_operators
+# checks: dev
+# checks: tsan --only any_node two_operators
 # full: release --users 10000 --only many_users
 import argparse
 import hashlib

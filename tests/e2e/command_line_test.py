@@ -1,5 +1,4 @@
 """The command line: what scripts rely on, and what a mistake is answered with."""
-# run: release
 import os
 import re
 import subprocess

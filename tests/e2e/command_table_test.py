@@ -4,11 +4,10 @@
 The table is read as text, so this needs no azimuth binary. In front of Redis 7.0 it is compared in
 full; in front of newer servers, what decides where a command may go.
 """
-# run: release
-# run: release --server redis-6.0
-# run: release --server redis-8.0
-# run: release --server redis-8.8
-# run: release --server valkey-9
+# checks: release --server redis-6.0
+# checks: release --server redis-8.0
+# checks: release --server redis-8.8
+# checks: release --server valkey-9
 import pathlib
 import re
 

@@ -2,8 +2,8 @@
 """What hangs on a connection: transactions, SELECT, SCAN, long pipelines, QUIT and RESET, RESP2 and RESP3.
 Each scenario plays on redis-server and behind azimuth."""
 # load: 15 s, 50 % of a core
-# run: dev
-# run: tsan --only watch_race select_of_many long_pipelines_side_by_side
+# checks: dev
+# checks: tsan --only watch_race select_of_many long_pipelines_side_by_side
 import re
 import threading
 

@@ -1,8 +1,7 @@
 """The control thread from outside: readiness, reload, the admin pages."""
 # load: 25 s, 15 % of a core
-# run: dev
-# run: release --only a_hostile_redis
-# run: tsan --only readiness_follows a_new_redis reload the_pages
+# checks: dev
+# checks: tsan --only readiness_follows a_new_redis reload the_pages
 import contextlib
 import json
 import os

@@ -6,11 +6,10 @@ Two kinds of turns. Alone: one connection sends a pipeline of any commands, all 
 WATCH, SELECT and FLUSHALL of one connection meet the others. Together: all connections send at the
 same time, each on keys of its own. Pipelines are cut into packets at random."""
 # load: 25 s, 75 % of a core
-# run: release
-# run: dev
-# run: release --tls --commands 20000
-# run: release --server redis-8.0 --commands 60000
-# run: release --server valkey-9 --commands 60000
+# checks: dev
+# checks: release --tls --commands 20000
+# checks: release --server redis-8.0 --commands 60000
+# checks: release --server valkey-9 --commands 60000
 import hashlib
 import re
 import time

@@ -2,9 +2,9 @@
 """Redis dies, stalls, is not there, refuses; azimuth is told to stop. Names invariants I6 (what may
 have run is never sent twice) and I7 (each client its own replies, in order)."""
 # load: 30 s, 25 % of a core
-# run: dev
-# run: tsan --only kill_9 connections_are_cut sigterm
-# run: release --server valkey-9
+# checks: dev
+# checks: tsan --only kill_9 connections_are_cut sigterm
+# checks: release --server valkey-9
 # full: release --server redis-8.0
 import os
 import re

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """How clients find a node: by SENTINEL, by the DNS listener (asked with dig, also through dnsmasq), and by HAProxy."""
-# run: dev
-# run: tsan --only dns_and_sentinel_follow
+# checks: dev
+# checks: tsan --only dns_and_sentinel_follow
 import contextlib
 import itertools
 import os

@@ -1,6 +1,5 @@
 #!/usr/bin/python3
 """The runner itself: what gets a second try, and what does not."""
-# run: release
 import pathlib
 import subprocess
 import sys

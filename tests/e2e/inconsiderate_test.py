@@ -2,8 +2,7 @@
 """Clients that ask for more than they read, that all block in one moment, that are slow or leave in the middle: each
 gets what redis-server would give it, and is nobody else's business (I8)."""
 # load: 20 s, 50 % of a core
-# run: dev
-# run: release --only for_ever two_thousand
+# checks: dev
 import os
 import socket
 import struct

@@ -1,5 +1,5 @@
 """The choice between io_uring and epoll: `node.io`, the fallback, and what `status` says."""
-# run: dev
+# checks: dev
 # load: 5 s, 25 % of a core
 import contextlib
 import ctypes

@@ -1,8 +1,7 @@
 #!/usr/bin/python3
 """Large values, slow readers, leavers and idle crowds: memory stays bounded, others go on."""
 # load: 30 s, 50 % of a core
-# run: release
-# run: dev
+# checks: dev
 import os
 import re
 import socket

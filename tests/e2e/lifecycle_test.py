@@ -1,6 +1,6 @@
 """A node's start, its faults at the start, and its end."""
-# run: dev
-# run: tsan
+# checks: dev
+# checks: tsan
 import os
 import signal
 import socket

@@ -1,5 +1,6 @@
 """Links between nodes that are cut, or cannot be made, while the group goes on by its datagrams."""
 # load: 35 s, 15 % of a core
+# checks: dev
 import time
 
 import harness

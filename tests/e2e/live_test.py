@@ -1,6 +1,6 @@
 """What is behind the status page, without a browser: figures from other nodes, admin.password, and `azimuth top`."""
-# run: dev
-# run: tsan --only every_node
+# checks: dev
+# checks: tsan --only every_node
 import os
 import pty
 import re

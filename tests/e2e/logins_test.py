@@ -1,6 +1,7 @@
 """Logins that expire, in all modes; who judges them in front of a Redis Cluster; changes of users and settings that
 have to reach servers which azimuth does not control."""
 # load: 15 s, 30 % of a core
+# checks: dev
 import contextlib
 from collections.abc import Callable, Sequence
 from typing import Any

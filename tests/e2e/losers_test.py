@@ -1,5 +1,4 @@
 """`azimuth losers` on files written by hand: units, filters and restoring; its patterns against KEYS."""
-# run: release
 import base64
 import json
 import os

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Redis is lost while it owes answers, or is not there: clients see what they would see of redis-server, the end of
 their connection; who asks for errors gets them. Names invariants I6 and I7."""
-# run: dev
-# run: tsan --only another_node_dies i4_a_session
+# checks: dev
+# checks: tsan --only another_node_dies i4_a_session
 import socket
 import time
 

@@ -4,7 +4,6 @@
 A test's name is that of the mode and that of the scenario. Each mode has one stage, which is tidied between them.
 """
 # load: 55 s, 50 % of a core
-# run: release
 # full: dev --long
 import contextlib
 import importlib

@@ -1,5 +1,5 @@
 """A primary acknowledges a write, and is replaced without having told the write's position (I4)."""
-# run: dev
+# checks: dev
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor

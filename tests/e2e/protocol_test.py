@@ -2,6 +2,7 @@
 """Bad and odd input: the same bytes to redis-server and to azimuth must bring the same bytes back
 and the same close. Each case goes in one piece, byte by byte, and cut at random."""
 # load: 20 s, 25 % of a core
+# checks: dev
 import errno
 import re
 import time

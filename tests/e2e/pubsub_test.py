@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Pub/sub, MONITOR, CLIENT TRACKING, CLIENT REPLY: connections on which Redis speaks unasked."""
-# run: dev
-# run: tsan --only keep_their_order many_subscribers tracking_redirected a_subscriber_is_killed
+# checks: dev
+# checks: tsan --only keep_their_order many_subscribers tracking_redirected a_subscriber_is_killed
 import re
 
 import harness

@@ -1,8 +1,7 @@
 """Durability `quorum`: what is acknowledged, and how long a client waits for what is not."""
 # load: 60 s, 25 % of a core
-# run: dev
-# run: tsan --only a_pipeline_waits_once quorum_goes_on_while
-# run: release --server valkey-9
+# checks: tsan --only a_pipeline_waits_once quorum_goes_on_while
+# checks: release --server valkey-9
 # full: release --server redis-8.0
 import contextlib
 import re

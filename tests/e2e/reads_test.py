@@ -1,8 +1,7 @@
 """Reads at the replica next door (I4): the three checks, tokens, levels, and replicas that lag, stop or restart."""
 # load: 70 s, 40 % of a core
-# run: dev
-# run: tsan --only never_go_back a_token_takes restarts_from_nothing
-# run: release --server valkey-9 --only i4_
+# checks: tsan --only never_go_back a_token_takes restarts_from_nothing
+# checks: release --server valkey-9 --only i4_
 # full: release --server redis-8.0 --only i4_
 import os
 import re

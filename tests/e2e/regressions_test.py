@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """Bugs that were found by reading and by attack, each as the shortest conversation that showed it."""
 # load: 50 s, 25 % of a core
+# checks: dev
 import contextlib
 import os
 import re

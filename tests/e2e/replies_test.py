@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Replies that are withheld, refused, or cut off in the middle. Names invariants I6 and I7."""
+# checks: dev
 import os
 import re
 import select

@@ -1,7 +1,6 @@
 """The REST listener as curl sees it: routes, formats, tokens, bad input, large values, and the loss of Redis."""
-# run: dev
-# run: release --only i8_
-# run: tsan --only i9_each_request streams_deliver
+# checks: dev
+# checks: tsan --only i9_each_request streams_deliver
 import base64
 import email.utils
 import gzip

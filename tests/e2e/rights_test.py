@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Who can do or learn at azimuth what Redis would refuse? Nobody, also while nobody knows."""
 # load: 30 s, 15 % of a core
-# run: dev
-# run: release --server redis-8.0 --only changed_password
+# checks: dev
+# checks: release --server redis-8.0 --only changed_password
 import contextlib
 import json
 import socket

@@ -1,8 +1,6 @@
 """cluster.stateful_set: the members follow `replicas`, up and down, and nothing founds a second group."""
 # load: 30 s, 30 % of a core
-# run: dev --only from_one_pod without_the_api
-# full: release
-# full: dev --only bad_answers
+# checks: dev --only from_one_pod without_the_api
 import os
 import subprocess
 import sys

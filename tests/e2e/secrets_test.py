@@ -1,7 +1,6 @@
 """The cluster key, certificates and the password file change while azimuth runs, without a signal."""
 # load: 50 s, 35 % of a core
-# run: dev --only a_new_cluster_key renewed_certificates a_new_password_waits
-# run: release --only a_node_that_keeps an_expired mounted over_shards
+# checks: dev --only a_new_cluster_key renewed_certificates a_new_password_waits
 # full: tsan
 import json
 import os

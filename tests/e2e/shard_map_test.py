@@ -1,6 +1,5 @@
 """What azimuth knows and says of a Redis Cluster: its map, the home server, status, and the mode that clients see."""
-# run: dev
-# run: tsan --only every_view the_map_follows
+# checks: tsan --only every_view the_map_follows
 import random
 import subprocess
 

@@ -1,6 +1,5 @@
 """Real applications in front of a Redis Cluster: job queues with a hash tag, others unchanged, and cluster clients."""
 # load: 15 s, 50 % of a core
-# run: release
 import subprocess
 
 import node_modules

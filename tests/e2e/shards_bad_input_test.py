@@ -1,4 +1,5 @@
 """What clients see of a Redis Cluster that is set up oddly or wrongly, or whose nodes lie."""
+# checks: dev
 import contextlib
 
 import harness

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Where the servers of a Redis Cluster speak unasked: pub/sub, CLIENT TRACKING and MONITOR; CLIENT LIST and UNBLOCK."""
-# run: dev
-# run: tsan --only after_a_planned_failover a_monitor_sees client_list unblocking
+# checks: dev
+# checks: tsan --only after_a_planned_failover a_monitor_sees client_list unblocking
 import re
 
 import harness

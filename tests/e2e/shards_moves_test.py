@@ -1,5 +1,6 @@
 """Slots move and shards fail over behind azimuth, one step at a time. Under load: faults/shards_test.py."""
 # load: 35 s, 25 % of a core
+# checks: dev
 import contextlib
 
 import harness

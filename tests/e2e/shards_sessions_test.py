@@ -1,6 +1,5 @@
 """What hangs on a connection, in front of a Redis Cluster: logins, subscriptions, blocking, caching, memory, REST."""
-# run: dev
-# run: release --only i8_
+# checks: dev
 import contextlib
 import itertools
 from concurrent.futures import ThreadPoolExecutor

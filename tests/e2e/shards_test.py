@@ -1,7 +1,7 @@
 """A Redis Cluster at rest is one Redis behind azimuth: conversations, commands over all shards, and their order."""
 # load: 20 s, 40 % of a core
-# run: dev
-# run: release --server valkey-9 --only no_command
+# checks: dev
+# checks: release --server valkey-9 --only no_command
 import hashlib
 import itertools
 import re

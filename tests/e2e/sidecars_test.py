@@ -1,6 +1,5 @@
 """Sidecars: where their reads go, what members hold for them, and where they learn in which zone they are."""
 # load: 80 s, 25 % of a core
-# run: release
 import os
 import select
 import subprocess

@@ -1,8 +1,8 @@
 """`redis.command`: azimuth runs its redis-server, alone and in a cluster."""
 # load: 35 s, 30 % of a core
-# run: dev
-# run: release --server redis-6.0 --only users_and_settings the_users_file a_snapshot
-# run: release --server valkey-9 --only users_and_settings the_users_file a_snapshot
+# checks: dev
+# checks: release --server redis-6.0 --only users_and_settings the_users_file a_snapshot
+# checks: release --server valkey-9 --only users_and_settings the_users_file a_snapshot
 # full: tsan
 import json
 import os

@@ -3,8 +3,8 @@
 
 That everything else works over TLS is shown by the other programs, with --tls."""
 # load: 55 s, 40 % of a core
-# run: dev
-# run: tsan --only sessions_resume sighup_renews
+# checks: dev
+# checks: tsan --only sessions_resume sighup_renews
 import itertools
 import json
 import os

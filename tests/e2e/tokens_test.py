@@ -1,8 +1,7 @@
 """A listener logs in for its clients with tokens that expire; a server is trusted by its certificate's fingerprint."""
 # load: 25 s, 50 % of a core
-# run: dev --only is_renewed begin_as command_that anybody refused_token fingerprint
-# run: tsan --only is_renewed_over_shards
-# full: release
+# checks: dev --only is_renewed begin_as command_that anybody refused_token fingerprint
+# checks: tsan --only is_renewed_over_shards
 import json
 import os
 import subprocess

@@ -2,7 +2,6 @@
 """Redis's own tools through azimuth: redis-cli in all its modes, redis-benchmark; and every kind of
 socket on both sides. What a tool prints must be what it prints against redis-server."""
 # load: 20 s, 75 % of a core
-# run: release
 import os
 import re
 import subprocess

@@ -1,5 +1,6 @@
 """Command lines as people type them: each works, or says in plain words what to type instead."""
 # load: 8 s, 50 % of a core
+# checks: dev
 import os
 import re
 import shlex

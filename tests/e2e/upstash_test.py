@@ -1,6 +1,5 @@
 """@upstash/redis from npm, unchanged, and libraries on top; sync tokens in a cluster (I4), and a failover (I6)."""
 # load: 10 s, 75 % of a core
-# run: release
 import contextlib
 import json
 import subprocess

@@ -1,8 +1,7 @@
 #!/usr/bin/python3
 """HELLO, AUTH and ACL users: every command runs as its user, whoever shares its connection."""
-# run: dev
-# run: release --server redis-8.0
-# run: release --server valkey-9
+# checks: release --server redis-8.0
+# checks: release --server valkey-9
 import re
 
 import harness

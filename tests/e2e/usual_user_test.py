@@ -3,7 +3,6 @@
 Under load: faults/consistency_test.py. `--previous` is the binary of a release that cannot ask in their place.
 """
 # load: 25 s, 40 % of a core
-# run: dev
 # full: tsan
 # full: release --server valkey-9
 import argparse

@@ -1,7 +1,7 @@
 """Who causes the load: rankings, MONITOR with replicas, the log of refusals and operators' commands, and counts."""
 # load: 20 s, 40 % of a core
-# run: dev
-# run: tsan --only a_hammering_client monitor_shows
+# checks: dev
+# checks: tsan --only a_hammering_client monitor_shows
 import json
 import re
 import subprocess

@@ -1,7 +1,7 @@
 """Azimuth arrives beside Redises that an application is writing to, and no write fails or is lost (I13)."""
 # load: 45 s, 30 % of a core
-# run: dev --rounds 1
-# run: release --rounds 1 --server redis-6.0 --only any_order replicas
+# run: --rounds 1
+# checks: release --rounds 1 --server redis-6.0 --only any_order replicas
 # full: release --rounds 10
 import argparse
 import itertools

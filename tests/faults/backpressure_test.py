@@ -4,9 +4,6 @@ The whole run, with a minute of it and its plots, is tests/bench/backpressure.py
 tests/health/back_pressure_test.cpp.
 """
 # load: 60 s, 40 % of a core
-# run: release
-# run: dev --only a_hopeless_replica writes_wait_once
-# full: dev
 import signal
 import threading
 import time

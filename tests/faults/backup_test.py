@@ -1,7 +1,7 @@
 """`azimuth backup`: a whole, checked file from a replica or no file, and only for those whom Redis lets copy (I9)."""
 # load: 20 s, 40 % of a core
-# run: dev
-# run: tsan --only every_node
+# checks: dev
+# checks: tsan --only every_node
 # full: release --server redis-8.0
 # full: release --server valkey-9
 # full: release --megabytes 1024 --only little_memory

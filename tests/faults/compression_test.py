@@ -1,5 +1,6 @@
 """What crosses a zone is compressed and what stays in it is not, by the kernel's own counters: three zones in two regions,
 a namespace each, and a fourth member in the primary's zone."""
+# checks: dev
 import os
 import sys
 import threading

@@ -3,7 +3,6 @@
 A history is written a line an operation: session, from-to, what. `w x2` wrote version 2 of x (`w? x2` with an
 unknown outcome, `w! x2` refused, `W x2` durably), `r x2` read it, `give t` and `take t` hand a token over.
 """
-# run: release
 import itertools
 import os
 import random

@@ -1,7 +1,6 @@
 """The empty-primary trap: a primary without persistence whose supervisor restarts it at once (I5)."""
 # load: 25 s, 50 % of a core
-# run: dev
-# run: release --server redis-6.0 --only who_may_not
+# checks: release --server redis-6.0 --only who_may_not
 import select
 import socket
 import threading

@@ -1,7 +1,6 @@
 """An old Redis that comes back with more than the group has, of an older epoch; and two members with
 a witness (I1, I3, I5)."""
 # load: 45 s, 25 % of a core
-# run: release
 import time
 
 from splits import losers_of, wait_settled

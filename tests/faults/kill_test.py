@@ -4,9 +4,10 @@ Writers at every node never pause. What a quorum acknowledged is never lost; wha
 acknowledged is lost only if it was acknowledged at the moment of the kill and no survivor had it.
 """
 # load: 50 s, 75 % of a core
-# run: dev --rounds 2
-# run: tsan --rounds 2 --only a_killed_node
-# run: release --server valkey-9 --rounds 2 --only a_killed_redis
+# run: --rounds 2
+# checks: dev --rounds 2
+# checks: tsan --rounds 2 --only a_killed_node
+# checks: release --server valkey-9 --rounds 2 --only a_killed_redis
 # full: release --server valkey-9
 # full: release --server redis-8.0
 # full: release --rounds 20

@@ -3,7 +3,6 @@
 Nobody is elected, and no write is lost. A few seconds in CI; --seconds 600 for the whole of it.
 """
 # load: 15 s, 75 % of a core
-# run: release
 import os
 import signal
 import time

@@ -1,6 +1,5 @@
 """Long and lossy lines: clients are slower, but stay connected and read nothing stale (I4), with default settings."""
 # load: 15 s, 20 % of a core
-# run: dev --only at_600_ms
 # full: release --seconds 120
 import argparse
 import concurrent.futures

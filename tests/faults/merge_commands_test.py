@@ -1,8 +1,7 @@
 """A merge has a rule for every write command that the server lists, and a module's commands do no harm (I10)."""
 # load: 9 s, 35 % of a core
-# run: release
-# run: release --server redis-8.8
-# run: release --server valkey-9
+# checks: release --server redis-8.8
+# checks: release --server valkey-9
 import os
 import pathlib
 import subprocess

@@ -1,10 +1,10 @@
 """Random histories on a former primary and on its successor are merged by the rules (I3, I10, I11)."""
 # load: 10 s, 60 % of a core
-# run: dev
-# run: tsan --only applications
-# run: release --server redis-6.0
-# run: release --server redis-8.0 --only applications
-# run: release --server valkey-9
+# checks: dev
+# checks: tsan --only applications
+# checks: release --server redis-6.0
+# checks: release --server redis-8.0 --only applications
+# checks: release --server valkey-9
 # full: release --histories 5000
 import argparse
 import random

@@ -1,6 +1,5 @@
 """A primary is cut off with its clients, in network namespaces: no acknowledged write disappears (I10)."""
 # load: 45 s, 25 % of a core
-# run: release
 # full: release --rounds 20
 import itertools
 import pathlib

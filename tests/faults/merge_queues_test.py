@@ -5,7 +5,6 @@ each job that the winner has exactly once, and no other. The minority's clients 
 that no merge can prevent are counted as excused: see `Cut.runs_allowed`.
 """
 # load: 25 s, 80 % of a core
-# run: release
 # full: release --cuts 10
 import argparse
 import contextlib

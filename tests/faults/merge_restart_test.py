@@ -1,6 +1,5 @@
 """A former primary's Redis returns from a file: only what is surely past the fork is merged (I5, I10)."""
 # load: 20 s, 25 % of a core
-# run: release
 import os
 import pathlib
 import signal

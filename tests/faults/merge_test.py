@@ -1,10 +1,9 @@
 """A former primary's tail is merged: by the rules, once, and with a record of the rest (I10)."""
 # load: 80 s, 40 % of a core
-# run: dev
-# run: tsan --only without_pause rejoins_first
-# run: release --server redis-8.0 --only by_the_rules
-# run: release --server valkey-9 --only by_the_rules
-# full: release
+# checks: dev
+# checks: tsan --only without_pause rejoins_first
+# checks: release --server redis-8.0 --only by_the_rules
+# checks: release --server valkey-9 --only by_the_rules
 import collections
 import glob
 import itertools

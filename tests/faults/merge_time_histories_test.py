@@ -1,6 +1,5 @@
 """Random histories on both sides of a split are merged by time (I3, I10, I11)."""
 # load: 12 s, 40 % of a core
-# run: release
 # full: release --histories 5000
 import argparse
 import random

@@ -1,6 +1,5 @@
 """Both sides of a split take writes: the later one wins, and sessions get theirs back (I4, I10)."""
 # load: 40 s, 25 % of a core
-# run: release
 import contextlib
 import pathlib
 import time

@@ -1,8 +1,7 @@
 """A merge tears no transaction (I11), takes nothing that the majority was promised (I3), and can be limited."""
 # load: 40 s, 40 % of a core
-# run: dev
-# run: release --server redis-6.0 --only go_on_transferring
-# run: release --server redis-8.8 --only by_their_rules
+# checks: release --server redis-6.0 --only go_on_transferring
+# checks: release --server redis-8.8 --only by_their_rules
 import glob
 import random
 import threading

@@ -1,7 +1,5 @@
 """The host name of a single Redis moves to another server, or only seems to."""
 # load: 15 s, 10 % of a core
-# run: dev --only connected_clients writes_pass dead_address
-# full: release
 import contextlib
 import random
 import time

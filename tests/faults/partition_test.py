@@ -1,7 +1,5 @@
 """Partitions in network namespaces: cables unplugged, single directions cut, healed (I1, I2, I3)."""
 # load: 60 s, 50 % of a core
-# run: release --only is_cut_off_is cannot_be_heard cannot_see_stays apart_from flaps does_not_read
-# full: release
 import time
 
 from writers import Writers, check_takers

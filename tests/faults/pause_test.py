@@ -4,7 +4,6 @@ The history of acknowledged writes tells who took each of them, and when. Once s
 acknowledged a write, the one that was frozen takes none that was asked for later, until it leads again.
 """
 # load: 40 s, 50 % of a core
-# run: release
 import signal
 import time
 

@@ -4,7 +4,6 @@ The group serves again without a person once the last voter is back, at its memb
 lacks nothing that the disk of the last primary held.
 """
 # load: 90 s, 25 % of a core
-# run: release
 import os
 import pathlib
 import shutil

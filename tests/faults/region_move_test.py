@@ -1,8 +1,6 @@
 """A far region: a move there disconnects nobody, its members answer an operator, and their copies
 hold up no voter."""
 # load: 18 s, 40 % of a core
-# run: dev --only a_voter a_member
-# full: release --only a_move
 import os
 import threading
 import time

@@ -2,7 +2,6 @@
 
 `--previous` is the earlier release's binary. Without it, this is a rolling restart.
 """
-# run: release
 import argparse
 import itertools
 import os

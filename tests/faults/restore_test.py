@@ -1,7 +1,7 @@
 """`azimuth restore`: all members end with the file's data or all keep their own, whatever fails (I5)."""
 # load: 60 s, 50 % of a core
-# run: dev
-# run: tsan --only after_flushall
+# checks: dev
+# checks: tsan --only after_flushall
 # full: release --all-kills
 # full: release --server redis-8.0
 # full: release --server valkey-9

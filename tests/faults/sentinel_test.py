@@ -4,7 +4,6 @@
 for Sentinel to demote the old primary, and prints the figures of tests/bench/results.md.
 """
 # load: 35 s, 25 % of a core
-# run: release
 import contextlib
 import datetime
 import re

@@ -4,9 +4,9 @@ Each client has keys of its own, in slots that all share. The model knows the va
 the fate of a write is unknown. `--commands 200000` plays at least so many in each test.
 """
 # load: 25 s, 40 % of a core
-# run: dev
-# run: tsan --only key_by_key as_planned primaries_are_killed
-# run: release --server valkey-9 --only at_once
+# checks: dev
+# checks: tsan --only key_by_key as_planned primaries_are_killed
+# checks: release --server valkey-9 --only at_once
 # full: release --commands 200000
 import collections
 import contextlib

@@ -1,6 +1,5 @@
 """With partition = "merge" every side of a split takes writes, and none is lost or merged twice (I3, I10)."""
 # load: 55 s, 25 % of a core
-# run: release
 # full: release --seconds 30
 import contextlib
 import itertools

@@ -4,9 +4,9 @@ A switchover and a SIGTERM of the primary's azimuth show no client an error and 
 Subscriptions, open transactions, watched keys and blocked clients cross it truthfully.
 """
 # load: 85 s, 50 % of a core
-# run: dev --rounds 2
-# full: dev
-# run: tsan --rounds 2 --only switchovers_under_load a_rolling_restart subscriptions_cross transactions_under_load
+# run: --rounds 2
+# checks: dev --rounds 2
+# checks: tsan --rounds 2 --only switchovers_under_load a_rolling_restart subscriptions_cross transactions_under_load
 # full: release --rounds 20
 import signal
 import threading

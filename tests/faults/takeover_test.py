@@ -4,8 +4,8 @@ No client sees an error, and nothing that was acknowledged is lost. What stands 
 leaves the source and its clients as they were.
 """
 # load: 40 s, 30 % of a core
-# run: dev
-# run: tsan --only under_writers
+# checks: dev
+# checks: tsan --only under_writers
 # full: release --rounds 10 --only under_writers
 import argparse
 import os

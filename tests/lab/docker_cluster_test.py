@@ -1,6 +1,6 @@
 """compose-cluster.yaml on a real Docker engine, under writers with `quorum`."""
 # load: 30 s, 70 % of a core
-# run: release --only restarts
+# checks: release --only restarts
 # full: release
 import contextlib
 import os

@@ -1,6 +1,6 @@
 """The image azimuth-redis in the place of the stock image, on a real Docker engine."""
 # load: 25 s, 70 % of a core
-# run: release --only the_stock_images_volume a_full_redis
+# checks: release --only the_stock_images_volume a_full_redis
 # full: release
 import os
 import subprocess

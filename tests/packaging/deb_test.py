@@ -4,7 +4,7 @@
 No systemd runs in that root: the test runs the unit's command itself, as the unit's user.
 """
 # load: 60 s, 50 % of a core
-# run: release --build BUILD
+# checks: release --build BUILD
 import json
 import os
 import pathlib

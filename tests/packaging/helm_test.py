@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Renders the Helm chart without a cluster: its values, its refusals, and the manifests that are generated from it."""
 # load: 10 s, 60 % of a core
-# run: release
+# checks: release
 import json
 import os
 import re

@@ -6,7 +6,7 @@ to reach package servers). Everything lives in a temporary directory, except the
 that base_root.sh keeps outside the repository.
 """
 # load: 60 s, 50 % of a core
-# run: release
+# checks: release
 # full: release --with-server
 
 import argparse

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """`cmake --install` into a prefix, the manual page, the completion, and FetchContent from a git URL."""
-# run: release --build BUILD
+# checks: release --build BUILD
 import functools
 import gzip
 import pathlib

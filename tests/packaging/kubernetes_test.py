@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Renders the kustomize overlays, checks them, and sends their probes to a real cluster."""
 # load: 20 s, 25 % of a core
-# run: release
+# checks: release
 import pathlib
 import subprocess
 

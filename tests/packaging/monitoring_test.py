@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Checks examples/monitoring with promtool, and runs its queries in a Prometheus that scrapes a real cluster."""
 # load: 30 s, 25 % of a core
-# run: release
+# checks: release
 import json
 import pathlib
 import re

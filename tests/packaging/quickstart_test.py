@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """What examples/quickstart.sh installs and says on machines that lack something. Stand-ins play apt and CMake."""
-# run: release
+# checks: release
 import pathlib
 import shutil
 import subprocess

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """The files under examples/ are right: settings pass `azimuth check`, YAML and unit files say what they must."""
-# run: release
+# checks: release
 
 import argparse
 import pathlib

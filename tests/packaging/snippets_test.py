@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """The sidecar's snippets render, fit the API's schema and pass `azimuth check`; the whole examples agree with them."""
 # load: 5 s, 80 % of a core
-# run: release
+# checks: release
 import pathlib
 import re
 import tomllib
