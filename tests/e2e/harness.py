@@ -141,6 +141,10 @@ class Broken(AssertionError):
     """A guarantee does not hold: a write lost or done twice, a stale read."""
 
 
+class Skipped(Exception):
+    """Ends a test that can show nothing here, with the reason. tests/run.sh lists these at its end."""
+
+
 def held(holds, what):
     if not holds:
         raise Broken(what)
@@ -612,11 +616,24 @@ def parse_options(description, add=None):
 LATE = (Late, TimeoutError, subprocess.TimeoutExpired)
 
 
+def skip_if_unfit(function, options):
+    if options.azimuth == "direct" and getattr(function, "only_azimuth", False):
+        raise Skipped("nothing to see on redis-server itself")
+    if options.tls and getattr(function, "only_plain", False):
+        raise Skipped("its tools cannot speak TLS")
+    if not server_has(*getattr(function, "needs", ((0,), (0,)))):
+        kind, version = server_version()
+        raise Skipped(f"{kind} {version[0]}.{version[1]} has no such thing")
+
+
 def attempt(function, options):
     """Runs one test. Returns its trouble as text, or None, and whether all that went wrong is a missed deadline."""
     stage, trouble, late = Stage(options), None, False
     try:
         function(stage)
+    except Skipped:
+        stage.close(False)
+        raise
     except sanitizer.Report:
         trouble = traceback.format_exc(chain=False)
     except Exception as error:  # a test that fails must not stop the others
@@ -669,17 +686,13 @@ def run(description, add=None):
     began = time.monotonic()
     for function in chosen_tests(options.only):
         name = function.__name__
-        if options.azimuth == "direct" and getattr(function, "only_azimuth", False):
-            print(f"leave  {name} (nothing to see on redis-server itself)", flush=True)
-            continue
-        if options.tls and getattr(function, "only_plain", False):
-            print(f"leave  {name} (its tools cannot speak TLS)", flush=True)
-            continue
-        if not server_has(*getattr(function, "needs", ((0,), (0,)))):
-            print(f"leave  {name} (this server has no such thing)", flush=True)
-            continue
         start = time.monotonic()
-        trouble, retried = attempt(function, options)
+        try:
+            skip_if_unfit(function, options)
+            trouble, retried = attempt(function, options)
+        except Skipped as why:
+            print(f"skip   {name}: {why}", flush=True)
+            continue
         again = f"again: {program} --azimuth {options.azimuth}{with_server} --seed {options.seed} --only {name}"
         if retried:
             print(f"AGAIN  {name} ({time.monotonic() - start:.2f} s)\n{trouble}{again}", flush=True)
