@@ -152,15 +152,12 @@ class ClusterNode:
 
 class Cluster:
     def __init__(self, stage, members=3, witnesses=0, sidecars=0, workers=1, text="", redis=(), start=True,
-                 name="orders", listen="", unix=False, errors=True):
-        """`errors`: clients are told by errors what became of their requests when a primary is lost, and stay
-        connected: the tests keep books."""
+                 name="orders", listen="", unix=False, errors=False):
+        """`errors`: `on_loss = "error"`, for tests of the errors that replace a disconnect."""
         self.stage = stage
         self.name = name
         self.workers = workers
         self.text = text
-        if stage.slow and "hold_timeout_ms" not in text:
-            self.text = "hold_timeout_ms = 12000\n" + text  # its failovers take longer, too
         self.listen = ('on_loss = "error"\n' if errors else "") + listen
         self.redis_options = redis
         self.unix = unix  # between each azimuth and its Redis
