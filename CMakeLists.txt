@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(azimuth VERSION 0.3.0 LANGUAGES CXX)
+project(azimuth VERSION 0.4.0 LANGUAGES CXX)
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
@@ -30,18 +30,29 @@ if(CMAKE_CXX_COMPILER_VERSION VERSION_LESS "${oldest_${CMAKE_CXX_COMPILER_ID}}")
   azimuth_needs(FALSE "GCC 12 or clang 14 or later, not ${CMAKE_CXX_COMPILER_VERSION}: install one, and name it in CXX")
 endif()
 
-# A compiler takes up to 1 GiB here, so no more of them run at once than there is memory for.
-cmake_host_system_information(RESULT memory_mib QUERY AVAILABLE_PHYSICAL_MEMORY)
+# No more compilers run at once than there is free memory for. Nothing else depends on it: the flags stay the same.
+cmake_host_system_information(RESULT total_mib QUERY TOTAL_PHYSICAL_MEMORY)
+cmake_host_system_information(RESULT free_mib QUERY AVAILABLE_PHYSICAL_MEMORY)
 foreach(limit /sys/fs/cgroup/memory.max /sys/fs/cgroup/memory/memory.limit_in_bytes)  # of a container
   if(EXISTS ${limit})
     file(STRINGS ${limit} bytes)
-    if(bytes MATCHES "^[0-9]+$" AND bytes LESS "${memory_mib}000000")
-      math(EXPR memory_mib "${bytes} / 1048576")
+    if(bytes MATCHES "^[0-9]+$" AND bytes LESS "${free_mib}000000")
+      math(EXPR total_mib "${bytes} / 1048576")
+      set(free_mib ${total_mib})
     endif()
   endif()
 endforeach()
-math(EXPR compilers "${memory_mib} / 1024")
-azimuth_needs(compilers "1024 MiB of free memory to compile, not ${memory_mib}: free some, or build on another machine")
+if(total_mib LESS 1024)
+  azimuth_needs(FALSE "1024 MiB of memory to compile, not ${total_mib}: build on another machine")
+endif()
+set(compiler_mib 1024)
+if(AZIMUTH_TESTS OR AZIMUTH_SANITIZE)
+  set(compiler_mib 3072)
+endif()
+math(EXPR compilers "${free_mib} / ${compiler_mib}")
+if(compilers EQUAL 0)
+  set(compilers 1)
+endif()
 set_property(GLOBAL APPEND PROPERTY JOB_POOLS azimuth_compilers=${compilers})
 set(CMAKE_JOB_POOL_COMPILE azimuth_compilers)
 
@@ -86,12 +97,9 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # False alarms of GCC 12 inside the standard library, when it inlines or instruments; and of what is
   # private to a file that is compiled as a part of its folder.
   target_compile_options(azimuth_flags INTERFACE -Wno-restrict -Wno-maybe-uninitialized -Wno-subobject-linkage)
-  cmake_host_system_information(RESULT cores QUERY NUMBER_OF_LOGICAL_CORES)
-  math(EXPR mib_a_core "${memory_mib} / ${cores}")
-  if(AZIMUTH_TESTS AND mib_a_core GREATER 6000)  # memory to spare buys compile time
-    target_compile_options(azimuth_flags INTERFACE --param=ggc-min-heapsize=1048576)  # no garbage collection below 1 GiB
-    set(large_units "${AZIMUTH_SANITIZE}")
-  endif()
+  # Memory buys compile time: no garbage collection below 1 GiB. Not for the release's own code, which thus has the
+  # same flags with and without the tests.
+  set(compile_faster --param=ggc-min-heapsize=1048576)
   if(AZIMUTH_SANITIZE STREQUAL "address,undefined")  # the tests start thousands of processes, which start and run faster so
     target_link_options(azimuth_flags INTERFACE -static-libasan -static-libubsan -no-pie)
   endif()
@@ -101,7 +109,7 @@ if(AZIMUTH_DEV)
 endif()
 if(AZIMUTH_SANITIZE)
   target_compile_options(azimuth_flags INTERFACE -fsanitize=${AZIMUTH_SANITIZE}
-                         -fno-sanitize-recover=all -fno-omit-frame-pointer)
+                         -fno-sanitize-recover=all -fno-omit-frame-pointer ${compile_faster})
   target_compile_definitions(azimuth_flags INTERFACE AZIMUTH_SANITIZED)
   target_link_options(azimuth_flags INTERFACE -fsanitize=${AZIMUTH_SANITIZE})
 endif()
@@ -113,6 +121,20 @@ if(AZIMUTH_FUZZ)
   target_compile_options(azimuth_flags INTERFACE -fsanitize=fuzzer-no-link,address,undefined
                          -fno-sanitize-recover=all)
   target_link_options(azimuth_flags INTERFACE -fsanitize=address,undefined)
+endif()
+
+# Hardening as by Debian's dpkg-buildflags, since the binary parses strangers' bytes. A sanitizer checks more, and
+# would not see into the fortified functions.
+if(NOT AZIMUTH_SANITIZE AND NOT AZIMUTH_FUZZ)
+  set(branch_protection_x86_64 -fcf-protection)
+  set(branch_protection_aarch64 -mbranch-protection=standard)
+  target_compile_options(azimuth_flags INTERFACE -fPIE -fstack-protector-strong -fstack-clash-protection
+                         ${branch_protection_${CMAKE_SYSTEM_PROCESSOR}} -Werror=format-security
+                         "$<$<CONFIG:Release,RelWithDebInfo,MinSizeRel>:-U_FORTIFY_SOURCE;-D_FORTIFY_SOURCE=3>")
+  target_link_options(azimuth_flags INTERFACE LINKER:-z,relro,-z,now)
+  if(NOT AZIMUTH_STATIC)  # examples/packaging/static.cmake links with -static-pie
+    target_link_options(azimuth_flags INTERFACE -pie)
+  endif()
 endif()
 
 # The compiler's options for a folder. Folders that carry no requests and no replication are optimised less,
@@ -147,7 +169,7 @@ function(azimuth_by_folder target)
     # These folders share a unit, since each further one lengthens the build. tests/tidy reads these lines.
     string(REGEX REPLACE "^health/(base|gossip|redis|replication|leadership|operations|following|shards)$" health folder ${folder})
     string(REGEX REPLACE "^proxy/(control/.+|tools)$" proxy/control folder ${folder})
-    if(large_units)  # each template is then instantiated in fewer units; the release build stays as it is shipped
+    if(AZIMUTH_SANITIZE)  # larger units, so that each template is instantiated less often
       string(REGEX REPLACE "^health/.+$" health folder ${folder})
       string(REGEX REPLACE "^proxy/(base|net|redis|command|front|shards)$" proxy/data folder ${folder})
       string(REGEX REPLACE "^proxy(/backup|/cli|/group|/live|/merge|/peer|/setup)?$" proxy/control folder ${folder})

@@ -19,7 +19,6 @@ set(ENV{PKG_CONFIG_PATH} "")
 
 cmake_path(SET repository NORMALIZE ${CMAKE_CURRENT_LIST_DIR}/../..)
 set(CMAKE_CXX_FLAGS_INIT "-DAZIMUTH_STATIC -ffile-prefix-map=\"${repository}\"=")
-# A static PIE keeps address randomisation. Without -B, a cross compiler prefers its own copy of glibc, which gets
-# no security updates.
-set(CMAKE_EXE_LINKER_FLAGS_INIT "-static-pie -B\"${sysroot_libraries}\" -Wl,--gc-sections,-z,relro,-z,now")
+# Without -B, a cross compiler prefers its own copy of glibc, which gets no security updates.
+set(CMAKE_EXE_LINKER_FLAGS_INIT "-static-pie -B\"${sysroot_libraries}\" -Wl,--gc-sections")
 set(CMAKE_CXX_STANDARD_LIBRARIES_INIT "-lz -lzstd")  # for libcrypto.a, from Debian 13 on

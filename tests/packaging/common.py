@@ -1,5 +1,6 @@
 """What the packaging tests share: paths, commands, skipping, and the modules of tests/e2e."""
 import pathlib
+import re
 import subprocess
 import sys
 
@@ -20,6 +21,14 @@ def run(*words, timeout=600, **options):
     done = subprocess.run(words, capture_output=True, text=True, timeout=timeout, **options)
     assert done.returncode == 0, f"{words} ended with {done.returncode}:\n{done.stdout[-3000:]}{done.stderr[-3000:]}"
     return done.stdout
+
+
+def assert_hardened(binary):
+    """What can be seen in a binary without symbols: its addresses can be randomised, its tables of addresses are
+    read-only, and its stack is not executable."""
+    elf = run("readelf", "--wide", "--file-header", "--program-headers", "--dynamic", binary)
+    for wanted in (r"Type: +DYN", "GNU_RELRO", "BIND_NOW", r"GNU_STACK.* RW  "):
+        assert re.search(wanted, elf), f"no {wanted} in {binary}:\n{elf}"
 
 
 def provided_by(script, *arguments):

@@ -8,7 +8,7 @@ import re
 import shutil
 import tempfile
 
-from common import REPOSITORY, run
+from common import REPOSITORY, assert_hardened, run
 import harness
 from harness import test
 
@@ -27,6 +27,26 @@ def the_binary_has_the_projects_version_and_the_unit_names_it(stage):
     version = re.search(r"project\(azimuth VERSION (\S+)", (REPOSITORY / "CMakeLists.txt").read_text())[1]
     assert run(prefix / "bin/azimuth", "--version", cwd="/") == f"azimuth {version}\n"
     assert f'ExecStart="{prefix}/bin/azimuth" run' in (prefix / "lib/systemd/system/azimuth.service").read_text()
+
+
+@test
+def the_binary_is_hardened(stage):
+    assert_hardened(stage.binary)
+    imported = run("nm", "--dynamic", "--undefined-only", stage.binary)
+    assert "__stack_chk_fail" in imported, "no stack protector"
+    assert re.search(r"__\w+_chk\b", imported), "no fortified function"
+
+
+@test
+def the_tests_do_not_change_how_the_product_is_compiled(stage):
+    """Else tests/run.sh would compile it again, and test another binary than the one that ships."""
+    def commands(build):
+        listed = run("ninja", "-C", build, "-t", "commands", "azimuth")
+        return listed.replace(str(build), "BUILD").splitlines()
+
+    plain = pathlib.Path(tempfile.mkdtemp(dir=harness.directory()))
+    run("cmake", "--preset", "release", "-B", plain, cwd=REPOSITORY)
+    assert commands(plain) == commands(stage.options.build)
 
 
 @test

@@ -17,7 +17,7 @@ import tempfile
 import unittest.mock
 from collections.abc import Iterator
 
-from common import HERE, REPOSITORY, run, skip
+from common import HERE, REPOSITORY, assert_hardened, run, skip
 import harness
 import pki
 from cluster import Cluster
@@ -138,7 +138,7 @@ def archives_and_packages_have_one_static_binary_its_manual_and_the_licences(sta
     for architecture, machine in zip(ARCHITECTURES, ("X86-64", "AArch64")):
         elf = run("readelf", "--file-header", "--program-headers", "--dynamic", binary(architecture))
         assert machine in elf and "INTERP" not in elf and "NEEDED" not in elf, elf
-        assert re.search(r"Type: +DYN", elf), "its addresses cannot be randomised"
+        assert_hardened(binary(architecture))
 
         package, deb = new_folder(), release / f"azimuth_{VERSION}_{architecture}.deb"
         run("dpkg-deb", "--extract", deb, package)
