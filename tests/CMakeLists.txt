@@ -12,6 +12,7 @@ set(rank_fuzz 600)
 azimuth_build_entry(azimuth ${rank_${build}})
 
 add_library(test_flags INTERFACE)
+target_compile_options(test_flags INTERFACE ${compile_faster})
 target_compile_options(test_flags INTERFACE -Wno-shadow)  # one file's fixtures stand above the next file's headers
 if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")  # false alarms of its optimiser, as where tests join constant strings
   target_compile_options(test_flags INTERFACE -Wno-array-bounds -Wno-stringop-overflow -Wno-stringop-overread
@@ -36,48 +37,37 @@ endfunction()
 add_custom_target(small_programs)
 azimuth_build_entry(small_programs 620)
 
-set(files_a_unit 24)
-if(large_units)
-  set(files_a_unit 0)  # all
-endif()
-
-# The program unit_NAME of these test files, and its entry unit.NAME.
-function(azimuth_unit name room labels)
+# The program unit_ROOM of these test files, and its entry unit.ROOM.
+function(azimuth_unit room labels)
   file(GLOB helpers CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${room}/*.cpp)
   list(FILTER helpers EXCLUDE REGEX "_test[.]cpp$")
-  add_executable(unit_${name} ${ARGN} ${helpers})
-  target_link_libraries(unit_${name} PRIVATE Catch2::Catch2WithMain azimuth_${room} test_flags)
-  target_compile_definitions(unit_${name} PRIVATE CATCH_CONFIG_FAST_COMPILE AZIMUTH_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
+  add_executable(unit_${room} ${ARGN} ${helpers})
+  target_link_libraries(unit_${room} PRIVATE Catch2::Catch2WithMain azimuth_${room} test_flags)
+  target_compile_definitions(unit_${room} PRIVATE CATCH_CONFIG_FAST_COMPILE AZIMUTH_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
   azimuth_folder_options(tests/${room} options)
-  target_compile_options(unit_${name} PRIVATE ${options})
-  # Many files are one unit, so each has a namespace of its own.
-  set_target_properties(unit_${name} PROPERTIES UNITY_BUILD_BATCH_SIZE ${files_a_unit})
+  target_compile_options(unit_${room} PRIVATE ${options})
+  # All files are one unit, so each has a namespace of its own.
+  set_target_properties(unit_${room} PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
   if(room STREQUAL "proxy")  # real sockets and timers
-    azimuth_build_entry(unit_${name} 600)
-    set(scheduling NEEDS unit_${name} SECONDS 100 SHARE 50)
+    azimuth_build_entry(unit_${room} 600)
+    set(scheduling NEEDS unit_${room} SECONDS 100 SHARE 50)
   else()
-    add_dependencies(small_programs unit_${name})
+    add_dependencies(small_programs unit_${room})
     set(scheduling NEEDS small_programs IDLE)
   endif()
-  azimuth_entry(unit.${name} LABELS ${labels} ${scheduling} COMMAND $<TARGET_FILE:unit_${name}>)
+  azimuth_entry(unit.${room} LABELS ${labels} ${scheduling} COMMAND $<TARGET_FILE:unit_${room}>)
 endfunction()
 
 foreach(room conf session router health proxy)
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${room}/*_test.cpp)
-  if(build STREQUAL "dev")
-    azimuth_unit(${room} ${room} standard ${sources})
+  if(build STREQUAL "release")
+    azimuth_unit(${room} "suite;quick" ${sources})
+  elseif(build STREQUAL "dev")
+    azimuth_unit(${room} checks ${sources})
   elseif(build STREQUAL "tsan" AND room STREQUAL "proxy")
     # Only files that start a thread, by themselves or through a name look-up. The other rooms have one thread.
     azimuth_files_with("std::(j?thread|async)|NameLookup|Seeds" threaded ${sources})
-    azimuth_unit(${room} ${room} standard ${threaded})
-  elseif(build STREQUAL "release")
-    # Files with tests that no sanitizer allows are a program of their own.
-    azimuth_files_with("ifndef AZIMUTH_SANITIZED" unsanitized ${sources})
-    if(unsanitized)
-      list(REMOVE_ITEM sources ${unsanitized})
-      azimuth_unit(${room}_unsanitized ${room} "standard;quick" ${unsanitized})
-    endif()
-    azimuth_unit(${room} ${room} quick ${sources})
+    azimuth_unit(${room} checks ${threaded})
   endif()
 endforeach()
 
@@ -85,7 +75,7 @@ if(build STREQUAL "tsan")
   add_executable(tsan_close_check cmake/tsan_close_check.cpp)
   target_link_libraries(tsan_close_check PRIVATE azimuth_flags PkgConfig::UV)
   add_dependencies(small_programs tsan_close_check)
-  azimuth_entry(close LABELS standard NEEDS small_programs COMMAND $<TARGET_FILE:tsan_close_check>)
+  azimuth_entry(close LABELS checks NEEDS small_programs COMMAND $<TARGET_FILE:tsan_close_check>)
 endif()
 
 # --- Fuzz targets. Their entries replay the kept corpora: "settings_fuzz" has fuzz/corpus/settings ---
@@ -109,7 +99,7 @@ foreach(source ${fuzzers})
   else()
     break()
   endif()
-  azimuth_entry(corpus.${subject} LABELS standard NEEDS small_programs IDLE
+  azimuth_entry(corpus.${subject} LABELS checks NEEDS small_programs IDLE
                 COMMAND ${replay} ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/corpus/${subject})
 endforeach()
 if(build STREQUAL "dev")
@@ -159,12 +149,12 @@ if(build STREQUAL "release")
                  APPEND PROPERTY COMPILE_OPTIONS $<$<CONFIG:Release>:-Og>)
   endforeach()
   target_compile_definitions(sim PRIVATE AZIMUTH_DEFECTS)
-  azimuth_entry(sim.defects LABELS standard ${simulate} --defects)
-  azimuth_entry(sim.seeds LABELS standard ${simulate} ${failed_once} --seeds 1 20)
+  azimuth_entry(sim.defects LABELS checks ${simulate} --defects)
+  azimuth_entry(sim.seeds LABELS checks ${simulate} ${failed_once} --seeds 1 20)
   # In this seed a read loses its connection while its slot moves, and a later write has run.
-  azimuth_entry(sim.lost_read LABELS standard ${simulate} --seed 100043 --mode shards)
-  azimuth_entry(sim.scenarios LABELS standard ${simulate} --scenario all 1 1)
-  azimuth_entry(sim.conversations LABELS standard NEEDS sim
+  azimuth_entry(sim.lost_read LABELS checks ${simulate} --seed 100043 --mode shards)
+  azimuth_entry(sim.scenarios LABELS checks ${simulate} --scenario all 1 1)
+  azimuth_entry(sim.conversations LABELS checks NEEDS sim
                 COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/sim/conversations_test.py --sim $<TARGET_FILE:sim>)
   azimuth_entry(sim.full LABELS full ${simulate} --seeds 1 250 --scenario all 1 10)
 elseif(build STREQUAL "dev")
@@ -189,7 +179,7 @@ endfunction()
 if(build STREQUAL "release")
   foreach(suite bookworm trixie)
     azimuth_on_bare(${suite} quickstart "examples/quickstart.sh --check")
-    azimuth_on_bare(${suite} quick "tests/run.sh quick")
+    azimuth_on_bare(${suite} suite tests/run.sh)
   endforeach()
   azimuth_on_bare(forky gcc "examples/quickstart.sh --check")
   azimuth_on_bare(forky clang ". tests/packages.sh && azimuth_install clang && CXX=clang++ examples/quickstart.sh --check")
@@ -199,13 +189,13 @@ endif()
 
 if(build STREQUAL "release")
   set(tidy ${CMAKE_CURRENT_SOURCE_DIR}/tidy)
-  azimuth_entry(tidy LABELS standard quick NEEDS azimuth IDLE
+  azimuth_entry(tidy LABELS checks quick NEEDS azimuth IDLE
                 COMMAND ${python} ${tidy}/tidy_test.py --azimuth $<TARGET_FILE:azimuth> --build ${PROJECT_BINARY_DIR})
-  azimuth_entry(tidy.rules LABELS standard quick IDLE COMMAND ${python} ${tidy}/rules_test.py)
+  azimuth_entry(tidy.rules LABELS checks quick IDLE COMMAND ${python} ${tidy}/rules_test.py)
   # The linters need no program. They wait for the simulator so as not to delay the binaries.
-  azimuth_entry(tidy.linters LABELS standard NEEDS sim IDLE COMMAND ${python} ${tidy}/linters_test.py)
-  azimuth_entry(tidy.lint LABELS standard NEEDS sim IDLE COMMAND ${python} ${tidy}/lint_test.py --except clang-tidy)
-  azimuth_entry(tidy.clang-tidy LABELS standard IDLE COMMAND ${python} ${tidy}/lint_test.py --only clang-tidy)
+  azimuth_entry(tidy.linters LABELS checks NEEDS sim IDLE COMMAND ${python} ${tidy}/linters_test.py)
+  azimuth_entry(tidy.lint LABELS checks NEEDS sim IDLE COMMAND ${python} ${tidy}/lint_test.py --except clang-tidy)
+  azimuth_entry(tidy.clang-tidy LABELS checks IDLE COMMAND ${python} ${tidy}/lint_test.py --only clang-tidy)
   # It takes minutes on one core. Begun any later, it would run alone at the end.
   set_tests_properties(tidy.clang-tidy PROPERTIES DEPENDS tsan.build.azimuth)
 endif()

@@ -21,11 +21,10 @@ AZIMUTH_RELEASE_PACKAGES="g++ g++-aarch64-linux-gnu cmake ninja-build pkgconf qe
 # `azimuth dev` starts a redis-server of its own; redis-cli types the first command.
 AZIMUTH_DEV_PACKAGES="redis-server redis-tools"
 
-# What the tests use besides: Catch2, Python, its Redis clients and job queues, Sidekiq, the Node.js
-# clients, openssl for certificates, clang for libFuzzer, the linters.
-AZIMUTH_TEST_PACKAGES="libcatch2-dev|catch2 python3 python3-redis python3-hiredis python3-celery python3-rq python3-yaml \
-nodejs npm php-cli php-redis ruby-sidekiq ca-certificates git procps iproute2 openssl clang libclang-rt-dev clang-tidy \
-python3-flake8 mypy shellcheck"
+# What the suite uses besides: Catch2, Python, its Redis clients and job queues, Sidekiq, the Node.js clients, and
+# openssl for certificates.
+AZIMUTH_TEST_PACKAGES="libcatch2-dev|catch2 python3 python3-redis python3-hiredis python3-celery python3-rq \
+nodejs npm php-cli php-redis ruby-sidekiq ca-certificates git procps iproute2 openssl"
 # Laravel's queue, in front of a Redis Cluster.
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES php-illuminate-queue php-illuminate-redis php-illuminate-events"
 # Predis, with azimuth as its Sentinel.
@@ -37,8 +36,10 @@ AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES nftables"
 # The status page is tested in a browser, and its width is measured in the font that it asks for.
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES chromium fonts-inter"
 
-# For tests/packaging: a bare root file system, the image, the manual page, systemd-analyze.
-AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES $AZIMUTH_CPACK_PACKAGES debootstrap buildah groff-base systemd"
+# What the checks use besides: clang for libFuzzer, and the linters.
+AZIMUTH_CHECK_PACKAGES="clang libclang-rt-dev clang-tidy python3-flake8 mypy shellcheck"
+# For tests/packaging: manifests, a bare root file system, the image, the manual page, systemd-analyze.
+AZIMUTH_CHECK_PACKAGES="$AZIMUTH_CHECK_PACKAGES $AZIMUTH_CPACK_PACKAGES python3-yaml debootstrap buildah groff-base systemd"
 
 azimuth_say() { printf '== %s\n' "$*"; }
 azimuth_die() {

@@ -4,11 +4,12 @@ set -uo pipefail
 
 usage() {
   cat <<'TEXT'
-usage: tests/run.sh [quick | full | BUILD] [OPTIONS OF ctest]
+usage: tests/run.sh [checks | quick | full | BUILD] [OPTIONS OF ctest]
 
-(nothing)  the suite: every test, most of them in one build only
-quick      the release build alone: unit tests, tests/e2e and the house rules
-full       both, and the long runs: many rounds, more servers, other systems, arm64
+(nothing)  the suite, on the build that ships: unit tests, tests/e2e and tests/faults
+checks     what only other builds and tools show: sanitizers, simulator, other servers, packaging, linters
+quick      the suite without tests/faults, and the house rules
+full       all of these, every program under ASan, and the long runs: many rounds, the upgrade, other systems, arm64
 BUILD      what can run in release, dev, tsan or fuzz, without the long runs
 
 Example: tests/run.sh release -R '^faults.kill$'
@@ -21,19 +22,21 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 . tests/packages.sh
 
 builds=(release dev tsan)
+tools=$AZIMUTH_CHECK_PACKAGES
 # ASan's checks stay, but it records shorter stacks and reuses freed memory sooner: that saves much of its time.
 thrifty=:malloc_context_size=10:quarantine_size_mb=64:max_uar_stack_size_log=17
 case ${1:--} in
   -h | --help) usage; exit 0 ;;
-  -*) selection=(-L standard) ;;
-  quick) selection=(-L quick) builds=(release); shift ;;
-  full) selection=(-L 'standard|quick|full') thrifty=; rm -rf build/release/dist; shift ;; # the release's files are made anew
+  -*) selection=(-L suite) builds=(release) tools= ;;
+  checks) selection=(-L checks); shift ;;
+  quick) selection=(-L quick) builds=(release) tools=; shift ;;
+  full) selection=() thrifty=; rm -rf build/release/dist; shift ;; # the release's files are made anew
   release | dev | tsan | fuzz) selection=(-LE full -E '(^|[.])build[.]') builds=("$1"); shift ;;
   *) usage >&2; exit 2 ;;
 esac
 
 # shellcheck disable=SC2086  # lists of words
-azimuth_install $AZIMUTH_BUILD_PACKAGES $AZIMUTH_DEV_PACKAGES $AZIMUTH_TEST_PACKAGES
+azimuth_install $AZIMUTH_BUILD_PACKAGES $AZIMUTH_DEV_PACKAGES $AZIMUTH_TEST_PACKAGES $tools
 
 queue=build/suite
 mkdir -p $queue
@@ -61,13 +64,6 @@ budget=$((${AZIMUTH_TEST_JOBS:-$((2 * $(nproc) + 1))} * 25 + 10))
   </dev/null 2>&1 | tee $queue/run.log
 verdict=${PIPESTATUS[0]}
 
-azimuth_say "CPU seconds: the sum, and the 20 entries that took most (all are in $queue/cpu.txt)"
-awk '/^[0-9]+\/[0-9]+ Test: / { name = $3 }
-     /^cpu: .* user, .* system$/ { printf "%6.0f s  %s\n", $2 + $4, name; sum += $2 + $4 }
-     END { printf "%6.0f s  in all\n", sum }' $queue/Testing/Temporary/LastTest.log | sort -rn >$queue/cpu.txt
-head -n 21 $queue/cpu.txt
-# ctest shows nothing of tests that pass.
-awk '/^ok .* at the second try$/ { print "== missed a deadline, and passed at the second try: " $2 }' \
-  $queue/Testing/Temporary/LastTest.log
+awk -v cpu_file=$queue/cpu.txt -f tests/cmake/summary.awk $queue/Testing/Temporary/LastTest.log
 azimuth_say "$(grep -E 'tests passed, .* out of' $queue/run.log || echo failed), in $SECONDS s"
 exit "$verdict"

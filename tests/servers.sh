@@ -8,13 +8,18 @@ usage() {
 usage: tests/servers.sh NAME...
 
 NAME: redis-6.0, redis-8.0, redis-8.8, valkey-8.1 or valkey-9. Prints a folder for each, whose `redis-server` it is.
-Redis 8.8 is in no suite of Debian's and needs micromamba: without that, the exit code is 77.
+Exits 77 where a server cannot be had: without a mirror, or for Redis 8.8 without micromamba.
 TEXT
 }
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . tests/packages.sh
 . tests/debian_suite.sh
+
+skip() {
+  printf 'skipped: %s\n' "$*" >&2
+  exit 77
+}
 
 source_of() {
   case $1 in
@@ -29,7 +34,7 @@ source_of() {
 from_debian() {
   local suite=$2 package=${1%-*}-server folder=$PWD/build/servers/$1 loader
   suite_unpack "$suite" "$folder" install -y --no-install-recommends --download-only "$package" ||
-    azimuth_die "no $package from Debian's $suite"
+    skip "no mirror has $package of Debian's $suite"
   loader=$(echo "$folder"/{usr/,}lib/*-linux-gnu/ld-linux-*.so.?)
   cat >"$folder/redis-server" <<TEXT
 #!/bin/sh
@@ -40,13 +45,10 @@ TEXT
 
 from_conda_forge() {
   local folder=$PWD/build/servers/$1 package=${1%-*}-server==${1#*-}.0
-  if ! azimuth_has micromamba; then
-    echo "skipped: $1 comes from conda-forge, and there is no micromamba on the PATH" >&2
-    exit 77
-  fi
+  azimuth_has micromamba || skip "$1 comes from conda-forge, and there is no micromamba on the PATH"
   rm -rf "$folder"
   micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge "$package" >&2 ||
-    azimuth_die "no $package from conda-forge"
+    skip "conda-forge does not give $package"
   ln -s bin/redis-server "$folder/redis-server"
 }
 

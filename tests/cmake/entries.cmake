@@ -1,6 +1,7 @@
 # How ctest entries are named, labelled and scheduled. tests/run.sh puts the entries of all builds into one queue.
 #
-# Labels: `standard` runs in a plain tests/run.sh, `quick` in tests/run.sh quick, `full` only in tests/run.sh full.
+# Labels: `suite` runs in a plain tests/run.sh, `checks` and `quick` in tests/run.sh of that name. `full` is a long
+# run, which tests/run.sh BUILD leaves out. tests/run.sh full runs every entry, also those without a label.
 # ctest's -j is a budget in per cent of a core, and an entry's PROCESSORS is its share.
 
 if(AZIMUTH_FUZZ)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The runner itself: what gets a second try, and what does not."""
+"""The runner itself: what gets a second try, what does not, and what the summary of a run says."""
 import pathlib
 import subprocess
 import sys
@@ -42,6 +42,19 @@ def a_wrong_answer_is_not(stage: Stage) -> None:
     for wrong in ("assert 1 == 2", "raise ConnectionResetError", hidden_by_a_deadline):
         code, output = outcome(wrong)
         assert code == 1 and "0 passed, 1 failed" in output, output
+
+
+@test
+def the_summary_names_what_was_skipped_or_tried_again(stage: Stage) -> None:
+    code, skipped = outcome("raise harness.Skipped('no comet: try in 2061')")
+    assert code == 0 and "0 passed, 0 failed" in skipped, skipped
+    _, late = outcome("raise TimeoutError")
+    log = f"1/3 Test: e2e.a\n{skipped}2/3 Test: e2e.b\n{late}3/3 Test: e2e.c\nskipped: no root\n"
+    summary = subprocess.check_output(["awk", "-f", pathlib.Path(__file__).parents[1] / "cmake/summary.awk"],
+                                      input=log, text=True)
+    for said in ("no comet: try in 2061\n     e2e.a fails_once\n", "second try: e2e.b fails_once\n",
+                 "no root\n     e2e.c\n"):
+        assert said in summary, summary
 
 
 @test

@@ -1,0 +1,21 @@
+# Reads ctest's LastTest.log, and prints what ctest does not show of entries that pass: second tries, and what was
+# skipped, by reason. Each entry's processor time goes to the file `cpu_file`.
+function skipped(what, why) {
+  if (!(why in names)) reasons[++reason_count] = why
+  names[why] = names[why] "\n     " what
+}
+
+/^[0-9]+\/[0-9]+ Test: / { entry = $3 }
+/^skipped: / { skipped(entry, substr($0, length("skipped: ") + 1)) }
+/^skip +[^ ]+: / { skipped(entry " " substr($2, 1, length($2) - 1), substr($0, index($0, ": ") + 2)) }
+/^ok .* at the second try$/ { print "== missed a deadline, and passed at the second try: " entry " " $2 }
+/^cpu: .* user, .* system$/ {
+  printf "%6.0f s  %s\n", $2 + $4, entry | ("sort -rn >" cpu_file)
+  cpu_seconds += $2 + $4
+}
+
+END {
+  printf "== %.0f s of processor time; %s has each entry's\n", cpu_seconds, cpu_file
+  for (i = 1; i <= reason_count; i++) print "== skipped: " reasons[i] names[reasons[i]]
+  if (!reason_count) print "== nothing was skipped"
+}
