@@ -1,4 +1,5 @@
-# Publishes the files of examples/packaging/release.sh as a GitHub release, for a tag such as v1.2.3.
+# Publishes the files of examples/packaging/release.sh as a GitHub release, for a tag such as v1.2.3, once the
+# tests have passed.
 name: release
 
 on:
@@ -9,6 +10,9 @@ permissions:
   contents: read
 
 jobs:
+  tests:
+    uses: ./.github/workflows/tests.yml
+
   build:
     runs-on: ubuntu-24.04
     container: debian:trixie
@@ -39,7 +43,7 @@ jobs:
           if-no-files-found: error
 
   publish:
-    needs: build
+    needs: [tests, build]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

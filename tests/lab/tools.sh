@@ -12,6 +12,7 @@ Prints a folder for each part. Exits 77 where a part cannot be had.
   kubernetes     the control plane, kubelet, kube-proxy, etcd and CoreDNS
   engines        Docker, containerd, runc, the network plugins and iptables
   compose        bin/docker-compose
+  actionlint     bin/actionlint
   redis, valkey  the servers for the images
   base           layer.tar, the Debian root of all images; only this part needs root
 TEXT
@@ -71,6 +72,7 @@ choose() {
     clients) recipe=(from_conda_forge "kubernetes-client=$kubernetes" kubernetes-helm=4.2) ;;
     kubernetes) recipe=(from_conda_forge kubernetes-{server,node}"=$kubernetes" etcd=3.4 coredns=1.8) ;;
     compose) recipe=(from_conda_forge docker-compose=5.5) ;;
+    actionlint) recipe=(from_conda_forge actionlint=1.7.12) ;;
     redis) recipe=(stripped_server redis 8.8) ;;
     valkey) recipe=(stripped_server valkey 9.1) ;;
     # Docker's package is written in two pieces, since tests/tidy would take its name for a registry's host.

@@ -1,0 +1,33 @@
+#!/usr/bin/python3
+"""GitHub's workflows: actionlint accepts them, and nothing is published before the tests have passed."""
+# load: 5 s, 25 % of a core
+# checks: release
+from typing import Any
+
+import yaml  # type: ignore[import]
+
+from common import REPOSITORY, provided_by, run
+import harness
+from harness import Stage, test
+
+WORKFLOWS = REPOSITORY / ".github/workflows"
+ACTIONLINT = provided_by("../lab/tools.sh", "actionlint") / "bin/actionlint"
+
+
+def jobs_of(workflow: str) -> Any:
+    return yaml.safe_load((WORKFLOWS / workflow).read_text())["jobs"]
+
+
+@test
+def actionlint_finds_nothing(_: Stage) -> None:
+    run(ACTIONLINT, *WORKFLOWS.iterdir(), cwd=REPOSITORY)
+
+
+@test
+def a_release_waits_for_the_tests(_: Stage) -> None:
+    jobs = jobs_of("release.yml")
+    assert "./.github/workflows/tests.yml" in [jobs[name].get("uses") for name in jobs["publish"]["needs"]]
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
