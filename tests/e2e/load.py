@@ -1,10 +1,14 @@
 """Load for the fault tests: clients whose every request carries a token that its reply repeats, and
-the books that tell, at the end, which writes must, may and must not be in Redis."""
+the books that tell, at the end, which writes must, may and must not be in Redis.
+
+A client that is disconnected connects again, and its unanswered writes count as uncertain. Every third client says
+`AZIMUTH ERRORS on`: it must stay connected, and learns which writes were refused."""
+import collections
 import threading
 import time
 
 from harness import held, in_time
-from resp import Client, Closed, Push, RespError, encode
+from resp import Closed, RespError, encode
 
 APPEND = "redis.call('RPUSH', KEYS[1], ARGV[1]) return ARGV[1]"
 # Refused by these, a command was not executed.
@@ -14,24 +18,25 @@ REFUSED = ("CLUSTERDOWN", "LOADING", "READONLY", "MASTERDOWN", "BUSY", "NOREPLIC
 class LoadClient(threading.Thread):
     """One connection in a loop of writes and reads, `depth` requests at a time."""
 
-    def __init__(self, number, front, depth, resp, rng, reconnect):
+    def __init__(self, number, front, depth, resp, rng):
         super().__init__(daemon=True)
         self.number, self.front, self.depth = number, front, depth
-        self.reconnect = reconnect
         self.resp = resp
         self.rng = rng
         self.client = front.connect(timeout=60, resp=resp)
+        if number % 3 == 2:
+            self.client.cmd("AZIMUTH", "ERRORS", "on")
+        self.hears_errors = self.client.cmd("AZIMUTH", "ERRORS") == b"on"  # never at redis-server itself
         self.over = threading.Event()
         self.serial = 0
         self.done = 0  # requests answered with their token
         self.acknowledged = []  # tokens of writes in the order of their replies
         self.uncertain = []
         self.refused = []
-        self.errors = {}
+        self.errors = collections.Counter()  # by (kind, first word)
         self.trouble = None
         self.worst = 0.0
         self.key = f"list{number}"
-        self.last_set = None
 
     def token(self):
         self.serial += 1
@@ -79,10 +84,11 @@ class LoadClient(threading.Thread):
             self.judge(kind, token, replies)
 
     def lost(self, requests):
-        """The connection itself is gone: only redis-server alone may do that to a client."""
-        if not self.reconnect:
-            raise AssertionError(f"client {self.number} was disconnected")
-        self.uncertain += [token for kind, token, _ in requests if kind in ("write", "transaction")]
+        """The connection itself is gone. That counts as an error of a write, or of a read if no write was unanswered."""
+        assert not self.hears_errors, f"client {self.number} was disconnected"
+        writes = [token for kind, token, _ in requests if kind in ("write", "transaction")]
+        self.uncertain += writes
+        self.errors["write" if writes else "read", "disconnected"] += 1
         while not self.over.is_set():
             try:
                 self.client.close()
@@ -95,7 +101,7 @@ class LoadClient(threading.Thread):
         value = replies[-1]
         if isinstance(value, RespError):
             prefix = value.split(" ")[0]
-            self.errors[(kind, prefix)] = self.errors.get((kind, prefix), 0) + 1
+            self.errors[kind, prefix] += 1
             if prefix in REFUSED:
                 self.refused.append(token)
             elif prefix == "UNCERTAIN" and kind in ("write", "transaction"):
@@ -138,7 +144,6 @@ class Load:
                 (1, 1, 4, 16, 32, 8)[number % 6],
                 2 + number % 2,
                 type(stage.random)(stage.random.random()),
-                stage.direct,
             )
             for number in range(count)
         ]
@@ -188,7 +193,8 @@ class Load:
                 held(not ghosts, f"client {client.number}: refused yet executed: {ghosts[:10]}")
                 strangers = seen - set(client.acknowledged) - set(client.uncertain)
                 held(not strangers, f"client {client.number}: not asked for: {sorted(strangers)[:10]}")
-                order = [token for token in kept if token not in set(client.uncertain)]
+                unsure = set(client.uncertain)
+                order = [token for token in kept if token not in unsure]
                 held(order == client.acknowledged, f"client {client.number}: out of order")
 
     def summary(self):
@@ -216,6 +222,3 @@ class Load:
 def twice(items):
     seen = set()
     return [item for item in items if item in seen or seen.add(item)][:10]
-
-
-__all__ = ["Client", "Load", "LoadClient", "Push"]

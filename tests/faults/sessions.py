@@ -3,6 +3,9 @@ the history that consistency.py judges.
 
 A session is one connection at one azimuth. A client has one at each node, switches between them, and hands
 its tokens to itself and to others. Values say key:version:writer.
+
+A client that is disconnected begins a new session. Every third client says `AZIMUTH ERRORS on` instead: only
+its history has writes that were refused, and sessions that go on after a loss.
 """
 import collections
 import itertools
@@ -38,16 +41,12 @@ class Session:
 
     login: tuple[str, ...] = ()  # user and password; without them, the default user
 
-    def __init__(self, name, node, level, durability):
+    def __init__(self, name, node, level, durability, hears_errors=False):
         self.name, self.node, self.level, self.durability = name, node, level, durability
+        self.hears_errors = hears_errors
         self.client = self.connect()
-        replies = self.client.pipeline(["AZIMUTH", "CONSISTENCY", *level.split()], ["AZIMUTH", "DURABILITY", durability])
-        if any(str(reply).startswith("CLUSTERDOWN") for reply in replies):  # no primary for hold_timeout_ms
-            self.client.close()
-            raise Closed(f"not admitted: {replies}")
-        assert replies == ["OK", "OK"], f"{level}, {durability}: {replies}"
         self.history = []
-        self.refusals = []  # what was said of the operations that failed
+        self.refusals = []  # what was said of the operations that failed, or that the session was disconnected
         self.tokens = 0
 
     def connect(self):
@@ -56,6 +55,13 @@ class Session:
             client.close()
             assert reply.startswith(("CLUSTERDOWN", "UNCERTAIN")), reply
             raise Closed(f"not admitted: {reply}")
+        replies = client.pipeline(["AZIMUTH", "CONSISTENCY", *self.level.split()],
+                                  ["AZIMUTH", "DURABILITY", self.durability],
+                                  *[["AZIMUTH", "ERRORS", "on"]] * self.hears_errors)
+        if any(str(reply).startswith("CLUSTERDOWN") for reply in replies):  # no primary for hold_timeout_ms
+            client.close()
+            raise Closed(f"not admitted: {replies}")
+        assert all(reply == "OK" for reply in replies), f"{self.level}, {self.durability}: {replies}"
         return client
 
     def op(self, kind, key="", version=0, token=None):
@@ -90,8 +96,9 @@ class Session:
             for op, reply in zip(ops, self.exchange(ops)):
                 op.completed = time.monotonic()
                 self.judge(op, reply)
-        except OSError as error:
+        except (OSError, Closed) as error:
             in_time(not isinstance(error, TimeoutError), f"{ops[0]}... unanswered for {PATIENCE_S} s")
+            self.refusals.append("disconnected")
             raise Closed(str(error)) from None
 
     def judge(self, op, reply):
@@ -129,12 +136,10 @@ class PooledSession(Session):
         super().__init__(*arguments)
         self.pool = [self.client] + [self.connect() for _ in range(3)]
         for client in self.pool:
-            replies = client.pipeline(["AZIMUTH", "CONSISTENCY", *self.level.split()],
-                                      ["AZIMUTH", "DURABILITY", self.durability],
-                                      ["CLIENT", "SETNAME", self.name], ["AZIMUTH", "SESSION", self.scope])
-            assert replies[0] == replies[1] == replies[3] == "OK", replies
-            if replies[2] != "OK":
-                raise Closed(f"CLIENT SETNAME: {replies[2]}")  # there is no primary whose ACL could allow it
+            named, scoped = client.pipeline(["CLIENT", "SETNAME", self.name], ["AZIMUTH", "SESSION", self.scope])
+            assert scoped == "OK", scoped
+            if named != "OK":
+                raise Closed(f"CLIENT SETNAME: {named}")  # there is no primary whose ACL could allow it
         self.turn = itertools.cycle(self.pool)
 
     def exchange(self, ops):
@@ -222,7 +227,7 @@ class SessionClient(threading.Thread):
 
     def connect(self, node):
         name = f"{self.number}.{len(self.past)}"
-        session = self.load.kind(name, node, self.level, self.load.durability)
+        session = self.load.kind(name, node, self.level, self.load.durability, self.number % 3 == 2)
         self.sessions[node] = session
         self.past.append(session)
         return session
@@ -236,6 +241,7 @@ class SessionClient(threading.Thread):
                 self.session = self.session_at(self.rng.choice(self.load.nodes))
                 if self.memory:
                     self.session.play(self.session.op(TAKE, token=self.memory))
+                    self.memory = None  # if a failover has lost its write, each new session would be disconnected for it
                 return
             except (OSError, Closed):
                 self.sessions = {node: each for node, each in self.sessions.items() if each is not self.session}

@@ -3,6 +3,9 @@ and must not be in Redis.
 
 Every request carries a token. A scripted write's reply repeats it and names the port of the
 redis-server that ran it, so the books also know who took which write, and when.
+
+A writer that is disconnected connects again, and its unanswered writes count as uncertain. The third and
+fourth of every four say `AZIMUTH ERRORS on`: only they learn that a write was refused, which the books check too.
 """
 import collections
 import os
@@ -13,7 +16,7 @@ import time
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
 
 from harness import Late, held, in_time  # noqa: E402
-from resp import Client, Closed, RespError, encode  # noqa: E402
+from resp import Closed, RespError, encode  # noqa: E402
 
 APPEND = (
     "redis.call('RPUSH', KEYS[1], ARGV[1]) "
@@ -32,12 +35,13 @@ class Write:
 
 
 class Writer(threading.Thread):
-    """One connection in a loop; when its node dies it goes to the next one, as a client library would."""
+    """One connection in a loop; as a client library would, it connects again, and to the next node if its own is gone."""
 
     def __init__(self, number, nodes, durability, rng, patience=40.0):
         super().__init__(daemon=True)
         self.number, self.nodes, self.durability = number, nodes, durability
-        self.turn = number
+        self.node = None
+        self.hears_errors = number % 4 >= 2
         self.rng = rng
         self.patience = patience
         self.depth = DEPTHS[number % len(DEPTHS)]
@@ -47,7 +51,8 @@ class Writer(threading.Thread):
         self.acknowledged = []  # Write, in the order of the replies
         self.uncertain = []
         self.refused = []
-        self.errors = {}
+        self.errors = collections.Counter()  # disconnects too
+        self.disconnects = []  # (node, when)
         self.answered = 0
         self.worst = 0.0
         self.trouble = None
@@ -55,22 +60,26 @@ class Writer(threading.Thread):
         self.last = collections.deque(maxlen=20)  # (kind, token, replies), to be shown in a failure
 
     def connect(self):
-        """Any node that takes us: the next one each time."""
+        """It begins with its own node, and stays with any that answers: one that is cut off is still asked to write."""
+        turn = self.number
+        greeting = [["AZIMUTH", "DURABILITY", self.durability]] + [["AZIMUTH", "ERRORS", "on"]] * self.hears_errors
         deadline = time.monotonic() + self.patience
         while not self.over.is_set():
-            node = self.nodes[self.turn % len(self.nodes)]
-            self.turn += 1
+            if self.client:
+                self.client.close()
+            self.node = self.nodes[turn % len(self.nodes)]
             try:
-                self.client = node.client(timeout=self.patience)
-                reply = self.client.cmd("AZIMUTH", "DURABILITY", self.durability)
-                if str(reply).startswith("CLUSTERDOWN"):  # the outage has outlasted hold_timeout_ms
-                    self.client.close()
-                    raise ConnectionRefusedError(reply)
-                assert reply == "OK", f"writer {self.number}: AZIMUTH DURABILITY: {reply!r}"
-                return
+                self.client = self.node.client(timeout=self.patience)
+                replies = self.client.pipeline(*greeting)
+                if all(reply == "OK" for reply in replies):
+                    return
+                assert all(reply == "OK" or reply.startswith("CLUSTERDOWN") for reply in replies), replies
+                self.errors["greeting CLUSTERDOWN"] += 1  # the outage has outlasted hold_timeout_ms
+                deadline = time.monotonic() + self.patience
             except (OSError, Closed):
                 in_time(time.monotonic() < deadline, f"writer {self.number}: no node takes it")
-                time.sleep(0.005)
+                turn += 1
+            time.sleep(0.005)
 
     def run(self):
         try:
@@ -113,15 +122,15 @@ class Writer(threading.Thread):
             raise Late(f"writer {self.number}: {rest[0][:2]} unanswered for {self.patience} s") from None
         except (OSError, Closed):
             self.uncertain += [token for kind, token, _ in rest if kind != "echo"]
-            self.client.close()
+            self.errors["disconnected"] += 1
+            self.disconnects.append((self.node, time.monotonic()))
             self.connect()
 
     def judge(self, kind, token, replies, began):
         value, port = replies[-1], None
         if isinstance(value, RespError):
             prefix = value.split(" ")[0]
-            name = f"{kind} {prefix}"
-            self.errors[name] = self.errors.get(name, 0) + 1
+            self.errors[f"{kind} {prefix}"] += 1
             # (TRYAGAIN: a failover has lost something that the session, or its neighbour, had done.)
             # (NOREPLICAS, READONLY: what had left and met the fence of a Redis that leads no more; nothing ran.)
             if prefix in ("CLUSTERDOWN", "TRYAGAIN", "NOREPLICAS", "READONLY"):
@@ -201,6 +210,10 @@ class Writers:
     def acknowledged(self):
         return [write for client in self.clients for write in client.acknowledged]
 
+    def errors(self):
+        """How often the writers have met each kind of error, or were disconnected."""
+        return sum((collections.Counter(dict(client.errors)) for client in self.clients), collections.Counter())
+
     def held_by(self, redis, last=400):
         """The tokens at the end of each list in one Redis, as it is at this moment."""
         with redis.connect(timeout=10) as client:
@@ -247,15 +260,11 @@ class Writers:
         return len(missing)
 
     def summary(self):
-        errors = {}
-        for client in self.clients:
-            for prefix, count in client.errors.items():
-                errors[prefix] = errors.get(prefix, 0) + count
         return (
             f"{sum(client.answered for client in self.clients)} answered, "
             f"{len(self.acknowledged())} writes, "
             f"{sum(len(client.uncertain) for client in self.clients)} uncertain, worst wait "
-            f"{max(client.worst for client in self.clients) * 1000:.0f} ms, errors {errors}"
+            f"{max(client.worst for client in self.clients) * 1000:.0f} ms, errors {dict(self.errors())}"
         )
 
     def __enter__(self):
