@@ -1,25 +1,166 @@
-"""Load for the fault tests: clients whose every request carries a token that its reply repeats, and
-the books that tell, at the end, which writes must, may and must not be in Redis.
+"""Clients that run in threads of their own while a test does something else.
 
-A client that is disconnected connects again, and its unanswered writes count as uncertain. Every third client says
-`AZIMUTH ERRORS on`: it must stay connected, and learns which writes were refused."""
+`Loop` and `Loops` are what all of them share. `Load` is for a single Redis: each request carries a token that its reply
+repeats, and the books tell, at the end, which writes must, may and must not be in Redis.
+"""
 import collections
 import threading
 import time
+from collections.abc import Callable, Collection, Iterable
+from typing import Any, Self
 
-from harness import held, in_time
-from resp import Closed, RespError, encode
+from harness import Late, held, in_time
+from resp import Client, Closed, RespError, encode
 
 APPEND = "redis.call('RPUSH', KEYS[1], ARGV[1]) return ARGV[1]"
 # Refused by these, a command was not executed.
 REFUSED = ("CLUSTERDOWN", "LOADING", "READONLY", "MASTERDOWN", "BUSY", "NOREPLICAS", "TRYAGAIN", "EXECABORT")
+DISCONNECTED = "disconnected"
 
 
-class LoadClient(threading.Thread):
-    """One connection in a loop of writes and reads, `depth` requests at a time."""
+def reply_or_disconnect(client: Client, *command: Any) -> Any:
+    """The reply to the command, or without one the next reply; DISCONNECTED if the connection ends instead."""
+    try:
+        return client.cmd(*command) if command else client.reply()
+    except (Closed, ConnectionError):
+        return DISCONNECTED
+
+
+def ask_anew(node: Any, *command: Any) -> Any:
+    """The same on a new connection, for tests that ask until a node answers."""
+    with node.client() as client:
+        return reply_or_disconnect(client, *command)
+
+
+class Loop(threading.Thread):
+    """Calls step() until it is told to end. What that raises ends it too, and Loops raises it in the test's thread."""
+
+    def __init__(self, name: str, pause: float = 0.0) -> None:
+        super().__init__(name=name, daemon=True)
+        self.pause = pause
+        self.over = threading.Event()
+        self.done = 0  # what step() has got done; Loops.progress() waits for more
+        self.trouble: Exception | None = None
+        self.client: Any = None
+
+    def run(self) -> None:
+        try:
+            while not self.over.wait(self.pause):
+                self.step()
+        except Exception as error:
+            error.add_note(f"in {self.describe()}")
+            self.trouble = error
+
+    def step(self) -> None:
+        raise NotImplementedError
+
+    def describe(self) -> str:
+        return self.name
+
+    def close(self) -> None:
+        if self.client:
+            self.client.close()
+
+
+class Repeater(Loop):
+    """Calls `play` with a connection, again and again. If it `reconnects`, as libraries do, it counts its disconnects.
+    Otherwise a disconnect fails the test. A turn in which `play` returns False is no progress."""
+
+    def __init__(self, name: str, connect: Callable[[], Client], play: Callable[[Client], object], pause: float = 0.0,
+                 reconnects: bool = False) -> None:
+        super().__init__(name, pause)
+        self.connect, self.play, self.reconnects = connect, play, reconnects
+        self.client = connect()
+        self.disconnects = 0
+
+    def step(self) -> None:
+        try:
+            self.client = self.client or self.connect()
+            self.done += self.play(self.client) is not False
+        except (Closed, ConnectionError):
+            if not self.reconnects:
+                raise
+            self.disconnects += 1
+            self.close()
+            self.client = None
+            self.over.wait(0.01)
+
+
+class Loops:
+    """Several, started at once. A test ends them with stop(), which raises their trouble; `with` only cleans up."""
+
+    def __init__(self, clients: Iterable[Any]) -> None:
+        self.clients = list(clients)
+        for client in self.clients:
+            client.start()
+
+    def trouble(self) -> None:
+        for client in self.clients:
+            if client.trouble:
+                raise client.trouble
+
+    def progress(self, more: int = 20, seconds: float = 60) -> None:
+        """Waits until every client has got so much more done."""
+        goals = [client.done + more for client in self.clients]
+        deadline = time.monotonic() + seconds
+        while True:
+            self.trouble()
+            behind = [client.name for client, goal in zip(self.clients, goals) if client.done < goal]
+            if not behind:
+                return
+            if time.monotonic() > deadline:
+                raise Late(f"{behind} do not get on: {self.summary()}")
+            time.sleep(0.002)
+
+    def stop(self) -> None:
+        self.end(90)
+        self.trouble()
+        hanging = [client.name for client in self.clients if client.is_alive()]
+        in_time(not hanging, f"{hanging} hang")
+
+    def end(self, seconds: float) -> None:
+        for client in self.clients:
+            client.over.set()
+        for client in self.clients:
+            client.join(seconds)
+
+    def summary(self) -> str:
+        return f"{sum(client.done for client in self.clients)} done"
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.end(5)
+        for client in self.clients:
+            client.close()
+
+
+def check_list(who: str, kept: list[str], acknowledged: list[str], uncertain: Collection[str], refused: Iterable[str],
+               merged: Collection[str] = ()) -> None:
+    """`kept` has each acknowledged token once and in order, no refused one, and an uncertain one at most once.
+    Tokens that a merge may have brought back can stand anywhere."""
+    seen, unordered = set(kept), {*uncertain, *merged}
+    twice = [token for token, count in collections.Counter(kept).items() if count > 1]
+    held(not twice, f"{who}: executed twice: {twice[:10]}")
+    missing = [token for token in acknowledged if token not in seen]
+    held(not missing, f"{who}: acknowledged and lost: {missing[:10]}")
+    ghosts = [token for token in refused if token in seen]
+    held(not ghosts, f"{who}: refused yet executed: {ghosts[:10]}")
+    strangers = seen - set(acknowledged) - set(uncertain)
+    held(not strangers, f"{who}: not asked for: {sorted(strangers)[:10]}")
+    held([token for token in kept if token not in unordered] ==
+         [token for token in acknowledged if token not in unordered], f"{who}: out of order")
+
+
+class LoadClient(Loop):
+    """One connection in a loop of writes and reads, `depth` requests at a time.
+
+    If it is disconnected it connects again, and its unanswered writes count as uncertain. Every third says
+    `AZIMUTH ERRORS on`: it must stay connected, and learns which writes were refused."""
 
     def __init__(self, number, front, depth, resp, rng):
-        super().__init__(daemon=True)
+        super().__init__(f"client {number}")
         self.number, self.front, self.depth = number, front, depth
         self.resp = resp
         self.rng = rng
@@ -27,14 +168,11 @@ class LoadClient(threading.Thread):
         if number % 3 == 2:
             self.client.cmd("AZIMUTH", "ERRORS", "on")
         self.hears_errors = self.client.cmd("AZIMUTH", "ERRORS") == b"on"  # never at redis-server itself
-        self.over = threading.Event()
         self.serial = 0
-        self.done = 0  # requests answered with their token
         self.acknowledged = []  # tokens of writes in the order of their replies
         self.uncertain = []
         self.refused = []
         self.errors = collections.Counter()  # by (kind, first word)
-        self.trouble = None
         self.worst = 0.0
         self.key = f"list{number}"
 
@@ -42,15 +180,11 @@ class LoadClient(threading.Thread):
         self.serial += 1
         return f"{self.number}-{self.serial}"
 
-    def run(self):
-        try:
-            while not self.over.is_set():
-                requests = [self.request() for _ in range(self.depth)]
-                start = time.monotonic()
-                self.play(requests)
-                self.worst = max(self.worst, time.monotonic() - start)
-        except Exception as error:  # the test's own thread looks at it
-            self.trouble = error
+    def step(self):
+        requests = [self.request() for _ in range(self.depth)]
+        start = time.monotonic()
+        self.play(requests)
+        self.worst = max(self.worst, time.monotonic() - start)
 
     def request(self):
         """(kind, token, commands): each kind knows the right reply."""
@@ -88,7 +222,7 @@ class LoadClient(threading.Thread):
         assert not self.hears_errors, f"client {self.number} was disconnected"
         writes = [token for kind, token, _ in requests if kind in ("write", "transaction")]
         self.uncertain += writes
-        self.errors["write" if writes else "read", "disconnected"] += 1
+        self.errors["write" if writes else "read", DISCONNECTED] += 1
         while not self.over.is_set():
             try:
                 self.client.close()
@@ -130,14 +264,14 @@ def written_behind(token, requests):
     return any(kind in ("write", "transaction") for kind, _, _ in requests[tokens.index(token) + 1:])
 
 
-class Load:
+class Load(Loops):
     """Several LoadClients, started and stopped together."""
 
     def __init__(self, stage, front, redis, count=6):
         self.redis = redis
         with redis.connect() as admin:
             admin.pipeline(*[["SET", f"fixed{number}", "fixed"] for number in range(count)])
-        self.clients = [
+        super().__init__(
             LoadClient(
                 number,
                 front,
@@ -146,79 +280,21 @@ class Load:
                 type(stage.random)(stage.random.random()),
             )
             for number in range(count)
-        ]
-        for client in self.clients:
-            client.start()
-
-    def done(self):
-        return [client.done for client in self.clients]
-
-    def trouble(self):
-        for client in self.clients:
-            if client.trouble:
-                raise client.trouble
-
-    def progress(self, more, seconds=60):
-        """Waits until every client has had `more` right answers from now on."""
-        before = self.done()
-        deadline = time.monotonic() + seconds
-        while True:
-            self.trouble()
-            behind = [
-                client.number for client, start in zip(self.clients, before) if client.done < start + more
-            ]
-            if not behind:
-                return
-            in_time(time.monotonic() < deadline, f"clients {behind} do not get on")
-            time.sleep(0.001)
-
-    def stop(self):
-        for client in self.clients:
-            client.over.set()
-        for client in self.clients:
-            client.join(90)
-            assert not client.is_alive(), f"client {client.number} hangs"
-        self.trouble()
+        )
 
     def audit(self):
-        """Every acknowledged write once and in order, no refused one, an uncertain one at most once."""
         with self.redis.connect() as admin:
             for client in self.clients:
                 kept = [token.decode() for token in admin.cmd("LRANGE", client.key, 0, -1)]
-                seen = set(kept)
-                held(len(seen) == len(kept), f"client {client.number}: executed twice: {twice(kept)}")
-                missing = [token for token in client.acknowledged if token not in seen]
-                held(not missing, f"client {client.number}: acknowledged and lost: {missing[:10]}")
-                ghosts = [token for token in client.refused if token in seen]
-                held(not ghosts, f"client {client.number}: refused yet executed: {ghosts[:10]}")
-                strangers = seen - set(client.acknowledged) - set(client.uncertain)
-                held(not strangers, f"client {client.number}: not asked for: {sorted(strangers)[:10]}")
-                unsure = set(client.uncertain)
-                order = [token for token in kept if token not in unsure]
-                held(order == client.acknowledged, f"client {client.number}: out of order")
+                check_list(client.name, kept, client.acknowledged, client.uncertain, client.refused)
 
     def summary(self):
         errors = {}
         for client in self.clients:
-            for (kind, prefix), count in client.errors.items():
+            for (kind, prefix), count in list(client.errors.items()):
                 errors[f"{kind} {prefix}"] = errors.get(f"{kind} {prefix}", 0) + count
         return (
-            f"{sum(self.done())} answered, {sum(len(c.acknowledged) for c in self.clients)} writes, "
+            f"{super().summary()}, {sum(len(c.acknowledged) for c in self.clients)} writes, "
             f"{sum(len(c.uncertain) for c in self.clients)} uncertain, worst wait "
             f"{max(c.worst for c in self.clients) * 1000:.0f} ms, errors {errors}"
         )
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        for client in self.clients:
-            client.over.set()
-        for client in self.clients:
-            client.join(5)
-            client.client.close()
-
-
-def twice(items):
-    seen = set()
-    return [item for item in items if item in seen or seen.add(item)][:10]

@@ -2,57 +2,60 @@
 import os
 import secrets
 import tempfile
-import threading
 from typing import Any, Callable
 
 from cluster import ClusterNode
-from harness import wait_until
+from load import Loop, Loops
 from resp import Client
 
 
-class Traffic:
-    """A client at each node, which counts up a key, reads it back, and hands its token to the next node."""
+class Counter(Loop):
+    """Counts up a key over one connection and reads it back; also over `other`, to which it hands its token.
+    Any other reply, or a disconnect, fails the test."""
+
+    done: int
+
+    def __init__(self, key: str, client: Client, other: Client | None = None, pause: float = 0.01) -> None:
+        super().__init__(key, pause)
+        self.key, self.client, self.other = key, client, other
+
+    def step(self) -> None:
+        count = self.done + 1
+        replies = [self.client.cmd("INCR", self.key), self.client.cmd("GET", self.key)]
+        assert replies == [count, b"%d" % count], (count, replies)
+        if self.other:
+            token = self.client.cmd("AZIMUTH", "TOKEN")
+            replies = [self.other.cmd("AZIMUTH", "TOKEN", token), self.other.cmd("GET", self.key)]
+            assert replies == ["OK", b"%d" % count], (count, replies)
+        self.done = count
+
+    def close(self) -> None:
+        super().close()
+        if self.other:
+            self.other.close()
+
+
+class Traffic(Loops):
+    """A Counter at each node, which hands its token to the next node. They get on at the beginning and at the end."""
 
     def __init__(self, nodes: list[ClusterNode], connect: Callable[[ClusterNode], Client] = ClusterNode.client) -> None:
-        self.errors: list[str] = []
-        self.rounds = [0] * len(nodes)
-        self.done = threading.Event()
-        self.threads = [threading.Thread(target=self.work, daemon=True,
-                                         args=(i, connect(node), connect(nodes[(i + 1) % len(nodes)])))
-                        for i, node in enumerate(nodes)]
-
-    def work(self, index: int, client: Client, other: Client) -> None:
-        key = "count-" + secrets.token_hex(4)
-        try:
-            with client, other:
-                while not self.done.wait(0.01):
-                    count = self.rounds[index] + 1
-                    replies = [client.cmd("INCR", key), client.cmd("GET", key),
-                               other.cmd("AZIMUTH", "TOKEN", client.cmd("AZIMUTH", "TOKEN")), other.cmd("GET", key)]
-                    assert replies == [count, b"%d" % count, "OK", b"%d" % count], (count, replies)
-                    self.rounds[index] = count
-        except Exception as error:
-            self.errors.append(f"client {index}: {error!r}")
+        super().__init__(Counter("count-" + secrets.token_hex(4), connect(node), connect(following))
+                         for node, following in zip(nodes, [*nodes[1:], nodes[0]]))
 
     def goes_on(self, rounds: int = 20) -> None:
-        """Until every client has made so many more rounds."""
-        goals = [each + rounds for each in self.rounds]
-        wait_until(lambda: self.errors or all(a >= b for a, b in zip(self.rounds, goals)), 40, "more rounds")
-        assert not self.errors, self.errors
+        self.progress(rounds, 40)
 
     def __enter__(self) -> "Traffic":
-        for thread in self.threads:
-            thread.start()
         self.goes_on()
         return self
 
     def __exit__(self, failure: Any, *_: Any) -> None:
-        if failure is None:
-            self.goes_on()
-        self.done.set()
-        for thread in self.threads:
-            thread.join(30)
-        assert not self.errors, self.errors
+        try:
+            if failure is None:
+                self.goes_on()
+                self.stop()
+        finally:
+            super().__exit__()
 
 
 def mount(folder: str, files: dict[str, str]) -> None:

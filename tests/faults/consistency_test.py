@@ -62,7 +62,7 @@ def lag(stage, cluster, load, reads_at_each=0):
     epoch = primary.status()["epoch"]
     replicas = others_of(cluster, primary)
     deadline = time.monotonic() + stage.options.seconds
-    while (time.monotonic() < deadline or min(client.steps for client in load.clients) < 60
+    while (time.monotonic() < deadline or min(client.done for client in load.clients) < 60
            or min(map(reads_of, replicas)) < reads_at_each):
         in_time(time.monotonic() < deadline + 120, "too few steps, or too few reads at a replica")
         fault = stage.random.choice((hold_back, hold_back, hold_back, freeze_redis))
@@ -92,7 +92,7 @@ def fail_over(cluster, load, hurt, heal):
     hurt(cluster, primary)
     held = newest_held(survivors, load.keys)
     cluster.wait_primary(but=primary, among=survivors)
-    load.check()
+    load.trouble()
     heal(cluster, primary)
     cluster.wait_whole()
     ended = time.monotonic()
@@ -236,8 +236,8 @@ def causal_sessions_hold_while_links_are_cut(stage):
     """Cables out and in, of a replica, of the primary, and one direction between any two."""
     reason = netns.available()
     if reason:
-        print(f"       left out, no network namespaces here: {reason}", flush=True)
-        return
+        raise harness.Skipped(f"no network namespaces here: {reason}")
+    # With a short hold time, clients do not sit out a cut at one node: they go on, and carry their tokens across it.
     with PlacedCluster(stage, text="hold_timeout_ms = 500\n") as cluster:
         failovers = []
         with Load(stage, cluster.nodes) as load:

@@ -12,13 +12,13 @@ import itertools
 import os
 import queue
 import sys
-import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
 
 from consistency import ACKNOWLEDGED, FAILED, GIVE, READ, TAKE, UNCERTAIN, WRITE, Op  # noqa: E402
 from harness import in_time  # noqa: E402
+from load import DISCONNECTED, Loop, Loops  # noqa: E402
 from resp import Closed, RespError, encode  # noqa: E402
 
 PATIENCE_S = 40.0
@@ -98,7 +98,7 @@ class Session:
                 self.judge(op, reply)
         except (OSError, Closed) as error:
             in_time(not isinstance(error, TimeoutError), f"{ops[0]}... unanswered for {PATIENCE_S} s")
-            self.refusals.append("disconnected")
+            self.refusals.append(DISCONNECTED)
             raise Closed(str(error)) from None
 
     def judge(self, op, reply):
@@ -195,35 +195,33 @@ class UngatedSession(Session):
         self.redis.close()
 
 
-class SessionClient(threading.Thread):
+class SessionClient(Loop):
     """One client of a Load. Without keys of its own it only reads: what holds it is nothing but what it has read,
     so it passes tokens to its like alone."""
 
     def __init__(self, load, number, level, own, rng):
-        super().__init__(daemon=True)
+        super().__init__(f"client {number}")
         self.load, self.number, self.level, self.own, self.rng = load, number, level, own, rng
         self.board = load.boards.setdefault((level, bool(own)), queue.SimpleQueue())
         self.recent = collections.deque(load.keys[:1], maxlen=3)  # keys that it has to do with
-        self.over = threading.Event()
         self.sessions = {}  # by node
         self.past = []  # all there ever were
         self.session = None
         self.memory = None  # the last token, against the loss of a connection
-        self.steps = 0
-        self.trouble = None
 
-    def run(self):
+    def step(self):
+        if not self.session:
+            return self.come_back()
         try:
+            self.act()
+            self.done += 1
+        except Closed:
             self.come_back()
-            while not self.over.is_set():
-                try:
-                    self.step()
-                    self.steps += 1
-                except Closed:
-                    self.come_back()
-                time.sleep(self.rng.uniform(0, 2 * self.load.pace_s))  # a client thinks
-        except Exception as error:  # the test's own thread looks at it
-            self.trouble = error
+        time.sleep(self.rng.uniform(0, 2 * self.load.pace_s))  # a client thinks
+
+    def close(self):
+        for session in self.past:
+            session.close()
 
     def connect(self, node):
         name = f"{self.number}.{len(self.past)}"
@@ -263,7 +261,7 @@ class SessionClient(threading.Thread):
         self.recent.append(key)
         return self.session.op(WRITE, key, next(self.load.versions[key]))
 
-    def step(self):
+    def act(self):
         luck = self.rng.random()
         if luck < 0.25:
             self.session.play(*(self.read() for _ in range(self.rng.choice((1, 1, 2, 5)))))
@@ -314,7 +312,7 @@ class SessionClient(threading.Thread):
         session.play(take, self.read(key))
 
 
-class Load:
+class Load(Loops):
     """Clients in turn of each level, from the first moment until stop(). Every second one writes, to keys that are
     its alone; with `shared` all write to all keys, and versions only differ."""
 
@@ -325,41 +323,18 @@ class Load:
         self.versions = {key: itertools.count(1) for key in self.keys}
         self.boards = {}
         make = type(stage.random)
-        self.clients = []
+        clients = []
         for number in range(count):
             own = self.keys
             if not shared:
                 own = self.keys[2 * number:2 * number + 4] if number % 2 == 0 else []
             level = levels[number // 2 % len(levels)]
-            self.clients.append(SessionClient(self, number, level, own, make(stage.random.random())))
-        for client in self.clients:
-            client.start()
-
-    def check(self):
-        for client in self.clients:
-            if client.trouble:
-                raise client.trouble
-
-    def progress(self, more=5, seconds=60.0):
-        """Waits until every client has made `more` steps from now on."""
-        before = [client.steps for client in self.clients]
-        deadline = time.monotonic() + seconds
-        while True:
-            self.check()
-            behind = [each.number for each, start in zip(self.clients, before) if each.steps < start + more]
-            if not behind:
-                return
-            in_time(time.monotonic() < deadline, f"clients {behind} do not get on")
-            time.sleep(0.005)
+            clients.append(SessionClient(self, number, level, own, make(stage.random.random())))
+        super().__init__(clients)
 
     def stop(self):
         """Ends it; the history."""
-        for client in self.clients:
-            client.over.set()
-        for client in self.clients:
-            client.join(PATIENCE_S + 10)
-            in_time(not client.is_alive(), f"client {client.number} hangs")
-        self.check()
+        super().stop()
         return self.history()
 
     def history(self):
@@ -368,17 +343,6 @@ class Load:
     def refusals(self):
         return dict(collections.Counter(
             each for client in self.clients for session in client.past for each in session.refusals))
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        for client in self.clients:
-            client.over.set()
-        for client in self.clients:
-            client.join(5)
-            for session in client.past:
-                session.close()
 
 
 def summary(history):

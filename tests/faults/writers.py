@@ -10,12 +10,12 @@ fourth of every four say `AZIMUTH ERRORS on`: only they learn that a write was r
 import collections
 import os
 import sys
-import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
 
 from harness import Late, held, in_time  # noqa: E402
+from load import DISCONNECTED, Loop, Loops, check_list  # noqa: E402
 from resp import Closed, RespError, encode  # noqa: E402
 
 APPEND = (
@@ -34,11 +34,11 @@ class Write:
         self.token, self.sent, self.acked, self.port = token, sent, acked, port
 
 
-class Writer(threading.Thread):
+class Writer(Loop):
     """One connection in a loop; as a client library would, it connects again, and to the next node if its own is gone."""
 
     def __init__(self, number, nodes, durability, rng, patience=40.0):
-        super().__init__(daemon=True)
+        super().__init__(f"writer {number} ({durability})")
         self.number, self.nodes, self.durability = number, nodes, durability
         self.node = None
         self.hears_errors = number % 4 >= 2
@@ -47,16 +47,12 @@ class Writer(threading.Thread):
         self.depth = DEPTHS[number % len(DEPTHS)]
         self.key = f"list{number}"
         self.serial = 0
-        self.over = threading.Event()
         self.acknowledged = []  # Write, in the order of the replies
         self.uncertain = []
         self.refused = []
         self.errors = collections.Counter()  # disconnects too
-        self.disconnects = []  # (node, when)
-        self.answered = 0
+        self.disconnected_at = []  # nodes
         self.worst = 0.0
-        self.trouble = None
-        self.client = None
         self.last = collections.deque(maxlen=20)  # (kind, token, replies), to be shown in a failure
 
     def connect(self):
@@ -65,8 +61,7 @@ class Writer(threading.Thread):
         greeting = [["AZIMUTH", "DURABILITY", self.durability]] + [["AZIMUTH", "ERRORS", "on"]] * self.hears_errors
         deadline = time.monotonic() + self.patience
         while not self.over.is_set():
-            if self.client:
-                self.client.close()
+            self.close()
             self.node = self.nodes[turn % len(self.nodes)]
             try:
                 self.client = self.node.client(timeout=self.patience)
@@ -81,18 +76,16 @@ class Writer(threading.Thread):
                 turn += 1
             time.sleep(0.005)
 
-    def run(self):
-        try:
-            self.connect()
-            while not self.over.is_set():
-                requests = [self.request() for _ in range(self.depth)]
-                began = time.monotonic()
-                self.play(requests, began)
-                self.worst = max(self.worst, time.monotonic() - began)
-        except Exception as error:  # the test's own thread looks at it
-            told = "\n".join(f"    {each}" for each in self.last)
-            error.args = (f"{error}\n  the last replies of this writer ({self.durability}):\n{told}",)
-            self.trouble = error
+    def step(self):
+        if not self.client:
+            return self.connect()
+        requests = [self.request() for _ in range(self.depth)]
+        began = time.monotonic()
+        self.play(requests, began)
+        self.worst = max(self.worst, time.monotonic() - began)
+
+    def describe(self):
+        return "\n    ".join([f"{self.name}, whose last replies were:", *map(str, self.last)])
 
     def request(self):
         """(kind, token, commands)"""
@@ -122,8 +115,8 @@ class Writer(threading.Thread):
             raise Late(f"writer {self.number}: {rest[0][:2]} unanswered for {self.patience} s") from None
         except (OSError, Closed):
             self.uncertain += [token for kind, token, _ in rest if kind != "echo"]
-            self.errors["disconnected"] += 1
-            self.disconnects.append((self.node, time.monotonic()))
+            self.errors[DISCONNECTED] += 1
+            self.disconnected_at.append(self.node)
             self.connect()
 
     def judge(self, kind, token, replies, began):
@@ -154,48 +147,21 @@ class Writer(threading.Thread):
         else:
             right = value == token.encode()
         assert right, f"writer {self.number}: {kind} {token} was answered {replies!r}"
-        self.answered += 1
+        self.done += 1
         if kind != "echo":
             self.acknowledged.append(Write(token, began, time.monotonic(), port))
 
 
-class Writers:
+class Writers(Loops):
     """Several of them, in turn of each durability, spread over the nodes."""
 
     def __init__(self, stage, nodes, count=4, durabilities=("async", "quorum")):
         self.nodes = nodes
         make = type(stage.random)
-        self.clients = [
+        super().__init__(
             Writer(number, nodes, durabilities[number % len(durabilities)], make(stage.random.random()))
             for number in range(count)
-        ]
-        for client in self.clients:
-            client.start()
-
-    def trouble(self):
-        for client in self.clients:
-            if client.trouble:
-                raise client.trouble
-
-    def progress(self, more=20, seconds=60):
-        """Waits until every writer has had `more` right answers from now on."""
-        before = [client.answered for client in self.clients]
-        deadline = time.monotonic() + seconds
-        while True:
-            self.trouble()
-            behind = [each.number for each, start in zip(self.clients, before) if each.answered < start + more]
-            if not behind:
-                return
-            in_time(time.monotonic() < deadline, f"writers {behind} do not get on: {self.summary()}")
-            time.sleep(0.002)
-
-    def stop(self):
-        for client in self.clients:
-            client.over.set()
-        for client in self.clients:
-            client.join(90)
-            in_time(not client.is_alive(), f"writer {client.number} hangs")
-        self.trouble()
+        )
 
     def first_after(self, instant, not_by=None):
         """The first acknowledgement read after `instant`, of a Redis other than `not_by`; or None."""
@@ -230,7 +196,7 @@ class Writers:
         with redis.connect(timeout=120) as admin:  # (after ten minutes these lists are long)
             for client in self.clients:
                 kept = [token.decode() for token in admin.cmd("LRANGE", client.key, 0, -1)]
-                lost += self._audit(client, kept, forgiven, survivors)
+                lost += self._audit(client, kept, forgiven)
             everything = {
                 token.decode() for client in self.clients for token in admin.cmd("LRANGE", client.key, 0, -1)
             }
@@ -238,45 +204,24 @@ class Writers:
         held(not gone, f"a survivor had {gone[:10]} ({len(gone)}), and they are lost")
         return lost
 
-    def _audit(self, client, kept, forgiven, survivors):
-        who = f"writer {client.number} ({client.durability})"
-        seen, unsure = set(kept), set(client.uncertain)
-        held(len(seen) == len(kept), f"{who}: executed twice: {_twice(kept)}")
+    def _audit(self, client, kept, forgiven):
+        seen = set(kept)
+        at_risk = {write.token for write in client.acknowledged
+                   if client.durability != "quorum" and any(begin <= write.acked <= end for begin, end in forgiven)}
         missing = [write for write in client.acknowledged if write.token not in seen]
-        if client.durability == "quorum":
-            held(not missing, f"{who}: acknowledged and lost: {_when(missing)}")
-        wrong = [each for each in missing if not any(begin <= each.acked <= end for begin, end in forgiven)]
-        held(not wrong, f"{who}: acknowledged at no time of a fault and lost: {_when(wrong)} of {forgiven}")
-        ghosts = [token for token in client.refused if token in seen]
-        held(not ghosts, f"{who}: refused yet executed: {ghosts[:10]}")
-        gone = {write.token for write in missing}
-        expected = [write.token for write in client.acknowledged if write.token not in gone]
-        strangers = seen - set(expected) - unsure
-        held(not strangers, f"{who}: not asked for: {sorted(strangers)[:10]}")
-        merged = {write.token for write in client.acknowledged
-                  if client.durability != "quorum" and any(begin <= write.acked <= end for begin, end in forgiven)}
-        order = [token for token in kept if token not in unsure and token not in merged]
-        held(order == [token for token in expected if token not in merged], f"{who}: out of order")
+        wrong = [write for write in missing if write.token not in at_risk]
+        held(not wrong, f"{client.name}: acknowledged and lost: {_when(wrong)}; the faults were at {forgiven}")
+        acknowledged = [write.token for write in client.acknowledged if write.token in seen]
+        check_list(client.name, kept, acknowledged, client.uncertain, client.refused, merged=at_risk)
         return len(missing)
 
     def summary(self):
         return (
-            f"{sum(client.answered for client in self.clients)} answered, "
+            f"{sum(client.done for client in self.clients)} answered, "
             f"{len(self.acknowledged())} writes, "
             f"{sum(len(client.uncertain) for client in self.clients)} uncertain, worst wait "
             f"{max(client.worst for client in self.clients) * 1000:.0f} ms, errors {dict(self.errors())}"
         )
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        for client in self.clients:
-            client.over.set()
-        for client in self.clients:
-            client.join(5)
-            if client.client:
-                client.client.close()
 
 
 def history(writers, since):
@@ -297,11 +242,6 @@ def check_takers(writers, since, until, old, new):
         f"{[(write.token, round(write.sent - since, 3), round(write.acked - since, 3)) for write in both[:8]]}"))
     held({write.port for write in took if write.acked < until} <= {old, new}, "a third took writes")
     return late
-
-
-def _twice(items):
-    seen = set()
-    return [item for item in items if item in seen or seen.add(item)][:10]
 
 
 def _when(writes):
