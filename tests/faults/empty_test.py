@@ -11,6 +11,7 @@ from writers import Writers
 import harness
 from cluster import Cluster
 from harness import RedisServer, held, in_time, only_azimuth, server_has, wait_until
+from load import Loops, Repeater, ask_anew
 from resp import Closed
 
 KEYS = 2000
@@ -35,31 +36,11 @@ def sizes(nodes):
     return found
 
 
-class Watch(threading.Thread):
-    """Asks without pause, through one node, how much data there is: it never shrinks."""
-
-    def __init__(self, node, least):
-        super().__init__(daemon=True)
-        self.node, self.least = node, least
-        self.over = threading.Event()
-        self.asked = self.refused = 0
-        self.trouble = None
-
-    def run(self):
-        try:
-            with self.node.client(timeout=40) as client:
-                while not self.over.is_set():
-                    size = client.cmd("DBSIZE")
-                    # (TRYAGAIN: it has counted `async` writes that nobody else had.)
-                    if isinstance(size, str) and size.split(" ")[0] in (
-                            "CLUSTERDOWN", "UNCERTAIN", "TRYAGAIN", "MASTERDOWN", "LOADING", "NOREPLICAS"):
-                        self.refused += 1
-                        continue
-                    self.asked += 1
-                    assert isinstance(size, int), f"DBSIZE: {size!r}"
-                    held(size >= self.least, f"DBSIZE: {size!r}")
-        except Exception as error:  # the test's own thread looks at it
-            self.trouble = error
+def never_less(client):
+    size = client.cmd("DBSIZE")
+    if not str(size).startswith(("MASTERDOWN", "LOADING", "NOREPLICAS")):
+        assert isinstance(size, int), f"DBSIZE: {size!r}"
+        held(size >= KEYS, f"DBSIZE: {size!r}")
 
 
 def fill(cluster, primary):
@@ -104,45 +85,34 @@ def restart_under_load(stage, fences):
     with fences(Cluster(stage)) as cluster:
         primary = cluster.wait_whole()
         fill(cluster, primary)
-        watches = [Watch(node, KEYS) for node in cluster.nodes]
-        for watch in watches:
-            watch.start()
-        away = []
-        try:
-            with Writers(stage, cluster.nodes, 3) as writers:
-                spans, had = [], set()
-                for _ in range(stage.options.rounds):
-                    primary = cluster.wait_whole()
-                    writers.progress(10)
-                    others = rest_of(cluster, primary)
-                    died, back = restart_at_once(primary.redis)
-                    away.append(back - died)
-                    for node in others:
-                        had |= writers.held_by(node.redis)
-                    spans.append((died - 1, died + 1))
-                    writers.progress(10)
-                    assert cluster.wait_whole() is not primary
-                    # What came back empty was never written to.
-                    taken = [write.token for write in writers.acknowledged()
-                             if write.sent > died and write.port == primary.redis.port]
-                    held(not taken, f"the empty one took {taken[:10]}")
-                writers.stop()
+        away, spans, had = [], [], set()
+        # One that has counted `async` writes that nobody else had is disconnected for it.
+        with Loops(Repeater(node.id, node.client, never_less, reconnects=True) for node in cluster.nodes) as watches, \
+                Writers(stage, cluster.nodes, 3) as writers:
+            for _ in range(stage.options.rounds):
                 primary = cluster.wait_whole()
-                cluster.wait_same_data()
-                lost = writers.audit(primary.redis, spans, had)
-                print(f"       {writers.summary()}; {lost} async writes lost")
-        finally:
-            for watch in watches:
-                watch.over.set()
-            for watch in watches:
-                watch.join(50)
-        for watch in watches:
-            if watch.trouble:
-                raise watch.trouble
-            assert watch.asked > 0 and not watch.is_alive()
+                writers.progress(10)
+                others = rest_of(cluster, primary)
+                died, back = restart_at_once(primary.redis)
+                away.append(back - died)
+                for node in others:
+                    had |= writers.held_by(node.redis)
+                spans.append((died - 1, died + 1))
+                writers.progress(10)
+                watches.progress(1)
+                assert cluster.wait_whole() is not primary
+                # What came back empty was never written to.
+                taken = [write.token for write in writers.acknowledged()
+                         if write.sent > died and write.port == primary.redis.port]
+                held(not taken, f"the empty one took {taken[:10]}")
+            writers.stop()
+            primary = cluster.wait_whole()
+            cluster.wait_same_data()
+            watches.stop()
+            lost = writers.audit(primary.redis, spans, had)
+        print(f"       {writers.summary()}; {lost} async writes lost")
         print(f"       away for {' '.join(f'{each * 1000:.0f}' for each in sorted(away))} ms; "
-              f"{sum(watch.asked for watch in watches)} times DBSIZE, "
-              f"{sum(watch.refused for watch in watches)} refused")
+              f"DBSIZE: {watches.summary()}, {sum(each.disconnects for each in watches.clients)} disconnects")
         with primary.redis.connect() as client:
             values = client.cmd("MGET", *[f"key{index}" for index in range(KEYS)])
         assert values == [b"value%d" % index for index in range(KEYS)]
@@ -254,7 +224,7 @@ class Door:
 @only_azimuth
 def what_listens_where_the_primary_did_is_not_the_primary(stage):
     """I3: a worker that connects to another process than the promoted one sends it nothing, lease or no lease."""
-    cluster = Cluster(stage, start=False, text="hold_timeout_ms = 600")
+    cluster = Cluster(stage, start=False, text="hold_timeout_ms = 600")  # the requests below wait it out
     for node in cluster.nodes:
         node.redis = Door(node.redis)
     with cluster:
@@ -265,11 +235,11 @@ def what_listens_where_the_primary_did_is_not_the_primary(stage):
         empty = RedisServer()
         primary.redis.lead_to(empty.port)
         for node in cluster.nodes:
-            wait_until(lambda: ask(node, "GET", "key") != b"value", what="its connection is lost")
+            wait_until(lambda: ask_anew(node, "GET", "key") != b"value", what="its connection is lost")
         for index in range(4):
             for node in cluster.nodes:
-                assert ask(node, "SET", f"key{index}", "value") != "OK", node.name
-                assert ask(node, "GET", "key") is not None, node.name
+                assert ask_anew(node, "SET", f"key{index}", "value") != "OK", node.name
+                assert ask_anew(node, "GET", "key") is not None, node.name
         assert primary.redis.led_astray >= len(cluster.nodes), "each of them has tried"
         with empty.connect() as client:
             assert client.cmd("DBSIZE") == 0
@@ -316,14 +286,6 @@ class Locked:
 
     def __getattr__(self, name):
         return getattr(self.redis, name)
-
-
-def ask(node, *words):
-    try:
-        with node.client(timeout=20) as client:
-            return client.cmd(*words)
-    except (OSError, Closed):
-        return "CLOSED"
 
 
 if __name__ == "__main__":

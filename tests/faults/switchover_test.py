@@ -6,8 +6,10 @@ Subscriptions, open transactions, watched keys and blocked clients cross it trut
 # load: 85 s, 50 % of a core
 # run: --rounds 2
 # checks: dev --rounds 2
+# full: dev
 # checks: tsan --rounds 2 --only switchovers_under_load a_rolling_restart subscriptions_cross transactions_under_load
 # full: release --rounds 20
+import itertools
 import signal
 import threading
 import time
@@ -17,6 +19,7 @@ from writers import Writers
 import harness
 from cluster import Cluster
 from harness import held, in_time, only_azimuth, wait_until
+from load import DISCONNECTED, Loops, Repeater, reply_or_disconnect
 from resp import Closed, RespError, encode
 
 
@@ -33,7 +36,8 @@ def move(cluster, primary):
 
 
 def assert_no_error(writers):
-    assert not any(client.errors for client in writers.clients), writers.summary()
+    """Nor a disconnect, nor an uncertain write."""
+    assert not writers.errors(), writers.summary()
 
 
 class Moved:
@@ -59,6 +63,13 @@ class Moved:
         made = [node.client(**options) for node in nodes]
         self.clients += made
         return made
+
+    def hearing_errors(self):
+        """The same, of clients that have asked for errors instead of a disconnect."""
+        clients = self.at_each()
+        for client in clients:
+            assert client.cmd("AZIMUTH", "ERRORS", "on") == "OK"
+        return clients
 
     def one(self, **options):
         return self.at_each(**options)[0]
@@ -92,7 +103,6 @@ def switchovers_under_load_show_no_error(stage):
             writers.progress(30)
             writers.stop()
             assert_no_error(writers)
-            assert not any(client.uncertain for client in writers.clients)
             cluster.wait_same_data()
             assert writers.audit(primary.redis) == 0
             print(f"       {writers.summary()}", flush=True)
@@ -161,48 +171,36 @@ def fence_of(node):
 
 @only_azimuth
 def readers_of_large_values_do_not_notice_a_planned_move(stage):
-    """Whatever reply is under way comes to its end, and none is wrong."""
+    """Whatever reply is under way comes to its end, and none is wrong.
+
+    A move gives a reply 50 ms, which a busy machine may need for itself. So a reader may be cut, but never sooner
+    than that, and the moves go on until `--rounds` in a row have cut nobody."""
+    value = b"v" * 200_000
+
+    def read(client):
+        asked = time.monotonic()
+        try:
+            replies = client.pipeline(*[["GET", "large"]] * 4)
+        except (Closed, ConnectionError):
+            assert time.monotonic() - asked > 0.045, "cut before its time was over"
+            raise
+        assert replies == [value] * 4, [str(reply[:100]) for reply in replies]
+
     with Cluster(stage, workers=2) as cluster:
         primary = cluster.wait_whole()
-        value = b"v" * 200_000
-        trouble, cut, done, over = [], [], [0] * len(cluster.nodes), threading.Event()
-
-        def read_on(number):
-            with cluster.nodes[number].client(timeout=60) as client:
-                while not over.is_set():
-                    client.send_raw(encode(["GET", "large"]) * 4)
-                    for _ in range(4):
-                        got = client.read()
-                        assert got == value, got[:100]
-                    done[number] += 1
-
-        def read(number):
-            while not over.is_set():
-                try:
-                    read_on(number)
-                except Exception as error:  # the test's own thread looks at it
-                    # A reply is given 50 ms, which a sanitizer may need for itself.
-                    if not isinstance(error, Closed):
-                        return trouble.append((cluster.nodes[number].name, repr(error)))
-                    cut.append(cluster.nodes[number].name)
         with primary.client() as client:
             assert client.cmd("SET", "large", value) == "OK"
             assert client.cmd("WAIT", 2, 20000) == 2
-        readers = [threading.Thread(target=read, args=(number,), daemon=True) for number in range(len(cluster.nodes))]
-        for each in readers:
-            each.start()
-        try:
-            for _ in range(stage.options.rounds):
-                before = list(done)
-                wait_until(lambda: trouble or all(now > then + 5 for now, then in zip(done, before)), what="reads go on")
-                assert not trouble, trouble
+        with Loops(Repeater(node.id, node.client, read, reconnects=True) for node in cluster.nodes) as readers:
+            readers.progress(5)
+            rounds, cuts = stage.options.rounds, [0]  # how many there were after each move
+            while len(cuts) <= rounds or cuts[-1] != cuts[-1 - rounds]:
+                in_time(len(cuts) <= 5 * rounds, f"readers were cut, move after move: {cuts}")
                 primary = move(cluster, primary)
-        finally:
-            over.set()
-            for each in readers:
-                each.join(60)
-        assert not trouble, trouble
-        in_time(not cut or stage.slow, f"readers were cut at {cut}")
+                readers.progress(5)
+                cuts.append(sum(each.disconnects for each in readers.clients))
+            readers.stop()
+        print(f"       {len(cuts) - 1} moves, {cuts[-1]} readers cut", flush=True)
 
 
 @only_azimuth
@@ -212,14 +210,18 @@ def a_rolling_restart_under_load_shows_no_error(stage):
         primary = cluster.wait_whole()
         full = cluster.full_syncs()
         with Writers(stage, cluster.nodes, 6) as writers:
+            writers.progress(30)
             for _ in range(stage.options.rounds):
-                writers.progress(30)
                 primary.end()
                 primary.start()
-                primary = cluster.wait_whole()
-            writers.progress(30)
+                stopped, primary = primary, cluster.wait_whole()
+                writers.progress(30)
+                for client in writers.clients:
+                    while client.disconnected_at:
+                        assert client.disconnected_at.pop() is stopped, f"{client.name} was at another node"
             writers.stop()
-            assert_no_error(writers)
+            assert set(writers.errors()) <= {DISCONNECTED}, writers.summary()
+            assert not any(client.disconnected_at for client in writers.clients), writers.summary()
             cluster.wait_same_data()
             assert writers.audit(primary.redis) == 0
             print(f"       {writers.summary()}", flush=True)
@@ -239,8 +241,6 @@ def clients_of_others_do_not_notice_a_stopping_primary(stage):
             writers.progress(30)
             writers.stop()
             assert_no_error(writers)
-            assert not any(client.uncertain for client in writers.clients), writers.summary()
-            assert [client.turn for client in writers.clients] == [client.number + 1 for client in writers.clients]
             assert writers.audit(successor.redis) == 0
 
 
@@ -313,21 +313,25 @@ def a_lost_primary_does_not_end_subscriptions(stage):
 
 @only_azimuth
 def a_transaction_runs_whole_or_not_at_all(stage):
-    """Open while the primary moves, planned and not; with depth in flight too."""
+    """Open while the primary moves, planned and not. Its client is disconnected, or gets the error it has asked for."""
     with Moved(stage) as moved:
         for index, way in enumerate((moved.move, moved.move, moved.kill)):
-            clients = moved.at_each()
+            hearing = moved.hearing_errors()
+            clients = moved.at_each() + hearing
             for number, client in enumerate(clients):
                 replies = client.pipeline(["MULTI"], ["INCR", f"a{index}{number}"], ["INCR", f"b{index}{number}"])
                 assert replies == ["OK", "QUEUED", "QUEUED"]
             way()
-            ends = [client.cmd("EXEC") for client in clients]
+            ends = [reply_or_disconnect(client, "EXEC") for client in clients]
             for number, (client, end) in enumerate(zip(clients, ends)):
+                told = "EXECABORT azimuth: the primary moved" if client in hearing else DISCONNECTED
+                if end == DISCONNECTED:
+                    client = moved.one()
                 values = client.cmd("MGET", f"a{index}{number}", f"b{index}{number}")
                 if end == [1, 1]:
                     assert values == [b"1", b"1"]
                 else:
-                    assert isinstance(end, RespError) and end.startswith("EXECABORT azimuth: the primary moved"), end
+                    assert str(end).startswith(told), end
                     assert values == [None, None], (end, values)
                 # The connection is out of the transaction and good for another.
                 assert client.pipeline(["MULTI"], ["ECHO", "x"], ["EXEC"])[-1] == [b"x"]
@@ -336,74 +340,67 @@ def a_transaction_runs_whole_or_not_at_all(stage):
 PACES = (("pipe", 0, 1), ("pipe", 0, 7), ("step", 0, 1), ("step", 0.004, 1), ("halves", 0.004, 1), ("watch", 0.002, 1))
 
 
-class Transactions(threading.Thread):
-    """One client that counts by transactions, at its own pace, until it is told to end; `wrong`: what it was told."""
+class Transactions(Repeater):
+    """One client that counts by transactions, at its own pace.
 
-    def __init__(self, client, name, way, pause, depth):
-        super().__init__(daemon=True)
-        self.client, self.way, self.pause, self.depth = client, way, pause, depth
-        self.keys = [f"{name}-a", f"{name}-b"]
-        self.over, self.wrong, self.done, self.turned = threading.Event(), [], 0, 0
+    One that is slower than the limit of a move (the machine may be) is disconnected, or told so if it `hears_errors`.
+    Either way, a transaction without a result has not run."""
 
-    def run(self):
-        words = [["MULTI"], *(["INCR", key] for key in self.keys), ["EXEC"]]
-        if self.way == "watch":
-            words.insert(0, ["WATCH", self.keys[0]])
-        try:
-            while not self.over.is_set():
-                self.turn(words)
-                self.turned += 1
-        except Exception as error:  # the test's own thread looks at it
-            self.wrong.append(error)
+    def __init__(self, node, way, gap, depth, hears_errors):
+        self.node, self.way, self.gap, self.depth, self.hears_errors = node, way, gap, depth, hears_errors
+        super().__init__(f"{way}-{gap}-{depth}-{node.id}", self.greet, self.turn, reconnects=not hears_errors)
+        self.keys = [f"{self.name}-a", f"{self.name}-b"]
+        self.words = [["MULTI"], *(["INCR", key] for key in self.keys), ["EXEC"]]
+        if way == "watch":
+            self.words.insert(0, ["WATCH", self.keys[0]])
+        self.counted = 0
 
-    def turn(self, words):
+    def greet(self):
+        client = self.node.client()
+        assert not self.hears_errors or client.cmd("AZIMUTH", "ERRORS", "on") == "OK"
+        return client
+
+    def turn(self, client):
         if self.way in ("step", "watch"):
-            replies = []
-            for each in words:
-                replies.append(self.client.cmd(*each))
-                time.sleep(self.pause)
-        else:
-            sent = b"".join(encode([word.encode() for word in each]) for each in words) * self.depth
-            half = len(sent) // 2 if self.way == "halves" else 0
-            self.client.send_raw(sent[:half])
-            time.sleep(self.pause)
-            self.client.send_raw(sent[half:])
-            replies = self.client.read_n(len(words) * self.depth)
-        for end in replies[len(words) - 1::len(words)]:
-            self.done += isinstance(end, list)
-        errors = [reply for reply in replies if isinstance(reply, RespError)]
-        lost = [end for end in replies[len(words) - 1::len(words)] if end is None and self.way != "watch"]
-        # Who is slower than the limit of a move (the machine may be) is told so, and nothing else.
-        self.wrong += [reply for reply in errors if not reply.startswith("EXECABORT azimuth: the primary moved")] + lost
+            for each in self.words:
+                self.judge(each, client.cmd(*each))
+                time.sleep(self.gap)
+            return
+        sent = b"".join(map(encode, self.words)) * self.depth
+        half = len(sent) // 2 if self.way == "halves" else 0
+        client.send_raw(sent[:half])
+        time.sleep(self.gap)
+        client.send_raw(sent[half:])
+        for each in self.words * self.depth:
+            self.judge(each, client.read())
+
+    def judge(self, command, reply):
+        if isinstance(reply, RespError):
+            assert self.hears_errors and reply.startswith("EXECABORT azimuth: the primary moved"), reply
+        elif command == ["EXEC"]:
+            assert reply is not None or self.way == "watch"
+            self.counted += reply is not None
 
 
 @only_azimuth
 def transactions_under_load_cross_a_switchover(stage):
     """Of every pace, through each node: no error of Redis's roles, none of azimuth's, and none applied by half."""
     with Moved(stage) as moved:
-        loads = [Transactions(client, f"{way}-{pause}-{depth}-{place}", way, pause, depth)
-                 for way, pause, depth in PACES for place, client in enumerate(moved.at_each())]
-        for load in loads:
-            load.start()
-        for _ in range(stage.options.rounds):
-            before = [load.turned for load in loads]
-            wait_until(lambda: all(load.turned > count + 2 for load, count in zip(loads, before)) or
-                       any(load.wrong for load in loads), what="all go on")
-            moved.move()
-        for load in loads:
-            load.over.set()
-        for load in loads:
-            load.join(30)
-            assert not load.is_alive() and not load.wrong, (load.way, load.wrong)
+        with Loops(Transactions(node, *pace, hears_errors=(row + place) % 3 == 0)
+                   for row, pace in enumerate(PACES) for place, node in enumerate(moved.cluster.nodes)) as loads:
+            for _ in range(stage.options.rounds):
+                loads.progress(3)
+                moved.move()
+            loads.stop()
         with moved.primary.client() as client:
-            for load in loads:
-                assert client.cmd("MGET", *load.keys) == [b"%d" % load.done] * 2, load.keys
+            for load in loads.clients:
+                assert client.cmd("MGET", *load.keys) == [b"%d" % load.counted] * 2, load.keys
 
 
 @only_azimuth
 def a_transaction_left_open_is_told_that_the_primary_moved(stage):
     with Moved(stage) as moved:
-        clients = moved.at_each()
+        clients = moved.hearing_errors()
         for client in clients:
             assert client.pipeline(["MULTI"], ["INCR", "n"]) == ["OK", "QUEUED"]
         moved.move()
@@ -446,37 +443,22 @@ def a_transaction_without_its_exec_goes_to_the_next_primary(stage):
 @only_azimuth
 def large_values_cross_a_switchover(stage):
     """They stream through connections of their own: none meets a Redis that is fenced or demoted."""
-    with Moved(stage) as moved:
-        over, wrong, turned = threading.Event(), [], [0, 0, 0]
+    def write(client):
+        assert (reply := client.cmd("SET", "large", b"v" * 200_000)) == "OK", reply
 
-        def write(place, client):
-            try:
-                while not over.is_set():
-                    reply = client.cmd("SET", f"large{place}", b"v" * 200_000)
-                    turned[place] += 1
-                    if reply != "OK":
-                        wrong.append(reply)
-                    time.sleep(0.05)  # or the replicas are too far behind for a planned move
-            except Exception as error:
-                wrong.append(error)
-
-        threads = [threading.Thread(target=write, args=each, daemon=True) for each in enumerate(moved.at_each(timeout=40))]
-        for thread in threads:
-            thread.start()
+    # Without a pause the replicas are too far behind for a planned move.
+    with Moved(stage) as moved, Loops(Repeater(node.id, node.client, write, pause=0.05)
+                                      for node in moved.cluster.nodes) as writers:
         for _ in range(stage.options.rounds):
-            before = list(turned)
-            wait_until(lambda: wrong or all(now > then + 2 for now, then in zip(turned, before)), what="all go on")
+            writers.progress(3)
             moved.move()
-        over.set()
-        for thread in threads:
-            thread.join(30)
-        assert not wrong, wrong
+        writers.stop()
 
 
 @only_azimuth
 def without_a_primary_the_reason_is_said(stage):
-    """The group's own; and who was refused a MULTI is not left inside it."""
-    with Cluster(stage, text="hold_timeout_ms = 1000") as cluster:
+    """The group's own; and who was refused a MULTI is not left inside it. The hold time is waited out, so it is short."""
+    with Cluster(stage, errors=True, text="hold_timeout_ms = 1000") as cluster:
         primary = cluster.wait_whole()
         client, other = primary.client(timeout=20), primary.client(timeout=20)
         assert client.cmd("SET", "k", "v") == other.cmd("PING").replace("PONG", "OK") == "OK"
@@ -498,26 +480,18 @@ def without_a_primary_the_reason_is_said(stage):
 def scripts_known_here_are_known_where_the_primary_goes(stage):
     """Also for what was queued while the primary moved."""
     with Moved(stage) as moved:
-        client = moved.primary.client(timeout=30)
-        moved.clients.append(client)
-        sha = client.cmd("SCRIPT", "LOAD", "return redis.call('INCR', KEYS[1])")
-        request = encode([b"EVALSHA", sha, b"1", b"n"])
-        over, replies = threading.Event(), []
+        sha = moved.one().cmd("SCRIPT", "LOAD", "return redis.call('INCR', KEYS[1])")
+        counts = itertools.count(1)
 
-        def call():
-            while not over.is_set():
-                client.send_raw(request * 20)
-                replies.extend(client.read_n(20))
+        def call(client):
+            replies = client.pipeline(*[["EVALSHA", sha, "1", "n"]] * 20)
+            assert replies == list(itertools.islice(counts, 20)), replies
 
-        thread = threading.Thread(target=call, daemon=True)
-        thread.start()
-        for _ in range(stage.options.rounds):
-            count = len(replies)
-            wait_until(lambda: len(replies) > count + 100 or not thread.is_alive(), what="it goes on")
-            moved.move()
-        over.set()
-        thread.join(30)
-        assert replies == list(range(1, len(replies) + 1)), [reply for reply in replies if isinstance(reply, RespError)][:3]
+        with Loops([Repeater("the caller", moved.primary.client, call)]) as callers:
+            for _ in range(stage.options.rounds):
+                callers.progress(5)
+                moved.move()
+            callers.stop()
 
 
 @only_azimuth
@@ -536,7 +510,7 @@ def a_watched_key_never_counts_as_untouched_by_mistake(stage):
                 assert other.cmd("INCR", key) == 2
             for client in clients:
                 end = client.pipeline(["MULTI"], ["SET", key, "overwritten"], ["EXEC"])[-1]
-                assert end is None or str(end).startswith("EXECABORT"), end
+                assert end is None, end
                 assert client.cmd("GET", key) == b"2"
                 assert client.cmd("WATCH", f"other{index}") == "OK"
                 assert client.pipeline(["MULTI"], ["ECHO", "x"], ["EXEC"])[-1] == [b"x"]
@@ -556,7 +530,7 @@ def what_is_watched_behind_an_exec_is_remembered(stage):
         moved.cluster.write(moved.primary, "k", "2")
         for name, client in watchers.items():
             end = client.pipeline(["MULTI"], ["SET", "k", "overwritten"], ["EXEC"])[-1]
-            held(end is None or str(end).startswith("EXECABORT"), f"{name}: {end}")
+            held(end is None, f"{name}: {end}")
 
 
 @only_azimuth
@@ -570,8 +544,11 @@ def what_is_watched_behind_an_exec_that_crosses_a_move_is_remembered_at_the_next
             assert client.pipeline(*packet)[2] == [b"x"]
 
         def until_it_crosses(client):
-            while client.pipeline(*packet)[2] == [b"x"]:
-                pass
+            try:
+                while client.pipeline(*packet)[2] == [b"x"]:
+                    pass
+            except (Closed, ConnectionError):  # a slow machine has left its transaction open for over 50 ms
+                clients.remove(client)
 
         threads = [threading.Thread(target=until_it_crosses, args=(client,), daemon=True) for client in clients]
         for thread in threads:
@@ -580,11 +557,12 @@ def what_is_watched_behind_an_exec_that_crosses_a_move_is_remembered_at_the_next
         for thread in threads:
             thread.join(30)
             assert not thread.is_alive()
+        in_time(clients, "all were disconnected")
         moved.move()
         moved.cluster.write(moved.primary, "k", "2")
         for index, client in enumerate(clients):
             end = client.pipeline(["MULTI"], ["SET", "k", "overwritten"], ["EXEC"])[-1]
-            held(end is None or str(end).startswith("EXECABORT"), f"client {index}: {end}")
+            held(end is None, f"client {index}: {end}")
 
 
 @only_azimuth
@@ -602,7 +580,7 @@ def an_unwatch_that_is_refused_forgets_nothing(stage):
         moved.cluster.write(moved.primary, "k", "2")
         for client in clients:
             end = client.pipeline(["MULTI"], ["SET", "k", "overwritten"], ["EXEC"])[-1]
-            held(end is None or str(end).startswith("EXECABORT"), f"it ran: {end}")
+            held(end is None, f"it ran: {end}")
 
 
 @only_azimuth
@@ -617,7 +595,7 @@ def a_key_touched_before_the_move_stays_touched(stage):
         moved.move()
         for client in clients:
             end = client.pipeline(["MULTI"], ["SET", "k", "overwritten"], ["EXEC"])[-1]
-            assert end is None or str(end).startswith("EXECABORT"), end
+            assert end is None, end
             assert client.cmd("GET", "k") == b"2"
 
 
