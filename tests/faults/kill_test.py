@@ -2,6 +2,7 @@
 
 Writers at every node never pause. What a quorum acknowledged is never lost; what Redis alone
 acknowledged is lost only if it was acknowledged at the moment of the kill and no survivor had it.
+The failover is over within the default hold time: a write that a survivor gets meanwhile is answered.
 """
 # load: 50 s, 75 % of a core
 # run: --rounds 2
@@ -18,7 +19,9 @@ from writers import Writers
 
 import harness
 from cluster import Cluster
-from harness import only_azimuth, wait_until
+from harness import in_time, only_azimuth, wait_until
+from load import DISCONNECTED, reply_or_disconnect
+from resp import encode
 
 # A write may be lost that was acknowledged so shortly before the kill. Its reply may be read a
 # while later, on a busy machine.
@@ -27,6 +30,21 @@ BEFORE_S, AFTER_S = 1.0, 2.0
 
 def rounds_option(parser):
     parser.add_argument("--rounds", type=int, default=4)
+
+
+def begin_write(node):
+    """Without its EXEC it cannot have run, so only the lack of a primary is a reason to disconnect its client."""
+    client = node.client(timeout=40)
+    client.send_raw(encode(["MULTI"]) + encode(["SET", "during-failover", node.id]))
+    return client
+
+
+def finish_write(client):
+    with client:
+        for command, expected in (((), "OK"), ((), "QUEUED"), (("EXEC",), ["OK"])):
+            reply = reply_or_disconnect(client, *command)
+            in_time(reply != DISCONNECTED, "the failover has outlasted the hold time")
+            assert reply == expected, reply
 
 
 def kill_round(cluster, writers, whole_node, report):
@@ -38,9 +56,12 @@ def kill_round(cluster, writers, whole_node, report):
         primary.process.send_signal(signal.SIGKILL)
     primary.redis.kill()
     killed = time.monotonic()
+    waiting = [begin_write(node) for node in survivors]
     had = set()
     for node in survivors:
         had |= writers.held_by(node.redis)
+    for client in waiting:
+        finish_write(client)
     successor = cluster.wait_primary(but=primary, among=survivors)
     first = wait_until(lambda: writers.first_after(killed, primary.redis.port), what="a write at the successor")
     report.append((first - killed) * 1000)
