@@ -273,7 +273,7 @@ def a_command_that_cannot_work_is_refused_with_the_cause(stage: Stage) -> None:
     for command, cause in ((["no-such-server"], "cannot start no-such-server: No such file"),
                            (["redis-server --timeout 5"], "each word"),
                            (["false"], "false ended with exit code 1 at its start"),
-                           (["redis-server", "--maxmemry", "1"], "Its last lines:\n(.*\n)*  >>> 'maxmemry"),
+                           (["redis-server", "--maxmemry", "hush"], "Its last lines:\n(.*\n)*.* >>> 'maxmemry "),
                            (["redis-server", "--requirepass", "hush", "#", "prod"], ">>> 'requirepass "),
                            (["redis-server", "/nonexistent.conf"], "cannot read /nonexistent.conf"),
                            (["redis-server", str(node.dir / "broken.conf")], "broken.conf:2: unbalanced quotes")):
