@@ -1,64 +1,178 @@
-"""Two neighbouring releases form one cluster: nodes are upgraded one by one, and each release leads the other.
+"""An upgrade from an earlier release, and the way back: node by node under load, and all at once from its files.
 
-`--previous` is the earlier release's binary. Without it, this is a rolling restart.
+`--previous` names the earlier release. Without it, only a rolling restart is tested.
 """
+# full: release --previous last
+# full: release --previous 4b829ef8 --only users_are_shared
 import argparse
-import itertools
+import contextlib
 import os
+import pathlib
+import re
 import secrets
+import shutil
+import signal
 import subprocess
-import sys
+import time
+from collections.abc import Iterator
+from typing import Any
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+from splits import Split, ask, at_redis, filed, merge_of, restore, wait_merge, wait_settled
+from writers import Writers
 
-import harness  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from cluster_config import (change, command_line, reads_locally, reported, user_everywhere, users_at,  # noqa: E402
+import harness
+import netns
+from cluster import Cluster, ClusterNode
+from cluster_config import (change, command_line, direct, reads_locally, reported, user_everywhere, users_at,
                             wait_reported)
-from reading import replicas_of  # noqa: E402
-from rotation import Traffic, give_key, why  # noqa: E402
+from harness import Skipped, Stage, held, in_time, needs, only_azimuth, wait_until
+from machines import Machines
+from reading import replicas_of
+from rotation import Traffic, give_key, why
 
 
-@harness.only_azimuth
-def no_quorum_write_is_lost_in_a_rolling_upgrade(stage: harness.Stage) -> None:
-    keys: list[str] = []
-    numbers = itertools.count()
+def earlier_release(stage: Stage) -> str:
+    """The binary that `--previous` names."""
+    previous: str = stage.options.previous
+    if not previous:
+        raise Skipped("it needs an earlier release: --previous last")
+    if "/" in previous:
+        return os.path.abspath(previous)
+    built = subprocess.run([pathlib.Path(__file__).parents[1] / "earlier_release.sh", previous], capture_output=True,
+                           text=True)
+    if built.returncode == harness.SKIP:
+        raise Skipped(built.stderr.removeprefix("skipped: ").strip())
+    assert built.returncode == 0, built.stderr
+    return built.stdout.strip()
 
-    def write_and_read_everywhere() -> None:
+
+def start_all(cluster: Cluster, binary: str) -> ClusterNode:
+    """Returns the primary."""
+    for node in cluster.nodes:
+        node.binary = binary
+        node.start()
+    return cluster.wait_whole()
+
+
+def primary_last(cluster: Cluster) -> list[ClusterNode]:
+    primary = cluster.wait_whole()
+    return sorted(cluster.nodes, key=lambda node: node is primary)
+
+
+def stop_all(cluster: Cluster) -> None:
+    for node in primary_last(cluster):
+        node.end()
+
+
+def restart(node: ClusterNode, binary: str) -> None:
+    """As "Restart or upgrade the nodes" in the manual says."""
+    node.end()
+    node.binary = binary
+    node.start()
+    wait_until(lambda: node.get("/readyz/synced")[0] == 200, 40, f"{node.id} is in sync")
+
+
+def prepare_downgrade(cluster: Cluster) -> None:
+    """As "Before a downgrade" in the release notes says."""
+    reset = command_line(wait_settled(cluster), "region", "reset")
+    assert reset.returncode == 0, reset.stdout
+    wait_until(lambda: not any(files_of(node, "merge-*.tail") for node in cluster.nodes), 60, "merges have finished")
+
+
+def files_of(node: ClusterNode, pattern: str) -> list[pathlib.Path]:
+    return list(pathlib.Path(node.data_dir).glob(pattern))
+
+
+@contextlib.contextmanager
+def cluster_of(stage: Stage, **options: Any) -> Iterator[Cluster]:
+    """Not started yet. No release may find a file damaged that the other one has written."""
+    with Cluster(stage, start=False, **options) as cluster:
+        yield cluster
         for node in cluster.nodes:
-            keys.append(f"key{next(numbers)}")
-            cluster.write(node, keys[-1], "kept")
-            cluster.wait_same_data()  # the reader is another session
-            with node.client() as client:
-                harness.held(client.cmd("MGET", *keys) == [b"kept"] * len(keys), f"{node.name} lacks a write")
+            held(not files_of(node, "*.damaged"), f"{node.id} has set aside {files_of(node, '*.damaged')}")
 
-    with Cluster(stage, sidecars=1, start=False, errors=False, listen='durability = "quorum"') as cluster:
-        for node in cluster.nodes:
-            node.binary = stage.options.previous or stage.binary
-            node.start()
-        cluster.wait_whole()
-        for upgraded in cluster.nodes:
-            upgraded.end()
-            upgraded.binary = stage.binary
-            upgraded.start()
-            for member in cluster.members():
-                cluster.lead_by(member.id)
-                write_and_read_everywhere()
-            dead = cluster.wait_whole()
-            dead.kill()
-            cluster.wait_primary(but=dead)
-            dead.start()
-            cluster.wait_whole()
-            write_and_read_everywhere()
+
+# --- node by node, under load --------------------------------------------------------------------
+
+
+def lead_in_turn(cluster: Cluster, writers: Writers) -> None:
+    """Each member leads once, and then the first one again. Sync tokens pass between the nodes all the while."""
+    first = cluster.wait_whole()
+    with Traffic(cluster.nodes) as traffic:
+        for member in [*replicas_of(cluster, first), first]:
+            cluster.lead_by(member.id)
+            writers.progress()
+            traffic.goes_on(5)
+
+
+def roll(stage: Stage, cluster: Cluster, binary: str) -> None:
+    """Restarts each node with that binary. Nothing fails, so not even an `async` write may be lost."""
+    ask(cluster.wait_whole(), "FLUSHALL")
+    copies = cluster.full_syncs()
+    with Writers(stage, cluster.nodes) as writers:
+        for node in primary_last(cluster):
+            writers.progress()
+            restart(node, binary)
+            if len({each.binary for each in cluster.nodes}) > 1:
+                lead_in_turn(cluster, writers)
+        writers.progress()
+        writers.stop()
+        primary = wait_settled(cluster)
         cluster.wait_same_data()
+        writers.audit(primary.redis)
+        print(f"       {writers.summary()}", flush=True)
+    in_time(cluster.full_syncs() == copies, "a restart needs no full copy")
 
 
-@harness.only_azimuth
-def a_node_of_the_earlier_release_stays_while_the_others_have_a_new_key(stage: harness.Stage) -> None:
+@only_azimuth
+def no_acknowledged_write_is_lost_in_a_rolling_restart(stage: Stage) -> None:
+    with cluster_of(stage, sidecars=1) as cluster:
+        start_all(cluster, stage.binary)
+        roll(stage, cluster, stage.binary)
+
+
+@only_azimuth
+def no_acknowledged_write_is_lost_in_a_rolling_upgrade_and_on_the_way_back(stage: Stage) -> None:
+    previous = earlier_release(stage)
+    with cluster_of(stage, sidecars=1) as cluster:
+        start_all(cluster, previous)
+        roll(stage, cluster, stage.binary)
+        prepare_downgrade(cluster)
+        roll(stage, cluster, previous)
+
+
+@only_azimuth
+def no_quorum_write_is_lost_when_a_primary_of_either_release_dies_during_the_upgrade(stage: Stage) -> None:
+    previous = earlier_release(stage)
+    with cluster_of(stage, sidecars=1) as cluster:
+        start_all(cluster, previous)
+        kills = []
+        with Writers(stage, cluster.nodes) as writers:
+            for upgraded in cluster.nodes:
+                restart(upgraded, stage.binary)
+                for dead in {node.binary: node for node in cluster.members()}.values():
+                    cluster.lead_by(dead.id)
+                    writers.progress()
+                    began = time.monotonic()
+                    dead.kill()
+                    cluster.wait_primary(but=dead)
+                    kills.append((began - 1, time.monotonic()))  # `async` writes of this time may be merged later
+                    writers.progress()
+                    dead.start()
+                    wait_settled(cluster)
+            writers.stop()
+            primary = wait_settled(cluster)
+            cluster.wait_same_data()
+            writers.audit(primary.redis, kills)
+
+
+@only_azimuth
+def a_node_of_the_earlier_release_stays_while_the_others_have_a_new_key(stage: Stage) -> None:
+    previous = earlier_release(stage)
     old, new = secrets.token_hex(32), secrets.token_hex(32)
     with Cluster(stage, start=False) as cluster:
         earlier, *later = cluster.nodes
-        earlier.binary = stage.options.previous or stage.binary
+        earlier.binary = previous
         for node in cluster.nodes:
             give_key(node, old)
             node.start()
@@ -66,7 +180,7 @@ def a_node_of_the_earlier_release_stays_while_the_others_have_a_new_key(stage: h
         with Traffic(cluster.nodes) as traffic:
             for node in later:
                 give_key(node, new)
-            harness.wait_until(lambda: all(why(node).endswith("new one at a1") for node in later), what="two keys")
+            wait_until(lambda: all(why(node).endswith("new one at a1") for node in later), what="two keys")
             for member in ("b1", "a1", "c1"):
                 cluster.lead_by(member)
                 traffic.goes_on()
@@ -78,12 +192,11 @@ def a_node_of_the_earlier_release_stays_while_the_others_have_a_new_key(stage: h
         cluster.write(earlier, "k", "v")
 
 
-@harness.only_azimuth
-def users_are_shared_once_the_last_node_is_upgraded(stage: harness.Stage) -> None:
-    previous = stage.options.previous
-    if not previous or b"\n  align " in subprocess.run([previous, "--help"], capture_output=True, check=True).stdout:
-        print("       nothing to see without a --previous that does not share users", flush=True)
-        return
+@only_azimuth
+def users_are_shared_once_the_last_node_is_upgraded(stage: Stage) -> None:
+    previous = earlier_release(stage)
+    if b"\n  align " in subprocess.run([previous, "--help"], capture_output=True, check=True).stdout:
+        raise Skipped("it needs a release that does not share users, such as --previous 4b829ef8")
     with Cluster(stage, start=False) as cluster:
         old, new = cluster.by_id("c1"), cluster.by_id("a1")
         old.binary = previous
@@ -98,18 +211,178 @@ def users_are_shared_once_the_last_node_is_upgraded(stage: harness.Stage) -> Non
                 change(node, f"ACL SETUSER {name} on")
                 assert [each for each in cluster.nodes if name in users_at(each)] == [leader], name
             for node in replicas_of(cluster, leader):
-                harness.wait_until(lambda: reads_locally(node), what=f"local reads at {node.id}")
-        old.end()
-        old.binary = stage.binary
-        old.start()
+                wait_until(lambda: reads_locally(node), what=f"local reads at {node.id}")
+        restart(old, stage.binary)
         cluster.wait_whole()
-        harness.wait_until(lambda: not any(reported(node, "limits") for node in cluster.nodes), what="no limits")
+        wait_until(lambda: not any(reported(node, "limits") for node in cluster.nodes), what="no limits")
         change(old, "ACL SETUSER shared on")
         assert user_everywhere(cluster.nodes, "shared")
 
 
+# --- all at once: only the files remember --------------------------------------------------------
+
+
+def remembered(node: ClusterNode) -> dict[str, Any]:
+    status = node.status()["cluster"]
+    return {field: status[field] for field in ("voters", "removed")}
+
+
+@only_azimuth
+def each_release_reads_the_others_elections_users_settings_and_scripts(stage: Stage) -> None:
+    """group.state and cluster.config. Each Redis starts empty, and without a configuration file."""
+    previous = earlier_release(stage)
+    with cluster_of(stage, members=4) as cluster:
+        cluster.bootstrap = 3
+        primary = start_all(cluster, previous)
+        gone = replicas_of(cluster, primary)[-1]
+        removal = command_line(primary, "member", "remove", gone.id)
+        assert removal.returncode == 0, removal.stdout
+        wait_until(lambda: all(remembered(node)["removed"] == [gone.id] for node in cluster.nodes), what="removed")
+        gone.end()
+        cluster.nodes.remove(gone)
+        scripts = []
+        for turn, binary in enumerate((stage.binary, previous), 1):
+            change(primary, f"ACL SETUSER user{turn} on >password{turn} ~own{turn}:* +get")
+            change(primary, f"CONFIG SET slowlog-max-len {turn}")
+            scripts.append(change(primary, ["SCRIPT", "LOAD", f"return {turn}"]).decode())
+            if binary == previous:
+                prepare_downgrade(cluster)
+            users, state, epoch = users_at(primary), remembered(primary), primary.status()["epoch"]
+            stop_all(cluster)
+            for node in cluster.nodes:
+                node.redis.kill()
+                for snapshot in pathlib.Path(node.redis.dir).glob("*.rdb"):
+                    snapshot.unlink()
+                node.redis.restart()
+            primary = start_all(cluster, binary)
+            held(primary.status()["epoch"] > epoch, "the elections are counted anew")
+            for node in cluster.nodes:
+                held(remembered(node) == state, f"{node.id} has {remembered(node)} instead of {state}")
+                wait_until(lambda: node is primary or reads_locally(node), 40, f"local reads at {node.id}")
+                held(users_at(node) == users, f"{node.id} has the users {users_at(node)} instead of {users}")
+                assert direct(node, "CONFIG GET slowlog-max-len")[1] == b"%d" % turn
+                wait_until(lambda: all(direct(node, ["SCRIPT", "EXISTS", *scripts])), what=f"scripts at {node.id}")
+
+
+def cut_power(cluster: Cluster) -> None:
+    """For nodes with `redis.command`: no Redis gets the time to save, and no azimuth the time to start another."""
+    for node in cluster.nodes:
+        harness.freeze(node.process)
+    for node in cluster.nodes:
+        redis = int(pathlib.Path(node.data_dir, "redis/redis.pid").read_text())
+        os.killpg(redis, signal.SIGKILL)
+        wait_until(lambda: not harness.running(redis), what="its Redis is dead")
+    for node in cluster.nodes:
+        node.process.kill()
+        node.process.wait(20)
+
+
+def marked_offset(node: ClusterNode) -> int:
+    return sum(int(file.read_text().partition(" ")[0] or 0) for file in files_of(node, "aof.mark"))
+
+
+@only_azimuth
+@needs(redis=(7, 0))
+def each_release_knows_how_far_the_others_append_only_files_reach(stage: Stage) -> None:
+    """aof.mark, and the files of `redis.command`. Without the marks, the older snapshot of the primary would win."""
+    previous = earlier_release(stage)
+    with cluster_of(stage, members=0) as cluster:
+        cluster.bootstrap = 3
+        for name, appendonly in (("a1", "no"), ("b1", "yes"), ("c1", "yes")):
+            node = cluster.add(name, member=False)
+            node.member = True
+            node.more_text = f'[redis]\ncommand = ["redis-server", "--appendonly", "{appendonly}", "--save", "3600 1"]'
+        start_all(cluster, previous)
+        for binary in (stage.binary, previous):
+            primary, value = cluster.lead_by("a1"), secrets.token_hex(8)
+            with primary.client() as client:
+                assert client.cmd("SET", "key", "in the snapshot") == "OK"
+                wait_until(lambda: client.cmd("SAVE") == "OK", what="a snapshot")
+                assert client.cmd("SET", "key", value) == "OK"
+                offset = client.cmd("ROLE")[1]
+            wait_until(lambda: all(marked_offset(node) >= offset for node in cluster.nodes[1:]), 60, "the marks")
+            cut_power(cluster)
+            held(ask(start_all(cluster, binary), "GET key") == [value.encode()], "the older snapshot has won")
+        stop_all(cluster)
+
+
+def conflict_log(node: ClusterNode) -> bytes:
+    """As the node's own release lists it."""
+    return subprocess.run([node.binary, "losers", "--config", node.file, "--json"], capture_output=True, check=True,
+                          timeout=60).stdout
+
+
+@only_azimuth
+def a_merge_that_the_earlier_release_began_is_finished_and_its_conflict_log_is_kept(stage: Stage) -> None:
+    """merge-ID.tail, merge-ID.spool and losers.jsonl. The former primary takes a full copy and leads again while its
+    merge waits. So only the tail has its own writes, and only the spool has the other side's."""
+    previous = earlier_release(stage)
+    with cluster_of(stage) as cluster:
+        loser = start_all(cluster, previous)
+        Split(cluster, loser).write(loser=["SET first loser"], winner=["SET first winner"]).heal()
+        logged = conflict_log(loser)
+
+        Split(cluster, cluster.lead_by(loser.id)).write(
+            loser=["INCRBY count 1", "RPUSH list loser", "HSET hash loser 1", "SET second loser"],
+            winner=["INCRBY count 10", "RPUSH list winner", "HSET hash winner 1", "SET second winner"])
+        for node in cluster.nodes:
+            at_redis(node, "CONFIG SET maxmemory 1")
+        loser.start()
+        wait_until(lambda: "OOM" in merge_of(loser).get("reason", ""), 60, "the merge waits")
+        cluster.lead_by(loser.id)
+        stop_all(cluster)
+        assert files_of(loser, "merge-*.tail") and files_of(loser, "merge-*.spool"), files_of(loser, "*")
+
+        for node in cluster.nodes:
+            at_redis(node, "CONFIG SET maxmemory 0")
+        start_all(cluster, stage.binary)
+        wait_merge(loser, "done")
+        merged = ask(wait_settled(cluster), "MGET count first second", "LRANGE list 0 -1", "HMGET hash loser winner")
+        held(merged == [[b"11", b"winner", b"winner"], [b"winner", b"loser"], [b"1", b"1"]], merged)
+        assert conflict_log(loser).startswith(logged)
+        assert filed(loser) == {(key, b"loser", "superseded") for key in ("first", "second")}
+        restore(loser, "--key", "first")
+        assert ask(loser, "GET first") == [b"loser"]
+
+        logged = conflict_log(loser)
+        prepare_downgrade(cluster)
+        stop_all(cluster)
+        assert ask(start_all(cluster, previous), "GET count") == [b"11"] and conflict_log(loser) == logged
+
+
+@only_azimuth
+def what_the_earlier_release_set_up_runs_on_and_its_join_token_admits_a_member(stage: Stage) -> None:
+    """The settings, key and password that `init` and `join` write."""
+    previous = earlier_release(stage)
+    if lacking := netns.available():
+        raise Skipped(f"no network namespaces here: {lacking}")
+    with Machines(stage) as machines:
+        present = machines.binary
+        machines.binary = shutil.copy(previous, os.path.join(harness.directory(), "previous"))
+        os.chmod(machines.binary, 0o755)  # other users run it, too
+        a, b = machines.add("a"), machines.add("b")
+        token = re.findall(r"azimuth join (\S+)\n", a.run("azimuth", "init"))[0]
+        b.run("azimuth", "join", token)
+        password = (a.root / "etc/azimuth/redis.password").read_text().strip()
+        assert a.ask("SET", "key", "kept", password=password) == "OK"
+        machines.binary = present
+        for machine in (b, a):
+            machine.run("systemctl", "disable", "--now", "azimuth.service")
+            machine.power_off()
+        for machine in (a, b):
+            machine.binary = os.path.abspath(present)
+            machine.boot()
+            machine.run("systemctl", "restart", "azimuth.service")
+        wait_until(lambda: b.ask("SET", "probe", 1, password=password) == "OK", 60, "a primary")
+        c = machines.add("c")
+        assert "Voters: a, b, c" in c.run("azimuth", "join", token)
+        for machine in (a, b, c):
+            assert machine.ask("GET", "key", password=password) == b"kept"
+            assert machine.ask("GET", "key").startswith("NOAUTH")
+
+
 def add_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--previous", type=lambda path: os.path.abspath(path), help="an earlier release's binary")
+    parser.add_argument("--previous", help="an earlier release: `last`, a commit, or a binary's path with a slash")
 
 
 if __name__ == "__main__":
