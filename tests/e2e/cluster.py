@@ -10,6 +10,7 @@ import time
 import harness
 import sanitizer
 from harness import RedisServer, free_port, in_time, server_has, spawn, terminate, wait_until
+from holding import GIVEN_UP, refused
 from node import get_page
 from resp import Client, Closed
 
@@ -252,7 +253,7 @@ class Cluster:
         return self.by_id(node_id)
 
     def write(self, node, key, value, seconds=20.0):
-        """Writes through `node`, again as long as it is refused."""
+        """Writes through `node`, again as long as it has no primary that takes writes."""
         deadline = time.monotonic() + seconds
         while True:
             try:
@@ -260,10 +261,16 @@ class Cluster:
                     reply = client.cmd("SET", key, value)
                 if reply == "OK":
                     return
+                assert refused(reply, *GIVEN_UP, "TRYAGAIN", "NOREPLICAS", "READONLY", "LOADING"), (node.name, reply)
             except (OSError, Closed) as error:
                 reply = error
             in_time(time.monotonic() < deadline, f"SET at {node.name}: {reply}\n" + node.log()[-2000:])
             time.sleep(0.02)
+
+    def check_lease(self):
+        """Late, if a primary has lost its lease, as it does when the machine stalls for a second."""
+        lost = [line for node in self.nodes for line in node.events("lease_lost")]
+        in_time(not lost, f"a lease was not renewed in time: {lost}")
 
     def wait_same_data(self, seconds=30.0):
         """Until DEBUG DIGEST agrees on all members."""

@@ -16,6 +16,7 @@ import time
 import harness
 from cluster import Cluster, ClusterNode
 from harness import RedisServer, in_time, only_azimuth, server_has, wait_until
+from holding import within_hold
 from resp import Client
 
 
@@ -98,17 +99,23 @@ def all_restarted_they_are_the_same_group(stage):
 
 # --- failures ------------------------------------------------------------------------------------
 
+def outlasts(client, fault):
+    """A failover is shorter than the hold time: a client whose command needs a primary waits, and stays connected."""
+    with client:
+        fault()
+        # Only the primary answers SCAN. A write that had been sent to the dead one would end the connection.
+        assert within_hold(client, ["SCAN", "0"]) == [[b"0", [b"k"]]]
+        assert within_hold(client, ["SET", "k", "v"]) == ["OK"]
+
+
 @only_azimuth
 def a_killed_redis_is_replaced_and_comes_back_empty_as_a_replica(stage):
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         cluster.write(primary, "k", "v")
         cluster.wait_same_data()
-        primary.redis.kill()
-        began = time.monotonic()
+        outlasts(primary.client(), primary.redis.kill)
         successor = cluster.wait_primary(but=primary)
-        took = time.monotonic() - began
-        in_time(took < (10 if stage.slow else 3), took)
         assert successor.redis_role() == "master"
         cluster.write(primary, "k2", "v2")  # through the node whose own Redis is gone
         primary.redis.restart()  # empty: it has nothing on disk
@@ -140,12 +147,13 @@ def a_killed_node_is_replaced_and_rejoins(stage):
         primary = cluster.wait_whole()
         cluster.write(primary, "k", "v")
         cluster.wait_same_data()
-        primary.kill(redis=True)
         rest = [node for node in cluster.nodes if node is not primary]
-        began = time.monotonic()
+
+        def die():
+            primary.kill()  # before its Redis, or it would call the election itself
+            primary.redis.kill()
+        outlasts(rest[0].client(), die)
         successor = cluster.wait_primary(but=primary, among=rest)
-        took = time.monotonic() - began
-        in_time(took < (20 if stage.slow else 6), took)
         for node in rest:
             wait_until(lambda: not next(each for each in node.status()["members"]
                                         if each["id"] == primary.id)["alive"], what="known to be dead")
@@ -158,7 +166,7 @@ def a_killed_node_is_replaced_and_rejoins(stage):
 
 @only_azimuth
 def alone_a_node_takes_no_writes_and_says_so(stage):
-    with Cluster(stage, text="hold_timeout_ms = 300\n") as cluster:
+    with Cluster(stage, text="hold_timeout_ms = 300\n") as cluster:  # the test waits for it
         primary = cluster.wait_whole()
         cluster.write(primary, "k", "v")
         for node in cluster.nodes:
@@ -169,8 +177,8 @@ def alone_a_node_takes_no_writes_and_says_so(stage):
         status = primary.status()
         assert status["primary"] is None and status["ready"] is False and status["why"], status
         with primary.client() as client:
-            wait_until(lambda: str(client.cmd("SET", "k", "lost")).startswith("CLUSTERDOWN"),
-                       what="refused")
+            client.send("SET", "k", "lost")
+            assert client.read_to_end() == b""
         with primary.redis.connect() as client:
             assert client.cmd("GET", "k") == b"v"
         for node in cluster.nodes:
@@ -269,6 +277,7 @@ def who_wants_a_quorum_may_log_in(stage):
 
 @only_azimuth
 def a_password_that_has_changed_is_named_by_status(stage):
+    # A node stays ready until the hold time is over.
     with Cluster(stage, members=1, sidecars=1, start=False, text="hold_timeout_ms = 500\n",
                  redis=("--requirepass", "old")) as cluster:
         member = cluster.by_id("a1")

@@ -147,7 +147,7 @@ def clients_keep_their_state_and_leave_the_old_primary(stage):
 def sessions_and_tokens_learn_what_a_failover_lost(stage):
     a, b = group(stage, 2)
     node = Follower(stage, [a, b])
-    early, late, reader = (node.session() for _ in range(3))
+    early, late, reader = (node.session(errors=True) for _ in range(3))
     plain, other_plain = node.client(), node.client()
     kept = write(early, "k", "kept")
     wait_in_sync(a, b)
@@ -167,7 +167,7 @@ def sessions_and_tokens_learn_what_a_failover_lost(stage):
         each.send("GET", "k")
         assert each.read_to_end() == b""
 
-    newcomer = Follower(stage, [b]).session()  # its epochs are not the first node's
+    newcomer = Follower(stage, [b]).session(errors=True)  # its epochs are not the first node's
     assert newcomer.pipeline(["AZIMUTH", "TOKEN", kept], ["GET", "k"]) == ["OK", b"kept"]
     assert newcomer.cmd("AZIMUTH", "TOKEN", lost) == "OK"
     assert str(newcomer.cmd("GET", "k")).startswith(LOST)
@@ -178,8 +178,8 @@ def sessions_and_tokens_learn_what_a_failover_lost(stage):
 @only_azimuth
 def i4_nothing_that_waits_or_blocks_runs_behind_a_lost_write(stage):
     a, b = group(stage, 2)
-    node = Follower(stage, [a, b], hold_ms=120_000)
-    pinned, popper, streamer, later, subscriber, spared, waiter = (node.session() for _ in range(7))
+    node = Follower(stage, [a, b])
+    pinned, popper, streamer, later, subscriber, spared, waiter = (node.session(errors=True) for _ in range(7))
     assert ask(a, "RPUSH", "jobs", "job") == 1
     write(spared, "k", "kept")
     wait_in_sync(a, b)
@@ -209,8 +209,8 @@ def i4_nothing_that_waits_or_blocks_runs_behind_a_lost_write(stage):
 def i7_a_wait_that_tells_of_a_lost_write_leaves_the_next_blocking_command_alone(stage):
     """From Redis 7.2 on, azimuth counts the replicas itself for a user who may not publish."""
     a, b = group(stage, 2, *"--user app on >secret ~* +@all -@pubsub".split())
-    node = Follower(stage, [a, b], hold_ms=120_000)
-    client = node.session("app", "secret")
+    node = Follower(stage, [a, b])
+    client = node.session("app", "secret", errors=True)
     assert ask(a, "RPUSH", "jobs", "job") == 1
     write(client, "k", "kept")
     wait_in_sync(a, b)
@@ -228,8 +228,8 @@ def i7_a_wait_that_tells_of_a_lost_write_leaves_the_next_blocking_command_alone(
 @only_azimuth
 def i4_a_refused_transaction_is_not_repeated_behind_a_lost_write(stage):
     a, b = group(stage, 2)
-    node = Follower(stage, [a, b], hold_ms=120_000)
-    client = node.session()
+    node = Follower(stage, [a, b])
+    client = node.session(errors=True)
     write(client, "k", "kept")
     wait_in_sync(a, b)
     cut_off(stage, b)
@@ -246,7 +246,7 @@ def i4_a_refused_transaction_is_not_repeated_behind_a_lost_write(stage):
 def a_reader_is_told_when_its_replica_was_ahead_of_the_promoted_one(stage):
     a, b, c = group(stage)
     node = Follower(stage, [a, b, c], near=[c])
-    reader = node.session()
+    reader = node.session(errors=True)
     write(reader, "k", "kept")
     reads_at(reader, c)
     wait_in_sync(a, b)
@@ -262,7 +262,7 @@ def a_reader_is_told_when_its_replica_was_ahead_of_the_promoted_one(stage):
 def a_first_replica_loses_nothing_and_a_restart_everything(stage):
     a, b = stage.redis(*QUICK_SYNC), stage.redis()
     node = Follower(stage, [a], follow="poll_interval_ms = 500")  # the workers are back before the poll
-    client = node.session()
+    client = node.session(errors=True)
     write(client, "k", "v")
     replicate(a, b)
     wait_until(lambda: node.status()["follow"]["replid"] == info(a)["master_replid"])
@@ -328,7 +328,7 @@ def quorum_and_strong_wait_for_every_replica(stage):
     c.thaw()
     assert writer.read() == 0 and reader.read() == b"2"
 
-    alone = Follower(stage, [stage.redis()], hold_ms=1000)
+    alone = Follower(stage, [stage.redis()], hold_ms=1000)  # the test waits for it
     alone.wait_ready()
     assert alone.session().pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["SET", "k", "v"])[1].startswith("UNCERTAIN")
 
@@ -400,7 +400,7 @@ def an_address_moves_while_its_connections_stay_with_the_old_primary(stage):
     a, b = group(stage, 2)
     service = ServiceEndpoint(stage, a)
     node = Follower(stage, [service])
-    client = node.session()
+    client = node.session(errors=True)  # what it still reads at the old primary may count as lost
     write(client, "k", "v")
     wait_in_sync(a, b)
     promote(b)
@@ -415,7 +415,7 @@ def a_connection_that_finds_itself_at_a_replica_is_replaced(stage):
     a, b = group(stage, 2, "--rename-command", "reset", "") if harness.server_has((6, 2)) else group(stage, 2)
     service = ServiceEndpoint(stage, a)
     # With a login and without RESET, new connections are not checked.
-    node = Follower(stage, [service], redis='username = "default"\npassword = "any"\nconnect_timeout_ms = 20000')
+    node = Follower(stage, [service], redis='username = "default"\npassword = "any"')
     node.wait_primary(service)
     with a.connect() as direct:
         direct.pipeline(["SELECT", 1], ["SET", "k", "stale"])
@@ -432,7 +432,7 @@ def a_connection_that_finds_itself_at_a_replica_is_replaced(stage):
 @only_azimuth
 def two_primaries_and_none_are_named(stage):
     a, b = stage.redis(*QUICK_SYNC), stage.redis()
-    node = Follower(stage, [a, b], hold_ms=200)
+    node = Follower(stage, [a, b], hold_ms=200)  # the test waits for it
     node.wait_not_ready(f"{a.endpoint} says that it is a primary; {b.endpoint} says that it is a primary")
     client = node.client()
     client.send("SET", "k", "v")

@@ -163,14 +163,15 @@ class Follower(Node):
     """A node in zone "here", where the servers `near` are, too. `nodes` are servers, or addresses as text. `follow`
     and `redis` are further lines for those tables."""
 
-    def __init__(self, stage, nodes=(), sentinels=(), near=(), follow="", redis="", hold_ms=20000):
+    def __init__(self, stage, nodes=(), sentinels=(), near=(), follow="", redis="", hold_ms=None):
         entries = [f'{{address = "{getattr(each, "endpoint", each)}", zone = "{"here" if each in near else "far"}"}}'
                    for each in dict.fromkeys([*nodes, *near])]
         if entries:
             follow += f"\nnodes = [{', '.join(entries)}]"
         if sentinels:
             follow += f'\nname = "{NAME}"\nsentinels = {json.dumps([each.endpoint for each in sentinels])}'
-        super().__init__(stage, "", f"[cluster]\nhold_timeout_ms = {hold_ms}\n[follow]\n{follow}\n[redis]\n{redis}\n")
+        hold = "" if hold_ms is None else f"[cluster]\nhold_timeout_ms = {hold_ms}\n"
+        super().__init__(stage, "", f"{hold}[follow]\n{follow}\n[redis]\n{redis}\n")
         stage._keep(self)
 
     def write(self, text):
@@ -186,9 +187,10 @@ class Follower(Node):
         wait_until(lambda: self.status()["primary"] == server.endpoint, 60, f"{server.endpoint} is followed")
         self.wait_ready()
 
-    def session(self, *login, **options):
-        """A client that is a session by itself, and hears of losses by errors."""
+    def session(self, *login, errors=False, **options):
+        """A client that is a session by itself. `errors`: it hears of losses by errors, and stays connected."""
         client = self.client(**options)
         assert not login or client.cmd("AUTH", *login) == "OK"
-        assert client.pipeline(["AZIMUTH", "ERRORS", "on"], ["AZIMUTH", "SESSION", "connection"]) == ["OK", "OK"]
+        assert not errors or client.cmd("AZIMUTH", "ERRORS", "on") == "OK"
+        assert client.cmd("AZIMUTH", "SESSION", "connection") == "OK"
         return client

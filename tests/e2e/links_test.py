@@ -9,7 +9,7 @@ from cluster import PASSING, Cluster
 from harness import in_time, only_azimuth, wait_until
 
 HOLD_MS = 1500
-TEXT = f"hold_timeout_ms = {HOLD_MS}\n"
+TEXT = f"hold_timeout_ms = {HOLD_MS}\n"  # for tests that wait until the hold time is over
 
 
 def ready(node):
@@ -45,13 +45,14 @@ def a_node_that_cannot_link_to_the_primary_is_not_ready(stage):
         way.cut()
         assert ready(sidecar)
         with sidecar.client(timeout=20) as client:
-            assert str(client.cmd("SET", "k", "w")).startswith("CLUSTERDOWN")
+            client.send("SET", "k", "w")
+            assert client.read_to_end() == b""
         for node in others:
             wait_not_ready(node, primary)
             assert node.status()["primary"] == primary.id
         assert ready(primary)
         with primary.client(timeout=20) as client:
-            assert client.cmd("SET", "k", "x") == "OK"
+            assert client.cmd("GETSET", "k", "x") == b"v"
         # And open again: the sidecar, which no client uses now, finds out by itself.
         way.shut = False
         for node in others:
@@ -118,7 +119,7 @@ def who_blocks_while_the_primary_comes_to_his_own_node_is_disconnected(stage):
             assert client.read_to_end(timeout=20) == b""
         return True
 
-    with Cluster(stage, members=3, text=TEXT, start=False) as cluster, BetweenAll(cluster) as between:
+    with Cluster(stage, members=3, start=False) as cluster, BetweenAll(cluster) as between:
         wait_until(switched_under_a_blocked_client, 90, "a switchover")
 
 

@@ -13,11 +13,13 @@ import harness
 from between import QUORUM, SAFE, BetweenAll
 from cluster import Cluster
 from harness import held, in_time, only_azimuth, wait_until
+from holding import wait_reply, within_hold
 from resp import Closed, encode, parse, split_frames
 
+FROZEN = "redis_silence_ms = 120000\n"  # a Redis that a test freezes stays in the cluster
 HOLD_MS = 1000
-# Redis's own time-out is not what these are about.
-TEXT = f"redis_silence_ms = 120000\nhold_timeout_ms = {HOLD_MS}\n"
+TEXT = f"{FROZEN}hold_timeout_ms = {HOLD_MS}\n"  # for tests that wait until the hold time is over
+ENDLESS = f"{FROZEN}hold_timeout_ms = 60000\n"  # for tests in which only the client's leaving may end its wait
 
 
 def ask(client, commands):
@@ -25,14 +27,6 @@ def ask(client, commands):
     began = time.monotonic()
     client.send_raw(b"".join(encode(each) for each in commands))
     return [client.reply() for _ in commands], time.monotonic() - began
-
-
-def within_hold(client, *command):
-    """Its reply. Late, if azimuth has waited the whole of HOLD_MS for the copies and says that they did not come."""
-    (reply,), seconds = ask(client, [command])
-    if str(reply).startswith(("UNCERTAIN", "CLUSTERDOWN")):
-        in_time(seconds < 0.95 * HOLD_MS / 1000, f"{command}: {reply}")
-    return reply
 
 
 def sets(count, name="k"):
@@ -69,7 +63,7 @@ def a_pipeline_waits_once_for_its_quorum(stage):
             for name, commands in PIPELINES.items():
                 with node.client(timeout=60) as client:
                     assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
-                    assert within_hold(client, *commands[0]) == "OK" and commands[0][0] in ("WATCH", "MULTI", "SET")
+                    assert within_hold(client, commands[0], hold_ms=HOLD_MS) == ["OK"]
                     for replica in replicas:
                         replica.redis.freeze()
                     replies, seconds = ask(client, commands[1:])
@@ -97,7 +91,7 @@ def what_only_the_primary_has_is_confirmed_to_nobody(stage):
                 with node.client(timeout=30) as client, node.client(timeout=30) as blocked:
                     for each in (client, blocked):
                         assert each.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
-                        assert each.cmd("SET", "settled", node.id) == "OK"
+                        assert within_hold(each, ["SET", "settled", node.id], hold_ms=HOLD_MS) == ["OK"]
                     for replica in replicas:
                         replica.redis.freeze()
                     blocked.send("BRPOPLPUSH", "from", "to", "20")
@@ -110,14 +104,14 @@ def what_only_the_primary_has_is_confirmed_to_nobody(stage):
                         replica.redis.thaw()
                     for command, reply in replies.items():
                         held(str(reply).startswith(("UNCERTAIN", "CLUSTERDOWN")), f"{command} at {node.name}: {reply}")
-                    wait_until(lambda: client.cmd("SADD", "set", node.id) == 0, 20, "copies again")
+                    wait_reply(lambda: client.cmd("SADD", "set", node.id), 0)
                     held(node.id.encode() in client.cmd("SMEMBERS", "set"), f"a strong read at {node.name}")
 
 
 @only_azimuth
 def a_clients_own_wait_counts_what_replicas_have(stage):
     """Its writes went on other connections to Redis than WAIT does; and its user may not publish."""
-    with Cluster(stage, members=3, text=TEXT) as cluster:
+    with Cluster(stage, members=3) as cluster:
         primary = cluster.wait_whole()
         replicas = [node for node in cluster.nodes if node is not primary]
         with primary.redis.connect() as admin:
@@ -147,20 +141,20 @@ def a_primary_that_leaves_the_counting_to_redis(stage):
         replicas = [node for node in cluster.nodes if node is not primary]
         with replicas[0].client(timeout=30) as client:
             assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
-            assert client.cmd("SET", "a", "1") == "OK"
+            assert within_hold(client, ["SET", "a", "1"], hold_ms=HOLD_MS) == ["OK"]
             for replica in replicas:
                 replica.redis.freeze()
             reply = client.cmd("SET", "a", "2")
             for replica in replicas:
                 replica.redis.thaw()
             held(str(reply).startswith("UNCERTAIN"), f"nobody has it: {reply}")
-            wait_until(lambda: client.cmd("SET", "a", "3") == "OK", 20, "a quorum write")
+            wait_reply(lambda: client.cmd("SET", "a", "3"), "OK")
 
 
 @only_azimuth
 def what_stands_in_front_of_a_transaction_is_told_before_exec(stage):
     """A client that goes by the reply of its write before it sends EXEC gets it; and before what blocks is over."""
-    with Cluster(stage, members=3, text="redis_silence_ms = 120000\nhold_timeout_ms = 20000\n") as cluster:
+    with Cluster(stage, members=3) as cluster:
         primary = cluster.wait_whole()
         for node in cluster.nodes:
             with node.client(timeout=30) as client, primary.client(timeout=30) as other:
@@ -201,7 +195,7 @@ def a_sidecar_asks_for_as_many_copies_as_the_primary(stage):
                 return client.cmd("SET", key, "v")
 
         for node in (sidecar, primary, voters[0]):
-            wait_until(lambda at=node: write(at, "before") == "OK", 20, f"a quorum write at {node.name}")
+            wait_reply(lambda at=node: write(at, "before"), "OK")
         for voter in voters:
             voter.redis.freeze()
         for node in (sidecar, primary, voters[0]):
@@ -209,14 +203,14 @@ def a_sidecar_asks_for_as_many_copies_as_the_primary(stage):
             held(str(reply).startswith("UNCERTAIN"), f"{node.name}: only {reader.name} had it: {reply}")
         voters[0].redis.thaw()
         for node in (sidecar, primary, voters[0]):
-            wait_until(lambda at=node: write(at, "after") == "OK", 20, f"a quorum write at {node.name}")
+            wait_reply(lambda at=node: write(at, "after"), "OK")
         voters[1].redis.thaw()
 
 
 @only_azimuth
 def quorum_goes_on_while_a_member_copies(stage):
     """Who copies can acknowledge nothing yet, so nobody waits for it; the two that vote have each write."""
-    with Cluster(stage, members=2, text=TEXT) as cluster:
+    with Cluster(stage, members=2) as cluster:
         primary = cluster.wait_whole()
         keys = 2000
         with primary.client(timeout=30) as client:
@@ -236,10 +230,10 @@ def quorum_goes_on_while_a_member_copies(stage):
             for node in cluster.members()[:2]:
                 with node.client(timeout=30) as client:
                     assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
-                    reply = within_hold(client, "SET", f"during{round_}", "v")
+                    reply = client.cmd("SET", f"during{round_}", "v")
                     held(reply == "OK", f"a quorum write at {node.name}: {reply}")
                     assert client.cmd("AZIMUTH", "CONSISTENCY", "strong") == "OK"
-                    reply = within_hold(client, "GET", f"during{round_}")
+                    reply = client.cmd("GET", f"during{round_}")
                     held(reply == b"v", f"a strong read at {node.name}: {reply}")
         in_time(copies(), "the copy was over before anything was shown")
         delay_of_a_key(0)
@@ -248,7 +242,7 @@ def quorum_goes_on_while_a_member_copies(stage):
 
 @only_azimuth
 def members_without_a_vote_hang_and_quorum_goes_on(stage):
-    with Cluster(stage, members=3, text=TEXT) as cluster:
+    with Cluster(stage, members=3, text=FROZEN) as cluster:
         primary = cluster.wait_whole()
         readers = [cluster.add(name, voter=False, bootstrap=3) for name in ("d1", "e1")]
         for reader in readers:
@@ -268,7 +262,7 @@ def members_without_a_vote_hang_and_quorum_goes_on(stage):
 @only_azimuth
 def quorum_writes_at_a_sidecar_go_on_while_members_come_and_go(stage):
     """Down to one member a sidecar that was started for three asks for no copy; and for one more as they come back."""
-    with Cluster(stage, members=3, sidecars=1, text="hold_timeout_ms = 5000\n") as cluster:
+    with Cluster(stage, members=3, sidecars=1) as cluster:
         primary = cluster.wait_whole()
         sidecar = cluster.by_id("s1")
 
@@ -375,7 +369,7 @@ def a_primary_that_never_says_how_many_copies(stage):
             held(refused_for_want_of_a_number(client.reply(), primary), "SET f")
             between.relays[primary.id].unsaid = frozenset()
             between.relays[primary.id].cut()
-            wait_until(lambda: client.cmd("SET", "g", "1") == "OK", 20, "a quorum write")
+            wait_reply(lambda: client.cmd("SET", "g", "1"), "OK")
             assert [client.cmd("GET", each) for each in "abcdfg"] == [None] * 5 + [b"1"]
             assert client.cmd("LLEN", "list") == 1
 
@@ -383,7 +377,7 @@ def a_primary_that_never_says_how_many_copies(stage):
 @only_azimuth
 def a_write_whose_client_has_given_up_does_not_run_later(stage):
     """It stands behind what waits for copies. What its client writes then, elsewhere and acknowledged, is to stay."""
-    with Cluster(stage, members=3, text="redis_silence_ms = 120000\nhold_timeout_ms = 60000\n") as cluster:
+    with Cluster(stage, members=3, text=ENDLESS) as cluster:
         primary = cluster.wait_whole()
         replicas = [node for node in cluster.nodes if node is not primary]
         for node in (primary, replicas[0]):
@@ -414,7 +408,7 @@ def a_write_whose_client_has_given_up_does_not_run_later(stage):
 @only_azimuth
 def a_younger_write_does_not_run_without_the_one_before_it(stage):
     """Its client has given up on both, and only the first is old enough to be dropped for that."""
-    with Cluster(stage, members=3, text="redis_silence_ms = 120000\nhold_timeout_ms = 60000\n") as cluster:
+    with Cluster(stage, members=3, text=ENDLESS) as cluster:
         primary = cluster.wait_whole()
         replicas = [node for node in cluster.nodes if node is not primary]
         for node in (primary, replicas[0]):
@@ -440,7 +434,7 @@ def a_younger_write_does_not_run_without_the_one_before_it(stage):
 @only_azimuth
 def a_client_that_has_only_finished_sending_is_answered(stage):
     """On a connection of its own, where what waits to be sent is given up with the connection."""
-    with Cluster(stage, members=3, text="redis_silence_ms = 120000\nhold_timeout_ms = 60000\n") as cluster:
+    with Cluster(stage, members=3, text=ENDLESS, errors=True) as cluster:
         primary = cluster.wait_whole()
         replicas = [node for node in cluster.nodes if node is not primary]
         for node in (primary, replicas[0]):
@@ -467,15 +461,14 @@ def a_client_that_has_only_finished_sending_is_answered(stage):
 def the_link_breaks_as_a_large_write_comes_to_its_end(stage):
     """The last of it is read in the same turn of the loop, and what is known of the link's end by then is that it is
     gone. Nothing is to be held for a primary that is away."""
-    text = "redis_silence_ms = 120000\nhold_timeout_ms = 0\n"
     request = encode(["SET", "large", "z" * 300_000])
-    with Cluster(stage, members=3, text=text, start=False) as cluster, BetweenAll(cluster) as between:
+    with Cluster(stage, text="hold_timeout_ms = 0\n", start=False, errors=True) as cluster, BetweenAll(cluster) as between:
         primary = cluster.wait_whole()
         node = next(each for each in cluster.nodes if each is not primary)
         for _ in range(3):
             with node.client(timeout=30) as client:
-                wait_until(lambda: client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK", 20, "a new link")
-                wait_until(lambda: client.cmd("SET", "small", "v") == "OK", 20, "a quorum write")
+                wait_reply(lambda: client.cmd("AZIMUTH", "DURABILITY", "quorum"), "OK")
+                wait_reply(lambda: client.cmd("SET", "small", "v"), "OK")
                 client.send_raw(request[:-100])
                 wait_until(lambda: partly_there(primary.redis), 20, "it streams")
                 node.process.send_signal(signal.SIGSTOP)
@@ -484,7 +477,7 @@ def the_link_breaks_as_a_large_write_comes_to_its_end(stage):
                 node.process.send_signal(signal.SIGCONT)
                 reply = str(client.reply())
                 held(reply.startswith(("CLUSTERDOWN", "UNCERTAIN")), reply)
-        wait_until(lambda: ask_once(node, "GET", "small") == b"v", 20, "it goes on")
+        wait_reply(lambda: ask_once(node, "GET", "small"), b"v")
 
 
 def partly_there(redis):

@@ -3,6 +3,8 @@ import os
 import signal
 
 from harness import Late, wait_until
+from holding import HOLD_MS
+from resp import Closed
 
 # Options of redis-server: an application's usual rights, which include neither ROLE nor INFO.
 USUAL_USERS = ("--user app on >secret ~* +@all -@dangerous", "--user narrow on >secret ~* +@read +@write +@connection")
@@ -48,7 +50,8 @@ def reads_the_past(client, key="k", value=b"old"):
 
 def lose_a_write(cluster, client, primary, seen_by=(), meanwhile=None, repeated_by=()):
     """The primary dies with a write of `client`'s that it has acknowledged, `seen_by` have read, and nobody has.
-    `meanwhile`: done while there is no primary. `repeated_by`: clients that lose the same write."""
+    `meanwhile`: done while there is no primary, which must be over within the hold time. `repeated_by`: clients that
+    lose the same write."""
     client.cmd("SET", "k", "kept")
     cluster.wait_same_data()
     others = replicas_of(cluster, primary)
@@ -68,4 +71,14 @@ def lose_a_write(cluster, client, primary, seen_by=(), meanwhile=None, repeated_
         meanwhile()
     for node in others:
         os.kill(node.redis.process.pid, signal.SIGCONT)
-    cluster.wait_primary(but=primary)
+    cluster.wait_primary(but=primary, seconds=HOLD_MS / 1000 if meanwhile else 30)
+
+
+def is_told_of_loss(client):
+    """After lose_a_write: whether a read ends its connection. If not, it has read what was kept."""
+    try:
+        value = client.cmd("GET", "k")
+    except Closed:
+        return True
+    assert value == b"kept", value
+    return False

@@ -8,6 +8,7 @@ import re
 import signal
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import harness
 from cluster import Cluster
@@ -15,10 +16,12 @@ from harness import in_time, only_azimuth, wait_until
 from reading import lose_a_write, reads, reads_next_door, reads_the_past, replicas_of, route
 from resp import encode
 
+WAITS = "[reads]\nwait_ms = 1000\n"  # a read behind a write waits for the replica, instead of going to the primary
+
 
 @only_azimuth
 def i4_a_session_reads_its_own_writes_next_door(stage):
-    with Cluster(stage, text="[reads]\nwait_ms = 1000\n") as cluster:
+    with Cluster(stage, text=WAITS) as cluster:
         primary = cluster.wait_whole()
         for node in cluster.nodes:
             with node.client() as client:
@@ -131,8 +134,11 @@ def i4_who_does_not_read_at_a_replica_harms_nobody(stage):
                     slow.send("GET", "small")
                     assert slow.read() == value and slow.read() == b"s"
                     assert slow.cmd("GET", "small") == b"s"
-            wait_until(lambda: other.cmd("GET", "small") == b"s" and
-                       len(direct.cmd("CLIENT", "LIST").splitlines()) <= before, what="its connections are gone")
+
+            def are_gone():
+                assert other.cmd("GET", "small") == b"s"
+                return len(direct.cmd("CLIENT", "LIST").splitlines()) <= before
+            wait_until(are_gone, what="its connections are gone")
 
 
 @only_azimuth
@@ -247,24 +253,19 @@ def i4_a_replica_that_restarts_from_nothing_shows_nothing_old(stage):
 
 @only_azimuth
 def i4_reads_never_go_back_while_primaries_change(stage):
-    with Cluster(stage) as cluster:
+    with Cluster(stage) as cluster, ThreadPoolExecutor() as threads:
         primary = cluster.wait_whole()
         stop = threading.Event()
-        faults = []
 
         def watch(node):
             last = -1
             with node.client(timeout=20) as client:
                 while not stop.is_set():
-                    value = client.cmd("GET", "n")
-                    if isinstance(value, bytes):
-                        if int(value) < last:
-                            faults.append((node.id, last, int(value)))
-                        last = int(value)
+                    value = int(client.cmd("GET", "n") or -1)
+                    assert value >= last, (node.id, last, value)
+                    last = value
         cluster.write(primary, "n", "0")
-        watchers = [threading.Thread(target=watch, args=(node,)) for node in cluster.nodes]
-        for each in watchers:
-            each.start()
+        watchers = [threads.submit(watch, node) for node in cluster.nodes]
         try:
             with cluster.nodes[0].client(timeout=20) as writer:
                 number = 0
@@ -276,9 +277,8 @@ def i4_reads_never_go_back_while_primaries_change(stage):
                     cluster.switch_over(cluster.nodes[0])
         finally:
             stop.set()
-            for each in watchers:
-                each.join()
-        assert not faults, faults
+        for each in watchers:
+            each.result()
 
 
 @only_azimuth
@@ -335,7 +335,7 @@ def a_script_that_keeps_a_replica_busy_is_ended_by_its_node(stage):
 @only_azimuth
 def a_script_that_does_not_end_does_not_go_from_primary_to_primary(stage):
     """It costs the primary that runs it, and is not sent to the next one."""
-    with Cluster(stage, text="redis_silence_ms = 1000\n") as cluster:
+    with Cluster(stage, text="redis_silence_ms = 1000\n") as cluster:  # the test waits for it
         primary = cluster.wait_whole()
         for node in cluster.nodes:
             with node.redis.connect() as direct:
@@ -344,8 +344,7 @@ def a_script_that_does_not_end_does_not_go_from_primary_to_primary(stage):
             client.cmd("SET", "k", "v")
             reads_next_door(client)
             client.send("EVAL_RO", "while true do end", "0")
-            told = str(client.read())
-            assert told.startswith("UNCERTAIN"), told
+            assert client.read_to_end() == b""
         successor = cluster.wait_primary(but=primary, seconds=60)
         assert cluster.wait_whole(90) is successor, "it went on to the next one"
 
@@ -378,7 +377,7 @@ def a_listener_may_bound_staleness(stage):
 
 @only_azimuth
 def a_strong_session_s_replies_are_in_order_and_wait_for_the_voters(stage):
-    with Cluster(stage, text="hold_timeout_ms = 4000\n") as cluster:
+    with Cluster(stage, text="hold_timeout_ms = 4000\n") as cluster:  # over before a frozen Redis counts as dead
         primary = cluster.wait_whole()
         others = replicas_of(cluster, primary)
         for node in cluster.nodes:
@@ -423,7 +422,7 @@ def eventual_reads_what_is_there(stage):
 
 @only_azimuth
 def i4_a_sidecar_reads_at_a_replica_of_its_region(stage):
-    with Cluster(stage, sidecars=1, text="[reads]\nwait_ms = 1000\n") as cluster:
+    with Cluster(stage, sidecars=1, text=WAITS) as cluster:
         primary = cluster.wait_whole()
         sidecar = cluster.nodes[-1]
         with sidecar.client(timeout=10) as client:
@@ -471,13 +470,18 @@ def i4_where_the_one_next_door_does_not_follow_another_is_read(stage):
                 return route(client, "GET", "k") == (other.id, "read-region")
             wait_until(in_region, what="reads at the other replica")
             near.redis.restart()
-            wait_until(lambda: client.cmd("GET", "k") == str(last).encode() and
-                       route(client, "GET", "k") == (near.id, "read-local"), what="local reads again")
 
+            def local_again():
+                assert client.cmd("GET", "k") == str(last).encode()
+                return route(client, "GET", "k") == (near.id, "read-local")
+            wait_until(local_again, what="local reads again")
+
+
+# The tests with `errors` are about which command gets -TRYAGAIN. loss_test.py has the default, a disconnect.
 
 @only_azimuth
 def i4_a_lost_write_is_told_by_exec_and_the_transaction_does_not_run(stage):
-    with Cluster(stage) as cluster:
+    with Cluster(stage, errors=True) as cluster:
         primary = cluster.wait_whole()
         others = replicas_of(cluster, primary)
         with others[0].client(timeout=20) as client:
@@ -491,7 +495,7 @@ def i4_a_lost_write_is_told_by_exec_and_the_transaction_does_not_run(stage):
 
 @only_azimuth
 def i4_a_transaction_that_waits_for_a_primary_is_told_of_the_loss(stage):
-    with Cluster(stage, text="hold_timeout_ms = 60000\n") as cluster:
+    with Cluster(stage, errors=True) as cluster:
         primary = cluster.wait_whole()
         with replicas_of(cluster, primary)[0].client(timeout=90) as client:
             commands = [["MULTI"], ["SET", "k", "later"], ["EXEC"], ["GET", "k"]]
@@ -502,7 +506,7 @@ def i4_a_transaction_that_waits_for_a_primary_is_told_of_the_loss(stage):
 
 @only_azimuth
 def i4_a_large_write_is_told_of_the_loss_and_does_not_run(stage):
-    with Cluster(stage) as cluster:
+    with Cluster(stage, errors=True) as cluster:
         primary = cluster.wait_whole()
         node = replicas_of(cluster, primary)[0]
         with node.client(timeout=60) as client, node.client(timeout=60) as huge:
@@ -515,7 +519,7 @@ def i4_a_large_write_is_told_of_the_loss_and_does_not_run(stage):
 
 @only_azimuth
 def i4_a_lost_write_is_told_once(stage):
-    with Cluster(stage) as cluster:
+    with Cluster(stage, errors=True) as cluster:
         primary = cluster.wait_whole()
         others = replicas_of(cluster, primary)
         with others[0].client(timeout=20) as client:
@@ -529,7 +533,7 @@ def i4_a_lost_write_is_told_once(stage):
 @only_azimuth
 def i4_what_was_shown_and_never_placed_counts_as_lost(stage):
     """The primary dies between an answer and the word on how far it was."""
-    with Cluster(stage) as cluster:
+    with Cluster(stage, errors=True) as cluster:
         primary = cluster.wait_whole()
         near = replicas_of(cluster, primary)[0]
         with near.client(timeout=20) as client:
@@ -548,7 +552,7 @@ def i4_what_was_shown_and_never_placed_counts_as_lost(stage):
 @only_azimuth
 def i4_what_waits_for_a_primary_is_told_of_the_loss(stage):
     """It came before anybody knew what the next primary has."""
-    with Cluster(stage, text="hold_timeout_ms = 20000\n") as cluster:
+    with Cluster(stage, errors=True) as cluster:
         primary = cluster.wait_whole()
         others = replicas_of(cluster, primary)
         with others[0].client(timeout=60) as client:

@@ -5,6 +5,7 @@ import harness
 from cluster import Cluster
 from fence import FENCE, refusals
 from harness import in_time, only_azimuth, wait_until
+from holding import wait_reply
 from resp import encode
 
 
@@ -66,15 +67,16 @@ def what_is_refused_for_too_long_says_so(stage):
     """In Redis's own words and in its turn, once hold_timeout_ms are over; then the client goes on."""
     with Cluster(stage, text="hold_timeout_ms = 300\n") as cluster:
         primary = cluster.wait_whole()
+        cluster.write(primary, "k", "old")  # so short a hold may be over before its workers have connected
         with primary.client(timeout=30) as client:
             def refused():  # (It may come through between two hands at the fence.)
                 # The fence of the round before may stand for longer than this hold timeout.
-                wait_until(lambda: client.cmd("SET", "k", "old") == "OK", what="a primary that takes writes")
+                wait_reply(lambda: client.cmd("SET", "k", "old"), "OK", ["NOREPLICAS"])
                 with Fence(primary.redis):
                     return ask(client, [["GET", "k"], ["SET", "k", "new"], ["GET", "k"]])
             replies = wait_until(lambda: (found := refused())[1] != "OK" and found, 60, "a refusal")
             assert replies == [b"old", "NOREPLICAS Not enough good replicas to write.", b"old"], replies
-            wait_until(lambda: client.cmd("SET", "k", "newer") == "OK", what="a group that takes the fence down")
+            wait_reply(lambda: client.cmd("SET", "k", "newer"), "OK", ["NOREPLICAS"])
 
 
 @only_azimuth

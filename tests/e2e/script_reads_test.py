@@ -12,7 +12,6 @@ from reading import replicas_of, route
 from resp import Client, Closed
 from rest import Rest
 
-PATIENT = "redis_silence_ms = 120000\nhold_timeout_ms = 60000\n"
 ON = "[reads]\nscripts = true\n"
 ROLE = "redis.call('INFO', 'replication'):match('role:(%a+)')"
 WHERE = f"return {{{ROLE}, redis.call('GET', KEYS[1])}}"
@@ -39,7 +38,7 @@ def set_busy_after(node: ClusterNode, milliseconds: int) -> None:
 @only_azimuth
 @needs((7, 0))
 def scripts_that_name_keys_are_routed_as_reads(stage: Stage) -> None:
-    with Cluster(stage, members=2, sidecars=1, text=PATIENT, start=False) as cluster:
+    with Cluster(stage, members=2, sidecars=1, start=False) as cluster:
         ports = {node.id: free_port() for node in cluster.nodes}
         for node in cluster.nodes:
             node.more_text = f'[[listen]]\naddress = "127.0.0.1:{ports[node.id]}"\nprotocol = "rest"\n'
@@ -109,7 +108,7 @@ def check_flushing(client: Client) -> None:
 @only_azimuth
 @needs((7, 0))
 def a_long_script_disconnects_nobody_with_a_primary_or_without(stage: Stage) -> None:
-    with Cluster(stage, members=2, sidecars=1, text=PATIENT + ON, errors=False) as cluster:
+    with Cluster(stage, members=2, sidecars=1, text=ON) as cluster:
         primary = cluster.wait_whole()
         near = replicas_of(cluster, primary)[0]
         cluster.write(primary, "k", "v")

@@ -2,6 +2,7 @@
 # load: 25 s, 50 % of a core
 # checks: dev --only is_renewed begin_as command_that anybody refused_token fingerprint
 # checks: tsan --only is_renewed_over_shards
+import contextlib
 import json
 import os
 import subprocess
@@ -12,11 +13,12 @@ from typing import Any
 
 import harness
 import pki
-from cluster import Cluster
+from cluster import Cluster, ClusterNode
 from followed import ask, group
 from harness import Stage, only_azimuth, wait_until
 from node import Node
 from redis_cluster import BUS_DISTANCE, RedisCluster
+from resp import Closed
 from token_service import PASSWORD, USER, Application, TokenService, made_ns, new_token
 
 ADMIN = ("--requirepass", "root", "--masterauth", "root")
@@ -52,9 +54,8 @@ def by_command(*command: str, every_ms: int = 100) -> str:
 class Front(Node):
     """`login`: the keys of its listener. `servers`: the tables that say where Redis is."""
 
-    def __init__(self, stage: Stage, login: str, servers: str, hold_ms: int = 60000) -> None:
-        self.rest = (f'{servers}\nconnect_timeout_ms = 20000\n[cluster]\nhold_timeout_ms = {hold_ms}\n'
-                     '[admin]\naddress = "127.0.0.1:0"\n[node]\nzone = "here"\nworkers = 2\n')
+    def __init__(self, stage: Stage, login: str, servers: str) -> None:
+        self.rest = f'{servers}\n[admin]\naddress = "127.0.0.1:0"\n[node]\nzone = "here"\nworkers = 2\n'
         self.address = "127.0.0.1:0"
         super().__init__(stage, "", login)
         stage._keep(self)
@@ -147,14 +148,19 @@ def a_token_is_renewed_over_shards(stage: Stage) -> None:
 
 @only_azimuth
 def a_password_is_renewed_in_a_cluster_and_at_its_sidecar(stage: Stage) -> None:
+    def user_at(node: ClusterNode) -> bytes | None:
+        with contextlib.suppress(Closed, ConnectionError), node.client() as client:
+            reply = client.cmd("ACL", "WHOAMI")
+            return reply if isinstance(reply, bytes) else None
+        return None
+
     password = File("first")
     with Cluster(stage, members=2, sidecars=1, listen=by_command("cat", password.path)) as cluster:
         primary = cluster.wait_whole()
         for member in cluster.members():
             add_user(member.redis, ">first", ">second")
         for node in cluster.nodes:
-            with node.client() as client:
-                wait_until(lambda: client.cmd("ACL", "WHOAMI") == USER.encode(), 60, "the listener's user")
+            assert wait_until(lambda: user_at(node), 60, "the listener's login") == USER.encode()
         with Application(cluster.by_id("s1").client) as application:
             application.goes_on()
             assert ask(primary.redis, "CONFIG", "RESETSTAT") == "OK"
@@ -282,7 +288,7 @@ def an_application_works_for_two_minutes_at_a_service_with_a_clock(stage: Stage)
     single, followed = one_redis(stage, **times), one_redis(stage, **times)
     sharded, shard_servers = shards(stage, **times)
     login = by_command("sh", "-c", "echo token-$(date +%s%N)", every_ms=1500) + "connection_age_ms_max = 15000"
-    fronts = [Front(stage, login, servers, hold_ms=5000)
+    fronts = [Front(stage, login, servers)
               for servers in (at(single), f'[follow]\nnodes = ["{followed.endpoint}"]\n[redis]', shard_servers)]
     with Application(fronts[0].client) as one, Application(fronts[1].client) as two, \
             Application(fronts[2].client) as three:

@@ -14,11 +14,12 @@ from between import NOTE, BetweenAll
 from cluster import Cluster, ClusterNode
 from followed import Follower, ask, group, wait_in_sync
 from harness import Stage, free_port, held, only_azimuth, wait_until
-from reading import USUAL_USERS, lose_a_write, reads, reads_next_door, replicas_of, route
+from holding import wait_reply, within_hold
+from reading import USUAL_USERS, is_told_of_loss, lose_a_write, reads, reads_next_door, replicas_of, route
 from resp import Client
 from rest import Rest
 
-HOLD = "redis_silence_ms = 120000\nhold_timeout_ms = 1000\n"
+HOLD_MS = 1000  # for the test that waits until the hold time is over
 
 
 def log_in(node: ClusterNode, user: str = "app", protocol: int = 2) -> Client:
@@ -91,7 +92,11 @@ def i4_their_tokens_take_the_floor_to_another_node(stage: Stage) -> None:
                 return rest.get("/get/k", Upstash_Sync_Token=rest.headers["upstash-sync-token"])
             assert rest.get("/set/k/1") == (200, {"result": "OK"})
             before = calls(there.redis, "get")
-            wait_until(lambda: get() == (200, {"result": "1"}) and calls(there.redis, "get") > before, what="REST")
+
+            def read_there() -> bool:
+                held(get() == (200, {"result": "1"}), "an old value by REST")
+                return calls(there.redis, "get") > before
+            wait_until(read_there, what="a read at the replica")
             with lagging(there.redis):
                 assert rest.get("/set/k/2") == (200, {"result": "OK"})
                 held(get() == (200, {"result": "2"}), "an old value by REST")
@@ -100,14 +105,16 @@ def i4_their_tokens_take_the_floor_to_another_node(stage: Stage) -> None:
 @only_azimuth
 def i3_what_only_the_primary_has_is_confirmed_to_none_of_them(stage: Stage) -> None:
     """Not by WAIT, which they may not run here, and which newer servers answer at once after a read."""
-    with Cluster(stage, sidecars=1, text=HOLD, redis=[each + " -wait" for each in USUAL_USERS]) as cluster:
+    text = f"hold_timeout_ms = {HOLD_MS}"
+    with Cluster(stage, sidecars=1, text=text, redis=[each + " -wait" for each in USUAL_USERS]) as cluster:
         primary = cluster.wait_whole()
         clients = [log_in(node) for node in (primary, cluster.by_id("s1"))]
         for client in clients:
             assert client.pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["AZIMUTH", "CONSISTENCY", "strong"]) == [
                 "OK", "OK"]
-            replies = client.pipeline(["SET", "k", 1], ["MULTI"], ["INCR", "k"], ["EXEC"], ["GET", "k"])
-            harness.in_time(replies == ["OK", "OK", "QUEUED", [2], b"2"], replies)
+            replies = within_hold(client, ["SET", "k", 1], ["MULTI"], ["INCR", "k"], ["EXEC"], ["GET", "k"],
+                                  hold_ms=HOLD_MS)
+            assert replies == ["OK", "OK", "QUEUED", [2], b"2"], replies
         with lagging(*(each.redis for each in replicas_of(cluster, primary))):
             for command, error in ((["SET", "k", 3], "UNCERTAIN"), (["GET", "k"], "CLUSTERDOWN")):
                 for client in clients:
@@ -116,7 +123,7 @@ def i3_what_only_the_primary_has_is_confirmed_to_none_of_them(stage: Stage) -> N
                     held(str(client.reply()).startswith(error), f"{command} was confirmed")
         for client in clients:
             with client:
-                wait_until(lambda: client.cmd("GET", "k") == b"3", what="a strong read")
+                wait_reply(lambda: client.cmd("GET", "k"), b"3")
 
 
 @only_azimuth
@@ -131,15 +138,16 @@ def i4_a_lost_write_is_told_and_a_switchover_is_not(stage: Stage) -> None:
             primary = cluster.wait_whole()
             held(client.cmd("GET", "k") == b"first", "a switchover loses nothing")
             lose_a_write(cluster, client, primary)
-            held(str(client.cmd("GET", "k")).startswith("TRYAGAIN azimuth: "), "the loss is not told")
-            assert client.cmd("GET", "k") == b"kept"
+            held(is_told_of_loss(client), "the loss is not told")
+        with log_in(cluster.by_id("s1")) as again:
+            assert again.cmd("GET", "k") == b"kept"
 
 
 @only_azimuth
 def i4_a_replica_that_is_replaced_shows_them_nothing_else(stage: Stage) -> None:
     stranger = stage.redis("--repl-diskless-sync-delay", "0")
     assert ask(stranger, "SET", "k", "foreign") == "OK"
-    with Cluster(stage, redis=USUAL_USERS, text=HOLD) as cluster:
+    with Cluster(stage, redis=USUAL_USERS) as cluster:
         near = replicas_of(cluster, cluster.wait_whole())[0]
 
         def restart() -> None:
@@ -199,8 +207,8 @@ def i4_they_read_next_door_in_a_followed_group(stage: Stage) -> None:
     primary.kill()
     assert ask(replica, "REPLICAOF", "NO", "ONE") == "OK"
     node.wait_primary(replica)
-    held(str(client.cmd("GET", "k")).startswith("TRYAGAIN azimuth: something"), "the loss is not told")
-    assert client.cmd("GET", "k") == b"kept"
+    held(is_told_of_loss(client), "the loss is not told")
+    assert node.session("narrow", "secret").cmd("GET", "k") == b"kept"
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:

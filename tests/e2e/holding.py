@@ -1,0 +1,36 @@
+"""Tells a command that azimuth gave up on because time ran out, which gets a second try, from a wrong reply."""
+import time
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from harness import in_time, wait_until
+from resp import Client, Closed, RespError
+
+HOLD_MS = 5000  # the default of cluster.hold_timeout_ms
+GIVEN_UP = ("CLUSTERDOWN", "UNCERTAIN")
+
+
+def refused(reply: Any, *prefixes: str) -> bool:
+    return isinstance(reply, RespError) and reply.startswith(prefixes)
+
+
+def within_hold(client: Client, *commands: Sequence[Any], hold_ms: int = HOLD_MS) -> list[Any]:
+    """The replies to one packet. Late, if azimuth holds it for the whole hold time and then gives up."""
+    limit = time.monotonic() + 0.9 * hold_ms / 1000  # the outage may have begun a moment earlier
+    try:
+        replies: list[Any] = client.pipeline(*commands)
+    except (Closed, ConnectionError):
+        in_time(time.monotonic() < limit, f"{commands!r:.200}: disconnected after the hold time")
+        raise
+    if any(refused(each, *GIVEN_UP) for each in replies):
+        in_time(time.monotonic() < limit, f"{commands!r:.200}: {replies!r:.400}")
+    return replies
+
+
+def wait_reply(ask: Callable[[], Any], wanted: Any, passing: Sequence[str] = GIVEN_UP, seconds: float = 20) -> None:
+    """Asks until the reply is `wanted`. Any other reply fails at once, except the errors in `passing`."""
+    def answered() -> bool:
+        reply = ask()
+        assert reply == wanted or refused(reply, *passing), f"{reply!r:.400} instead of {wanted!r:.400}"
+        return bool(reply == wanted)
+    wait_until(answered, seconds, f"the reply {wanted!r:.400}")
