@@ -120,7 +120,7 @@ Parsed parse(const Command& command, Words words) {
       if (option == nullptr || option->count() == 0) continue;
       if (option->get_expected_min() != 0) {
         values = option->results();
-      } else if (CLI::detail::to_flag_value(option->results().back()) > 0) {
+      } else if (option->as<bool>()) {  // throws for --json=maybe
         values = {"true"};
       }
     }

@@ -25,6 +25,8 @@ WORKING = [
     ("status", "in sync"), ("status --config FILE", "a1"), ("status -c FILE --json", '"node"'),
     ("status ADMIN", "a1"), ("status http://ADMIN", "a1"), ("status --admin ADMIN", "a1"),
     ("--addr ADMIN status", "a1"), ("member list", "c1"), ("top --once -c FILE", "b1"),
+    ("status --json=true", '"node"'), ("status --json=1", '"node"'), ("status --json=Yes", '"node"'),
+    ("status --json=false", "in sync"), ("status --json=0", "in sync"), ("status --json --json=off", "in sync"),
     ("run --print-defaults", "20 settings"), ("losers -c FILE", ""),
 ]
 MISTAKEN = [
@@ -41,6 +43,7 @@ MISTAKEN = [
     ("run --pasword=hunter2", "--password"), ("check FILE FILE", "too many"), ("check FILE -c FILE", "too many"),
     ("status --password hunter2", "AZIMUTH_ADMIN_PASSWORD"), ("status -ahunter2", "AZIMUTH_ADMIN_PASSWORD"),
     ("status -p 9380", "--addr"), ("status --jsno", "--json"), ("status --watch", "azimuth top"),
+    ("top --once=x", "takes no value"), ("status --json --json=maybe", "takes no value"),
     ("status --json=maybe", "takes no value"), ("status --addr ''", "is empty"),
     ("status --addr ADMIN --addr ADMIN", "more than once"), ("elect b1", "elect --force b1"),
     ("elect", "--force NODE"), ("backup", "FILE is missing"), ("backup -o x.rdb", "azimuth backup FILE"),
