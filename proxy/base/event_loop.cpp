@@ -1,8 +1,46 @@
 #include "proxy/base/event_loop.h"
 
+#include <sys/syscall.h>
+
+#include <cerrno>
+
 #include "conf/result.h"
 
 namespace azimuth {
+
+// libuv 1.45 and later opens an io_uring for each loop, and from 1.50 on no option stops it. Under
+// a seccomp filter that kills, that would end azimuth whatever node.io says. libuv asks through
+// syscall(), so this function takes the place of libc's and refuses that one call. liburing, which
+// opens the workers' rings, enters the kernel by itself on these two architectures.
+// It is weak, since tests/cmake/tsan_close.cpp takes the same place.
+#if defined(__x86_64__) || defined(__aarch64__)
+[[gnu::weak, gnu::visibility("default")]] long syscall_without_rings(
+    long number, long a, long b, long c, long d, long e, long f) asm("syscall");
+
+long syscall_without_rings(long number, long a, long b, long c, long d, long e, long f) {
+  long result = -ENOSYS;
+  if (number != SYS_io_uring_setup) {
+#ifdef __x86_64__
+    register long r10 asm("r10") = d, r8 asm("r8") = e, r9 asm("r9") = f;
+    asm volatile("syscall"
+                 : "=a"(result)
+                 : "a"(number), "D"(a), "S"(b), "d"(c), "r"(r10), "r"(r8), "r"(r9)
+                 : "rcx", "r11", "memory");
+#else
+    register long x8 asm("x8") = number, x0 asm("x0") = a, x1 asm("x1") = b, x2 asm("x2") = c,
+                     x3 asm("x3") = d, x4 asm("x4") = e, x5 asm("x5") = f;
+    asm volatile("svc 0"
+                 : "+r"(x0)
+                 : "r"(x8), "r"(x1), "r"(x2), "r"(x3), "r"(x4), "r"(x5)
+                 : "memory");
+    result = x0;
+#endif
+  }
+  if (result >= 0 || result < -4095) return result;  // the kernel's errors are -1 to -4095
+  errno = static_cast<int>(-result);
+  return -1;
+}
+#endif
 
 EventLoop::EventLoop(void* owner) : uv_loop_t{} {
   AZIMUTH_CHECK(uv_loop_init(this) == 0);

@@ -6,6 +6,7 @@ import ctypes
 import json
 import os
 import resource
+import signal
 import struct
 import subprocess
 import urllib.request
@@ -34,6 +35,11 @@ def lock_no_memory() -> None:
     resource.setrlimit(resource.RLIMIT_MEMLOCK, (0, 0))
 
 
+def kill_for_io_uring() -> None:
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    seccomp.forbid_io_uring(seccomp.KILL_PROCESS)
+
+
 @contextlib.contextmanager
 def started(stage: Stage, io: str, confine: Callable[[], None]) -> Iterator[tuple[subprocess.Popen[str], int, int]]:
     def child() -> None:
@@ -41,7 +47,8 @@ def started(stage: Stage, io: str, confine: Callable[[], None]) -> Iterator[tupl
         confine()
 
     port, admin = free_port(), free_port()
-    argv = [stage.binary, "run", "--listen", f"127.0.0.1:{port}", "--redis", stage.redis().endpoint, "--workers", "2",
+    redis = stage.redis("--repl-diskless-sync-delay", "0")
+    argv = [stage.binary, "run", "--listen", f"127.0.0.1:{port}", "--redis", redis.endpoint, "--workers", "2",
             "--admin", f"127.0.0.1:{admin}", "--set", f'node.io="{io}"']
     with subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, preexec_fn=child) as node:
         try:
@@ -53,13 +60,13 @@ def started(stage: Stage, io: str, confine: Callable[[], None]) -> Iterator[tupl
 def io_in_use(stage: Stage, io: str, confine: Callable[[], None] = lambda: None) -> str:
     """Also checks that the node serves, that its descriptors agree, and that it logs nothing about io_uring."""
     with started(stage, io, confine) as (node, port, admin):
-        assert node.stdout is not None and node.stdout.readline().startswith("azimuth ready")
+        assert node.stdout is not None and node.stdout.readline().startswith("azimuth ready"), node.wait(60)
         with Client(("127.0.0.1", port)) as client:
             assert [client.cmd("INCR", "n") for _ in range(10)] == list(range(1, 11))
         with urllib.request.urlopen(f"http://127.0.0.1:{admin}/status", timeout=30) as page:
             said = str(json.load(page)["io"])
         table = subprocess.run([stage.binary, "status", "--addr", f"127.0.0.1:{admin}"], capture_output=True,
-                               text=True, timeout=60).stdout
+                               text=True, timeout=60, preexec_fn=confine).stdout
         assert f" s, {said})" in table, table
         files = subprocess.run(["ls", "-l", f"/proc/{node.pid}/fd"], capture_output=True, text=True).stdout
         assert files.count("[io_uring]") == (2 if said == "io_uring" else 0), files
@@ -81,6 +88,18 @@ def the_setting_decides(stage: Stage) -> None:
 def without_a_ring_it_falls_back_in_silence(stage: Stage) -> None:
     assert io_in_use(stage, "auto", seccomp.forbid_io_uring) == "epoll"
     io_in_use(stage, "auto", lock_no_memory)  # not every kernel counts a ring as locked memory
+
+
+@only_azimuth
+def epoll_is_safe_under_a_filter_that_kills(stage: Stage) -> None:
+    with started(stage, "io_uring", kill_for_io_uring) as (node, _, _):
+        assert node.wait(60) == -signal.SIGSYS
+    assert io_in_use(stage, "epoll", kill_for_io_uring) == "epoll"
+    with started(stage, "epoll", kill_for_io_uring) as (node, _, admin):
+        assert node.stdout is not None and node.stdout.readline().startswith("azimuth ready")
+        file = os.path.join(harness.directory(), "confined.rdb")  # a backup has loops of its own, on both sides
+        subprocess.run([stage.binary, "backup", file, "--addr", f"127.0.0.1:{admin}"], capture_output=True, timeout=60,
+                       preexec_fn=kill_for_io_uring, check=True)
 
 
 @only_azimuth

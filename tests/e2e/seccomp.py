@@ -5,12 +5,12 @@ import struct
 IO_URING_SETUP = 425  # on every architecture
 PR_SET_SECCOMP, SECCOMP_MODE_FILTER, PR_SET_NO_NEW_PRIVS = 22, 2, 38
 LOAD_CALL, JUMP_IF_EQUAL, RETURN = 0x20, 0x15, 0x06
-FAIL_WITH_EPERM, ALLOW = 0x50001, 0x7FFF0000
+FAIL_WITH_EPERM, KILL_PROCESS, ALLOW = 0x50001, 0x80000000, 0x7FFF0000
 
 
-def forbid_io_uring() -> None:
+def forbid_io_uring(verdict: int = FAIL_WITH_EPERM) -> None:
     """Holds for the calling thread, and for all that it starts from now on."""
-    steps = [(LOAD_CALL, 0, 0, 0), (JUMP_IF_EQUAL, 0, 1, IO_URING_SETUP), (RETURN, 0, 0, FAIL_WITH_EPERM),
+    steps = [(LOAD_CALL, 0, 0, 0), (JUMP_IF_EQUAL, 0, 1, IO_URING_SETUP), (RETURN, 0, 0, verdict),
              (RETURN, 0, 0, ALLOW)]
     code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
     program = struct.pack("HP", len(steps), ctypes.addressof(code))
