@@ -136,6 +136,7 @@ def a_hopeless_replica_is_given_up_and_comes_back(stage):
 
 
 DELAY_MS = 200
+# A stopped Redis is the slow replica here. With the long silence it still counts as running.
 STEEP = f"""
 redis_silence_ms = 60000
 [back_pressure]

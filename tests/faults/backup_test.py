@@ -128,6 +128,8 @@ def a_followed_group_gives_it_from_a_replica(stage: Stage) -> None:
 
 @only_azimuth
 def it_takes_little_memory(stage: Stage) -> None:
+    if stage.slow:
+        raise harness.Skipped("a sanitizer takes more memory than the bound")
     redis = stage.redis(*DEBUG, *QUICK, "--rdbcompression", "no")
     node = Node(stage, redis)
     node.wait_ready()
@@ -146,7 +148,7 @@ def it_takes_little_memory(stage: Stage) -> None:
         process.stdout.read()
     grown = memory_kib(node.process.pid, "VmHWM") - before
     print(f"       {size >> 20} MiB: the node grew by {grown} KiB from {before}, the command took {peak} KiB")
-    assert process.returncode == 0 and (stage.slow or grown + peak < 40_000)
+    assert process.returncode == 0 and grown + peak < 40_000
     node.stop()
 
 
@@ -175,7 +177,7 @@ def i9_redis_decides_who_may_back_up_and_restore(stage: Stage) -> None:
 @only_plain
 def i9_another_machine_needs_the_admin_password(stage: Stage) -> None:
     if why_not := netns.available():
-        return print(f"       left out: {why_not}")
+        raise harness.Skipped(why_not)
     hub = netns.new_hub()
     here, there = netns.Place(hub, 0), netns.Place(hub, 1)
     file, address = folder() / "backup.rdb", f"{here.address}:9380"

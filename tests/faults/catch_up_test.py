@@ -3,7 +3,6 @@ why. The backlog has grown with the rate of writes by then."""
 # load: 45 s, 25 % of a core
 import contextlib
 import re
-import threading
 import time
 
 import netns
@@ -12,42 +11,16 @@ from netns import PlacedCluster
 import harness
 from cluster import Cluster
 from harness import in_time, only_azimuth, wait_until
-from resp import Closed
+from load import Loops, Repeater
 
 VALUE = "v" * 1000
 SMALL_BACKLOG = "backlog_bytes_min = 1048576\nbacklog_bytes_max = 1048576\n"
+BATCH = [["SET", f"w{index}", VALUE] for index in range(100)]
+BATCH_BYTES = len(BATCH) * len(VALUE)
 
 
-class Writer:
-    """Writes through a node, about `bytes_per_s`, until it is stopped; what is refused is written again."""
-
-    def __init__(self, node, bytes_per_s):
-        self.node = node
-        self.pause = 100 * len(VALUE) / bytes_per_s
-        self.written = 0
-        self.stopped = threading.Event()
-        self.thread = threading.Thread(target=self.run)
-
-    def run(self):
-        client = None
-        while not self.stopped.is_set():
-            try:
-                client = client or self.node.client(timeout=10)
-                replies = client.pipeline(*[["SET", f"w{index}", VALUE] for index in range(100)])
-                self.written += sum(len(VALUE) for reply in replies if reply == "OK")
-            except (OSError, Closed):
-                client = None
-            time.sleep(self.pause)
-        if client:
-            client.close()
-
-    def __enter__(self):
-        self.thread.start()
-        return self
-
-    def __exit__(self, *_):
-        self.stopped.set()
-        self.thread.join(30)
+def write_batch(client):
+    assert set(replies := client.pipeline(*BATCH)) == {"OK"}, replies
 
 
 def sync_of(node):
@@ -99,7 +72,8 @@ def one_that_was_cut_off_for_5_s_is_streamed_what_it_missed(stage):
         primary = cluster.wait_whole()
         replica = next(node for node in cluster.nodes if node is not primary)
         full = primary.redis_info("sync_full")
-        with Writer(primary, 1_500_000) as writer:
+        writer = Repeater("the writer", primary.client, write_batch, pause=BATCH_BYTES / 1_500_000, reconnects=True)
+        with Loops([writer]) as writers:
             # The backlog grows with the rate, on replicas too, and keeps what it has.
             first = int(primary.redis_info("repl_backlog_first_byte_offset"))
             wait_until(lambda: int(primary.redis_info("repl_backlog_size")) >= 16 << 20, what="a larger backlog")
@@ -109,14 +83,15 @@ def one_that_was_cut_off_for_5_s_is_streamed_what_it_missed(stage):
                        what="larger backlogs")
             assert any("repl-backlog-size 1048576" in line for line in primary.events("redis_setting"))
             began = [len(each.events(name)) for each, name in ((replica, "sync_started"), (primary, "feed_started"))]
-            written = writer.written
+            before = writer.done
             unplug(replica)
             time.sleep(5)  # the fault itself
             plug_in(replica)
-            missed = writer.written - written
+            missed = (writer.done - before) * BATCH_BYTES
             in_time(missed > 2 << 20, f"{missed} bytes: a backlog of 1 MiB would have done")
             wait_until(lambda: events_since(replica, "sync_started", began[0]), what="the replica asks")
             wait_until(lambda: sync_of(replica)["state"] == "done", what="the replica has caught up")
+            writers.stop()
         assert cluster.wait_whole() is primary
         started = events_since(replica, "sync_started", began[0])
         assert [each["how"] for each in started] == ["partial"], started

@@ -1,11 +1,9 @@
 """A cluster's users and settings outlive failovers and restarts, and no right is given back (I12)."""
 # load: 50 s, 20 % of a core
-import itertools
 import os
 import pathlib
 import signal
 import sys
-import threading
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
@@ -17,8 +15,8 @@ from cluster_config import (FENCE_LINE, SALARY, Reused, ask, change, cluster_wit
                             setting_at, setting_everywhere, switch_over, user_everywhere, users_at, wait_alike,
                             wait_reported, wait_serving)
 from harness import Stage, freeze, held, only_azimuth, wait_until  # noqa: E402
+from load import DISCONNECTED, Loop, Loops, reply_or_disconnect  # noqa: E402
 from reading import replicas_of  # noqa: E402
-from resp import Closed  # noqa: E402
 
 FILED_USERS = "user founder on >founder ~* +@all\nuser veteran on >veteran ~* +@all\n"
 reused = Reused(lambda stage: cluster_with_files(stage, FILED_USERS))
@@ -97,66 +95,51 @@ def a_frozen_member_does_not_read_by_a_right_that_is_gone(stage: Stage) -> None:
                 reader.send("GET", "salary")
                 wait_reported(primary, "limits", node.id)
                 process.send_signal(signal.SIGCONT)
-                held(reader.reply() != SALARY, f"I12: read by the old right behind a frozen {frozen}")
+                held(reply_or_disconnect(reader) != SALARY, f"I12: read by the old right behind a frozen {frozen}")
             never_reads_the_salary(node, ["sleeper", "sleeper"], until=lambda: reads_locally(node))
             assert "~*" not in user_everywhere(cluster.members(), "sleeper")
 
 
-class Operator(threading.Thread):
-    """Makes one user after the other at a node, and keeps the replies: None where the connection was lost."""
+class Operator(Loop):
+    """Makes one user after the other at a node, each on a new connection, and keeps the replies."""
 
-    def __init__(self, node: ClusterNode) -> None:
-        super().__init__(daemon=True)
-        self.node = node
-        self.over = threading.Event()
+    def __init__(self, node: ClusterNode, errors: str) -> None:
+        super().__init__(node.id, pause=0.002)
+        self.node, self.errors = node, errors
         self.replies: dict[str, Any] = {}
-        self.made = 0
-        self.start()
 
-    def run(self) -> None:
-        for number in itertools.count():
-            name = f"made-{self.node.id}-{number}"
-            try:
-                self.replies[name] = ask(self.node, f"ACL SETUSER {name} on")
-            except (Closed, OSError):
-                self.replies[name] = None
-            self.made += self.replies[name] == "OK"
-            if self.over.wait(0.002):
-                return
-
-    def progress(self) -> None:
-        goal = self.made + 5
-        wait_until(lambda: self.made >= goal, 40, f"changes at {self.node.id}")
+    def step(self) -> None:
+        name = f"made-{self.node.id}-{len(self.replies)}"
+        with self.node.client(timeout=40) as client:
+            client.cmd("AZIMUTH", "ERRORS", self.errors)
+            self.replies[name] = reply_or_disconnect(client, "ACL", "SETUSER", name, "on")
+        self.done += self.replies[name] == "OK"
 
 
 @only_azimuth
 def a_change_during_a_failover_holds_or_is_an_error(stage: Stage) -> None:
     with reused(stage) as (cluster, primary, (one, other)):
-        operators = [Operator(primary), Operator(other)]
-        try:
-            operators[0].progress()
+        # Only a client that hears errors learns that its change was refused.
+        with Loops([Operator(primary, "off"), Operator(other, "on")]) as operators:
+            operators.progress(5)
             switch_over(cluster, one)
-            operators[0].progress()
+            operators.progress(5)
             one.kill(redis=True)
             cluster.wait_primary(but=one)
             one.redis.restart()
             one.start()
-            for operator in operators:
-                operator.progress()
-        finally:
-            for operator in operators:
-                operator.over.set()
-                operator.join(60)
+            operators.progress(5)
+            operators.stop()
         wait_serving(cluster)
         users = [users_at(node) for node in cluster.members()]
-        for name, reply in (operators[0].replies | operators[1].replies).items():
+        for name, reply in [each for operator in operators.clients for each in operator.replies.items()]:
             found = [name in each for each in users]
             if reply == "OK":
                 held(all(found), f"I12: {name} was answered OK, and the members have it: {found}")
             elif refused(reply, "CLUSTERDOWN"):
                 held(not any(found), f"{name} was answered {reply}, and the members have it: {found}")
             else:
-                assert reply is None or refused(reply, "UNCERTAIN"), (name, reply)
+                assert reply == DISCONNECTED or refused(reply, "UNCERTAIN"), (name, reply)
         change(one, ["ACL", "DELUSER", *{name for each in users for name in each if name.startswith("made-")}])
 
 
@@ -317,7 +300,8 @@ def a_witness_hands_a_change_on_and_a_new_member_gets_it(stage: Stage) -> None:
 
 @only_azimuth
 def nothing_is_changed_without_a_majority(stage: Stage) -> None:
-    with Cluster(stage, text="hold_timeout_ms = 1000") as cluster:
+    """The errors say whether a change may hold. They come when the hold time is over, so it is short."""
+    with Cluster(stage, errors=True, text="hold_timeout_ms = 1000") as cluster:
         primary = cluster.wait_whole()
         replicas = replicas_of(cluster, primary)
         with primary.client() as client:

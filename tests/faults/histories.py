@@ -8,7 +8,7 @@ import itertools
 import time
 from typing import Any, NamedTuple
 
-from splits import check_lease
+from splits import pipeline
 
 DATABASES = (0, 1, 5)
 TYPES = ("string", "counter", "sketch", "hash", "set", "zset", "queue", "stream")
@@ -155,9 +155,7 @@ def ask_groups(client, groups):
     """Yields the replies to each group of commands, with few round trips."""
     for first in range(0, len(groups), 100):
         some = groups[first:first + 100]
-        answered = client.pipeline(*itertools.chain(*some), timeout=120)
-        check_lease(answered)
-        replies = iter(answered)
+        replies = iter(pipeline(client, *itertools.chain(*some)))
         yield from [list(itertools.islice(replies, len(group))) for group in some]
 
 

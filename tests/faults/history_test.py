@@ -9,6 +9,7 @@ from writers import Writers
 import harness
 from cluster import Cluster
 from harness import only_azimuth, wait_until
+from load import DISCONNECTED, ask_anew
 
 AOF = ("--appendonly", "yes", "--appendfsync", "no")
 
@@ -108,18 +109,16 @@ def a_longer_older_history_and_one_of_the_others_elect_the_other(stage):
 
 @only_azimuth
 def an_old_history_alone_takes_no_writes(stage):
-    """A minority of one, however long its history: held, then refused."""
+    """A minority of one, however long its history: held, then disconnected. Each try waits out the hold time."""
     with Cluster(stage, text="hold_timeout_ms = 500\n") as cluster:
         old, _ = left_behind(cluster, redis_restarts=False)
         for node in cluster.nodes:
             if node is not old:
                 node.kill(redis=True)
         old.start()
-        with old.client() as client:
-            deadline = time.monotonic() + 5
-            while time.monotonic() < deadline:
-                reply = client.cmd("SET", "k", "v")
-                assert str(reply).startswith("CLUSTERDOWN"), reply
+        deadline = time.monotonic() + 5
+        while time.monotonic() < deadline:
+            assert (reply := ask_anew(old, "SET", "k", "v")) == DISCONNECTED, reply
         assert old.status()["primary"] is None and keys_like(old, "k") == 0
 
 
@@ -171,7 +170,7 @@ def two_members_and_a_witness_write_on_through_each_single_loss(stage):
 
 @only_azimuth
 def a_quorum_of_two_members_is_both_of_them(stage):
-    """While a member is away a quorum write is told UNCERTAIN or waits; what was acknowledged is kept."""
+    """While a member is away a quorum write is told UNCERTAIN, after the hold time; what was acknowledged is kept."""
     with Cluster(stage, members=2, witnesses=1, text="hold_timeout_ms = 1500\n") as cluster:
         primary = cluster.wait_whole()
         other = next(node for node in cluster.members() if node is not primary)

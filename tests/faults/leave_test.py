@@ -8,7 +8,6 @@ import argparse
 import os
 import pathlib
 import subprocess
-import threading
 from typing import Any, Callable
 
 import netns
@@ -17,12 +16,12 @@ from netns import PlacedCluster, PlacedRedis
 
 from cluster import Cluster
 from harness import Stage, only_azimuth, wait_until
+from load import Loops
+from rotation import Counter
 
 FENCE = "min-replicas-to-write"
 FOUND = {"min-replicas-max-lag": "7", "repl-backlog-size": "2000000", "repl-backlog-ttl": "1234",
          "repl-diskless-sync": "no", "repl-diskless-sync-delay": "3", "replica-announce-port": "0"}
-# A busy machine must not cause a failover or a timeout, which the writers would count as failures.
-PATIENT = "hold_timeout_ms = 25000\nlease_ms = 4000\nredis_silence_ms = 10000\n"
 
 
 def options(parser: argparse.ArgumentParser) -> None:
@@ -40,38 +39,10 @@ class ConfiguredRedis(PlacedRedis):
         return [program, str(file), *rest, "--bind", "127.0.0.1", self.place.address, "--protected-mode", "no"]
 
 
-class Counter(threading.Thread):
-    """Increments a key over one connection. Any other reply than the next number is a failed or a lost write."""
-
-    def __init__(self, key: str, client: Any, *first: str) -> None:
-        super().__init__(daemon=True)
-        self.key, self.client, self.count = key, client, 0
-        self.trouble: object = None
-        self.over = threading.Event()
-        assert not first or client.cmd(*first) == "OK"
-        self.start()
-
-    def run(self) -> None:
-        try:
-            while not self.over.is_set():
-                reply = self.client.cmd("INCR", self.key)
-                assert reply == self.count + 1, reply
-                self.count += 1
-                reply = self.client.cmd("GET", self.key)
-                assert reply == b"%d" % self.count, reply
-                self.over.wait(0.002)
-        except Exception as error:
-            self.trouble = error
-
-
-def go_on(counters: list[Counter], stop: bool = False) -> None:
-    for counter, target in [(each, each.count + 20) for each in counters]:
-        wait_until(lambda: counter.trouble or counter.count >= target, 30, f"{counter.key} goes on")
-        if stop:
-            counter.over.set()
-            counter.join(30)
-            counter.client.close()
-        assert counter.trouble is None, (counter.key, counter.trouble)
+def counter_at(node: Any, durability: str) -> Counter:
+    client = node.client(timeout=30)
+    assert client.cmd("AZIMUTH", "DURABILITY", durability) == "OK"
+    return Counter(f"{node.id}-{durability}", client, pause=0.002)
 
 
 def ask(server: Any, *words: Any, **login: Any) -> Any:
@@ -143,37 +114,42 @@ def leave_under_writers(stage: Stage, cluster: PlacedCluster) -> None:
         wait_until(lambda: ask(node.redis, "GET", "first") == b"1", 40, f"the stream reaches {node.id}")
     copies = primary.redis_info("sync_full")
 
-    direct = [Counter("direct", primary.redis.connect(timeout=30))]
-    proxied = [Counter(f"{node.id}-{level}", node.client(timeout=30), "AZIMUTH", "DURABILITY", level)
-               for node in cluster.nodes for level in ("async", "quorum")]
-    go_on(direct + proxied)
-    address = f"{primary.place.address}:{primary.redis.port}"
-    succeeds(leave(stage, stage.random.choice(cluster.nodes), given=b"y\n"), "Dissolve the cluster orders?",
-             f"{primary.id}: primary at {address}", f"{killed.id}: replica of {address}", "redis.conf is rewritten")
-    for node in cluster.nodes:
-        wait_why(node, "dissolved")
-    go_on(direct + proxied)
-    assert ask(cluster.nodes[-1], "CONFIG", "SET", "maxmemory-samples", "6") == "OK"
-    go_on(proxied, stop=True)
+    with Loops([Counter("direct", primary.redis.connect(timeout=30), pause=0.002)]) as direct:
+        with Loops(counter_at(node, level) for node in cluster.nodes for level in ("async", "quorum")) as proxied:
+            proxied.progress()
+            direct.progress()
+            address = f"{primary.place.address}:{primary.redis.port}"
+            succeeds(leave(stage, stage.random.choice(cluster.nodes), given=b"y\n"), "Dissolve the cluster orders?",
+                     f"{primary.id}: primary at {address}", f"{killed.id}: replica of {address}",
+                     "redis.conf is rewritten")
+            for node in cluster.nodes:
+                wait_why(node, "dissolved")
+            proxied.progress()
+            direct.progress()
+            assert ask(cluster.nodes[-1], "CONFIG", "SET", "maxmemory-samples", "6") == "OK"
+            proxied.progress()
+            proxied.stop()
 
-    # Restarted nodes serve as before, and change nothing.
-    for node in cluster.nodes:
-        node.kill() if stage.random.random() < 0.5 else node.end()
-    go_on(direct)
-    for node in cluster.nodes:
-        node.start()
-    for node in cluster.nodes:
-        cluster.write(node, "later", node.id)
-    for node in cluster.nodes:
-        node.end()
-    go_on(direct, stop=True)
+        # Restarted nodes serve as before, and change nothing.
+        for node in cluster.nodes:
+            node.kill() if stage.random.random() < 0.5 else node.end()
+        direct.progress()
+        for node in cluster.nodes:
+            node.start()
+        for node in cluster.nodes:
+            cluster.write(node, "later", node.id)
+        for node in cluster.nodes:
+            node.end()
+        direct.progress()
+        direct.stop()
+    counters = direct.clients + proxied.clients
     assert_plain(cluster, primary, primary.place.address)
     assert primary.redis_info("sync_full") == copies
     for node in cluster.members():
         assert {name: setting(node, name) for name in FOUND} == FOUND and setting(node, "replica-announce-ip") == ""
-        for counter in direct + proxied:
-            assert ask(node.redis, "GET", counter.key) == b"%d" % counter.count
-    print(f"    {sum(each.count for each in direct + proxied)} writes, none failed or lost", flush=True)
+        for counter in counters:
+            assert ask(node.redis, "GET", counter.key) == b"%d" % counter.done
+    print(f"    {sum(each.done for each in counters)} writes, none failed or lost", flush=True)
 
     for node in (primary, killed):
         node.redis.kill()
@@ -184,7 +160,7 @@ def leave_under_writers(stage: Stage, cluster: PlacedCluster) -> None:
 @only_azimuth
 def no_write_fails_and_each_redis_is_as_it_was_found(stage: Stage) -> None:
     for _ in range(stage.options.rounds):
-        with PlacedCluster(stage, members=0, text=PATIENT) as cluster:
+        with PlacedCluster(stage, members=0) as cluster:
             leave_under_writers(stage, cluster)
 
 

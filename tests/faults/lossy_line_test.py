@@ -11,6 +11,7 @@ from collections.abc import Callable
 
 import regions
 from harness import Stage, only_azimuth, wait_until
+from load import ask_anew
 from netns import PlacedNode
 from regions import Regions
 from resp import Client
@@ -93,8 +94,7 @@ def a_reader_and_a_sidecar_join_write_and_read_at_600_ms(stage: Stage) -> None:
         for name in ("ap1", "ap1s"):
             node = cluster[name]
             cluster.write(node, name, "far", seconds=60)
-            with node.client() as client:
-                wait_until(lambda: client.cmd("GET", name) == b"far", 60, f"another session at {name} reads it")
+            wait_until(lambda: ask_anew(node, "GET", name) == b"far", 60, f"another session at {name} reads it")
             wait_until(lambda: round_trip_ms(node, "eu1") >= 590, what=f"{name} has measured the line")
         assert 'azimuth_member_round_trip_seconds{member="eu1"' in cluster["ap1"].get("/metrics")[1]
 

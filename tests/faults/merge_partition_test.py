@@ -4,46 +4,18 @@
 import itertools
 import pathlib
 import signal
-import threading
 import time
 
-from splits import ask, losers_of, wait_settled
+from splits import Bookkeeper, ask, losers_of, read_books, wait_settled
 
 import netns
 from harness import held, only_azimuth, wait_until
+from load import Loops
 from netns import PlacedCluster
-from resp import Closed
 
 
 def options(parser):
     parser.add_argument("--rounds", type=int, default=1, help="how often each fault strikes")
-
-
-class Bookkeeper(threading.Thread):
-    """Writes each token as a key, a field and an element, and counts it, in one transaction."""
-
-    def __init__(self, node, prefix):
-        super().__init__(daemon=True)
-        self.node, self.prefix = node, prefix
-        self.acknowledged = []
-        self.over = threading.Event()
-        self.start()
-
-    def run(self):
-        tokens = (f"{self.prefix}{self.node.id}-{serial}".encode() for serial in itertools.count())
-        while not self.over.wait(0.01):
-            try:
-                with self.node.client() as client:
-                    while not self.over.wait(0.005):
-                        self.write(client, next(tokens))
-            except (OSError, Closed):
-                pass
-
-    def write(self, client, token):
-        replies = client.pipeline(["MULTI"], ["SET", token, 1], ["HSET", self.prefix + "hash", token, 1],
-                                  ["RPUSH", self.prefix + "list", token], ["INCR", self.prefix + "count"], ["EXEC"])
-        if isinstance(replies[-1], list):
-            self.acknowledged.append(token)
 
 
 def replaced(cluster, primary):
@@ -90,8 +62,7 @@ def frozen(stage, cluster, primary):
 
 
 def audit(cluster, prefix, acknowledged):
-    keys, fields, elements, count = ask(wait_settled(cluster), f"KEYS {prefix}*-*", f"HKEYS {prefix}hash",
-                                        f"LRANGE {prefix}list 0 -1", f"GET {prefix}count")
+    keys, fields, elements, count = ask(wait_settled(cluster), *read_books(prefix))
     lines = [line for node in cluster.nodes for line in losers_of(node, "--key", prefix + "*")
              if line["reason"] != "inherited"]
     for found, filed in ((keys, {line["key"].encode() for line in lines}),
@@ -105,21 +76,16 @@ def audit(cluster, prefix, acknowledged):
 
 @only_azimuth
 def no_acknowledged_write_disappears(stage):
-    with PlacedCluster(stage, text="hold_timeout_ms = 500\n") as cluster:
+    with PlacedCluster(stage) as cluster:
         total = 0
         for turn, fault in itertools.product(range(stage.options.rounds), (unplugged, unheard, deaf, flapping, frozen)):
             primary, prefix = cluster.wait_whole(), f"{fault.__name__}{turn}:"
-            writers = [Bookkeeper(node, prefix) for node in cluster.nodes]
-            try:
-                wait_until(lambda: all(writer.acknowledged for writer in writers), what="writes")
+            with Loops(Bookkeeper(node, prefix) for node in cluster.nodes) as writers:
+                writers.progress(1)
                 fault(stage, cluster, primary)
                 wait_settled(cluster)
-            finally:
-                for writer in writers:
-                    writer.over.set()
-            for writer in writers:
-                writer.join()
-            acknowledged = {token for writer in writers for token in writer.acknowledged}
+                writers.stop()
+            acknowledged = {token for writer in writers.clients for token in writer.acknowledged}
             audit(cluster, prefix, acknowledged)
             total += len(acknowledged)
         merges = [line for node in cluster.nodes for line in node.events("merge_done")]

@@ -71,7 +71,7 @@ def an_append_only_file_that_may_be_older_is_only_filed(stage):
 @needs((7, 0), None)
 def what_only_a_newer_server_can_load_is_filed(stage):
     if harness.server_has((7, 4)):
-        return
+        raise harness.Skipped("this Redis loads what Redis 8.0 saves")
     with Cluster(stage) as cluster:
         ask(cluster.wait_whole(), "XADD log 1-1 n 1")
         split = Split(cluster).write(loser=["HSET h f loser", "XADD log 2-1 n 2", "SAVE"])

@@ -111,7 +111,7 @@ def a_restart_between_healing_and_saving_loses_nothing(stage):
 
 @only_azimuth
 def sessions_read_their_writes_or_hear_of_a_later_one(stage):
-    with PlacedCluster(stage, text=MERGE, errors=False) as cluster, contextlib.ExitStack() as stack:
+    with PlacedCluster(stage, text=MERGE) as cluster, contextlib.ExitStack() as stack:
         sidecar = cluster.add("s1", member=False).start()
         primary, other, _ = cast(cluster)
         clients = {}

@@ -48,7 +48,7 @@ def connected_clients_follow_while_the_old_server_takes_writes(stage: Stage) -> 
     """I6, I7: each write runs once, and none at the old server after one at the new."""
     with named(stage) as site:
         writer, subscriber, watcher = site.client("PING"), site.client("SUBSCRIBE", "news"), site.client("WATCH", "w")
-        assert writer.cmd("AZIMUTH", "ERRORS", "on") == "OK"
+        assert writer.cmd("AZIMUTH", "ERRORS", "on") == "OK"  # so that each write gets its verdict
         site.point_at(site.new.host)
         replies: list[Any] = []
 

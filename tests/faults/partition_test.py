@@ -7,10 +7,11 @@ from writers import Writers, check_takers
 import netns
 from cluster_config import (SALARY, change, local_reader, never_reads_the_salary, reads_locally, user_everywhere,
                             wait_reported)
-from harness import held, in_time, only_azimuth, wait_until
+from harness import held, only_azimuth, wait_until
+from load import DISCONNECTED, ask_anew, reply_or_disconnect
 from netns import PlacedCluster
 
-HOLD = "hold_timeout_ms = 500\n"
+SHORT_HOLD = "hold_timeout_ms = 500\n"  # for check_refused(), which waits it out
 
 
 def others_of(cluster, node):
@@ -18,28 +19,25 @@ def others_of(cluster, node):
 
 
 def check_refused(node):
-    """Held, then refused; what it says of itself is that it is alone."""
+    """Held, then disconnected; what it says of itself is that it is alone."""
     wait_until(lambda: node.status()["isolated"], what="isolated")
     wait_until(lambda: node.status()["role"] != "primary", what="no primary any more")
-    with node.client() as client:
-        began = time.monotonic()
-        reply = client.cmd("SET", "refused", "1")
-        assert str(reply).startswith("CLUSTERDOWN"), reply
-        in_time(time.monotonic() - began < 10, "an answer")
+    with node.client(timeout=10) as client:
+        assert (reply := reply_or_disconnect(client, "SET", "refused", "1")) == DISCONNECTED, reply
     with node.redis.connect() as client:
         assert client.cmd("EXISTS", "refused") == 0
 
 
-def is_linked(client):
-    reply = client.cmd("SET", "linked", "1")
-    assert reply == "OK" or str(reply).startswith("CLUSTERDOWN"), reply
+def is_linked(node):
+    reply = ask_anew(node, "SET", "linked", "1")
+    assert reply in ("OK", DISCONNECTED), reply
     return reply == "OK"
 
 
 def replace_primary(stage, part, join):
     """part(cluster, primary) cuts it off, join() mends that: the majority goes on, the minority refuses, and
     one primary is left. Writers all the while."""
-    with PlacedCluster(stage, text=HOLD) as cluster:
+    with PlacedCluster(stage, text=SHORT_HOLD) as cluster:
         primary = cluster.wait_whole()
         others = others_of(cluster, primary)
         with Writers(stage, cluster.nodes, 6) as writers:
@@ -98,7 +96,7 @@ def a_primary_that_cannot_hear_is_replaced(stage):
 def keep_primary(stage, part, join, at):
     """part(cluster, primary, others) hurts the group but leaves the primary its majority: it stays, and
     the writers at the nodes `at` write on."""
-    with PlacedCluster(stage, text=HOLD) as cluster:
+    with PlacedCluster(stage) as cluster:
         primary = cluster.wait_whole()
         epoch = primary.status()["epoch"]
         others = others_of(cluster, primary)
@@ -163,7 +161,7 @@ def a_primary_that_one_replica_cannot_hear_stays(stage):
 
 @only_azimuth
 def apart_from_each_other_nobody_writes(stage):
-    with PlacedCluster(stage, text=HOLD) as cluster:
+    with PlacedCluster(stage, text=SHORT_HOLD) as cluster:
         primary = cluster.wait_whole()
         cluster.write(primary, "k", "v")
         cluster.wait_same_data()
@@ -176,8 +174,8 @@ def apart_from_each_other_nobody_writes(stage):
         primary = cluster.wait_whole()
         cluster.wait_same_data()
         for node in cluster.nodes:
+            wait_until(lambda: is_linked(node), what="its link to the primary is made again")
             with node.client() as client:
-                wait_until(lambda: is_linked(client), what="its link to the primary is made again")
                 assert client.cmd("GET", "k") == b"v"
                 assert client.cmd("SET", f"from-{node.id}", "again") == "OK"
 
@@ -185,7 +183,7 @@ def apart_from_each_other_nobody_writes(stage):
 @only_azimuth
 def a_cable_that_flaps_leaves_one_primary(stage):
     """In and out, of anybody, for as long as leases last; then quiet."""
-    with PlacedCluster(stage, text=HOLD) as cluster:
+    with PlacedCluster(stage) as cluster:
         cluster.wait_whole()
         spans = []
         with Writers(stage, cluster.nodes, 4) as writers:
@@ -208,7 +206,7 @@ def a_cable_that_flaps_leaves_one_primary(stage):
 
 @only_azimuth
 def a_member_that_is_cut_off_does_not_read_by_a_right_that_is_gone(stage):
-    with PlacedCluster(stage, text=HOLD) as cluster:
+    with PlacedCluster(stage) as cluster:
         primary = cluster.wait_whole()
         node, login = others_of(cluster, primary)[0], ["clerk", "clerk"]
         cluster.write(primary, "salary", SALARY)
@@ -216,7 +214,8 @@ def a_member_that_is_cut_off_does_not_read_by_a_right_that_is_gone(stage):
         with local_reader(node, login) as reader:
             cluster.unplug(node)
             change(primary, "ACL SETUSER clerk resetkeys")
-            held(reader.cmd("GET", "salary") != SALARY, "I12: read by the old right")
+            reader.send("GET", "salary")
+            held(reader.silent(0.5) or reply_or_disconnect(reader) != SALARY, "I12: read by the old right")
         wait_reported(primary, "limits", node.id)
         cluster.plug_in(node)
         never_reads_the_salary(node, login, until=lambda: reads_locally(node))

@@ -18,7 +18,7 @@ def seconds_option(parser):
     parser.add_argument("--seconds", type=float, default=4.0, help="how long a process is frozen")
 
 
-def freeze_and_thaw(stage, frozen, text="redis_silence_ms = 1000"):
+def freeze_and_thaw(stage, frozen, text=""):
     """frozen(node) -> the processes to stop."""
     with Cluster(stage, text=text) as cluster:
         primary = cluster.wait_whole()
@@ -76,7 +76,7 @@ def a_frozen_node_is_replaced_and_comes_back_a_replica(stage):
 @only_azimuth
 def who_blocks_at_a_redis_that_stands_still_is_disconnected(stage):
     """It may do so for good, while somebody else leads."""
-    with Cluster(stage, text="redis_silence_ms = 1000") as cluster:
+    with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         with primary.client() as client, primary.client() as other:
             client.send("BLPOP", "queue", "0")

@@ -3,6 +3,7 @@
 import netns
 from cluster import ClusterNode
 from harness import Stage, only_azimuth, wait_until
+from load import ask_anew
 from netns import PlacedCluster
 
 
@@ -47,8 +48,7 @@ def a_primary_makes_way_and_its_last_writes_are_merged(stage: Stage) -> None:
         cluster.write(primary, "alone", "kept")
         successor = cluster.wait_primary(but=primary, seconds=100)
         all_write(cluster)
-        with successor.client(timeout=30) as client:
-            wait_until(lambda: client.cmd("GET", "alone") == b"kept", 60, "the merge")
+        wait_until(lambda: ask_anew(successor, "GET", "alone") == b"kept", 60, "the merge")
         assert primary.events("primary_unreached")
 
 

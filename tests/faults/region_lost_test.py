@@ -9,6 +9,7 @@ from splits import wait_settled
 
 import regions
 from harness import Stage, only_azimuth, wait_until
+from load import ask_anew
 from regions import Regions
 
 
@@ -76,9 +77,8 @@ def the_readers_go_on_and_the_old_region_gives_way_and_is_merged(stage: Stage) -
         cluster.wait_primary(seconds=60)
         primary = wait_settled(cluster)
         assert primary.id in ("us1", "us2")
-        with primary.client() as client:
-            wait_until(lambda: client.cmd("MGET", "before", "tail", "after", "restarted", "late") ==
-                       [b"1", b"2", b"3", b"4", b"5"], 60, "the writes of both sides")
+        wait_until(lambda: ask_anew(primary, "MGET", "before", "tail", "after", "restarted", "late") ==
+                   [b"1", b"2", b"3", b"4", b"5"], 60, "the writes of both sides")
         cluster.wait_same_data()
         assert [node.status()["cluster"]["voters"] for node in cluster.members()] == [["us1", "us2"]] * 5
 

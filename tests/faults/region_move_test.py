@@ -2,6 +2,7 @@
 hold up no voter."""
 # load: 18 s, 40 % of a core
 import os
+import re
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -31,8 +32,8 @@ def keep_busy(node: PlacedNode, stop: threading.Event) -> None:
 
 @only_azimuth
 def a_move_over_600_ms_disconnects_no_writer(stage: Stage) -> None:
-    # A lease of a second would leave an overloaded machine 300 ms while both regions vote.
-    with Regions(stage, voters=["eu1", "eu2"], readers=["us1", "us2"], sidecars=["eu1s", "us1s"], errors=False,
+    # The manual advises a longer lease here: one of a second would leave a busy machine 300 ms while both regions vote.
+    with Regions(stage, voters=["eu1", "eu2"], readers=["us1", "us2"], sidecars=["eu1s", "us1s"],
                  text="lease_ms = 3000\n") as cluster, ThreadPoolExecutor(8) as pool:
         cluster.shape("us", round_trip_ms=600)
         stop = threading.Event()
@@ -42,7 +43,9 @@ def a_move_over_600_ms_disconnects_no_writer(stage: Stage) -> None:
             for region in ("us", "eu"):
                 time.sleep(6)  # the links measure the longer round trip, and all writers get going
                 with cluster["eu2"].client(timeout=120) as client:
-                    in_time((reply := client.cmd("AZIMUTH", "REGION", "MOVE", region)) == "OK", reply)
+                    reply = client.cmd("AZIMUTH", "REGION", "MOVE", region)
+                in_time(not re.search(r"within \d+ s|not complete yet", reply), reply)  # azimuth's own deadlines
+                assert reply == "OK", reply
         finally:
             stop.set()
         for job in jobs:
@@ -63,9 +66,8 @@ def a_voter_is_copied_to_while_a_reader_on_a_thin_line_needs_many_minutes(stage:
     with Regions(stage, voters=["eu1"], readers=["ap1", "eu2"], start=False) as cluster:
         cluster.up(but=["ap1", "eu2"])
         primary, reader, voter = cluster.nodes
-        with primary.client() as client:
-            for key in range(32):
-                wait_until(lambda: client.cmd("SET", key, os.urandom(1 << 20)) == "OK", 30, "a write")
+        for key in range(32):
+            cluster.write(primary, key, os.urandom(1 << 20), seconds=30)
         cluster.shape("ap", mbit=0.5)
         reader.start()
         wait_until(lambda: primary.events("feed_started"), 60, "the reader's copy has begun")

@@ -13,8 +13,6 @@ from regions import Regions
 from resp import Client
 from rest import Rest
 
-# The long bound keeps a loaded machine from making the replica look old.
-PATIENT = "hold_timeout_ms = 30000\n[reads]\nlag_ms_max = 30000\n"
 USUAL_RIGHTS = "on >pw ~* +@all -@dangerous"  # without ROLE
 
 
@@ -56,7 +54,7 @@ def rest_read(node: PlacedNode, port: int, token: str) -> object:
 
 @only_azimuth
 def quiet_nodes_read_in_their_region(stage: Stage) -> None:
-    with Regions(stage, voters=["eu1", "eu2"], readers=["ap1"], sidecars=["ap1s"], text=PATIENT) as cluster:
+    with Regions(stage, voters=["eu1", "eu2"], readers=["ap1"], sidecars=["ap1s"]) as cluster:
         write_and_prove(cluster, "v")
         member = cluster["ap1"]
         with member.client() as client:
@@ -83,7 +81,8 @@ def quiet_nodes_read_in_their_region(stage: Stage) -> None:
 
 @only_azimuth
 def a_region_that_is_cut_off_goes_on_reading(stage: Stage) -> None:
-    with Regions(stage, voters=["eu1", "eu2"], readers=["ap1"], sidecars=["ap1s"], text=PATIENT,
+    """The hold time outlasts the cut, so that a read beyond its bound is answered when the link is back."""
+    with Regions(stage, voters=["eu1", "eu2"], readers=["ap1"], sidecars=["ap1s"], text="hold_timeout_ms = 30000\n",
                  start=False) as cluster:
         nodes = cluster["ap1"], cluster["ap1s"]
         ports = {level: free_port() for level in ("eventual", "bounded-staleness")}

@@ -24,6 +24,7 @@ import netns
 import harness
 from cluster import Cluster
 from harness import Stage, wait_until
+from load import ask_anew
 
 SUBNET = "10.78.0"
 TUNSETIFF, IFF_TUN_NO_PI = 0x400454CA, 0x1001
@@ -112,10 +113,8 @@ class Regions(Cluster):
 
     def set_user(self, user: str, rules: str) -> None:
         """ACL SETUSER, again until every member has confirmed it."""
-        def done() -> bool:
-            with self.nodes[0].client() as admin:
-                return bool(admin.cmd("ACL", "SETUSER", user, *rules.split()) == "OK")
-        wait_until(done, 60, f"all members have {user}")
+        wait_until(lambda: ask_anew(self.nodes[0], "ACL", "SETUSER", user, *rules.split()) == "OK", 60,
+                   f"all members have {user}")
 
     def shape_way(self, source: str, target: str, delay_ms: float = 0, jitter_ms: float = 0, loss: float = 0,
                   mbit: float = 0, queue_ms: float = 100) -> None:

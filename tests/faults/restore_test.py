@@ -12,7 +12,6 @@ import itertools
 import os
 import shutil
 import subprocess
-import threading
 
 from backups import (azimuth, command_line, digest, fails, fill, folder, replica_of, saved_file, succeeds, wait_alike,
                      wait_seen_whole)
@@ -21,6 +20,7 @@ from splits import Split, ask, at_redis
 import harness
 from cluster import Cluster, ClusterNode
 from harness import Stage, only_azimuth, wait_until
+from load import DISCONNECTED, Loop, Loops, ask_anew, reply_or_disconnect
 
 # The event in the loading node's log, and who is killed when it appears.
 KILLS = list(itertools.product(("restore_loading", "restore_loaded", "leads"),
@@ -48,15 +48,19 @@ def after_flushall_all_keys_are_back_also_after_a_kill(stage: Stage) -> None:
         fails(azimuth(stage, primary, "restore", file, given=b"n\n"), "Replace ALL data", "cancelled")
         assert ask(primary, "DBSIZE") == [1]
 
-        sessions = [node.client() for node in cluster.nodes]
-        assert all(session.cmd("SET", "mine", "1") == "OK" for session in sessions)
+        *sessions, hearing = [node.client() for node in (*cluster.nodes, primary)]
+        assert hearing.cmd("AZIMUTH", "ERRORS", "on") == "OK"
+        assert all(session.cmd("SET", "mine", "1") == "OK" for session in (*sessions, hearing))
         succeeds(azimuth(stage, primary, "restore", file, given=b"y\n"), "3001 keys are on a1, b1 and c1")
         assert {digest(node.redis) for node in cluster.members()} == {wanted}
         assert cluster.wait_primary() is primary
-        for session in sessions:
-            assert session.cmd("GET", "mine").startswith("TRYAGAIN"), "the session is not told"
-            assert session.cmd("GET", "mine") is None
-            session.close()
+        for node, session in zip(cluster.nodes, sessions):
+            with session:
+                assert reply_or_disconnect(session, "GET", "mine") == DISCONNECTED, "the session is not told"
+            assert ask_anew(node, "GET", "mine") is None
+        with hearing:
+            assert str(hearing.cmd("GET", "mine")).startswith("TRYAGAIN"), "the session is not told"
+            assert hearing.cmd("GET", "mine") is None
         assert at_redis(primary, "CONFIG GET repl-diskless-load")[0][1] == b"disabled"
 
         primary.kill(redis=True)
@@ -66,30 +70,30 @@ def after_flushall_all_keys_are_back_also_after_a_kill(stage: Stage) -> None:
         assert wait_alike(cluster) == wanted
 
 
+class Newcomer(Loop):
+    """Counts, each time on a new connection: a new session has nothing to be told."""
+
+    def __init__(self, node: ClusterNode) -> None:
+        super().__init__(node.id)
+        self.node = node
+        self.replies: list[object] = []
+
+    def step(self) -> None:
+        self.replies.append(ask_anew(self.node, "INCR", "count"))
+        self.done += 1
+
+
 @only_azimuth
 def writes_wait_and_go_on_in_the_restored_data(stage: Stage) -> None:
     file, _ = saved_file(1000)
     with Cluster(stage) as cluster:
         wait_seen_whole(cluster)
-        replies: list[object] = []
-        done = threading.Event()
-
-        def write(node: ClusterNode) -> None:
-            while not done.is_set():
-                with node.client() as client:  # a new session has nothing to be told
-                    replies.append(client.cmd("INCR", "count"))
-
-        writers = [threading.Thread(target=write, args=(node,)) for node in cluster.nodes]
-        for writer in writers:
-            writer.start()
-        try:
+        with Loops(map(Newcomer, cluster.nodes)) as writers:
+            writers.progress(1)
             succeeds(azimuth(stage, replica_of(cluster), "restore", "-", "--yes", given=file.read_bytes()))
-            count = len(replies)
-            wait_until(lambda: len(replies) > count + 10, what="more writes")
-        finally:
-            done.set()
-            for writer in writers:
-                writer.join()
+            writers.progress(4)
+            writers.stop()
+        replies = [reply for writer in writers.clients for reply in writer.replies]
         assert [reply for reply in replies if not isinstance(reply, int)] == []
         assert replies.count(1) == 2, "the count begins once in the old data, and once in the new"
         wait_alike(cluster)
@@ -193,7 +197,8 @@ def i9_a_right_that_is_taken_after_the_question_stops_the_restore(stage: Stage) 
 @only_azimuth
 def two_members_are_warned_and_a_failed_restore_is_neither_read_nor_elected(stage: Stage) -> None:
     file, wanted = saved_file(300)
-    with Cluster(stage, members=2, witnesses=1, text="hold_timeout_ms = 2000\n") as cluster:
+    # The reads below wait out the hold time. With errors, they are then refused at once on the same connection.
+    with Cluster(stage, members=2, witnesses=1, errors=True, text="hold_timeout_ms = 2000\n") as cluster:
         wait_until(lambda: len(cluster.wait_whole().status()["cluster"]["voters"]) == 3, what="the witness votes")
         primary, loader = wait_seen_whole(cluster), replica_of(cluster)
         ask(primary, "SET old 1")

@@ -4,14 +4,15 @@ import contextlib
 import subprocess
 import time
 import types
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import netns
 from followed import Follower
 from harness import Stage, only_azimuth, wait_until
+from load import DISCONNECTED, reply_or_disconnect
 from redis_cluster import RedisCluster
-from resp import Client, encode
+from resp import encode
 
 FAR = "10.77.0.9"  # not a loopback address, so it stands for another machine
 OPEN = ("--protected-mode", "no")
@@ -36,7 +37,7 @@ def own_network() -> Iterator[None]:
 class Site:
     """An azimuth in one of its modes, and the Redis behind it."""
 
-    def __init__(self, stage: Stage, mode: str, hold_ms: int) -> None:
+    def __init__(self, stage: Stage, mode: str, settings: Sequence[str] = ()) -> None:
         self.mode = mode
         if mode == "shards":  # with its own, long hold
             self.redis = RedisCluster.of(stage, *OPEN, "--bind", "127.0.0.1", FAR, "--cluster-announce-ip", FAR,
@@ -45,20 +46,15 @@ class Site:
             self.connect = self.front.connect
         elif mode == "follow":
             self.redis = stage.redis(*OPEN, host=FAR)
-            self.front = Follower(stage, [self.redis], hold_ms=hold_ms)
+            self.front = Follower(stage, [self.redis])
             self.connect = self.front.client
         else:
             self.redis = stage.redis(*OPEN, host=FAR)
-            self.front = stage.azimuth(self.redis, settings=[f"cluster.hold_timeout_ms={hold_ms}"])
+            self.front = stage.azimuth(self.redis, settings=settings)
             self.connect = self.front.connect
-        self.reader, self.writer, self.subscriber = (self.client() for _ in range(3))
+        self.reader, self.writer, self.subscriber = (self.connect() for _ in range(3))
         assert self.writer.cmd("SET", "k", "v") == "OK" and self.reader.cmd("GET", "k") == b"v"
         assert self.subscriber.cmd("SUBSCRIBE", "news") == [b"subscribe", b"news", 1]
-
-    def client(self) -> Client:
-        client: Client = self.connect(timeout=20)
-        assert client.cmd("AZIMUTH", "ERRORS", "on") == "OK"
-        return client
 
     def ask(self, *command: Any) -> Any:
         with self.redis.connect() as direct:
@@ -78,24 +74,23 @@ class Site:
         return not self.subscriber.silent(0.05)
 
 
-def sites(stage: Stage, hold_ms: int) -> list[Site]:
-    return [Site(stage, mode, hold_ms) for mode in ("single", "follow", "shards")]
+def sites(stage: Stage) -> list[Site]:
+    return [Site(stage, mode) for mode in ("single", "follow", "shards")]
 
 
 @only_azimuth
 def forgotten_connections_are_replaced(stage: Stage) -> None:
     """I6: a read is repeated unseen, and a write that may have run is not."""
     with own_network():
-        everywhere = sites(stage, 5000)
+        everywhere = sites(stage)
         for site in everywhere:
             site.forget_flows()
             site.reader.send("GET", "k")
             site.writer.send("INCR", "n")
         for site in everywhere:
             assert site.reader.read() == b"v", site.mode
-            reply = site.writer.read()
-            assert reply == 1 or reply.startswith("UNCERTAIN"), (site.mode, reply)
-            assert site.client().cmd("INCR", "n") == 2, site.mode
+            assert (reply := reply_or_disconnect(site.writer)) in (1, DISCONNECTED), (site.mode, reply)
+            assert site.connect().cmd("INCR", "n") == 2, site.mode
             assert site.logs_silence(), site.mode
             if site.mode == "single":  # as when a Redis restarts
                 assert site.subscriber.read_to_end() == b""
@@ -108,7 +103,7 @@ def forgotten_connections_are_replaced(stage: Stage) -> None:
 def a_frozen_redis_with_full_buffers_keeps_its_connections(stage: Stage) -> None:
     count = 100
     with own_network():
-        site = Site(stage, "single", 3000)
+        site = Site(stage, "single", ["cluster.hold_timeout_ms=3000"])  # which the freeze must outlast
         site.redis.freeze()
         site.writer.send_raw(encode(["APPEND", "long", "v" * 4000]) * count)
         site.reader.send("GET", "k")
@@ -122,7 +117,7 @@ def a_frozen_redis_with_full_buffers_keeps_its_connections(stage: Stage) -> None
 @only_azimuth
 def a_lossy_line_keeps_its_connections(stage: Stage) -> None:
     with own_network():
-        everywhere = sites(stage, 5000)
+        everywhere = sites(stage)
         drop(f"ip daddr {FAR} numgen inc mod 10 == 0")
         for count in range(1, 150):
             for site in everywhere:

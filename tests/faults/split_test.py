@@ -3,14 +3,14 @@
 # full: release --seconds 30
 import contextlib
 import itertools
-import threading
 import time
 
 from sides import MERGE, cast, parted, primary_of, wait_healed
-from splits import losers_of, run_all
+from splits import Bookkeeper, losers_of, read_books, run_all
 
 import netns
 from harness import held, only_azimuth, wait_until
+from load import DISCONNECTED, Loops, reply_or_disconnect
 from netns import PlacedCluster
 from resp import Closed, RespError
 
@@ -19,57 +19,28 @@ def options(parser):
     parser.add_argument("--seconds", type=float, default=0.5, help="how long the sides write")
 
 
-class Writer(threading.Thread):
-    """Writes each token as a key, a field and an element and counts it, in one unit; then contends for one key."""
-
-    def __init__(self, node):
-        super().__init__(daemon=True)
-        self.node = node
-        self.acknowledged = []
-        self.over = threading.Event()
-        self.start()
-
-    def run(self):
-        tokens = (f"token:{self.node.id}:{serial}".encode() for serial in itertools.count())
-        while not self.over.wait(0.05):
-            with contextlib.suppress(OSError, Closed), self.node.client() as client:
-                while not self.over.wait(0.02):
-                    token = next(tokens)
-                    replies = client.pipeline(["MULTI"], ["SET", token, 1], ["HSET", "hash", token, 1],
-                                              ["RPUSH", "list", token], ["INCR", "count"], ["EXEC"],
-                                              ["SET", "last", token])
-                    if isinstance(replies[-2], list):
-                        self.acknowledged.append(token)
-
-
-class Books:
-    """A writer at each node. At the end, all that was acknowledged must be there exactly once."""
+class Books(Loops):
+    """A Bookkeeper at each node. At the end, all that was acknowledged must be there exactly once."""
 
     def __init__(self, cluster):
+        super().__init__(Bookkeeper(node, pause=0.02, contends=True) for node in cluster.nodes)
         self.cluster = cluster
-        self.writers = {node: Writer(node) for node in cluster.nodes}
 
     def __enter__(self):
-        self.wait_writes()
+        self.progress(5)
         return self
 
-    def wait_writes(self):
-        goals = {node: len(self.writers[node].acknowledged) + 5 for node in self.writers}
-        wait_until(lambda: all(len(self.writers[node].acknowledged) >= goal for node, goal in goals.items()), 60,
-                   "writes at each node")
-
     def __exit__(self, failure, *_):
-        for writer in self.writers.values():
-            writer.over.set()
-        for writer in self.writers.values():
-            writer.join()
-        if not failure:
-            self.audit({token for writer in self.writers.values() for token in writer.acknowledged})
+        try:
+            if not failure:
+                self.stop()
+                self.audit({token for writer in self.clients for token in writer.acknowledged})
+        finally:
+            super().__exit__()
 
     def audit(self, acknowledged):
         with wait_healed(self.cluster).redis.connect(timeout=60) as client:
-            keys, fields, elements, count = run_all(client, "MULTI", "KEYS token:*", "HKEYS hash", "LRANGE list 0 -1",
-                                                    "GET count", "EXEC")[-1]
+            keys, fields, elements, count = run_all(client, "MULTI", *read_books(), "EXEC")[-1]
         missing = acknowledged - set(keys)
         held(not missing, f"{len(missing)} acknowledged writes are missing: {sorted(missing)[:10]}")
         held(sorted(keys) == sorted(fields) == sorted(elements) and len(keys) == int(count),
@@ -80,11 +51,11 @@ class Books:
 
 
 def answer(node, *commands):
-    """The last reply, once the session has been told of any loss."""
+    """The last reply, once the session has been told of any loss, by an error or a disconnect."""
     def replied():
-        with node.client(timeout=60) as client:
+        with contextlib.suppress(Closed), node.client(timeout=60) as client:
             reply = client.pipeline(["AZIMUTH", "SESSION", "connection"], *[each.split() for each in commands])[-1]
-        return "TRYAGAIN" not in str(reply) and [reply]
+            return "TRYAGAIN" not in str(reply) and [reply]
     return wait_until(replied, 60, "an answer")[0]
 
 
@@ -115,7 +86,7 @@ def one_against_two(stage):
                     primary = primary_of(cluster, majority, split=False)
                     wait_until(lambda: answer(primary, "AZIMUTH DURABILITY quorum", f"SADD safe {place}") in (0, 1), 60,
                                "a quorum write")
-                    books.wait_writes()
+                    books.progress(5)
                     assert "no majority" in answer(alone, "AZIMUTH SWITCHOVER")
                     check_refusals(alone)
                     check_refusals(sidecar)
@@ -132,15 +103,16 @@ def two_against_two(stage):
         with Books(cluster) as books, parted(cluster, *sides):
             for side in sides:
                 primary_of(cluster, side)
-            books.wait_writes()
+            books.progress(5)
             for node in members:
                 check_refusals(node)
             for here, there in itertools.permutations(sides):
                 token = answer(here[0], "SET last mine", "AZIMUTH TOKEN")
                 with there[0].client(timeout=60) as client:
-                    replies = client.pipeline(["AZIMUTH", "SESSION", "connection"], ["AZIMUTH", "TOKEN", token],
-                                              ["GET", "last"])
-                assert "TRYAGAIN" in str(replies), replies
+                    assert client.cmd("AZIMUTH", "SESSION", "connection") == "OK"
+                    replies = [client.cmd("AZIMUTH", "TOKEN", token), reply_or_disconnect(client, "GET", "last")]
+                # The token is unknown here, or its write counts as lost.
+                assert "TRYAGAIN" in str(replies) or replies == ["OK", DISCONNECTED], replies
             time.sleep(stage.options.seconds)  # the fault itself
 
 
@@ -155,10 +127,10 @@ def three_sides_a_witness_and_a_restart(stage):
         with Books(cluster) as books, parted(cluster, *sides):
             for side in sides:
                 primary_of(cluster, side)
-            books.wait_writes()
+            books.progress(5)
             third.kill()
             third.start()
-            books.wait_writes()
+            books.progress(5)
             time.sleep(stage.options.seconds)  # the fault itself
 
 
@@ -169,12 +141,12 @@ def a_side_replaces_its_primary(stage):
         side = members[2:]
         with Books(cluster) as books, parted(cluster, members[:2], side):
             first = primary_of(cluster, side)
-            books.wait_writes()
+            books.progress(5)
             first.end()
             primary_of(cluster, [node for node in side if node is not first])
             first.start()
             primary_of(cluster, side)
-            books.wait_writes()
+            books.progress(5)
 
 
 if __name__ == "__main__":

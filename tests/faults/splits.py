@@ -1,34 +1,66 @@
 """A split on loopback whose two sides a test writes by hand, and what a node says of its merge."""
 import base64
 import contextlib
+import datetime
 import json
 import os
+import pathlib
+import re
 import subprocess
 import sys
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
 
 from cluster import Cluster  # noqa: E402
-from harness import in_time, wait_until  # noqa: E402
-from resp import RespError  # noqa: E402
+from harness import Late, directory, in_time, wait_until  # noqa: E402
+from load import Repeater  # noqa: E402
+from resp import Closed, RespError, encode  # noqa: E402
 
 BASIC_RIGHTS = "-@all +info +role +config +replicaof +psync +replconf +ping +command"
 MERGE_RIGHTS = "~* +@read +@write +@transaction +select +eval +wait +time"
+HOLD_S = 5  # the default of cluster.hold_timeout_ms
 
 
-def check_lease(replies):
-    """A machine that stalls costs the primary its lease, which is no wrong answer."""
-    for reply in replies:
-        if isinstance(reply, list):
-            check_lease(reply)
-        elif isinstance(reply, RespError):
-            in_time(not any(word in reply for word in ("NOREPLICAS", "READONLY", "CLUSTERDOWN", "UNCERTAIN")), reply)
+def lease_changed(since):
+    """Whether any node has logged, since that time, that it has lost or gained a primary's lease."""
+    logs = "".join(log.read_text(errors="replace") for log in pathlib.Path(directory()).glob("*/log"))
+    stamps = re.findall(r"^ts=(\S+) .*event=lease_(?:lost|held)", logs, re.M)
+    return any(datetime.datetime.fromisoformat(stamp).timestamp() >= since for stamp in stamps)
+
+
+def check_stall(since, what):
+    """A machine that stalls lets the hold time or a lease run out. Only with such proof is a failure merely late."""
+    stalled = time.time() - since >= HOLD_S
+    with contextlib.suppress(Late):
+        stalled = stalled or wait_until(lambda: lease_changed(since), HOLD_S)
+    in_time(not stalled, f"the machine has stalled: {what}")
+
+
+def refusals_in(reply):
+    if isinstance(reply, list):
+        return [refusal for each in reply for refusal in refusals_in(each)]
+    refused = isinstance(reply, RespError) and re.search("NOREPLICAS|READONLY|CLUSTERDOWN|UNCERTAIN", reply)
+    return [reply] if refused else []
+
+
+def pipeline(client, *commands):
+    """The replies, none of which may say that there is no primary."""
+    began = time.time()
+    try:
+        replies = client.pipeline(*commands, timeout=120)
+    except (Closed, ConnectionError):
+        check_stall(began, "disconnected")
+        raise
+    if refusals := refusals_in(replies):
+        check_stall(began, refusals[0])
+    assert not refusals, refusals[:20]
+    return replies
 
 
 def run_all(client, *commands):
     """Each command is a list of words, or a text. None may fail."""
-    replies = client.pipeline(*[each.split() if isinstance(each, str) else each for each in commands], timeout=120)
-    check_lease(replies)
+    replies = pipeline(client, *[each.split() if isinstance(each, str) else each for each in commands])
     assert not [reply for reply in replies if isinstance(reply, RespError)], replies[:20]
     return replies
 
@@ -36,6 +68,33 @@ def run_all(client, *commands):
 def ask(node, *commands):
     with node.client(timeout=60) as client:
         return run_all(client, "AZIMUTH CONSISTENCY strong", *commands)[1:]
+
+
+class Bookkeeper(Repeater):
+    """Writes each token as a key, a field and an element, and counts it, in one transaction. With `contends` it then
+    writes the key "last", as all its like do. It goes on whatever fails, and keeps what was acknowledged."""
+
+    def __init__(self, node, prefix="", pause=0.005, contends=False):
+        super().__init__(node.id, node.client, self.write, pause, reconnects=True)
+        self.prefix, self.contends = prefix, contends
+        self.serial = 0
+        self.acknowledged = []
+
+    def write(self, client):
+        self.serial += 1
+        token = f"{self.prefix}token:{self.name}:{self.serial}".encode()
+        unit = [["MULTI"], ["SET", token, 1], ["HSET", self.prefix + "hash", token, 1],
+                ["RPUSH", self.prefix + "list", token], ["INCR", self.prefix + "count"], ["EXEC"]]
+        client.send_raw(b"".join(map(encode, unit + [["SET", "last", token]] * self.contends)))
+        if ran := isinstance(client.read_n(len(unit))[-1], list):
+            self.acknowledged.append(token)
+        client.read_n(self.contends)
+        return ran
+
+
+def read_books(prefix=""):
+    """The commands that return the Bookkeepers' keys, fields, elements and count."""
+    return f"KEYS {prefix}token:*", f"HKEYS {prefix}hash", f"LRANGE {prefix}list 0 -1", f"GET {prefix}count"
 
 
 def merge_of(node):

@@ -115,7 +115,7 @@ def restart(machine: Machine, lose_data: bool = False) -> None:
 
 
 def assert_no_error(writers: Writers) -> None:
-    assert not any(client.errors or client.uncertain for client in writers.clients), writers.summary()
+    assert not writers.errors(), writers.summary()
 
 
 @only_azimuth

@@ -6,10 +6,10 @@ import re
 import netns
 from cluster import Cluster
 from harness import only_azimuth, wait_until
+from load import DISCONNECTED, reply_or_disconnect
 from netns import Place, PlacedCluster, PlacedRedis
-from resp import Closed
 
-HOLD = 1000
+HOLD = 1000  # the tests wait it out, and BUSY must outlast it
 # Takes about 4.5 s, below the 5 s after which Redis answers BUSY. From Redis 7.2 on, TIME stands still during a
 # script. So its clock is the time that Redis has spent in INFO, which is nearly all that the script does.
 BUSY = """local function now()
@@ -22,12 +22,8 @@ REQUESTS = (["GET", "k"], ["SET", "k", "v"], ["INCR", "n"], ["EVAL", "return 1",
 
 
 def is_told(client):
-    """It did not run, or nobody knows; or, in the middle of something, the connection ends."""
-    try:
-        reply = client.read()
-    except Closed:
-        return
-    assert str(reply).startswith(("CLUSTERDOWN", "UNCERTAIN", "UNBLOCKED")), reply
+    """It did not run, or nobody knows: the connection ends."""
+    assert (reply := reply_or_disconnect(client)) == DISCONNECTED, reply
 
 
 def is_busy(redis):
@@ -42,10 +38,11 @@ def is_busy(redis):
 def admitted(cluster, node, count):
     """Clients that `node` has served. Its first link to the primary may take longer than HOLD."""
     cluster.write(node, "linked", "1")
-    clients = [node.client(timeout=20) for _ in range(count)]
-    for client in clients:
-        wait_until(lambda: client.cmd("PING") == "PONG", what="admitted")
-    return clients
+
+    def served():
+        client = node.client(timeout=20)
+        return reply_or_disconnect(client, "PING") == "PONG" and client
+    return [wait_until(served, what="admitted") for _ in range(count)]
 
 
 @contextlib.contextmanager
@@ -148,7 +145,7 @@ def what_other_nodes_have_sent_to_a_vanished_primary_ends(stage):
         is_told(blocked)
         is_told(busy)
         for client in others:
-            client.read()  # by the next primary, or by none
+            reply_or_disconnect(client)  # by the next primary, or by none
         for client in clients:
             client.close()
 
