@@ -229,7 +229,8 @@ std::string TlsChannel::reason_text(unsigned long code) const {
     case SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE:
       return "the peer does not accept this node's certificate: its own log says why";
     case SSL_R_BINDER_DOES_NOT_VERIFY:
-    case SSL_R_SSLV3_ALERT_ILLEGAL_PARAMETER:  // the same, as the opener hears it
+    case SSL_R_TLSV1_ALERT_DECRYPT_ERROR:      // the same, as the opener hears it
+    case SSL_R_SSLV3_ALERT_ILLEGAL_PARAMETER:  // and from a peer with an older OpenSSL
       if (certified) return otherwise;
       return "the peer has another cluster key: every node needs the same key_file";
     default:
