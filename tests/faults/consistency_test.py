@@ -9,8 +9,9 @@ import os
 import time
 
 import netns
-from consistency import (GUARANTEES, LINEARIZABLE, MONOTONIC_READS, READ_YOUR_WRITES, REAL_READS, Failover,
-                         check_linearizable, check_sessions, check_staleness_ms, check_staleness_writes)
+from consistency import (GUARANTEES, LINEARIZABLE, MONOTONIC_READS, READ_YOUR_WRITES, REAL_READS, STALENESS_MS,
+                         STALENESS_WRITES, Failover, check_linearizable, check_sessions, check_staleness_ms,
+                         check_staleness_writes)
 from netns import PlacedCluster
 from sessions import (CarelessSession, Load, PooledSession, ScatteredSession, Session, UngatedSession, UsualPool,
                       UsualSession, summary)
@@ -328,73 +329,67 @@ def check_strong(stage: Stage, kind: type[Session]) -> None:
 # --- and the judges do find what is not promised -----------------------------------------------------
 
 
-def check_found(history, guarantees):
-    verdict = check_sessions(history)
-    print(f"       found: {verdict.counts()} in {verdict.judged} reads; {summary(history)}", flush=True)
-    missing = [each for each in guarantees if not verdict.of(each)]
+def broken_in(history):
+    """The guarantees, of all that are judged by versions, which the history breaks."""
+    verdicts = check_sessions(history), check_staleness_ms(history, 50), check_staleness_writes(history, BOUND_WRITES)
+    return {each for verdict in verdicts for each in verdict.counts()}
+
+
+def hold_back_for_many_writes(cluster, load):
+    """However slowly the clients write."""
+    with others_of(cluster, cluster.wait_whole())[0].redis.connect() as client:
+        assert client.cmd("CLIENT", "PAUSE", 60_000, "WRITE") == "OK"
+        load.progress(4 * BOUND_WRITES)
+        assert client.cmd("CLIENT", "UNPAUSE") == "OK"
+
+
+def find_out(stage, guarantees, judge=broken_in, workers=1, **options):
+    """Lets replicas lag until `judge` has seen each of the guarantees broken. A busy machine needs several histories."""
+    missing = set(guarantees)
+    with Cluster(stage, workers=workers) as cluster:
+        for _ in range(8):
+            with cluster.wait_whole().client() as client:
+                assert client.cmd("FLUSHALL") == "OK"
+            cluster.wait_same_data()
+            with Load(stage, cluster.nodes, **options) as load:
+                lag(stage, cluster, load)
+                if STALENESS_WRITES in missing:
+                    hold_back_for_many_writes(cluster, load)
+                history = load.stop()
+            missing -= (found := set(judge(history)))
+            print(f"       found: {sorted(found)}; {summary(history)}", flush=True)
+            if not missing:
+                return
     in_time(not missing, f"lag was injected, and {missing} was never broken")
-
-
-def check_stale(history):
-    late, lacking = check_staleness_ms(history, 50), check_staleness_writes(history, BOUND_WRITES)
-    in_time(late.violations and lacking.violations, f"never stale: {late}, {lacking}")
 
 
 @only_azimuth
 def eventual_sessions_are_found_out(stage):
-    with Cluster(stage) as cluster:
-        cluster.wait_whole()
-        with Load(stage, cluster.nodes, levels=("eventual",)) as load:
-            lag(stage, cluster, load)
-            history = load.stop()
-        check_found(history, GUARANTEES)
-        check_stale(history)
+    find_out(stage, (*GUARANTEES, STALENESS_MS, STALENESS_WRITES), levels=("eventual",))
 
 
 @only_azimuth
 def eventual_registers_are_not_linearizable(stage):
-    with Cluster(stage) as cluster:
-        cluster.wait_whole()
-        with Load(stage, cluster.nodes, levels=("eventual",), durability="quorum", shared=True) as load:
-            lag(stage, cluster, load)
-            history = load.stop()
-        verdict = check_linearizable(history)
-        tell(load, history, verdict)
-        in_time(verdict.of(LINEARIZABLE), "lag was injected, and no read was stale")
+    find_out(stage, (LINEARIZABLE,), lambda history: check_linearizable(history).counts(), levels=("eventual",),
+             durability="quorum", shared=True)
 
 
 @only_azimuth
 def clients_that_leave_their_tokens_behind_are_found_out(stage):
     """Each session by itself is causal, but switching without the token is not."""
-    with Cluster(stage) as cluster:
-        cluster.wait_whole()
-        with Load(stage, cluster.nodes, kind=CarelessSession) as load:
-            lag(stage, cluster, load)
-            history = load.stop()
-        check_found(history, (READ_YOUR_WRITES, MONOTONIC_READS))
+    find_out(stage, (READ_YOUR_WRITES, MONOTONIC_READS), kind=CarelessSession)
 
 
 @only_azimuth
 def pools_of_connections_that_share_nothing_are_found_out(stage):
     """The same load as that of sessions of several connections, which hold."""
-    with Cluster(stage, workers=2) as cluster:
-        cluster.wait_whole()
-        with Load(stage, cluster.nodes, kind=ScatteredSession) as load:
-            lag(stage, cluster, load)
-            history = load.stop()
-        check_found(history, (READ_YOUR_WRITES, MONOTONIC_READS))
+    find_out(stage, (READ_YOUR_WRITES, MONOTONIC_READS), workers=2, kind=ScatteredSession)
 
 
 @only_azimuth
 def reads_past_the_gate_are_found_out(stage):
     """Straight from the replica next door: this is what lag does when nothing stands in between."""
-    with Cluster(stage) as cluster:
-        cluster.wait_whole()
-        with Load(stage, cluster.nodes, kind=UngatedSession) as load:
-            lag(stage, cluster, load)
-            history = load.stop()
-        check_found(history, GUARANTEES)
-        check_stale(history)
+    find_out(stage, (*GUARANTEES, STALENESS_MS, STALENESS_WRITES), kind=UngatedSession)
 
 
 if __name__ == "__main__":
