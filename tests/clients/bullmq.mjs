@@ -2,6 +2,7 @@
 //   node bullmq.mjs add N | add - | work
 // `add -` reads lines "NUMBER QUEUE", and prints each number when its job is added.
 import { appendFileSync, statSync } from "node:fs";
+import { dirname } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Queue, Worker } from "bullmq";
@@ -17,8 +18,18 @@ const jobOptions = (number) => ({
   delayed: { delay: 300 },
 });
 
+function recordRepeat(data) {
+  const number = /"number":(\d+)/.exec(data)?.[1];
+  if (number) appendFileSync(`${dirname(DONE_FILE)}/repeated`, `${number}\n`);
+}
+
+const sent = new WeakSet();
 const { sendCommand } = Redis.prototype;
 Redis.prototype.sendCommand = function (command, ...rest) {
+  if (this.status === "ready") {
+    if (sent.has(command)) recordRepeat(command.args.join(" ")); // on a new connection
+    sent.add(command);
+  }
   command.promise.catch((error) => {
     if (error.name === "ReplyError") console.error(`error reply: ${error.message}`);
   });
@@ -38,6 +49,7 @@ if (part === "work") {
   for (const name of names) {
     const worker = new Worker(name, note, { connection, prefix, concurrency: 4, ...stalled });
     worker.once("ready", () => console.error("worker ready"));
+    worker.on("stalled", (id) => connection.hget(`${prefix}:${name}:${id}`, "data").then(recordRepeat, console.error));
     worker.on("error", (error) => console.error(String(error)));
     worker.on("failed", (job, error) => console.error("failed", job?.data.number, String(error)));
   }

@@ -11,7 +11,44 @@ from kombu.transport import redis as transport
 import queue_tasks
 
 
-class Channel(transport.Channel):
+class QoS(transport.QoS):
+    """Records which jobs the worker takes, and which of them it acknowledges before it loses its connection."""
+
+    def append(self, message, delivery_tag):
+        record("taken", message.headers)
+        super().append(message, delivery_tag)
+
+    def ack(self, delivery_tag):
+        message = self._delivered.get(delivery_tag)
+        super().ack(delivery_tag)
+        if message and not self.channel.closed:
+            record("acknowledged", message.headers)
+
+
+class RecordingChannel(transport.Channel):
+    """Records the jobs that it sends a second time, or puts back after the visibility timeout."""
+
+    QoS = QoS
+    sent = set()
+
+    def _put(self, queue, message, **kwargs):
+        if message["headers"].get("id") in self.sent:
+            record("repeated", message["headers"])
+        self.sent.add(message["headers"].get("id"))
+        super()._put(queue, message, **kwargs)
+
+    def _do_restore_message(self, payload, *args, **kwargs):
+        if not self.closed:
+            record("repeated", payload["headers"])
+        super()._do_restore_message(payload, *args, **kwargs)
+
+
+def record(name, headers):
+    if "task" in headers:  # workers send each other messages, too
+        queue_tasks.record(name, headers["id"])
+
+
+class PatchedChannel(RecordingChannel):
     """Avoids a bug of kombu 5.2 that strikes on redis-server too (github.com/celery/kombu/pull/2007): when the garbage
     collector frees a channel that failed to connect, the worker stops polling the channel that replaced it."""
 
@@ -23,8 +60,7 @@ class Channel(transport.Channel):
             raise
 
 
-if "PATCH_KOMBU" in os.environ:
-    transport.Transport.Channel = Channel
+transport.Transport.Channel = PatchedChannel if "PATCH_KOMBU" in os.environ else RecordingChannel
 
 app = Celery("celery_tasks", broker=os.environ["REDIS_URL"])
 app.conf.broker_transport_options = {"visibility_timeout": int(os.environ.get("VISIBILITY_S", 5))}

@@ -18,9 +18,13 @@ def _log_and_parse_error(parser, reply):
 BaseParser.parse_error = _log_and_parse_error
 
 
+def record(name, number):
+    with open(os.path.join(os.path.dirname(os.environ["DONE_FILE"]), name), "a") as file:
+        file.write(f"{number}\n")
+
+
 def note(number):
     time.sleep(0.005)
     while os.path.getsize(os.environ["GATE_FILE"]) <= number:
         time.sleep(0.02)
-    with open(os.environ["DONE_FILE"], "a") as done:
-        done.write(f"{number}\n")
+    record("done", number)

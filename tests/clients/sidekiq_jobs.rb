@@ -1,5 +1,6 @@
 # The Sidekiq application of tests/e2e/queues.py. Run with a number, it adds so many jobs.
 # Run with "-", it reads lines "NUMBER KIND", and prints each number when its job is added.
+require "set"
 require "sidekiq"
 
 # Sidekiq 6 talks through the gem redis, Sidekiq 7 through redis-client.
@@ -18,6 +19,30 @@ module LogErrorReply
   end
 end
 CLIENT::CommandError.prepend(LogErrorReply)
+
+# Records the jobs that the library sends again on a new connection.
+module RecordRepeats
+  SENT = Set.new
+
+  def write(command)
+    record_repeat(command)
+    super
+  end
+
+  def write_multi(commands)
+    commands.each { |command| record_repeat(command) }
+    super
+  end
+
+  def record_repeat(command)
+    text = command.join(" ")
+    number = text[/"args":\[(\d+)/, 1]
+    return if number.nil? || SENT.add?(text)
+
+    File.write(File.join(File.dirname(ENV.fetch("DONE_FILE")), "repeated"), "#{number}\n", mode: "a")
+  end
+end
+(CLIENT.name == "Redis" ? Redis::Client : RedisClient::RubyConnection).prepend(RecordRepeats)
 
 class Note
   include Sidekiq::Worker

@@ -112,7 +112,7 @@ def replicas_are_named_as_clients_reach_them(stage):
 
 @only_azimuth
 def celerys_control_subscription_ends_only_with_a_dead_primary(stage):
-    with Cluster(stage, 2, witnesses=1, text=LONG_HOLD, errors=False) as cluster:
+    with Cluster(stage, 2, witnesses=1, text=LONG_HOLD) as cluster:
         first = cluster.wait_whole()
 
         def subscribe(pattern):
@@ -167,6 +167,7 @@ def play(stage, address, lose_redis, losses=1, settle=lambda: None, patch_celery
         idle.add()
         for queue in queues:
             queue.finish(losses)
+            queue.check_runs(losses)
     finally:
         for queue in queues:
             queue.end()
@@ -193,8 +194,7 @@ def queues_outlast_a_redis_that_is_away_for_8_seconds(stage):
 
 @only_azimuth
 def queues_outlast_the_loss_of_primaries(stage):
-    with Cluster(stage, 3, text=LONG_HOLD, listen=f'durability = "{stage.options.durability}"',
-                 errors=False) as cluster:
+    with Cluster(stage, 3, text=LONG_HOLD, listen=f'durability = "{stage.options.durability}"') as cluster:
         first = cluster.wait_whole()
         replica = next(node for node in cluster.nodes if node is not first)
 
@@ -210,7 +210,7 @@ def queues_outlast_the_loss_of_primaries(stage):
 @only_azimuth
 def celery_goes_on_after_a_lost_acknowledgement(stage):
     """The job keeps its worker's only prefetch slot until the worker reconnects."""
-    with Cluster(stage, 2, witnesses=1, text=LONG_HOLD, errors=False) as cluster:
+    with Cluster(stage, 2, witnesses=1, text=LONG_HOLD) as cluster:
         primary = cluster.wait_whole()
         replica = next(node for node in cluster.members() if node is not primary)
         celery = Celery(("127.0.0.1", replica.listen_port), 20, processes=1)
@@ -225,6 +225,7 @@ def celery_goes_on_after_a_lost_acknowledgement(stage):
             celery.allow(celery.jobs)
             cluster.wait_primary(but=primary)
             celery.finish(losses=1)
+            celery.check_runs(losses=1)
         finally:
             celery.end()
 

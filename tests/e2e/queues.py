@@ -3,6 +3,8 @@
 Jobs are numbered from 0. A job waits until GATE_FILE is longer than its number, so that a test can have all queues at
 work in the same moment, however fast each is. Then it appends its number to DONE_FILE, so that what was done is known
 whatever the queue says. Workers log every error reply, including those that their library swallows.
+
+A library that sends a job again, or puts one back, appends its number to the file `repeated` beside DONE_FILE.
 """
 import collections
 import contextlib
@@ -16,7 +18,7 @@ import sys
 import tempfile
 
 import harness
-from harness import Late, wait_until
+from harness import Late, held, wait_until
 from resp import Client, Closed
 
 CLIENTS = pathlib.Path(__file__).resolve().parents[1] / "clients"
@@ -109,7 +111,22 @@ class JobQueue:
         raise AssertionError(f"{self.name}: a worker has ended with {worker.returncode}:\n{self.log()[-4000:]}")
 
     def done(self):
-        return set(map(int, self.done_file.read_text().split()))
+        return set(self.recorded("done"))
+
+    def recorded(self, name):
+        """How often each job stands in that file of the queue's."""
+        file = self.done_file.with_name(name)
+        return collections.Counter(map(int, file.read_text().split()) if file.exists() else ())
+
+    def repeats(self):
+        """How many more runs of each job the library itself has caused."""
+        return self.recorded("repeated")
+
+    def check_runs(self, losses):
+        """A loss of Redis may undo the end of a job, which then runs once more."""
+        repeats = self.repeats()
+        often = {job: runs for job, runs in self.recorded("done").items() if runs > 1 + losses + repeats[job]}
+        held(not often, f"{self.name}: runs of jobs: {often}, after {losses} losses and the repeats {dict(repeats)}")
 
     def postponed(self):
         """Jobs that Redis still has, but that the queue delivers again only after minutes."""
@@ -167,6 +184,10 @@ class Celery(JobQueue):
 
     def postponed(self):
         return {int(json.loads(entry)[0]["headers"]["id"]) for entry in self.ask("HVALS", 2 * self.tag + "unacked")}
+
+    def repeats(self):
+        """A job comes back whenever it was taken but not acknowledged."""
+        return super().repeats() + (self.recorded("taken") - self.recorded("acknowledged"))
 
     def failed(self):
         return self.log().count("raised unexpected")

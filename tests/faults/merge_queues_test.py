@@ -2,13 +2,12 @@
 
 The majority's clients start when it has elected, so no failover disturbs them. With the tail dropped they would run
 each job that the winner has exactly once, and no other. The minority's clients end before the healing. Second runs
-that no merge can prevent are counted as excused: see `Cut.runs_allowed`.
+that no merge can prevent are counted as excused, job by job: see `Cut.runs_allowed`.
 """
 # load: 25 s, 80 % of a core
 # full: release --cuts 10
 import argparse
 import contextlib
-import math
 import re
 import subprocess
 import threading
@@ -63,12 +62,17 @@ def unfinished(node: PlacedNode) -> Counter[int]:
     return numbers_in(data) + Counter({EMPTY: data.count(None)})
 
 
+def elections(cluster: PlacedCluster) -> int:
+    return sum(len(node.events("elected")) for node in cluster.nodes)
+
+
 class Side(contextlib.ExitStack):
     """A producer and perhaps a worker of each library, at one node. Both sides number their jobs in one list."""
 
     def __init__(self, stage: Stage, node: PlacedNode, jobs: list[Job], works: bool, lock_ms: int) -> None:
         super().__init__()
         self.node, self.jobs, self.works = node, jobs, works
+        self.elections_before = elections(node.cluster)
         self.ordered: set[int] = set()
         self.stuck_at = ALL  # the first job that its workers do not finish during the cut
         address = ("127.0.0.1", node.listen_port)
@@ -107,7 +111,7 @@ class Side(contextlib.ExitStack):
             queue.allow(jobs)
 
     def read(self, file: str) -> list[int]:
-        return [int(word) for queue in self.queues for word in queue.log_file.with_name(file).read_text().split()]
+        return [number for queue in self.queues for number in queue.recorded(file).elements()]
 
     def has_added(self) -> bool:
         return self.ordered <= set(self.read("added"))
@@ -121,6 +125,11 @@ class Side(contextlib.ExitStack):
     def postponed(self) -> set[int]:
         with self.node.place.net.inside():
             return self.celery.postponed()
+
+    def disconnects(self) -> int:
+        """How often a client may have lost its connection. One election can make Celery connect several times."""
+        return max(elections(self.node.cluster) - self.elections_before,
+                   self.celery.log().count("Connection to broker lost"))
 
     def show_logs(self, failure: object, *_: object) -> None:
         for queue in self.queues if failure else ():
@@ -178,6 +187,8 @@ class Cut:
                     wait_until(self.majority.has_worked, 90, "the majority has caught up")
                     healing.enter_context(kept_busy(self.majority))
             self.runs = self.drain()
+            self.repeats = sum((queue.repeats() for queue in self.majority.queues), Counter[int]())
+            self.disconnects = self.majority.disconnects()
         self.filed = numbers_in(line["value"] for line in losers_of(self.loser)[filed_before:])
 
     def start_side(self, node: PlacedNode, works: bool, lock_ms: int) -> Side:
@@ -224,39 +235,52 @@ class Cut:
         wait_until(lambda: side.has_worked() and set(unfinished(side.node)) <= side.postponed(), 90, "all is done")
         return Counter(number for number in (*side.read("done"), *side.postponed()) if number < last)
 
-    def runs_allowed(self, number: int) -> float:
+    def runs_allowed(self, number: int) -> int:
         job = self.jobs[number]
         if job.origin == "minority":  # one that has run there runs again if its end was not recorded any more
             return self.left[number] if number in self.minority.read("done") else max(self.left[number], 1)
-        if self.mode == "merge" and (number >= self.healed_from or job.library == "Celery"):
-            # The election that ends a split disconnects clients. They repeat commands, and put back prefetched jobs.
-            return math.inf
+        if self.mode == "merge" and (number >= self.healed_from or job.library == "Celery") and job.kind != "chosen":
+            # The election that ends a split disconnects clients. Each records the jobs that it sends or takes again.
+            return 1 + self.repeats[number]
         return 1
 
     def must_run(self, number: int) -> bool:
         job = self.jobs[number]
         if job.origin == "majority":
-            return job.library == "BullMq"  # the others may lose a job with any connection
+            return job.library == "BullMq"  # for the others, see vanished()
         ids_collide = job.origin == "minority" and job.library == "BullMq" and job.kind != "chosen"
         return not self.variant.workers_on_both_sides and not ids_collide
+
+    def vanished(self, not_run: set[int]) -> set[int]:
+        """Jobs that a side still had at the healing, and that are not in the conflict log either.
+
+        With each connection, Celery and Sidekiq may lose the one job of each kind that they have just popped."""
+        by_kind: dict[tuple[str, str], set[int]] = defaultdict(set)
+        for number in not_run - set(self.minority.read("done")):
+            library, kind, origin = self.jobs[number]
+            if origin == "majority" or self.left[number] and not self.filed[number]:
+                by_kind[library, kind].add(number)
+        return {number for (library, _), numbers in by_kind.items() for number in numbers
+                if library == "BullMq" or len(numbers) > self.disconnects}
 
     def fates(self) -> dict[str, set[int]]:
         added = {*self.minority.read("added"), *self.majority.read("added")}
         tail = {number for number in added if self.jobs[number].origin == "minority"}
         waiting, ran = tail & set(self.left), set(self.runs) - {EMPTY}
+        not_run = added - ran - self.majority.ordered
         return {"in the tail": tail, "unfinished": waiting, "saved": waiting & ran,
                 "filed": (waiting - ran) & set(self.filed),
                 "excused": {number for number in ran if 1 < self.runs[number] <= self.runs_allowed(number)}
                 | (waiting & ran & set(self.minority.read("done"))),
                 "twice": {number for number in ran if self.runs[number] > self.runs_allowed(number)},
-                "missing": {number for number in added - ran - self.majority.ordered if self.must_run(number)}}
+                "missing": set(filter(self.must_run, not_run)) | self.vanished(not_run)}
 
 
 def play_cuts(stage: Stage, mode: str, first_variant: int) -> None:
     text = f'partition = "{mode}"\nlease_ms = 2000\nhold_timeout_ms = 60000\n'
     table: dict[str, Counter[str]] = defaultdict(Counter)
     faults = []
-    with PlacedCluster(stage, text=text, errors=False, redis=("--stream-node-max-entries", "10")) as cluster:
+    with PlacedCluster(stage, text=text, redis=("--stream-node-max-entries", "10")) as cluster:
         for turn in range(stage.options.cuts):
             cut = Cut(stage, cluster, mode, VARIANTS[(first_variant + turn) % len(VARIANTS)])
             fates = cut.fates()
