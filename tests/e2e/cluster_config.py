@@ -8,7 +8,8 @@ from typing import Any
 
 import sanitizer
 from cluster import PASSING, Cluster, ClusterNode
-from harness import RedisServer, Stage, held, in_time, wait_until
+from harness import RedisServer, Stage, held, wait_until
+from holding import GIVEN_UP, refused, within_hold
 from reading import reads_next_door, replicas_of, route
 from resp import Client, Closed, RespError
 
@@ -24,20 +25,19 @@ def sha256(password: str) -> str:
     return hashlib.sha256(password.encode()).hexdigest()
 
 
-def refused(reply: Any, *prefixes: str) -> bool:
-    return isinstance(reply, RespError) and reply.startswith(prefixes)
-
-
 def logged_in(client: Client, login: Login) -> Client:
-    reply = client.cmd("AUTH", *login) if login else "OK"
-    in_time(not refused(reply, "CLUSTERDOWN"), reply)
+    reply = within_hold(client, ["AUTH", *login])[0] if login else "OK"
     assert reply == "OK", (login, reply)
     return client
 
 
+def words_of(command: str | Sequence[str]) -> Sequence[str]:
+    return command.split() if isinstance(command, str) else command
+
+
 def play(client: Client, command: str | Sequence[str], login: Login) -> Any:
     with client:
-        return logged_in(client, login).cmd(*(command.split() if isinstance(command, str) else command))
+        return logged_in(client, login).cmd(*words_of(command))
 
 
 def ask(node: ClusterNode, command: str | Sequence[str], login: Login = ()) -> Any:
@@ -45,10 +45,26 @@ def ask(node: ClusterNode, command: str | Sequence[str], login: Login = ()) -> A
     return play(node.client(timeout=40), command, login)
 
 
+def served(node: ClusterNode, client: Client, *commands: Sequence[str]) -> list[Any]:
+    """The replies. If azimuth gives up on a command, that is only late after the hold time or a lost lease."""
+    try:
+        replies = within_hold(client, *commands)
+    except (Closed, ConnectionError):
+        node.cluster.check_lease()
+        raise
+    if any(refused(each, *GIVEN_UP) for each in replies):
+        node.cluster.check_lease()
+    return replies
+
+
+def ask_served(node: ClusterNode, command: str | Sequence[str], login: Login = ()) -> Any:
+    with node.client(timeout=40) as client:
+        return served(node, logged_in(client, login), words_of(command))[0]
+
+
 def change(node: ClusterNode, command: str | Sequence[str], login: Login = ()) -> Any:
-    """As ask(), but the command must succeed. A machine that stalls costs the primary its lease: that is only late."""
-    reply = ask(node, command, login)
-    in_time(not refused(reply, "CLUSTERDOWN", "UNCERTAIN"), f"{command} at {node.id}: {reply}")
+    """As ask(), but the command must succeed."""
+    reply = ask_served(node, command, login)
     assert not isinstance(reply, RespError), f"{command} at {node.id}: {reply}"
     return reply
 

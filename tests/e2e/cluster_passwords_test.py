@@ -14,7 +14,7 @@ from cluster import Cluster, ClusterNode  # noqa: E402
 from cluster_config import (OWN_RIGHTS, SALARY, Login, ask, assert_secret, change, cluster_with_files,  # noqa: E402
                             direct, logged_in, reads_locally, refused, restart_all, restart_redis, sha256, switch_over,
                             user_everywhere, wait_alike)
-from harness import Stage, in_time, only_azimuth, wait_until  # noqa: E402
+from harness import Broken, Stage, only_azimuth, wait_until  # noqa: E402
 from reading import replicas_of  # noqa: E402
 from resp import Client, Closed  # noqa: E402
 from writers import Writers  # noqa: E402
@@ -77,8 +77,9 @@ def undisturbed_clients(stage: Stage, cluster: Cluster) -> Iterator[None]:
         finally:
             reader.over.set()
         writers.stop()
-        in_time(not any(each.errors or each.uncertain for each in writers.clients), writers.summary())
-        in_time(cluster.agreed() == before, "the same primary")
+        if cluster.agreed() != before or any(each.errors or each.uncertain for each in writers.clients):
+            cluster.check_lease()
+            raise Broken(f"the primary was {before} and is {cluster.agreed()}; {writers.summary()}")
         for writer in writers.clients:
             kept = ask(cluster.wait_whole(), f"LRANGE {writer.key} 0 -1", APP)
             assert [token.decode() for token in kept] == [write.token for write in writer.acknowledged]

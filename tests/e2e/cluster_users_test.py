@@ -12,10 +12,10 @@ from typing import Any
 import harness
 from cluster import Cluster, ClusterNode
 from cluster_config import (RIGHTS_TO_LEAD, SALARY, Reused, ask, assert_secret, change, command_line, direct,
-                            local_reader, logged_in, reads_locally, refused, restart_redis, setting_at,
+                            local_reader, logged_in, reads_locally, refused, restart_redis, served, setting_at,
                             setting_everywhere, sha256, switch_over, user_everywhere, users_at, users_in, wait_alike,
                             wait_reported, wait_serving)
-from harness import Stage, free_port, held, in_time, only_azimuth, server_folder, server_has, wait_until
+from harness import Stage, free_port, held, only_azimuth, server_folder, server_has, wait_until
 from reading import replicas_of
 from resp import Closed, RespError
 from rest import Rest
@@ -276,8 +276,7 @@ def many_users(stage: Stage) -> None:
             for first in range(0, len(names), 100):
                 batch = [["ACL", "SETUSER", name, "on", f">{name}", f"~{name}:*", "+@read"]
                          for name in names[first:first + 100]]
-                replies = set(client.pipeline(*batch))
-                in_time(not any(refused(each, "CLUSTERDOWN", "UNCERTAIN") for each in replies), replies)
+                replies = set(served(replicas[0], client, *batch))
                 assert replies == {"OK"}, replies
         print(f"       {len(names)} users in {time.monotonic() - began:.1f} s", flush=True)
 
@@ -316,8 +315,7 @@ def a_login_without_acl_changes_the_primarys_users_alone_and_says_so(stage: Stag
 @only_azimuth
 def a_member_whose_redis_is_too_old_for_a_rule(stage: Stage) -> None:
     if server_has((7, 4)) or not server_has((6, 2)):
-        print("       nothing to see: the older server must know channels, but not HEXPIRE", flush=True)
-        return
+        raise harness.Skipped("the older server must know channels, but not HEXPIRE")
     with Cluster(stage, start=False) as cluster:
         old, new = cluster.by_id("a1"), cluster.by_id("b1")
         for node in cluster.nodes:

@@ -11,7 +11,7 @@ from redis_cluster import RedisCluster
 from resp import encode
 from sharded import Sharded, expect, expect_error
 
-HOLD_MS = 1500
+HOLD_MS = 1500  # the tests wait until the hold time is over
 COUNT = "return redis.call('incr', KEYS[1])"
 
 
@@ -68,7 +68,7 @@ def its_commands_fail_at_once_and_the_client_stays(stage: Any) -> None:
 @only_azimuth
 def a_frozen_shard_and_those_that_refuse_for_it_are_not_waited_for_anew(stage: Any) -> None:
     cluster = RedisCluster.of(stage)
-    site = Sharded(stage, cluster, hold_ms=HOLD_MS, workers=1, settings=["redis.connect_timeout_ms=3000"])
+    site = Sharded(stage, cluster, hold_ms=HOLD_MS, workers=1)
     client = site.connect()
     cluster.everywhere("CONFIG", "SET", "cluster-node-timeout", 1000)
     cluster.primaries[2].freeze()
@@ -84,7 +84,7 @@ def a_frozen_shard_and_those_that_refuse_for_it_are_not_waited_for_anew(stage: A
 
 @only_azimuth
 def a_frozen_home_server_holds_no_publisher_until_the_cluster_gives_it_up(stage: Any) -> None:
-    site = Sharded(stage, RedisCluster.of(stage), workers=1, settings=["redis.connect_timeout_ms=3000"])
+    site = Sharded(stage, RedisCluster.of(stage), workers=1)
     client = site.connect(errors=True)
     expect(client.cmd("PUBLISH", "news", 1), 0)
     home, = (node for node in site.cluster.primaries if node.calls("publish"))

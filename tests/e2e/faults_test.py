@@ -14,19 +14,19 @@ import time
 
 import harness
 from harness import in_time, only_azimuth, test, wait_until
+from holding import wait_reply
 from load import Load
 from resp import Closed, RespError, encode, frame_end, parse, split_frames
 from scenario import both
 
 DURABLE = ("--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0")
-HOLD = ["cluster.hold_timeout_ms=20000"]
 
 
 @test
 def kill_9_under_load(stage):
-    """I6, I7: twenty times; clients stay connected and recover by themselves."""
+    """I6, I7: twenty times; clients recover by themselves."""
     redis = stage.redis(*DURABLE)
-    front = stage.azimuth(redis, errors=True, settings=HOLD)
+    front = stage.azimuth(redis)
     with Load(stage, front, redis) as load:
         for turn in range(6 if stage.slow else 20):
             load.progress(stage.random.randint(2, 40))
@@ -56,7 +56,7 @@ def kill_9_under_load(stage):
 def connections_are_cut_under_load(stage):
     """I6, I7: Redis stays, but closes azimuth's connections again and again."""
     redis = stage.redis()
-    front = stage.azimuth(redis, errors=True, settings=HOLD)
+    front = stage.azimuth(redis)
     with Load(stage, front, redis) as load, redis.connect() as admin:
         for _ in range(40):
             load.progress(stage.random.randint(1, 20))
@@ -71,7 +71,7 @@ def connections_are_cut_under_load(stage):
 def redis_freezes_under_load(stage):
     """SIGSTOP and SIGCONT: latency, no error, nothing twice."""
     redis = stage.redis()
-    front = stage.azimuth(redis, settings=HOLD)
+    front = stage.azimuth(redis)
     with Load(stage, front, redis) as load:
         for pause in (0.3, 1.5, 0.1):
             load.progress(20)
@@ -88,7 +88,7 @@ def redis_freezes_under_load(stage):
 @only_azimuth
 def redis_is_not_there_at_start(stage):
     redis = stage.redis(start=False)
-    front = stage.azimuth(redis, settings=HOLD)
+    front = stage.azimuth(redis)
     with front.connect() as one, front.connect() as two:
         one.send_raw(encode(["SET", "k", "held"]) + encode(["GET", "k"]))
         two.send("GET", "k")
@@ -127,7 +127,7 @@ def redis_stays_away(stage):
         got = two.pipeline(*[["INCR", "n"] for _ in range(50)])
         assert all(str(reply).startswith("CLUSTERDOWN azimuth: ") for reply in got), got
         redis.restart()
-        wait_until(lambda: one.cmd("GET", "nothing") is None, what="back")
+        wait_reply(lambda: one.cmd("GET", "nothing"), None, ["CLUSTERDOWN", "LOADING"])
         got = one.pipeline(["SET", "where", "three"], ["GET", "n"], ["CLIENT", "GETNAME"])
         assert got == ["OK", None, b"me"], got
         with redis.connect() as admin:
@@ -138,7 +138,7 @@ def redis_stays_away(stage):
 def state_lost_with_redis(stage):
     """What hung on the lost connection must not be pretended: MULTI, WATCH, blocking, subscriptions."""
     redis = stage.redis(*DURABLE)
-    front = stage.azimuth(redis, settings=HOLD)
+    front = stage.azimuth(redis)
     clients = [front.connect() for _ in range(5)]
     multi, watch, block, sub, plain = clients
     track = front.connect(resp=3)
@@ -209,14 +209,12 @@ def state_lost_with_redis(stage):
         client.close()
 
 
-@test
+@only_azimuth
 def redis_closes_idle_connections(stage):
-    """`timeout` at Redis: idle upstream connections vanish; no client sees an error."""
+    """`timeout` at Redis: idle upstream connections vanish. Only a write that meets the loss gets an error."""
     redis = stage.redis()
     front = stage.azimuth(redis, errors=True)
     with redis.connect() as admin:
-        if stage.direct:
-            return
         clients = [front.connect(resp=2 + n % 2) for n in range(4)]
         for client in clients:
             client.pipeline(["SET", "k", "1"], ["GET", "k"], ["MULTI"], ["PING"], ["EXEC"])
@@ -384,7 +382,7 @@ def clients_wait_while_redis_loads(stage):
     again."""
     redis = stage.redis()
     fill_to_load(redis)
-    front = stage.azimuth(redis, settings=HOLD)
+    front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=20000"])  # loading takes 9 s
     with front.connect(timeout=60) as old:
         sha = old.cmd("SCRIPT", "LOAD", "return 11")
         restart_loading(redis)
@@ -422,7 +420,7 @@ def loading_for_too_long_passes_through(stage):
         assert re.fullmatch("LOADING (Redis|Valkey) is loading the dataset in memory", reply), reply
         assert client.cmd("SET", "x", "1").startswith("LOADING")
     for client in filter(None, (old, new)):
-        wait_until(lambda: client.cmd("GET", "key1") == b"v" * 100, 60, "loaded")
+        wait_reply(lambda: client.cmd("GET", "key1"), b"v" * 100, ["LOADING"], 60)
         assert client.pipeline(["SET", "x", "1"], ["MULTI"], ["GET", "x"], ["EXEC"])[3] == [b"1"]
         client.close()
 

@@ -175,7 +175,7 @@ def wait_members(node: Any, *alive: bool) -> None:
 def changes_reach_all_followed_servers(stage: Any) -> None:
     servers = primary, near, far = group(stage, 3)
     at_all(servers, "ACL", "SETUSER", "admin", "on", ">one", "~*", "+@all", "-info", "-role")
-    node = Follower(stage, servers, near=[near], redis="connect_timeout_ms = 20000")
+    node = Follower(stage, servers, near=[near])
     node.wait_primary(primary)
     wait_members(node, True, True, True)
     admin = logged_in(node.client, "admin", "one")
@@ -222,13 +222,13 @@ def a_client_that_has_made_a_setting_learns_of_a_failover(stage: Any) -> None:
 def over_shards_a_change_names_who_missed_it_and_a_new_shard_ends_its_client(stage: Any) -> None:
     cluster = RedisCluster.of(stage, shards=2, replicas=1)
     site = Sharded(stage, cluster)
-    hook, replica = site.connect(errors=True), cluster.shards[1].replicas[0]
+    hook, replica = site.connect(), cluster.shards[1].replicas[0]
     expect_error(hook.cmd("CONFIG", "SET", "unixsocketperm", 700), "ERR azimuth", "one server")
     wait_until(lambda: hook.cmd("CONFIG", "SET", "hz", 11) == "OK" and setting_at(cluster.nodes, "hz") == [b"11"] * 4)
     cluster.move(0, cluster.add_shard()).finish()
     expect(hook.read_to_end(), b"")
     replica.kill()
-    expect_error(site.connect(errors=True).cmd("ACL", "SETUSER", "app"), "UNCERTAIN azimuth", replica.endpoint)
+    expect_error(site.connect().cmd("ACL", "SETUSER", "app"), "UNCERTAIN azimuth", replica.endpoint)
 
 
 if __name__ == "__main__":

@@ -9,12 +9,13 @@ import time
 import harness
 from cluster import Cluster
 from harness import held, only_azimuth, test, wait_until
+from holding import wait_reply
 from node import get_page
 from reading import lose_a_write, replicas_of
 from resp import Closed, encode
 
 DURABLE = ("--appendonly", "yes", "--appendfsync", "always")
-AWAY = ["cluster.hold_timeout_ms=300"]
+AWAY = ["cluster.hold_timeout_ms=300"]  # for tests that wait until the hold time is over
 
 
 def requests(*commands):
@@ -100,7 +101,7 @@ def i7_what_was_answered_before_comes_first(stage):
 def an_unanswered_watch_is_sent_again(stage):
     """RQ records a finished job as failed if it is disconnected there. Keys watched earlier count as changed."""
     redis = stage.redis()
-    front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=30000"])
+    front = stage.azimuth(redis)
     transaction = ["MULTI"], ["INCR", "n"], ["EXEC"]
     with front.connect() as client:
         assert client.cmd("WATCH", "earlier") == "OK"
@@ -137,7 +138,7 @@ def nobody_is_there(stage):
     with front.connect() as client:
         assert client.cmd("AZIMUTH", "STATUS").startswith("CLUSTERDOWN azimuth: Redis has been out of reach")
     redis.restart()
-    wait_until(lambda: told.cmd("SET", "k", "v") == "OK", what="back")
+    wait_reply(lambda: told.cmd("SET", "k", "v"), "OK", ["CLUSTERDOWN", "LOADING"])
     with front.connect() as client:
         assert client.cmd("GET", "k") == b"v"
 
@@ -205,7 +206,7 @@ def half_a_request_and_half_a_reply(stage):
 @only_azimuth
 def the_primary_of_another_node_dies(stage):
     """Over a link: what is lost there is decided at the client's node."""
-    with Cluster(stage, sidecars=1, errors=False) as cluster:
+    with Cluster(stage, sidecars=1) as cluster:
         primary = cluster.wait_whole()
         others = [node for node in cluster.nodes if node is not primary]
         clients = [node.client() for node in others]
@@ -224,7 +225,7 @@ def the_primary_of_another_node_dies(stage):
 @only_azimuth
 def i4_a_session_that_has_lost_a_write_is_disconnected(stage):
     """Job queues take -TRYAGAIN for Redis's verdict. Nothing runs of what the client has sent since the loss."""
-    with Cluster(stage, text="hold_timeout_ms = 20000\n", errors=False) as cluster:
+    with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         near = replicas_of(cluster, primary)[0]
         later, waits, token, told = clients = [near.client(timeout=60) for _ in range(4)]
@@ -241,7 +242,7 @@ def i4_a_session_that_has_lost_a_write_is_disconnected(stage):
 
 @only_azimuth
 def i4_a_setting_tells_every_client_of_its_lost_write(stage):
-    with Cluster(stage, text='[reads]\non_lost_write = "error"\n', errors=False) as cluster:
+    with Cluster(stage, text='[reads]\non_lost_write = "error"\n') as cluster:
         primary = cluster.wait_whole()
         with replicas_of(cluster, primary)[0].client(timeout=60) as client:
             lose_a_write(cluster, client, primary)

@@ -127,8 +127,9 @@ def a_dead_voter_is_taken_out_and_the_loss_of_another_is_survived(stage):
         primary = cluster.wait_primary()
         assert dead.id not in voters(primary) and primary.status()["cluster"]["removed"] == [dead.id]
         assert dead.redis_info("min_replicas") != "up" and "slave" != dead.redis_role(), dead.redis_role()
+        cluster.write(dead, "other", "v")
         with dead.client() as client:  # takes its clients to the primary
-            wait_until(lambda: client.cmd("GET", "k") == b"two of three", what="its clients' answer")
+            assert client.cmd("GET", "k") == b"two of three"
             assert client.cmd("SET", "k", "through it") == "OK"
             assert client.cmd("AZIMUTH", "MEMBER", "ADD", dead.id) == "OK"  # and the operator, too
         cluster.wait_whole()

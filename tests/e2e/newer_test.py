@@ -137,7 +137,7 @@ def following_a_group(stage: Stage) -> None:
 def over_shards_also_when_a_slot_moves_or_a_connection_is_lost(stage: Stage) -> None:
     site = Sharded(stage, RedisCluster.shared(*module()))
     play(site.connect, site.cluster.primaries, site.keys)
-    client = site.connect(errors=True)
+    client = site.connect(errors=True)  # so that it outlasts the loss of its connections to Redis
     expect(client.cmd("HIMPORT", "PREPARE", "u", "name"), "OK")
     expect(client.cmd("HIMPORT", "SET", site.keys[0], "u", 1), "OK")
     site.move(site.keys[0]).finish()

@@ -36,7 +36,7 @@ def follow_nobody(stage: Stage, server: RedisServer) -> None:
 
 def before_the_loss(stage: Stage, node: Follower, primary: RedisServer, replica: RedisServer) -> Client:
     """A session with a write that the replica has. The replica gets nothing more."""
-    client: Client = node.session()
+    client: Client = node.session(errors=True)
     assert client.cmd("SET", "k", "kept") == "OK" and client.cmd("AZIMUTH", "TOKEN")
     wait_in_sync(primary, replica)
     follow_nobody(stage, replica)
@@ -88,7 +88,7 @@ def the_primary_is_demoted_between_the_write_and_the_question(stage: Stage) -> N
 def the_write_is_on_a_connection_that_cannot_ask(stage: Stage) -> None:
     a, b = group(stage, 2)
     node = Follower(stage, [a, b], near=[b])
-    spared, loader, subscriber = (node.session() for _ in range(3))
+    spared, loader, subscriber = (node.session(errors=True) for _ in range(3))
     assert spared.cmd("FUNCTION", "LOAD", library("kept")) == b"kept"
     wait_until(lambda: b.endpoint.encode() in spared.cmd("AZIMUTH", "ROUTE", "GET", "k"), what="its position is known")
     wait_in_sync(a, b)

@@ -11,6 +11,7 @@ import time
 
 import harness
 from harness import in_time, only_azimuth, test, wait_until
+from holding import HOLD_MS, wait_reply
 from node import get_page
 from resp import RespError, encode
 
@@ -207,14 +208,14 @@ def any_password_makes_no_crowd_of_connections(stage):
 def one_lost_connection_is_not_an_outage(stage):
     """A subscriber's connection is killed; later Redis restarts, and writes are held as ever."""
     redis = stage.redis()
-    front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=6000"])
+    front = stage.azimuth(redis)
     with front.connect() as writer, front.connect() as subscriber, redis.connect() as admin:
         subscriber.cmd("SUBSCRIBE", "c")
         admin.cmd("CLIENT", "KILL", "TYPE", "pubsub")
         assert subscriber.read_to_end(timeout=20) == b""
         assert writer.cmd("SET", "k", "1") == "OK"
         # Longer than the hold: a clock that was left running would have run out by now.
-        deadline = time.monotonic() + 6.5
+        deadline = time.monotonic() + HOLD_MS / 1000 + 0.5
         wait_until(lambda: time.monotonic() > deadline, what="the time has passed")
         redis.kill()
         writer.send("SET", "k", "2")
@@ -225,7 +226,7 @@ def one_lost_connection_is_not_an_outage(stage):
 @only_azimuth
 def clients_that_leave_while_redis_is_silent_are_released(stage):
     redis = stage.redis()
-    front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=500"])
+    front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=500"])  # the test waits for it
     with front.connect() as observer:
         before = len(observer.cmd("CLIENT", "LIST").splitlines())
         os.kill(redis.process.pid, signal.SIGSTOP)
@@ -460,7 +461,7 @@ def behind_a_session_that_could_not_be_made_nothing_runs(stage):
             assert client.read_to_end(timeout=20) == b"", state
             client.close()
         # Nothing is wrong with those who asked for no state, or for a transaction as a whole.
-        wait_until(lambda: plain.cmd("PING") == "PONG", what="Redis is back")
+        wait_reply(lambda: plain.cmd("PING"), "PONG", ["CLUSTERDOWN", "LOADING"])
         assert whole.cmd("GET", "n") is None
 
 
@@ -558,14 +559,14 @@ def a_known_script_is_refused_like_the_rest_while_redis_is_away(stage):
             for words in (["EVALSHA", sha, "0"], ["EVAL", "return 5", "0"]):
                 assert str(client.cmd(*words)).startswith("CLUSTERDOWN"), words
         redis.restart()
-        wait_until(lambda: client.cmd("EVALSHA", sha, "0") == 5, what="Redis is back, with the script")
+        wait_reply(lambda: client.cmd("EVALSHA", sha, "0"), 5, ["CLUSTERDOWN", "LOADING"])
 
 
 @only_azimuth
 def a_redis_that_comes_back_is_sent_nothing_that_is_old(stage):
     """Who has closed while it was away may have gone on elsewhere. One that only finished sending looks the same."""
     redis = stage.redis()
-    front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=60000"])
+    front = stage.azimuth(redis)
     seen = bystander(front)
     with front.connect() as waiter, front.connect() as half:
         assert waiter.cmd("SET", "k", "1") == half.cmd("SET", "k", "1") == "OK"
@@ -603,7 +604,7 @@ def an_error_of_azimuths_own_is_counted_once(stage):
 def a_script_is_loaded_for_what_is_sent_again_too(stage):
     """EVALSHA_RO was on its way when Redis died: the next Redis has never seen its script."""
     redis = stage.redis()
-    front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=20000"])
+    front = stage.azimuth(redis)
     seen = bystander(front)
     with front.connect() as client:
         sha = client.cmd("SCRIPT", "LOAD", "return 5")

@@ -136,7 +136,7 @@ def refused_transactions_run_once_and_whole(stage):
 @only_azimuth
 def transactions_wait_while_redis_loads(stage):
     redis = stage.redis()
-    front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=60000"])
+    front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=60000"])  # loading may take longer than 5 s
     with front.connect(timeout=60) as client, front.connect(timeout=60) as watcher, front.connect() as hasty:
         client.pipeline(*[["SET", f"key{n}", os.urandom(1024)] for n in range(400)], ["SAVE"])
         sha = client.cmd("SCRIPT", "LOAD", "return 11")
@@ -174,8 +174,9 @@ def a_transaction_that_cannot_be_begun_again_ends_its_connection(stage):
 
 @only_azimuth
 def a_transaction_does_not_run_without_its_large_command(stage):
-    """No copy of a large request is kept, so it cannot be sent again with the rest."""
-    with Cluster(stage, members=1) as cluster:
+    """No copy of a large request is kept, so it cannot be sent again with the rest. That ends the connection even of a
+    client that asks for errors."""
+    with Cluster(stage, members=1, errors=True) as cluster:
         node = cluster.wait_whole()
         with node.client(timeout=20) as client, node.redis.connect() as admin:
             # WATCH gives the client its own connection, and the pause stops that at the first SET.
@@ -200,7 +201,7 @@ def i6_a_script_that_says_loading_runs_once(stage):
 @only_azimuth
 def an_open_transaction_ends_with_its_primary(stage):
     """A plain client is disconnected, as by redis-server."""
-    with Cluster(stage, errors=False) as cluster:
+    with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
         with primary.client(timeout=20) as client, primary.client() as other:
             assert client.pipeline(["MULTI"], ["INCR", "n"]) == ["OK", "QUEUED"]

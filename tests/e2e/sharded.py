@@ -36,13 +36,15 @@ class Sharded:
     With `--azimuth direct`, clients talk to a single redis-server instead, and the cluster idles beside it.
     """
 
-    def __init__(self, stage, cluster=None, near=(), settings=(), hold_ms=60000, **options):
-        """`near`: the servers in azimuth's zone. `options`: see harness.Azimuth."""
+    def __init__(self, stage, cluster=None, near=(), settings=(), hold_ms=None, **options):
+        """`near`: the servers in azimuth's zone. `hold_ms`: for tests that wait until the hold time is over.
+        `options`: see harness.Azimuth."""
         self.cluster = cluster or RedisCluster.shared(replicas=1)
         self.keys = self.cluster.keys()
         self.single = stage.redis(*self.cluster.options) if stage.direct else None
-        settings = [f"cluster.hold_timeout_ms={hold_ms}", "redis.connect_timeout_ms=20000", 'node.zone="here"',
-                    *settings]
+        settings = ['node.zone="here"', *settings]
+        if hold_ms is not None:
+            settings.append(f"cluster.hold_timeout_ms={hold_ms}")
         if near:
             entries = (f'{{address = "{node.endpoint}", zone = "{"here" if node in near else "far"}"}}'
                        for node in self.cluster.nodes)

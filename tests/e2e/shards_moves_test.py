@@ -5,6 +5,7 @@ import contextlib
 
 import harness
 from harness import needs, only_azimuth, only_plain, test, wait_until
+from holding import wait_reply
 from redis_cluster import RedisCluster, slot_of
 from resp import Closed, encode
 from sharded import MIB, Sharded, SimulatedCluster, expect, expect_error, hears
@@ -240,7 +241,7 @@ def writes_are_held_until_the_cluster_has_elected(stage):
 def writes_are_held_while_slots_seem_to_have_no_owner(stage):
     """As at a server that has heard of a primary's demotion, and not yet of its heir."""
     cluster = SimulatedCluster(stage, 3)
-    site = Sharded(stage, cluster, hold_ms=600_000, workers=1)
+    site = Sharded(stage, cluster, workers=1)
     client, node, key = site.connect(), cluster.nodes[1], site.keys[1]
     node.refusals = [UNSERVED]
     expect(client.cmd("INCR", key), 1)
@@ -323,7 +324,7 @@ def clients_outlast_a_restart_of_the_whole_cluster(stage):
     expect(client.cmd("EXISTS", *site.keys), 0)
     site.cluster.kill()
     site.cluster.revive()
-    wait_until(lambda: client.cmd("EXISTS", *site.keys) == 0, what="the client has been told of each loss")
+    wait_reply(lambda: client.cmd("EXISTS", *site.keys), 0, ["CLUSTERDOWN", "UNCERTAIN", "TRYAGAIN"])
     expect(client.pipeline(*(["EVALSHA", sha, 1, key] for key in site.keys)), [1, 1])
 
 
@@ -345,7 +346,7 @@ def sigterm_waits_for_a_command_that_is_being_redirected(stage):
 @only_azimuth
 def a_dead_or_frozen_shard_delays_only_its_own_clients(stage):
     for index, fault in ((1, "freeze"), (2, "kill"), (0, "kill"), (0, "freeze")):
-        site = Sharded(stage, hold_ms=120_000, workers=1, settings=["redis.connect_timeout_ms=1000"])
+        site = Sharded(stage, workers=1)
         waiting, old = site.connect(), site.connect()
         others = [key for key in site.keys if key != site.keys[index]]
         expect([client.cmd("EXISTS", *site.keys) for client in (waiting, old)], [0, 0])
@@ -405,13 +406,13 @@ def a_change_of_users_that_misses_a_server_is_uncertain(stage):
     client = site.connect()
     expect(client.cmd("ACL", "SETUSER", "leaver"), "OK")
     site.cluster.shards[2].replicas[0].kill()
-    expect_error(site.connect(errors=True).cmd("ACL", "DELUSER", "leaver"), "UNCERTAIN azimuth")
+    expect_error(site.connect().cmd("ACL", "DELUSER", "leaver"), "UNCERTAIN azimuth")
 
 
 @only_azimuth
 def a_split_write_that_one_shard_refuses_is_uncertain(stage):
     site = Sharded(stage)
-    client, (a, b, _) = site.connect(errors=True), site.keys
+    client, (a, b, _) = site.connect(), site.keys
     site.cluster.primaries[1].do("CONFIG", "SET", "maxmemory", 1)
     try:
         expect_error(client.cmd("SET", b, 1), "OOM")

@@ -17,7 +17,7 @@ def beside_replicas(stage, cluster=None):
 
 def session(site, *level, **options):
     """A client that shares its session with no other."""
-    client = site.connect(errors=True, **options)
+    client = site.connect(**options)
     expect(client.cmd("AZIMUTH", "SESSION", "connection"), "OK")
     if level:
         expect(client.cmd("AZIMUTH", "CONSISTENCY", *level), "OK")
@@ -283,7 +283,7 @@ def i4_azimuth_asks_for_a_user_who_may_not(stage):
     site = beside_replicas(stage)
     key = site.keys[0]
     for name, *rules in (("usual", "-@dangerous"), ("narrow", "-@all", "+@read", "+@write", "+@connection")):
-        client = site.connect(*add_user(site, name, *rules), errors=True)
+        client = site.connect(*add_user(site, name, *rules))
         fill(client, [key], "old")
         wait_for_local_reads(site, client, [key])
         with lagging(site.cluster):

@@ -9,7 +9,7 @@ import time
 import harness
 from cluster import Cluster
 from harness import in_time, only_azimuth, wait_until
-from reading import lose_a_write, reads, replicas_of, route
+from reading import is_told_of_loss, lose_a_write, reads, replicas_of, route
 
 IDLE_S = 25  # kSparingIdleMsMax, and time for a busy machine
 
@@ -382,6 +382,7 @@ def a_member_serves_no_more_connections_than_it_may(stage):
 
 @only_azimuth
 def who_blocks_on_all_that_it_gets_does_not_starve_its_own_plain_commands(stage):
+    # The refusal comes when the hold time is over.
     with Cluster(stage, text="hold_timeout_ms = 1500\n[limits]\npeer_connections_max = 32\n") as cluster:
         primary = cluster.wait_whole()
         node = sidecar(cluster, "s1", "z-elsewhere")
@@ -410,7 +411,8 @@ def who_blocks_on_all_that_it_gets_does_not_starve_its_own_plain_commands(stage)
 
 @only_azimuth
 def a_sidecar_says_why_there_is_no_primary(stage):
-    with Cluster(stage, sidecars=1, text="hold_timeout_ms = 500\n") as cluster:
+    # The reason is in the error that comes when the hold time is over.
+    with Cluster(stage, sidecars=1, text="hold_timeout_ms = 500\n", errors=True) as cluster:
         cluster.wait_whole()
         left, *others = cluster.members()
         sidecar = cluster.by_id("s1")
@@ -488,8 +490,10 @@ def i4_a_sidecar_beside_the_primary_remembers_what_it_has_read(stage):
         wait_until(lambda: node.get("/readyz")[0] == 200, 20, "a sidecar that is ready")
         with replicas_of(cluster, primary)[0].client(timeout=20) as writer, node.client(timeout=20) as reader:
             lose_a_write(cluster, writer, primary, seen_by=[reader])
-            assert str(reader.cmd("GET", "k")).startswith("TRYAGAIN azimuth: ")
-            assert reader.cmd("GET", "k") == b"kept"
+            assert is_told_of_loss(reader)
+        wait_until(lambda: node.events("floor_lost"), what="the loss in the log")
+        with node.client(timeout=20) as again:
+            assert again.cmd("GET", "k") == b"kept"
 
 
 if __name__ == "__main__":

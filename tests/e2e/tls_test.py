@@ -203,8 +203,7 @@ def a_redis_that_cannot_be_used_is_explained(stage):
             lenient = TLS_PORTS[redis.port] = context_of(good)
             lenient.check_hostname, lenient.verify_mode = False, ssl.CERT_NONE
         redis.start().azimuth_identity = None
-        timeout = f"connect_timeout_ms={20000 if its else 300}"
-        front = stage.azimuth(redis, settings=within("redis", [*settings, timeout]), admin=True)
+        front = stage.azimuth(redis, settings=within("redis", settings), admin=True)
         if reason:
             wait_until(lambda: reason in get_page(front.admin_port, "/readyz")[1], what=reason)
         else:
@@ -228,7 +227,7 @@ def a_crowd_gets_its_own_connections_whether_redis_resumes_sessions_or_not(stage
     own = authority().issue()
     for protocol, caching in itertools.product(("TLSv1.2", "TLSv1.3"), ("yes", "no")):
         redis = stage.redis("--tls-protocols", protocol, "--tls-session-caching", caching, identity=own)
-        front = stage.azimuth(redis, settings=["redis.connect_timeout_ms=60000", "cluster.hold_timeout_ms=60000"])
+        front = stage.azimuth(redis)
         crowd = [front.connect() for _ in range(40)]
         for client in crowd:
             client.send("SUBSCRIBE", "news")

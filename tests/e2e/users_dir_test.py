@@ -17,11 +17,11 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 
 import harness  # noqa: E402
 from cluster import Cluster, ClusterNode  # noqa: E402
-from cluster_config import (Login, ask, assert_secret, change, command_line, logged_in, refused,  # noqa: E402
-                            reported, sha256, switch_over, wait_alike, wait_reported)
-from harness import Stage, held, in_time, only_azimuth, wait_until  # noqa: E402
+from cluster_config import (Login, ask, ask_served, assert_secret, change, command_line, logged_in,  # noqa: E402
+                            refused, reported, sha256, switch_over, wait_alike, wait_reported)
+from harness import Stage, held, only_azimuth, wait_until  # noqa: E402
 from reading import replicas_of  # noqa: E402
-from resp import Client  # noqa: E402
+from resp import Client, Closed  # noqa: E402
 from rotation import mount, why  # noqa: E402
 from writers import Writers  # noqa: E402
 
@@ -50,8 +50,7 @@ def is_synced(node: ClusterNode) -> bool:
 
 
 def assert_refused(node: ClusterNode, command: str, login: Login, error: str) -> None:
-    reply = ask(node, command, login)
-    in_time(not refused(reply, "CLUSTERDOWN", "UNCERTAIN"), reply)
+    reply = ask_served(node, command, login)
     assert refused(reply, error), reply
 
 
@@ -151,7 +150,8 @@ def users_come_change_and_go(stage: Stage) -> None:
     secret = {**with_password(FIRST), "reader.password": "of-the-reader", "reader.rules": "~r:* +get"}
     with Pods(stage, secret) as pods:
         for node in pods.nodes:
-            assert refused(ask(node, "GET k"), "NOAUTH", "CLUSTERDOWN")
+            with contextlib.suppress(Closed):  # there may be no primary yet
+                assert refused(ask(node, "GET k"), "NOAUTH", "CLUSTERDOWN")
         pods.wait_passwords("of-the-reader", user="reader")
         node = replica_of(pods)
         assert_refused(node, "GET k", ("reader", "of-the-reader"), "NOPERM")
