@@ -14,19 +14,21 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 
 from cluster import Cluster  # noqa: E402
 from harness import Late, directory, in_time, wait_until  # noqa: E402
+from holding import HOLD_MS  # noqa: E402
 from load import Repeater  # noqa: E402
 from resp import Closed, RespError, encode  # noqa: E402
 
 BASIC_RIGHTS = "-@all +info +role +config +replicaof +psync +replconf +ping +command"
 MERGE_RIGHTS = "~* +@read +@write +@transaction +select +eval +wait +time"
-HOLD_S = 5  # the default of cluster.hold_timeout_ms
+HOLD_S = HOLD_MS / 1000
 
 
 def lease_changed(since):
-    """Whether any node has logged, since that time, that it has lost or gained a primary's lease."""
+    """Whether any node has gained a primary's lease since that time, or lost it since one hold time earlier."""
     logs = "".join(log.read_text(errors="replace") for log in pathlib.Path(directory()).glob("*/log"))
-    stamps = re.findall(r"^ts=(\S+) .*event=lease_(?:lost|held)", logs, re.M)
-    return any(datetime.datetime.fromisoformat(stamp).timestamp() >= since for stamp in stamps)
+    stamps = re.findall(r"^ts=(\S+) .*event=lease_(lost|held)", logs, re.M)
+    return any(datetime.datetime.fromisoformat(stamp).timestamp() >= since - (HOLD_S if event == "lost" else 0)
+               for stamp, event in stamps)
 
 
 def check_stall(since, what):
