@@ -11,7 +11,6 @@ import json
 import os
 import pathlib
 import signal
-import threading
 
 from splits import (BASIC_RIGHTS, MERGE_RIGHTS, Split, ask, at_redis, azimuth_losers, cluster_with_login, filed,
                     losers_of, merge_of, restore, run_all, wait_settled)
@@ -19,6 +18,7 @@ from splits import (BASIC_RIGHTS, MERGE_RIGHTS, Split, ask, at_redis, azimuth_lo
 import harness
 from cluster import Cluster
 from harness import RedisServer, held, needs, only_azimuth, wait_until
+from load import Loops, Repeater
 
 FILLER = [["SET", "filler", "x" * 20_000]] * 150  # more than a small backlog holds
 
@@ -128,24 +128,16 @@ def keys_that_are_written_without_pause_are_merged(stage):
     with cluster_with_login(stage, f"{BASIC_RIGHTS} {MERGE_RIGHTS}") as cluster:
         split = Split(cluster).write(
             loser=["INCRBY n 1000", "RPUSH q loser", "HSET h own loser", "HSET h both loser", "XADD s * by loser"])
-        winner, over, rounds = split.winner, threading.Event(), []
+        winner = split.winner
 
-        def write():
-            with winner.client() as client:
-                while not over.is_set():
-                    rounds.append(run_all(client, "INCR n", "RPUSH q w", "HSET h both winner", "XADD s * by winner"))
+        def write(client):
+            run_all(client, "INCR n", "RPUSH q w", "HSET h both winner", "XADD s * by winner")
 
-        writers = [threading.Thread(target=write) for _ in range(4)]
-        for writer in writers:
-            writer.start()
-        try:
-            wait_until(lambda: rounds, what="writes")
+        with Loops(Repeater(f"writer {number}", winner.client, write) for number in range(4)) as writers:
+            writers.progress(1)
             split.heal()
-        finally:
-            over.set()
-            for writer in writers:
-                writer.join()
-        count = len(rounds)
+            writers.stop()
+        count = sum(writer.done for writer in writers.clients)
         assert ask(winner, "GET n", "LLEN q", "XLEN s", "HMGET h own both") == [
             b"%d" % (count + 1000), count + 1, count + 1, [b"loser", b"winner"]]
         print(f"       guarded by a script: {winner.redis_info('cmdstat_eval')}", flush=True)

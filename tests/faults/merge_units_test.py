@@ -3,8 +3,6 @@
 # checks: release --server redis-6.0 --only go_on_transferring
 # checks: release --server redis-8.8 --only by_their_rules
 import glob
-import random
-import threading
 from typing import Any, NamedTuple
 
 from splits import (BASIC_RIGHTS, MERGE_RIGHTS, Split, ask, at_redis, cluster_with_login, losers_of, merge_of, restore,
@@ -13,6 +11,7 @@ from splits import (BASIC_RIGHTS, MERGE_RIGHTS, Split, ask, at_redis, cluster_wi
 import harness
 from cluster import Cluster
 from harness import Stage, only_azimuth, wait_until
+from load import Loops, Repeater
 
 SIDEKIQ_JOB = '{"args":[],"class":"Mail","jid":"%s","enqueued_at":%d}'
 MOVE = """local from, to = redis.call('GET', KEYS[1]), redis.call('GET', KEYS[2])
@@ -239,39 +238,30 @@ def what_is_too_large_to_watch_or_to_read_in_parts_is_merged_whole(stage: Stage)
 @only_azimuth
 def clients_that_go_on_transferring_see_no_half_of_a_unit(stage: Stage) -> None:
     """Each unit also counts itself in a key that is too busy for WATCH. The merge is killed once, and goes on."""
-    pairs, over, totals = 1500, threading.Event(), []
+    pairs = 1500
 
     def transfer(source: int, target: int) -> list[Any]:
         return ["EVAL", MOVE + " redis.call('HINCRBY', 'moves', KEYS[1], 1)", 2, f"a{source}", f"a{target}"]
 
-    def load(winner: Any, rng: random.Random) -> None:
-        with winner.client(timeout=60) as client:
-            while not over.is_set():
-                pair = 2 * rng.randrange(pairs)
-                replies = run_all(client, *[transfer(0, 1)] * 3, ["MGET", f"a{pair}", f"a{pair + 1}"],
-                                  transfer(pair + 1, pair) if rng.random() < 0.05 else "PING")
-                totals.append(sum(map(int, replies[3])))
+    def play(client: Any) -> None:
+        pair = 2 * stage.random.randrange(pairs)
+        replies = run_all(client, *[transfer(0, 1)] * 3, ["MGET", f"a{pair}", f"a{pair + 1}"],
+                          transfer(pair + 1, pair) if stage.random.random() < 0.05 else "PING")
+        assert sum(map(int, replies[3])) == 200, (pair, replies[3])
 
     accounts = [f"a{number}" for number in range(2 * pairs)]
     with Cluster(stage) as cluster:
         ask(cluster.wait_whole(), *[f"SET {account} 100" for account in accounts])
         split = Split(cluster).write([transfer(number, number + 1) for number in range(0, 2 * pairs, 2)])
-        clients = [threading.Thread(target=load, args=(split.winner, random.Random(seed))) for seed in (1, 2)]
-        try:
-            for client in clients:
-                client.start()
-            wait_until(lambda: totals, 60, "transfers")
+        with Loops(Repeater(f"client {number}", split.winner.client, play) for number in (1, 2)) as clients:
+            clients.progress(1)
             loser = split.loser.start()
             wait_until(lambda: merge_of(loser).get("taken") or merge_of(loser).get("state") == "done", 120, "it merges")
             loser.kill()
             loser.start()
             wait_until(lambda: not glob.glob(f"{loser.data_dir}/*.tail"), 120, "the merge is over")
-        finally:
-            over.set()
-            for client in clients:
-                client.join()
+            clients.stop()
         balances, moves = ask(split.winner, ["MGET", *accounts], ["HMGET", "moves", *accounts])
-        assert set(totals) == {200}
         for at in range(0, 2 * pairs, 2):
             sent, got = (int(count or 0) for count in moves[at:at + 2])
             assert [int(each) for each in balances[at:at + 2]] == [100 - sent + got, 100 + sent - got], at
