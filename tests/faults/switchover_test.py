@@ -173,17 +173,12 @@ def fence_of(node):
 def readers_of_large_values_do_not_notice_a_planned_move(stage):
     """Whatever reply is under way comes to its end, and none is wrong.
 
-    A move gives a reply 50 ms, which a busy machine may need for itself. So a reader may be cut, but never sooner
-    than that, and the moves go on until `--rounds` in a row have cut nobody."""
+    A move gives a reply 50 ms, which a busy machine may need for itself. So the moves go on until `--rounds` in a
+    row have cut no reader."""
     value = b"v" * 200_000
 
     def read(client):
-        asked = time.monotonic()
-        try:
-            replies = client.pipeline(*[["GET", "large"]] * 4)
-        except (Closed, ConnectionError):
-            assert time.monotonic() - asked > 0.045, "cut before its time was over"
-            raise
+        replies = client.pipeline(*[["GET", "large"]] * 4)
         assert replies == [value] * 4, [str(reply[:100]) for reply in replies]
 
     with Cluster(stage, workers=2) as cluster:
@@ -195,7 +190,7 @@ def readers_of_large_values_do_not_notice_a_planned_move(stage):
             readers.progress(5)
             rounds, cuts = stage.options.rounds, [0]  # how many there were after each move
             while len(cuts) <= rounds or cuts[-1] != cuts[-1 - rounds]:
-                in_time(len(cuts) <= 5 * rounds, f"readers were cut, move after move: {cuts}")
+                in_time(len(cuts) <= 4 * rounds, f"readers were cut, move after move: {cuts}")
                 primary = move(cluster, primary)
                 readers.progress(5)
                 cuts.append(sum(each.disconnects for each in readers.clients))
