@@ -3,11 +3,10 @@
 import contextlib
 import itertools
 import re
-import threading
-from concurrent.futures import ThreadPoolExecutor
 
 import regions
 from harness import Stage, only_azimuth, wait_until
+from load import Loops, Repeater
 from netns import PlacedNode
 from regions import Regions
 from resp import Client
@@ -87,33 +86,23 @@ def a_far_node_keeps_connections_apart_and_ready_and_closes_them(stage: Stage) -
 
 @only_azimuth
 def large_writes_from_far_away_survive_a_switchover(stage: Stage) -> None:
-    with Regions(stage, voters=["eu1", "eu2", "eu3"], sidecars=["ap1s"]) as cluster, ThreadPoolExecutor() as threads:
+    with Regions(stage, voters=["eu1", "eu2", "eu3"], sidecars=["ap1s"]) as cluster:
         cluster.shape("ap", round_trip_ms=250)
-        sizes, over = (8_000, 100_000), threading.Event()
-        written = dict.fromkeys(sizes, 0)
 
-        def write(size: int) -> None:
-            with cluster["ap1s"].client(timeout=60) as client:
-                while not over.is_set():
-                    length = client.cmd("RPUSH", f"list{size}", b"x" * size)
-                    assert length == written[size] + 1, length
-                    written[size] += 1
+        def writer(size: int) -> Repeater:
+            lengths = itertools.count(1)
 
-        def all_write_on() -> None:
-            goal = {size: count + 2 for size, count in written.items()}
-            wait_until(lambda: any(each.done() for each in writers) or all(written[n] >= goal[n] for n in sizes),
-                       30, "more writes")
+            def write(client: Client) -> None:
+                length = client.cmd("RPUSH", f"list{size}", b"x" * size, timeout=60)
+                assert length == next(lengths), length
+            return Repeater(f"the writer of {size} bytes", cluster["ap1s"].client, write)
 
-        writers = [threads.submit(write, size) for size in sizes]
-        try:
+        with Loops(map(writer, (8_000, 100_000))) as writers:
             for successor in ("eu2", "eu3"):
-                all_write_on()
+                writers.progress(2)
                 cluster.switch_over(cluster["eu1"], successor)
-            all_write_on()
-        finally:
-            over.set()
-        for each in writers:
-            each.result()
+            writers.progress(2)
+            writers.stop()
 
 
 if __name__ == "__main__":
