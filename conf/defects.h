@@ -51,6 +51,7 @@ enum class Defect : std::uint8_t {
   kReadBeforeTag,          // a read goes to a replica before the last write's position is known
   kTagIgnored,             // a write's position does not raise the floor
   kLossNotTold,            // a session is not told that a failover has lost its write
+  kFarReadUntagged,        // what a session reads at another node's primary gets no position
   kLostLinkRepeats,        // what a lost link had not confirmed is sent again
   kHalfReplyKept,          // a client with half of a reply stays when the rest is lost
   kUncertainAsUnsent,      // a write that may have run is said not to have
@@ -59,6 +60,7 @@ enum class Defect : std::uint8_t {
   kQueuedCountKept,        // a transaction's replies are counted for the next call too
   kAskingAnswered,         // the reply to an ASKING is taken for the call's
   kReplicaAsCurrent,       // a shard's replica is believed to have all
+  kOvertakingReadKept,     // a read that has run before an earlier one of its slot is not repeated
 };
 
 #ifdef AZIMUTH_DEFECTS

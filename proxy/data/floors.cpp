@@ -24,8 +24,10 @@ Floors::Floors(Backend& backend) : worker_(backend.worker()), backend_(backend) 
 
 void Floors::on_sent(PositionTags& tags, const Entry& entry) {
   // Reads need a position only at a far primary, which can be lost while this node lives on.
-  const bool needs_tag = entry.changes_data() || backend_.target().kind == TargetKind::kFar ||
-                         backend_.topology().followed;
+  const bool needs_tag =
+      entry.changes_data() ||
+      (backend_.target().kind == TargetKind::kFar && !defective(Defect::kFarReadUntagged)) ||
+      backend_.topology().followed;
   if (!needs_tag && scoped_clients_ == 0 && !any_stateless_) return;
   Client* const client = worker_.client(entry.client);
   if (client == nullptr) return;

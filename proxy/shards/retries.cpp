@@ -7,6 +7,7 @@
 #include <utility>
 #include <vector>
 
+#include "conf/defects.h"
 #include "proxy/base/log.h"
 #include "proxy/data/canned.h"
 #include "proxy/shards/shards.h"
@@ -203,6 +204,7 @@ void Retries::retry(const Launch& launch) {
     return;
   }
   give_up_overtaken();
+  if (!defective(Defect::kOvertakingReadKept)) repeat_overtaking_reads();
   resend(launch);
   trouble_.due_ms = now_ms;
   if (++trouble_.tries < kPromptTries) return;
@@ -233,6 +235,35 @@ void Retries::give_up_overtaken() {
   }
   if (overtaken == nullptr) return;
   log_warning("command_overtaken", {{"id", client_.id}, {"slot", overtaken->slot}});
+}
+
+// A read that ran before an earlier read of its slot could show the older value of the two. So it
+// runs again, unless it would then show a later write. A redirect in a slot that moves needs none
+// of this, because later reads of the same keys are redirected too.
+void Retries::repeat_overtaking_reads() {
+  std::unordered_map<uint16_t, std::vector<Call*>> behind_bounced;  // by slot
+  for (Call* call = calls_.open(); call != nullptr; call = call->next) {
+    if (call->state == Call::State::kBounced) {
+      if (!call->writes && (call->probing || !call->migrating))
+        behind_bounced.try_emplace(call->slot);
+      continue;
+    }
+    const auto reads = behind_bounced.find(call->slot);
+    if (reads == behind_bounced.end() || !may_have_been_accepted(*call)) continue;
+    if (call->writes) {
+      reads->second.clear();
+    } else if (call->shows_data() && call->via != Via::kReplica && !call->pinned &&
+               !call->reply.starts_with('-')) {
+      reads->second.push_back(call);
+    }
+  }
+  for (const auto& [slot, reads] : behind_bounced) {
+    for (Call* const read : reads) {
+      read->asking = false;
+      read->answered_ns = 0;
+      bounce(*read);
+    }
+  }
 }
 
 // A slot's first bounced call leaves, and with it those behind it that take the same connection.

@@ -50,6 +50,7 @@ class Retries {
   void bounce(Call& call);
   void give_up(Call& call, std::string_view reply, ErrorKind kind);
   void give_up_overtaken();
+  void repeat_overtaking_reads();
   void resend(const Launch& launch);
 
   Shards& shards_;

@@ -1,5 +1,7 @@
 #include "tests/sim/checker.h"
 
+#include <algorithm>
+
 #include "conf/split_epoch.h"
 #include "health/leadership/era.h"
 #include "tests/sim/world.h"
@@ -13,6 +15,10 @@ WriteId Checker::new_write(bool quorum) {
 }
 
 void Checker::on_save(std::size_t node, const GroupState* before, const GroupState& after) {
+  std::vector<Electorate>& saved = electorates_[node];
+  if (after.electorate.version > 0 && (saved.empty() || saved.back() != after.electorate)) {
+    saved.push_back(after.electorate);
+  }
   if (before == nullptr) return;
   if (after.promised < before->promised) world_.fail(node, "I1", "takes a promise back");
   if (after.accepted < before->accepted) world_.fail(node, "I1", "accepts an older epoch");
@@ -27,13 +33,13 @@ void Checker::on_save(std::size_t node, const GroupState* before, const GroupSta
   if (changed) check_electorate(node, before->electorate);
 }
 
-// An electorate is changed again only when a majority of it has it on the disk.
+// An electorate is changed again only when a majority of it has saved it. A voter may have lost its
+// disk since it said so, which the leader cannot know.
 void Checker::check_electorate(std::size_t node, const Electorate& before) {
+  const auto is_current = [&](const Electorate& saved) { return !before.newer_than(saved); };
   std::size_t know = 0;
   for (const std::string& voter : before.voters) {
-    const GroupState* disk = world_.node(world_.index_of(voter)).on_disk();
-    // (One that has lost its disk since the leader decided may have known: the save can be late.)
-    if (disk == nullptr || !before.newer_than(disk->electorate)) ++know;
+    if (std::ranges::any_of(electorates_[world_.index_of(voter)], is_current)) ++know;
   }
   if (know < before.majority()) {
     world_.fail(node, "I1", "changes an electorate that no majority knows yet");
@@ -231,8 +237,32 @@ void Checker::on_flush(std::size_t node, std::uint64_t epoch) {
 
 void Checker::on_executed(std::size_t node, WriteId id, std::uint64_t epoch, const Values& before) {
   writes_[id].epoch = epoch;
+  writes_[id].electorate = std::max<std::size_t>(electorates_[node].size(), 1) - 1;
   if (world_.plan.splits) world_.merges.on_executed(node, id);
   world_.history.on_executed(node, id, epoch, before);
+}
+
+// It takes half of the voters, and two at least, as far as they have a Redis. The acknowledgement
+// was on its way for a while, so a copy that is lost by now counts, and so does each electorate
+// that the leader has had since the write ran.
+void Checker::check_copies(std::size_t leader, WriteId id) {
+  const std::vector<Electorate>& electorates = electorates_[leader];
+  std::size_t copies = 0;
+  std::size_t needed = 0;
+  for (std::size_t i = writes_[id].electorate; i < electorates.size(); ++i) {
+    const std::vector<std::string>& voters = electorates[i].voters;
+    std::size_t members = 0;
+    copies = 0;
+    for (const std::string& voter : voters) {
+      members += world_.member(world_.index_of(voter)) ? 1 : 0;
+      copies += world_.server(world_.index_of(voter)).has_held(id) ? 1 : 0;
+    }
+    needed = std::min(std::max<std::size_t>((voters.size() + 1) / 2, 2), members);
+    if (copies >= needed) return;
+  }
+  world_.fail(leader, "I3",
+              "acknowledges quorum write " + std::to_string(id) + " with " +
+                  std::to_string(copies) + " of " + std::to_string(needed) + " copies");
 }
 
 void Checker::on_acked(std::size_t node, WriteId id, bool quorum) {
@@ -245,9 +275,10 @@ void Checker::on_acked(std::size_t node, WriteId id, bool quorum) {
   if (is_split_epoch(write.epoch)) world_.fail(node, "I3", "a split acknowledges a quorum write");
   ++quorum_acked_;
   write.quorum_acked = true;
+  check_copies(node, id);
+  if (electorates_[node].empty()) return;  // that check has failed
   // (Its leader may be gone by the time that another node acknowledges it.)
-  const GroupState* const state = world_.node(node).on_disk();
-  const Electorate electorate = state != nullptr ? state->electorate : Electorate();
+  const Electorate& electorate = electorates_[node].back();
   for (std::size_t machine = 0; machine < world_.size(); ++machine) {
     const RedisServer& server = world_.server(machine);
     if (!electorate.has(world_.node(machine).setup().id)) continue;

@@ -4,7 +4,8 @@
 //   I1  one leader an epoch; epochs grow; what was promised is on the disk before it is said
 //   I2  no write reaches a Redis without the lease, and none is opened for writes without it;
 //       no two leases of majorities live at one true instant in one era (health/leadership/era.h)
-//   I3  what was acknowledged with `quorum` is in every later primary of a majority, in its era
+//   I3  what is acknowledged with `quorum` has reached enough voters, and is in every later primary
+//       of a majority, in its era
 //   I4  no read shows a session less than it must see (history.h)
 //   I4  ... and tunnels of one epoch make no ring, in which all would be connected and stale
 //   I5  no full sync from a lineage that is no leader's; none wipes a quorum write
@@ -65,6 +66,7 @@ class Checker {
  private:
   struct Write {
     std::uint64_t epoch = 0;
+    std::size_t electorate = 0;  // when it ran: an index into its leader's `electorates_`
     bool acked = false, quorum_acked = false;
     bool forgiven = false;     // all that held it have lost their memory
     bool carried = false;      // a later leader began with it
@@ -74,6 +76,7 @@ class Checker {
   };
 
   void check_electorate(std::size_t node, const Electorate& before);
+  void check_copies(std::size_t leader, WriteId id);
   void check_ring(std::size_t node);
   void on_ready(std::size_t node, std::uint64_t epoch);
   bool intact_holder(const Write& write, WriteId id, const Electorate& voters) const;
@@ -84,6 +87,8 @@ class Checker {
   std::vector<Write> writes_{1};
   std::map<std::uint64_t, std::string> leader_of_;
   std::map<std::pair<std::size_t, std::uint64_t>, std::string> promised_;  // by node and epoch
+  // By node: each electorate that it has saved, in order, even if that disk is lost.
+  std::map<std::size_t, std::vector<Electorate>> electorates_;
   std::map<std::size_t, std::uint64_t> last_epoch_;
   std::map<std::size_t, Time> last_lease_;  // when it was last seen to live
   std::set<std::uint64_t> ready_, ready_splits_;

@@ -22,7 +22,7 @@ struct Row {
   std::uint64_t first;   // the seed that last caught it, so that there is nothing to look for
 };
 
-constexpr std::array<Row, 48> kRows = {{
+constexpr std::array<Row, 50> kRows = {{
     {Defect::kPromiseNotSaved, "promise_not_saved", "leader_dies", 1},
     {Defect::kLineagesCompared, "lineages_compared", "longer_history_of_an_old_epoch", 1},
     {Defect::kLeaseFromReply, "lease_from_reply", "grants_wait_in_the_socket", 1},
@@ -64,6 +64,7 @@ constexpr std::array<Row, 48> kRows = {{
     {Defect::kReadBeforeTag, "read_before_tag", "following", 1},
     {Defect::kTagIgnored, "tag_ignored", "reads_next_door", 1},
     {Defect::kLossNotTold, "loss_not_told", "following", 1},
+    {Defect::kFarReadUntagged, "far_read_untagged", "cluster", 1},
     {Defect::kLostLinkRepeats, "lost_link_repeats", "cluster", 1},
     {Defect::kHalfReplyKept, "half_reply_kept", "single", 1},
     {Defect::kUncertainAsUnsent, "uncertain_as_unsent", "single", 11},
@@ -72,6 +73,7 @@ constexpr std::array<Row, 48> kRows = {{
     {Defect::kQueuedCountKept, "queued_count_kept", "shards", 1},
     {Defect::kAskingAnswered, "asking_answered", "shards", 1},
     {Defect::kReplicaAsCurrent, "replica_as_current", "shards", 1},
+    {Defect::kOvertakingReadKept, "overtaking_read_kept", "shards", 18},
 }};
 
 // A group that only hangs has not shown what the defect does.

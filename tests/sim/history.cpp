@@ -1,5 +1,7 @@
 #include "tests/sim/history.h"
 
+#include <algorithm>
+
 #include "tests/sim/simulation.h"
 
 namespace azimuth::sim {
@@ -59,6 +61,19 @@ void History::forgive_loss(std::size_t key, WriteId value) {
   }
 }
 
+void History::on_served(std::size_t server, WriteId value, bool by_replica) {
+  replica_reads_ += by_replica ? 1 : 0;
+  version(value).served[server] = {world_.scheduler.now(), by_replica};
+}
+
+// A reply does not say which server gave it, so each counts that has shown this value meanwhile.
+bool History::may_go_untold(std::size_t machine, WriteId value, Time invoked) {
+  return std::ranges::any_of(version(value).served, [&](const auto& entry) {
+    const auto& [server, served] = entry;
+    return served.at >= invoked && (server == machine || served.by_replica);
+  });
+}
+
 std::size_t History::add_session() {
   sessions_.emplace_back();
   return sessions_.size() - 1;
@@ -71,29 +86,29 @@ void History::on_send(std::size_t session, WriteId id) {
 
 void History::on_acked(std::size_t session, WriteId id) {
   Known& known = sessions_[session].known;
-  known.written[key_of(id)] = known.read[key_of(id)] = id;
+  known.owed[key_of(id)] = known.read[key_of(id)] = id;
 }
 
 void History::on_read(std::size_t machine, std::size_t index, std::size_t key, WriteId value,
-                      bool overlaps) {
+                      Time invoked) {
   ++checked_;
   Session& session = sessions_[index];
   settle(session);
   if (session.told_epoch != 0 || given_up_) return;
-  Known own{session.known.written, {}};
-  if (const WriteId wanted = missing(machine, value, overlaps ? own : session.known, key)) {
+  if (const WriteId wanted = missing(machine, value, session.known, key)) {
     world_.fail(machine, "I4",
                 "session " + std::to_string(index) + " reads " + std::to_string(value) +
                     " at key " + std::to_string(key) + ", and has seen " + std::to_string(wanted));
   }
-  if (!overlaps || at_least(value, session.known.read[key])) session.known.read[key] = value;
+  session.known.read[key] = value;
+  if (!may_go_untold(machine, value, invoked)) session.known.owed[key] = value;
 }
 
 WriteId History::missing(std::size_t machine, WriteId value, Known& known, std::size_t key) {
-  for (WriteId* each : {&known.written[key], &known.read[key]}) {
+  for (WriteId* each : {&known.owed[key], &known.read[key]}) {
     while (version(*each).forgiven) *each = version(*each).before;
   }
-  if (!at_least(value, known.written[key])) return known.written[key];
+  if (!at_least(value, known.owed[key])) return known.owed[key];
   if (at_least(value, known.read[key])) return 0;
   // In a split, the newest epoch may be another side's.
   auto newest = world_.has_sides() ? begins_.upper_bound(world_.epoch_at(machine)) : begins_.end();
@@ -142,8 +157,8 @@ bool History::cut_back(Values& known, std::uint64_t epoch) {
 void History::settle(Session& session) {
   if (session.told_epoch == 0) return;
   if (begins_.lower_bound(session.told_epoch) == begins_.end()) return;
-  const bool written = cut_back(session.known.written, session.told_epoch);
-  const bool cut = cut_back(session.known.read, session.told_epoch) || written;
+  const bool owed = cut_back(session.known.owed, session.told_epoch);
+  const bool cut = cut_back(session.known.read, session.told_epoch) || owed;
   told_in_vain_ += cut ? 0 : 1;
   session.told_epoch = 0;
 }

@@ -12,9 +12,10 @@
 // Of one that reads with a bound of milliseconds: at least what the primary had so long before it
 // asked.
 //
-// A session must be told that a failover has lost a write of its own before that shows; from there
-// on it must see what the new epoch began with. What it has only read, and is lost, need not be
-// told (nobody was promised that it lasts); that is counted.
+// A session must be told that a failover has lost what it wrote or read, before that shows; from
+// there on it must see what the new epoch began with. The exceptions are reads that a replica or
+// the Redis of the session's own node has answered (examples/manual/consistency.md). Those are
+// counted.
 //
 // Owned by one simulation.
 #pragma once
@@ -42,8 +43,8 @@ class History {
   void on_leader(std::uint64_t epoch, const DataSet& data);
   // A failover in a Redis Cluster has set `key` back to `value`. No session is told of that.
   void forgive_loss(std::size_t key, WriteId value);
-  // A server has answered a read.
-  void on_served(bool by_replica) { replica_reads_ += by_replica; }
+  // A server has answered a read with `value`.
+  void on_served(std::size_t server, WriteId value, bool by_replica);
   // An operator has overruled the group: nothing is promised of what was before, in this run.
   void give_up() { given_up_ = true; }
 
@@ -51,10 +52,10 @@ class History {
   std::size_t add_session();
   void on_send(std::size_t session, WriteId id);
   void on_acked(std::size_t session, WriteId id);
-  // `overlaps`: it may have run before the session's last reads, and is held only to its writes.
+  // `invoked`: when it was asked.
   void on_read(std::size_t machine, std::size_t session, std::size_t key, WriteId value,
-               bool overlaps);
-  // The same with a bound. `invoked`: when it was asked.
+               Time invoked);
+  // The same with a bound.
   void on_bounded_read(std::size_t machine, std::size_t key, WriteId value, Time invoked,
                        Time bound);
   // It was told, at a node that is in `epoch`, that something is lost.
@@ -69,18 +70,24 @@ class History {
   std::uint64_t told() const { return told_; }
   // ... and nothing that it had read or written was gone: a tag lies at or beyond its write.
   std::uint64_t told_in_vain() const { return told_in_vain_; }
-  // Reads that went back behind what had been read, and was lost.
+  // Reads that went back behind a lost read, of which the session need not be told.
   std::uint64_t lost_reads() const { return lost_reads_; }
 
  private:
+  struct Served {
+    Time at = 0;
+    bool by_replica = false;
+  };
   struct Version {
     WriteId before = 0;
     std::uint32_t depth = 0;  // 0: not executed
     std::uint64_t epoch = 0;
     bool forgiven = false;
+    std::map<std::size_t, Served> served;  // by server: the last read that it answered with this
   };
   struct Known {  // by key: this, or something newer
-    Values written{}, read{};
+    Values owed{};  // unless the session is told of its loss
+    Values read{};  // unless it is lost
   };
   struct Session {
     Known known, token;
@@ -89,6 +96,7 @@ class History {
 
   Version& version(WriteId id);
   bool at_least(WriteId value, WriteId wanted);
+  bool may_go_untold(std::size_t machine, WriteId value, Time invoked);
   // What is left of `known` in the first epoch from `epoch` on whose beginning is known.
   bool cut_back(Values& known, std::uint64_t epoch);
   // The version that `value` is not at least as new as; 0: none.

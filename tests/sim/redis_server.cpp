@@ -56,8 +56,21 @@ void RedisServer::cron() {
   run_at(world_.scheduler.now() + ms(100), [this] { cron(); });
 }
 
+bool RedisServer::has_held(WriteId id) const {
+  return (redis_ && redis_->data().holds(id)) || (id < held_.size() && held_[id]);
+}
+
+void RedisServer::note_held() {
+  const std::vector<bool>& has = redis_->data().has;
+  if (held_.size() < has.size()) held_.resize(has.size());
+  for (std::size_t id = 0; id < has.size(); ++id) {
+    if (has[id]) held_[id] = true;
+  }
+}
+
 void RedisServer::kill() {
   if (!redis_) return;
+  note_held();
   world_.trace(machine_, "redis killed, " + std::to_string(redis_->data().count) + " writes");
   if (setup_.persistence == Persistence::kAof) disk_ = redis_->snapshot();
   ++generation_;
@@ -106,6 +119,7 @@ void RedisServer::on_tap_end() { world_.on_tap_end(machine_); }
 
 void RedisServer::on_full_sync(const Snapshot& incoming) {
   world_.on_full_sync(machine_, incoming);
+  note_held();
   // The file of a full sync stays behind as dump.rdb, unless Redis is told to delete it and has no
   // persistence of its own.
   if (setup_.persistence == Persistence::kRdb || redis_->config_is("rdb-del-sync-files", "no")) {

@@ -44,6 +44,8 @@ class RedisServer final : public RedisHost {
   FakeRedis* redis() { return redis_.get(); }
   const FakeRedis* redis() const { return redis_.get(); }
   std::uint64_t generation() const { return generation_; }
+  // Whether this process or an earlier one holds the write, or has ever held it.
+  bool has_held(WriteId id) const;
   // When it will read its sockets: now, or at the end of its pause.
   Time resumes() const { return standstill_.resumes(); }
   // For what is on its way to this very process.
@@ -63,6 +65,7 @@ class RedisServer final : public RedisHost {
 
  private:
   void cron();
+  void note_held();
   void run(std::uint64_t generation, const std::function<void()>& happen);
 
   Simulation& world_;
@@ -72,6 +75,7 @@ class RedisServer final : public RedisHost {
   std::uint64_t generation_ = 0;
   Standstill standstill_;
   std::optional<Snapshot> disk_;
+  std::vector<bool> held_;  // by write: it was in data that a crash or a full sync has taken
   std::vector<std::shared_ptr<RedisConnection>> connections_;
   std::uint64_t accepted_ = 0;
 };

@@ -139,8 +139,8 @@ std::string RedisSession::run(const Words& words) {
 std::string RedisSession::get(const std::string& name) {
   const std::optional<std::size_t> key = key_named(name);
   if (!key) return unknown({"GET", name});
-  simulation_.history.on_served(!redis().master());
   const WriteId id = redis().data().values[*key];
+  simulation_.history.on_served(machine_, id, !redis().master());
   return id != 0 ? resp::bulk(value_of(id)) : resp3_ ? "_\r\n" : "$-1\r\n";
 }
 

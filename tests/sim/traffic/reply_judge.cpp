@@ -103,10 +103,7 @@ bool ReplyJudge::take_step(const Request& request, const Step& step, const resp:
   if (!value || std::ranges::count(unanswered_, *value) != 0) return false;
   const std::uint32_t bound_ms = promises_.bound_ms;
   if (bound_ms == 0) {
-    // Over shards, a read that is redirected runs after those behind it in its pipeline.
-    const bool overlaps = std::exchange(last_read_asked_, request.asked) == request.asked;
-    simulation_.history.on_read(machine_, promises_.session, step.key, *value,
-                                overlaps && promises_.order_by_key);
+    simulation_.history.on_read(machine_, promises_.session, step.key, *value, request.asked);
   } else {
     simulation_.history.on_bounded_read(machine_, step.key, *value, request.asked,
                                         ms(bound_ms) + slack_of(bound_ms));

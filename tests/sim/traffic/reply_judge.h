@@ -39,7 +39,6 @@ class ReplyJudge {
   const Promises promises_;
   std::vector<WriteId> unanswered_;
   Values last_acked_{};
-  Time last_read_asked_ = 0;
 };
 
 }  // namespace azimuth::sim
