@@ -279,8 +279,10 @@ def cut_power(cluster: Cluster) -> None:
         node.process.wait(20)
 
 
-def marked_offset(node: ClusterNode) -> int:
-    return sum(int(file.read_text().partition(" ")[0] or 0) for file in files_of(node, "aof.mark"))
+def is_marked(node: ClusterNode, replid: str, offset: int) -> bool:
+    """A mark from before a restart may have a higher offset, in another history."""
+    words = [word for file in files_of(node, "aof.mark") for word in file.read_text().split()]
+    return replid in words and int(words[0]) >= offset
 
 
 @only_azimuth
@@ -302,7 +304,8 @@ def each_release_knows_how_far_the_others_append_only_files_reach(stage: Stage) 
                 wait_until(lambda: client.cmd("SAVE") == "OK", what="a snapshot")
                 assert client.cmd("SET", "key", value) == "OK"
                 offset = client.cmd("ROLE")[1]
-            wait_until(lambda: all(marked_offset(node) >= offset for node in cluster.nodes[1:]), 60, "the marks")
+                replid = re.findall(r"master_replid:(\w+)", client.cmd("INFO", "replication").decode())[0]
+            wait_until(lambda: all(is_marked(node, replid, offset) for node in cluster.nodes[1:]), 60, "the marks")
             cut_power(cluster)
             held(ask(start_all(cluster, binary), "GET key") == [value.encode()], "the last write is lost")
         stop_all(cluster)
