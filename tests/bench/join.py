@@ -116,7 +116,7 @@ def progress(joiner):
 def measure(stage, options):
     own, others = halves()
     os.sched_setaffinity(0, others)  # and whoever is started from here
-    with Cluster(stage, members=2) as cluster:
+    with Cluster(stage, members=2, errors=True) as cluster:  # the writers count errors, and do not reconnect
         primary = cluster.wait_whole()
         keys = fill(primary.listen_port, options.gigabytes)
         cluster.wait_whole(120)

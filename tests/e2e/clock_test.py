@@ -8,7 +8,7 @@ from shifted_clock import AHEAD_MS, clock_ahead
 @only_azimuth
 def i4_no_key_expires_early_where_the_clock_is_ahead(stage):
     if stage.slow:
-        return  # a sanitizer's library wants to be the first
+        raise harness.Skipped("the shifted clock cannot be preloaded before a sanitizer's library")
     with Cluster(stage, start=False) as cluster:
         *others, hasty = cluster.nodes
         for node in others:

@@ -166,6 +166,7 @@ def two_thousand_block_in_one_moment(stage):
 def two_thousand_block_in_one_moment_at_a_shard(stage):
     cluster = RedisCluster.of(stage, "--tcp-backlog", "511", shards=1)
     redis, count = cluster.primaries[0], 600 if stage.slow else 2000
+    # Attempts to connect to the frozen Redis must stand until check_dialed has counted them.
     front = stage.azimuth(cluster, settings=["redis.connect_timeout_ms=60000"])
 
     def check_dialed():

@@ -424,8 +424,7 @@ def redis_dies_in_the_middle_of_large_values(stage):
     """Who has had part of a value is closed and gets no other bytes; who has sent part is told."""
     # More than a UNIX socket's buffers and azimuth together take of what the reader does not.
     redis = stage.redis(unix=True)
-    settings = ["cluster.hold_timeout_ms=20000", f"limits.client_output_bytes_max={8 * MIB}"]
-    front = stage.azimuth(redis, settings=settings)
+    front = stage.azimuth(redis, settings=[f"limits.client_output_bytes_max={8 * MIB}"])
     value = os.urandom(32 * MIB)
     for turn in range(3 if stage.slow else 8):
         with front.connect(timeout=60) as reader, front.connect(timeout=60) as writer:

@@ -64,8 +64,7 @@ class Mode:
         return self.stage.azimuth(self.servers[0], workers=2).address
 
     def _start_cluster(self) -> tuple[str, int]:
-        self.cluster = Cluster(self.stage, workers=2, errors=False, redis=OWN_USER, start=False,
-                               listen='session_scope = "node"', text="hold_timeout_ms = 60000")
+        self.cluster = Cluster(self.stage, workers=2, redis=OWN_USER, start=False, listen='session_scope = "node"')
         for node in self.cluster.nodes:
             node.redis_text = "\n".join(OWN_LOGIN)
             node.start()

@@ -68,7 +68,7 @@ def assert_fits_a_phone(stage, page, name):
 @only_azimuth
 @needs((6, 2))
 def a_replica_shows_the_cluster_lag_and_a_failover(stage):
-    with cluster_in(stage, "abc", text="lease_ms = 3000") as cluster:
+    with cluster_in(stage, "abc") as cluster:
         primary = cluster.wait_whole()
         viewer, slow = [node for node in cluster.nodes if node is not primary]
         with Traffic(cluster.nodes), page_at(viewer.admin_port) as page:
@@ -115,7 +115,7 @@ def a_replica_shows_the_cluster_lag_and_a_failover(stage):
 @only_azimuth
 @needs((6, 2))
 def regions_show_their_round_trip_and_lag(stage):
-    with cluster_in(stage, "ab", members=2, text="lease_ms = 3000") as cluster:
+    with cluster_in(stage, "ab", members=2) as cluster:
         cluster.wait_whole()
         reader = cluster.add("far1", voter=False)
         reader.region, reader.zone = "ap-south-1", "ap-south-1a"
@@ -134,7 +134,7 @@ def regions_show_their_round_trip_and_lag(stage):
 
 @only_azimuth
 def a_sidecar_with_a_password_switches_over_by_keyboard(stage):
-    with cluster_in(stage, "abbc", witnesses=1, text="lease_ms = 3000") as cluster:
+    with cluster_in(stage, "abbc", witnesses=1) as cluster:
         cluster.lead_by("a1")
         others = list(cluster.nodes)
         sidecar = cluster.add("s1", member=False)

@@ -109,7 +109,6 @@ def a_single_pod_has_nothing_to_warn_of(stage: Stage) -> None:
 def from_seven_to_three_and_from_five_to_one_with_many_failovers_between(stage: Stage) -> None:
     with StatefulSet(stage, 3, redis=RDB) as pods:
         pods.api.replicas = 7  # the first install was scaled up before it came up
-        pods.cluster.text += "lease_ms = 3000"  # seven nodes are many for a busy machine
         pods.start(*range(7))
         pods.wait_members(7)
         witness = pods.cluster.add("orders-witness", member=False, voter=True).start()

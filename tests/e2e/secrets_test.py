@@ -240,7 +240,7 @@ def over_shards_a_new_password_is_taken_up(stage: Stage) -> None:
 @only_azimuth
 def a_key_that_is_mounted_as_a_secret_may_be_readable(stage: Stage) -> None:
     if subprocess.run(["unshare", "--mount", "true"], capture_output=True).returncode != 0:
-        return print("       no mount namespace: nothing was tried")
+        raise harness.Skipped("it needs the right to make a mount namespace")
     with Cluster(stage, members=1, start=False) as cluster:
         node = cluster.nodes[0]
         folder = os.path.join(node.dir, "secret")

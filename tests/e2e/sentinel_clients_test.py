@@ -62,7 +62,7 @@ def agreed_master(ports: list[int]) -> int | None:
 
 def switch_over_and_lose_a_node(stage: Stage, own_port: bool) -> None:
     applications, ports = [], []
-    with Cluster(stage, redis=("--requirepass", "sesame"), start=False, text="hold_timeout_ms = 30000") as cluster:
+    with Cluster(stage, redis=("--requirepass", "sesame"), start=False) as cluster:
         for node in cluster.nodes:
             ports.append(free_port() if own_port else node.listen_port)
             cluster.listen = f'[[listen]]\naddress = "127.0.0.1:{ports[-1]}"\nprotocol = "sentinel"' if own_port else ""

@@ -83,7 +83,8 @@ class QuorumWriter(threading.Thread):
                 else:
                     self.refused.append(reply)
                 index += 1
-            except (OSError, Closed):
+            except (OSError, Closed) as error:
+                self.refused.append(f"disconnected: {error}")
                 client = None
             time.sleep(0.002)
         if client:
@@ -352,18 +353,17 @@ def who_has_lost_its_data_is_copied_to_from_within_its_region(stage):
 @only_azimuth
 def of_two_new_members_the_second_waits_for_its_neighbour_and_not_for_the_primary(stage):
     """The first is copied for longer than a replica bears to get nothing from its source."""
-    keys = 14000
+    keys = 500  # few and slow, because a busy machine wakes Redis late from each delay
     with place(stage) as cluster:
         a1 = formed(cluster)
         wait_sources(a1, {"b1": "a1", "c1": "a1", "d1": "c1"})
         with a1.client(timeout=30) as client:
-            for begin in range(0, keys, 500):
-                replies = client.pipeline(*[["SET", f"key{index}", "v"] for index in range(begin, begin + 500)])
-                assert replies == ["OK"] * 500, replies[0]
+            replies = client.pipeline(*[["SET", f"key{index}", os.urandom(320)] for index in range(keys)])
+            assert replies == ["OK"] * keys, replies[0]
         cluster.wait_same_data()
         for name in ("c1", "d1"):
             with cluster.by_id(name).redis.connect() as client:
-                assert client.cmd("CONFIG", "SET", "rdb-key-save-delay", "1000") == "OK"  # a millisecond each
+                assert client.cmd("CONFIG", "SET", "rdb-key-save-delay", "28000") == "OK"  # 14 s in all
         copies = {name: int(cluster.by_id(name).redis_info("sync_full")) for name in ("a1", "b1")}
         came = [cluster.add(name) for name in ("e1", "f1")]
         for node in came:

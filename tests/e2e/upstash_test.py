@@ -16,7 +16,7 @@ from sharded import Sharded
 
 TOKEN = "app:secret"
 USER = ("--user", "app", "on", ">secret", "~*", "&*", "+@all")
-PATIENT = "hold_timeout_ms = 30000\n[reads]\nlag_ms_max = 60000\n"
+LAGGING = "[reads]\nlag_ms_max = 60000\n"  # a replica that a test holds back is read all the same
 
 
 def play(stage, scenario, ports, token=TOKEN, **given):
@@ -29,7 +29,7 @@ def play(stage, scenario, ports, token=TOKEN, **given):
 
 
 def rest_cluster(stage, listen=""):
-    cluster = Cluster(stage, text=PATIENT, redis=USER, workers=2, start=False)
+    cluster = Cluster(stage, text=LAGGING, redis=USER, workers=2, start=False)
     for node in cluster.nodes:
         node.rest_port = free_port()
         node.more_text = f'[[listen]]\naddress = "127.0.0.1:{node.rest_port}"\nprotocol = "rest"\n{listen}'
