@@ -24,7 +24,7 @@ AZIMUTH_DEV_PACKAGES="redis-server redis-tools"
 # What the suite uses besides: Catch2, Python, its Redis clients and job queues, Sidekiq, the Node.js clients, and
 # openssl for certificates.
 AZIMUTH_TEST_PACKAGES="libcatch2-dev|catch2 python3 python3-redis python3-hiredis python3-celery python3-rq \
-nodejs npm php-cli php-redis ruby-sidekiq ca-certificates git procps iproute2 openssl"
+nodejs npm php-cli php-redis ruby-redis ruby-sidekiq ca-certificates git procps iproute2 openssl"
 # Laravel's queue, in front of a Redis Cluster.
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES php-illuminate-queue php-illuminate-redis php-illuminate-events"
 # Predis, with azimuth as its Sentinel.

@@ -57,7 +57,7 @@ class Program:
         (folder / "stdin").write_text(stdin)
         inherited = {name: value for name, value in os.environ.items() if name.endswith("SAN_OPTIONS")}
         variables = {"PATH": "/run/bin:" + os.environ["PATH"], "HOME": "/run/home", **inherited, **variables}
-        enter = [shutil.which("nsenter"), "-t", str(machine.first_pid), "-m", "-u", "-p", "-n"]
+        enter = [shutil.which("nsenter"), "-t", str(machine.first_pid), "-m", "-u", "-p", "-n", "-r", "-w"]
         with open(self.log, "wb") as log, open(folder / "stdin", "rb") as given:
             self.process = harness.spawn([*enter, "-S", str(user), "-G", str(user), *words], log, stdin=given,
                                          stdout=log, env=variables)

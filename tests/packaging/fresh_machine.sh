@@ -33,6 +33,10 @@ if [ "${1:-}" = --inside ]; then
   mount -t tmpfs -o mode=1777 tmpfs "$root/dev/shm"
   ln -s pts/ptmx "$root/dev/ptmx"
   ln -s /proc/self/fd "$root/dev/fd"
+  for stream in stdin:0 stdout:1 stderr:2; do ln -s "fd/${stream#*:}" "$root/dev/${stream%:*}"; done
+  mkdir "$root/dev/net"
+  mknod -m 0666 "$root/dev/net/tun" c 10 200
+  mount -t sysfs -o ro sysfs "$root/sys"
 
   as=()
   [ "$user" = root ] || as=(setpriv --reuid "$user" --regid "$user" --init-groups --reset-env)
