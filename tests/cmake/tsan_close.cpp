@@ -7,6 +7,7 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include <cerrno>
 #include <cstdarg>
 
 // NOLINTBEGIN(readability-identifier-naming): TSan's interface
@@ -21,6 +22,10 @@ extern "C" long syscall(long number, ...) noexcept {
   va_start(arguments, number);
   for (long& word : words) word = va_arg(arguments, long);
   va_end(arguments);
+  if (number == SYS_io_uring_setup) {  // as the syscall() of proxy/base/event_loop.cpp, which this one replaces
+    errno = ENOSYS;
+    return -1;
+  }
   if (number != SYS_close) {
     const auto real = reinterpret_cast<long (*)(long, ...)>(::dlsym(RTLD_NEXT, "syscall"));
     return real(number, words[0], words[1], words[2], words[3], words[4], words[5]);
