@@ -93,16 +93,16 @@ def tls_options(redis, port=None):
 
 def server_folder(server):
     """Whose `redis-server` is that one: a binary by its path, or one by its name in tests/servers.sh, which fetches it
-    if it has to. The program is skipped where the tool for that is missing."""
+    if it has to. Raises Skipped where it cannot be had."""
     if "/" in server:
         folder = tempfile.mkdtemp(prefix="server-", dir=directory())
         os.symlink(os.path.abspath(server), os.path.join(folder, "redis-server"))
         return folder
     fetch = pathlib.Path(__file__).parents[1] / "servers.sh"
-    fetched = subprocess.run([fetch, server], stdout=subprocess.PIPE, text=True)
-    if fetched.returncode == SKIP:  # it has said why
-        sys.exit(SKIP)
-    fetched.check_returncode()
+    fetched = subprocess.run([fetch, server], capture_output=True, text=True)
+    if fetched.returncode == SKIP:
+        raise Skipped(fetched.stderr.rpartition("skipped: ")[2].strip())
+    assert fetched.returncode == 0, fetched.stderr
     return fetched.stdout.strip()
 
 
@@ -603,7 +603,11 @@ def parse_options(description, add=None):
         add(parser)
     options = parser.parse_args()
     if options.server:
-        use_server(options.server)
+        try:
+            use_server(options.server)
+        except Skipped as why:
+            print(f"skipped: {why}")
+            sys.exit(SKIP)
     if options.tls:
         use_tls()
     if options.epoll:
