@@ -3,7 +3,8 @@
 A copy of health/merge gets all defects, each behind a switch, and is linked in front of the build's own libraries.
 """
 # load: 120 s, 70 % of a core
-# full: release
+# full: release --compile
+import argparse
 import os
 import pathlib
 import re
@@ -63,6 +64,8 @@ def build_defective(build: pathlib.Path) -> str:
 
 @only_azimuth
 def each_defect_is_caught(stage: Stage) -> None:
+    if not stage.options.compile:
+        raise harness.Skipped("it compiles the product's merge again: tests/run.sh full runs it")
     binary = build_defective(pathlib.Path(stage.binary).resolve().parent)
 
     def judged(judge: str, defect: str) -> str:
@@ -79,5 +82,9 @@ def each_defect_is_caught(stage: Stage) -> None:
     assert not missed, missed
 
 
+def add_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--compile", action="store_true", help="compile the defective binary, and run the test")
+
+
 if __name__ == "__main__":
-    netns.run(__doc__)
+    netns.run(__doc__, add_options)
