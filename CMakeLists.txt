@@ -126,7 +126,7 @@ endif()
 # Hardening as by Debian's dpkg-buildflags, since the binary parses strangers' bytes. A sanitizer checks more, and
 # would not see into the fortified functions.
 if(NOT AZIMUTH_SANITIZE AND NOT AZIMUTH_FUZZ)
-  set(branch_protection_x86_64 -fcf-protection)
+  set(branch_protection_x86_64 -fcf-protection=return)  # Linux checks only returns in programs, not jumps
   set(branch_protection_aarch64 -mbranch-protection=standard)
   target_compile_options(azimuth_flags INTERFACE -fPIE -fstack-protector-strong -fstack-clash-protection
                          ${branch_protection_${CMAKE_SYSTEM_PROCESSOR}} -Werror=format-security
