@@ -54,6 +54,20 @@ Command command_for(const Name& name, const Value& value, std::string_view versi
   return {};
 }
 
+// A survey may come between an ACL LOAD and its reading. It forgets a user that the file has
+// dropped, unless the user's entry holds more than the file's value.
+void remember_users(const std::map<Name, std::uint64_t>& present, Memory& memory) {
+  std::set<Name> names;
+  for (const auto& each : present) names.insert(each.first);
+  for (const auto& each : memory.entries()) names.insert(each.first);
+  for (const Name& name : names) {
+    Memory::Entry entry = memory.get(name);
+    if (name.kind != Kind::kUser || entry.applied != Stamp{}) continue;
+    entry.seen = Memory::kUnknown;
+    memory.set(name, entry);
+  }
+}
+
 }  // namespace
 
 LocalConfig::LocalConfig(const Record& record, Memory& memory, std::vector<Event>& events,
@@ -346,7 +360,7 @@ void LocalConfig::read(const Change& change, bool has_run,
     first.insert(first.begin(), {"ACL", "SETUSER", "default"});
   }
   if (all_users) {
-    // A user that the file has dropped was in the last survey, or in the last file.
+    // A user that the file has dropped was remembered before the command, or surveyed since.
     for (const auto& each : present_) {
       if (each.first.kind == Kind::kUser) names.push_back(each.first);
     }
@@ -359,9 +373,13 @@ void LocalConfig::read(const Change& change, bool has_run,
   if (!why_no_users_.empty() && std::ranges::count(names, Kind::kUser, &Name::kind) != 0) {
     surveyed_ = surveying_ = false;  // the right may have been granted
   }
+  const bool before_load = change.all_users && !has_run;
   readings_.push_back(
       {std::move(names), all_users, std::move(first),
-       [done = std::move(done)](const std::string&, const Values& values) { done(values); }});
+       [this, before_load, done = std::move(done)](const std::string&, const Values& values) {
+         if (before_load) remember_users(present_, memory_);
+         done(values);
+       }});
 }
 
 void LocalConfig::run(Command command, const Name& name,

@@ -14,7 +14,7 @@ namespace azimuth::config {
 class Memory {
  public:
   // For `filed`: Redis has saved while a client was changing the value, so the file may have
-  // either.
+  // either. For `seen`, while nothing is applied: the user was known before an ACL LOAD.
   static constexpr std::uint64_t kUnknown = 1;
 
   struct Entry {
