@@ -128,7 +128,7 @@ endif()
 if(NOT AZIMUTH_SANITIZE AND NOT AZIMUTH_FUZZ)
   set(branch_protection_x86_64 -fcf-protection=return)  # Linux checks only returns in programs, not jumps
   set(branch_protection_aarch64 -mbranch-protection=standard)
-  target_compile_options(azimuth_flags INTERFACE -fPIE -fstack-protector-strong -fstack-clash-protection
+  target_compile_options(azimuth_flags INTERFACE -fPIE -fno-plt -fstack-protector-strong -fstack-clash-protection
                          ${branch_protection_${CMAKE_SYSTEM_PROCESSOR}} -Werror=format-security
                          "$<$<CONFIG:Release,RelWithDebInfo,MinSizeRel>:-U_FORTIFY_SOURCE;-D_FORTIFY_SOURCE=3>")
   target_link_options(azimuth_flags INTERFACE LINKER:-z,relro,-z,now)

@@ -115,10 +115,6 @@ Channel channel_of(const SessionView& session, const CommandRow* row, bool block
   return may_be_postponed ? Channel::kWrites : Channel::kReads;
 }
 
-bool is_script(const CommandRow& row) noexcept {
-  return has_flag(row, kNoScript) && has_flag(row, kMovableKeys);
-}
-
 const CommandRow& as_replica_read(const CommandRow& row,
                                   std::span<const std::string_view> args) noexcept {
   static const std::array<CommandRow, 3> kTwins = {

@@ -128,7 +128,9 @@ int replica_for(const Topology& topology, std::string_view zone, std::string_vie
                 std::size_t salt, int avoided = -1);
 
 // EVAL and its kin, which may run for as long as they like.
-bool is_script(const CommandRow& row) noexcept;
+inline bool is_script(const CommandRow& row) noexcept {
+  return has_flag(row, kNoScript) && has_flag(row, kMovableKeys);
+}
 
 // For EVAL_RO, EVALSHA_RO and FCALL_RO that name keys: a twin of `row` whose place is kAnywhere,
 // and which lives as long as the process. Otherwise `row` itself. `args` may be only the beginning

@@ -26,7 +26,8 @@ inline Duration clock_day() noexcept {
 }
 
 // The clock of the event loops, read at this moment. It stands still during a suspend.
-inline std::uint64_t monotonic_ns() noexcept {
+// Inlined, its `timespec` would make each caller pay for the stack protector.
+[[gnu::noinline]] inline std::uint64_t monotonic_ns() noexcept {
   timespec now{};
   ::clock_gettime(CLOCK_MONOTONIC, &now);
   return static_cast<std::uint64_t>(now.tv_sec * 1'000'000'000 + now.tv_nsec);

@@ -126,8 +126,8 @@ Upstream* by_load(Pool& pool, Client& client, Upstream& picked, const Request& r
 
 // Tells a session, once, when it comes to a key where a merge has let a later write stand. A read
 // always gets the error; a write is treated as after any loss, since job queues do not retry it.
-std::optional<Step> tell_of_later_write(Worker& worker, Client& client, const Request& request,
-                                        const CommandRow* row) {
+[[gnu::cold]] std::optional<Step> tell_of_later_write(
+    Worker& worker, Client& client, const Request& request, const CommandRow* row) {
   Backend& backend = worker.backend();
   if (!backend.floors().names_superseded(all_args(request))) return std::nullopt;
   if (!drained_or_wait(client)) return Step::kWait;
@@ -146,7 +146,7 @@ bool may_be_told(Worker& worker, const Client& client) {
 
 }  // namespace
 
-std::optional<Step> tell_of_lost_write(Worker& worker, Client& client) {
+[[gnu::cold]] std::optional<Step> tell_of_lost_write(Worker& worker, Client& client) {
   if (!drained_or_wait(client)) return Step::kWait;
   if (!worker.backend().floors().take_notice(client)) return std::nullopt;
   if (!worker.backend().losses().ends_for_lost_write(client, client.last_command)) {

@@ -128,6 +128,8 @@ class Clients {
   void send_together(IoRing& ring);
   void flush(Client& client);
   void after_flush(Client& client);
+  // Rare, and apart so that after_flush() needs no stack protector.
+  [[gnu::noinline]] void on_output_left(Client& client, size_t left);
 
   Worker& worker_;
   std::vector<std::unique_ptr<Chunk>> chunks_;

@@ -166,6 +166,10 @@ void Clients::after_flush(Client& client) {
   } else {
     client.output->settle();
   }
+  on_output_left(client, left);
+}
+
+void Clients::on_output_left(Client& client, size_t left) {
   output_limit_.note(client, left);
   if (left > output_limit_.most_for(client) + under_way(worker_)) {
     log_warning("client_cut", {{"reason", "output-limit"}, {"id", client.id}, {"bytes", left}});
