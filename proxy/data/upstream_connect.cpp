@@ -97,7 +97,7 @@ void Upstream::hold() {
 }
 
 void Upstream::release() {
-  if (!hand_over_.held()) return;
+  if (!hand_over_.held() || awaits_end_) return;
   hand_over_.release();
   mark_dirty();
 }
@@ -117,7 +117,19 @@ void Upstream::on_primary_leaves() {
   if (!traits_.at_replica) positions_.on_primary_leaves(blocks(), hand_over_.stopped_sending());
 }
 
+// Gossip may bring the news of a hand-over before the stream brings its END, which alone says what
+// has not run. The wait is bounded by the link's timeouts, and by that of the hold in on_tick().
+bool Upstream::needs_end() {
+  if (!traits_.shared || io_.stream() == nullptr || !ready() || !hand_over_.held()) return false;
+  const auto uncertain = [this](const Entry& entry, uint64_t place) {
+    return place < queue_.sent() && !entry.injected && !entry.repeatable && !entry.answered();
+  };
+  return quorum_.empty() && queue_.find(uncertain).index != queue_.size();
+}
+
 void Upstream::follow_primary(bool has_state, bool eager) {
+  awaits_end_ = needs_end();
+  if (awaits_end_) return;
   hand_over_.release();
   const bool was_ready = ready();
   if (!connector_.idle()) lost("the primary has moved", true);
@@ -185,6 +197,7 @@ void Upstream::disconnect() {
   BackendConnection::disconnect();
   positions_.end_stamps();
   may_load_ = true;
+  awaits_end_ = false;
 }
 
 void Upstream::close() {

@@ -56,6 +56,9 @@ void Upstream::on_stream_data(const BlockRef& block, std::string_view bytes) {
 }
 
 void Upstream::receive(const BlockRef& block, std::string_view bytes) {
+  // The floors belong to the new epoch by now, so a reply of the former one must not pass (I4).
+  if (awaits_end_) [[unlikely]]
+    return lost("the primary has moved", true);
   worker_.metrics().upstream_bytes_in.add(bytes.size());
   heard_ms_ = worker_.now_ms();
   if (role() == Role::kReplica) {

@@ -3,9 +3,10 @@
 import contextlib
 import itertools
 import re
+from concurrent.futures import ThreadPoolExecutor
 
 import regions
-from harness import Stage, only_azimuth, wait_until
+from harness import Stage, in_time, only_azimuth, wait_until
 from load import Loops, Repeater
 from netns import PlacedNode
 from regions import Regions
@@ -103,6 +104,33 @@ def large_writes_from_far_away_survive_a_switchover(stage: Stage) -> None:
                 cluster.switch_over(cluster["eu1"], successor)
             writers.progress(2)
             writers.stop()
+
+
+@only_azimuth
+def a_write_is_sent_again_when_the_news_of_a_switchover_overtakes_its_refusal(stage: Stage) -> None:
+    """The sidecar is far from the old primary, and next to the new one."""
+    with Regions(stage, voters=["eu1", "eu2", "us1"], sidecars=["ap1s"]) as cluster, ThreadPoolExecutor() as threads:
+        primary, sidecar = cluster["eu1"], cluster["ap1s"]
+
+        def streams_held() -> int:
+            return sum("its node hands over" in line for line in sidecar.events("upstream_lost"))
+
+        with sidecar.client(timeout=60) as client, cluster["us1"].redis.connect() as successor:
+            assert client.cmd("LLEN", "list") == 0  # opens the stream for reads, which will be idle
+            # The switchover cannot end while the successor lacks a write.
+            assert successor.cmd("CLIENT", "PAUSE", "60000", "WRITE") == "OK"
+            assert client.cmd("RPUSH", "list", "first") == 1
+            cluster.shape("ap", to="eu", round_trip_ms=600)
+            begun, held = len(primary.events("hand_over")), streams_held()
+            switchover = threads.submit(cluster.switch_over, primary, "us1")
+            wait_until(lambda: len(primary.events("hand_over")) > begun, 30, "the switchover begins")
+            client.send("RPUSH", "list", "second")
+            wait_until(lambda: streams_held() > held, 30, "the sidecar has heard of it")
+            assert successor.cmd("CLIENT", "UNPAUSE") == "OK"
+            switchover.result()
+            in_time(len(primary.events("hand_over")) == begun + 1, "the switchover needed another attempt")
+            assert client.read() == 2
+            assert client.cmd("LRANGE", "list", "0", "-1") == [b"first", b"second"]
 
 
 if __name__ == "__main__":
