@@ -256,11 +256,14 @@ class Upstream : public BackendConnection {
   void on_stream_hold() override;
   void on_stream_end(StreamEnd end, uint64_t delivered) override;
   void start_handshake() final;
+  bool needs_end();
 
   void recheck_in_place();
   void drop_abandoned();
 
   bool retired_ = false;
+  // The primary has moved, and the stream to the former one is kept only for its END.
+  bool awaits_end_ = false;
   bool may_load_ = true;  // no command on this socket has touched data: Redis may be loading
   bool bulky_ = false;    // a large body has just passed, so the next reply may be large, too
   std::vector<ClientRef> waiting_;                     // for room in the queue
