@@ -130,7 +130,8 @@ def a_long_script_disconnects_nobody_with_a_primary_or_without(stage: Stage) -> 
                 assert each.cmd("EVAL", unloaded, "1", "k") == [b"master", b"v"]
                 runs_nearby(each, "EVAL_RO", WHERE)
             set_busy_after(near, 2500)  # longer than a link may be silent
-            primary.kill(redis=True)
+            primary.kill()  # before its Redis, or it might still vote for the replica
+            primary.redis.kill()
             wait_until(lambda: all(node.status()["primary"] is None for node in cluster.nodes if node.runs()),
                        what="no primary")
             for each in beside, client:
