@@ -33,9 +33,15 @@ endfunction()
 
 # --- Unit tests: one program a room ---
 
+# The suite leaves no processor time over. Without a share, its unit tests would compile and run alone at the end.
+set(compiler_share "")
+if(build STREQUAL "release")
+  set(compiler_share SHARE 75)
+endif()
+
 # Small programs that are built together, so that no core waits.
 add_custom_target(small_programs)
-azimuth_build_entry(small_programs 620)
+azimuth_build_entry(small_programs 600 ${compiler_share})
 
 # The program unit_ROOM of these test files, and its entry unit.ROOM.
 function(azimuth_unit room labels)
@@ -45,15 +51,15 @@ function(azimuth_unit room labels)
   target_link_libraries(unit_${room} PRIVATE Catch2::Catch2WithMain azimuth_${room} test_flags)
   target_compile_definitions(unit_${room} PRIVATE CATCH_CONFIG_FAST_COMPILE AZIMUTH_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
   azimuth_folder_options(tests/${room} options)
-  target_compile_options(unit_${room} PRIVATE ${options})
+  target_compile_options(unit_${room} PRIVATE ${options} $<$<CONFIG:Release>:-O0>)  # they compile longer than they run
   # All files are one unit, so each has a namespace of its own.
   set_target_properties(unit_${room} PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
   if(room STREQUAL "proxy")  # real sockets and timers
-    azimuth_build_entry(unit_${room} 600)
+    azimuth_build_entry(unit_${room} 620 ${compiler_share})
     set(scheduling NEEDS unit_${room} SECONDS 100 SHARE 50)
   else()
     add_dependencies(small_programs unit_${room})
-    set(scheduling NEEDS small_programs IDLE)
+    set(scheduling NEEDS small_programs IDLE SECONDS 100 ${compiler_share})
   endif()
   azimuth_entry(unit.${room} LABELS ${labels} ${scheduling} COMMAND $<TARGET_FILE:unit_${room}>)
 endfunction()
@@ -71,7 +77,10 @@ foreach(room conf session router health proxy)
   endif()
 endforeach()
 
-if(build STREQUAL "tsan")
+if(build STREQUAL "release")
+  azimuth_entry(unit.health.full LABELS full NEEDS small_programs IDLE
+                COMMAND env AZIMUTH_ALL_CASES=1 $<TARGET_FILE:unit_health>)
+elseif(build STREQUAL "tsan")
   add_executable(tsan_close_check cmake/tsan_close_check.cpp)
   target_link_libraries(tsan_close_check PRIVATE azimuth_flags PkgConfig::UV)
   add_dependencies(small_programs tsan_close_check)

@@ -13,7 +13,7 @@ full       all of these, every program under ASan, and the long runs: many round
 BUILD      what can run in release, dev, tsan or fuzz, without the long runs
 
 Example: tests/run.sh release -R '^faults.kill$'
-AZIMUTH_TEST_JOBS: ordinary programs at once (twice the cores and one: they mostly wait).
+AZIMUTH_TEST_JOBS: ordinary programs at once (four for each core in the suite: they mostly wait).
 TEXT
 }
 
@@ -23,13 +23,14 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 
 builds=(release dev tsan)
 tools=$AZIMUTH_CHECK_PACKAGES
+jobs=$((2 * $(nproc) + 1)) # sanitized programs are slow, and the compilers need the rest
 # ASan's checks stay, but it records shorter stacks and reuses freed memory sooner: that saves much of its time.
 thrifty=:malloc_context_size=10:quarantine_size_mb=64:max_uar_stack_size_log=17
 case ${1:--} in
   -h | --help) usage; exit 0 ;;
-  -*) selection=(-L suite) builds=(release) tools= ;;
+  -*) selection=(-L suite) builds=(release) tools='' jobs=$((4 * $(nproc))) ;;
   checks) selection=(-L checks); shift ;;
-  quick) selection=(-L quick) builds=(release) tools=; shift ;;
+  quick) selection=(-L quick) builds=(release) tools='' jobs=$((4 * $(nproc))); shift ;;
   full) selection=() thrifty=; rm -rf build/release/dist; shift ;; # the release's files are made anew
   release | dev | tsan | fuzz) selection=(-LE full -E '(^|[.])build[.]') builds=("$1"); shift ;;
   *) usage >&2; exit 2 ;;
@@ -59,7 +60,7 @@ fixed_addresses=(setarch "$(uname -m)" -R)
 "${fixed_addresses[@]}" true 2>/dev/null || fixed_addresses=()
 
 # In per cent of a core: 25 for each ordinary program, and 1 for each of those that run at idle priority.
-budget=$((${AZIMUTH_TEST_JOBS:-$((2 * $(nproc) + 1))} * 25 + 10))
+budget=$((${AZIMUTH_TEST_JOBS:-$jobs} * 25 + 10))
 "${fixed_addresses[@]}" ctest --test-dir $queue --output-on-failure --no-tests=error -j $budget "${selection[@]}" "$@" \
   </dev/null 2>&1 | tee $queue/run.log
 verdict=${PIPESTATUS[0]}

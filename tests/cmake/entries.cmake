@@ -16,15 +16,19 @@ endif()
 string(REPLACE "release." "" prefix "${build}.")  # names are unique across builds
 set(python /usr/bin/python3)  # the system's own: it sees python3-redis, whatever else is on the PATH
 
-# azimuth_entry(NAME [LABELS ...] [NEEDS TARGET] [SECONDS N] [SHARE PER-CENT | IDLE] [LOCK NAME] COMMAND ...)
+# azimuth_entry(NAME [LABELS ...] [NEEDS TARGET] [SECONDS N] [SHARE PER-CENT] [IDLE] [LOCK NAME] COMMAND ...)
 # NEEDS: it waits for that azimuth_build_entry. SECONDS: the longest begin first. IDLE: it only computes and has no
 # deadline, so it gets the processor time that others leave. LOCK: entries with the same one run one at a time.
 function(azimuth_entry name)
   # Defaults come first: the last value of a keyword wins.
-  cmake_parse_arguments(arg "IDLE" "NEEDS;SECONDS;SHARE;LOCK" "LABELS;COMMAND" SECONDS 10 SHARE 25 ${ARGN})
+  cmake_parse_arguments(arg "IDLE" "NEEDS;SECONDS;SHARE;LOCK" "LABELS;COMMAND" SECONDS 10 ${ARGN})
+  set(share 25)
   if(arg_IDLE)
     list(PREPEND arg_COMMAND ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/idle.sh)
-    set(arg_SHARE 1)
+    set(share 1)
+  endif()
+  if(arg_SHARE)
+    set(share ${arg_SHARE})
   endif()
   set(timeout 900)
   if(arg_IDLE OR "full" IN_LIST arg_LABELS)
@@ -32,16 +36,16 @@ function(azimuth_entry name)
   endif()
   add_test(NAME ${prefix}${name} COMMAND ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/timed.sh ${arg_COMMAND})
   set_tests_properties(${prefix}${name} PROPERTIES LABELS "${arg_LABELS}" COST ${arg_SECONDS} TIMEOUT ${timeout}
-                       PROCESSORS ${arg_SHARE} RESOURCE_LOCK "${arg_LOCK}" SKIP_RETURN_CODE 77)
+                       PROCESSORS ${share} RESOURCE_LOCK "${arg_LOCK}" SKIP_RETURN_CODE 77)
   if(arg_NEEDS)
     set_tests_properties(${prefix}${name} PROPERTIES FIXTURES_REQUIRED ${prefix}${arg_NEEDS})
   endif()
 endfunction()
 
 # Compiling a target is an entry too, so that tests run while other builds compile. One compiles at a time: the
-# highest `rank` first.
+# highest `rank` first. Further arguments go to azimuth_entry.
 function(azimuth_build_entry target rank)
-  azimuth_entry(build.${target} IDLE LOCK compiler SECONDS ${rank}
+  azimuth_entry(build.${target} IDLE LOCK compiler SECONDS ${rank} ${ARGN}
                 COMMAND ${CMAKE_COMMAND} --build ${PROJECT_BINARY_DIR} --target ${target})
   set_tests_properties(${prefix}build.${target} PROPERTIES FIXTURES_SETUP ${prefix}${target})
 endfunction()

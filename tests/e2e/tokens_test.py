@@ -1,7 +1,9 @@
 """A listener logs in for its clients with tokens that expire; a server is trusted by its certificate's fingerprint."""
-# load: 25 s, 50 % of a core
+# load: 55 s, 65 % of a core
 # checks: dev --only is_renewed begin_as command_that anybody refused_token fingerprint
 # checks: tsan --only is_renewed_over_shards
+# full: release --seconds 120 --only keeps_working
+import argparse
 import contextlib
 import json
 import os
@@ -282,7 +284,7 @@ def a_server_is_trusted_by_its_fingerprint(stage: Stage) -> None:
 
 
 @only_azimuth
-def an_application_works_for_two_minutes_at_a_service_with_a_clock(stage: Stage) -> None:
+def an_application_keeps_working_at_a_service_with_a_clock(stage: Stage) -> None:
     """Tokens last 5 s and connections 20 s, before one Redis, a followed service and shards at the same time."""
     times = {"life": 5.0, "age": 20.0}
     single, followed = one_redis(stage, **times), one_redis(stage, **times)
@@ -292,7 +294,7 @@ def an_application_works_for_two_minutes_at_a_service_with_a_clock(stage: Stage)
               for servers in (at(single), f'[follow]\nnodes = ["{followed.endpoint}"]\n[redis]', shard_servers)]
     with Application(fronts[0].client) as one, Application(fronts[1].client) as two, \
             Application(fronts[2].client) as three:
-        end = time.monotonic() + 120
+        end = time.monotonic() + stage.options.seconds
         while time.monotonic() < end:
             for application in (one, two, three):
                 application.goes_on()
@@ -301,5 +303,9 @@ def an_application_works_for_two_minutes_at_a_service_with_a_clock(stage: Stage)
               f"messages missed, {sum(each.ended for each in services)} connections ended by the service")
 
 
+def add_options(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--seconds", type=float, default=25, help="how long the application works: above 20")
+
+
 if __name__ == "__main__":
-    harness.run(__doc__)
+    harness.run(__doc__, add_options)

@@ -1,5 +1,6 @@
 """Long and lossy lines: clients are slower, but stay connected and read nothing stale (I4), with default settings."""
-# load: 15 s, 20 % of a core
+# load: 170 s, 20 % of a core
+# run: --seconds 10
 # full: release --seconds 120
 import argparse
 import concurrent.futures

@@ -1,15 +1,13 @@
-// How many random cases are walked: under a sanitizer, which is ten times as slow and looks for
-// something else, a tenth.
+// How many random cases are walked: a tenth, unless AZIMUTH_ALL_CASES is set, as in the long runs.
 #pragma once
+
+#include <cstdlib>
 
 namespace azimuth {
 
-constexpr unsigned cases(unsigned wanted) {
-#ifdef AZIMUTH_SANITIZED
-  return (wanted + 9) / 10;
-#else
-  return wanted;
-#endif
+inline unsigned cases(unsigned wanted) {
+  static const bool all = std::getenv("AZIMUTH_ALL_CASES") != nullptr;
+  return all ? wanted : (wanted + 9) / 10;
 }
 
 }  // namespace azimuth
