@@ -1,5 +1,5 @@
 """A group of real azimuths and redis-servers: bootstrap, failover, switchover, witnesses, and what is set up wrongly."""
-# load: 85 s, 40 % of a core
+# load: 60 s, 25 % of a core
 # checks: dev
 # checks: tsan --only three_members a_killed_redis a_killed_node a_switchover_moves told_to_stop a_sidecar_follows
 # checks: release --server redis-8.0 --only empty

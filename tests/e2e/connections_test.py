@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """What hangs on a connection: transactions, SELECT, SCAN, long pipelines, QUIT and RESET, RESP2 and RESP3.
 Each scenario plays on redis-server and behind azimuth."""
-# load: 15 s, 50 % of a core
+# load: 35 s, 35 % of a core
 # checks: dev
 # checks: tsan --only watch_race select_of_many long_pipelines_side_by_side
 import re

@@ -1,5 +1,5 @@
 """I14: a shard that stays dead costs only its own keys, and a primary that keeps refusing is not waited for anew."""
-# load: 40 s, 10 % of a core
+# load: 40 s, 35 % of a core
 import json
 import subprocess
 from typing import Any

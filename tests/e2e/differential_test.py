@@ -5,7 +5,7 @@ same bytes. `--seed` and `--commands` of a failed run replay it exactly.
 Two kinds of turns. Alone: one connection sends a pipeline of any commands, all keys shared, so that
 WATCH, SELECT and FLUSHALL of one connection meet the others. Together: all connections send at the
 same time, each on keys of its own. Pipelines are cut into packets at random."""
-# load: 25 s, 75 % of a core
+# load: 50 s, 45 % of a core
 # checks: dev
 # checks: release --tls --commands 20000
 # checks: release --server redis-8.0 --commands 60000

@@ -1,5 +1,5 @@
 """`azimuth doctor` in front of one Redis and in a cluster; `azimuth status` names who is missing."""
-# load: 20 s, 30 % of a core
+# load: 15 s, 15 % of a core
 import json
 import os
 import re

@@ -1,4 +1,5 @@
 """Following a group whose failover belongs to Sentinel or a managed service. Under load: faults/sentinel_test.py."""
+# load: 30 s, 25 % of a core
 # checks: dev
 # checks: tsan --only clients_keep_their_state sessions_and_tokens a_managed_service an_address_moves
 # checks: release --server valkey-9 --only zone a_wait_that

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Large values, slow readers, leavers and idle crowds: memory stays bounded, others go on."""
-# load: 30 s, 50 % of a core
+# load: 55 s, 35 % of a core
 # checks: dev
 import os
 import re

@@ -1,4 +1,5 @@
 """`azimuth losers` on files written by hand: units, filters and restoring; its patterns against KEYS."""
+# load: 25 s, 30 % of a core
 import base64
 import json
 import os

@@ -3,7 +3,7 @@
 
 A test's name is that of the mode and that of the scenario. Each mode has one stage, which is tidied between them.
 """
-# load: 55 s, 50 % of a core
+# load: 125 s, 40 % of a core
 # full: dev --long
 import contextlib
 import importlib

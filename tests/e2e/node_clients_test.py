@@ -2,7 +2,7 @@
 """ioredis and node-redis (tests/clients) against redis-server and against azimuth: the same scripts
 must print the same transcript. The modules are installed beside the binary, never into the source.
 Exits 77 when npm can reach no registry and no modules are there from an earlier time."""
-# load: 45 s, 50 % of a core
+# load: 85 s, 50 % of a core
 # checks: release --tls
 import difflib
 import json

@@ -1,5 +1,5 @@
 """The status page in Chromium. `--screenshots DIR` keeps pictures of it, light and dark."""
-# load: 30 s, 50 % of a core
+# load: 35 s, 25 % of a core
 import atexit
 import contextlib
 import functools

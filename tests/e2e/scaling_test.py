@@ -1,5 +1,5 @@
 """cluster.stateful_set: the members follow `replicas`, up and down, and nothing founds a second group."""
-# load: 30 s, 30 % of a core
+# load: 120 s, 25 % of a core
 # checks: dev --only from_one_pod without_the_api
 import os
 import subprocess

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Client libraries in their Sentinel modes, with a cluster's nodes as their Sentinels."""
-# load: 10 s, 50 % of a core
+# load: 25 s, 80 % of a core
 import argparse
 import os
 import sys

@@ -1,4 +1,5 @@
 """What azimuth knows and says of a Redis Cluster: its map, the home server, status, and the mode that clients see."""
+# load: 30 s, 35 % of a core
 # checks: tsan --only every_view the_map_follows
 import random
 import subprocess

@@ -1,5 +1,5 @@
 """Real applications in front of a Redis Cluster: job queues with a hash tag, others unchanged, and cluster clients."""
-# load: 15 s, 50 % of a core
+# load: 35 s, 60 % of a core
 import subprocess
 
 import node_modules

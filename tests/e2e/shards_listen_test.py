@@ -1,5 +1,6 @@
 #!/usr/bin/python3
 """Where the servers of a Redis Cluster speak unasked: pub/sub, CLIENT TRACKING and MONITOR; CLIENT LIST and UNBLOCK."""
+# load: 25 s, 20 % of a core
 # checks: dev
 # checks: tsan --only after_a_planned_failover a_monitor_sees client_list unblocking
 import re

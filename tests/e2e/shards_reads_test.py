@@ -1,4 +1,5 @@
 """Reads at the replicas of a Redis Cluster in azimuth's zone: never older than the session (I4)."""
+# load: 25 s, 25 % of a core
 import contextlib
 import random
 from concurrent.futures import ThreadPoolExecutor

@@ -1,4 +1,5 @@
 """What hangs on a connection, in front of a Redis Cluster: logins, subscriptions, blocking, caching, memory, REST."""
+# load: 25 s, 30 % of a core
 # checks: dev
 import contextlib
 import itertools

@@ -2,7 +2,7 @@
 """What is particular to TLS: certificates, handshakes, renewal, and a cluster whose Redises listen by TLS only.
 
 That everything else works over TLS is shown by the other programs, with --tls."""
-# load: 55 s, 40 % of a core
+# load: 50 s, 15 % of a core
 # checks: dev
 # checks: tsan --only sessions_resume sighup_renews
 import itertools

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Redis's own tools through azimuth: redis-cli in all its modes, redis-benchmark; and every kind of
 socket on both sides. What a tool prints must be what it prints against redis-server."""
-# load: 20 s, 75 % of a core
+# load: 20 s, 50 % of a core
 import os
 import re
 import subprocess

@@ -1,5 +1,5 @@
 """@upstash/redis from npm, unchanged, and libraries on top; sync tokens in a cluster (I4), and a failover (I6)."""
-# load: 10 s, 75 % of a core
+# load: 20 s, 80 % of a core
 import contextlib
 import json
 import subprocess

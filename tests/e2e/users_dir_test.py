@@ -2,7 +2,7 @@
 
 Each Redis starts with `--requirepass` from the Secret as it is then. `--previous` is an earlier release's binary.
 """
-# load: 20 s, 50 % of a core
+# load: 40 s, 45 % of a core
 # checks: dev --only twice faulty opened says_so
 # checks: release --server valkey-9 --only come_change stopped rolling echo
 # full: release --server redis-8.8

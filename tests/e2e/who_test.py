@@ -1,5 +1,5 @@
 """Who causes the load: rankings, MONITOR with replicas, the log of refusals and operators' commands, and counts."""
-# load: 20 s, 40 % of a core
+# load: 20 s, 20 % of a core
 # checks: dev
 # checks: tsan --only a_hammering_client monitor_shows
 import json

@@ -1,5 +1,5 @@
 """`azimuth init`, `join` and `token` on bare machines: the way to a cluster, and each refusal (I13)."""
-# load: 35 s, 30 % of a core
+# load: 55 s, 15 % of a core
 import pathlib
 import re
 import socket

@@ -4,7 +4,7 @@ Writers at every node never pause. What a quorum acknowledged is never lost; wha
 acknowledged is lost only if it was acknowledged at the moment of the kill and no survivor had it.
 The failover is over within the default hold time: a write that a survivor gets meanwhile is answered.
 """
-# load: 50 s, 75 % of a core
+# load: 20 s, 55 % of a core
 # run: --rounds 2
 # checks: dev --rounds 2
 # checks: tsan --rounds 2 --only a_killed_node

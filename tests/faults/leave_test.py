@@ -1,5 +1,5 @@
 """`azimuth leave`: a plain Redis with plain replicas and the settings they had, without a failed write (I13)."""
-# load: 40 s, 40 % of a core
+# load: 20 s, 35 % of a core
 # full: tsan --only no_write_fails
 # full: release --rounds 10 --only no_write_fails
 # full: release --server redis-6.0 --only no_write_fails

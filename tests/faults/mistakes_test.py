@@ -1,5 +1,5 @@
 """The usual mistakes in setting up a node are named by `azimuth doctor`, and by `azimuth status` at that node."""
-# load: 30 s, 50 % of a core
+# load: 25 s, 30 % of a core
 import os
 import re
 import subprocess

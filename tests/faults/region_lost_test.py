@@ -1,5 +1,5 @@
 """`azimuth region lost`: the readers go on without the primary region, which then returns with writes of its own."""
-# load: 18 s, 40 % of a core
+# load: 20 s, 25 % of a core
 import pathlib
 import shutil
 import signal

@@ -1,6 +1,6 @@
 """A far region: a move there disconnects nobody, its members answer an operator, and their copies
 hold up no voter."""
-# load: 18 s, 40 % of a core
+# load: 45 s, 40 % of a core
 import os
 import re
 import threading

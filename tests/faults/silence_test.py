@@ -1,5 +1,5 @@
 """Connections to Redis die without a word, as when a NAT forgets them, while new ones pass. Others are only slow."""
-# load: 20 s, 10 % of a core
+# load: 55 s, 10 % of a core
 import contextlib
 import subprocess
 import time

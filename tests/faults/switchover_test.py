@@ -3,7 +3,7 @@
 A switchover and a SIGTERM of the primary's azimuth show no client an error and lose nothing.
 Subscriptions, open transactions, watched keys and blocked clients cross it truthfully.
 """
-# load: 85 s, 50 % of a core
+# load: 40 s, 45 % of a core
 # run: --rounds 2
 # checks: dev --rounds 2
 # full: dev

@@ -1,4 +1,5 @@
 """A cluster whose redis-servers are upgraded one by one: a newer one's full copies are nothing to an older one."""
+# load: 40 s, 35 % of a core
 import os
 import sys
 

@@ -1,5 +1,5 @@
 """A machine vanishes without a word, as by a power failure: what was asked of its Redis ends all the same."""
-# load: 30 s, 15 % of a core
+# load: 20 s, 45 % of a core
 import contextlib
 import re
 
