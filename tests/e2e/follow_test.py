@@ -179,7 +179,7 @@ def sessions_and_tokens_learn_what_a_failover_lost(stage):
 @only_azimuth
 def i4_nothing_that_waits_or_blocks_runs_behind_a_lost_write(stage):
     a, b = group(stage, 2)
-    node = Follower(stage, [a, b])
+    node = Follower(stage, [a, b], hold_ms=120_000)  # the requests wait until the test promotes a replica
     pinned, popper, streamer, later, subscriber, spared, waiter = (node.session(errors=True) for _ in range(7))
     assert ask(a, "RPUSH", "jobs", "job") == 1
     write(spared, "k", "kept")

@@ -37,7 +37,7 @@ class Sharded:
     """
 
     def __init__(self, stage, cluster=None, near=(), settings=(), hold_ms=None, **options):
-        """`near`: the servers in azimuth's zone. `hold_ms`: for tests that wait until the hold time is over.
+        """`near`: the servers in azimuth's zone. `hold_ms`: for tests of what happens before or after the hold time ends.
         `options`: see harness.Azimuth."""
         self.cluster = cluster or RedisCluster.shared(replicas=1)
         self.keys = self.cluster.keys()

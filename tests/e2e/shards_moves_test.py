@@ -241,7 +241,7 @@ def writes_are_held_until_the_cluster_has_elected(stage):
 def writes_are_held_while_slots_seem_to_have_no_owner(stage):
     """As at a server that has heard of a primary's demotion, and not yet of its heir."""
     cluster = SimulatedCluster(stage, 3)
-    site = Sharded(stage, cluster, workers=1)
+    site = Sharded(stage, cluster, hold_ms=600_000, workers=1)  # a gap counts as lasting after a tenth of it
     client, node, key = site.connect(), cluster.nodes[1], site.keys[1]
     node.refusals = [UNSERVED]
     expect(client.cmd("INCR", key), 1)
@@ -346,7 +346,7 @@ def sigterm_waits_for_a_command_that_is_being_redirected(stage):
 @only_azimuth
 def a_dead_or_frozen_shard_delays_only_its_own_clients(stage):
     for index, fault in ((1, "freeze"), (2, "kill"), (0, "kill"), (0, "freeze")):
-        site = Sharded(stage, workers=1)
+        site = Sharded(stage, hold_ms=120_000, workers=1)  # one client waits through all that follows
         waiting, old = site.connect(), site.connect()
         others = [key for key in site.keys if key != site.keys[index]]
         expect([client.cmd("EXISTS", *site.keys) for client in (waiting, old)], [0, 0])
