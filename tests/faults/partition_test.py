@@ -215,7 +215,7 @@ def a_member_that_is_cut_off_does_not_read_by_a_right_that_is_gone(stage):
             cluster.unplug(node)
             change(primary, "ACL SETUSER clerk resetkeys")
             reader.send("GET", "salary")
-            held(reader.silent(0.5) or reply_or_disconnect(reader) != SALARY, "I12: read by the old right")
+            held(reply_or_disconnect(reader) != SALARY, "I12: read by the old right")
         wait_reported(primary, "limits", node.id)
         cluster.plug_in(node)
         never_reads_the_salary(node, login, until=lambda: reads_locally(node))
