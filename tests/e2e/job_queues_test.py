@@ -14,8 +14,6 @@ from harness import needs, only_azimuth, wait_until
 from queues import WORKERS, BullMq, Celery, Rq, Sidekiq, SupervisedRq
 from resp import Closed, RespError
 
-LONG_HOLD = "hold_timeout_ms = 60000\n"  # outlasts a failover on an overloaded machine
-
 
 @only_azimuth
 def a_transaction_finds_its_script_after_a_restart(stage):
@@ -112,7 +110,7 @@ def replicas_are_named_as_clients_reach_them(stage):
 
 @only_azimuth
 def celerys_control_subscription_ends_only_with_a_dead_primary(stage):
-    with Cluster(stage, 2, witnesses=1, text=LONG_HOLD) as cluster:
+    with Cluster(stage, 2, witnesses=1) as cluster:
         first = cluster.wait_whole()
 
         def subscribe(pattern):
@@ -194,7 +192,7 @@ def queues_outlast_a_redis_that_is_away_for_8_seconds(stage):
 
 @only_azimuth
 def queues_outlast_the_loss_of_primaries(stage):
-    with Cluster(stage, 3, text=LONG_HOLD, listen=f'durability = "{stage.options.durability}"') as cluster:
+    with Cluster(stage, 3, listen=f'durability = "{stage.options.durability}"') as cluster:
         first = cluster.wait_whole()
         replica = next(node for node in cluster.nodes if node is not first)
 
@@ -210,7 +208,7 @@ def queues_outlast_the_loss_of_primaries(stage):
 @only_azimuth
 def celery_goes_on_after_a_lost_acknowledgement(stage):
     """The job keeps its worker's only prefetch slot until the worker reconnects."""
-    with Cluster(stage, 2, witnesses=1, text=LONG_HOLD) as cluster:
+    with Cluster(stage, 2, witnesses=1) as cluster:
         primary = cluster.wait_whole()
         replica = next(node for node in cluster.members() if node is not primary)
         celery = Celery(("127.0.0.1", replica.listen_port), 20, processes=1)
