@@ -131,6 +131,8 @@ def a_renamed_reason_has_both_names(stage):
 
 @only_azimuth
 def memory_does_not_grow_with_the_values(stage):
+    if stage.slow:
+        raise harness.Skipped("a sanitizer holds freed memory back")
     folder = folder_with([line("k", "v" * 2**19, unit=1)] * 64)
     with subprocess.Popen([stage.binary, "losers", "--data-dir", folder, "--restore"],
                           stdout=subprocess.PIPE) as process:

@@ -8,7 +8,6 @@ import re
 import shutil
 import signal
 import stat
-import sys
 import tempfile
 from typing import Any
 
@@ -117,8 +116,7 @@ class Machine:
             self.holder = harness.spawn([*unshare, "sh", "-ec", BOOT, "-", self.root, self.binary, self.name], log)
         wait_until(lambda: booted.exists() or self.holder.poll() is not None, what="the machine is up")
         if not booted.exists():
-            print("skipped: no machine of namespaces here:", (self.root / "console").read_text())
-            sys.exit(harness.SKIP)
+            raise harness.Skipped("no machine of namespaces here: " + (self.root / "console").read_text().strip())
         self.first_pid = child_of(self.holder.pid)
 
     def power_off(self) -> None:

@@ -137,7 +137,8 @@ def main() -> int:
     parser.add_argument("--sim", required=True)
     sim = parser.parse_args().sim
     if not harness.server_has(redis=(7, 0)):
-        return 77
+        print("skipped: the simulated Redis is compared with Redis 7.0 or later")
+        return harness.SKIP
     return 1 if differences(sim, "following", FOLLOWING) + differences(sim, "shards", SHARDS) else 0
 
 
