@@ -51,7 +51,10 @@ function(azimuth_unit room labels)
   target_link_libraries(unit_${room} PRIVATE Catch2::Catch2WithMain azimuth_${room} test_flags)
   target_compile_definitions(unit_${room} PRIVATE CATCH_CONFIG_FAST_COMPILE AZIMUTH_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
   azimuth_folder_options(tests/${room} options)
-  target_compile_options(unit_${room} PRIVATE ${options} $<$<CONFIG:Release>:-O0>)  # they compile longer than they run
+  if(NOT room STREQUAL "health")  # all but its simulations take longer to optimise than to run
+    list(APPEND options $<$<CONFIG:Release>:-O0>)
+  endif()
+  target_compile_options(unit_${room} PRIVATE ${options})
   # All files are one unit, so each has a namespace of its own.
   set_target_properties(unit_${room} PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
   if(room STREQUAL "proxy")  # real sockets and timers

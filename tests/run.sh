@@ -13,7 +13,7 @@ full       all of these, every program under ASan, and the long runs: many round
 BUILD      what can run in release, dev, tsan or fuzz, without the long runs
 
 Example: tests/run.sh release -R '^faults.kill$'
-AZIMUTH_TEST_JOBS: ordinary programs at once (four for each core in the suite: they mostly wait).
+AZIMUTH_TEST_JOBS: ordinary programs at once (in the suite, four times the cores and one: they mostly wait).
 TEXT
 }
 
@@ -28,9 +28,9 @@ jobs=$((2 * $(nproc) + 1)) # sanitized programs are slow, and the compilers need
 thrifty=:malloc_context_size=10:quarantine_size_mb=64:max_uar_stack_size_log=17
 case ${1:--} in
   -h | --help) usage; exit 0 ;;
-  -*) selection=(-L suite) builds=(release) tools='' jobs=$((4 * $(nproc))) ;;
+  -*) selection=(-L suite) builds=(release) tools='' jobs=$((4 * $(nproc) + 1)) ;;
   checks) selection=(-L checks); shift ;;
-  quick) selection=(-L quick) builds=(release) tools='' jobs=$((4 * $(nproc))); shift ;;
+  quick) selection=(-L quick) builds=(release) tools='' jobs=$((4 * $(nproc) + 1)); shift ;;
   full) selection=() thrifty=; rm -rf build/release/dist; shift ;; # the release's files are made anew
   release | dev | tsan | fuzz) selection=(-LE full -E '(^|[.])build[.]') builds=("$1"); shift ;;
   *) usage >&2; exit 2 ;;
