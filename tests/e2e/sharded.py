@@ -37,7 +37,7 @@ class Sharded:
     """
 
     def __init__(self, stage, cluster=None, near=(), settings=(), hold_ms=None, **options):
-        """`near`: the servers in azimuth's zone. `hold_ms`: for tests of what happens before or after the hold time ends.
+        """`near`: the servers in azimuth's zone. `hold_ms`: for tests that act before the hold time ends, or after.
         `options`: see harness.Azimuth."""
         self.cluster = cluster or RedisCluster.shared(replicas=1)
         self.keys = self.cluster.keys()
