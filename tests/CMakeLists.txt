@@ -41,7 +41,7 @@ endif()
 
 # Small programs that are built together, so that no core waits.
 add_custom_target(small_programs)
-azimuth_build_entry(small_programs 600 ${compiler_share})
+azimuth_build_entry(small_programs 620 ${compiler_share})
 
 # The program unit_ROOM of these test files, and its entry unit.ROOM.
 function(azimuth_unit room labels)
@@ -58,7 +58,7 @@ function(azimuth_unit room labels)
   # All files are one unit, so each has a namespace of its own.
   set_target_properties(unit_${room} PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
   if(room STREQUAL "proxy")  # real sockets and timers
-    azimuth_build_entry(unit_${room} 620 ${compiler_share})
+    azimuth_build_entry(unit_${room} 600 ${compiler_share})
     set(scheduling NEEDS unit_${room} SECONDS 100 SHARE 50)
   else()
     add_dependencies(small_programs unit_${room})
