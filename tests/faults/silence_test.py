@@ -60,10 +60,16 @@ class Site:
         with self.redis.connect() as direct:
             return direct.cmd(*command)
 
+    def flows(self) -> set[str]:
+        """The local ports of the connections to Redis that azimuth has open."""
+        listed = subprocess.check_output(["ss", "-Htn", "state", "established", "dst", f"{FAR}:{self.redis.port}"],
+                                         text=True, timeout=20)
+        return {row.split()[2].rsplit(":", 1)[1] for row in listed.splitlines()}
+
     def forget_flows(self) -> None:
         """Redis's packets on the present connections are lost from now on. What azimuth sends still runs."""
-        rows = self.ask("CLIENT", "LIST").decode().splitlines()
-        ports = ", ".join(row.split(" addr=")[1].split()[0].rsplit(":", 1)[1] for row in rows)
+        self.forgotten = self.flows()
+        ports = ", ".join(self.forgotten)
         drop(f"tcp sport {self.redis.port} tcp dport {{ {ports} }}")
 
     def logs_silence(self) -> bool:
@@ -90,6 +96,8 @@ def forgotten_connections_are_replaced(stage: Stage) -> None:
         for site in everywhere:
             assert site.reader.read() == b"v", site.mode
             assert (reply := reply_or_disconnect(site.writer)) in (1, DISCONNECTED), (site.mode, reply)
+            # Each connection is found dead by itself, and until then a new write may still take it.
+            wait_until(lambda: site.forgotten.isdisjoint(site.flows()), what=f"all are replaced, {site.mode}")
             assert site.connect().cmd("INCR", "n") == 2, site.mode
             assert site.logs_silence(), site.mode
             if site.mode == "single":  # as when a Redis restarts
