@@ -94,6 +94,8 @@ class RealServers:
         """The line's reply, if it is a command."""
         for shard in self.shards:
             shard.wait_in_sync()
+        if words == ("CLUSTER", "NODES"):  # after CLUSTER MEET it lists a known node twice, until they have talked
+            harness.wait_until(lambda: b"handshake" not in self.nodes[int(verb) - 2].do(*words), 60, "the handshakes")
         if verb == "promote":
             self.promote(self.nodes[int(words[0]) - 2])
         elif verb == "begin_move":
