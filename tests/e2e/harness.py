@@ -691,16 +691,16 @@ def run(description, add=None):
     for function in chosen_tests(options.only):
         name = function.__name__
         start = time.monotonic()
+        again = f"again: {program} --azimuth {options.azimuth}{with_server} --seed {options.seed} --only {name}"
         try:
             skip_if_unfit(function, options)
             trouble, retried = attempt(function, options)
+            if retried:
+                print(f"AGAIN  {name} ({time.monotonic() - start:.2f} s)\n{trouble}{again}", flush=True)
+                trouble, _ = attempt(function, options)
         except Skipped as why:
             print(f"skip   {name}: {why}", flush=True)
             continue
-        again = f"again: {program} --azimuth {options.azimuth}{with_server} --seed {options.seed} --only {name}"
-        if retried:
-            print(f"AGAIN  {name} ({time.monotonic() - start:.2f} s)\n{trouble}{again}", flush=True)
-            trouble, _ = attempt(function, options)
         took = time.monotonic() - start
         if trouble:
             failed.append(name)

@@ -10,13 +10,15 @@ from harness import Stage, test
 PROGRAM = """
 import sys
 import harness
-tries = []
+tries, afterwards = [], []
 
 @harness.test
 def fails_once(stage):
     tries.append(1)
     if len(tries) == 1:
         exec(sys.stdin.read())
+    elif afterwards:
+        raise afterwards[0]
 
 harness.run("")
 """
@@ -55,6 +57,12 @@ def the_summary_names_what_was_skipped_or_tried_again(stage: Stage) -> None:
     for said in ("no comet: try in 2061\n     e2e.a fails_once\n", "second try: e2e.b fails_once\n",
                  "no root\n     e2e.c\n"):
         assert said in summary, summary
+
+
+@test
+def a_test_may_be_skipped_at_its_second_try(stage: Stage) -> None:
+    code, output = outcome("afterwards.append(harness.Skipped('no comet'))\nraise TimeoutError")
+    assert code == 0 and "skip   fails_once: no comet" in output, output
 
 
 @test
