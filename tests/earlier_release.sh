@@ -16,10 +16,7 @@ TEXT
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . tests/packages.sh
 
-skip() {
-  echo "skipped: $name is built from git history, and $1" >&2
-  exit 77
-}
+no_history() { azimuth_skip "$name is built from git history, and $1"; }
 
 build() {
   local source=$folder/source log=$folder/build.log
@@ -38,11 +35,11 @@ case $#:${1-} in
   1:[!-]*) name=$1 ;;
   *) usage >&2; exit 2 ;;
 esac
-azimuth_has git || skip "there is no git on the PATH"
-[ -e .git ] || skip "this is not a git clone"
+azimuth_has git || no_history "there is no git on the PATH"
+[ -e .git ] || no_history "this is not a git clone"
 shallow=$(git rev-parse --is-shallow-repository)
 if ! commit=$(git rev-parse --quiet --verify "$name^{commit}"); then
-  [ "$shallow" = false ] || skip "this clone is shallow: run git fetch --unshallow"
+  [ "$shallow" = false ] || no_history "this clone is shallow: run git fetch --unshallow"
   azimuth_die "there is no commit $name"
 fi
 

@@ -36,8 +36,8 @@ AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES nftables"
 # The status page is tested in a browser, and its width is measured in the font that it asks for.
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES chromium fonts-inter"
 
-# What the checks use besides: clang for libFuzzer, and the linters.
-AZIMUTH_CHECK_PACKAGES="clang libclang-rt-dev clang-tidy python3-flake8 mypy shellcheck"
+# What the checks use besides: clang for libFuzzer, the linters, and spin for tests/model.
+AZIMUTH_CHECK_PACKAGES="clang libclang-rt-dev clang-tidy python3-flake8 mypy shellcheck spin"
 # For tests/packaging: manifests, a bare root file system, the image, the manual page, systemd-analyze.
 AZIMUTH_CHECK_PACKAGES="$AZIMUTH_CHECK_PACKAGES $AZIMUTH_CPACK_PACKAGES python3-yaml debootstrap buildah groff-base systemd"
 
@@ -45,6 +45,11 @@ azimuth_say() { printf '== %s\n' "$*"; }
 azimuth_die() {
   printf 'error: %s\n' "$*" >&2
   exit 1
+}
+# Ends a test's script that cannot run here. tests/run.sh lists the reason at its end.
+azimuth_skip() {
+  printf 'skipped: %s\n' "$*" >&2
+  exit 77
 }
 
 azimuth_has() { command -v "$1" >/dev/null 2>&1; }

@@ -29,12 +29,13 @@ thrifty=:malloc_context_size=10:quarantine_size_mb=64:max_uar_stack_size_log=17
 case ${1:--} in
   -h | --help) usage; exit 0 ;;
   -*) selection=(-L suite) builds=(release) tools='' jobs=$((4 * $(nproc) + 1)) ;;
-  checks) selection=(-L checks); shift ;;
+  checks) selection=(-L checks) strict=1; shift ;;
   quick) selection=(-L quick) builds=(release) tools='' jobs=$((4 * $(nproc) + 1)); shift ;;
-  full) selection=() thrifty=; rm -rf build/release/dist; shift ;; # the release's files are made anew
+  full) selection=() thrifty='' strict=1; rm -rf build/release/dist; shift ;; # the release's files are made anew
   release | dev | tsan | fuzz) selection=(-LE full -E '(^|[.])build[.]') builds=("$1"); shift ;;
   *) usage >&2; exit 2 ;;
 esac
+export AZIMUTH_TEST_STRICT=${strict-} # a server that cannot be downloaded is a failure
 
 # shellcheck disable=SC2086  # lists of words
 azimuth_install $AZIMUTH_BUILD_PACKAGES $AZIMUTH_DEV_PACKAGES $AZIMUTH_TEST_PACKAGES $tools

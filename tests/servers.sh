@@ -9,6 +9,7 @@ usage: tests/servers.sh NAME...
 
 NAME: redis-6.0, redis-8.0, redis-8.8, valkey-8.1 or valkey-9. Prints a folder for each, whose `redis-server` it is.
 Exits 77 where a server cannot be had: without a mirror, or for Redis 8.8 without micromamba.
+With AZIMUTH_TEST_STRICT=1, as in the checks, a failed download is an error.
 TEXT
 }
 
@@ -16,9 +17,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . tests/packages.sh
 . tests/debian_suite.sh
 
-skip() {
-  printf 'skipped: %s\n' "$*" >&2
-  exit 77
+not_downloaded() {
+  [ -z "${AZIMUTH_TEST_STRICT-}" ] || azimuth_die "$@"
+  azimuth_skip "$@"
 }
 
 source_of() {
@@ -34,7 +35,7 @@ source_of() {
 from_debian() {
   local suite=$2 package=${1%-*}-server folder=$PWD/build/servers/$1 loader
   suite_unpack "$suite" "$folder" install -y --no-install-recommends --download-only "$package" ||
-    skip "no mirror has $package of Debian's $suite"
+    not_downloaded "no mirror has $package of Debian's $suite"
   loader=$(echo "$folder"/{usr/,}lib/*-linux-gnu/ld-linux-*.so.?)
   cat >"$folder/redis-server" <<TEXT
 #!/bin/sh
@@ -45,10 +46,10 @@ TEXT
 
 from_conda_forge() {
   local folder=$PWD/build/servers/$1 package=${1%-*}-server==${1#*-}.0
-  azimuth_has micromamba || skip "$1 comes from conda-forge, and there is no micromamba on the PATH"
+  azimuth_has micromamba || azimuth_skip "$1 comes from conda-forge, and there is no micromamba on the PATH"
   rm -rf "$folder"
   micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge "$package" >&2 ||
-    skip "conda-forge does not give $package"
+    not_downloaded "conda-forge does not give $package"
   ln -s bin/redis-server "$folder/redis-server"
 }
 

@@ -19,17 +19,13 @@ TEXT
 }
 
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
+. tests/packages.sh
 . tests/debian_suite.sh
 
-skip() {
-  printf 'skipped: %s\n' "$*" >&2
-  exit 77
-}
-
 from_conda_forge() {
-  command -v micromamba >/dev/null || skip "$* come from conda-forge, and there is no micromamba on the PATH"
+  command -v micromamba >/dev/null || azimuth_skip "$* come from conda-forge, and there is no micromamba on the PATH"
   micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge "$@" >&2 ||
-    skip "conda-forge does not give $*"
+    azimuth_skip "conda-forge does not give $*"
 }
 
 # Most of a server's size is debugging information, and every node would import it.
@@ -40,7 +36,7 @@ stripped_server() {
 
 # The machine need not have the libraries of iptables and dockerd, so scripts in bin/ point them to the unpacked ones.
 from_debian() {
-  suite_unpack bookworm "$folder" download "$@" || skip "no mirror has Docker and containerd of Debian 12"
+  suite_unpack bookworm "$folder" download "$@" || azimuth_skip "no mirror has Docker and containerd of Debian 12"
   local libraries=$folder/usr/lib/x86_64-linux-gnu name program
   mkdir -p "$folder/bin"
   for name in ip{,6}tables{,-save,-restore} dockerd; do
@@ -85,9 +81,9 @@ choose() {
 }
 
 [ $# -gt 0 ] || set -- --help
-[ "$(uname -sm)" = "Linux x86_64" ] || skip "the lab's tools are those for Linux on amd64"
+[ "$(uname -sm)" = "Linux x86_64" ] || azimuth_skip "the lab's tools are those for Linux on amd64"
 cache=${AZIMUTH_CACHE:-${XDG_CACHE_HOME:-${HOME:-/var/cache}/.cache}/azimuth}/lab
-mkdir -p "$cache" || skip "$cache cannot be made"
+mkdir -p "$cache" || azimuth_skip "$cache cannot be made"
 for part in "$@"; do
   choose "$part"
   # The name follows from the recipe, so a checkout with other versions has a folder of its own.

@@ -4,18 +4,16 @@
 # AZIMUTH_CACHE, or ~/.cache/azimuth. Needs root and debootstrap; exits 77 where it cannot.
 set -eu
 
-skip() {
-  printf 'skipped: %s\n' "$*" >&2
-  exit 77
-}
+# shellcheck source=tests/packages.sh
+. "$(dirname "$0")/../packages.sh"
 
 own_suite=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
-[ $# -gt 0 ] || grep -qx ID=debian /etc/os-release || skip "this machine does not run Debian"
+[ $# -gt 0 ] || grep -qx ID=debian /etc/os-release || azimuth_skip "this machine does not run Debian"
 suite=${1:-$own_suite}
 
 cache=${AZIMUTH_CACHE:-${XDG_CACHE_HOME:-${HOME:-/var/cache}/.cache}/azimuth}
 tar=$cache/$suite-$(dpkg --print-architecture 2>/dev/null || uname -m).tar
-mkdir -p "$cache" || skip "$cache cannot be made"
+mkdir -p "$cache" || azimuth_skip "$cache cannot be made"
 exec 9>"$tar.lock" # tests that begin at once
 flock 9
 if [ -s "$tar" ]; then
@@ -23,8 +21,8 @@ if [ -s "$tar" ]; then
   exit 0
 fi
 
-[ "$(id -u)" -eq 0 ] || skip "making a root file system takes root"
-command -v debootstrap >/dev/null 2>&1 || skip "debootstrap is not installed (apt-get install debootstrap)"
+[ "$(id -u)" -eq 0 ] || azimuth_skip "making a root file system takes root"
+command -v debootstrap >/dev/null 2>&1 || azimuth_skip "debootstrap is not installed (apt-get install debootstrap)"
 
 work=$(mktemp -d "$cache/base.XXXXXX")
 trap 'rm -rf "$work"' EXIT
@@ -37,7 +35,7 @@ printf 'making a %s root file system (once)\n' "$suite" >&2
 # Every suite is made by the script of sid, and debootstrap may be older than the suite's name.
 debootstrap --variant=minbase "$suite" "$work/root" "$mirror" sid >"$work/log" 2>&1 || {
   tail -n 5 "$work/log" >&2
-  skip "debootstrap could not make a $suite root (no network?)"
+  azimuth_skip "debootstrap could not make a $suite root (no network?)"
 }
 rm -rf "$work/root/var/cache/apt/archives"/*.deb "$work/root/var/lib/apt/lists"/*
 tar -C "$work/root" -cf "$work/tar" .
