@@ -3,12 +3,13 @@
 The group serves again without a person once the last voter is back, at its members and at a sidecar that lived on, and
 lacks nothing that the disk of the last primary held.
 """
-# load: 90 s, 25 % of a core
+# load: 105 s, 25 % of a core
+# full: release --rounds 20 --only all_come_back
 import os
-import pathlib
 import shutil
 import time
 
+from disks import AOF, OLD_RDB, boot, cut_power, force, owning_cluster, save, start_with, wait_marked
 from writers import Writers
 
 import harness
@@ -16,8 +17,6 @@ from cluster import Cluster
 from harness import RedisServer, held, needs, only_azimuth, wait_until
 
 RDB = ("--save", "1 1")
-AOF = ("--appendonly", "yes")
-OLD_RDB = ("--save", "3600 1")  # of the last full copy
 ALL = 10 ** 9
 
 
@@ -28,19 +27,9 @@ def rounds_option(parser):
 def on_disk(writers, redis):
     """What a redis-server loads that starts with a copy of this one's disk."""
     copy = RedisServer(*redis.options, start=False)
-    # A child that saves outlives its redis-server, and may rename its file at this moment.
-    shutil.copytree(redis.dir, copy.dir, dirs_exist_ok=True, ignore=shutil.ignore_patterns("temp-*"))
-    os.remove(os.path.join(copy.dir, "log"))
+    shutil.copytree(redis.dir, copy.dir, dirs_exist_ok=True, ignore=shutil.ignore_patterns("temp-*", "log", "redis.*"))
     with copy.start():
         return writers.held_by(copy, ALL)
-
-
-def cut_power(members):
-    """As near as a program comes to all at once."""
-    for process in [node.redis.process for node in members] + [node.process for node in members]:
-        process.kill()
-    for node in members:
-        node.kill(redis=True)
 
 
 def lose(node):
@@ -49,15 +38,6 @@ def lose(node):
     shutil.rmtree(node.data_dir)
     shutil.rmtree(node.redis.dir)
     os.mkdir(node.redis.dir)
-
-
-def start_with(cluster, *persistences):
-    for node, persistence in zip(cluster.nodes, persistences):
-        node.redis.kill()
-        node.redis.options += persistence
-        node.redis.restart()
-    for node in cluster.nodes:
-        node.start()
 
 
 def serve_again(stage, cluster, writers):
@@ -75,8 +55,7 @@ def serve_again(stage, cluster, writers):
     for node in members:
         time.sleep(stage.random.random())
         began = time.monotonic()
-        node.redis.restart()
-        node.start()
+        boot([node])
     writers.progress(1)
     took = time.monotonic() - began
     successor = cluster.wait_whole()
@@ -86,14 +65,20 @@ def serve_again(stage, cluster, writers):
     return took
 
 
+def cut_under_writers(stage, cluster):
+    """Returns the writers, which have stopped."""
+    cluster.wait_whole()
+    with Writers(stage, cluster.nodes, 4) as writers:
+        took = [serve_again(stage, cluster, writers) for _ in range(stage.options.rounds)]
+        writers.stop()
+    print(f"       served {' '.join(f'{each:.1f}' for each in took)} s after the last member was started", flush=True)
+    return writers
+
+
 def play(stage, persistence):
     with Cluster(stage, sidecars=1, redis=persistence) as cluster:
-        cluster.wait_whole()
-        with Writers(stage, cluster.nodes, 4) as writers:
-            took = [serve_again(stage, cluster, writers) for _ in range(stage.options.rounds)]
-            writers.stop()
+        cut_under_writers(stage, cluster)
         cluster.wait_same_data()
-    print(f"       served {' '.join(f'{each:.1f}' for each in took)} s after the last member was started", flush=True)
 
 
 @only_azimuth
@@ -112,6 +97,19 @@ def i5_all_come_back_with_both(stage):
 
 
 @only_azimuth
+def i5_all_come_back_with_redis_command(stage):
+    with owning_cluster(stage, sidecars=1) as cluster:
+        cut_under_writers(stage, cluster)
+
+
+@only_azimuth
+def i3_all_come_back_with_redis_command_and_every_quorum_write(stage):
+    """With `everysec`, Redis keeps writes in memory while an fsync is under way, so even a kill may lose some."""
+    with owning_cluster(stage, options=("--appendfsync", "always"), sidecars=1) as cluster:
+        cut_under_writers(stage, cluster).audit(cluster.wait_whole().redis, [(0, time.monotonic())])
+
+
+@only_azimuth
 def i5_no_older_rdb_file_beats_the_append_only_file_of_the_last_primary(stage):
     """Nor does a member without a vote that has one, too, keep it from leading."""
     with Cluster(stage, members=4, start=False) as cluster:
@@ -127,38 +125,25 @@ def i5_no_older_rdb_file_beats_the_append_only_file_of_the_last_primary(stage):
         cluster.wait_same_data()
 
 
-def wait_marked(nodes, primary):
-    """Until those with an append-only file have recorded that it holds all that the primary has now."""
-    with primary.redis.connect() as client:
-        offset = client.cmd("ROLE")[1]
-    files = [pathlib.Path(node.data_dir, "aof.mark") for node in nodes if AOF[0] in node.redis.options]
-    wait_until(lambda: all(file.exists() and int(file.read_text().partition(" ")[0] or 0) >= offset for file in files),
-               60, "the marks of the append-only files")
-
-
 def survives_in_a_mix(stage, *persistences, saved_last=False):
     """The first leads. Its last write is in the append-only files alone or, with `saved_last`, in its RDB file."""
     with Cluster(stage, start=False) as cluster:
         start_with(cluster, *persistences)
         primary = cluster.lead_by("a1")
         replicas = cluster.nodes[1:]
-        with primary.client() as client, primary.redis.connect() as direct:
-            def save():
-                wait_until(lambda: direct.cmd("SAVE") == "OK", what="a snapshot")
+        with primary.client() as client:
             assert client.cmd("SET", "key", "old") == "OK"
             if persistences[0]:
-                save()
+                save(primary)
             assert client.cmd("SET", "key", "newer" if saved_last else "last") == "OK"
-            wait_marked(replicas, primary)
+            wait_marked([node for node in replicas if AOF[0] in node.redis.options], primary)
             if saved_last:
                 for node in replicas:
                     node.redis.freeze()
                 assert client.cmd("SET", "key", "last") == "OK"
-                save()
+                save(primary)
         cut_power(cluster.nodes)
-        for node in stage.random.sample(cluster.nodes, 3):
-            node.redis.restart()
-            node.start()
+        boot(stage.random.sample(cluster.nodes, 3))
         with cluster.wait_whole().client() as client:
             assert client.cmd("GET", "key") == b"last"
         cluster.wait_same_data()
@@ -226,12 +211,9 @@ def a_majority_that_is_lost_for_good_is_replaced(stage):
         def why(words):
             wait_until(lambda: words in (keeper.status() or {}).get("why", ""), 30, f"{words!r} at {keeper.name}")
         why("if they are lost for good, start empty ones under their names")
-        for node in lost:
-            node.redis.restart()
-            node.start()
+        boot(lost)
         why("AZIMUTH ELECT FORCE")
-        with keeper.client() as client:
-            wait_until(lambda: client.cmd("AZIMUTH", "ELECT", "FORCE", keeper.id) == "OK", what="forced")
+        force(keeper, keeper)
         assert cluster.wait_whole() is keeper
         cluster.wait_same_data()
         with keeper.client() as client:
@@ -247,17 +229,14 @@ def a_voter_that_stays_away_is_waited_for_as_long_as_the_settings_say(stage):
         away = next(node for node in cluster.nodes if node is not primary)
         cut_power(cluster.nodes)
         back = [node for node in cluster.nodes if node is not away]
-        for node in back:
-            node.redis.restart()
-            node.start()
+        boot(back)
         wait_until(lambda: any(f"waiting for {away.id}" in (node.status() or {}).get("why", "") for node in back), 20,
                    "the reason")
         assert cluster.wait_primary(among=back) is primary
         assert f"waiting for {away.id}" in primary.status()["why"]
         with primary.client() as client:
             assert client.cmd("GET", "key") == b"value"
-        away.redis.restart()
-        away.start()
+        boot([away])
         assert cluster.wait_whole() is primary
         wait_until(lambda: "why" not in primary.status(), what="nothing more to say")
 

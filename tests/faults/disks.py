@@ -1,0 +1,200 @@
+"""Members with disks: `redis.command`, power cuts, orderly stops, and the `quorum` writes that must outlast them."""
+import contextlib
+import json
+import os
+import pathlib
+import re
+import shutil
+import signal
+import sys
+import tempfile
+from collections.abc import Sequence
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+
+import harness  # noqa: E402
+from cluster import Cluster, ClusterNode  # noqa: E402
+from harness import Stage, held, wait_until  # noqa: E402
+from resp import Client, Closed, RespError  # noqa: E402
+
+AOF = ("--appendonly", "yes")
+OLD_RDB = ("--save", "3600 1")  # of the last full copy, SAVE or orderly stop
+
+
+class OwnRedis:
+    """Stands where a RedisServer would, for the Redis that a node runs by `redis.command`."""
+
+    def __init__(self, data_dir: str, options: Sequence[str]) -> None:
+        self.dir = os.path.join(data_dir, "redis")
+        self.address = self.endpoint = os.path.join(self.dir, "redis.sock")
+        self.command = ["redis-server", *options]
+        self.options = [*AOF, *options]  # with which a plain server loads the same files
+
+    def connect(self, **options: Any) -> Client:
+        return Client(self.address, **options)
+
+    def pid(self) -> int | None:
+        """None unless it runs."""
+        with contextlib.suppress(OSError, ValueError):
+            pid = int(pathlib.Path(self.dir, "redis.pid").read_text())
+            if os.path.samefile(f"/proc/{pid}/cwd", self.dir):
+                return pid
+        return None
+
+    def freeze(self) -> None:
+        os.kill(wait_until(self.pid, what="its Redis runs"), signal.SIGSTOP)
+
+    def kill(self) -> None:
+        """SIGKILL, also for a child that saves. A node that runs starts another one."""
+        if pid := self.pid():
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(pid, signal.SIGKILL)
+            wait_until(lambda: not harness.running(pid), what="its Redis is dead")
+
+    def restart(self) -> None:
+        """Its node does that."""
+
+
+class OwningNode(ClusterNode):
+    """A member with `redis.command`. `options` are for its redis-server."""
+
+    def __init__(self, cluster: Cluster, name: str, options: Sequence[str] = ()) -> None:
+        super().__init__(cluster, name, member=False)
+        self.member, self.redis = True, OwnRedis(self.data_dir, options)
+
+    def write(self) -> None:
+        super().write()
+        file = pathlib.Path(self.file)
+        file.write_text(file.read_text().replace(f'address = "{self.redis.endpoint}"',
+                                                 f"command = {json.dumps(self.redis.command)}"))
+
+
+def owning_cluster(stage: Stage, members: int = 3, options: Sequence[str] = (), start: bool = True,
+                   **others: Any) -> Cluster:
+    """Its members have `redis.command`, and come first among its nodes. `others` are for Cluster."""
+    cluster = Cluster(stage, members=0, start=False, **others)
+    cluster.bootstrap = members
+    cluster.nodes[:0] = [OwningNode(cluster, f"{letter}1", options) for letter in "abcde"[:members]]
+    if start:
+        for node in cluster.nodes:
+            node.start()
+    return cluster
+
+
+def start_with(cluster: Cluster, *persistences: Sequence[str]) -> None:
+    """Starts a cluster whose members' servers get these options, in order."""
+    for node, persistence in zip(cluster.nodes, persistences):
+        node.redis.kill()
+        node.redis.options += persistence
+        node.redis.restart()
+    for node in cluster.nodes:
+        node.start()
+
+
+def cut_power(members: Sequence[ClusterNode]) -> None:
+    """As near as a program comes to all at once: no Redis gets the time to save, and no azimuth to notice."""
+    running = [node for node in members if node.runs()]
+    for node in running:
+        node.process.send_signal(signal.SIGSTOP)
+    wait_until(lambda: all(harness.is_frozen(node.process) for node in running), what="they stand still")
+    for node in members:
+        if not isinstance(node.redis, OwnRedis) and node.redis.process.poll() is None:
+            os.killpg(node.redis.process.pid, signal.SIGKILL)
+        node.redis.kill()
+    for node in members:
+        node.kill()
+
+
+def shut_down(members: Sequence[ClusterNode]) -> None:
+    """One after the other, as the manual says: azimuth, and then Redis."""
+    for node in members:
+        node.end()
+        if not isinstance(node.redis, OwnRedis):
+            node.redis.kill(signal.SIGTERM)
+
+
+def boot(members: Sequence[ClusterNode]) -> None:
+    for node in members:
+        node.redis.restart()
+        node.start()
+
+
+def save(node: ClusterNode) -> None:
+    with node.redis.connect() as client:
+        wait_until(lambda: client.cmd("SAVE") == "OK", what=f"a snapshot at {node.id}")
+
+
+def copy_of(folder: str) -> str:
+    """For put_back(). Nothing may write there meanwhile."""
+    return shutil.copytree(folder, tempfile.mkdtemp(dir=harness.directory()), dirs_exist_ok=True,
+                           ignore=shutil.ignore_patterns("*.sock"))
+
+
+def put_back(copy: str, folder: str) -> None:
+    shutil.rmtree(folder)
+    os.rename(copy, folder)
+
+
+def mark_of(node: ClusterNode) -> pathlib.Path:
+    return pathlib.Path(node.data_dir, "aof.mark")
+
+
+def wait_marked(nodes: Sequence[ClusterNode], primary: ClusterNode) -> None:
+    """Until these have recorded that their append-only files hold all that the primary has now."""
+    replid, offset = primary.redis_info("master_replid"), int(primary.redis_info("master_repl_offset"))
+
+    def is_marked(node: ClusterNode) -> bool:
+        words = mark_of(node).read_text().split() if mark_of(node).exists() else []
+        return replid in words and int(words[0]) >= offset  # an offset of another history says nothing
+    wait_until(lambda: all(map(is_marked, nodes)), 60, "the marks of the append-only files")
+
+
+def why(node: ClusterNode) -> str:
+    """Why it has no primary or stays out; empty if it gives no reason."""
+    status = node.status() or {}
+    return str(status.get("why") or status.get("not_ready_reason") or "")
+
+
+def advised(node: ClusterNode) -> str | None:
+    """The member whose forced election its status suggests."""
+    found = re.search(r"ELECT FORCE (\w+)", why(node))
+    return found[1] if found else None
+
+
+def force(node: ClusterNode, winner: ClusterNode) -> None:
+    with node.client() as client:
+        wait_until(lambda: client.cmd("AZIMUTH", "ELECT", "FORCE", winner.id) == "OK", what="forced")
+
+
+def with_quorum(node: ClusterNode, *commands: Sequence[Any]) -> list[Any]:
+    """The replies. The commands are sent again until none fails, so they must do no harm twice."""
+    def replies() -> list[Any] | None:
+        with contextlib.suppress(OSError, Closed), node.client() as client:
+            said = client.pipeline("AZIMUTH DURABILITY quorum".split(), "AZIMUTH CONSISTENCY strong".split(), *commands)
+            return None if any(isinstance(each, RespError) for each in said) else said[2:]
+        return None
+    return list(wait_until(replies, 30, f"{commands[0][0]} with quorum at {node.id}"))
+
+
+class Ledger:
+    """Writes new keys with `quorum`, and knows which were acknowledged."""
+
+    def __init__(self) -> None:
+        self.keys: list[bytes] = []
+
+    def write(self, node: ClusterNode, count: int = 20) -> None:
+        keys = [b"written:%d" % number for number in range(len(self.keys), len(self.keys) + count)]
+        with_quorum(node, *[["SET", key, 1] for key in keys])
+        self.keys += keys
+
+    def lacking_at(self, node: ClusterNode) -> int:
+        """How many of them its Redis lacks now."""
+        with node.redis.connect() as client:
+            count = wait_until(lambda: isinstance(n := client.cmd("EXISTS", *self.keys), int) and [n], what="loaded")
+        return len(self.keys) - int(count[0])
+
+    def check(self, *nodes: ClusterNode) -> None:
+        for node in nodes:
+            lacking = self.lacking_at(node)
+            held(not lacking, f"{node.id} lacks {lacking} of {len(self.keys)} acknowledged quorum writes")
