@@ -20,6 +20,16 @@ enum class Defect : std::uint8_t {
   kIntactIgnored,          // a Redis that has lost its memory counts as if it had not
   kLowestWins,             // the candidate that has seen the least is chosen
   kAnyDiskWins,            // of data that have lost their lineage the first are chosen
+  kEmptyIsLost,            // an empty Redis is taken for one that has lost its data
+  kAnyLeaderAofWins,       // the last leader's AOF wins, however old it is known to be
+  kRestedSnapshotWins,     // a leader that stopped in order wins with any snapshot
+  kMarksIgnored,           // any position wins over an AOF, however far that is known to reach
+  kForceNamesLastLeader,   // the advice to elect by force names the last leader
+  kReadersForgotten,       // an absent member without a vote is not waited for
+  kBehindStillCounted,     // a voter's copies count although the leader has saved that they do not
+  kOwnLeaseCounted,        // the leader takes each grant to be as long as its own lease
+  kAnyLeaderFollowed,      // a leader from a disk that was put back in time is followed
+  kFormerIdAdopted,        // a Redis is overwritten because it once was the group's
   kAnyFullSync,            // a full sync is taken from whoever offers one
   kPromiseToAnyone,        // one epoch is promised to two coordinators
   kFenceLiftedEarly,       // a Redis is opened for writes before its node may lead

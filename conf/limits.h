@@ -453,7 +453,7 @@ inline constexpr std::size_t kReplidBytesMax = 40;
 // What people are told: why there is no leader, why a wish was not granted.
 inline constexpr std::size_t kReasonBytesMax = 400;
 // What a promise says of its Redis where it tells of an electorate as well.
-inline constexpr std::size_t kReasonBesideElectorateBytesMax = 128;
+inline constexpr std::size_t kReasonBesideElectorateBytesMax = 64;
 // A replica that lacks more than this of what the last primary is known to have had is not elected
 // by itself.
 inline constexpr std::uint64_t kElectionLagBytesMax = 8 * kMiB;

@@ -32,9 +32,23 @@ bool is_witness(const Question& q, const std::string& voter) {
   return std::find(q.witnesses.begin(), q.witnesses.end(), voter) != q.witnesses.end();
 }
 
+bool answers(const Promise* promise) {
+  return promise != nullptr && promise->has_redis && promise->alive;
+}
+
+bool obeys(const Promise* promise) { return answers(promise) && promise->trouble.empty(); }
+
+bool disobeys(const Promise* promise) {
+  return promise != nullptr && promise->has_redis && !promise->trouble.empty();
+}
+
+// It has restarted from an AOF, so nobody can say where its data end.
+bool is_unplaced(const Promise* promise) {
+  return answers(promise) && !promise->known && !promise->empty;
+}
+
 bool is_whole(const Promise* promise) {
-  if (promise == nullptr || !promise->has_redis || !promise->alive) return false;
-  return promise->intact || defective(Defect::kIntactIgnored);
+  return answers(promise) && (promise->intact || defective(Defect::kIntactIgnored));
 }
 
 const Promise& promise_of(const Question& q, std::string_view voter) {
@@ -64,16 +78,6 @@ std::size_t reachability(const Question& q, const std::string& voter) {
   return SIZE_MAX - (found == q.unreached.end() ? 0 : found->second);
 }
 
-// Higher wins.
-auto rank(const Question& q, const std::string& voter) {
-  const Promise& promise = promise_of(q, voter);
-  Position at = promise.position;
-  if (defective(Defect::kLineagesCompared)) at.epoch = 0;
-  if (defective(Defect::kHandOverWithoutTarget) && voter == q.preferred) at.epoch = UINT64_MAX;
-  return std::tuple(at, voter == q.preferred, promise.apart, reachability(q, voter),
-                    !promise.reluctant, copied_by(q, voter), promise.led, liking(q, voter));
-}
-
 // "n1 (Redis refuses ...) and n2 (...)"
 std::string with_troubles(const Question& q, Names names) {
   for (std::string& name : names) {
@@ -81,24 +85,6 @@ std::string with_troubles(const Question& q, Names names) {
     name += " (" + promise.trouble + ")";
   }
   return listed(names);
-}
-
-bool obeys(const Promise* promise) {
-  return promise != nullptr && promise->has_redis && promise->alive && promise->trouble.empty();
-}
-
-bool disobeys(const Promise* promise) {
-  return promise != nullptr && promise->has_redis && !promise->trouble.empty();
-}
-
-// A later epoch than any of a majority has accepted never had a lease. So who led the last of these
-// has by itself all that was ever acknowledged.
-bool last_leader_is_whole(const Question& q) {
-  std::uint64_t last = 1;
-  for (const auto& [voter, promise] : q.promises) last = std::max(last, promise.accepted);
-  return std::any_of(q.promises.begin(), q.promises.end(), [&](const auto& entry) {
-    return entry.second.led == last && is_whole(&entry.second);
-  });
 }
 
 std::size_t members_of(const Question& q) {
@@ -111,16 +97,94 @@ bool majority_promised(const Question& q) {
   return q.electorate.voters.size() - silent(q).size() >= q.electorate.majority();
 }
 
-// I3: one of those that are whole has each write that was acknowledged with `quorum`. For each is
-// on copies_for() of the members, and those that are not whole are fewer. Before an electorate is
-// changed, all that is older is on as many of the next one (copies_are_there); and no majority is
-// without one that knows of the change once writes are counted by the next one alone. To take a
-// witness for a member makes this stricter, never laxer.
-bool has_all(const Question& q) {
-  if (last_leader_is_whole(q)) return true;
-  const std::size_t members = members_of(q);
-  const std::size_t whole = voters_where(q, is_whole).size();
-  return whole > 0 && whole + copies_for(q.electorate, members) > members;
+// --- what is known -------------------------------------------------------------------------------
+
+bool has_data(const Promise& promise) { return promise.known || !promise.empty; }
+
+// What a Redis that answers is known to hold, at least.
+Position holds(const Promise& promise) {
+  if (promise.known) return promise.position;
+  const bool marked = promise.marked && !promise.empty && !defective(Defect::kMarksIgnored);
+  return marked ? promise.appended : Position{};
+}
+
+// No later epoch has had a lease, if a majority has promised.
+std::uint64_t last_epoch(const Question& q) {
+  std::uint64_t last = 1;
+  for (const auto& [voter, promise] : q.promises) last = std::max(last, promise.accepted);
+  return last;
+}
+
+bool led_last(const Question& q, const Promise& promise) {
+  return promise.has_redis && promise.led == last_epoch(q);
+}
+
+// The last leader, if it has restarted from the AOF that it appended its writes to; or null.
+const Promises::value_type* appending_leader(const Question& q) {
+  const auto found = std::ranges::find_if(q.promises, [&](const auto& entry) {
+    const Promise& promise = entry.second;
+    const bool appended = promise.marked && promise.reached != Position{};
+    return led_last(q, promise) && is_unplaced(&promise) &&
+           (appended || defective(Defect::kAnyLeaderAofWins));
+  });
+  return found == q.promises.end() ? nullptr : &*found;
+}
+
+// Whether `other` is known to hold more than the AOF of that leader, which has all but what a power
+// cut kept it from flushing. A mark proves more only beyond where the leader was last seen.
+bool outruns(const Holding& other, const Promise& leader) {
+  if (leader.rested || defective(Defect::kAnyLeaderAofWins)) return false;
+  if (other.restarted) return other.at_least > leader.reached;
+  return std::max(other.position, other.at_least) > holds(leader);
+}
+
+Holding holding_of(const Promise& promise) {
+  return {promise.known ? promise.position : Position{}, is_unplaced(&promise),
+          promise.restarted || promise.marked, promise.marked ? holds(promise) : Position{}};
+}
+
+// No `quorum` write beyond this rests on the voter's copy.
+Position counted_to(const Question& q, const std::string& voter) {
+  Position limit = kNoLimit;
+  for (const auto& [node, promise] : q.promises) {
+    if (node == voter && is_whole(&promise)) return promise.position;
+    if (node == voter && promise.counted_to != Position{})
+      limit = std::min(limit, promise.counted_to);
+    for (const Behind& behind : promise.behind) {
+      if (behind.node == voter && behind.counted_to.epoch == last_epoch(q))
+        limit = std::min(limit, behind.counted_to);
+    }
+  }
+  return limit;
+}
+
+// The members on which a `quorum` write may rest that no Redis here is known to hold.
+Names uncertain_members(const Question& q) {
+  Position most;
+  for (const std::string& voter : voters_where(q, answers))
+    most = std::max(most, holds(promise_of(q, voter)));
+  const auto* leader = appending_leader(q);
+  if (leader != nullptr && leader->second.rested) most = std::max(most, {last_epoch(q) + 1, 0});
+  Names members = q.electorate.voters;
+  std::erase_if(members, [&](const std::string& voter) {
+    return is_witness(q, voter) || counted_to(q, voter) <= most;
+  });
+  return members;
+}
+
+// I3: somebody here is known to hold each `quorum` write. For each is on the last leader and on
+// copies_for() of the members, and the uncertain ones are fewer. Before an electorate is changed,
+// all that is older is on as many of the next one (copies_are_there); and no majority is without
+// one that knows of the change once writes are counted by the next one alone. To take a witness for
+// a member makes this stricter, never laxer.
+bool has_all(const Question& q, const Names& uncertain) {
+  const auto leader_is_whole = [&](const auto& entry) {
+    return led_last(q, entry.second) && is_whole(&entry.second);
+  };
+  if (!majority_promised(q)) return false;
+  if (std::ranges::any_of(q.promises, leader_is_whole)) return true;
+  return !voters_where(q, is_whole).empty() &&
+         uncertain.size() < copies_for(q.electorate, members_of(q));
 }
 
 // How far the history at `position` falls short of what the last leader is known to have had.
@@ -136,238 +200,40 @@ std::uint64_t behind(const Question& q, Position position) {
   return known.offset > common ? known.offset - common : 0;
 }
 
-// Who led the last epoch that anybody has accepted; empty: nobody did, or it has not promised.
-std::string last_leader(const Question& q) {
-  std::uint64_t last = 1;
-  for (const auto& [voter, promise] : q.promises) last = std::max(last, promise.accepted);
-  for (const auto& [voter, promise] : q.promises)
-    if (promise.led == last && promise.has_redis) return voter;
-  return {};
+// --- who holds most ------------------------------------------------------------------------------
+
+// Higher wins. Where the known amounts are equal, an AOF may hold more and a position saves the
+// others a full copy. `whole`: no `quorum` write is among that more.
+auto rank(const Question& q, const std::string& voter, bool whole) {
+  const Promise& promise = promise_of(q, voter);
+  Position at = holds(promise);
+  if (defective(Defect::kLineagesCompared)) at.epoch = 0;
+  if (defective(Defect::kHandOverWithoutTarget) && voter == q.preferred) at.epoch = UINT64_MAX;
+  if (defective(Defect::kRestedSnapshotWins) && promise.rested && promise.known) at = kNoLimit;
+  const bool unplaced = is_unplaced(&promise);
+  const auto data = std::tuple(at, has_data(promise), unplaced != whole,
+                               unplaced && led_last(q, promise), unplaced ? promise.accepted : 0);
+  return std::tuple(data, promise.trouble.empty(), voter == q.preferred, promise.apart,
+                    reachability(q, voter), !promise.reluctant, copied_by(q, voter),
+                    has_data(promise) ? promise.led : 0, liking(q, voter));
 }
 
-// Its disk kept all that was ever acknowledged: wherever else data are, they are no more.
-bool has_rested(const Question& q, const std::string& voter) {
-  return voter == last_leader(q) && promise_of(q, voter).rested;
-}
-
-// I5: those without a vote would be made copies of what wins. Empty: none of them has more.
-// `rested`: what wins has, and only what is known to be more speaks against that. `disk`: what wins
-// is the best disk, and other disks speak against it only where both positions are known.
-std::string held_by_others(const Question& q, Position than, bool rested, bool disk = false) {
-  Names holders, unplaced;
-  std::pair<Position, std::string> most;
-  for (const auto& [node, holding] : q.others) {
-    const bool comparable = than != Position{} && !holding.unplaced;
-    if (disk && holding.restarted && !comparable) continue;
-    if (holding.unplaced && !rested) unplaced.push_back(node);
-    if (holding.position <= than) continue;
-    holders.push_back(node);
-    most = std::max(most, std::pair(holding.position, node));
+// Of the Redises that answer; the lowest id among equals. Empty: none does.
+std::string fullest(const Question& q, bool whole) {
+  const Names there = voters_where(q, answers), unplaced = voters_where(q, is_unplaced);
+  if (there.empty()) return {};
+  if (defective(Defect::kAnyDiskWins) && !whole && !unplaced.empty()) return unplaced.front();
+  if (const auto* leader = appending_leader(q); leader != nullptr && !whole) {
+    const auto has_more = [&](const std::string& voter) {
+      return voter != leader->first && outruns(holding_of(promise_of(q, voter)), leader->second);
+    };
+    if (std::ranges::none_of(there, has_more)) return leader->first;
   }
-  if (holders.empty() && unplaced.empty()) return {};
-  if (holders.empty()) {
-    return "the Redis of " + listed(unplaced) +
-           ", without a vote, may hold more, since it does not answer yet, or has restarted with "
-           "data of unknown age: AZIMUTH ELECT FORCE " +
-           unplaced.front() + " goes on from there";
-  }
-  return listed(holders) +
-         (holders.size() == 1 ? ", which has no vote, holds" : ", which have no vote, hold") +
-         " more: AZIMUTH ELECT FORCE " + most.second + " goes on from there";
-}
-
-// Of `full`, which hold data: those that have restarted with what their disks kept, and have lost
-// the lineage (an AOF keeps none). The disk of who led last has all that was acknowledged, but what
-// no disk had yet. Where that is none of them, who has followed the latest epoch comes first,
-// and then whose AOF is known to reach furthest.
-std::string fullest(const Question& q, const Names& full) {
-  if (defective(Defect::kAnyDiskWins)) return full.front();
-  const std::string last = last_leader(q);
-  if (std::find(full.begin(), full.end(), last) != full.end()) return last;
-  return *std::max_element(full.begin(), full.end(), [&](const auto& a, const auto& b) {
-    const Promise &one = promise_of(q, a), &other = promise_of(q, b);
-    return std::tie(one.accepted, one.appended) < std::tie(other.accepted, other.appended);
+  return *std::ranges::max_element(there, [&](const auto& a, const auto& b) {
+    const auto one = rank(q, a, whole), other = rank(q, b, whole);
+    const bool both_placed = promise_of(q, a).known && promise_of(q, b).known;
+    return defective(Defect::kLowestWins) && both_placed ? other < one : one < other;
   });
-}
-
-// Nothing is left of what the members' Redises had in memory.
-bool all_restarted(const Question& q) {
-  return std::all_of(q.promises.begin(), q.promises.end(), [](const auto& entry) {
-    const Promise& promise = entry.second;
-    return !promise.has_redis || (promise.alive && (promise.restarted || !promise.known));
-  });
-}
-
-// The first among equals: the lowest id.
-std::string highest(const Question& q, const Names& names) {
-  return *std::max_element(names.begin(), names.end(), [&](const auto& a, const auto& b) {
-    if (defective(Defect::kLowestWins)) return rank(q, b) < rank(q, a);
-    return rank(q, a) < rank(q, b);
-  });
-}
-
-// Who has most of what is there, as far as anybody can say. Empty: no voter that can lead has data,
-// and nothing is worth losing what others may have.
-std::string best_there(const Question& q) {
-  if (!majority_promised(q)) return {};
-  const Names full =
-      voters_where(q, [](const Promise* promise) { return obeys(promise) && !promise->empty; });
-  if (full.empty()) return {};
-  Names placed = full;
-  std::erase_if(placed, [&](const std::string& voter) { return !promise_of(q, voter).known; });
-  const std::string best = fullest(q, full);
-  const bool led_last = best == last_leader(q) && !promise_of(q, best).known;
-  return placed.empty() || led_last ? best : highest(q, placed);
-}
-
-// I5: no Redis that is there may hold more than that of `best`, so that only what is away is lost.
-bool has_all_there(const Question& q, const std::string& best) {
-  if (best.empty() || !voters_where(q, disobeys).empty()) return false;
-  const Promise& promise = promise_of(q, best);
-  const Names of_other_kind = voters_where(q, [&](const Promise* other) {
-    return obeys(other) && !other->empty && other->known != promise.known;
-  });
-  return of_other_kind.empty() && held_by_others(q, promise.position, false).empty();
-}
-
-// Nobody by the rules; `why` says whom an operator may choose. `without`: Choice::without_absent.
-Choice only_by_force(std::string why, std::string without = {}) {
-  return {{}, std::move(why.append(kForceCosts)), false, std::move(without)};
-}
-
-// Where none that has promised is known to have all.
-Choice await(const Question& q, const Names& missing, const Names& unseen) {
-  const std::string best = best_there(q);
-  const std::string without = has_all_there(q, best) ? best : std::string();
-  const std::string force =
-      "; AZIMUTH ELECT FORCE " + (best.empty() ? "<node>" : best) + " goes on without";
-  if (missing.empty()) {
-    return only_by_force("waiting for the Redis of " + listed(unseen) +
-                             ", which may hold writes that no other has" + force,
-                         without);
-  }
-  const Names broken = voters_where(q, [](const Promise* promise) {
-    return promise != nullptr && promise->has_redis && promise->alive && !is_whole(promise) &&
-           !disobeys(promise);
-  });
-  const Names disobedient = voters_where(q, disobeys);
-  std::string why = "waiting for " + listed(missing) + ", which may hold writes that no other has";
-  if (!broken.empty()) why += "; the Redis of " + listed(broken) + " has restarted";
-  if (!unseen.empty()) why += "; the Redis of " + listed(unseen) + " does not answer";
-  if (!disobedient.empty())
-    why += "; the Redis of " + with_troubles(q, disobedient) + " cannot be controlled";
-  return only_by_force(why + force, without);
-}
-
-// Its Redis is a replica from before the group, of which another voter's has all. Of equal replicas
-// the one with the lowest id is none.
-bool is_copy(const Question& q, const std::string& voter) {
-  const Provenance& own = promise_of(q, voter).provenance;
-  return q.bootstrap && std::ranges::any_of(q.promises, [&](const auto& other) {
-           const Provenance& its = other.second.provenance;
-           return is_copy_of(own, its) && (other.first < voter || !is_copy_of(its, own));
-         });
-}
-
-// No lineage to go by, and every member's Redis seen: the one that holds anything, or most.
-Choice choose_by_content(const Question& q) {
-  Names full = voters_where(q, [](const Promise* promise) {
-    return promise != nullptr && promise->has_redis && promise->alive && !promise->empty;
-  });
-  std::erase_if(full, [&](const std::string& voter) { return is_copy(q, voter); });
-  if (full.size() > 1 && q.bootstrap) {
-    return only_by_force(
-        "the Redis of " + listed(full) +
-        " hold data of unknown origin; the cluster takes one and the others become its copies: "
-        "choose it by AZIMUTH ELECT FORCE <node>, or empty all but one");
-  }
-  const std::string best = full.empty() ? std::string() : fullest(q, full);
-  if (!best.empty() && !promise_of(q, best).trouble.empty()) {
-    return {{},
-            "the Redis of " + with_troubles(q, {best}) +
-                (full.size() == 1 ? " alone holds data" : " holds more than the others") +
-                ", and cannot be controlled: fix that"};
-  }
-  const bool disk = !best.empty() && all_restarted(q);
-  const std::string held = held_by_others(q, {}, false, disk);
-  if (!held.empty() && (best.empty() || !has_rested(q, best))) {
-    const std::string lost = best.empty() ? "the Redises of all voters are empty; "
-                                          : "the Redis of " + listed(full) +
-                                                (full.size() == 1 ? " alone holds" : " hold") +
-                                                " data, of unknown age; ";
-    return only_by_force(lost + held);
-  }
-  if (!best.empty()) return {best, {}};
-  Names members = voters_where(q, obeys);
-  if (members.empty()) {
-    const Names disobedient = voters_where(q, disobeys);
-    if (disobedient.empty()) return {{}, "no voter has a Redis that answers"};
-    return {{}, "no Redis can be controlled: " + with_troubles(q, disobedient)};
-  }
-  // Who has just failed comes last; then an application's Redis is preferred, and one whose copies
-  // others can load.
-  const auto rank = [&](const std::string& member) {
-    const Promise& promise = promise_of(q, member);
-    return std::tuple(!promise.reluctant, promise.provenance.use, reachability(q, member),
-                      copied_by(q, member), liking(q, member));
-  };
-  return {*std::max_element(members.begin(), members.end(),
-                            [&](const auto& a, const auto& b) { return rank(a) < rank(b); }),
-          {}};
-}
-
-// All have restarted: `known` from RDB files, and `marked` from append-only files. An AOF wins only
-// if it is known to hold all that the best RDB file does. Otherwise the choice is left empty: that
-// RDB file is then no older than any mark.
-Choice choose_by_marks(const Question& q, const Names& known, const Names& marked) {
-  const std::string& best = *std::ranges::max_element(marked, {}, [&](const std::string& voter) {
-    return std::pair(promise_of(q, voter).appended, promise_of(q, voter).trouble.empty());
-  });
-  const Promise& promise = promise_of(q, best);
-  if (promise.appended <= promise_of(q, highest(q, known)).position) return {};
-  if (!promise.trouble.empty()) {
-    return {{},
-            "the Redis of " + with_troubles(q, {best}) +
-                " holds more than the others, and cannot be controlled: fix that"};
-  }
-  const std::string held = held_by_others(q, promise.appended, false, true);
-  if (!held.empty()) return only_by_force(best + " is the most current of the voters; " + held);
-  return {best, {}};
-}
-
-// I3: as many as a quorum takes, or who led last, have restarted with what their disks kept, and
-// nobody can say how much that is: it may be more than those have of whom that is known. (Not so if
-// who led last is one of these, and ended in an orderly way: it has all.) Neither a winner nor a
-// reason: nothing speaks against them.
-Choice choose_beside_unplaced(const Question& q, const Names& known) {
-  const Names unplaced = voters_where(q, [](const Promise* promise) {
-    return promise != nullptr && promise->has_redis && promise->alive && !promise->known &&
-           !promise->empty;
-  });
-  const std::string last = last_leader(q);
-  const bool led_last = std::find(known.begin(), known.end(), last) != known.end();
-  const bool last_is_unplaced = std::find(unplaced.begin(), unplaced.end(), last) != unplaced.end();
-  const bool its_disk = last_is_unplaced && voters_where(q, is_whole).empty();
-  if (its_disk && all_restarted(q)) return choose_by_content(q);
-  if (led_last && promise_of(q, last).rested) return {};
-  // One AOF without a mark may hold more than all that have one.
-  const auto marked = [&](const std::string& voter) {
-    return promise_of(q, voter).marked && promise_of(q, voter).appended != Position{};
-  };
-  if (all_restarted(q) && !unplaced.empty() && std::ranges::all_of(unplaced, marked)) {
-    return choose_by_marks(q, known, unplaced);
-  }
-  if (unplaced.size() < copies_for(q.electorate, members_of(q)) && !its_disk) return {};
-  // All were stopped at once, and some came back early enough to copy from the last leader. Its AOF
-  // has all, since it ended in an orderly way.
-  if (last_is_unplaced && has_rested(q, last) && promise_of(q, last).marked) {
-    return choose_by_content(q);
-  }
-  const std::string best = fullest(q, unplaced);
-  return only_by_force("the Redis of " + listed(unplaced) +
-                       " have restarted with data of unknown age, which may be more than that "
-                       "of " +
-                       listed(known) + ": AZIMUTH ELECT FORCE " + best + " goes on from there");
 }
 
 // No side had a majority, and `best` left the common history last. A side that has written more
@@ -388,14 +254,173 @@ std::string with_most_writes(const Question& q, std::string best) {
   return best;
 }
 
-// To promote a replica whose primary lives elsewhere would make two primaries of one data set.
+// --- what speaks against it ----------------------------------------------------------------------
+// Each gives a reason for people, or nothing.
+
+std::string force_advice(const std::string& node) {
+  return std::string(kForceCommand) + " " + node;
+}
+
+// Who holds as much could lead in its place, and ranks higher.
+std::string cannot_lead(const Question& q, const std::string& best) {
+  if (promise_of(q, best).trouble.empty()) return {};
+  return "the Redis of " + with_troubles(q, {best}) +
+         " holds more than the others, and cannot be controlled: fix that; " +
+         force_advice("<node>") + " goes on without what it alone holds";
+}
+
+// I3: AOFs may hold a `quorum` write that `best` lacks, and nothing tells. Marks can be compared
+// only among Redises that went down together. The last leader's AOF is enough for doubt if `best`
+// has lost what it once acknowledged.
+std::string held_by_files(const Question& q, const std::string& best, const Names& uncertain) {
+  const Promise& its = promise_of(q, best);
+  if (led_last(q, its) && (its.rested || is_unplaced(&its))) return {};
+  if (holds(its) == Position{}) return {};  // nothing is known of any, so the epochs have decided
+  const auto* leader = appending_leader(q);
+  const Position seen = leader != nullptr ? leader->second.reached : Position{};
+  const bool runs = its.known && !its.restarted;
+  Names files = voters_where(q, is_unplaced);
+  std::erase_if(files, [&](const std::string& voter) {
+    return voter == best || std::ranges::count(uncertain, voter) == 0 ||
+           (!runs && holds(promise_of(q, voter)) > seen);
+  });
+  const bool leader_alone = leader != nullptr && runs && voters_where(q, is_whole).empty();
+  if (files.empty() || (files.size() < copies_for(q.electorate, members_of(q)) && !leader_alone))
+    return {};
+  const std::string& advised = leader != nullptr && runs && !its.intact ? leader->first : best;
+  return "the Redis of " + listed(files) +
+         " have restarted with data of unknown age, which may be more than that of " + best + ": " +
+         force_advice(advised) + " goes on from there";
+}
+
+// I5: the members without a vote would be made copies of `best`.
+std::string held_by_others(const Question& q, const std::string& best) {
+  const Promise& its = promise_of(q, best);
+  const auto* leader = appending_leader(q);
+  const bool appended = leader != nullptr && leader->first == best;
+  const bool rested = its.rested && led_last(q, its) && has_data(its);
+  Names holders, unknown;
+  std::pair<Position, std::string> most;
+  for (const auto& [node, other] : q.others) {
+    const Position at = std::max(other.position, other.at_least);
+    const bool both_empty = its.empty && other.position == Position{} && !other.unplaced;
+    if (!both_empty && (appended ? outruns(other, its) : at > holds(its))) {
+      holders.push_back(node);
+      most = std::max(most, std::pair(at, node));
+    }
+    const bool is_a_file = other.restarted && (at != Position{} || is_unplaced(&its));
+    if (other.unplaced && !is_a_file && !rested) unknown.push_back(node);
+  }
+  const std::string lost = has_data(its) ? "no majority of the voters has kept what it held, and " +
+                                               best + " is the most current of them; "
+                                         : "the Redises of all voters are empty; ";
+  const std::string or_best = has_data(its) ? ", " + force_advice(best) + " without that" : "";
+  if (!holders.empty()) {
+    return lost + listed(holders) +
+           (holders.size() == 1 ? ", which has no vote, holds" : ", which have no vote, hold") +
+           " more: " + force_advice(most.second) + " goes on from there" + or_best;
+  }
+  if (!unknown.empty()) {
+    return lost + "the Redis of " + listed(unknown) +
+           ", without a vote, may hold more, since it does not answer yet, or has restarted with "
+           "data of unknown age: " +
+           force_advice(unknown.front()) + " goes on from there" + or_best;
+  }
+  if (q.awaited.empty() || rested) return {};
+  return lost + listed(q.awaited) +
+         ", without a vote, may hold more, and is waited for up to a minute: " +
+         force_advice(best) + " goes on without";
+}
+
+// Where nobody is known to hold each `quorum` write.
+std::string doubt_about(const Question& q, const std::string& best, const Names& uncertain) {
+  std::string why = cannot_lead(q, best);
+  if (why.empty()) why = held_by_files(q, best, uncertain);
+  return why.empty() ? held_by_others(q, best) : why;
+}
+
+// Nobody by the rules; `why` says whom an operator may choose. `without`: Choice::without_absent.
+Choice only_by_force(std::string why, std::string without = {}) {
+  return {{}, std::move(why.append(kForceCosts)), false, std::move(without)};
+}
+
+// `best` would win if `missing`, and the Redises of `unseen`, had lost all.
+Choice await(const Question& q, std::string best, const Names& uncertain, const Names& missing,
+             const Names& unseen) {
+  // Nothing is worth losing what the others may have.
+  if (!majority_promised(q) || (!best.empty() && !has_data(promise_of(q, best)))) best.clear();
+  const Names disobedient = voters_where(q, disobeys);
+  const bool is_certain =
+      !best.empty() && disobedient.empty() && doubt_about(q, best, uncertain).empty();
+  const std::string without = is_certain ? best : std::string();
+  if (const auto* leader = appending_leader(q); leader && defective(Defect::kForceNamesLastLeader))
+    best = leader->first;
+  const bool can_lead = !best.empty() && obeys(&promise_of(q, best));
+  const std::string force = "; " + force_advice(can_lead ? best : "<node>") + " goes on without";
+  if (missing.empty()) {
+    return only_by_force("waiting for the Redis of " + listed(unseen) +
+                             ", which may hold writes that no other has" + force,
+                         without);
+  }
+  const Names broken =
+      voters_where(q, [](const Promise* promise) { return obeys(promise) && !is_whole(promise); });
+  std::string why = "waiting for " + listed(missing) + ", which may hold writes that no other has";
+  if (!broken.empty()) why += "; the Redis of " + listed(broken) + " has restarted";
+  if (!unseen.empty()) why += "; the Redis of " + listed(unseen) + " does not answer";
+  if (!disobedient.empty())
+    why += "; the Redis of " + with_troubles(q, disobedient) + " cannot be controlled";
+  return only_by_force(why + force, without);
+}
+
+Choice nobody_can_lead(const Question& q) {
+  const Names disobedient = voters_where(q, disobeys);
+  if (disobedient.empty()) return {{}, "no voter has a Redis that answers"};
+  return {{}, "no Redis can be controlled: " + with_troubles(q, disobedient)};
+}
+
+// --- the two exceptions --------------------------------------------------------------------------
+
+// Its Redis is a replica from before the group, of which another voter's has all. Of equal replicas
+// the one with the lowest id is none.
+bool is_copy(const Question& q, const std::string& voter) {
+  const Provenance& own = promise_of(q, voter).provenance;
+  return std::ranges::any_of(q.promises, [&](const auto& other) {
+    const Provenance& its = other.second.provenance;
+    return is_copy_of(own, its) && (other.first < voter || !is_copy_of(its, own));
+  });
+}
+
+// There is no history to go by: the one Redis that holds anything wins.
 Choice choose_first(const Question& q, const Names& missing) {
   if (!missing.empty()) return {{}, "waiting for the vote of " + listed(missing)};
-  Choice choice = choose_by_content(q);
-  if (choice.winner.empty() || !promise_of(q, choice.winner).provenance.linked) return choice;
+  Names full =
+      voters_where(q, [](const Promise* promise) { return answers(promise) && !promise->empty; });
+  std::erase_if(full, [&](const std::string& voter) { return is_copy(q, voter); });
+  if (full.size() > 1) {
+    return only_by_force(
+        "the Redis of " + listed(full) +
+        " hold data of unknown origin; the cluster takes one and the others become its copies: "
+        "choose it by AZIMUTH ELECT FORCE <node>, or empty all but one");
+  }
+  if (!full.empty() && disobeys(&promise_of(q, full.front()))) {
+    return {{},
+            "the Redis of " + with_troubles(q, full) +
+                " alone holds data, and cannot be controlled: fix that"};
+  }
+  const Names able = full.empty() ? voters_where(q, obeys) : full;
+  if (able.empty()) return nobody_can_lead(q);
+  // Who has just failed comes last; then an application's Redis is preferred, and one whose copies
+  // others can load.
+  const std::string& winner = *std::ranges::max_element(able, {}, [&](const std::string& member) {
+    const Promise& promise = promise_of(q, member);
+    return std::tuple(!promise.reluctant, promise.provenance.use, reachability(q, member),
+                      copied_by(q, member), liking(q, member));
+  });
+  // To promote a replica whose primary lives elsewhere would make two primaries of one data set.
+  const Provenance& from = promise_of(q, winner).provenance;
+  if (!from.linked) return {winner, {}};
   return {{},
-          "the Redis of " + choice.winner + " is a replica of " +
-              promise_of(q, choice.winner).provenance.primary +
+          "the Redis of " + winner + " is a replica of " + from.primary +
               ", which is no member: start azimuth beside that primary, too"};
 }
 
@@ -438,62 +463,37 @@ Choice choose(const Question& q) {
   if (!q.forced.empty()) return choose_forced(q);
   Names missing = silent(q);
   if (q.bootstrap) return choose_first(q, missing);
-
-  const bool promised = majority_promised(q);
-  const bool whole = promised && has_all(q);
-  // A majority tells of each epoch that had a lease; a witness knows of no data beside.
-  if (promised) std::erase_if(missing, [&](const auto& voter) { return is_witness(q, voter); });
-  const Names unseen = voters_where(q, [](const Promise* promise) {
+  Names unseen = voters_where(q, [](const Promise* promise) {
     return promise != nullptr && promise->has_redis && !promise->alive;
   });
-  if (!whole && !(missing.empty() && unseen.empty())) return await(q, missing, unseen);
 
-  Names eligible = voters_where(q, [](const Promise* promise) {
-    return promise != nullptr && promise->has_redis && promise->alive && promise->known;
-  });
-  if (eligible.empty()) {
-    if (missing.empty() && unseen.empty()) return choose_by_content(q);
-    return {{},
-            "no Redis with the cluster's data answers; waiting for " +
-                listed(missing.empty() ? unseen : missing)};
+  const Names uncertain = uncertain_members(q);
+  const bool whole = has_all(q, uncertain);
+  const std::string best = fullest(q, whole);
+  if (majority_promised(q)) {
+    // A majority tells of each epoch that had a lease, so the others matter only for their data.
+    const auto is_not_needed = [&](const std::string& voter) {
+      return whole ? is_witness(q, voter) : std::ranges::count(uncertain, voter) == 0;
+    };
+    std::erase_if(missing, is_not_needed);
+    std::erase_if(unseen, is_not_needed);
   }
-  if (!whole) {
-    Choice choice = choose_beside_unplaced(q, eligible);
-    if (!choice.winner.empty() || !choice.why.empty()) return choice;
+  const Names& away = missing.empty() ? unseen : missing;
+  if (!whole && !away.empty()) return await(q, best, uncertain, missing, unseen);
+  if (best.empty()) return nobody_can_lead(q);
+
+  const Promise& its = promise_of(q, best);
+  if (!has_data(its) && !obeys(&its)) return nobody_can_lead(q);
+  const std::string doubt = whole ? cannot_lead(q, best) : doubt_about(q, best, uncertain);
+  if (!doubt.empty()) return only_by_force(doubt);
+  if (const std::uint64_t lag = behind(q, holds(its));
+      lag > kElectionLagBytesMax && !away.empty()) {
+    return only_by_force(best + " is the most current and lacks " + std::to_string(lag) +
+                             " bytes of the last primary; waiting for " + listed(away) + "; " +
+                             force_advice(best) + " loses them",
+                         best);
   }
-  std::string winner = highest(q, eligible);
-  if (!promise_of(q, winner).trouble.empty()) {
-    // It can be no primary. Who holds as much may be one in its place.
-    const Position most = promise_of(q, winner).position;
-    std::erase_if(eligible, [&](const std::string& voter) {
-      const Promise& promise = promise_of(q, voter);
-      return !promise.trouble.empty() || promise.position < most;
-    });
-    if (eligible.empty()) {
-      return only_by_force("the Redis of " + with_troubles(q, {winner}) +
-                           " holds more than the others, and cannot be controlled: fix that; "
-                           "AZIMUTH ELECT FORCE <node> goes on without what it alone holds");
-    }
-    winner = highest(q, eligible);
-  }
-  const std::uint64_t lag = behind(q, promise_of(q, winner).position);
-  if (lag > kElectionLagBytesMax && !(missing.empty() && unseen.empty())) {
-    return only_by_force(winner + " is the most current and lacks " + std::to_string(lag) +
-                             " bytes of the last primary; waiting for " +
-                             listed(missing.empty() ? unseen : missing) + "; AZIMUTH ELECT FORCE " +
-                             winner + " loses them",
-                         winner);
-  }
-  const std::string held =
-      whole ? std::string()
-            : held_by_others(q, promise_of(q, winner).position, has_rested(q, winner));
-  if (!held.empty()) {
-    return only_by_force("no majority of the voters has kept what it held, and " + winner +
-                         " is the most current of them; " + held + ", AZIMUTH ELECT FORCE " +
-                         winner + " without what it lacks");
-  }
-  if (promise_of(q, winner).apart != 0) winner = with_most_writes(q, winner);
-  return {winner, {}, whole};
+  return {its.apart != 0 ? with_most_writes(q, best) : best, {}, whole};
 }
 
 }  // namespace azimuth

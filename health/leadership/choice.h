@@ -1,12 +1,8 @@
 // Who wins an election, given what the voters have promised and shown. Free functions.
 //
 // Invariants:
-//   - The winner holds every write that a majority's promises must find (I3). It has the highest
-//     position among a majority of the voters that includes one of these: so many members whose
-//     memory is intact that each `quorum` write is on one of them; the last epoch's leader, intact;
-//     or, if there is neither and nothing more can be learnt, all members.
-//   - In that last case nobody wins who holds less than the disk of the last leader kept, or than a
-//     member without a vote may hold (I5).
+//   - Nobody wins while a member that answers is known to hold more of the same history, or while
+//     an absent one may alone hold a `quorum` write (I3, I5). README.md says what is known.
 //   - Offsets of two lineages are never compared: all positions come from one fork table.
 //   - Of a split's history only the base counts as its position (split_history.h).
 //   - There are two exceptions, and both say so: the first election and an operator's command.
@@ -33,6 +29,7 @@ struct Holding {
   Position position;
   bool unplaced = false;
   bool restarted = false;
+  Position at_least = {};
 };
 using Holdings = std::map<std::string, Holding, std::less<>>;  // by member
 
@@ -50,6 +47,8 @@ struct Question {
   std::map<std::string, std::size_t> places = {};
   // How many nodes cannot reach a voter by TCP; absent: none. Among the most current, fewest wins.
   std::map<std::string, std::size_t> unreached = {};
+  // Members without a vote that have not answered, and are still worth waiting for.
+  std::vector<std::string> awaited = {};
 };
 
 struct Choice {

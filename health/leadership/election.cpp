@@ -15,7 +15,11 @@ constexpr unsigned kBackoffSteps = 10;
 constexpr unsigned kVacantAfter = 5;
 // Against rivals, before it waits as if it had none.
 constexpr unsigned kAttempts = 3;
+// With the disks of a majority, epochs and versions of the electorate may have been forgotten. An
+// election by force goes this far beyond them.
 constexpr std::uint64_t kForcedStep = 100;
+// How long after the last leader an absent member without a vote may hold up an election.
+constexpr Duration kAwaitNonVoters = seconds(60);
 
 }  // namespace
 
@@ -56,7 +60,7 @@ void Leadership::Machine::on_probe_reply(Instant now, std::string_view from,
     survey.answers.insert_or_assign(std::string(from), Surveyed{reply, now});
   if (ballot && reply.epoch == ballot->epoch && !ballot->electorate.has(from)) {
     // (Where another group is says nothing here.)
-    const Holding holding{reply.position, reply.unplaced, reply.restarted};
+    const Holding holding{reply.position, reply.unplaced, reply.restarted, reply.at_least};
     ballot->others.insert_or_assign(std::string(from), other_group ? Holding{} : holding);
     return;
   }
@@ -93,8 +97,6 @@ void Leadership::Machine::start_ballot(Instant now, Ballot asked) {
   end_lead(now, "holds a ballot");
   search = {};
   ballot = std::move(asked);
-  // With the disks of a majority epochs may have been forgotten: an operator's word goes beyond
-  // them.
   highest += ballot->forced.empty() ? 1 : kForcedStep;
   if (is_split_epoch(highest)) ++highest;
   ballot->epoch = highest;
@@ -133,28 +135,31 @@ void Leadership::Machine::send_prepares(Instant now) {
     send(voter, prepare);
   }
   if (!all) return;
-  for (const std::string& node : others_to_hear())
+  for (const std::string& node : others_to_hear(now))
     send(node, Probe{ballot->epoch, ballot->released});
 }
 
 // Members without a vote: what they hold matters where the voters have lost theirs, and nothing but
 // what they say of it. (Of the first ballot it is known that no history is the group's.)
-std::vector<std::string> Leadership::Machine::others_to_hear() const {
-  std::vector<std::string> others;
-  if (ballot->bootstrap || !ballot->forced.empty()) return others;
-  for (const auto& [node, known] : peers) {
-    const bool votes = ballot->electorate.has(node) || ballot->electorate.removes(node);
-    if (!votes && known.facts.alive && known.facts.member && !ballot->others.contains(node))
-      others.push_back(node);
-  }
-  return others;
+std::vector<std::string> Leadership::Machine::others_to_hear(Instant now) const {
+  if (ballot->bootstrap || !ballot->forced.empty()) return {};
+  std::set<std::string> members;
+  if (now < led_at + kAwaitNonVoters && !defective(Defect::kReadersForgotten))
+    members.insert(state.members.with_redis.begin(), state.members.with_redis.end());
+  for (const auto& [node, known] : peers)
+    if (known.facts.alive && known.facts.member) members.insert(node);
+  std::erase_if(members, [&](const std::string& node) {
+    return ballot->electorate.has(node) || ballot->electorate.removes(node) ||
+           ballot->others.contains(node);
+  });
+  return {members.begin(), members.end()};
 }
 
 void Leadership::Machine::ballot_progress(Instant now) {
   if (!ballot) return;
   if (!ballot->winner.empty()) {
     // The winner's first Renew ends the ballot; without one it is taken for dead.
-    if (now >= ballot->announced + times.lease)
+    if (now >= ballot->announced + times.ballot)
       return fail_ballot(now, ballot->winner + " was elected and has not taken over");
     if (now < ballot->next_send) return;
     ballot->next_send = now + times.again;
@@ -164,12 +169,15 @@ void Leadership::Machine::ballot_progress(Instant now) {
   const Electorate& electorate = ballot->electorate;
   if (electorate.removes(ballot->forced))
     return fail_ballot(now, ballot->forced + " was taken out of the cluster");
+  std::vector<std::string> unheard = others_to_hear(now);
+  const bool any_unheard = !unheard.empty();
+  if (now >= led_at + kAwaitNonVoters) unheard.clear();
   const Choice choice =
       choose({electorate, ballot->promises, state.forks, ballot->preferred, ballot->forced,
               ballot->bootstrap, ballot->others, witnesses_of(electorate), place_ranks(electorate),
-              unreached_counts(electorate)});
+              unreached_counts(electorate), std::move(unheard)});
   // Members without a vote have a say where the voters have lost what they held.
-  const bool waits = !choice.whole && !others_to_hear().empty();
+  const bool waits = !choice.whole && any_unheard;
   // So has the successor of a hand-over, whose promise may have to cross an ocean.
   const bool far = !ballot->preferred.empty() && region_of(ballot->preferred) != settings.region &&
                    !ballot->promises.contains(ballot->preferred);
@@ -287,6 +295,11 @@ void Leadership::Machine::on_promise(Instant now, std::string_view from, const P
   if (!ballot || promise.epoch != ballot->epoch || !ballot->winner.empty()) return;
   // Late answers are to a ballot that may have been taken for dead.
   if (now >= ballot->since + times.ballot) return;
+  // Its disk was put back in time, so it knows neither the voters nor its own promises.
+  if (ballot->forced.empty() && contradicts(promise.committed)) {
+    if (ballot->asks(from)) ballot->refusers.insert_or_assign(std::string(from), "");
+    return;
+  }
   if (!ballot->bootstrap && adopt(promise.electorate)) {
     ballot->electorate = state.electorate;
     ballot->next_send = now;
@@ -339,11 +352,19 @@ void Leadership::Machine::announce(Instant now, const std::string& winner) {
   const std::string run_id = pending ? pending->run_id : redis.run_id;
   const Instant balloted = ballot->since;
   ballot.reset();
-  const std::string awaited = elected.forced ? why : "";
-  start_leading(now, elected.epoch, run_id, false);
-  lead->forced_while = awaited.substr(0, awaited.find(';'));
+  take_over(now, elected, run_id);
   lead->balloted = balloted;
   lead_progress(now);
+}
+
+void Leadership::Machine::take_over(Instant now, const Elected& elected, std::string run_id) {
+  const std::string awaited = elected.forced ? why : "";
+  if (elected.forced && state.electorate.epoch != elected.epoch) {
+    state.electorate.version += kForcedStep;
+    state.members.committed.clear();
+  }
+  start_leading(now, elected.epoch, std::move(run_id), false);
+  lead->forced_while = awaited.substr(0, awaited.find(';'));
 }
 
 void Leadership::Machine::fail_ballot(Instant now, std::string reason) {
@@ -368,7 +389,7 @@ void Leadership::Machine::on_elected(Instant now, std::string_view from, const E
   if (elected.epoch != state.promised || state.promised_to != from) return;
   if (elected.epoch == state.accepted) return;  // led, or followed, already
   if (!is_self(elected.winner)) {
-    quiet_until = later_of(quiet_until, now + times.lease);
+    quiet_until = later_of(quiet_until, now + times.ballot);
     return;
   }
   adopt(elected.electorate);
@@ -376,9 +397,7 @@ void Leadership::Machine::on_elected(Instant now, std::string_view from, const E
   const std::string run_id = pending && pending->answer ? pending->run_id : std::string();
   if (run_id.empty()) return;  // this process has shown nothing that it could have won with
   if (elected.by_hand) placement.pin();
-  const std::string awaited = elected.forced ? why : "";
-  start_leading(now, elected.epoch, run_id, false);
-  lead->forced_while = awaited.substr(0, awaited.find(';'));
+  take_over(now, elected, run_id);
 }
 
 void Leadership::Machine::on_ballot_over(Instant now, std::string_view from,

@@ -12,6 +12,7 @@ namespace azimuth {
 namespace {
 
 constexpr std::string_view kTitle = "azimuth group state 1";
+constexpr std::string_view kMembersTitle = "azimuth group members 1";
 constexpr std::string_view kNobody = "-";  // no name: one is never empty, and none is this
 constexpr char kRegionMark = '@';
 
@@ -146,6 +147,50 @@ Error damaged(std::string_view what) {
           "majority of the other voters alive, move the file away, and this node joins them anew");
 }
 
+std::string with_checksum(std::string text) {
+  append_line(text, "checksum", {hexadecimal(fnv1a(text))});
+  return text;
+}
+
+// The lines between the title and the checksum.
+Result<std::vector<std::string_view>> lines_of(std::string_view text, std::string_view title) {
+  if (!text.starts_with(title) || text.substr(title.size(), 1) != "\n")
+    return damaged("its first line is not '" + std::string(title) + "'");
+  constexpr std::string_view kLast = "\nchecksum ";
+  const std::size_t last = text.rfind(kLast);
+  if (last == std::string_view::npos) return damaged("its end is missing");
+  const std::string_view body = text.substr(0, last + 1);
+  if (text.substr(last + kLast.size()) != hexadecimal(fnv1a(body)) + "\n")
+    return damaged("its checksum is wrong");
+  std::vector<std::string_view> lines;
+  for (std::size_t at = title.size() + 1; at < body.size(); at += lines.back().size() + 1)
+    lines.push_back(body.substr(at, body.find('\n', at) - at));
+  return lines;
+}
+
+// False: a line of a known kind is malformed.
+bool read_members_line(std::string_view line, MembersState& members) {
+  const std::vector<std::string_view> words = split(line);
+  const std::string_view what = words[0];
+  if (what == "member" || what == "witness") {
+    (what == "member" ? members.with_redis : members.witnesses).emplace_back(words.back());
+    return words.size() == 2;
+  }
+  if (what == "behind") {
+    Behind& behind = members.behind.emplace_back();
+    behind.node = words.back();
+    return words.size() == 4 && read_number(words[1], behind.counted_to.epoch) &&
+           read_number(words[2], behind.counted_to.offset) && members.behind.size() <= kVotersMax;
+  }
+  if (what == "committed") {
+    VersionRange& range = members.committed.emplace_back();
+    return words.size() == 4 && read_number(words[1], range.first) &&
+           read_number(words[2], range.last) && read_number(words[3], range.digest) &&
+           members.committed.size() <= kVersionRangesMax;
+  }
+  return what != "lease_ms" || read_number(words.back(), members.lease_ms);
+}
+
 }  // namespace
 
 bool Electorate::has(std::string_view node) const noexcept {
@@ -226,30 +271,43 @@ std::string encode(const GroupState& state) {
   if (state.adopted) append_line(out, "adopted", {});
   if (state.forgetful) append_line(out, "forgetful", {});
   if (state.restoring) append_line(out, "restoring", {});
-  append_line(out, "checksum", {hexadecimal(fnv1a(out))});
-  return out;
+  return with_checksum(std::move(out));
 }
 
 Result<GroupState> decode_group_state(std::string_view text) {
-  if (text.substr(0, kTitle.size()) != kTitle || text.substr(kTitle.size(), 1) != "\n")
-    return damaged("its first line is not '" + std::string(kTitle) + "'");
-  constexpr std::string_view kLast = "\nchecksum ";
-  const std::size_t last = text.rfind(kLast);
-  if (last == std::string_view::npos) return damaged("its end is missing");
-  const std::string_view body = text.substr(0, last + 1);
-  if (text.substr(last + kLast.size()) != hexadecimal(fnv1a(body)) + "\n")
-    return damaged("its checksum is wrong");
-
+  const Result<std::vector<std::string_view>> lines = lines_of(text, kTitle);
+  if (!lines.ok()) return lines.error();
   GroupState state;
-  for (std::size_t at = kTitle.size() + 1; at < body.size();) {
-    const std::size_t end = body.find('\n', at);
-    const std::string_view line = body.substr(at, end - at);
+  for (const std::string_view line : *lines) {
     if (!read_line(line, state)) return damaged("the line '" + std::string(line) + "'");
-    at = end + 1;
   }
   if (state.cluster.empty() || state.node.empty()) return damaged("it names no cluster or no node");
   if (state.promised < state.accepted) return damaged("it accepted more than it promised");
   return state;
+}
+
+std::string encode(const MembersState& members) {
+  using std::to_string;
+  std::string out;
+  append_line(out, kMembersTitle, {});
+  for (const std::string& node : members.with_redis) append_line(out, "member", {node});
+  for (const std::string& node : members.witnesses) append_line(out, "witness", {node});
+  for (const auto& [node, to] : members.behind)
+    append_line(out, "behind", {to_string(to.epoch), to_string(to.offset), node});
+  for (const auto& [first, last, digest] : members.committed)
+    append_line(out, "committed", {to_string(first), to_string(last), to_string(digest)});
+  append_line(out, "lease_ms", {to_string(members.lease_ms)});
+  return with_checksum(std::move(out));
+}
+
+MembersState decode_members(std::string_view text) {
+  const Result<std::vector<std::string_view>> lines = lines_of(text, kMembersTitle);
+  if (!lines.ok()) return {};
+  MembersState members;
+  for (const std::string_view line : *lines) {
+    if (!read_members_line(line, members)) return {};
+  }
+  return members;
 }
 
 std::uint64_t epoch_of(const std::vector<Fork>& forks, std::string_view replid) {

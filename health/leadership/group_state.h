@@ -72,6 +72,38 @@ struct SplitState {
   friend bool operator==(const SplitState&, const SplitState&) = default;
 };
 
+// Versions of the electorate that a majority has saved, with one leader and the same voters. In one
+// history no version is saved by two majorities in different ways.
+struct VersionRange {
+  std::uint64_t first = 0, last = 0;
+  std::uint32_t digest = 0;  // of that leader and those voters
+
+  friend bool operator==(const VersionRange&, const VersionRange&) = default;
+};
+inline constexpr std::size_t kVersionRangesMax = 4;
+
+// A voter whose copies the leader does not count: no `quorum` write beyond `counted_to` rests on
+// it.
+struct Behind {
+  std::string node;
+  Position counted_to;
+
+  friend bool operator==(const Behind&, const Behind&) = default;
+};
+
+// What a node remembers of the others. It has a file of its own, and to lose that file is safe:
+// elections then wait for more. Only an outdated `behind` would be unsafe.
+struct MembersState {
+  // Other nodes with a Redis, and witnesses. Sorted; each at most kRememberedMax.
+  std::vector<std::string> with_redis = {}, witnesses = {};
+  std::vector<Behind> behind = {};           // of the last epoch, if this node led it
+  std::vector<VersionRange> committed = {};  // the last ones, in order
+  std::uint32_t lease_ms = 0;                // no longer grant of this node's may be alive
+
+  friend bool operator==(const MembersState&, const MembersState&) = default;
+};
+inline constexpr std::size_t kRememberedMax = 256;
+
 struct GroupState {
   std::string cluster, node;
   std::uint64_t promised = 0;  // no older epoch gets anything from this node
@@ -98,13 +130,18 @@ struct GroupState {
   SplitState split = {};
   // Its Redis, or that Redis's disk, may hold a backup that the group has not taken (restore.h).
   bool restoring = false;
+  MembersState members = {};
 
   friend bool operator==(const GroupState&, const GroupState&) = default;
 };
 
-// The file's text: one JSON-free, line-oriented document with a checksum over all of it.
+// The files' texts: line-oriented documents with a checksum over all of it. `members` is not in the
+// first, since older releases take a line that they do not know for damage.
 std::string encode(const GroupState& state);
 Result<GroupState> decode_group_state(std::string_view text);
+std::string encode(const MembersState& members);
+// Damaged text holds nothing. Lines of a newer release are skipped.
+MembersState decode_members(std::string_view text);
 
 // Of the history that `forks` tells: the last epoch whose lineage `replid` is; 0 if none.
 std::uint64_t epoch_of(const std::vector<Fork>& forks, std::string_view replid);

@@ -217,7 +217,7 @@ void Leadership::Machine::abandon_hand_over(Instant now, std::string_view reason
   if (wished) answer_wished(WishStanding::kRefused, "the switchover failed, " + failure);
   if (!fenced) return;
   lead->ready = false;
-  lead->promote_by = now + times.lease + times.lease;
+  lead->promote_by = now + times.promotion;
 }
 
 Outcome Leadership::Machine::begin_force(Instant now, std::string_view node) {

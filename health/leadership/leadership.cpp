@@ -14,13 +14,14 @@ LeaseTimes::LeaseTimes(Duration length)
       grant{length.ms * 11 / 10},
       renew{std::max<std::int64_t>(length.ms / 5, 1)},
       again{std::max<std::int64_t>(length.ms * 6 / 100, 1)},
-      ballot(length),
+      ballot(std::max(length, kTimesFloor)),
       grace{length.ms * 4 / 10},
-      hearing{length.ms * 8 / 10},
-      fence_wait{length.ms * 3 / 10},
+      hearing{ballot.ms * 8 / 10},
+      fence_wait{ballot.ms * 3 / 10},
+      promotion{ballot.ms * 2},
       rank_step{std::max<std::int64_t>(length.ms / 25, 1)},
-      readmission{length.ms * 13 / 10},
-      patience{length.ms * 5},
+      readmission{ballot.ms * 13 / 10},
+      patience{ballot.ms * 5},
       split{length.ms * 2},
       claims{length.ms * 6 / 10} {}
 
@@ -31,16 +32,18 @@ Leadership::Machine::Machine(LeadershipSettings given, std::optional<GroupState>
       boot(this_boot),
       started(now),
       resting_until(now),
+      led_at(now),
       state(saved.value_or(GroupState{})),
       highest(state.promised),
-      last_now(now) {
+      last_now(now),
+      in_sync_at(now) {
   // One that would be a group of its own first listens whether there is one already.
   if (settings.bootstrap_expect == 1) next_bootstrap = now + times.lease;
   state.cluster = settings.cluster;
   state.node = settings.node;
   // To lead is to have granted no lease to anybody else: such an epoch may go on.
   if (in_group() && state.leader != settings.node && !defective(Defect::kNoWaitAfterBoot))
-    resting_until = now + times.grant;
+    resting_until = now + LeaseTimes(std::max(times.lease, {state.members.lease_ms})).grant;
   if (in_group() && state.leader == settings.node && state.accepted == state.promised &&
       settings.has_redis && !state.forgetful && !removed() && !state.intact_run_id.empty())
     start_leading(now, state.accepted, state.intact_run_id, true);
@@ -135,6 +138,7 @@ void Leadership::Machine::settle(Instant now) {
   hand_over_progress(now);
   restore_progress(now);
   membership_progress(now);
+  memory_progress(now);
   ballot_progress(now);
   search_progress(now);
   bootstrap_progress(now);
@@ -185,8 +189,10 @@ RedisOrder Leadership::Machine::wanted_order(Instant now) {
 std::vector<std::string> Leadership::Machine::witnesses_of(const Electorate& electorate) const {
   std::vector<std::string> witnesses = electorate.voters;
   std::erase_if(witnesses, [&](const std::string& voter) {
+    if (is_self(voter)) return settings.has_redis;
     const auto found = peers.find(voter);
-    return is_self(voter) ? settings.has_redis : found == peers.end() || found->second.facts.member;
+    return !std::ranges::binary_search(state.members.witnesses, voter) &&
+           (found == peers.end() || found->second.facts.member);
   });
   return witnesses;
 }
@@ -224,6 +230,7 @@ std::size_t Leadership::Machine::quorum_copies() const {
 std::vector<std::string> Leadership::Machine::counted() const {
   const auto& [before, next] = electorates();
   std::vector<std::string> nodes = next.voters;
+  std::erase_if(nodes, [&](const std::string& node) { return !is_counted(node); });
   if (copies_beside(before) > 1)
     std::erase_if(nodes, [&, &old = before](const std::string& node) { return !old.has(node); });
   return nodes;
@@ -280,6 +287,7 @@ GroupView Leadership::Machine::present_view(Instant now) const {
   for (const std::string& node : foreign)
     if (state.electorate.has(node)) strangers.push_back(node);
   if (!strangers.empty()) seen.why += (seen.why.empty() ? "" : "; ") + other_group(strangers);
+  if (now < put_back.until) seen.why += (seen.why.empty() ? "" : "; ") + put_back_in_words();
   if (seen.removed) seen.why += (seen.why.empty() ? "" : "; ") + taken_out();
   if (!redis.trouble.empty() && seen.why.find(redis.trouble) == std::string::npos)
     seen.why += (seen.why.empty() ? "" : "; ") + settings.node + ": " + redis.trouble;
@@ -363,12 +371,13 @@ Instant Leadership::Machine::wakeup() const {
   }
   at(news.valid_until);
   at(next_era_news);
+  at(put_back.until);
   if (side.claims_since != kNever && !lead) at(side.next_claim);
   if (pending && !pending->answer) at(pending->since + times.fence_wait);
   if (ballot) {
     at(ballot->next_send);
     for (const auto& [node, when] : ballot->ask_at) at(when);
-    at(ballot->winner.empty() ? ballot->since + times.ballot : ballot->announced + times.lease);
+    at(ballot->winner.empty() ? ballot->since + times.ballot : ballot->announced + times.ballot);
     if (ballot->winner.empty()) {
       at(ballot->since + times.grace);
       at(ballot->since + times.hearing);
@@ -453,6 +462,8 @@ void Leadership::on_peer(Instant now, std::string_view node, const PeerFacts& fa
     }
     known = facts;
     m.see(facts.epoch);
+    if (facts.alive && (facts.member ? facts.has_state : facts.wants_vote))
+      m.remember(node, facts.member);
   }
   m.settle(now);
 }

@@ -6,6 +6,7 @@
 //   election.cpp    the loss of a leader; ballots; the winner
 //   membership.cpp  the first ballot of all; voters that join, leave or have lost their state
 //   members.cpp     members that an operator takes out, and lets in again
+//   memory.cpp      what is remembered of the others for later elections (MembersState)
 //   lost_voters.cpp voters that an operator gives up; eras
 //   hand_over.cpp   planned hand-overs, and an operator's word
 //   placing.cpp     the primary moves to where it is preferred (placement.h)
@@ -23,6 +24,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <limits>
 #include <map>
 #include <optional>
@@ -50,8 +52,10 @@ inline constexpr Instant kLongAgo{std::numeric_limits<std::int64_t>::min() / 2};
 inline constexpr std::string_view kNotInSplit =
     "this side of a split has no majority of the voters: try again when it has healed";
 
-// All from the length of the lease.
+// All from the length of the lease. What waits for disks and for Redis does not shrink with a lease
+// below kTimesFloor.
 struct LeaseTimes {
+  static constexpr Duration kTimesFloor = seconds(1);
   explicit LeaseTimes(Duration lease);
 
   Duration lease;
@@ -62,6 +66,7 @@ struct LeaseTimes {
   Duration grace;        // a majority waits this long for the others' positions
   Duration hearing;      // ... and, where it is not whole, for those that have no vote
   Duration fence_wait;   // for a Redis to show where it ended
+  Duration promotion;    // for the winner's Redis to take writes
   Duration rank_step;    // between the coordinators' turns
   Duration readmission;  // before a forgetful voter is admitted: its old promises are void by then
   Duration patience;     // of an operator's wish, and of others with one who could not lead
@@ -79,8 +84,11 @@ struct Leadership::Machine {
     PeerFacts facts;
     // Of the epoch that this node leads.
     std::optional<Grant> grant;
-    Instant granted{};  // when that was asked
+    Instant granted{};                 // when that was asked
+    Instant granted_until = kLongAgo;  // ... and until when the leader may rely on it
     Instant heard{};
+    Instant in_sync_at{};              // it last said so
+    std::optional<Instant> uncounted;  // since when the view leaves out its copies
     RoundTrip round_trip;         // of its grants
     Instant hastened = kLongAgo;  // was last written to out of turn
     bool refuses = false;
@@ -99,6 +107,7 @@ struct Leadership::Machine {
   const Instant started;
   // A lease that was granted before a restart has run out by then.
   Instant resting_until;
+  Instant led_at;  // when a leader was last known, or this process started
   bool redis_seen = false;
   GroupState state;
   bool dirty = false;
@@ -106,6 +115,10 @@ struct Leadership::Machine {
   std::uint64_t followed = 0;  // ... by nodes without a vote
   std::map<std::string, Peer, std::less<>> peers;
   std::set<std::string, std::less<>> foreign;  // nodes of another group that have been heard
+  struct PutBack {  // a leader that is not followed, since its history contradicts this node's
+    std::string node;
+    Instant until = kLongAgo;
+  } put_back;
   PodCount pods;
   LocalRedis redis;
   std::string copying_run_id;  // of a Redis that was intact until a copy began
@@ -134,6 +147,7 @@ struct Leadership::Machine {
     std::uint64_t offset = 0;
     unsigned since_sync = 0;  // Renews heard since the first sync of this epoch was over
     std::uint64_t whole_at = 0;
+    Position counted_to;  // as in Renew, while this Redis has not been in sync since
     std::uint64_t leader_boot = 0, asked_ms = 0;
     std::size_t quorum_copies = 0;
     bool told_in_sync = false, told_intact = false, told_leaving = false;
@@ -143,6 +157,7 @@ struct Leadership::Machine {
     std::deque<BootLeft> boots_left;
     TreeOrder told_source;
   } news;  // of the last Renew
+  Instant in_sync_at;  // last, or when this process started
   // Where this node's own tunnel leads, once it does.
   struct Carried {
     std::uint64_t epoch = 0;
@@ -180,6 +195,7 @@ struct Leadership::Machine {
     std::optional<Position> from;  // where its history ended when it won
     std::vector<Fork> history;     // the table that `from` refers to
     Instant promote_by = kNever;
+    LeaseTimes pace{Duration{}};  // of the shortest lease that any node has told of
     Instant round{}, next_round{}, next_again{};
     Instant refused_since = kNever;
     std::optional<Electorate>
@@ -415,6 +431,20 @@ struct Leadership::Machine {
   // Not again and again.
   Instant may_re_elect_at() const { return last_re_election + times.lease + times.lease; }
 
+  // --- memory.cpp ---
+
+  void remember(std::string_view node, bool has_redis);
+  void forget(const std::function<bool(const std::string&)>& is_gone);
+  void memory_progress(Instant now);
+  void watch_behind(Instant now);
+  Position counted_to(std::string_view node) const;  // {}: not recorded as behind
+  bool is_counted(std::string_view node) const;
+  void note_committed();
+  // Whether a node that knows of the `committed` versions has another history than this one.
+  bool contradicts(const std::vector<VersionRange>& committed) const;
+  bool admits_leader(Instant now, std::string_view from, const Renew& renew);
+  std::string put_back_in_words() const;
+
   // --- restore.cpp ---
 
   bool is_restoring() const { return restore && restore->epoch == 0; }
@@ -456,6 +486,9 @@ struct Leadership::Machine {
   // --- promise.cpp ---
 
   std::optional<Position> own_position() const;
+  // Where an offset lies in the history of a majority; {}: nowhere.
+  Position place(const std::string& replid, std::uint64_t offset) const;
+  bool has_mark() const;
   bool holds_unplaced() const;
   bool intact() const;
   bool restarted() const;
@@ -480,7 +513,7 @@ struct Leadership::Machine {
   void start_ballot(Instant now, Ballot asked);
   void ballot_progress(Instant now);
   void send_prepares(Instant now);
-  std::vector<std::string> others_to_hear() const;
+  std::vector<std::string> others_to_hear(Instant now) const;
   bool may_show_more(const Promise& promise) const;
   bool all_heard() const;
   bool hopeless() const;
@@ -492,6 +525,7 @@ struct Leadership::Machine {
   void on_reject(Instant now, std::string_view from, const Reject& reject);
   Elected result_of_ballot() const;
   void announce(Instant now, const std::string& winner);
+  void take_over(Instant now, const Elected& elected, std::string run_id);
   void fail_ballot(Instant now, std::string reason);
   // Whom the next ballot is to elect by force; empty: it goes by the rules.
   bool gives_up_absent(Instant now, const Choice& choice);

@@ -98,9 +98,19 @@ void fork_fields(Codec& codec, M& forks) {
 }
 
 template <class Codec, class M>
+void range_fields(Codec& codec, M& ranges) {
+  codec.list(ranges, kVersionRangesMax, [](auto& inner, auto& range) {
+    inner(range.first), inner(range.last), inner(range.digest);
+  });
+}
+
+// Older releases refuse an empty replid, so one that is not told has a stand-in.
+template <class Codec, class M>
 void provenance_fields(Codec& codec, M& from) {
-  codec.name(from.replid, kReplidBytesMax), codec(from.offset);
-  codec.check(!from.replid.empty());
+  std::string replid = from.replid.empty() ? "-" : from.replid;
+  codec.name(replid, kReplidBytesMax), codec(from.offset);
+  codec.check(!replid.empty());
+  if constexpr (!std::is_const_v<M>) from.replid = replid == "-" ? "" : replid;
   codec.name(from.primary, kReasonBytesMax / 2), codec(from.linked);
   codec.choice(from.use, Provenance::Use::kWritten);
 }
@@ -113,7 +123,9 @@ void fields(Codec& codec, M& m) {
     codec(m.quorum_copies), removed_fields(codec, m.electorate);
     if (codec.more()) codec(m.source_version), codec.name(m.source, kNameBytesMax);
     if (codec.more()) codec(m.founding);
-    if (codec.more(m.restored)) codec(m.restored);
+    if (codec.more()) codec(m.restored);
+    if (codec.more(m.counted_to != Position{} || !m.committed.empty()))
+      codec(m.counted_to.epoch), codec(m.counted_to.offset), range_fields(codec, m.committed);
   } else if constexpr (kIs<M, Grant>) {
     codec(m.epoch), codec(m.leader_boot), codec(m.asked_ms), codec(m.granted), codec(m.forgetful);
     codec(m.boot), codec(m.has_redis), codec(m.in_sync), codec(m.intact), codec(m.offset);
@@ -128,6 +140,7 @@ void fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.waits), codec(m.copies_broken);
     if (codec.more()) codec(m.copy_format);
     if (codec.more()) codec(m.prefer_digest), codec(m.reluctant);
+    if (codec.more()) codec(m.lease_ms);
   } else if constexpr (kIs<M, Refuse>) {
     codec(m.epoch), codec(m.promised);
   } else if constexpr (kIs<M, Probe>) {
@@ -141,6 +154,7 @@ void fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.founding);
     if (codec.more()) codec(m.restarted);
     if (codec.more()) codec(m.leader_at.epoch), codec(m.leader_at.offset), codec(m.leader_heard_ms);
+    if (codec.more()) codec(m.at_least.epoch), codec(m.at_least.offset);
   } else if constexpr (kIs<M, Prepare>) {
     codec(m.epoch), codec(m.released), codec(m.forced), codec(m.bootstrap);
     electorate_fields(codec, m.electorate), removed_fields(codec, m.electorate);
@@ -154,10 +168,16 @@ void fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.copy_format);
     if (codec.more()) codec(m.restarted);
     if (codec.more()) codec(m.marked), codec(m.appended.epoch), codec(m.appended.offset);
-    const bool tells_provenance = !m.provenance.replid.empty();
-    if (codec.more(m.apart != 0 || m.restored || tells_provenance)) codec(m.apart);
-    if (codec.more(m.restored || tells_provenance)) codec(m.restored);
-    if (codec.more(tells_provenance)) provenance_fields(codec, m.provenance);
+    if (codec.more()) codec(m.apart);
+    if (codec.more()) codec(m.restored);
+    if (codec.more()) provenance_fields(codec, m.provenance);
+    if (!codec.more()) return;
+    codec(m.reached.epoch), codec(m.reached.offset);
+    codec(m.counted_to.epoch), codec(m.counted_to.offset), range_fields(codec, m.committed);
+    codec.list(m.behind, kVotersMax, [](auto& inner, auto& one) {
+      inner.name(one.node, kNameBytesMax), inner(one.counted_to.epoch),
+          inner(one.counted_to.offset);
+    });
   } else if constexpr (kIs<M, Reject>) {
     codec(m.epoch), codec(m.promised), codec.name(m.promised_to, kNameBytesMax);
     codec.choice(m.reason, RejectReason::kNotReady);
@@ -226,7 +246,7 @@ std::string written(const GroupMessage& message) {
 
 // All names, the reason, and the numbers of a Promise.
 static_assert(kVotersMax * (kNameBytesMax + 1) + kRemovedBytesMax + kRemovedMax +
-                      kReasonBesideElectorateBytesMax + 130 <=
+                      kReasonBesideElectorateBytesMax + 190 <=
                   kGroupMessageBytesMax,
               "an electorate fits in each message that has one");
 

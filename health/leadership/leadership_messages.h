@@ -19,6 +19,8 @@
 
 namespace azimuth {
 
+inline constexpr Position kNoLimit{UINT64_MAX, UINT64_MAX};
+
 // The leader asks for its lease to be renewed, and says what its followers must know.
 struct Renew {
   std::uint64_t epoch = 0;
@@ -37,6 +39,8 @@ struct Renew {
   std::string source;
   std::uint32_t founding = 0;  // of the group; here and below: GroupState::founding
   bool restored = false;       // `forks` begins with a backup that an operator is restoring
+  Position counted_to = {};    // the receiver's, as in Behind; {}: its copies count
+  std::vector<VersionRange> committed = {};  // left out where there is no room
 
   friend bool operator==(const Renew&, const Renew&) = default;
 };
@@ -65,6 +69,7 @@ struct Grant {
   std::uint32_t copy_format = 0;    // that its Redis writes and loads (server_release.h)
   std::uint32_t prefer_digest = 0;  // of its cluster.prefer (placement.h)
   bool reluctant = false;           // its last promotion failed, or its disk does
+  std::uint32_t lease_ms = 0;       // how long the grant lasts; 0: an older release does not say
 
   friend bool operator==(const Grant&, const Grant&) = default;
 };
@@ -100,6 +105,9 @@ struct ProbeReply {
   bool restarted = false;             // its Redis: as in a Promise
   Position leader_at = {};            // likewise
   std::uint64_t leader_heard_ms = 0;  // how long ago that was
+  // What it is known to hold where `position` says nothing: by its AOF's mark, or while it is
+  // empty.
+  Position at_least = {};
 
   friend bool operator==(const ProbeReply&, const ProbeReply&) = default;
 };
@@ -120,7 +128,7 @@ struct Promise {
   std::uint64_t epoch = 0;
   bool has_redis = false;
   bool alive = false;
-  bool empty = false;
+  bool empty = false;     // no key, and no sign that the keys were deleted and not lost
   bool intact = false;    // holds all that it ever acknowledged, and has shown its position
   bool known = false;     // of the group's lineage: `position` means something
   Position position;      // where its history ends
@@ -140,6 +148,12 @@ struct Promise {
   std::uint64_t apart = 0;
   bool restored = false;       // its Redis holds a backup that an operator is restoring
   Provenance provenance = {};  // of a node that is in no group yet
+  // If `marked`: AofMark::reached. {}: the file may lack a full copy.
+  Position reached = kNoLimit;
+  Position counted_to = {};  // as its leader said; {}: not known
+  std::vector<Behind> behind =
+      {};  // as it saved them while it led; left out where there is no room
+  std::vector<VersionRange> committed = {};  // likewise; only beside `electorate`
 
   friend bool operator==(const Promise&, const Promise&) = default;
 };

@@ -27,6 +27,7 @@ void Leadership::Machine::start_leading(Instant now, std::uint64_t epoch, std::s
   lead = Lead{};
   lead->epoch = epoch;
   lead->since = lead->round = lead->next_round = now;
+  lead->pace = times;
   lead->lease_until = kLongAgo;
   lead->without_since = now;
   lead->resumed = resumed;
@@ -35,7 +36,8 @@ void Leadership::Machine::start_leading(Instant now, std::uint64_t epoch, std::s
   lead->tree = TunnelTree(now, {leases(30), leases(5), leases(100), leases(600)});
   for (auto& [node, known] : peers) {
     known.grant.reset();
-    known.granted = known.heard = kLongAgo;
+    known.granted = known.granted_until = known.heard = known.in_sync_at = kLongAgo;
+    known.uncounted.reset();
     known.refuses = false;
     known.hastened = kLongAgo;
   }
@@ -107,25 +109,25 @@ std::string Leadership::Machine::redis_lost() const {
   return {};
 }
 
-// The lease is counted from when a majority's answers were asked for.
+// The lease lasts for as long as the grants of a majority do.
 void Leadership::Machine::renew_lease(Instant now) {
-  std::vector<Instant> asked;
+  std::vector<Instant> ends;
   for (const std::string& voter : state.electorate.voters) {
     const auto found = peers.find(voter);
     if (is_self(voter) || in_split())  // a split excludes nobody, so it needs no grants
-      asked.push_back(now);
+      ends.push_back(now + times.lease);
     else if (found != peers.end())
-      asked.push_back(found->second.granted);
+      ends.push_back(found->second.granted_until);
   }
   if (defective(Defect::kRemovedVoterCounts)) {
     for (const auto& [node, known] : peers)
-      if (state.electorate.removes(node)) asked.push_back(known.granted);
+      if (state.electorate.removes(node)) ends.push_back(known.granted_until);
   }
   const std::size_t majority = state.electorate.majority();
-  if (asked.size() < majority) return;
-  std::nth_element(asked.begin(), asked.begin() + static_cast<std::ptrdiff_t>(majority - 1),
-                   asked.end(), std::greater<>());
-  lead->lease_until = later_of(lead->lease_until, asked[majority - 1] + times.lease);
+  if (ends.size() < majority) return;
+  std::nth_element(ends.begin(), ends.begin() + static_cast<std::ptrdiff_t>(majority - 1),
+                   ends.end(), std::greater<>());
+  lead->lease_until = later_of(lead->lease_until, ends[majority - 1]);
   if (defective(Defect::kWriteAfterLease)) lead->lease_until = lead->lease_until + times.lease;
 }
 
@@ -134,7 +136,7 @@ void Leadership::Machine::hold_or_lose(Instant now) {
   if (leased != lead->leased) {
     lead->leased = leased;
     lead->without_since = leased ? kNever : now;
-    lead->promote_by = leased ? now + times.lease + times.lease : kNever;
+    lead->promote_by = leased ? now + times.promotion : kNever;
     lead->ready = false;
     if (!leased) {
       hand_over.reset();
@@ -159,7 +161,10 @@ void Leadership::Machine::hold_or_lose(Instant now) {
     end_lead(now, "no majority of the voters has answered for long");
 }
 
-Instant Leadership::Machine::gives_up_at() const { return lead->without_since + times.lease; }
+// The first grants wait for the voters' disks.
+Instant Leadership::Machine::gives_up_at() const {
+  return lead->without_since + (lead->without_since == lead->since ? times.ballot : times.lease);
+}
 
 void Leadership::Machine::become_ready(Instant now) {
   if (const Fork* fork = fork_of(lead->epoch)) {
@@ -188,8 +193,8 @@ void Leadership::Machine::become_ready(Instant now) {
 void Leadership::Machine::send_rounds(Instant now) {
   if (now >= lead->next_round) {
     lead->round = now;
-    lead->next_round = now + times.renew;
-    lead->next_again = now + times.again;
+    lead->next_round = now + lead->pace.renew;
+    lead->next_again = now + lead->pace.again;
     std::set<std::string> receivers(state.electorate.voters.begin(), state.electorate.voters.end());
     for (const auto& [node, known] : peers) {
       if (known.facts.alive && (known.facts.member || known.facts.wants_vote))
@@ -201,8 +206,8 @@ void Leadership::Machine::send_rounds(Instant now) {
     // Renewed by this round already: the rest may wait for the next one. But after a change the
     // lease may rest on far voters, so it is to begin with their freshest grants.
     lead->next_again = kNever;
-    if (lead->lease_until >= lead->round + times.lease && !change) return;
-    lead->next_again = now + times.again;
+    if (lead->lease_until >= lead->round + lead->pace.lease && !change) return;
+    lead->next_again = now + lead->pace.again;
     std::vector<std::string> asked = other_voters(state.electorate);
     if (change && !state.electorate.has(change->node)) asked.push_back(change->node);
     for (const std::string& voter : asked) {
@@ -234,15 +239,22 @@ void Leadership::Machine::send_renew(Instant now, const std::string& node) {
   if (fork_of(lead->epoch) && (!last || last->forks_digest != digest(state.forks))) {
     renew.forks = state.forks;
     renew.restored = restore && !restore->replid.empty();
-    // With all names as long as they may be there is no room for both: the next one brings them.
+  }
+  if (!in_split()) {
+    renew.counted_to = counted_to(node);
+    renew.committed = state.members.committed;
+  }
+  // With all names as long as they may be there is no room for all: the next one brings the rest.
+  if (renew.electorate.version != 0 || !renew.forks.empty()) {
     if (!fits(renew)) renew.forks.clear();
+    if (!fits(renew)) renew.committed.clear();
   }
   if (in_split()) return send(node, SplitRenew{std::move(renew)});
   send(node, std::move(renew));
 }
 
 void Leadership::Machine::on_renew(Instant now, std::string_view from, const Renew& renew) {
-  if (is_foreign(from, renew.founding)) return;
+  if (is_foreign(from, renew.founding) || !admits_leader(now, from, renew)) return;
   see(renew.epoch);
   const bool rival = renew.epoch == state.accepted && state.leader != from;
   if (rival) {
@@ -273,6 +285,7 @@ void Leadership::Machine::send_grant(std::string_view leader, std::uint64_t epoc
   grant.asked_ms = news.asked_ms;
   grant.boot = boot;
   grant.has_redis = settings.has_redis;
+  grant.lease_ms = static_cast<std::uint32_t>(times.lease.ms);
   if (learned) {
     grant.granted = !state.forgetful;
     grant.forgetful = state.forgetful;
@@ -340,6 +353,14 @@ bool Leadership::Machine::learn(Instant now, std::string_view from, const Renew&
   }
   adopt(renew.electorate);
   if (!renew.forks.empty() && renew.forks != state.forks) take_forks(renew.forks, renew.restored);
+  std::vector<VersionRange>& committed = state.members.committed;
+  if (!renew.committed.empty() &&
+      (committed.empty() || committed.back().last < renew.committed.back().last)) {
+    committed = renew.committed;
+    dirty = true;
+  }
+  // An earlier Renew may come late, from before this Redis's copies were counted again.
+  if (now > in_sync_at + times.renew + times.renew) news.counted_to = renew.counted_to;
   if (state.forgetful && renew.readmitted == boot) {
     state.forgetful = false;
     dirty = true;
@@ -372,8 +393,17 @@ void Leadership::Machine::on_grant(Instant now, std::string_view from, const Gra
   if (known->heard < asked) known->round_trip.on_answer(asked, now);
   known->heard = asked;
   known->grant = grant;
+  if (grant.in_sync) known->in_sync_at = now;
+  if (grant.in_sync) remember(from, true);
+  const bool tells = grant.lease_ms != 0 && !defective(Defect::kOwnLeaseCounted);
+  const Duration length = tells ? std::min(times.lease, {grant.lease_ms}) : times.lease;
+  if (length < lead->pace.lease) {
+    lead->pace = LeaseTimes(length);
+    lead->next_round = earlier_of(lead->next_round, lead->round + lead->pace.renew);
+  }
   if (grant.granted) {
     known->granted = later_of(known->granted, defective(Defect::kLeaseFromReply) ? now : asked);
+    known->granted_until = later_of(known->granted_until, known->granted + length);
     known->refuses = false;
   }
   if (grant.forgetful && grant.boot != known->forgetful_boot) {

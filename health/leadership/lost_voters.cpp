@@ -193,7 +193,8 @@ Leadership::Machine::Objection Leadership::Machine::choose_survivors(Instant now
   const auto rank = [&](const std::string& node) {
     const auto neighbours = std::ranges::count_if(
         members, [&](const std::string& other) { return region_of(other) == region_of(node); });
-    return std::tuple(stock_of(reply_of(node)), reply_of(node).position, can_vote(node),
+    const ProbeReply& its = reply_of(node);
+    return std::tuple(std::max(its.position, its.at_least), stock_of(its), can_vote(node),
                       SIZE_MAX - place_rank(node), neighbours);
   };
   std::ranges::stable_sort(members, std::greater<>(), rank);
@@ -268,6 +269,7 @@ void Leadership::Machine::enter_era(Instant now, const Electorate& electorate) {
   absent_since.reset();
   why.clear();
   adopt(electorate);
+  forget([&](const std::string& node) { return !alive(node); });
   state.promised = std::max(state.promised, era_of(electorate.version));
   state.promised_to.clear();
   dirty = true;

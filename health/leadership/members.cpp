@@ -84,9 +84,11 @@ Leadership::Machine::Objection Leadership::Machine::objection_to_removal(
     return {WishStanding::kAlready, node + " has been taken out of the cluster already"};
   const bool voter = state.electorate.has(node);
   const auto found = peers.find(node);
-  if (!is_self(node) && !voter && found == peers.end())
+  const bool is_member =
+      is_self(node) || voter || std::ranges::binary_search(state.members.with_redis, node);
+  if (!is_member && found == peers.end())
     return refusal("no member or witness " + node + " is known here; a sidecar is just stopped");
-  if (!is_self(node) && !voter && !found->second.facts.member && !found->second.facts.wants_vote)
+  if (!is_member && !found->second.facts.member && !found->second.facts.wants_vote)
     return refusal(node + " is a sidecar: it has neither a Redis nor a vote; just stop it");
   const Electorate next = electorate_by({Wish::Kind::kRemove, 0, node});
   if (!state.electorate.has_room_to_remove(node)) {

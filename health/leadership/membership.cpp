@@ -191,7 +191,7 @@ void Leadership::Machine::membership_progress(Instant now) {
   if (!committed() && !defective(Defect::kTwoVotersAtOnce)) return;
   if (!change && now >= lead->next_change) change = wanted_change(now);
   if (!change) return;
-  const bool late = now >= change->since + Duration{times.lease.ms * kChangeLeases};
+  const bool late = now >= change->since + Duration{times.ballot.ms * kChangeLeases};
   if (late) {
     lead->next_change = now + times.patience;
     if (!lead->given_up.insert(change->node).second) lead->given_up = {change->node};
@@ -240,18 +240,21 @@ bool Leadership::Machine::has_forgotten(std::string_view node, const Peer& known
 // A forgetful voter may have promised what nobody but the coordinator of that ballot knows. A
 // majority without it promises a later epoch, once such ballots are over: then it may vote again.
 void Leadership::Machine::readmit(Instant now) {
+  Duration longest = times.lease;  // any voter may have held such a ballot
+  for (const auto& [node, known] : peers)
+    if (known.grant) longest = std::max(longest, {known.grant->lease_ms});
+  const Duration readmission = LeaseTimes(longest).readmission;
   std::vector<Peer*> due;
   for (auto& [node, known] : peers) {
     if (!has_forgotten(node, known)) continue;
     if (known.readmitted == known.forgetful_boot) continue;
-    if (now - known.heard > times.lease || now < known.forgetful_since + times.readmission)
-      continue;
+    if (now - known.heard > times.lease || now < known.forgetful_since + readmission) continue;
     due.push_back(&known);
   }
   if (due.empty()) return;
   // Was this epoch's ballot begun late enough? It excluded those who had forgotten.
   if (std::all_of(due.begin(), due.end(), [&](const Peer* known) {
-        return lead->balloted >= known->forgetful_since + times.readmission;
+        return lead->balloted >= known->forgetful_since + readmission;
       })) {
     for (Peer* known : due) known->readmitted = known->forgetful_boot;
     lead->next_round = now;

@@ -11,6 +11,15 @@ std::optional<Position> Leadership::Machine::own_position() const {
   return position_of(history(), redis.replid, redis.offset, redis.replid2, redis.second_offset);
 }
 
+Position Leadership::Machine::place(const std::string& replid, std::uint64_t offset) const {
+  return base_of(history(), position_of(history(), replid, offset, {}, -1).value_or(Position{}));
+}
+
+// Redis has restarted with the data of an AOF that azimuth has watched.
+bool Leadership::Machine::has_mark() const {
+  return redis.aof_mark && in_group() && restarted() && !state.restoring;
+}
+
 // Data that were the group's and have no place in its history, or none yet: Redis is silent, is
 // being loaded, or came back from a file without its lineage. (One that is `loading` and takes no
 // copy has thrown away what it held, for a copy that broke off.)
@@ -64,7 +73,11 @@ bool Leadership::Machine::may_adopt() {
   if (!ready_redis()) return false;
   // That a Redis which takes writes is empty can be relied on only behind the fence.
   if (redis.empty && !own_position() && !redis.fenced && redis.trouble.empty()) return false;
-  if (!redis.empty && !own_position()) {
+  // What it has written under an id of its own is not the group's, whatever it was before.
+  const bool wrote_since = epoch_of(history(), redis.replid) == 0 &&
+                           std::cmp_greater_equal(redis.offset, redis.second_offset) &&
+                           !defective(Defect::kFormerIdAdopted);
+  if (!redis.empty && (!own_position() || wrote_since)) {
     stays_out = "the Redis of " + settings.node +
                 " holds data of unknown origin, and to join would wipe them: stop that "
                 "redis-server, move its dump and append-only files away and start it empty; or, if "
@@ -120,8 +133,10 @@ ProbeReply Leadership::Machine::reply_to(Instant now, std::string_view from,
   if (reply.forgetful) wait = times.lease;
   reply.founding = state.founding;
   reply.busy_ms = static_cast<std::uint64_t>(std::max<std::int64_t>(wait.ms, 0));
-  if (ready_redis() && !redis.empty)
-    reply.position = base_of(history(), own_position().value_or(Position{}));
+  if (const std::optional<Position> at = own_position(); at && ready_redis())
+    (redis.empty ? reply.at_least : reply.position) = base_of(history(), *at);
+  else if (has_mark())
+    reply.at_least = place(redis.aof_mark->replid, redis.aof_mark->offset);
   reply.unplaced = holds_unplaced();
   reply.restarted = settings.has_redis && restarted();
   reply.leader_at = leader_at;
@@ -256,18 +271,26 @@ Promise Leadership::Machine::stated(bool shown) const {
   promise.epoch = pending->epoch;
   promise.has_redis = settings.has_redis;
   promise.alive = ready_redis();
-  promise.empty = redis.empty || holds_untaken();
+  promise.marked = has_mark() && !(redis.empty && defective(Defect::kEmptyIsLost));
+  promise.empty = (redis.empty && !promise.marked) || holds_untaken();
   const std::optional<Position> at = own_position();
   promise.known = at.has_value();
   if (at) promise.position = base_of(history(), *at);
   if (at && *at != promise.position) promise.apart = 1 + at->offset - promise.position.offset;
   promise.intact = shown && intact();
   promise.restarted = shown && restarted();
-  if (const auto& mark = redis.aof_mark; mark && !at && restarted() && !state.restoring) {
-    promise.marked = true;
-    promise.appended = base_of(
-        history(), position_of(history(), mark->replid, mark->offset, {}, -1).value_or(Position{}));
+  if (promise.marked) {
+    const AofMark& mark = *redis.aof_mark;
+    promise.appended = place(mark.replid, mark.offset);
+    if (mark.reached) {
+      // An older release leaves `reached` as it was while the mark goes on.
+      const Position reached = place(mark.reached->replid, mark.reached->offset);
+      if (mark.reached->replid.empty() || (reached != Position{} && reached >= promise.appended))
+        promise.reached = reached;
+    }
   }
+  promise.counted_to = news.counted_to;
+  promise.behind = state.members.behind;
   promise.accepted = majority_epoch();
   if (in_split() ? state.split.led : is_self(state.leader)) promise.led = promise.accepted;
   promise.rested = promise.led != 0 && state.rested == promise.led;
@@ -280,9 +303,13 @@ Promise Leadership::Machine::stated(bool shown) const {
   if (is_restoring() && !promise.restored) promise.trouble = "it is loading a backup";
   promise.leader_at = leader_at;
   if (!in_group() && promise.alive) promise.provenance = redis.provenance();
-  if (!state.electorate.newer_than(pending->electorate)) return promise;
-  promise.electorate = state.electorate;
-  if (!fits(promise)) promise.trouble.resize(kReasonBesideElectorateBytesMax);
+  if (state.electorate.newer_than(pending->electorate)) {
+    promise.electorate = state.electorate;
+    promise.committed = state.members.committed;
+  }
+  if (!fits(promise)) promise.trouble = promise.trouble.substr(0, kReasonBesideElectorateBytesMax);
+  if (!fits(promise)) promise.behind.clear();
+  if (!fits(promise)) promise.committed.clear();
   return promise;
 }
 

@@ -130,16 +130,19 @@ void Leadership::Machine::accept(std::uint64_t epoch, std::string_view leader) {
     event("split_ended", std::string(leader) + " leads a majority");
   }
   split.led = split.led && is_split_epoch(epoch) && is_self(leader);
+  state.members.behind.clear();
   state.accepted = epoch;
   state.leader = leader;
   dirty = true;
 }
 
-// After a restore the old data keeps its position until it is replaced, so that an election still
-// finds the most current copy if the backup is lost first.
+// A restore, and a winner with an AOF, begin a new table. The old data keeps its position until it
+// is replaced, so that an election still finds the most current copy if the new data is lost first.
 void Leadership::Machine::take_forks(const std::vector<Fork>& forks, bool restored) {
-  const bool parts =
-      restored || state.split != SplitState{} || ends_in_split(state.forks) || ends_in_split(forks);
+  const bool anew = !state.forks.empty() && forks.size() == 1 &&
+                    forks.front().replid != state.forks.back().replid;
+  const bool parts = restored || anew || state.split != SplitState{} ||
+                     ends_in_split(state.forks) || ends_in_split(forks);
   if (parts && settings.has_redis) state.split.kept = history();
   state.forks = forks;
   dirty = true;

@@ -5,40 +5,67 @@
 #include "health/redis/local_redis.h"
 
 namespace azimuth {
+namespace {
 
-std::string encode(const AofMark& mark) {
-  return std::to_string(mark.offset) + " " + mark.replid + "\n";
-}
-
-std::optional<AofMark> decode_aof_mark(std::string_view text) {
+std::optional<StreamOffset> decode_stream_offset(std::string_view text) {
   const std::size_t blank = text.find(' ');
   if (blank == std::string_view::npos || !text.ends_with('\n')) return std::nullopt;
   text.remove_suffix(1);
-  AofMark mark{std::string(text.substr(blank + 1)), 0};
-  if (mark.replid.size() > kReplidBytesMax || !read_number(text.substr(0, blank), mark.offset)) {
+  StreamOffset at{std::string(text.substr(blank + 1)), 0};
+  if (at.replid.size() > kReplidBytesMax || !read_number(text.substr(0, blank), at.offset)) {
     return std::nullopt;
   }
-  return mark;
+  return at;
+}
+
+}  // namespace
+
+std::string encode(const StreamOffset& at) {
+  return std::to_string(at.offset) + " " + at.replid + "\n";
+}
+
+std::string encode(const AofMark& mark) { return encode(StreamOffset{mark.replid, mark.offset}); }
+
+std::optional<AofMark> decode_aof_mark(std::string_view text, std::string_view reached) {
+  const std::optional<StreamOffset> at = decode_stream_offset(text);
+  if (!at) return std::nullopt;
+  return AofMark{at->replid, at->offset, decode_stream_offset(reached)};
 }
 
 void AofTracker::observe(Instant now, const LocalRedis& redis, AofState state) {
-  const bool current = state == AofState::kCurrent && !redis.loading;
+  const bool current = (state == AofState::kCurrent || state == AofState::kBlank) && !redis.loading;
   if (next_ && (!current || next_->run_id != redis.run_id)) next_.reset();
   if (redis.loading) return;  // Redis reports aof_enabled:0 while it loads that very file
-  if (state == AofState::kOff) {
-    mark_.reset();
-    return;
-  }
-  if (next_ && redis.asked.at >= next_->taken + kFlushTime) {
-    mark_ = std::move(next_->mark);
-    next_.reset();
-  }
   // A restarted Redis has drawn a replication id of its own, which must not replace the mark.
   // A fenced primary keeps its own, and its last writes can be merged only if the mark has them.
-  const bool in_group = redis.done == OrderKind::kFollow || redis.done == OrderKind::kLead;
-  if (!in_group && !(redis.master && mark_ && mark_->replid == redis.replid)) return;
-  if (!mark_) mark_.emplace();
-  if (current && !next_) next_ = Sample{{redis.replid, redis.offset}, redis.run_id, now};
+  const bool is_marked = mark_ && (mark_->replid == redis.replid ||
+                                   (mark_->reached && mark_->reached->replid == redis.replid));
+  const bool in_group = redis.done == OrderKind::kFollow || redis.done == OrderKind::kLead ||
+                        (redis.master && is_marked);
+  const bool file_is_lost = state == AofState::kBlank && redis.empty && redis.master && !in_group;
+  if (state == AofState::kOff || file_is_lost) return mark_.reset();
+  if (!mark_ && in_group) mark_.emplace();
+  if (!mark_) return;
+  if (next_ && redis.asked.at >= next_->taken + kFlushTime) {
+    mark_->replid = std::move(next_->at.replid);
+    mark_->offset = next_->at.offset;
+    next_.reset();
+  }
+  if (in_group || !current) note_reached(now, redis, current);
+  if (in_group && current && !next_)
+    next_ = Sample{{redis.replid, redis.offset}, redis.run_id, now};
+}
+
+// A primary takes no full copy, so its file goes on through a rewrite if it was whole before.
+void AofTracker::note_reached(Instant now, const LocalRedis& redis, bool current) {
+  std::optional<StreamOffset>& reached = mark_->reached;
+  const bool same = reached && reached->replid == redis.replid;
+  if (!redis.master) {
+    reached = current ? std::nullopt : std::optional(StreamOffset{});
+  } else if (same ? now >= reached_at_ + kReachedEvery : current) {
+    reached = StreamOffset{redis.replid, redis.offset};
+    reached_at_ = now;
+  }
 }
 
 }  // namespace azimuth

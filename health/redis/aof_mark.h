@@ -17,19 +17,33 @@ namespace azimuth {
 
 struct LocalRedis;
 
+struct StreamOffset {
+  std::string replid;
+  std::uint64_t offset = 0;
+
+  friend bool operator==(const StreamOffset&, const StreamOffset&) = default;
+};
+
 struct AofMark {
   std::string replid;  // empty: nothing is known to be in the file yet
   std::uint64_t offset = 0;
+  // Where a primary was last seen while it appended, at most kReachedEvery ago. Another member's
+  // mark lies beyond this only if that member lived longer, or this disk was put back in time.
+  // Without a replid: the file may lack a full copy. None: no such limit is known.
+  std::optional<StreamOffset> reached = {};
 
   friend bool operator==(const AofMark&, const AofMark&) = default;
 };
 
-// The mark as one line of text. Truncated or malformed text decodes to no mark.
+// One line of text each: the mark without `reached`, and `reached`. Truncated or malformed text
+// decodes to none.
 std::string encode(const AofMark& mark);
-std::optional<AofMark> decode_aof_mark(std::string_view text);
+std::string encode(const StreamOffset& at);
+std::optional<AofMark> decode_aof_mark(std::string_view text, std::string_view reached = {});
 
 enum class AofState : std::uint8_t {
   kOff,
+  kBlank,  // as kCurrent, and the file holds nothing: Redis has just made it
   // A write has failed, or a rewrite is due or running. After a full sync the file lacks the new
   // data until its rewrite ends, and INFO does not tell that rewrite from others.
   kUncertain,
@@ -40,6 +54,7 @@ class AofTracker {
  public:
   // How long Redis must have held an offset before it counts as flushed.
   static constexpr Duration kFlushTime = seconds(2);
+  static constexpr Duration kReachedEvery = seconds(1);  // well below kFlushTime
 
   // `saved` is the mark from before this process started.
   explicit AofTracker(std::optional<AofMark> saved = {}) : mark_(std::move(saved)) {}
@@ -51,14 +66,17 @@ class AofTracker {
   const std::optional<AofMark>& mark() const { return mark_; }
 
  private:
+  void note_reached(Instant now, const LocalRedis& redis, bool current);
+
   struct Sample {
-    AofMark mark;
+    StreamOffset at;
     std::string run_id;
     Instant taken;
   };
 
   std::optional<AofMark> mark_;
   std::optional<Sample> next_;  // becomes the mark after kFlushTime
+  Instant reached_at_{};
 };
 
 }  // namespace azimuth

@@ -10,11 +10,13 @@ namespace azimuth {
 namespace {
 
 constexpr const char* kAofMarkName = "aof.mark";
+constexpr const char* kAofReachedName = "aof.reached";
 
 }  // namespace
 
 AofMarkFile::AofMarkFile(const StateFile& directory)
-    : directory_(directory), mark_(decode_aof_mark(directory.read(kAofMarkName))) {}
+    : directory_(directory),
+      mark_(decode_aof_mark(directory.read(kAofMarkName), directory.read(kAofReachedName))) {}
 
 AofMarkFile::~AofMarkFile() {
   {
@@ -43,13 +45,18 @@ void AofMarkFile::set(const std::optional<AofMark>& mark) {
 
 void AofMarkFile::write_changes() {
   bool failing = false;
+  const auto write = [this](const char* name, const std::string& text) -> Outcome {
+    return directory_.read(name) == text ? Done{} : directory_.replace(name, text);
+  };
   for (;;) {
     std::unique_lock lock(mutex_);
     wake_.wait(lock, [this] { return changed_ || stopping_; });
     if (!std::exchange(changed_, false)) return;
     const std::string text = mark_ ? encode(*mark_) : std::string();
+    const std::string reached = mark_ && mark_->reached ? encode(*mark_->reached) : std::string();
     lock.unlock();
-    const Outcome saved = directory_.replace(kAofMarkName, text);
+    Outcome saved = write(kAofReachedName, reached);
+    if (saved.ok()) saved = write(kAofMarkName, text);
     if (!saved.ok() && !failing) {
       log_warning("aof_mark_not_saved", {{"reason", saved.error().message}});
     }

@@ -301,14 +301,12 @@ void Group::route_tunnel() {
 void Group::set_lease() {
   const GroupView& view = leadership_.view();
   if (!migration_.forwards() && lease_.holds(0)) lease_.set_process(Lease::kNoProcess);
-  if (view.leading) {
+  if (view.leading && has_say()) {
     lease_.quorum.set(view.epoch, std::max<std::size_t>(view.quorum_copies, 1) - 1, view.counted);
     copies_.lead(view, gossip_.self().id, redis_.reported_facts().offset);
     for (const ReplicaProgress& each : leadership_.replicas()) {
       if (each.in_sync) copies_.on_grant(each.id, each.offset);
     }
-  }
-  if (view.leading && has_say()) {
     lease_.set(view.epoch, view.lease_until);
   } else if (migration_.forwards() && has_say()) {
     // No cluster can be founded without this member, so nobody has to grant this one.

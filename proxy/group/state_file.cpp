@@ -19,6 +19,7 @@ namespace azimuth {
 namespace {
 
 constexpr const char* kName = "group.state";
+constexpr const char* kMembersName = "group.members";
 constexpr const char* kLockName = "lock";
 constexpr mode_t kFileMode = 0600;
 
@@ -107,10 +108,23 @@ Result<std::optional<GroupState>> StateFile::load(const std::string& cluster,
                         ": set node.data_dir to this node's own directory, or correct node.id and "
                         "cluster.name");
   }
+  state->members = decode_members(read(kMembersName));
   return std::optional<GroupState>(std::move(*state));
 }
 
-Outcome StateFile::save(const GroupState& state) { return replace(kName, encode(state)); }
+Outcome StateFile::save(const GroupState& state) {
+  const bool all = std::exchange(in_doubt_, true);
+  const auto write = [&](const char* name, const std::string& text) -> Outcome {
+    return !all && read(name) == text ? Done{} : replace(name, text);
+  };
+  if (Outcome saved = write(kMembersName, encode(state.members)); !saved.ok()) {
+    const bool gone = ::unlinkat(directory_.fd, kMembersName, 0) == 0 || errno == ENOENT;
+    if (!gone || ::fsync(directory_.fd) != 0) return saved;
+  }
+  Outcome saved = write(kName, encode(state));
+  in_doubt_ = !saved.ok();
+  return saved;
+}
 
 std::string StateFile::read(const char* name) const {
   std::string text;

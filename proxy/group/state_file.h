@@ -26,6 +26,8 @@ class StateFile {
 
   // What was saved; nothing where there never was a file.
   Result<std::optional<GroupState>> load(const std::string& cluster, const std::string& node) const;
+  // Writes group.state and group.members, as far as they differ. Where the second cannot be written
+  // it is deleted, which a full disk allows.
   Outcome save(const GroupState& state);
 
   // For other small files in the same directory; any thread may call these. A file that cannot be
@@ -46,6 +48,7 @@ class StateFile {
   const std::string path_;
   const OwnedFd directory_;
   const OwnedFd lock_;
+  bool in_doubt_ = false;  // the last save failed, so what can be read may not be on the disk
 };
 
 }  // namespace azimuth

@@ -39,7 +39,7 @@ TEST_CASE_METHOD(Appending, "the AOF mark trails Redis by the time a flush takes
 
 TEST_CASE_METHOD(Appending, "the AOF mark stands still while the file may be incomplete") {
   after(3);
-  CHECK(after(5, AofState::kUncertain) == AofMark{"r1", 100});
+  CHECK(after(5, AofState::kUncertain) == AofMark{"r1", 100, StreamOffset{}});
   CHECK(after(2) == AofMark{"r1", 100});
   CHECK(after(1) == AofMark{"r1", 900});
 }
@@ -62,6 +62,28 @@ TEST_CASE_METHOD(Appending, "a Redis without an AOF, or outside the group, has n
   CHECK_FALSE(after(1, AofState::kOff));
   redis.done = OrderKind::kFence;
   CHECK_FALSE(after(10));
+}
+
+TEST_CASE_METHOD(Appending, "an empty Redis keeps its mark only if it has loaded a file") {
+  after(3);
+  redis.run_id = redis.replid = "second";
+  redis.done = OrderKind::kFence;
+  redis.master = redis.empty = true;
+  CHECK(after(3) == AofMark{"r1", 100});
+  CHECK_FALSE(after(1, AofState::kBlank));
+}
+
+TEST_CASE_METHOD(Appending, "a primary notes where it was last seen, if its file is whole") {
+  after(3);
+  after(1, AofState::kUncertain);
+  redis.master = true;
+  redis.done = OrderKind::kLead;
+  redis.replid = "r2";
+  CHECK(after(2, AofState::kUncertain)->reached == StreamOffset{});
+  CHECK(after(1)->reached == StreamOffset{"r2", 700});
+  CHECK(after(2, AofState::kUncertain)->reached == StreamOffset{"r2", 900});
+  const AofMark& mark = *tracker.mark();
+  CHECK(decode_aof_mark(encode(mark), encode(*mark.reached)) == mark);
 }
 
 TEST_CASE("an AOF mark is read whole or not at all") {

@@ -192,6 +192,7 @@ TEST_CASE("I5: no older file wins over the append-only file of who led last") {
   Promise last = empty_one();
   last.empty = false;
   last.led = last.accepted = 5;
+  last.marked = true;
   Promise file = restarted({5, 310});
   const Choice unsure = choose_among({{"a1", file}, {"b2", file}, {"c3", last}});
   CHECK(unsure.winner.empty());
@@ -236,14 +237,17 @@ TEST_CASE("I5: an append-only file beats the last leader's RDB file if it is kno
     rdb.position.offset = 330;
     CHECK(winner(aof({5, 320}), rdb) == "c3");
   }
-  SECTION("a Redis that never stopped is not overwritten") {
-    CHECK(winner(aof({5, 320}), whole({5, 315})) == "c3");
+  SECTION("a Redis that never stopped wins only if it holds as much") {
+    CHECK(winner(aof({5, 320}), whole({5, 321})) == "c3");
+    CHECK(winner(aof({5, 320}), whole({5, 315})) == "b2");
     CHECK(winner(aof({5, 320}), rdb, {{"d4", {{5, 330}}}}).empty());
   }
   SECTION("files without marks need an operator") {
     CHECK(winner(aof({}, false), aof({}, false)).empty());
-    CHECK(winner(aof({5, 320}), aof({}, false)).empty());
     CHECK(winner(aof({}), aof({})).empty());
+  }
+  SECTION("one file without a mark is too few to hold a quorum write") {
+    CHECK(winner(aof({5, 320}), aof({}, false)) == "b2");
   }
   SECTION("a newer RDB file of a member without a vote is not overwritten") {
     CHECK(winner(aof({5, 320}), rdb, {{"d4", {{5, 330}, false, true}}}).empty());
@@ -259,6 +263,46 @@ TEST_CASE("I5: an append-only file beats the last leader's RDB file if it is kno
     last.empty = true;
     last.known = false;
     CHECK(winner(aof({5, 311}), aof({5, 320})) == "c3");
+  }
+}
+
+TEST_CASE("I5: the last leader's file does not win over one that is known to hold more") {
+  const auto aof = [](Position mark) {
+    Promise promise = dead();
+    promise.alive = promise.restarted = promise.marked = true;
+    promise.accepted = 5;
+    promise.appended = mark;
+    return promise;
+  };
+  Promise last = aof({5, 310});
+  last.led = 5;
+  last.reached = {5, 330};
+  const auto winner = [&](Position b2) {
+    return choose_among({{"a1", last}, {"b2", aof(b2)}, {"c3", aof(b2)}}).winner;
+  };
+  SECTION("marks that were taken at different moments say nothing") {
+    CHECK(winner({5, 330}) == "a1");
+  }
+  SECTION("its disk is from before") { CHECK(winner({5, 331}) == "b2"); }
+  SECTION("its rewrite after a full copy had not ended") {
+    last.reached = {};
+    CHECK(winner({5, 311}) == "b2");
+  }
+  SECTION("its mark was deleted") {
+    last.marked = false;
+    CHECK(winner({5, 300}) == "b2");
+  }
+  SECTION("it stopped in order, and its Redis did not save") {
+    last = restarted({5, 305});
+    last.led = last.accepted = 5;
+    last.rested = last.restarted = true;
+    CHECK(winner({5, 306}) == "b2");
+    CHECK(winner({5, 304}) == "a1");
+  }
+  SECTION("a Redis that ran all the time is advised") {
+    const Choice choice = choose_among({{"a1", last}, {"b2", whole({5, 320})}});
+    CHECK(choice.without_absent == "b2");
+    CHECK_THAT(choice.why, Catch::Contains("AZIMUTH ELECT FORCE b2"));
   }
 }
 
@@ -278,7 +322,9 @@ TEST_CASE("who is away can be given up for the best of what is there, if that is
   CHECK(advised(two, {{"d4", {{}, true}}}).empty());
   Promise unplaced = empty_one();
   unplaced.empty = false;
-  CHECK(advised({{"a1", unplaced}, {"b2", restarted({5, 310})}}).empty());
+  unplaced.marked = true;
+  unplaced.appended = {5, 311};
+  CHECK(advised({{"a1", unplaced}, {"b2", restarted({5, 310})}}) == "a1");
   Promise refusing = restarted({5, 320});
   refusing.trouble = "Redis refuses CONFIG";
   CHECK(advised({{"a1", refusing}, {"b2", restarted({5, 310})}}).empty());
@@ -351,7 +397,7 @@ TEST_CASE("I5: where no majority is whole, who has no vote and holds more is for
   CHECK(choose_among(one).winner == "a1");
   CHECK(chosen(one, {1, 1}).winner.empty());
   one.at("a1").led = one.at("a1").accepted = 5;
-  one.at("a1").rested = true;
+  one.at("a1").rested = one.at("a1").marked = true;
   CHECK(chosen(one, {1, 1}).winner == "a1");
   // A majority that is whole has all that was acknowledged.
   const Promises most{{"a1", whole({5, 310})}, {"b2", whole({5, 305})}};

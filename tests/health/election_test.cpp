@@ -48,14 +48,27 @@ TEST_CASE("I5: voters that have all restarted hear a distant reader out, and the
     CHECK(world.node("d4").redis.words == Words{"x"});
     CHECK_THAT(world.machine("a1").view().why, Catch::Contains("AZIMUTH ELECT FORCE d4"));
   }
-  SECTION("it never answers, and is waited for no longer than a ballot takes") {
+}
+
+TEST_CASE("I5: voters that have lost data wait a minute for a reader, also after a restart") {
+  World world;
+  three_and_a_reader(world);
+  SECTION("it is heard, and never answers") {
     world.filter = [](const std::string& from, const std::string&, const GroupMessage& message) {
       return from != "d4" || !std::holds_alternative<ProbeReply>(message);
     };
-    restart_redises(world, kVoters, {"x"});
-    REQUIRE(world.run_until([&] { return !world.leader().empty(); }, 5000));
-    CHECK(world.now() - restarted < 2500);
   }
+  SECTION("the voters have not heard it since they started") {
+    world.kill("d4");
+    world.node("d4").boot = 0;
+    for (const std::string& id : kVoters) world.kill(id);
+    for (const std::string& id : kVoters) world.start(id);
+  }
+  restart_redises(world, kVoters, {"x"});
+  world.run(58'000);
+  CHECK(world.leader().empty());
+  CHECK_THAT(world.machine("a1").view().why, Catch::Contains("d4, without a vote, may hold more"));
+  CHECK(world.run_until([&] { return !world.leader().empty(); }, 6000));
 }
 
 TEST_CASE("I5: what a reader may hold, and nobody can place, is not overwritten by less") {

@@ -19,14 +19,14 @@ Electorate largest_electorate() {
 
 // By kind, how many bytes shorter what an older release writes may be: before each field that was
 // appended.
-const std::map<std::size_t, std::set<std::size_t>> kAppended{{0, {5, 4, 2, 1}},
-                                                             {1, {10, 9, 5, 3, 2}},
-                                                             {4, {10, 8, 7, 6, 5, 4, 3}},
+const std::map<std::size_t, std::set<std::size_t>> kAppended{{0, {11, 10, 8, 7, 6}},
+                                                             {1, {11, 10, 6, 4, 3, 1}},
+                                                             {4, {12, 10, 9, 8, 7, 6, 5, 2}},
                                                              {5, {2, 1}},
-                                                             {6, {6, 7, 8, 11, 12, 13, 14}},
+                                                             {6, {14, 20, 21, 22, 25, 26, 27, 28}},
                                                              {8, {3, 2, 1}},
                                                              {10, {1}},
-                                                             {15, {5, 4, 2, 1}},
+                                                             {15, {11, 10, 8, 7, 6}},
                                                              {19, {1}}};
 
 std::vector<GroupMessage> one_of_each() {
@@ -36,6 +36,8 @@ std::vector<GroupMessage> one_of_each() {
   for (std::size_t i = 0; i < kForksMax; ++i)
     renew.forks.push_back({UINT64_MAX - i, std::string(kReplidBytesMax, 'f'), UINT64_MAX});
   renew.restored = true;
+  renew.counted_to = {3, 70};
+  renew.committed = {{1, 4, 9}};
   Promise promise;
   promise.epoch = 9;
   promise.known = promise.alive = true;
@@ -45,6 +47,10 @@ std::vector<GroupMessage> one_of_each() {
   promise.apart = 12;
   promise.restored = true;
   promise.provenance.replid = "r";
+  promise.reached = {2, 60};
+  promise.counted_to = {2, 50};
+  promise.committed = {{1, 4, 9}};
+  promise.behind = {{"b2", {2, 40}}};
   promise.electorate = largest_electorate();
   return {renew,
           Grant{3, 4, 5,  true,  false, 6,    true, true, false, 7,
@@ -110,10 +116,10 @@ TEST_CASE("a source goes there and back, and is none of an older release's") {
   grant.copies_broken = 3;
   const std::string bytes = encode(grant);
   CHECK(std::get<Grant>(*decode_group_message(bytes)) == grant);
-  const Result<GroupMessage> older = decode_group_message(bytes.substr(0, bytes.size() - 11));
+  const Result<GroupMessage> older = decode_group_message(bytes.substr(0, bytes.size() - 12));
   REQUIRE(older.ok());
   CHECK_FALSE(std::get<Grant>(*older).knows_sources);
-  const Result<GroupMessage> between = decode_group_message(bytes.substr(0, bytes.size() - 5));
+  const Result<GroupMessage> between = decode_group_message(bytes.substr(0, bytes.size() - 6));
   REQUIRE(between.ok());
   CHECK(std::get<Grant>(*between).source == "b1");
   CHECK_FALSE(std::get<Grant>(*between).waits);

@@ -101,6 +101,7 @@ class World {
   std::map<std::string, std::int64_t> away;  // who is further than `delay`, by how much each way
   std::map<std::string, std::int64_t> slow_orders;  // whose Redis needs so long for each order
   std::set<std::string> unreached;                  // nobody can replicate from them
+  bool checks_leases = true;  // false: a disk was put back in time, so two may lead
   bool handed_over_drains = true;
   bool redis_rounds = true;  // a Redis without news is heard all the same
   // What would leave may be seen, and swallowed by `false`.

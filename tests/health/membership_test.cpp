@@ -190,7 +190,7 @@ TEST_CASE("I3: a leader by force that becomes a voter has no copy that counts be
   world.run(400);
   REQUIRE(world.leader() == "d4");
   CHECK(view().quorum_copies == 2);
-  CHECK(view().counted == Words{"a1", "b2", "c3", "d4"});
+  CHECK(view().counted == Words{"a1", "c3", "d4"});  // b2 is away
 }
 
 TEST_CASE("I3: who leads four by an older one's lease is not outvoted by that one's last change") {

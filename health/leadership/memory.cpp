@@ -1,0 +1,141 @@
+// What a node remembers of the others, so that a later election waits for whom it must and for
+// nobody else (MembersState).
+#include <algorithm>
+#include <utility>
+
+#include "conf/limits.h"
+#include "health/leadership/leadership_machine.h"
+
+namespace azimuth {
+
+void Leadership::Machine::memory_progress(Instant now) {
+  if (!view.leader.empty()) led_at = now;
+  if (in_sync()) {
+    in_sync_at = now;
+    news.counted_to = {};
+  }
+  // A longer lease is saved before it is granted, and a shorter one when the longer has run out.
+  std::uint32_t& saved = state.members.lease_ms;
+  if (saved < times.lease.ms || (saved > times.lease.ms && now >= resting_until)) {
+    saved = static_cast<std::uint32_t>(times.lease.ms);
+    dirty |= in_group();
+  }
+  forget([&](const std::string& node) { return state.electorate.removes(node); });
+  if (!leading(now) || !lead->ready || in_split()) return;
+  watch_behind(now);
+  // Not sooner than it must, so that a failover does not wait for this save.
+  const bool settled = state.electorate.voters.size() == 1 || now >= lead->since + times.renew;
+  if (settled && committed()) note_committed();
+}
+
+// --- members and witnesses -----------------------------------------------------------------------
+
+void Leadership::Machine::remember(std::string_view node, bool has_redis) {
+  MembersState& members = state.members;
+  std::vector<std::string>& names = has_redis ? members.with_redis : members.witnesses;
+  const auto at = std::ranges::lower_bound(names, node);
+  if ((at != names.end() && *at == node) || state.electorate.removes(node)) return;
+  const bool was_other = std::erase(has_redis ? members.witnesses : members.with_redis, node) > 0;
+  const bool has_room = names.size() < kRememberedMax;
+  if (has_room) names.emplace(at, node);
+  dirty |= (has_room || was_other) && in_group();
+}
+
+void Leadership::Machine::forget(const std::function<bool(const std::string&)>& is_gone) {
+  dirty |= std::erase_if(state.members.with_redis, is_gone) > 0;
+  dirty |= std::erase_if(state.members.witnesses, is_gone) > 0;
+}
+
+// --- voters that are behind ----------------------------------------------------------------------
+
+// The leader first stops counting a voter's copies, and then reads its own offset, which is beyond
+// all that it has counted. The record leaves the disk before the view counts that voter again (I3).
+void Leadership::Machine::watch_behind(Instant now) {
+  std::vector<Behind>& behind = state.members.behind;
+  dirty |= std::erase_if(behind, [&](auto& one) { return !state.electorate.has(one.node); }) > 0;
+  for (const std::string& voter : other_voters(state.electorate)) {
+    Peer& known = *peer(voter);
+    const Duration wait = known.facts.alive ? times.ballot : times.grace;
+    if (now < known.in_sync_at + wait) {
+      known.uncounted.reset();
+      dirty |= std::erase_if(behind, [&](const Behind& one) { return one.node == voter; }) > 0;
+    } else if (!known.facts.member || now < lead->since + wait) {
+      continue;
+    } else if (!known.uncounted) {
+      known.uncounted = now;
+    } else if (redis.asked.at > *known.uncounted + times.again && counted_to(voter) == Position{}) {
+      behind.push_back({voter, {lead->epoch, redis.offset}});
+      dirty = true;
+    }
+  }
+}
+
+Position Leadership::Machine::counted_to(std::string_view node) const {
+  const auto found = std::ranges::find(state.members.behind, node, &Behind::node);
+  return found == state.members.behind.end() ? Position{} : found->counted_to;
+}
+
+bool Leadership::Machine::is_counted(std::string_view node) const {
+  if (defective(Defect::kBehindStillCounted)) return true;
+  const auto found = peers.find(node);
+  return counted_to(node) == Position{} && (found == peers.end() || !found->second.uncounted);
+}
+
+// --- disks that were put back in time ------------------------------------------------------------
+
+void Leadership::Machine::note_committed() {
+  std::vector<VersionRange>& ranges = state.members.committed;
+  const std::uint64_t version = state.electorate.version;
+  if (!ranges.empty() && ranges.back().last >= version) return;
+  std::vector<std::string> names = state.electorate.voters;
+  names.push_back(settings.node);
+  const auto own = static_cast<std::uint32_t>(digest(names));
+  if (!ranges.empty() && ranges.back().digest == own && ranges.back().last + 1 == version) {
+    ranges.back().last = version;
+  } else {
+    if (ranges.size() == kVersionRangesMax) ranges.erase(ranges.begin());
+    ranges.push_back({version, version, own});
+  }
+  dirty = true;
+}
+
+bool Leadership::Machine::contradicts(const std::vector<VersionRange>& committed) const {
+  if (defective(Defect::kAnyLeaderFollowed)) return false;
+  return std::ranges::any_of(state.members.committed, [&](const VersionRange& own) {
+    return std::ranges::any_of(committed, [&](const VersionRange& its) {
+      return its.first <= own.last && own.first <= its.last && its.digest != own.digest;
+    });
+  });
+}
+
+// Each leader goes on from every electorate that a majority has saved. One that does not was
+// elected by voters that have forgotten, and to follow it would erase what they forgot (I5).
+bool Leadership::Machine::admits_leader(Instant now, std::string_view from, const Renew& renew) {
+  std::vector<VersionRange>& own = state.members.committed;
+  const std::uint64_t version = renew.electorate.version;
+  const bool is_older = !own.empty() && version != 0 && version <= own.back().last &&
+                        renew.epoch > state.accepted && !defective(Defect::kAnyLeaderFollowed);
+  if (!is_older && !contradicts(renew.committed)) return true;
+  // Who has never known another voter is itself the one that has forgotten: only it can have given
+  // a vote to `from`.
+  if (own.size() == 1 && state.electorate.voters == std::vector{settings.node}) {
+    if (renew.epoch <= state.promised) return true;  // it is refused, and comes with a later epoch
+    own.clear();
+    state.forgetful = dirty = true;
+    event("put_back", "the data_dir of " + settings.node + " is from before " + std::string(from) +
+                          " had a vote, so this node follows it");
+    return true;
+  }
+  const bool is_new = now >= put_back.until;
+  put_back = {std::string(from), now + times.patience};
+  if (is_new) event("other_group", put_back_in_words());
+  return false;
+}
+
+std::string Leadership::Machine::put_back_in_words() const {
+  return settings.node + " does not follow " + put_back.node +
+         ", as they remember different elections: a data_dir was put back in time. Stop the nodes "
+         "that are from the old copy, and start them without their group.state";
+}
+
+}  // namespace azimuth

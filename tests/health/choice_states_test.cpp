@@ -1,0 +1,172 @@
+// choose() over all states of three members. a1 led last. A state says what is true, and the
+// promises show only a part of it; so one set of promises stands for many states.
+#include <algorithm>
+#include <array>
+#include <map>
+
+#include "health/leadership/choice.h"
+#include "tests/catch.h"
+
+namespace azimuth::choice_states_test {
+namespace {
+
+constexpr std::uint64_t kEpoch = 5;
+constexpr int kShownMax = 2;  // offsets in promises; what is true goes one further
+constexpr int kNone = -1;
+const std::array<std::string, 3> kNames{"a1", "b2", "c3"};
+
+enum class Kind : std::uint8_t { kAway, kRedisDown, kIntact, kLost, kSnapshot, kAof };
+
+// What an election can see of a member.
+struct Shown {
+  Kind kind = Kind::kAway;
+  int known = kNone;       // its position, or its mark
+  int reached = kNone;     // of the leader's AOF
+  int counted_to = kNone;  // the leader has saved that it counts this follower no further
+
+  bool answers() const { return kind > Kind::kRedisDown; }
+  friend auto operator<=>(const Shown&, const Shown&) = default;
+};
+
+struct Member {
+  Shown shown;
+  int had = 0;  // before the trouble
+  int has = 0;
+};
+
+std::vector<Member> states_of(bool leader) {
+  std::vector<Member> states;
+  for (int had = 0; had <= kShownMax + 1; ++had) {
+    states.push_back({{Kind::kAway}, had, had});
+    states.push_back({{Kind::kRedisDown}, had, had});
+    states.push_back({{Kind::kLost}, had, kNone});
+    if (had <= kShownMax) states.push_back({{Kind::kIntact, had}, had, had});
+    for (int known = 0; known <= std::min(had, kShownMax); ++known) {
+      states.push_back({{Kind::kSnapshot, known}, had, known});
+      for (const int has : {known, had}) {  // with and without a lost tail
+        states.push_back({{Kind::kAof, known}, had, has});
+        for (int reached = known; leader && reached <= std::min(had, kShownMax); ++reached)
+          states.push_back({{Kind::kAof, known, reached}, had, has});
+      }
+    }
+  }
+  for (std::size_t i = 0, count = leader ? 0 : states.size(); i < count; ++i) {
+    if (states[i].had > kShownMax) continue;
+    Member behind = states[i];
+    behind.shown.counted_to = behind.had;
+    states.push_back(behind);
+  }
+  return states;
+}
+
+Position at(int offset) {
+  return offset == kNone ? Position{} : Position{kEpoch, static_cast<std::uint64_t>(offset)};
+}
+
+using Sight = std::array<Shown, 3>;
+
+// The index of the winner.
+int chosen(const Sight& sight) {
+  Promises promises;
+  for (std::size_t i = 0; i < sight.size(); ++i) {
+    const Shown& shown = sight.at(i);
+    if (shown.counted_to != kNone && promises.contains("a1"))
+      promises["a1"].behind.push_back({kNames.at(i), at(shown.counted_to)});
+    if (shown.kind == Kind::kAway) continue;
+    Promise& promise = promises[kNames.at(i)];
+    promise.has_redis = true;
+    promise.accepted = kEpoch;
+    promise.led = i == 0 ? kEpoch : 0;
+    promise.alive = shown.answers();
+    promise.empty = shown.kind == Kind::kLost;
+    promise.intact = shown.kind == Kind::kIntact;
+    promise.restarted = shown.kind > Kind::kIntact;
+    promise.known = promise.intact || shown.kind == Kind::kSnapshot;
+    promise.marked = shown.kind == Kind::kAof;
+    (promise.marked ? promise.appended : promise.position) = at(shown.known);
+    promise.reached = at(shown.reached);
+    if (shown.kind != Kind::kIntact) promise.counted_to = at(shown.counted_to);
+  }
+  const Electorate voters{1, 1, {kNames.begin(), kNames.end()}};
+  const std::string winner = choose({voters, promises, {{kEpoch, "r5", 0}}, {}, {}}).winner;
+  return winner.empty() ? kNone : winner[0] - 'a';
+}
+
+// Of all the states behind one sight.
+struct Truth {
+  bool absent_alone_holds = false;  // in one of them, a `quorum` write
+  std::array<bool, 3> may_lack{};   // ... that member lacks a write that it should have
+};
+
+std::map<Sight, Truth> all_sights() {
+  std::map<Sight, Truth> sights;
+  const std::vector<Member> followers = states_of(false);
+  for (const Member& a : states_of(true)) {
+    for (const Member& b : followers) {
+      for (const Member& c : followers) {
+        if (std::max(b.had, c.had) > a.had) continue;
+        const int acknowledged = std::max(b.had, c.had);
+        const int left = std::min(acknowledged, std::max({a.has, b.has, c.has}));
+        Sight sight{a.shown, b.shown, c.shown};
+        // Only a Redis that has kept running may go on without the primary's `async` writes.
+        const bool is_failover = std::ranges::count(sight, Kind::kIntact, &Shown::kind) > 0;
+        const int wanted = is_failover ? left : std::max(left, a.has);
+        for (Shown& shown : sight) {  // only the leader and that follower can tell
+          if (a.shown.kind == Kind::kAway && shown.kind == Kind::kAway) shown.counted_to = kNone;
+        }
+        Truth& truth = sights[sight];
+        int there = kNone;
+        std::size_t i = 0;
+        for (const Member* member : {&a, &b, &c}) {
+          if (member->shown.answers()) there = std::max(there, member->has);
+          truth.may_lack.at(i++) |= member->has < wanted;
+        }
+        truth.absent_alone_holds |= there < left;
+      }
+    }
+  }
+  return sights;
+}
+
+// The last leader's AOF has all that another file has, unless a mark shows otherwise.
+bool is_known_to_hold_more(const Shown& other, const Shown& winner) {
+  if (!other.answers() || other.known <= winner.known) return false;
+  if (winner.reached == kNone || other.kind == Kind::kIntact) return true;
+  return other.kind == Kind::kAof && other.known > winner.reached;
+}
+
+std::string text_of(const Sight& sight) {
+  std::string text;
+  for (const Shown& one : sight) {
+    for (const int number : {static_cast<int>(one.kind), one.known, one.reached, one.counted_to})
+      text += std::to_string(number) + " ";
+    text += "| ";
+  }
+  return text;
+}
+
+}  // namespace
+
+TEST_CASE("I5: in no state of three members does less win, and none waits without need") {
+  std::size_t elected = 0, waiting = 0;
+  for (const auto& [sight, truth] : all_sights()) {
+    const int winner = chosen(sight);
+    if (winner != kNone) {
+      ++elected;
+      const Shown& best = sight.at(static_cast<std::size_t>(winner));
+      const auto has_more = [&](const Shown& other) { return is_known_to_hold_more(other, best); };
+      if (!best.answers() || truth.absent_alone_holds || std::ranges::any_of(sight, has_more))
+        FAIL_CHECK("the wrong one wins: " << text_of(sight) << winner);
+    } else if (std::ranges::count(sight, Kind::kAway, &Shown::kind) <= 1) {
+      ++waiting;
+      for (std::size_t i = 0; i < sight.size(); ++i) {
+        if (sight.at(i).answers() && !truth.may_lack.at(i))
+          FAIL_CHECK("nobody wins, though this one has all: " << text_of(sight) << i);
+      }
+    }
+  }
+  CHECK(elected > 1000);
+  CHECK(waiting > 100);
+}
+
+}  // namespace azimuth::choice_states_test
