@@ -12,12 +12,12 @@ import pathlib
 import re
 import secrets
 import shutil
-import signal
 import subprocess
 import time
 from collections.abc import Iterator
 from typing import Any
 
+from disks import AOF, OLD_RDB, Ledger, OwningNode, boot, cut_power, save, wait_marked
 from splits import Split, ask, at_redis, filed, merge_of, restore, wait_merge, wait_settled
 from writers import Writers
 
@@ -143,10 +143,9 @@ def no_acknowledged_write_is_lost_in_a_rolling_upgrade_and_on_the_way_back(stage
         roll(stage, cluster, previous)
 
 
-@only_azimuth
-def no_quorum_write_is_lost_when_a_primary_of_either_release_dies_during_the_upgrade(stage: Stage) -> None:
+def kill_primaries_during_the_upgrade(stage: Stage, with_redis: bool) -> None:
     previous = earlier_release(stage)
-    with cluster_of(stage, sidecars=1) as cluster:
+    with cluster_of(stage, sidecars=1, redis=AOF if with_redis else ()) as cluster:
         start_all(cluster, previous)
         kills = []
         with Writers(stage, cluster.nodes) as writers:
@@ -156,16 +155,28 @@ def no_quorum_write_is_lost_when_a_primary_of_either_release_dies_during_the_upg
                     cluster.lead_by(dead.id)
                     writers.progress()
                     began = time.monotonic()
-                    dead.kill()
+                    dead.kill(redis=with_redis)
                     cluster.wait_primary(but=dead)
                     kills.append((began - 1, time.monotonic()))  # `async` writes of this time may be merged later
                     writers.progress()
+                    if with_redis:
+                        dead.redis.restart()
                     dead.start()
                     wait_settled(cluster)
             writers.stop()
             primary = wait_settled(cluster)
             cluster.wait_same_data()
             writers.audit(primary.redis, kills)
+
+
+@only_azimuth
+def no_quorum_write_is_lost_when_a_primary_of_either_release_dies_during_the_upgrade(stage: Stage) -> None:
+    kill_primaries_during_the_upgrade(stage, with_redis=False)
+
+
+@only_azimuth
+def no_quorum_write_is_lost_when_its_redis_dies_with_it(stage: Stage) -> None:
+    kill_primaries_during_the_upgrade(stage, with_redis=True)
 
 
 @only_azimuth
@@ -266,25 +277,6 @@ def each_release_reads_the_others_elections_users_settings_and_scripts(stage: St
                 wait_until(lambda: all(direct(node, ["SCRIPT", "EXISTS", *scripts])), what=f"scripts at {node.id}")
 
 
-def cut_power(cluster: Cluster) -> None:
-    """For nodes with `redis.command`: no Redis gets the time to save, and no azimuth the time to start another."""
-    for node in cluster.nodes:
-        harness.freeze(node.process)
-    for node in cluster.nodes:
-        redis = int(pathlib.Path(node.data_dir, "redis/redis.pid").read_text())
-        os.killpg(redis, signal.SIGKILL)
-        wait_until(lambda: not harness.running(redis), what="its Redis is dead")
-    for node in cluster.nodes:
-        node.process.kill()
-        node.process.wait(20)
-
-
-def is_marked(node: ClusterNode, replid: str, offset: int) -> bool:
-    """A mark from before a restart may have a higher offset, in another history."""
-    words = [word for file in files_of(node, "aof.mark") for word in file.read_text().split()]
-    return replid in words and int(words[0]) >= offset
-
-
 @only_azimuth
 @needs(redis=(7, 0))
 def each_release_knows_how_far_the_others_append_only_files_reach(stage: Stage) -> None:
@@ -292,23 +284,54 @@ def each_release_knows_how_far_the_others_append_only_files_reach(stage: Stage) 
     previous = earlier_release(stage)
     with cluster_of(stage, members=0) as cluster:
         cluster.bootstrap = 3
-        for name, appendonly in (("a1", "no"), ("b1", "yes"), ("c1", "yes")):
-            node = cluster.add(name, member=False)
-            node.member = True
-            node.more_text = f'[redis]\ncommand = ["redis-server", "--appendonly", "{appendonly}", "--save", "3600 1"]'
+        cluster.nodes += [OwningNode(cluster, name, ("--appendonly", appendonly, *OLD_RDB))
+                          for name, appendonly in (("a1", "no"), ("b1", "yes"), ("c1", "yes"))]
         start_all(cluster, previous)
         for binary in (stage.binary, previous):
             primary, value = cluster.lead_by("a1"), secrets.token_hex(8)
             with primary.client() as client:
                 assert client.cmd("SET", "key", "in the snapshot") == "OK"
-                wait_until(lambda: client.cmd("SAVE") == "OK", what="a snapshot")
+                save(primary)
                 assert client.cmd("SET", "key", value) == "OK"
-                offset = client.cmd("ROLE")[1]
-                replid = re.findall(r"master_replid:(\w+)", client.cmd("INFO", "replication").decode())[0]
-            wait_until(lambda: all(is_marked(node, replid, offset) for node in cluster.nodes[1:]), 60, "the marks")
-            cut_power(cluster)
+            wait_marked(cluster.nodes[1:], primary)
+            cut_power(cluster.nodes)
             held(ask(start_all(cluster, binary), "GET key") == [value.encode()], "the last write is lost")
         stop_all(cluster)
+
+
+@only_azimuth
+def the_earlier_release_starts_and_votes_beside_files_that_it_does_not_know(stage: Stage) -> None:
+    """group.members and aof.reached. They say that c1 is away, and are out of date when this release returns."""
+    previous = earlier_release(stage)
+    with cluster_of(stage, redis=AOF) as cluster:
+        a, b, c = cluster.nodes
+        ledger = Ledger()
+        start_all(cluster, stage.binary)
+        ledger.write(cluster.lead_by(a.id))
+        c.end()
+        ledger.write(a)
+        wait_marked([a, b], a)  # which takes longer than a lease
+        assert files_of(a, "group.members") and files_of(a, "aof.reached"), files_of(a, "*")
+        cut_power(cluster.nodes)
+        for node in cluster.nodes:
+            node.binary = previous
+        boot(cluster.nodes)
+        ledger.check(cluster.wait_whole())
+        dead = cluster.lead_by(a.id)
+        dead.kill()
+        ledger.write(cluster.wait_primary(but=dead))  # that takes the votes of both others
+        dead.start()
+        wait_settled(cluster)
+
+        cluster.lead_by(a.id)
+        b.end()
+        ledger.write(a)  # on a1 and c1 alone
+        wait_marked([a, c], a)
+        cut_power(cluster.nodes)
+        for node in cluster.nodes:
+            node.binary = stage.binary
+        boot(cluster.nodes)
+        ledger.check(cluster.wait_whole())
 
 
 def conflict_log(node: ClusterNode) -> bytes:
