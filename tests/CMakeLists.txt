@@ -175,6 +175,12 @@ elseif(build STREQUAL "dev")
   azimuth_entry(sim.full LABELS full ${simulate} ${failed_once} --seeds 1 10 --scenario all 1 1)
 endif()
 
+# --- The model of the protocol, which needs no build ---
+
+if(build STREQUAL "release")
+  azimuth_entry(model LABELS checks IDLE COMMAND ${python} ${CMAKE_CURRENT_SOURCE_DIR}/model/model_test.py)
+endif()
+
 # --- Programs that start real processes ---
 
 file(GLOB programs CONFIGURE_DEPENDS e2e/*_test.py faults/*_test.py lab/*_test.py packaging/*_test.py)
