@@ -130,6 +130,12 @@ const Promises::value_type* appending_leader(const Question& q) {
   return found == q.promises.end() ? nullptr : &*found;
 }
 
+// ... and has stopped in order, so that the file has all, whatever its mark says.
+bool has_rested_aof(const Question& q) {
+  const auto* leader = appending_leader(q);
+  return leader != nullptr && leader->second.rested;
+}
+
 // Whether `other` is known to hold more than the AOF of that leader, which has all but what a power
 // cut kept it from flushing. A mark proves more only beyond where the leader was last seen.
 bool outruns(const Holding& other, const Promise& leader) {
@@ -138,9 +144,16 @@ bool outruns(const Holding& other, const Promise& leader) {
   return std::max(other.position, other.at_least) > holds(leader);
 }
 
+// A replica that outlived its link has all in its AOF that it had in memory.
+bool ends_at_mark(const Promise& promise) {
+  return promise.marked && promise.led == 0 && promise.appended != Position{} &&
+         promise.reached == promise.appended;
+}
+
 Holding holding_of(const Promise& promise) {
-  return {promise.known ? promise.position : Position{}, is_unplaced(&promise),
-          promise.restarted || promise.marked, promise.marked ? holds(promise) : Position{}};
+  const bool went_down = (promise.restarted || promise.marked) && !ends_at_mark(promise);
+  return {promise.known ? promise.position : Position{}, is_unplaced(&promise), went_down,
+          promise.marked ? holds(promise) : Position{}};
 }
 
 // No `quorum` write beyond this rests on the voter's copy.
@@ -163,8 +176,7 @@ Names uncertain_members(const Question& q) {
   Position most;
   for (const std::string& voter : voters_where(q, answers))
     most = std::max(most, holds(promise_of(q, voter)));
-  const auto* leader = appending_leader(q);
-  if (leader != nullptr && leader->second.rested) most = std::max(most, {last_epoch(q) + 1, 0});
+  if (has_rested_aof(q)) most = std::max(most, {last_epoch(q) + 1, 0});
   Names members = q.electorate.voters;
   std::erase_if(members, [&](const std::string& voter) {
     return is_witness(q, voter) || counted_to(q, voter) <= most;
@@ -183,8 +195,10 @@ bool has_all(const Question& q, const Names& uncertain) {
   };
   if (!majority_promised(q)) return false;
   if (std::ranges::any_of(q.promises, leader_is_whole)) return true;
-  return !voters_where(q, is_whole).empty() &&
-         uncertain.size() < copies_for(q.electorate, members_of(q));
+  const std::size_t members = members_of(q), whole = voters_where(q, is_whole).size();
+  // What only such a file is known to hold, an intact member may lack.
+  const std::size_t others = has_rested_aof(q) ? members - whole : uncertain.size();
+  return whole > 0 && others < copies_for(q.electorate, members);
 }
 
 // How far the history at `position` falls short of what the last leader is known to have had.
@@ -281,8 +295,9 @@ std::string held_by_files(const Question& q, const std::string& best, const Name
   const bool runs = its.known && !its.restarted;
   Names files = voters_where(q, is_unplaced);
   std::erase_if(files, [&](const std::string& voter) {
-    return voter == best || std::ranges::count(uncertain, voter) == 0 ||
-           (!runs && holds(promise_of(q, voter)) > seen);
+    const Promise& file = promise_of(q, voter);
+    return voter == best || std::ranges::count(uncertain, voter) == 0 || ends_at_mark(file) ||
+           (!runs && holds(file) > seen);
   });
   const bool leader_alone = leader != nullptr && runs && voters_where(q, is_whole).empty();
   if (files.empty() || (files.size() < copies_for(q.electorate, members_of(q)) && !leader_alone))

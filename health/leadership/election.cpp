@@ -296,7 +296,7 @@ void Leadership::Machine::on_promise(Instant now, std::string_view from, const P
   // Late answers are to a ballot that may have been taken for dead.
   if (now >= ballot->since + times.ballot) return;
   // Its disk was put back in time, so it knows neither the voters nor its own promises.
-  if (ballot->forced.empty() && contradicts(promise.committed)) {
+  if (contradicts(promise.electorate, promise.committed)) {
     if (ballot->asks(from)) ballot->refusers.insert_or_assign(std::string(from), "");
     return;
   }

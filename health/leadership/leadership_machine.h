@@ -440,8 +440,9 @@ struct Leadership::Machine {
   Position counted_to(std::string_view node) const;  // {}: not recorded as behind
   bool is_counted(std::string_view node) const;
   void note_committed();
-  // Whether a node that knows of the `committed` versions has another history than this one.
-  bool contradicts(const std::vector<VersionRange>& committed) const;
+  // Whether a node with that electorate (version 0: not told) has another history than this one.
+  bool contradicts(const Electorate& electorate, const std::vector<VersionRange>& committed) const;
+  void notice_put_back(Instant now, std::string_view from, const Electorate& electorate);
   bool admits_leader(Instant now, std::string_view from, const Renew& renew);
   std::string put_back_in_words() const;
 

@@ -360,7 +360,8 @@ bool Leadership::Machine::learn(Instant now, std::string_view from, const Renew&
     dirty = true;
   }
   // An earlier Renew may come late, from before this Redis's copies were counted again.
-  if (now > in_sync_at + times.renew + times.renew) news.counted_to = renew.counted_to;
+  const bool is_newest = renew.boot != news.leader_boot || renew.asked_ms >= news.asked_ms;
+  if (is_newest && now > in_sync_at + times.grace) news.counted_to = renew.counted_to;
   if (state.forgetful && renew.readmitted == boot) {
     state.forgetful = false;
     dirty = true;

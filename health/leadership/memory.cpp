@@ -21,8 +21,8 @@ void Leadership::Machine::memory_progress(Instant now) {
     dirty |= in_group();
   }
   forget([&](const std::string& node) { return state.electorate.removes(node); });
-  if (!leading(now) || !lead->ready || in_split()) return;
-  watch_behind(now);
+  if (!leading(now) || in_split()) return;
+  if (lead->ready) watch_behind(now);
   // Not sooner than it must, so that a failover does not wait for this save.
   const bool settled = state.electorate.voters.size() == 1 || now >= lead->since + times.renew;
   if (settled && committed()) note_committed();
@@ -99,33 +99,42 @@ void Leadership::Machine::note_committed() {
   dirty = true;
 }
 
-bool Leadership::Machine::contradicts(const std::vector<VersionRange>& committed) const {
+// Each leader goes on from every electorate that a majority has saved. One that does not was
+// elected by voters that have forgotten, and to follow it would erase what they forgot (I5).
+bool Leadership::Machine::contradicts(const Electorate& electorate,
+                                      const std::vector<VersionRange>& committed) const {
   if (defective(Defect::kAnyLeaderFollowed)) return false;
+  const bool replaces = electorate.version != 0 && electorate.newer_than(state.electorate);
   return std::ranges::any_of(state.members.committed, [&](const VersionRange& own) {
-    return std::ranges::any_of(committed, [&](const VersionRange& its) {
+    const auto differs = [&](const VersionRange& its) {
       return its.first <= own.last && own.first <= its.last && its.digest != own.digest;
-    });
+    };
+    return (replaces && electorate.version <= own.last) || std::ranges::any_of(committed, differs);
   });
 }
 
-// Each leader goes on from every electorate that a majority has saved. One that does not was
-// elected by voters that have forgotten, and to follow it would erase what they forgot (I5).
-bool Leadership::Machine::admits_leader(Instant now, std::string_view from, const Renew& renew) {
+// Only a sole voter can give others a vote. If it remembers no such thing, it is the one that has
+// forgotten, and goes on as a voter without its state.
+void Leadership::Machine::notice_put_back(Instant now, std::string_view from,
+                                          const Electorate& electorate) {
   std::vector<VersionRange>& own = state.members.committed;
-  const std::uint64_t version = renew.electorate.version;
-  const bool is_older = !own.empty() && version != 0 && version <= own.back().last &&
-                        renew.epoch > state.accepted && !defective(Defect::kAnyLeaderFollowed);
-  if (!is_older && !contradicts(renew.committed)) return true;
-  // Who has never known another voter is itself the one that has forgotten: only it can have given
-  // a vote to `from`.
-  if (own.size() == 1 && state.electorate.voters == std::vector{settings.node}) {
-    if (renew.epoch <= state.promised) return true;  // it is refused, and comes with a later epoch
-    own.clear();
-    state.forgetful = dirty = true;
-    event("put_back", "the data_dir of " + settings.node + " is from before " + std::string(from) +
-                          " had a vote, so this node follows it");
-    return true;
-  }
+  if (own.size() != 1 || electorate.version < own.front().first || !is_self(state.leader)) return;
+  const std::vector<std::string> alone{settings.node};
+  if (state.electorate.voters != alone || electorate.voters == alone) return;
+  if (defective(Defect::kAnyLeaderFollowed)) return;
+  const std::string reason =
+      "the data_dir of " + settings.node + " is from before " + std::string(from) + " had a vote";
+  event("put_back", reason);
+  end_lead(now, reason);
+  ballot.reset();
+  own.clear();
+  state.electorate = electorate;
+  state.forgetful = dirty = true;
+}
+
+bool Leadership::Machine::admits_leader(Instant now, std::string_view from, const Renew& renew) {
+  notice_put_back(now, from, renew.electorate);
+  if (!contradicts(renew.electorate, renew.committed)) return true;
   const bool is_new = now >= put_back.until;
   put_back = {std::string(from), now + times.patience};
   if (is_new) event("other_group", put_back_in_words());

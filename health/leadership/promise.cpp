@@ -189,6 +189,7 @@ std::optional<Reject> Leadership::Machine::objection(Instant now, std::string_vi
 void Leadership::Machine::on_prepare(Instant now, std::string_view from, const Prepare& prepare) {
   if (is_foreign(from, prepare.founding)) return;
   see(prepare.epoch);
+  if (!prepare.bootstrap) notice_put_back(now, from, prepare.electorate);
   if (is_split_epoch(prepare.epoch)) return;  // an older release has counted up to it
   if (const std::optional<Reject> reject = objection(now, from, prepare)) {
     send(from, *reject);

@@ -37,11 +37,11 @@ void AofTracker::observe(Instant now, const LocalRedis& redis, AofState state) {
   if (next_ && (!current || next_->run_id != redis.run_id)) next_.reset();
   if (redis.loading) return;  // Redis reports aof_enabled:0 while it loads that very file
   // A restarted Redis has drawn a replication id of its own, which must not replace the mark.
-  // A fenced primary keeps its own, and its last writes can be merged only if the mark has them.
+  // A fenced one keeps its id, and its last writes count only if the mark has them.
   const bool is_marked = mark_ && (mark_->replid == redis.replid ||
                                    (mark_->reached && mark_->reached->replid == redis.replid));
-  const bool in_group = redis.done == OrderKind::kFollow || redis.done == OrderKind::kLead ||
-                        (redis.master && is_marked);
+  const bool in_group =
+      redis.done == OrderKind::kFollow || redis.done == OrderKind::kLead || is_marked;
   const bool file_is_lost = state == AofState::kBlank && redis.empty && redis.master && !in_group;
   if (state == AofState::kOff || file_is_lost) return mark_.reset();
   if (!mark_ && in_group) mark_.emplace();
@@ -60,10 +60,14 @@ void AofTracker::observe(Instant now, const LocalRedis& redis, AofState state) {
 void AofTracker::note_reached(Instant now, const LocalRedis& redis, bool current) {
   std::optional<StreamOffset>& reached = mark_->reached;
   const bool same = reached && reached->replid == redis.replid;
+  const StreamOffset at{redis.replid, redis.offset};
+  if (redis.link_up || redis.master) linked_at_ = now;
   if (!redis.master) {
-    reached = current ? std::nullopt : std::optional(StreamOffset{});
+    const bool ends =
+        now >= linked_at_ + kFlushTime && at == StreamOffset{mark_->replid, mark_->offset};
+    reached = !current ? StreamOffset{} : ends ? std::optional(at) : std::nullopt;
   } else if (same ? now >= reached_at_ + kReachedEvery : current) {
-    reached = StreamOffset{redis.replid, redis.offset};
+    reached = at;
     reached_at_ = now;
   }
 }

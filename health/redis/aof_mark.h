@@ -29,6 +29,7 @@ struct AofMark {
   std::uint64_t offset = 0;
   // Where a primary was last seen while it appended, at most kReachedEvery ago. Another member's
   // mark lies beyond this only if that member lived longer, or this disk was put back in time.
+  // A replica that has outlived its link by kFlushTime repeats its mark here: the file ends there.
   // Without a replid: the file may lack a full copy. None: no such limit is known.
   std::optional<StreamOffset> reached = {};
 
@@ -76,7 +77,7 @@ class AofTracker {
 
   std::optional<AofMark> mark_;
   std::optional<Sample> next_;  // becomes the mark after kFlushTime
-  Instant reached_at_{};
+  Instant reached_at_{}, linked_at_{};
 };
 
 }  // namespace azimuth

@@ -16,6 +16,7 @@ constexpr std::string_view kWishRefusedEvent = "wish_refused";
 constexpr std::string_view kTunnelSourceEvent = "tunnel_source";
 constexpr std::string_view kStaysOutEvent = "stays_out";
 constexpr std::string_view kOtherGroupEvent = "other_group";
+constexpr std::string_view kPutBackEvent = "put_back";
 constexpr std::string_view kHandOverFailedEvent = "hand_over_failed";
 constexpr std::string_view kTooOldEvent = "too_old";
 constexpr std::string_view kSplitBeganEvent = "split_began";
@@ -237,7 +238,8 @@ void Group::take_leadership(Instant now) {
   set_lease();
   for (const LeadershipOutbox::Event& event : outbox.events) {
     const bool is_warning = event.name == kStaysOutEvent || event.name == kOtherGroupEvent ||
-                            event.name == kTooOldEvent || event.name == kSplitBeganEvent;
+                            event.name == kPutBackEvent || event.name == kTooOldEvent ||
+                            event.name == kSplitBeganEvent;
     log_event(is_warning ? LogLevel::kWarn : LogLevel::kInfo, event.name,
               {{"epoch", leadership_.view().epoch}, {"text", event.text}});
     source_changes_ += event.name == kTunnelSourceEvent;

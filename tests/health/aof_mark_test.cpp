@@ -10,7 +10,7 @@ namespace {
 // A replica that applies 100 bytes a second.
 struct Appending {
   Appending() {
-    redis.alive = true;
+    redis.alive = redis.link_up = true;
     redis.run_id = "first";
     redis.replid = "r1";
     redis.done = OrderKind::kFollow;
@@ -19,12 +19,13 @@ struct Appending {
   std::optional<AofMark> after(int count, AofState state = AofState::kCurrent) {
     for (int i = 0; i < count; ++i) {
       redis.asked.at = redis.asked.at + seconds(1);
-      redis.offset += 100;
+      redis.offset += step;
       tracker.observe(redis.asked.at, redis, state);
     }
     return tracker.mark();
   }
 
+  std::uint64_t step = 100;
   LocalRedis redis;
   AofTracker tracker;
 };
@@ -71,6 +72,15 @@ TEST_CASE_METHOD(Appending, "an empty Redis keeps its mark only if it has loaded
   redis.master = redis.empty = true;
   CHECK(after(3) == AofMark{"r1", 100});
   CHECK_FALSE(after(1, AofState::kBlank));
+}
+
+TEST_CASE_METHOD(Appending, "a replica that has outlived its link notes where its file ends") {
+  after(3);
+  redis.link_up = false;
+  redis.done = OrderKind::kFence;
+  step = 0;
+  CHECK_FALSE(after(1)->reached);
+  CHECK(after(4) == AofMark{"r1", 300, StreamOffset{"r1", 300}});
 }
 
 TEST_CASE_METHOD(Appending, "a primary notes where it was last seen, if its file is whole") {

@@ -284,6 +284,12 @@ TEST_CASE("I5: the last leader's file does not win over one that is known to hol
     CHECK(winner({5, 330}) == "a1");
   }
   SECTION("its disk is from before") { CHECK(winner({5, 331}) == "b2"); }
+  SECTION("others outlived it, and have all that it may not have flushed") {
+    Promise ended = aof({5, 330});
+    ended.reached = ended.appended;
+    CHECK(choose_among({{"a1", last}, {"b2", ended}, {"c3", ended}}).winner == "b2");
+    CHECK(choose_among({{"a1", last}, {"b2", ended}, {"c3", aof({5, 320})}}).winner.empty());
+  }
   SECTION("its rewrite after a full copy had not ended") {
     last.reached = {};
     CHECK(winner({5, 311}) == "b2");
@@ -298,6 +304,11 @@ TEST_CASE("I5: the last leader's file does not win over one that is known to hol
     last.rested = last.restarted = true;
     CHECK(winner({5, 306}) == "b2");
     CHECK(winner({5, 304}) == "a1");
+  }
+  SECTION("it stopped in order, after a member that has more than the intact one") {
+    last.rested = true;
+    last.behind = {{"c3", {5, 325}}};
+    CHECK(choose_among({{"a1", last}, {"b2", whole({5, 320})}}).winner == "a1");
   }
   SECTION("a Redis that ran all the time is advised") {
     const Choice choice = choose_among({{"a1", last}, {"b2", whole({5, 320})}});
