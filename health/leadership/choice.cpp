@@ -12,6 +12,8 @@ namespace {
 
 using Names = std::vector<std::string>;
 
+constexpr unsigned kRedis6Format = 9;  // server_release.h
+
 template <class Predicate>
 Names voters_where(const Question& q, Predicate predicate) {
   Names names;
@@ -119,11 +121,13 @@ bool led_last(const Question& q, const Promise& promise) {
   return promise.has_redis && promise.led == last_epoch(q);
 }
 
-// The last leader, if it has restarted from the AOF that it appended its writes to; or null.
+// The last leader, if it has restarted from the AOF that it appended its writes to; or null. A
+// snapshot of Redis 6 has no position either, and counts likewise after an orderly stop.
 const Promises::value_type* appending_leader(const Question& q) {
   const auto found = std::ranges::find_if(q.promises, [&](const auto& entry) {
     const Promise& promise = entry.second;
-    const bool appended = promise.marked && promise.reached != Position{};
+    const bool appended = promise.marked ? promise.reached != Position{}
+                                         : promise.rested && promise.copy_format == kRedis6Format;
     return led_last(q, promise) && is_unplaced(&promise) &&
            (appended || defective(Defect::kAnyLeaderAofWins));
   });

@@ -18,7 +18,7 @@ constexpr unsigned kAttempts = 3;
 // With the disks of a majority, epochs and versions of the electorate may have been forgotten. An
 // election by force goes this far beyond them.
 constexpr std::uint64_t kForcedStep = 100;
-// How long after the last leader an absent member without a vote may hold up an election.
+// How long an absent member without a vote may hold up an election.
 constexpr Duration kAwaitNonVoters = seconds(60);
 
 }  // namespace
@@ -144,7 +144,7 @@ void Leadership::Machine::send_prepares(Instant now) {
 std::vector<std::string> Leadership::Machine::others_to_hear(Instant now) const {
   if (ballot->bootstrap || !ballot->forced.empty()) return {};
   std::set<std::string> members;
-  if (now < led_at + kAwaitNonVoters && !defective(Defect::kReadersForgotten))
+  if (now < awaits_since + kAwaitNonVoters && !defective(Defect::kReadersForgotten))
     members.insert(state.members.with_redis.begin(), state.members.with_redis.end());
   for (const auto& [node, known] : peers)
     if (known.facts.alive && known.facts.member) members.insert(node);
@@ -171,7 +171,7 @@ void Leadership::Machine::ballot_progress(Instant now) {
     return fail_ballot(now, ballot->forced + " was taken out of the cluster");
   std::vector<std::string> unheard = others_to_hear(now);
   const bool any_unheard = !unheard.empty();
-  if (now >= led_at + kAwaitNonVoters) unheard.clear();
+  if (now >= awaits_since + kAwaitNonVoters) unheard.clear();
   const Choice choice =
       choose({electorate, ballot->promises, state.forks, ballot->preferred, ballot->forced,
               ballot->bootstrap, ballot->others, witnesses_of(electorate), place_ranks(electorate),

@@ -32,7 +32,7 @@ Leadership::Machine::Machine(LeadershipSettings given, std::optional<GroupState>
       boot(this_boot),
       started(now),
       resting_until(now),
-      led_at(now),
+      awaits_since(now),
       state(saved.value_or(GroupState{})),
       highest(state.promised),
       last_now(now),
@@ -41,6 +41,9 @@ Leadership::Machine::Machine(LeadershipSettings given, std::optional<GroupState>
   if (settings.bootstrap_expect == 1) next_bootstrap = now + times.lease;
   state.cluster = settings.cluster;
   state.node = settings.node;
+  // A crash may have come between the saves of the two files.
+  std::erase_if(state.members.committed,
+                [&](const VersionRange& range) { return range.last > state.electorate.version; });
   // To lead is to have granted no lease to anybody else: such an epoch may go on.
   if (in_group() && state.leader != settings.node && !defective(Defect::kNoWaitAfterBoot))
     resting_until = now + LeaseTimes(std::max(times.lease, {state.members.lease_ms})).grant;
@@ -459,6 +462,7 @@ void Leadership::on_peer(Instant now, std::string_view node, const PeerFacts& fa
     if (back && m.state.electorate.has(node)) {
       m.search.next = earlier_of(m.search.next, now + m.times.renew);
       m.absent_since.reset();  // its Redis may need as long as any other's
+      m.awaits_since = now;
     }
     known = facts;
     m.see(facts.epoch);

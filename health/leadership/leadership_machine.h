@@ -107,7 +107,7 @@ struct Leadership::Machine {
   const Instant started;
   // A lease that was granted before a restart has run out by then.
   Instant resting_until;
-  Instant led_at;  // when a leader was last known, or this process started
+  Instant awaits_since;  // members without a vote: since the last leader, or a voter's return
   bool redis_seen = false;
   GroupState state;
   bool dirty = false;

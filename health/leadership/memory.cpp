@@ -9,7 +9,7 @@
 namespace azimuth {
 
 void Leadership::Machine::memory_progress(Instant now) {
-  if (!view.leader.empty()) led_at = now;
+  if (!view.leader.empty()) awaits_since = now;
   if (in_sync()) {
     in_sync_at = now;
     news.counted_to = {};

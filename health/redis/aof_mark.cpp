@@ -42,7 +42,7 @@ void AofTracker::observe(Instant now, const LocalRedis& redis, AofState state) {
                                    (mark_->reached && mark_->reached->replid == redis.replid));
   const bool in_group =
       redis.done == OrderKind::kFollow || redis.done == OrderKind::kLead || is_marked;
-  const bool file_is_lost = state == AofState::kBlank && redis.empty && redis.master && !in_group;
+  const bool file_is_lost = state == AofState::kBlank && redis.empty && !in_group;
   if (state == AofState::kOff || file_is_lost) return mark_.reset();
   if (!mark_ && in_group) mark_.emplace();
   if (!mark_) return;

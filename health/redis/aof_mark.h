@@ -55,7 +55,7 @@ class AofTracker {
  public:
   // How long Redis must have held an offset before it counts as flushed.
   static constexpr Duration kFlushTime = seconds(2);
-  static constexpr Duration kReachedEvery = seconds(1);  // well below kFlushTime
+  static constexpr Duration kReachedEvery = milliseconds(500);  // the rest is for a slow disk
 
   // `saved` is the mark from before this process started.
   explicit AofTracker(std::optional<AofMark> saved = {}) : mark_(std::move(saved)) {}

@@ -56,6 +56,8 @@ void AofMarkFile::write_changes() {
     const std::string reached = mark_ && mark_->reached ? encode(*mark_->reached) : std::string();
     lock.unlock();
     Outcome saved = write(kAofReachedName, reached);
+    // An outdated limit would count against this member, and an empty file needs no room.
+    if (!saved.ok()) (void)write(kAofReachedName, {});
     if (saved.ok()) saved = write(kAofMarkName, text);
     if (!saved.ok() && !failing) {
       log_warning("aof_mark_not_saved", {{"reason", saved.error().message}});

@@ -69,7 +69,8 @@ TEST_CASE_METHOD(Appending, "an empty Redis keeps its mark only if it has loaded
   after(3);
   redis.run_id = redis.replid = "second";
   redis.done = OrderKind::kFence;
-  redis.master = redis.empty = true;
+  redis.master = GENERATE(false, true);
+  redis.empty = true;
   CHECK(after(3) == AofMark{"r1", 100});
   CHECK_FALSE(after(1, AofState::kBlank));
 }

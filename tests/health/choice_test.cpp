@@ -294,8 +294,15 @@ TEST_CASE("I5: the last leader's file does not win over one that is known to hol
     last.reached = {};
     CHECK(winner({5, 311}) == "b2");
   }
+  SECTION("it has stopped in order, and a snapshot of Redis 6 has no position") {
+    last.marked = false;
+    last.rested = true;
+    last.copy_format = 9;
+    CHECK(winner({5, 300}) == "a1");
+  }
   SECTION("its mark was deleted") {
     last.marked = false;
+    last.rested = GENERATE(false, true);
     CHECK(winner({5, 300}) == "b2");
   }
   SECTION("it stopped in order, and its Redis did not save") {

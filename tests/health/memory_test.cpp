@@ -130,6 +130,19 @@ TEST_CASE("I5: a founder that is put back to when it was alone follows the other
     CHECK(world.node(id).redis.words == Words{"early", "late"});
 }
 
+TEST_CASE("a crash between the saves of the two files leaves no contradiction") {
+  World world;
+  three(world);
+  world.run(1000);
+  world.kill("c3");
+  REQUIRE(world.switch_over("a1", "b2").ok());
+  world.run(2000);
+  REQUIRE(world.leader() == "b2");
+  world.node("c3").disk->members.committed = world.node("b2").disk->members.committed;
+  world.start("c3");
+  CHECK(world.run_until_settled());
+}
+
 TEST_CASE("what a node remembers of the others is read whole or not at all") {
   const MembersState members{{"b2", "d4"}, {"w3"}, {{"b2", {5, 310}}}, {{1, 4, 77}}, 4000};
   const std::string text = encode(members);
