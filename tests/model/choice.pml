@@ -19,6 +19,7 @@
  * finds: INTACT_IGNORED AOFS=0 WRITES=1 ELECTIONS=1 FAULTS=1
  * finds: BEHIND_STILL_COUNTED AOFS=0 WRITES=1 ELECTIONS=1 FAULTS=1 BEHIND
  * finds: LATE_RENEW_BELIEVED AOFS=0 WRITES=1 ELECTIONS=1 FAULTS=1 BEHIND
+ * finds: RESTED_AOF_SPEAKS_FOR_ALL AOFS=7 WRITES=1 ELECTIONS=1 FAULTS=1 BEHIND
  * finds: MARKS_IGNORED AOFS=6 WRITES=1 ELECTIONS=1 FAULTS=2
  * finds: ANY_LEADER_AOF_WINS AOFS=7 WRITES=1 ELECTIONS=1 FAULTS=2 OLD_DISK
  * finds: RESTED_SNAPSHOT_WINS AOFS=6 WRITES=1 ELECTIONS=1 FAULTS=2
@@ -56,8 +57,8 @@ byte acknowledged, unflushed, writes, faults, epoch = 1;
 #define IS_READY(n) (leads[n] && at[n] / 4 == accepted[n])
 #define FOLLOWS(n, leader) (IS_READY(leader) && promised[n] == accepted[leader] && accepted[n] == promised[n])
 
-hidden byte i, last, leader, most, limit, uncertain, awaited, files, rank, top_rank;
-hidden byte appended, whole, wins, runs, any_intact;
+hidden byte i, last, leader, most, limit, uncertain, files, rank, top_rank;
+hidden byte appended, whole, wins, runs, intact_ones, others;
 
 /* --- writes and copies --- */
 
@@ -137,6 +138,10 @@ inline note_mark(n) {
   }
 }
 
+/* A replica outlives its link, so its AOF is known to end at the mark. */
+inline note_end(n) { d_step { faults < FAULTS && APPENDS(n) && !led[n] && mark[n] == at[n]; reached[n] = mark[n] } }
+#define ENDS_AT_MARK(n) (at[n] == 0 && !led[n] && mark[n] != 0 && reached[n] == mark[n])
+
 inline load(n) {
   unflushed = unflushed | (led[n] && APPENDS(n) -> data[n] & ~file[n] : 0);
   leads[n] = false; intact[n] = false; rewrites[n] = false;
@@ -212,26 +217,30 @@ inline fall_behind() {
 #define OUTRUNS(n) false
 #define HAS_APPENDED(n) (at[n] == 0)
 #else
-#define OUTRUNS(n) (!rested[leader] && (intact[n] -> at[n] > HOLDS(leader) : at[n] == 0 && HOLDS(n) > REACHED(leader)))
+#define OUTRUNS(n) (!rested[leader] && \
+    (intact[n] || ENDS_AT_MARK(n) -> HOLDS(n) > HOLDS(leader) : at[n] == 0 && HOLDS(n) > REACHED(leader)))
 #define HAS_APPENDED(n) (at[n] == 0 && reached[n] != 0)
 #endif
 
 /* uncertain_members() and has_all() */
 inline survey(voters) {
-  last = 0; leader = NOBODY; most = 0; uncertain = 0; awaited = 0; any_intact = false;
+  last = 0; leader = NOBODY; most = 0; uncertain = 0; intact_ones = 0;
   EACH(i) { last = MAX(last, IN(i, voters) * accepted[i]); most = MAX(most, IN(i, voters) * HOLDS(i)) }
   EACH(i) { leader = (IN(i, voters) && led[i] && accepted[i] == last -> i : leader) }
   appended = leader != NOBODY && HAS_APPENDED(leader);
+  most = (appended && rested[leader] -> POSITION(last + 1, 0) : most);
   EACH(i) {
     limit = (i == 2 && IN(2, voters) && told != 0 -> told : NO_LIMIT);
     limit = (i == 2 && IN(0, voters) && behind / 4 == last -> MIN(limit, behind) : limit);
     limit = (IN(i, voters) && IS_WHOLE(i) -> at[i] : limit);
     uncertain = uncertain | (limit > most) << i;
-    awaited = awaited | (limit > (appended && rested[leader] -> POSITION(last + 1, 0) : most)) << i;
-    any_intact = any_intact || IN(i, voters) && IS_WHOLE(i)
+    intact_ones = intact_ones + (IN(i, voters) && IS_WHOLE(i))
   }
-  whole = leader != NOBODY && IS_WHOLE(leader) ||
-      any_intact && IN(0, uncertain) + IN(1, uncertain) + IN(2, uncertain) < COPIES
+  others = IN(0, uncertain) + IN(1, uncertain) + IN(2, uncertain);
+#ifndef RESTED_AOF_SPEAKS_FOR_ALL
+  others = (appended && rested[leader] -> 3 - intact_ones : others);
+#endif
+  whole = leader != NOBODY && IS_WHOLE(leader) || intact_ones > 0 && others < COPIES
 }
 
 inline rank_of(n) {
@@ -256,13 +265,13 @@ inline is_fullest(voters, best) {
 inline doubt_files(voters, best) {
   runs = intact[best]; files = 0;
   EACH(i) {
-    files = files + (IN(i, voters & uncertain) && i != best && at[i] == 0 &&
+    files = files + (IN(i, voters & uncertain) && i != best && at[i] == 0 && !ENDS_AT_MARK(i) &&
                      (runs || HOLDS(i) <= (appended -> REACHED(leader) : 0)))
   }
   wins = wins && (whole || files < COPIES || HOLDS(best) == 0 || best == leader && (rested[best] || at[best] == 0))
 }
 
-#define KNOWN_AT(n) (intact[n] -> data[n] : data[n] & ~unflushed & (at[n] != 0 -> data[n] : marked[n]))
+#define KNOWN_AT(n) ((at[n] != 0 -> data[n] : data[n] & marked[n]) & ~(intact[n] || ENDS_AT_MARK(n) -> 0 : unflushed))
 #define IS_EXCUSED(n, voters) (n == 2 && !IN(2, voters) && behind != 0 && !whole)
 inline elect(voters, best) {
   d_step {
@@ -270,7 +279,7 @@ inline elect(voters, best) {
     survey(voters);
     is_fullest(voters, best);
     doubt_files(voters, best);
-    wins = wins && (whole || (awaited & ~voters) == 0);
+    wins = wins && (whole || (uncertain & ~voters) == 0);
     EACH(i) { assert(!wins || IS_EXCUSED(i, voters) || (acknowledged & KNOWN_AT(i) & ~data[best]) == 0) }
     if
     :: wins && epoch < ELECTIONS -> /* nothing is asserted after the last one */
@@ -293,6 +302,7 @@ proctype member(byte n; byte p; byte q) {
   :: flush(n)
   :: note_reached(n)
   :: note_mark(n)
+  :: note_end(n)
   :: restart(n)
   :: rest(n)
   :: put_back(n)

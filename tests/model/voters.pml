@@ -32,7 +32,7 @@ byte promised[3], accepted[4], saved_by[3]; /* saved_by: who has granted this le
 bool leads[3], forgetful, put_back;         /* the last two: of the founder */
 byte late_from, changes, epoch = 1;
 
-hidden byte i, v, ranges, clash, admitted;
+hidden byte i, v, ranges, clash;
 
 inline copy_electorate(into, source) {
   voters[into] = voters[source]; stamp[into] = stamp[source]; version[into] = version[source];
@@ -52,9 +52,9 @@ inline adopt(taker, giver) {
   fi
 }
 
-/* contradicts(), and a later epoch with a version that is already known as saved */
-inline compare(own, its, is_later) {
-  clash = is_later && version[its] <= last_committed[own];
+/* contradicts() */
+inline compare(own, its, with_versions) {
+  clash = with_versions && IS_NEWER(its, own) && version[its] <= last_committed[own];
   for (v : 1 .. VERSIONS - 1) {
     clash = clash || DIGEST(own, v) != 0 && DIGEST(its, v) != 0 && DIGEST(own, v) != DIGEST(its, v)
   }
@@ -66,16 +66,28 @@ inline compare(own, its, is_later) {
 
 inline step_down(who) { leads[who] = false; saved_by[who] = 0 }
 
-inline on_renew(me, sent, sender) {
-  compare(me, sent, (accepted[sent] > accepted[me]));
-  admitted = !clash;
+/* A sole voter notes its version as saved before anything else can happen. */
+#define HAS_NOTED(n) (last_committed[n] == version[n])
+
+/* notice_put_back(): a founder that has always been alone hears of other voters, by a Renew or a Prepare. */
+inline notice(hearer, heard) {
+#ifndef ANY_LEADER_FOLLOWED
   if
-  :: clash && me == 0 && voters[0] == 1 && accepted[sent] > promised[0] -> /* it is itself the one that has forgotten */
-     admitted = true; forgetful = true; last_committed[0] = 0
+  :: hearer == 0 && voters[0] == 1 && HAS_NOTED(0) && DIGEST(0, 1) == 1 && voters[heard] != 1 ->
+     assert(put_back);
+     step_down(0); copy_electorate(0, heard); forgetful = true; last_committed[0] = 0;
+     for (v : 1 .. VERSIONS - 1) { DIGEST(0, v) = 0 }
   :: else
   fi;
+#endif
+  skip
+}
+
+inline on_renew(me, sent, sender) {
+  notice(me, sent);
+  compare(me, sent, true);
   if
-  :: admitted && accepted[sent] >= promised[me] && !(accepted[sent] == accepted[me] && leads[me]) ->
+  :: !clash && accepted[sent] >= promised[me] && !(accepted[sent] == accepted[me] && leads[me]) ->
      step_down(me); promised[me] = accepted[sent]; accepted[me] = accepted[sent];
      adopt(me, sent);
      if
@@ -129,6 +141,8 @@ inline change(n, other) {
   }
 }
 
+inline on_prepare(n, from) { d_step { from != 0 && IN(from, voters[from]); notice(n, from) } }
+
 /* A coordinator takes a newer electorate from a promise, even if its ballot then fails. */
 inline on_promise(n, from) {
   d_step {
@@ -136,7 +150,7 @@ inline on_promise(n, from) {
 #ifdef ANY_PROMISE_BELIEVED
     compare(n, from, false);
 #else
-    compare(n, from, (stamp[from] > stamp[n]));
+    compare(n, from, true);
 #endif
     if
     :: !clash -> step_down(n); adopt(n, from)
@@ -149,7 +163,7 @@ inline on_promise(n, from) {
 inline elect(n, set) {
   d_step {
     epoch < EPOCHS && IN(n, voters[n]) && (set & ~voters[n]) == 0 && IS_MAJORITY(set, voters[n]) &&
-        (voters[n] != 1 << n || last_committed[n] == version[n]) && /* a sole voter has noted its last version */
+        (voters[n] != 1 << n || HAS_NOTED(n)) &&
         MAY_PROMISE(0, n, set) && MAY_PROMISE(1, n, set) && MAY_PROMISE(2, n, set);
     epoch++;
     EACH(i) {
@@ -179,6 +193,8 @@ proctype node(byte n; byte p; byte q) {
   :: note_committed(n)
   :: change(n, p)
   :: change(n, q)
+  :: on_prepare(n, p)
+  :: on_prepare(n, q)
   :: on_promise(n, p)
   :: on_promise(n, q)
   :: elect(n, (1 << n))
