@@ -141,6 +141,7 @@ class LocalConfig {
   void on_user_names(const Reply& reply);
   void finish_survey(Instant now);
   void begin_process();
+  bool hides_file(const Name& name) const;
   void judge_restart(const Name& name, const Item& item);
   void refile(Kind kind, bool restarted);
   std::uint64_t present_hash(const Name& name) const;
@@ -173,6 +174,7 @@ class LocalConfig {
 
   bool files_checked_ = false;  // since the last batch of work
   bool surveyed_ = false;       // once on this connection
+  bool parked_ = false;         // at the last survey: health/redis/parked.h
   bool surveying_ = false;      // `unread_users_` is what remains
   std::vector<std::string> unread_users_;
   Instant survey_at_{};

@@ -5,6 +5,7 @@
 #include "conf/defects.h"
 #include "health/config/local_config.h"
 #include "health/config/user_files.h"
+#include "health/redis/parked.h"
 
 namespace azimuth::config {
 namespace {
@@ -101,6 +102,9 @@ void LocalConfig::survey(Instant now) {
     send({"CONFIG", "GET", "*"}, [this](const Reply& reply) {
       for (std::size_t i = 0; i + 1 < reply.elements.size(); i += 2) {
         const Name name{Kind::kSetting, reply.elements[i].text};
+        if (name.text == "slaveof" || name.text == "replicaof") {
+          parked_ = reply.elements[i + 1].text == kParkedSetting;
+        }
         if (present_.contains(name) || is_shared_setting(name.text)) {
           note(name, reply.elements[i + 1].text);
         }
@@ -161,6 +165,11 @@ void LocalConfig::begin_process() {
   memory_.set_process(run_id_, version_);
 }
 
+// A parked Redis starts with `appendonly no`, whatever its file says.
+bool LocalConfig::hides_file(const Name& name) const {
+  return parked_ && name == Name{Kind::kSetting, "appendonly"};
+}
+
 void LocalConfig::judge_restart(const Name& name, const Item& item) {
   Memory::Entry entry = memory_.get(name);
   const std::uint64_t hash = present_hash(name);
@@ -175,7 +184,8 @@ void LocalConfig::judge_restart(const Name& name, const Item& item) {
   const bool has_files =
       name.kind == Kind::kUser &&
       ((history != nullptr && !is_current(history, 0)) || memory_.get(files).filed != 0);
-  if (name.kind == Kind::kScript || unknown || has_files || (upgraded && unsaved)) {
+  if (name.kind == Kind::kScript || unknown || has_files || (upgraded && unsaved) ||
+      hides_file(name)) {
     entry.applied = {};
   } else if (upgraded && entry.applied == item.ordered) {
     entry.seen = hash;
@@ -203,7 +213,7 @@ void LocalConfig::refile(Kind kind, bool restarted) {
   for (const auto& each : present_) names.insert(each.first);
   for (const auto& each : memory_.entries()) names.insert(each.first);
   for (const Name& name : names) {
-    if (name.kind != kind) continue;
+    if (name.kind != kind || (restarted && hides_file(name))) continue;
     Memory::Entry entry = memory_.get(name);
     const bool applied = entry.applied != Stamp{};
     const bool moved = present_hash(name) != (applied ? entry.seen : entry.filed);

@@ -4,6 +4,7 @@
 
 #include "conf/limits.h"
 #include "health/leadership/leadership_machine.h"
+#include "health/redis/parked.h"
 
 namespace azimuth {
 
@@ -36,10 +37,10 @@ bool Leadership::Machine::intact() const {
 }
 
 // It has its data from its disk: it drew an id of its own when it started, and has got nothing from
-// anybody since, though it may have been told to follow.
+// anybody since, though it may have been told to follow. Or it is still parked.
 bool Leadership::Machine::restarted() const {
   return ready_redis() && redis.run_id != state.intact_run_id &&
-         epoch_of(history(), redis.replid) == 0;
+         (epoch_of(history(), redis.replid) == 0 || redis.primary == kParkedPrimary);
 }
 
 void Leadership::Machine::watch_intactness() {

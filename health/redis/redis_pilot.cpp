@@ -6,6 +6,7 @@
 #include "conf/letters.h"
 #include "conf/limits.h"
 #include "health/base/numbers.h"
+#include "health/redis/parked.h"
 #include "health/redis/redis_pilot_machine.h"
 
 namespace azimuth {
@@ -363,15 +364,17 @@ void RedisPilot::Machine::update_facts(Instant now) {
   const bool whole = !loading && (link_up || taken_over);
   if (!replica || whole) copy_broken = false;
   const bool served = std::exchange(has_served, has_served || !loading);
+  if (!served) unserved_at = now;
 
   LocalRedis next;
   next.alive = true;
   next.trouble = facts.trouble;
   next.disk_trouble = disk_trouble();
   next.counts_reads = known.memory_max != 0 && known.evicts_unused;
-  next.loading = loading || syncing || copy_broken;
-  next.copying = loading || syncing;
-  const bool was_copying = facts.copying && !facts.master && facts.run_id == known.run_id;
+  next.copying = loading || syncing || prepares_aof();
+  next.loading = next.copying || copy_broken;
+  const bool was_copying = facts.copying && !facts.master && facts.run_id == known.run_id &&
+                           facts.primary != kParkedPrimary;
   // (What it loads before it has served is its own file.)
   const bool broke = was_copying && served && !next.copying && replica && !link_up;
   next.copies_broken = facts.copies_broken + (broke ? 1 : 0);

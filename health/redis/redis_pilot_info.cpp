@@ -1,12 +1,38 @@
-// The AOF mark that the pilot derives from INFO.
+// What the pilot derives from INFO about the AOF.
 #include <algorithm>
 #include <utility>
 
+#include "health/redis/parked.h"
 #include "health/redis/redis_pilot_machine.h"
 
 namespace azimuth {
+namespace {
+
+// After the load. An AOF that is still off then may stay so.
+constexpr Duration kAofSwitchedOnWithin = seconds(3);
+
+}  // namespace
+
+bool RedisPilot::Machine::parked() const {
+  return known.role == RedisRole::kReplica &&
+         known.master_host + ":" + std::to_string(known.master_port) == kParkedPrimary;
+}
+
+// Its AOF is about to be switched on. Meanwhile Redis follows nobody, so the file lacks nothing.
+bool RedisPilot::Machine::awaits_aof() const {
+  return parked() && aof.mark() && extras.number("aof_enabled") == 0 &&
+         round_asked < unserved_at + kAofSwitchedOnWithin;
+}
+
+// Redis appends nothing until its first rewrite has ended, so it is not to be elected before. It
+// may follow, as after a full copy. A rewrite that fails must not keep it out for ever.
+bool RedisPilot::Machine::prepares_aof() const {
+  return awaits_aof() || (parked() && extras.number("aof_rewrite_in_progress") != 0 &&
+                          extras.text("aof_last_bgrewrite_status") == "ok");
+}
 
 AofState RedisPilot::Machine::aof_state() const {
+  if (awaits_aof()) return AofState::kUncertain;
   if (extras.number("aof_enabled") == 0) return AofState::kOff;
   const bool rewrites =
       extras.number("aof_rewrite_in_progress") != 0 || extras.number("aof_rewrite_scheduled") != 0;

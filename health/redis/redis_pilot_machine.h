@@ -88,6 +88,9 @@ struct RedisPilot::Machine {
   void tell_persistence();
   std::string disk_trouble() const;
   AofState aof_state() const;
+  bool parked() const;
+  bool awaits_aof() const;
+  bool prepares_aof() const;
   void disconnect(Instant now, std::string_view reason, std::uint64_t random);
   void emit(std::string name, std::string text, bool error = false);
   void publish(const LocalRedis& wanted);
@@ -175,6 +178,7 @@ struct RedisPilot::Machine {
   bool lead_done = false;  // since the connection, the order and the role are what they are
   Instant link_up_since = kNever;
   bool has_served = false;    // this process has answered with its data set loaded
+  Instant unserved_at{};      // the last round before that, or the first that showed it
   bool copy_broken = false;   // a copy was being loaded, and is not known to have ended well
   std::string copied_replid;  // ... whose history was there before, and how far
   std::int64_t copied_offset = -1;

@@ -219,7 +219,7 @@ bool RedisPilot::Machine::hold_settings(Instant now) {
 bool RedisPilot::Machine::follow(Instant now) {
   if (effective() != OrderKind::kFollow || !fenced()) return false;
   if (tunnel.epoch != order.epoch || tunnel.port == 0 || dials_tunnel()) return false;
-  if (known.loading || pending_refusal(now, "REPLICAOF")) return false;
+  if (known.loading || awaits_aof() || pending_refusal(now, "REPLICAOF")) return false;
   const std::string port = std::to_string(tunnel.port);
   const std::string whose =
       order.epoch == kSourceEpoch ? "the source" : "epoch " + std::to_string(order.epoch);
@@ -242,6 +242,10 @@ void RedisPilot::rewrite_config(Instant now) {
   Machine& m = *machine_;
   if (m.phase != Machine::Phase::kOpen || m.leaving) {
     m.out.rewritten = "ERR azimuth is not connected";
+    return;
+  }
+  if (m.known.run_id.empty() || m.awaits_aof()) {  // the file would get `appendonly no`
+    m.out.rewritten = "LOADING Redis is starting";
     return;
   }
   const auto set_fence = [&](std::int64_t count) {

@@ -57,7 +57,7 @@ void RedisPilot::Machine::tell_trouble(Instant now) {
 }
 
 void RedisPilot::Machine::tell_persistence() {
-  if (known.loading) return;  // Redis reports aof_enabled:0 while it loads
+  if (known.loading || awaits_aof()) return;  // Redis reports aof_enabled:0 while it loads
   if (extras.text("aof_enabled") != "0" || saves.value_or(true) || told_unsaved == known.run_id)
     return;
   told_unsaved = known.run_id;

@@ -1,7 +1,6 @@
 #include "proxy/control/redis/redis_data.h"
 
 #include <algorithm>
-#include <filesystem>
 #include <optional>
 
 #include "conf/quoted.h"
@@ -13,23 +12,31 @@ namespace {
 struct AofFiles {
   std::filesystem::path path;  // a directory from Redis 7 on
   std::filesystem::file_time_type appended;
+  std::uintmax_t bytes = 0;
 };
 
+std::filesystem::path snapshot_path(const RedisConf& conf) {
+  return data_directory(conf) / value_in(conf, "dbfilename", "dump.rdb");
+}
+
 // Until its first AOF is whole, Redis 7 has no manifest, and Redis 6 has an empty file.
-std::optional<AofFiles> find_aof(const RedisConf& conf, const std::filesystem::path& directory) {
+std::optional<AofFiles> find_aof(const RedisConf& conf) {
   namespace fs = std::filesystem;
+  const fs::path directory = data_directory(conf);
   std::error_code error;
   const std::string name = value_in(conf, "appendfilename", "appendonly.aof");
   const fs::path parts = directory / value_in(conf, "appenddirname", "appendonlydir");
   AofFiles aof{parts, fs::last_write_time(parts / (name + ".manifest"), error)};
   if (error) {
-    if (fs::file_size(directory / name, error) == 0 || error) return std::nullopt;
-    return AofFiles{directory / name, fs::last_write_time(directory / name, error)};
+    const std::uintmax_t bytes = fs::file_size(directory / name, error);
+    if (bytes == 0 || error) return std::nullopt;
+    return AofFiles{directory / name, fs::last_write_time(directory / name, error), bytes};
   }
   // An unfinished first rewrite leaves "temp-" files, which Redis does not load.
   for (const fs::directory_entry& part : fs::directory_iterator(parts, error)) {
     if (part.path().filename().string().starts_with(name)) {
       aof.appended = std::max(aof.appended, part.last_write_time(error));
+      aof.bytes += part.file_size(error);
     }
   }
   return aof;
@@ -48,15 +55,10 @@ AofUse aof_use(std::string_view info) {
 
 Result<bool> must_load_snapshot(const RedisConf& conf, AofUse last) {
   namespace fs = std::filesystem;
-  fs::path directory;
-  for (const Directive& line : conf) {
-    if (line[0] == "dir" && line.size() > 1) directory /= line[1];
-  }
   std::error_code error;
-  const fs::file_time_type saved =
-      fs::last_write_time(directory / value_in(conf, "dbfilename", "dump.rdb"), error);
+  const fs::file_time_type saved = fs::last_write_time(snapshot_path(conf), error);
   const bool has_snapshot = !error;
-  const std::optional<AofFiles> aof = find_aof(conf, directory);
+  const std::optional<AofFiles> aof = find_aof(conf);
   if (!aof) return has_snapshot && has_aof(conf);
 
   const std::string path = aof->path.string();
@@ -73,6 +75,43 @@ Result<bool> must_load_snapshot(const RedisConf& conf, AofUse last) {
   fs::rename(path, path + ".outdated", error);
   if (!error) return true;
   return system_fault("cannot rename " + printable(path) + ": " + error.message());
+}
+
+LastSave last_save(std::string_view replies) {
+  const auto has = [replies](std::string_view part) { return replies.find(part) != replies.npos; };
+  const auto is = [replies](std::string_view key, std::string_view value) {
+    return info_value(replies, key) == value;
+  };
+  // A replica whose copy broke off has no position, and gives its offset as 1.
+  const bool placed = is("role", "slave") && is("loading", "0") &&
+                      is("master_sync_in_progress", "0") && !is("slave_repl_offset", "1");
+  if (!placed || !has("\nsave\r\n$") || has("nosave")) return LastSave::kNone;
+  if (!has("\nsave\r\n$0\r\n")) return LastSave::kByItself;
+  // If the request is refused, the older snapshot of a BGSAVE must not pass for its result.
+  const bool asks = is("aof_enabled", "1") && is("rdb_bgsave_in_progress", "0");
+  return asks ? LastSave::kOnRequest : LastSave::kNone;
+}
+
+DataStamps stamp_data(const RedisConf& conf) {
+  namespace fs = std::filesystem;
+  const auto stamp = [](std::uintmax_t bytes, fs::file_time_type written) {
+    return std::to_string(bytes) + " " + std::to_string(written.time_since_epoch().count()) + "\n";
+  };
+  DataStamps stamps;
+  std::error_code error;
+  const fs::path snapshot = snapshot_path(conf);
+  const std::uintmax_t bytes = fs::file_size(snapshot, error);
+  if (!error) stamps.snapshot = stamp(bytes, fs::last_write_time(snapshot, error));
+  if (const auto aof = find_aof(conf)) stamps.aof = stamp(aof->bytes, aof->appended);
+  return stamps;
+}
+
+std::filesystem::path data_directory(const RedisConf& conf) {
+  std::filesystem::path directory;
+  for (const Directive& line : conf) {
+    if (line[0] == "dir" && line.size() > 1) directory /= line[1];
+  }
+  return directory;
 }
 
 }  // namespace azimuth

@@ -4,6 +4,8 @@
 #pragma once
 
 #include <cstdint>
+#include <filesystem>
+#include <string>
 #include <string_view>
 
 #include "conf/result.h"
@@ -22,5 +24,20 @@ AofUse aof_use(std::string_view info);
 // If that was off, an AOF that is older than the snapshot is renamed to NAME.outdated. It is an
 // error if it was on, and `conf` would load an older snapshot or none, unless `save` is "".
 Result<bool> must_load_snapshot(const RedisConf& conf, AofUse last);
+
+// How a member's Redis comes to a snapshot at its exit, from which it can go on following.
+enum class LastSave : std::uint8_t { kNone, kByItself, kOnRequest };
+
+// From the replies to CONFIG GET save, CONFIG GET shutdown-on-sigterm and INFO. None for a primary:
+// it is likely to lead again, and with its AOF it can do so as soon as it has loaded.
+LastSave last_save(std::string_view replies);
+
+// Texts that change whenever the files do. Empty: there is no such file.
+struct DataStamps {
+  std::string snapshot, aof;
+};
+DataStamps stamp_data(const RedisConf& conf);
+
+std::filesystem::path data_directory(const RedisConf& conf);
 
 }  // namespace azimuth

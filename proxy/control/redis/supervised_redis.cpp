@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "conf/quoted.h"
+#include "health/redis/parked.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/base/random.h"
@@ -21,6 +22,7 @@
 #include "proxy/control/system/brief_question.h"
 #include "proxy/control/system/memory_limit.h"
 #include "proxy/group/membership.h"
+#include "session/own_command.h"
 
 namespace azimuth {
 namespace {
@@ -28,6 +30,7 @@ namespace {
 constexpr const char* kRedisConfName = "redis.conf";
 constexpr const char* kPlannedConfName = "planned.conf";
 constexpr const char* kAofOffName = "aof.off";
+constexpr const char* kLastSaveName = "last.save";
 constexpr const char* kRedisLockName = "/redis.pid";
 constexpr std::size_t kRedisConfBytesMax = 64 * kMiB;
 constexpr std::size_t kRedisLogPipeBytes = 1 * kMiB;
@@ -39,6 +42,9 @@ constexpr Duration kFormerRedisEndsWithin = seconds(60);
 constexpr Duration kRedisSteadyAfter = seconds(10);
 // Redis drops a SIGTERM if it cannot save at that moment.
 constexpr Duration kAskToEndEvery = seconds(2);
+// The stop timeout of a Redis with `save ""` was not chosen for a long save.
+constexpr Duration kRequestedSaveWithin = seconds(20);
+constexpr std::uint32_t kRefusalWaitMs = 500;
 
 bool asks_to_end(int number) { return number == SIGTERM || number == SIGINT; }
 
@@ -155,7 +161,7 @@ Outcome SupervisedRedis::read_command() {
 }
 
 // The plan is saved last: after a crash between the two files, an edit is merely applied again.
-Result<RedisConf> SupervisedRedis::write_conf() {
+Outcome SupervisedRedis::write_conf() {
   const auto load = [this](const char* name) -> Result<RedisConf> {
     const Result<std::string> text = files_->load_bytes(name, kRedisConfBytesMax);
     return text.ok() ? parse_conf(*text, plan_.directory + "/" + name) : text.error();
@@ -165,21 +171,34 @@ Result<RedisConf> SupervisedRedis::write_conf() {
   if (!left.ok()) return left.error();
   plan_.memory_bytes = memory_limit_bytes();
   const RedisConf planned = planned_conf(command_.conf, plan_);
-  RedisConf conf = with_kept_changes(planned, *before, *left);
+  conf_ = with_kept_changes(planned, *before, *left);
+  parked_ = plan_.member && has_last_save();
   AofUse last = before->empty() ? AofUse::kUnknown : AofUse::kOn;
   if (aof_off_ || (!left->empty() && !has_aof(*left))) last = AofUse::kOff;
-  const Result<bool> snapshot = must_load_snapshot(conf, last);
+  const Result<bool> snapshot = parked_ ? has_aof(conf_) : must_load_snapshot(conf_, last);
   if (!snapshot.ok()) return snapshot.error();
   awaits_aof_ = *snapshot;
   // Unchanged files are not written, so they need no room on the disk. Outside a cluster they
   // change with each start of azimuth, which makes a new password for its login.
-  Outcome written = conf == *left ? Done{} : files_->replace(kRedisConfName, conf_text(conf));
+  Outcome written = conf_ == *left ? Done{} : files_->replace(kRedisConfName, conf_text(conf_));
   if (written.ok() && planned != *before) {
     written = files_->replace(kPlannedConfName, conf_text(planned));
   }
-  if (!written.ok()) return written.error();
-  note_aof(has_aof(conf) && !awaits_aof_ ? AofUse::kOn : AofUse::kOff);
-  return conf;
+  if (!written.ok()) return written;
+  // Until a parked Redis has loaded the snapshot, its AOF is as good as before.
+  if (!parked_) note_aof(has_aof(conf_) && !awaits_aof_ ? AofUse::kOn : AofUse::kOff);
+  return Done{};
+}
+
+bool SupervisedRedis::has_last_save() const {
+  const DataStamps now = stamp_data(conf_);
+  return !now.snapshot.empty() && files_->read(kLastSaveName) == now.snapshot + now.aof;
+}
+
+// The snapshot may be damaged. True: the next start loads the AOF instead.
+bool SupervisedRedis::drop_last_save(const Child::End& end) const {
+  return parked_ && awaits_aof_ && end.signal != SIGKILL &&
+         ::unlink((plan_.directory + "/" + kLastSaveName).c_str()) == 0;
 }
 
 void SupervisedRedis::note_aof(AofUse use) {
@@ -205,18 +224,18 @@ Outcome SupervisedRedis::spawn() {
                         ". To use that one, remove redis.command; to run one beside it, remove "
                         "redis.address");
   }
-  const Result<RedisConf> conf = write_conf();
-  if (!conf.ok()) return conf.error();
+  if (Outcome written = write_conf(); !written.ok()) return written;
   std::vector<std::string> words = command_.program;
   words.push_back(plan_.directory + "/" + kRedisConfName);
   if (awaits_aof_) words.insert(words.end(), {"--appendonly", "no"});
+  if (parked_) words.insert(words.end(), kParkedOption.begin(), kParkedOption.end());
   last_lines_.clear();
   Outcome started = child_.start(words, {SIGTERM, log_writer_->fd, log_writer_->fd, lock.fd});
   if (started.ok()) {
     if (::ftruncate(lock.fd, 0) == 0) ::dprintf(lock.fd, "%d\n", child_.pid());
     log_info("redis_started", {{"pid", child_.pid()},
                                {"dir", plan_.directory},
-                               {"maxmemory", value_in(*conf, "maxmemory", "0")}});
+                               {"maxmemory", value_in(conf_, "maxmemory", "0")}});
     return started;
   }
   if (started.error().code != ErrorCode::kUnavailable) return started;
@@ -258,6 +277,10 @@ Result<bool> SupervisedRedis::start() {
     const std::optional<std::string> reply = ask_briefly(plan_.redis.address, "PING\r\n", "\n");
     const std::optional<Child::End> end = child_.take_end();
     pass_log_on();
+    if (end && drop_last_save(*end)) {
+      if (Outcome spawned = spawn(); !spawned.ok()) return spawned.error();
+      continue;
+    }
     const std::string name = printable(command_.program.back());
     if (end) return system_fault(name + " " + end->text() + " at its start" + last_lines());
     const bool late = clock_now() - started_at_ > kRedisListensWithin;
@@ -295,6 +318,7 @@ void SupervisedRedis::turn() {
 void SupervisedRedis::on_end(const Child::End& end) {
   // A child that it had forked to save would hold the files, perhaps for minutes.
   if (end.signal != 0 && end.signal != SIGTERM && files_in_use()) child_.signal(SIGKILL);
+  drop_last_save(end);
   if (clock_now() - started_at_ >= kRedisSteadyAfter) backoff_.reset();
   const Duration delay = backoff_.next(static_cast<std::uint64_t>(clock_now().ms));
   start_at_ = clock_now() + delay;
@@ -354,19 +378,43 @@ void SupervisedRedis::ask_to_end() const {
   }
 }
 
+void SupervisedRedis::plan_last_save(LastSave save, std::string login) {
+  last_save_ = plan_.member ? save : LastSave::kNone;
+  login_ = std::move(login);
+}
+
+// Redis flushes its AOF before it saves. It refuses at once while it writes its first AOF.
+bool SupervisedRedis::takes_save_request() const {
+  if (last_save_ != LastSave::kOnRequest) return false;
+  const std::string request =
+      login_ + own_request(std::vector<std::string_view>{"SHUTDOWN", "SAVE"});
+  const auto reply = ask_briefly(plan_.redis.address, request, "-", kRefusalWaitMs);
+  return reply && reply->find('-') == std::string::npos;
+}
+
 bool SupervisedRedis::stop() {
   if (child_.pid() == 0) return true;
   const HeldSignals signals;
   const Instant since = clock_now();
-  bool killed = false;
+  const std::string snapshot_before = stamp_data(conf_).snapshot;
+  bool killed = false, ended_well = false;
+  Instant save_by = kNever;
   for (Instant ask_at = since; child_.running() || (!killed && files_in_use());) {
     if (clock_now() >= ask_at) {
       log_event(ask_at == since ? LogLevel::kInfo : LogLevel::kWarn, "redis_stopping",
                 {{"pid", child_.pid()},
                  {"waited_ms", (clock_now() - since).ms},
                  {"advice", "it saves its data; a further signal kills it"}});
+      save_by =
+          takes_save_request() ? earlier_of(save_by, clock_now() + kRequestedSaveWithin) : kNever;
       ask_to_end();
       ask_at = clock_now() + kAskToEndEvery;
+    }
+    if (clock_now() >= save_by) {
+      log_warning("redis_save_given_up", {{"advice", "it will restart from its AOF"}});
+      child_.signal(SIGKILL);
+      ::unlink((data_directory(conf_) / ("temp-" + std::to_string(child_.pid()) + ".rdb")).c_str());
+      save_by = kNever;
     }
     if (asks_to_end(signals.take(kAwaitTurnMs))) {
       child_.signal(SIGKILL);
@@ -375,8 +423,14 @@ bool SupervisedRedis::stop() {
     const std::optional<Child::End> end = child_.take_end();
     pass_log_on();
     if (end) log_info("redis_stopped", {{"how", end->text()}});
+    if (end) ended_well = end->exit_code == 0 && end->signal == 0;
   }
   pass_log_on();
+  const DataStamps now = stamp_data(conf_);
+  if (last_save_ != LastSave::kNone && ended_well && now.snapshot != snapshot_before) {
+    const Outcome noted = files_->replace(kLastSaveName, now.snapshot + now.aof);
+    if (!noted.ok()) log_error("redis_not_configured", {{"reason", noted.error().message}});
+  }
   return !killed;
 }
 

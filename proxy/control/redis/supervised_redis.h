@@ -2,7 +2,9 @@
 //
 // Invariants: Redis inherits a lock on redis.pid, and no Redis is started while the lock is
 // held, not even after azimuth was killed. Redis gets SIGTERM when azimuth dies, and SIGKILL only
-// if the operator insists. Owned by the main thread.
+// if the operator insists or during a save that only azimuth wants. A member's Redis starts parked
+// (health/redis/parked.h) only from the snapshot that the last one saved at its exit, and only
+// while neither that nor the AOF has changed since. Owned by the main thread.
 #pragma once
 
 #include <cstdint>
@@ -41,6 +43,8 @@ class SupervisedRedis {
   Result<bool> start();
   // Passes the log on, and starts Redis again if it has died. Call many times a second.
   void turn();
+  // Call just before stop(), with what Redis has said then. `login` begins a connection to it.
+  void plan_last_save(LastSave save, std::string login);
   // Asks Redis to save and end, and waits for as long as that takes. Returns false if a further
   // signal has cut that short.
   bool stop();
@@ -57,7 +61,7 @@ class SupervisedRedis {
   SupervisedRedis() = default;
 
   Outcome read_command();
-  Result<RedisConf> write_conf();
+  Outcome write_conf();
   Outcome spawn();
   Result<bool> await_former(const HeldSignals& signals);
   bool files_in_use() const;
@@ -65,13 +69,20 @@ class SupervisedRedis {
   void pass_log_on();
   std::string last_lines() const;
   void on_end(const Child::End& end);
+  bool has_last_save() const;
+  bool drop_last_save(const Child::End& end) const;
+  bool takes_save_request() const;
 
   RedisPlan plan_;
   RedisCommand command_;
+  RedisConf conf_;  // of the last start
   std::unique_ptr<StateFile> files_;
   Child child_;
   bool awaits_aof_ = false;
   bool aof_off_ = false;
+  bool parked_ = false;  // at the last start
+  LastSave last_save_ = LastSave::kNone;
+  std::string login_;
   Backoff backoff_;
   Instant started_at_, start_at_;
 

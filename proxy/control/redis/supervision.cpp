@@ -7,6 +7,7 @@
 #include "proxy/base/log.h"
 #include "proxy/control/system/brief_question.h"
 #include "proxy/redis/handshake.h"
+#include "session/info_fields.h"
 #include "session/own_command.h"
 #include "session/own_login.h"
 
@@ -18,10 +19,6 @@ constexpr std::uint32_t kLastLookWaitMs = 1000;
 constexpr Duration kLookAtAofEvery = milliseconds(250);
 constexpr Duration kStartAofEvery = seconds(5);
 
-std::string persistence_request() {
-  return own_request(std::vector<std::string_view>{"INFO", "persistence"});
-}
-
 }  // namespace
 
 Supervision::Supervision(uv_loop_t* loop, SupervisedRedis& redis, const RedisSettings& login)
@@ -30,20 +27,27 @@ Supervision::Supervision(uv_loop_t* loop, SupervisedRedis& redis, const RedisSet
       access_{login.username, login.password, [](const Endpoint&) { return TlsTarget{}; },
               seconds(10)},
       pid_(redis.pid()) {
+  // A parked Redis says this to PING if it serves no stale data.
+  access_.is_answer = [](std::string_view error) { return error.starts_with("-MASTERDOWN"); };
   timer_.open(loop, [this] { turn(); });
   timer_.start(0, kSupervisionTurnMs);
 }
 
-void Supervision::look_at_aof_now() {
-  const std::string request =
-      login_request(access_.username, access_.password) + persistence_request();
-  const std::optional<std::string> info =
-      ask_briefly(redis_.configured().address, request, "aof_last_write_status", kLastLookWaitMs);
-  if (info) redis_.note_aof(aof_use(*info));
+void Supervision::take_last_look() {
+  using Words = std::vector<std::string_view>;
+  const std::string login = login_request(access_.username, access_.password);
+  const std::string request = login + own_request(Words{"CONFIG", "GET", "save"}) +
+                              own_request(Words{"CONFIG", "GET", "shutdown-on-sigterm"}) +
+                              own_request(Words{"INFO"});
+  const std::optional<std::string> replies =
+      ask_briefly(redis_.configured().address, request, "repl_backlog_active", kLastLookWaitMs);
+  if (!replies) return;
+  redis_.note_aof(aof_use(*replies));
+  redis_.plan_last_save(last_save(*replies), login);
 }
 
 void Supervision::close() {
-  if (pid_ != 0) look_at_aof_now();
+  if (pid_ != 0) take_last_look();
   server_.reset();
   waiting_.clear();
   timer_.close();
@@ -105,7 +109,8 @@ void Supervision::ask() {
 // A Redis that is still loading refuses PING, and would write an AOF of half of its data.
 std::vector<std::string> Supervision::questions() {
   using Words = std::vector<std::string_view>;
-  std::vector<std::string> requests = {own_request(Words{"PING"}), persistence_request()};
+  std::vector<std::string> requests = {own_request(Words{"PING"}),
+                                       own_request(Words{"INFO", "persistence"})};
   aof_asked_ = loaded_ && redis_.awaits_aof() && clock_now() >= start_aof_at_;
   if (aof_asked_) requests.push_back(own_request(Words{"CONFIG", "SET", "appendonly", "yes"}));
   if (password_) requests.push_back(own_request(Words{"CONFIG", "SET", "requirepass", *password_}));
@@ -117,9 +122,9 @@ std::vector<std::string> Supervision::questions() {
 }
 
 void Supervision::on_round(const PolledServer::Round& round) {
-  loaded_ = true;
-  const auto failed =
-      std::ranges::find_if(round.replies, [](auto& each) { return each.starts_with('-'); });
+  loaded_ = info_value(round.replies[1], "loading") != "1";
+  const auto failed = std::find_if(round.replies.begin() + 1, round.replies.end(),
+                                   [](auto& each) { return each.starts_with('-'); });
   const std::string fault(failed == round.replies.end() ? "" : error_text(*failed));
   if (!fault.empty()) log_error("redis_not_configured", {{"reason", fault}});
   redis_.note_aof(aof_use(round.replies[1]));

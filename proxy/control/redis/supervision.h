@@ -27,7 +27,7 @@ class Supervision {
 
   // `redis` has started, and must outlive this object. `login` is azimuth's own.
   Supervision(uv_loop_t* loop, SupervisedRedis& redis, const RedisSettings& login);
-  // Looks at the AOF once more, and may block for a second to do so.
+  // Looks at Redis once more, for its stop, and may block for a second to do so.
   void close();
 
   void set_login(const RedisSettings& login);
@@ -47,7 +47,7 @@ class Supervision {
 
   void turn();
   void ask();
-  void look_at_aof_now();
+  void take_last_look();
   std::vector<std::string> questions();
   void on_round(const PolledServer::Round& round);
   void settle(const std::function<bool(const Waiting&)>& chosen, const std::string& fault);

@@ -1,0 +1,271 @@
+"""`redis.command`: a member that stops in order needs no full copy, and no kill leaves less on its disk."""
+# load: 30 s, 40 % of a core
+# full: release --server redis-6.0
+# full: release --server redis-8.8
+# full: release --server valkey-9
+# full: release --long --only a_save_that_only_azimuth_wants
+import argparse
+import contextlib
+import os
+import pathlib
+import signal
+from collections.abc import Iterator
+from typing import Any
+
+from disks import OwningNode, boot, cut_power, mark_of, owning_cluster, wait_marked, with_quorum
+from writers import Writers
+
+import harness
+from cluster import Cluster, ClusterNode
+from harness import Stage, only_azimuth, wait_until
+from resp import Closed
+
+FOR_EVER_US = "600000000"  # for each key; a SIGTERM ends one such pause
+
+
+def long_option(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--long", action="store_true", help="also wait until a save is given up")
+
+
+def ask(node: ClusterNode, *command: Any) -> Any:
+    with node.redis.connect() as client:
+        return client.cmd(*command)
+
+
+def wait_info(node: ClusterNode, **fields: str) -> None:
+    def shown() -> bool:
+        try:
+            info = ask(node, "INFO").decode()
+        except (OSError, Closed):
+            return False
+        return all(f"\n{name}:{value}\r" in info for name, value in fields.items())
+    wait_until(shown, 40, f"INFO shows {fields}")
+
+
+def wait_for_aof(node: ClusterNode) -> None:
+    wait_info(node, aof_enabled="1", aof_rewrite_in_progress="0", aof_rewrite_scheduled="0")
+
+
+def copies_given(nodes: list[ClusterNode]) -> dict[str, str]:
+    return {node.id: node.redis_info("sync_full") for node in nodes}
+
+
+def wait_in_sync(cluster: Cluster, node: ClusterNode) -> None:
+    wait_info(node, master_link_status="up")
+    cluster.wait_whole()
+
+
+def roll(stage: Stage, *options: str) -> None:
+    with owning_cluster(stage, options=options) as cluster:
+        primary = cluster.wait_whole()
+        with Writers(stage, cluster.nodes, 2, ("quorum",)) as writers:
+            for node in sorted(cluster.nodes, key=lambda each: each is primary):
+                writers.progress(10)
+                others = [each for each in cluster.nodes if each is not node]
+                before = copies_given(others)
+                # Some of these expire while the member is away.
+                with primary.client() as client:
+                    client.pipeline(*[["SET", f"brief{ms}", "x", "PX", ms] for ms in range(20, 3000, 20)])
+                node.end()
+                writers.progress(10)
+                node.start()
+                wait_in_sync(cluster, node)
+                cluster.check_lease()
+                assert copies_given(others) == before, node.id
+            writers.stop()
+            cluster.write(primary, "last", "write")
+            for node in cluster.nodes:
+                wait_until(lambda: ask(node, "GET", "last") == b"write", what="the last write")
+                writers.audit(node.redis)
+
+
+@only_azimuth
+def a_rolling_restart_takes_no_full_copy(stage: Stage) -> None:
+    roll(stage)
+
+
+@only_azimuth
+def nor_does_it_with_an_aof_alone(stage: Stage) -> None:
+    roll(stage, "--save", "", "--appendonly", "yes", "--replica-serve-stale-data", "no")
+
+
+@only_azimuth
+def nor_does_it_with_snapshots_alone(stage: Stage) -> None:
+    roll(stage, "--appendonly", "no")
+
+
+class Pair:
+    """A sole voter, and a replica that is stopped and killed."""
+
+    def __init__(self, cluster: Cluster, *options: str) -> None:
+        self.cluster, self.primary = cluster, cluster.wait_whole()
+        self.node = OwningNode(cluster, "b1", options)
+        self.node.voter, self.node.bootstrap = False, 2
+        cluster.nodes.append(self.node)
+        self.folder = pathlib.Path(self.node.redis.dir)
+        self.count = 0
+        wait_in_sync(cluster, self.node.start())
+        wait_for_aof(self.node)
+        self.write()
+
+    def write(self) -> None:
+        self.count += 1
+        self.cluster.write(self.primary, "count", self.count)
+        wait_until(lambda: ask(self.node, "GET", "count") == b"%d" % self.count, what="the write arrives")
+
+    def start_alone(self) -> int:
+        """What the replica finds on its disk. Afterwards it is in sync."""
+        self.node.redis.command = ["redis-server"]
+        harness.freeze(self.primary.process)
+        try:
+            self.node.start()
+            wait_info(self.node, loading="0")
+            found = int(ask(self.node, "GET", "count") or 0)
+        finally:
+            self.primary.process.send_signal(signal.SIGCONT)
+        wait_in_sync(self.cluster, self.node)
+        wait_for_aof(self.node)
+        return found
+
+    def restart_into_rewrite(self) -> None:
+        self.node.end()
+        self.node.redis.command += ["--rdb-key-save-delay", FOR_EVER_US]
+        self.node.start()
+        wait_in_sync(self.cluster, self.node)
+        wait_info(self.node, aof_rewrite_in_progress="1")
+
+    @contextlib.contextmanager
+    def until_logged(self, said: str) -> Iterator[None]:
+        before = self.node.log().count(said)
+        yield
+        wait_until(lambda: self.node.log().count(said) > before, what=said)
+
+    @contextlib.contextmanager
+    def no_full_copy(self) -> Iterator[None]:
+        before = copies_given([self.primary])
+        yield
+        assert copies_given([self.primary]) == before
+
+
+@only_azimuth
+def a_kill_at_any_moment_leaves_what_the_disk_held(stage: Stage) -> None:
+    with owning_cluster(stage, 1) as cluster:
+        pair = Pair(cluster)
+        node = pair.node
+        with pair.no_full_copy():
+            node.end()
+            node.redis.command += ["--key-load-delay", FOR_EVER_US]
+            with pair.until_logged("Server initialized"):
+                node.start(wait=False)
+            cut_power([node])
+            assert pair.start_alone() == pair.count, "while it loads"
+
+            wait_marked([node], pair.primary)
+            offset = int(mark_of(node).read_text().split()[0])
+            pair.restart_into_rewrite()
+            pair.write()
+            cut_power([node])
+            assert int(mark_of(node).read_text().split()[0]) >= offset
+            assert pair.start_alone() >= pair.count - 1, "while it writes its AOF"
+
+        pair.write()
+        cut_power([node])
+        assert pair.start_alone() == pair.count, "when the AOF has passed the snapshot"
+
+        pair.write()
+        assert ask(node, "CONFIG", "SET", "rdb-key-save-delay", FOR_EVER_US) == "OK"
+        with pair.until_logged("Saving the final RDB snapshot"):
+            node.process.terminate()
+        cut_power([node])
+        assert pair.start_alone() == pair.count, "while it saves"
+
+
+@only_azimuth
+def a_second_stop_waits_for_the_aof_and_a_damaged_snapshot_yields_to_it(stage: Stage) -> None:
+    with owning_cluster(stage, 1) as cluster:
+        pair = Pair(cluster)
+        node = pair.node
+        with pair.no_full_copy():
+            pair.restart_into_rewrite()
+            pair.write()
+            assert ask(node, "CONFIG", "SET", "rdb-key-save-delay", 0) == "OK"
+            node.end()
+            assert pair.start_alone() == pair.count
+
+        pair.write()
+        node.end()
+        snapshot = pair.folder / "dump.rdb"
+        saved = snapshot.stat()
+        snapshot.write_bytes(bytes(saved.st_size))
+        os.utime(snapshot, ns=(saved.st_atime_ns, saved.st_mtime_ns))
+        assert pair.start_alone() == pair.count
+
+
+@only_azimuth
+def a_save_that_only_azimuth_wants_does_not_hold_up_the_stop(stage: Stage) -> None:
+    with owning_cluster(stage, 1) as cluster:
+        pair = Pair(cluster, "--save", "", "--appendonly", "yes")
+        snapshot = pair.folder / "dump.rdb"
+        if stage.options.long:
+            for number in range(50):
+                cluster.write(pair.primary, f"key{number}", "value")
+            pair.write()
+            assert ask(pair.node, "CONFIG", "SET", "rdb-key-save-delay", FOR_EVER_US) == "OK"
+            pair.node.end()
+            assert pair.node.events("redis_save_given_up") and not list(pair.folder.glob("temp-*.rdb"))
+        else:
+            snapshot.unlink(missing_ok=True)
+            snapshot.mkdir()  # so that the save fails
+            pair.node.end()
+            snapshot.rmdir()
+        assert pair.start_alone() == pair.count
+
+
+@only_azimuth
+def the_aof_stays_on_though_the_cluster_rewrites_its_settings_meanwhile(stage: Stage) -> None:
+    with owning_cluster(stage, 1) as cluster:
+        pair = Pair(cluster)
+        with pair.primary.client() as client:
+            assert client.cmd("CONFIG", "SET", "appendonly", "yes") == "OK"
+            pair.node.end()
+            assert client.cmd("CONFIG", "REWRITE") == "OK"
+        pair.node.start()
+        conf = pair.folder / "redis.conf"
+        wait_until(lambda: "Generated by CONFIG REWRITE" in conf.read_text(), what="the missed CONFIG REWRITE")
+        assert "\nappendonly yes\n" in conf.read_text()
+        assert not pair.node.events("config_kept")
+
+
+@only_azimuth
+def after_a_stop_of_all_the_first_write_reaches_a_disk(stage: Stage) -> None:
+    with owning_cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        cluster.write(primary, "before", "the stop")
+        for node in cluster.nodes:
+            node.process.terminate()
+        for node in cluster.nodes:
+            assert node.process.wait(40) == 0
+        boot(cluster.nodes)
+        primary = cluster.wait_primary()
+        cluster.write(primary, "after", "the start")
+        cut_power(cluster.nodes)
+        boot(cluster.nodes)
+        assert ask(cluster.wait_primary(), "MGET", "before", "after") == [b"the stop", b"the start"]
+
+
+@only_azimuth
+def the_aof_of_a_killed_primary_beside_two_snapshots_needs_no_person(stage: Stage) -> None:
+    with owning_cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        others = [node for node in cluster.nodes if node is not primary]
+        wait_marked(cluster.nodes, primary)
+        others[0].end()
+        with_quorum(primary, ["SET", "key", "value"])
+        others[1].end()
+        cut_power([primary])
+        boot(cluster.nodes)
+        assert ask(cluster.wait_whole(), "GET", "key") == b"value"
+
+
+if __name__ == "__main__":
+    harness.run(__doc__, long_option)
