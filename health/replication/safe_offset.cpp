@@ -15,7 +15,7 @@ void SafeOffset::set_rules(std::uint64_t epoch, std::size_t copies,
   std::erase_if(applied_, [&](const auto& each) {
     return std::find(counted.begin(), counted.end(), each.first) == counted.end();
   });
-  for (const std::string& node : counted) applied_.try_emplace(node, 0);
+  for (const std::string& node : counted) applied_.try_emplace(node);
   look();
 }
 
@@ -28,7 +28,7 @@ void SafeOffset::on_applied(std::string_view node, Position applied) {
   if (applied.epoch != epoch_) return;
   auto found = applied_.find(node);
   if (found == applied_.end() && defective(Defect::kAllAcksCount)) {
-    found = applied_.emplace(node, 0).first;
+    found = applied_.emplace(node, std::nullopt).first;
   }
   if (found == applied_.end() || applied.offset <= found->second) return;
   found->second = applied.offset;
@@ -36,10 +36,10 @@ void SafeOffset::on_applied(std::string_view node, Position applied) {
 }
 
 void SafeOffset::look() {
-  std::uint64_t reached = written_;
+  std::optional<std::uint64_t> reached = written_;
   if (replicas_ != 0) {
     if (applied_.size() < replicas_) return;
-    std::vector<std::uint64_t> offsets;
+    std::vector<std::optional<std::uint64_t>> offsets;
     offsets.reserve(applied_.size());
     for (const auto& [node, offset] : applied_) offsets.push_back(offset);
     const auto last = offsets.begin() + static_cast<std::ptrdiff_t>(replicas_) - 1;

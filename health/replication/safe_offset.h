@@ -15,6 +15,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -32,7 +33,10 @@ class SafeOffset {
   // Another node's has applied so much of `epoch`'s history.
   void on_applied(std::string_view node, Position applied);
 
-  Position get() const { return {epoch_, safe_}; }
+  std::uint64_t epoch() const { return epoch_; }
+  // Position{} until enough voters have reported in this epoch. Offset 0 is not safe by itself: a
+  // history may begin there with data that only the primary has, such as a backup or an AOF.
+  Position get() const { return safe_ ? Position{epoch_, *safe_} : Position{}; }
 
  private:
   void look();
@@ -40,8 +44,9 @@ class SafeOffset {
   std::uint64_t epoch_ = 0;
   std::size_t replicas_ = 0;  // that must hold a write, beside the primary
   std::uint64_t written_ = 0;
-  std::map<std::string, std::uint64_t, std::less<>> applied_;  // of the nodes that count
-  std::uint64_t safe_ = 0;
+  // Of the nodes that count. No report ranks below every offset.
+  std::map<std::string, std::optional<std::uint64_t>, std::less<>> applied_;
+  std::optional<std::uint64_t> safe_;
 };
 
 }  // namespace azimuth

@@ -57,7 +57,14 @@ bool QuorumWaiter::in_time(const Entry& question) const {
 std::optional<QuorumHold::Verdict> QuorumWaiter::take_answer(const Entry& question,
                                                              std::string_view answer) {
   if (!asks_offset(question)) {
-    return on_wait(question, answer, in_time(question) ? quorum_count() : std::nullopt);
+    const Verdict verdict =
+        on_wait(question, answer, in_time(question) ? quorum_count() : std::nullopt);
+    // At offset 0 WAIT counts even the tap, so the voters' first copy is awaited as well.
+    const Position begin{backend_.target().epoch, 0};
+    const bool held = backend_.topology().followed || safe_position().value_or(begin) >= begin;
+    if (verdict != Verdict::kEnough || held) return verdict;
+    on_offset(question, begin);
+    return std::nullopt;
   }
   const std::optional<uint64_t> offset = primary_offset(answer);
   if (!offset) return on_no_offset(question, quorum_count());

@@ -58,7 +58,7 @@ void Voters::on_progress() {
   if (links != nullptr && links->news().tell_safe()) {  // other nodes wait for the next step
     Applied& safe = worker_.process().lease.safe;
     const Position reported = safe.get();
-    safe.want(worker_.index(), reported.offset + 1);
+    safe.want(worker_.index(), reported.epoch == 0 ? 0 : reported.offset + 1);
     if (safe.get() != reported) worker_.wake();
   }
   for (Upstream* each : std::exchange(waiting_, {})) {

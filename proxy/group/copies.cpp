@@ -20,14 +20,14 @@ void Copies::on_written(std::uint64_t offset) {
 }
 
 void Copies::on_grant(std::string_view node, std::uint64_t offset) {
-  offset_.on_applied(node, {offset_.get().epoch, offset});
+  offset_.on_applied(node, {offset_.epoch(), offset});
   publish();
 }
 
 std::vector<std::string> Copies::await() {
   std::vector<std::string> silent;
   for (const std::string& voter : voters_) {
-    send_(voter, TellApplied{offset_.get().epoch});
+    send_(voter, TellApplied{offset_.epoch()});
     if (!talking_.contains(voter)) silent.push_back(voter);
   }
   return silent;

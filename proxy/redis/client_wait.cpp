@@ -21,8 +21,9 @@ constexpr uint64_t kPollMs = 20;
 
 }  // namespace
 
-void ClientWait::prepare(std::span<const std::string_view> args, int protocol, uint64_t now_ms) {
-  wait_ = {};
+void ClientWait::prepare(std::span<const std::string_view> args, int protocol, uint64_t now_ms,
+                         bool tapped) {
+  wait_ = {.tapped = tapped};
   wait_.aof = args.size() == 4;
   wait_.replicas = parse_integer(args[args.size() - 2]).value_or(0);
   const int64_t timeout_ms = parse_integer(args.back()).value_or(0);
@@ -31,6 +32,7 @@ void ClientWait::prepare(std::span<const std::string_view> args, int protocol, u
   ask(Topic::kVersion,
       own_request(std::vector<std::string_view>{"HELLO", protocol == 3 ? "3" : "2"}));
   ask(Topic::kMark, kMark);
+  if (tapped) ask(Topic::kCopies, queue_.position_question());
 }
 
 void ClientWait::on_version(std::string_view hello) {
@@ -60,9 +62,11 @@ std::optional<Reply> ClientWait::on_untrusted(const Reply& reply) {
 }
 
 std::optional<Reply> ClientWait::on_copies(std::string_view role, uint64_t now_ms) {
-  if (!wait_.counted) return std::nullopt;
   const std::optional<uint64_t> offset = primary_offset(role);
-  if (!wait_.offset) wait_.offset = offset;
+  const bool counts_tap = wait_.tapped && offset == 0U;
+  wait_.trusted = wait_.trusted && !counts_tap;
+  if (!wait_.counted) return std::nullopt;
+  if (!wait_.offset) wait_.offset = counts_tap ? 1 : offset;  // the WAIT below moves the offset
   const int64_t copies = offset ? copies_at(role, *wait_.offset) : 0;  // 0: ROLE is forbidden, too
   if (!offset || copies >= wait_.replicas || now_ms >= wait_.until_ms) {
     return Reply{*std::exchange(wait_, {}).counted, ":" + std::to_string(copies) + "\r\n", {}};

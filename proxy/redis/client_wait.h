@@ -3,7 +3,8 @@
 //
 // Up to Redis 7.0, any command in front makes WAIT cover the whole stream. In later servers only a
 // command that replicates does. SPUBLISH replicates and changes no data, so it goes in front. If
-// the user may not publish, azimuth polls ROLE and counts the replicas itself. Pure.
+// the user may not publish, azimuth polls ROLE and counts the replicas itself. It does the same
+// at offset 0 in its own cluster, where Redis would count the tap and the non-voters. Pure.
 #pragma once
 
 #include <cstdint>
@@ -19,8 +20,9 @@ class ClientWait {
  public:
   explicit ClientWait(RequestQueue& queue) : queue_(queue) {}
 
-  // Queues what must stand in front of the WAIT or WAITAOF whose words are `args`.
-  void prepare(std::span<const std::string_view> args, int protocol, uint64_t now_ms);
+  // Queues what must stand in front of the WAIT or WAITAOF whose words are `args`. `tapped`: this
+  // Redis has replicas that acknowledge offset 0 so as not to count.
+  void prepare(std::span<const std::string_view> args, int protocol, uint64_t now_ms, bool tapped);
   // The answers to that.
   void on_version(std::string_view hello);
   void on_mark(std::string_view answer);
@@ -41,8 +43,9 @@ class ClientWait {
     uint64_t until_ms = UINT64_MAX;
     bool aof = false;
     bool trusted = true;
-    std::optional<Entry> counted;    // the client's request, while azimuth counts
-    std::optional<uint64_t> offset;  // that the replicas must reach
+    bool tapped = false;
+    std::optional<Entry> counted = {};    // the client's request, while azimuth counts
+    std::optional<uint64_t> offset = {};  // that the replicas must reach
   };
 
   void ask(Topic topic, std::string_view bytes) { queue_.push(own_entry(topic), {}, bytes, false); }

@@ -140,6 +140,7 @@ void QuorumHold::on_offset(const Entry& question, Position written) {
   queue_.insert(0, question, {});
   queue_.front().tags = false;
   awaited_ = written;
+  asking_ = true;
 }
 
 void QuorumHold::stop_awaiting() {

@@ -7,20 +7,23 @@
 # full: release --server valkey-9
 # full: release --tls --only after_flushall
 import argparse
+import contextlib
 import gzip
 import itertools
 import os
 import shutil
+import signal
 import subprocess
 
 from backups import (azimuth, command_line, digest, fails, fill, folder, replica_of, saved_file, succeeds, wait_alike,
                      wait_seen_whole)
-from splits import Split, ask, at_redis
+from splits import Split, ask, at_redis, run_all
 
 import harness
 from cluster import Cluster, ClusterNode
-from harness import Stage, only_azimuth, wait_until
+from harness import Stage, needs, only_azimuth, wait_until
 from load import DISCONNECTED, Loop, Loops, ask_anew, reply_or_disconnect
+from resp import RespError
 
 # The event in the loading node's log, and who is killed when it appears.
 KILLS = list(itertools.product(("restore_loading", "restore_loaded", "leads"),
@@ -98,6 +101,34 @@ def writes_wait_and_go_on_in_the_restored_data(stage: Stage) -> None:
         assert replies.count(1) == 2, "the count begins once in the old data, and once in the new"
         wait_alike(cluster)
         assert ask(cluster.nodes[0], "DBSIZE") == [1001]
+
+
+@only_azimuth
+@needs((7, 0))  # before, the tap takes a whole copy too
+def i3_nothing_counts_as_copied_before_the_first_copy(stage: Stage) -> None:
+    file, _ = saved_file(1000, "SET k restored")
+    with Cluster(stage, sidecars=1, errors=True) as cluster, contextlib.ExitStack() as stack:
+        primary, loader = wait_seen_whole(cluster), replica_of(cluster)
+        ask(primary, "ACL SETUSER plain on nopass ~* +@all -role", "ACL SETUSER mute on nopass ~* +@all -spublish")
+        at_redis(loader, "CONFIG SET rdb-key-save-delay 500000")  # no copy ends during this test
+        stack.callback(loader.redis.kill, signal.SIGTERM)  # which also ends its child
+        command = stack.enter_context(subprocess.Popen(command_line(stage, loader, "restore", file, "--yes"),
+                                                       stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+        stack.callback(command.kill)
+        cluster.wait_primary(but=primary)
+        waiting = []
+        for node, user, (level, request) in itertools.product(cluster.nodes, ("default", "plain"), (
+                ("CONSISTENCY strong", "GET k"), ("DURABILITY quorum", "SETNX k other"))):
+            client = stack.enter_context(node.client(timeout=60))
+            assert client.pipeline(["AUTH", user, "any"], ["AZIMUTH", *level.split()]) == ["OK", "OK"]
+            waiting.append((client, node.id, user, request))
+        for client, _, _, request in waiting:
+            client.send(*request.split())
+        for client, *what in waiting:
+            reply = client.read()
+            assert isinstance(reply, RespError), (what, reply)
+        with primary.client() as client:
+            assert run_all(client, "AUTH mute any", "SETNX k other", "WAIT 1 100") == ["OK", 0, 0]
 
 
 @only_azimuth

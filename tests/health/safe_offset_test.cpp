@@ -15,7 +15,7 @@ TEST_CASE("I3: an offset is safe when as many copies reach it as the view asks f
   safe.set_rules(kEpoch, 3, {"a", "b", "c", "d", "e"});  // of five voters, `a` leads
   safe.on_written(900);
   safe.on_applied("b", {kEpoch, 500});
-  CHECK(safe.get() == Position{kEpoch, 0});
+  CHECK(safe.get() == Position{});
   safe.on_applied("c", {kEpoch, 300});
   CHECK(safe.get() == Position{kEpoch, 300});
   safe.on_applied("d", {kEpoch, 400});
@@ -49,7 +49,17 @@ TEST_CASE(
   safe.on_applied("d", {kEpoch, 600});
   CHECK(safe.get().offset == 600);
   safe.set_rules(kEpoch + 1, 2, {"a", "c"});
-  CHECK(safe.get() == Position{kEpoch + 1, 0});
+  CHECK(safe.get() == Position{});
+}
+
+TEST_CASE("I3: the beginning of a history is safe only when enough voters hold it") {
+  SafeOffset safe;
+  safe.set_rules(kEpoch, 3, {"a", "b", "c", "d", "e"});
+  safe.on_written(0);
+  safe.on_applied("b", {kEpoch, 0});
+  CHECK(safe.get() == Position{});
+  safe.on_applied("c", {kEpoch, 0});
+  CHECK(safe.get() == Position{kEpoch, 0});
 }
 
 TEST_CASE("A primary that needs no other copy goes by its own") {

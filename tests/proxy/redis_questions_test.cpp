@@ -397,10 +397,11 @@ TEST_CASE_METHOD(Queued, "I4: ReadGates judges each batch by its most demanding 
 struct Waiting : Queued {
   ClientWait wait{queue};
   const Entry request = command(CommandId::kWait, Topic::kBlocking, 7);
+  bool tapped = false;
 
   // The client sends `args` at 1000 ms, and may not publish.
   void begin(const std::vector<std::string_view>& args, const std::string& version = "7.2.4") {
-    wait.prepare(args, 3, 1000);
+    wait.prepare(args, 3, 1000, tapped);
     wait.on_version("%2\r\n" + bulk("server") + bulk("redis") + bulk("version") + bulk(version));
     wait.on_mark("-NOPERM\r\n");
   }
@@ -442,6 +443,21 @@ TEST_CASE_METHOD(Waiting, "ClientWait counts the replicas itself if Redis's coun
   SECTION("the connection is lost") { CHECK(wait.drop().value().index == 7); }
   CHECK(send().empty());
   CHECK_FALSE(wait.drop().has_value());
+}
+
+TEST_CASE_METHOD(Waiting, "I3: ClientWait does not count the tap at offset 0") {
+  tapped = true;
+  begin({"WAIT", "1", "0"}, "6.0.16");
+  CHECK(send().ends_with(kRole));
+  role_says(14, {0}, 1000);
+  CHECK(wait.trusted());
+
+  begin({"WAIT", "1", "0"}, "6.0.16");
+  role_says(0, {0}, 1000);
+  REQUIRE_FALSE(wait.trusted());
+  wait.on_untrusted({request, ":1\r\n", ""});
+  CHECK(role_says(0, {0}, 1001) == "not yet");
+  CHECK(role_says(37, {0, 37}, 1021) == ":1\r\n");
 }
 
 TEST_CASE_METHOD(Waiting, "ClientWait takes a timeout of 0 as no limit") {
