@@ -1,22 +1,24 @@
-"""How long nobody can write when the primary goes: azimuth's three ways of losing it, and Redis Sentinel.
+"""How long nobody can write when the primary goes: azimuth's four ways of losing it, and Redis Sentinel.
 
 One writer asks without pause. A gap is the longest time between two acknowledged writes around the
 event. Not part of CI: its numbers are the machine's.
 
-    /usr/bin/python3 tests/bench/failover.py --azimuth build/release/azimuth [--rounds 50]
+    /usr/bin/python3 tests/bench/failover.py --azimuth build/release/azimuth [--rounds 50] [--lease-ms 300]
 """
 import os
+import signal
 import statistics
 import subprocess
 import sys
 import tempfile
 import threading
 import time
+from collections.abc import Callable
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
 
 import harness  # noqa: E402
-from cluster import Cluster  # noqa: E402
+from cluster import Cluster, ClusterNode  # noqa: E402
 from harness import RedisServer, Stage, free_port, spawn, wait_until  # noqa: E402
 from resp import Client, Closed  # noqa: E402
 
@@ -72,10 +74,10 @@ def measure(asker, event):
     return asker.gap_ms(began, time.monotonic())
 
 
-def azimuth_rounds(stage, rounds, event, elsewhere):
+def azimuth_rounds(stage, rounds, event, elsewhere, text):
     """event(cluster, primary) -> what brings it back. `elsewhere`: the writer is at another node."""
     gaps, errors = [], 0
-    with Cluster(stage) as cluster:
+    with Cluster(stage, text=text) as cluster:
         for _ in range(rounds):
             primary = cluster.wait_whole()
             node = next(each for each in cluster.nodes if (each is not primary) == elsewhere)
@@ -104,6 +106,13 @@ def node_killed(_, primary):
         primary.start()
 
     return back
+
+
+def machine_lost(_: Cluster, primary: ClusterNode) -> Callable[[], None]:
+    """Unlike a killed process, a lost machine closes no connection."""
+    primary.process.send_signal(signal.SIGSTOP)
+    primary.redis.process.send_signal(signal.SIGSTOP)
+    return lambda: node_killed(_, primary)()
 
 
 def switched_over(_, primary):
@@ -201,11 +210,14 @@ def main():
     def add(parser):
         parser.add_argument("--rounds", type=int, default=50)
         parser.add_argument("--sentinel-rounds", type=int, default=0, help="0: as many")
+        parser.add_argument("--lease-ms", type=int, default=0, help="cluster.lease_ms; 0: the default")
 
     options = harness.parse_options(__doc__, add)
     stage = Stage(options)
     version = subprocess.run([options.azimuth, "--version"], capture_output=True, text=True).stdout.strip()
-    print(f"{version}; write gap in ms, errors a round; one writer without pause, {os.cpu_count()} cores")
+    text = f"lease_ms = {options.lease_ms}" if options.lease_ms else ""
+    print(f"{version}, {text or 'default settings'}; write gap in ms, errors a round; "
+          f"one writer without pause, {os.cpu_count()} cores")
     print(f"{'event':34} {'n':>4} {'median':>9} {'p99':>9} {'max':>9} {'errors':>9}")
     rows = [
         ("switchover, writer elsewhere", switched_over, True),
@@ -213,10 +225,11 @@ def main():
         ("redis killed, writer elsewhere", redis_killed, True),
         ("redis killed, writer at the primary", redis_killed, False),
         ("node killed, writer elsewhere", node_killed, True),
+        ("machine lost, writer elsewhere", machine_lost, True),
     ]
     for name, event, elsewhere in rows:
         if any(word in name for word in options.only):
-            report(name, azimuth_rounds(stage, options.rounds, event, elsewhere))
+            report(name, azimuth_rounds(stage, options.rounds, event, elsewhere, text))
     if any(word in "sentinel" for word in options.only):
         report(f"sentinel, down-after {DOWN_AFTER_MS} ms",
                sentinel_rounds(options.sentinel_rounds or options.rounds))
