@@ -179,6 +179,7 @@ void ClusterConfig::report(Instant now) {
   reported_ = report;
   report.notes = own_notes();
   report.informed = informed();
+  if (settings_.has_redis) report.lease_ms = static_cast<std::uint32_t>(settings_.lease.ms);
   out_.datagrams.push_back({sight_.view.leader, encode(Datagram(std::move(report)))});
 }
 

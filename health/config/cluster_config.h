@@ -7,6 +7,7 @@
 // The protocol: README.md.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -48,6 +49,7 @@ struct Sight {
   bool adopted = true;             // that Redis is one of the group's (GroupState)
   std::string older_sidecar = {};  // one whose release lacks this protocol
   bool members_differ = false;     // by the leader's gossip, which is all that a sidecar hears
+  Duration longest_lease = {};     // of the other members, removed ones too
 };
 
 struct Outbox {
@@ -97,6 +99,8 @@ class ClusterConfig {
   bool may_lead() const;
   // While there is a primary, the local Redis may answer reads as a replica before this instant.
   Instant reads_until() const;
+  // The longest lease of this node or any member. A permission to read lasts two of the reader's.
+  Duration longest_lease() const { return std::max(settings_.lease, sight_.longest_lease); }
   // The leader has last said that the local Redis has the primary's users, and gets every change.
   bool users_alike() const {
     const bool of_this_redis = applied_run_id_ == sight_.run_id && answered_report_ > restarted_;
@@ -118,7 +122,8 @@ class ClusterConfig {
  private:
   struct Follower {
     std::optional<Report> report;  // the last of this epoch
-    Instant reads_until{};         // no permission to read that it was given outlasts this
+    Instant permitted{};           // it was given no permission to read after this
+    std::uint32_t lease_ms = 0;    // the longest that it has reported
     Instant notice_at{};
     std::pair<std::uint64_t, std::uint64_t> compared;  // the digests of its Redis and of this one
     Instant compare_at{};
@@ -183,6 +188,7 @@ class ClusterConfig {
   void gather(Instant now);
   void follow_drift();
   void lead(Instant now);
+  bool may_still_read(Instant now, const Follower& each) const;
   bool has_spread(Instant now, const Job& job);
   void compare(Instant now, const std::string& node, const Survey& survey);
 

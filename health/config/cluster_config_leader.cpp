@@ -10,18 +10,14 @@ namespace {
 
 constexpr Duration kNoticeAgainAfter = milliseconds(50);
 constexpr Duration kCompareInterval = seconds(2);
-
-// As for a lease: a tenth longer than the follower counts, since clocks differ in speed.
-Instant with_margin(Instant from, Duration time) {
-  return from + time + milliseconds(time.ms / 10);
-}
+constexpr Duration kGatherMin = seconds(1);
 
 }  // namespace
 
 // An earlier leader, or an earlier life of this one, may have permitted it to read.
 ClusterConfig::Follower& ClusterConfig::follower(const std::string& id) {
   const auto [found, added] = followers_.try_emplace(id);
-  if (added) found->second.reads_until = with_margin(leading_since_, read_lease());
+  if (added) found->second.permitted = leading_since_;
   return found->second;
 }
 
@@ -30,7 +26,8 @@ void ClusterConfig::on_report(Instant now, const std::string& from, Report repor
   const std::uint64_t asked_ms = report.asked_ms;
   const bool leased = sight_.view.leading && now < sight_.view.lease_until;
   const bool may_read = gathered_ && leased && report.applied >= needed_;
-  if (may_read) each.reads_until = later_of(each.reads_until, with_margin(now, read_lease()));
+  if (may_read) each.permitted = now;
+  each.lease_ms = std::max(each.lease_ms, report.lease_ms);
   each.report = std::move(report);
   send_notice(now, from, asked_ms, may_read);
 }
@@ -72,7 +69,8 @@ void ClusterConfig::gather(Instant now) {
     if (electorate.voters.size() - silent < majority) return;
     // A voter that may have lost its disk proves nothing. It counts only when the silent ones have
     // had a lease's time, since the election or since a fetch has failed.
-    if (heard.size() < majority && silent != 0 && now < fetch_at_ + settings_.lease) return;
+    const Instant all_heard = fetch_at_ + std::max(longest_lease(), kGatherMin);
+    if (heard.size() < majority && silent != 0 && now < all_heard) return;
     // Any majority will do, so one node that cannot be fetched from holds nothing up.
     std::ranges::sort(heard);
     heard.resize(std::clamp<std::size_t>(heard.size(), 1, majority));
@@ -122,6 +120,13 @@ void ClusterConfig::lead(Instant now) {
   }
 }
 
+// A member counts two of its own leases; a tenth is added, since clocks differ in speed. Gossip may
+// not yet have the lease of one that has just restarted, but its report has.
+bool ClusterConfig::may_still_read(Instant now, const Follower& each) const {
+  const std::int64_t lease_ms = std::max<std::int64_t>(longest_lease().ms, each.lease_ms);
+  return now < each.permitted + milliseconds(lease_ms * 22 / 10);
+}
+
 bool ClusterConfig::has_spread(Instant now, const Job& job) {
   const Stamp stamp = job.stamp;
   if (store_.saved() < stamp || applied_ < stamp) return false;
@@ -135,7 +140,7 @@ bool ClusterConfig::has_spread(Instant now, const Job& job) {
     // and not for another region.
     const bool near = peer == nullptr || !peer->far;
     const bool awaited = applied < needed_ || (near && now < job.captured + read_lease());
-    return now < each.reads_until && applied < stamp && awaited;
+    return may_still_read(now, each) && applied < stamp && awaited;
   };
   std::size_t copies = 0;
   for (const std::string& voter : electorate.voters) {

@@ -81,7 +81,7 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
                        peer.id + " differs from the primary in " + names});
     }
     const Stamp applied = each.report ? each.report->applied : Stamp{};
-    if (peer.member && applied != record().version() && now >= each.reads_until) {
+    if (peer.member && applied != record().version() && !may_still_read(now, each)) {
       notes.push_back({Note::Kind::kLimit,
                        peer.id + " has not confirmed the latest users and settings, and answers " +
                            "reads only if it is cut off"});

@@ -59,6 +59,7 @@ std::string encode(const Datagram& datagram) {
     out.number(report->present);
     write_notes(out, report->notes);
     out.boolean(report->informed);
+    if (report->lease_ms != 0) out.number(report->lease_ms);
   } else if (const auto* const notice = std::get_if<Notice>(&datagram)) {
     out.number(notice->epoch);
     out.number(notice->asked_ms);
@@ -77,11 +78,12 @@ std::optional<Datagram> decode_datagram(std::string_view bytes) {
   if (in.number(1) == 0) {
     return if_read<Datagram>(
         in, Report{in.number(), in.number(), read_stamp(in), in.number(), read_stamp(in),
-                   read_stamp(in), in.number(), read_notes(in), in.boolean()});
+                   read_stamp(in), in.number(), read_notes(in), in.boolean(),
+                   in.at_end() ? 0 : static_cast<std::uint32_t>(in.number(UINT32_MAX))});
   }
-  return if_read<Datagram>(in, Notice{in.number(), in.number(), in.boolean(), read_stamp(in),
-                                      in.number(), in.boolean(), read_notes(in),
-                                      !in.at_end() && in.boolean()});
+  return if_read<Datagram>(
+      in, Notice{in.number(), in.number(), in.boolean(), read_stamp(in), in.number(), in.boolean(),
+                 read_notes(in), !in.at_end() && in.boolean()});
 }
 
 bool is_question(std::string_view bytes) { return bytes.starts_with(kQuestionPrefix); }

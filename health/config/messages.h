@@ -41,7 +41,8 @@ struct Report {
   Stamp saved, applied;       // the versions on its disk and in its Redis
   std::uint64_t present = 0;  // LocalConfig::digest()
   std::vector<Note> notes;
-  bool informed = false;  // else its record may be empty because it has lost its disk
+  bool informed = false;       // else its record may be empty because it has lost its disk
+  std::uint32_t lease_ms = 0;  // the sender's, if it has a Redis; an older release does not say
 };
 
 // The leader answers a Report, or asks for one.

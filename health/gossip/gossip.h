@@ -79,6 +79,7 @@ struct NodeRecord {
   // Where it serves clients (proxy/base/directory.h); opaque to gossip. Together with `address`, at
   // most kGossipAddressBytesMax.
   std::string listing = {};
+  std::uint32_t lease_ms = 0;  // its cluster.lease_ms, if it has a Redis; 0: not known
 
   bool lives() const { return status == NodeStatus::kAlive || status == NodeStatus::kSuspect; }
   friend bool operator==(const NodeRecord&, const NodeRecord&) = default;

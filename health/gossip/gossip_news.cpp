@@ -37,8 +37,10 @@ void Gossip::Machine::learn(Instant now, const GossipItem& item, bool direct, bo
         record.listing.empty() && record.boot == known.boot && record.address == known.address;
     std::string listing = dropped ? known.listing : record.listing;
     const bool knew_regions = record.boot == known.boot && known.knows_regions;  // and that flag
+    const std::uint32_t lease_ms = record.boot == known.boot ? known.lease_ms : 0;
     node->record = record;
     node->record.knows_regions |= knew_regions;
+    node->record.lease_ms = std::max(lease_ms, record.lease_ms);
     node->record.listing = std::move(listing);
     node->record.status = status;
   } else if (direct) {
@@ -47,6 +49,8 @@ void Gossip::Machine::learn(Instant now, const GossipItem& item, bool direct, bo
       node->record.listing = record.listing;
     }
     if (record.knows_regions && !std::exchange(node->record.knows_regions, true))
+      emit(News::kUpdated, record.id);
+    if (std::exchange(node->record.lease_ms, record.lease_ms) != record.lease_ms)
       emit(News::kUpdated, record.id);
   }
   if (learn_status(now, *node, item, refuted, facts) && tell_on) nodes.enqueue(*node);

@@ -62,6 +62,7 @@ std::string encode_record(const NodeRecord& record) {
   out.number(record.founding);
   out.number(record.release);
   out.text(record.listing);
+  if (record.lease_ms != 0) out.number(record.lease_ms);
   return out.take();
 }
 
@@ -103,6 +104,7 @@ bool decode_record(WireReader in, NodeRecord& record) {
   record.founding = in.at_end() ? 0 : number32(in);
   record.release = in.at_end() ? 0 : number32(in);
   if (!in.at_end()) record.listing = in.text(kGossipAddressBytesMax - record.address.size());
+  record.lease_ms = in.at_end() ? 0 : number32(in);
   return in.ok() && !record.id.empty() && !record.address.empty();
 }
 

@@ -44,13 +44,7 @@ constexpr Duration kScriptSharedWithin = seconds(1);
 constexpr size_t kSharedScriptBytesMax = 60 * kKiB;
 constexpr size_t kBatchCommandsMax = 1000;
 
-// A commit may have to wait until a silent member's permission to read has run out.
-Duration patience(Worker& worker, ConfigStep step) {
-  const Settings& settings = worker.settings();
-  const bool spreads = step == ConfigStep::kCommit && settings.cluster;
-  const uint32_t leases_ms = spreads ? 3 * settings.cluster->lease_ms : 0;
-  return milliseconds(settings.hold.timeout_ms + leases_ms);
-}
+Duration patience(Worker& worker) { return milliseconds(worker.settings().hold.timeout_ms); }
 
 // Until a takeover, users, settings and scripts are the source's.
 bool has_shared_config(Worker& worker) {
@@ -106,7 +100,7 @@ void commit(Worker& worker, ClientRef ref, const config::Change& change,
   };
   if (worker.backend().topology().epoch == prepared.epoch) {
     return ask_leader(worker, {ConfigStep::kCommit, change, prepared.leader, prepared.generation},
-                      patience(worker, ConfigStep::kCommit), finish);
+                      patience(worker), finish);
   }
   worker.post([finish](Worker& home) {
     finish(home, {ChangeVerdict::Kind::kUncertain, "the primary has moved"});
@@ -172,8 +166,7 @@ void advance_batch(Worker& worker, const std::shared_ptr<UserBatch>& batch) {
                        {std::exchange(batch->names, {})},
                        prepared.leader,
                        prepared.generation},
-                      patience(worker, ConfigStep::kCommit),
-                      [batch](Worker& home, const ChangeVerdict& verdict) {
+                      patience(worker), [batch](Worker& home, const ChangeVerdict& verdict) {
                         batch->committing = false;
                         Client* const client = home.client(batch->client);
                         if (client != nullptr && verdict.kind != ChangeVerdict::Kind::kDone) {
@@ -220,7 +213,7 @@ Step run_in_batch(Worker& worker, Client& client, const Request& request, const 
 Step prepare(Worker& worker, Client& client, const Request& request, config::Change change) {
   client.wait = Wait::kAnswer;
   ask_leader(
-      worker, {ConfigStep::kPrepare, std::move(change)}, patience(worker, ConfigStep::kPrepare),
+      worker, {ConfigStep::kPrepare, std::move(change)}, patience(worker),
       [ref = client.self, bytes = std::string(request.bytes)](Worker& home,
                                                               const ChangeVerdict& verdict) {
         Client* const asking = home.client(ref);

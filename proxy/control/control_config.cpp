@@ -76,8 +76,7 @@ void Control::align(const Wishes::Answer& answer) {
   log_info("align", {});
   config::Request request{config::Request::Step::kCommit, {}};
   request.change.align = true;
-  const Duration within =
-      milliseconds(settings_->hold.timeout_ms + 3 * settings_->cluster->lease_ms);
+  const Duration within = milliseconds(settings_->hold.timeout_ms);
   group_->config().request(std::move(request), within, [answer](const config::Verdict& verdict) {
     answer(verdict.kind == config::Verdict::Kind::kDone ? "" : verdict.why);
   });

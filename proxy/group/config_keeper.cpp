@@ -142,6 +142,9 @@ void ConfigKeeper::request(config::Request request, Duration within, TakeVerdict
     using Kind = config::Verdict::Kind;
     return take({request.step == config::Request::Step::kCommit ? Kind::kDone : Kind::kAlone});
   }
+  // A commit may have to wait until a silent member's permission to read has run out.
+  if (!request.leader.empty() || request.change.align)
+    within = within + milliseconds(3 * machine_->longest_lease().ms);
   const std::uint64_t id = random_();
   requests_.emplace(id, std::move(take));
   machine_->request(clock_now(), id, std::move(request), within);

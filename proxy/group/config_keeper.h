@@ -57,7 +57,8 @@ class ConfigKeeper {
   void on_group(const GroupView& view, bool adopted, bool peers_changed);
   void on_datagram(Instant now, const Envelope& envelope);
   std::string answer(std::string_view question);
-  // `take` is called once, within `within`, unless the node stops first.
+  // `take` is called once, unless the node stops first: within `within`, plus three of the longest
+  // lease for the commit of a client's change or an alignment.
   void request(config::Request request, Duration within, TakeVerdict take);
   // Takes the login of the settings, and returns the password to use for it.
   std::string set_login(const RedisSettings& redis);

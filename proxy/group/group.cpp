@@ -30,6 +30,7 @@ NodeRecord first_record(const Settings& settings, const Membership& membership) 
   self.boot = membership.boot;
   self.member = settings.redis.has_value();
   self.wants_vote = votes(settings);
+  if (self.member) self.lease_ms = settings.cluster->lease_ms;
   self.shares_config = true;
   self.can_leave = self.tries_tcp = self.knows_regions = true;
   self.has_state = membership.saved && membership.saved->electorate.version > 0;

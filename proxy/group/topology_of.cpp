@@ -264,6 +264,7 @@ config::Sight config_sight(const NodeRecord& self, const std::vector<const NodeR
     if (each->status == NodeStatus::kLeft || is_foreign(self.founding, *each)) continue;
     const bool out = view.electorate.removes(each->id);
     sight.has_outsiders = sight.has_outsiders || ((!each->member || out) && each->lives());
+    sight.longest_lease = std::max(sight.longest_lease, milliseconds(each->lease_ms));
     if (each->id == view.leader) sight.members_differ = each->members_differ;
     const bool sidecar = !each->member && !each->wants_vote;
     if (sidecar && each->lives() && !each->shares_config) sight.older_sidecar = each->id;

@@ -100,6 +100,25 @@ def a_frozen_member_does_not_read_by_a_right_that_is_gone(stage: Stage) -> None:
             assert "~*" not in user_everywhere(cluster.members(), "sleeper")
 
 
+@only_azimuth
+def a_frozen_member_with_a_longer_lease_does_not_read_by_it_either(stage: Stage) -> None:
+    with Cluster(stage, start=False) as cluster:
+        node = cluster.nodes[-1]
+        node.more_text = "lease_ms = 3000"
+        for each in cluster.nodes:
+            each.start()
+        primary = cluster.lead_by("a1")
+        cluster.write(primary, "salary", SALARY)
+        change(primary, "ACL SETUSER sleeper on >sleeper ~* +@all")
+        with local_reader(node, ["sleeper", "sleeper"]) as reader:
+            assert reader.cmd("AZIMUTH", "CONSISTENCY", "eventual") == "OK"
+            freeze(node.process)
+            change(primary, "ACL SETUSER sleeper resetkeys")
+            reader.send("GET", "salary")
+            node.process.send_signal(signal.SIGCONT)
+            held(reply_or_disconnect(reader) != SALARY, "I12: read by the old right")
+
+
 class Operator(Loop):
     """Makes one user after the other at a node, each on a new connection, and keeps the replies."""
 

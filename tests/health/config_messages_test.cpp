@@ -16,7 +16,8 @@ using config::Note;
 using config::Stamp;
 
 config::Report report() {
-  return {3, 4000, {5, 6}, 7, {8, 9}, {10, 11}, 12, {{Note::Kind::kSettings, "differs"}}, true};
+  const Note note{Note::Kind::kSettings, "differs"};
+  return {3, 4000, {5, 6}, 7, {8, 9}, {10, 11}, 12, {note}, true, 300};
 }
 
 config::Notice notice() {
@@ -81,6 +82,7 @@ TEST_CASE("a report and a notice about users come back as they were sent") {
   CHECK((got.epoch == 3 && got.asked_ms == 4000 && got.digest == 7 && got.present == 12));
   CHECK((got.version == Stamp{5, 6} && got.saved == Stamp{8, 9} && got.applied == Stamp{10, 11}));
   CHECK((std::ranges::equal(got.notes, report().notes, same) && got.informed));
+  CHECK(got.lease_ms == 300);
   const auto told = std::get<config::Notice>(config::decode_datagram(encode(notice())).value());
   CHECK((told.epoch == 3 && told.asked_ms == 4000 && told.ready && !told.may_read));
   CHECK((told.version == Stamp{5, 6} && told.digest == 7 &&
@@ -141,7 +143,7 @@ TEST_CASE("a question with an empty rule is refused") {
 }
 
 TEST_CASE("every decoder of messages about users survives cut and altered bytes") {
-  try_bytes(encode(Datagram(report())), config::decode_datagram);
+  try_bytes(encode(Datagram(report())), config::decode_datagram, 2);
   try_bytes(encode(Datagram(notice())), config::decode_datagram, 1);
   try_bytes(encode(question()), config::decode_question, 3);
   try_bytes(encode(delta()), config::decode_delta);

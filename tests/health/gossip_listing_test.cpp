@@ -20,6 +20,7 @@ TEST_CASE("a listing survives records that an older release has passed on") {
   const auto hear_directly = [&](const std::string& listing) {
     NodeRecord whole = node;
     whole.listing = listing;
+    whole.lease_ms = 4000;
     gossip.on_packet(Instant{}, node.address, GossipPacketWriter({}, whole).take(), 1);
     return gossip.find("new")->listing;
   };
@@ -33,6 +34,7 @@ TEST_CASE("a listing survives records that an older release has passed on") {
   CHECK(hear_directly("first") == "first");
   ++node.version;
   CHECK(hear_from_older() == "first");
+  CHECK(gossip.find("new")->lease_ms == 4000);
   CHECK(hear_directly("second") == "second");
   --node.version;
   CHECK(hear_directly("late") == "second");
