@@ -160,7 +160,7 @@ void Group::run_round(Instant now) {
 // Passes the state of the local Redis to leadership, and updates this node's gossip record.
 void Group::share_facts(Instant now) {
   NodeRecord record = gossip_.self();
-  bool holds = false;
+  record.replica_port = 0;
   if (redis_.started() && !has_left()) {
     if (const NodeRecord* leader = gossip_.find(published_.leader)) {
       redis_.control().pilot().on_primary(leader->replid, leader->offset);
@@ -193,12 +193,12 @@ void Group::share_facts(Instant now) {
     // Only a Redis whose data is complete enough for it to be elected may be read.
     const bool intact = leadership_.state().intact_run_id == facts.run_id;
     record.readable = intact && is_readable(facts, published_);
-    holds = record.readable || (intact && redis_.holds(published_.epoch));
-    if (participation_.will_leave() && !published_.leading)
-      holds = record.readable = record.redis_ready = false;
+    if (participation_.will_leave() && !published_.leading) {
+      record.readable = record.redis_ready = false;
+    } else if (intact && !published_.leading) {
+      record.replica_port = record.readable ? redis_.tunnel_port(published_.epoch) : held_port();
+    }
   }
-  record.replica_port =
-      published_.leading || !holds ? std::uint16_t{0} : redis_.tunnel_port(published_.epoch);
   record.begin = record.after = 0;
   const std::vector<Fork>& forks = leadership_.state().forks;
   if (published_.leading && !forks.empty() && forks.back().epoch == published_.epoch) {
@@ -221,6 +221,16 @@ void Group::share_facts(Instant now) {
                      record.counts_reads != known.counts_reads || record.outdated != known.outdated;
   topology_stale_ |= record.users_alike != known.users_alike;
   if (record != known) gossip_.update_self(record);
+}
+
+// The port under which a replica without its link may still be read, or 0. An election changes
+// nothing of what it holds, until it follows the winner or is promoted.
+std::uint16_t Group::held_port() const {
+  const GroupState& state = leadership_.state();
+  if (state.forks.empty() || state.restoring || published_.removed) return 0;
+  if (state.leader == state.node) return redis_.held_port(state.forks.back().epoch);
+  const bool stays = state.promised > state.accepted || redis_.follows(published_.epoch);
+  return stays ? redis_.held_port(published_.epoch) : std::uint16_t{0};
 }
 
 void Group::take_gossip(Instant now) {

@@ -184,6 +184,7 @@ class Group {
   // One round of a turn (turn_runner.h), followed by its steps in order.
   void run_round(Instant now);
   void share_facts(Instant now);
+  std::uint16_t held_port() const;
   void take_gossip(Instant now);
   void take_leadership(Instant now);
   void set_lease();

@@ -78,9 +78,10 @@ MemberRedis::Changes MemberRedis::refresh_facts(const LocalRedis& facts) {
     const bool can_prove = !logs_in || has_reset(facts.release);
     lease_.set_process(can_prove ? process_of(facts.run_id) : Lease::kAnyProcess);
   }
-  if (facts.done == OrderKind::kFollow && facts.done_epoch != followed_epoch_) {
-    followed_epoch_ = facts.done_epoch;
-    changed.followed_epoch = true;
+  if (facts.done == OrderKind::kFollow) {
+    changed.followed_epoch = std::exchange(followed_epoch_, facts.done_epoch) != facts.done_epoch;
+    followed_replid_ = facts.replid;
+    followed_port_ = tunnel_port(facts.done_epoch);
   }
   return changed;
 }
@@ -101,9 +102,11 @@ bool MemberRedis::follows(std::uint64_t epoch) const {
   return ordered_.kind == OrderKind::kFollow && ordered_.epoch == epoch && followed_epoch_ == epoch;
 }
 
-bool MemberRedis::holds(std::uint64_t epoch) const {
-  return follows(epoch) && control_->tap_attached() && reported_.alive && !reported_.loading &&
-         !reported_.master && reported_.replid == ordered_.replid;
+std::uint16_t MemberRedis::held_port(std::uint64_t epoch) const {
+  const bool holds = followed_epoch_ == epoch && control_->tap_attached() && reported_.alive &&
+                     !reported_.loading && !reported_.master &&
+                     reported_.replid == followed_replid_;
+  return holds ? followed_port_ : std::uint16_t{0};
 }
 
 void MemberRedis::on_tunnel_port(std::uint64_t epoch, std::uint16_t port) {

@@ -63,9 +63,10 @@ class MemberRedis {
   bool order(RedisOrder wanted);
   // Returns true if Redis is ordered to follow the primary of `epoch`, and has carried that out.
   bool follows(std::uint64_t epoch) const;
-  // Returns true if it also still holds what it has applied of that epoch, with or without its
-  // link. The tap shows that: it ends with the process, and before a full copy replaces the data.
-  bool holds(std::uint64_t epoch) const;
+  // If `epoch` is the last that Redis has followed, and it still holds what it has applied of it:
+  // the tunnel port that it was given for that, even if the link is gone. Otherwise 0. The tap
+  // shows this: it ends with the process, and before a full copy replaces the data.
+  std::uint16_t held_port(std::uint64_t epoch) const;
 
   void on_tunnel_port(std::uint64_t epoch, std::uint16_t port);
   // Returns the open tunnel port of `epoch`, or 0.
@@ -105,6 +106,8 @@ class MemberRedis {
   RedisOrder ordered_;
   bool ordered_once_ = false;
   std::uint64_t followed_epoch_ = 0;  // of the last order to follow that Redis carried out
+  std::string followed_replid_;
+  std::uint16_t followed_port_ = 0;
 
   std::uint64_t tunnel_epoch_ = 0;  // 0 while no port is open
   std::uint16_t tunnel_port_ = 0;

@@ -37,7 +37,12 @@ bool is_in_sync(const GroupSight& sight, const NodeRecord& record) {
 
 // (An older release names its port in any case, but lets nobody read there.)
 bool is_detached(const GroupSight& sight, const NodeRecord& record) {
-  return !record.readable && record.replica_port != 0 && record.epoch == sight.view.epoch &&
+  // One that was elected, and never promoted, is in a later epoch than its Redis.
+  const bool unpromoted = record.epoch > sight.view.epoch && !sight.forks.empty() &&
+                          sight.forks.back().epoch == sight.view.epoch &&
+                          sight.forks.back().replid == record.replid;
+  return !record.readable && record.replica_port != 0 &&
+         (record.epoch == sight.view.epoch || unpromoted) &&
          !is_foreign(sight.self.founding, record);
 }
 

@@ -107,7 +107,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   // A replica may read on while the lease is being renewed: what it gets is of its own epoch.
   bool may_write() override {
     if (kind == StreamKind::kReads) {
-      return owner_.reads_.epoch == epoch &&
+      return owner_.reads_.serves(epoch) &&
              (owner_.reads_.vacant || uv_now(owner_.loop_) < owner_.lease_.reads_until_ms);
     }
     return kind == StreamKind::kTunnel || (!owner_.broken_off_ && owner_.lease_.holds(epoch));
@@ -204,7 +204,7 @@ bool Relays::takes(const Stream& stream) {
   if (tunnel && is_removed(stream.peer_node())) return false;
   if (tunnel && tunnels_ >= kMembersMax) return false;
   if (stream.kind() == StreamKind::kReads) {
-    return stream.epoch() != 0 && stream.epoch() == reads_.epoch;
+    return stream.epoch() != 0 && reads_.serves(stream.epoch());
   }
   if (lease_.holds(stream.epoch())) return stream.kind() == StreamKind::kTunnel || !holding_;
   if (stream.kind() != StreamKind::kTunnel || stream.epoch() == 0) return false;

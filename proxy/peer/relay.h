@@ -128,6 +128,10 @@ class Relays final : public StreamHost {
   struct {
     std::uint64_t epoch = 0;
     bool detached = false, vacant = false;
+    // Others never hear of an epoch whose winner was not promoted.
+    bool serves(std::uint64_t asked) const {
+      return asked == epoch || (asked < epoch && detached && vacant);
+    }
   } reads_;
   std::uint64_t fed_epoch_ = 0;
   std::vector<std::string> removed_;

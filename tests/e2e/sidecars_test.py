@@ -1,13 +1,15 @@
 """Sidecars: where their reads go, what members hold for them, and where they learn in which zone they are."""
 # load: 80 s, 25 % of a core
 import os
+import pathlib
 import select
+import signal
 import subprocess
 import threading
 import time
 
 import harness
-from cluster import Cluster
+from cluster import Cluster, ClusterNode
 from harness import in_time, only_azimuth, wait_until
 from reading import is_told_of_loss, lose_a_write, reads, replicas_of, route
 
@@ -434,6 +436,42 @@ def a_sidecar_says_why_there_is_no_primary(stage):
         for command in (["GET", "k"], ["AUTH", "x"], ["HELLO", "3"]):
             with sidecar.client() as stranger:
                 assert stranger.cmd(*command) == "CLUSTERDOWN azimuth: there is no primary; the command did not run"
+
+
+@only_azimuth
+def eventual_reads_go_on_at_a_replica_whose_election_broke_off(stage: harness.Stage) -> None:
+    """Of two members, the primary's node dies after the other has promised, or has even been elected."""
+    for elected in (False, True):
+        with Cluster(stage, members=2, sidecars=1, errors=True) as cluster:
+            primary, node = cluster.wait_whole(), cluster.by_id("s1")
+            survivor = next(each for each in cluster.members() if each is not primary)
+            cluster.write(primary, "k", "v")
+            cluster.wait_same_data()
+            with node.client() as client:
+                assert client.cmd("AZIMUTH", "CONSISTENCY", "eventual") == "OK"
+                read_until(client, node, "read-region")
+                break_off_election(primary, survivor, elected)
+                wait_until(lambda: all(each.status()["primary"] is None for each in (survivor, node)), what="no primary")
+                wait_until(lambda: client.cmd("GET", "k") == b"v", 30, "a read at the survivor")
+
+
+def break_off_election(primary: ClusterNode, survivor: ClusterNode, elected: bool) -> None:
+    """The two nodes never run at once, so the survivor gets no lease and is not promoted."""
+    state = pathlib.Path(survivor.data_dir, "group.state")
+    ballots, before = len(primary.events("ballot")), state.read_text()
+    harness.freeze(survivor.process)
+    primary.redis.kill()
+    wait_until(lambda: len(primary.events("ballot")) > ballots and primary.status(), what="a ballot")
+    harness.freeze(primary.process)
+    survivor.process.send_signal(signal.SIGCONT)
+    wait_until(lambda: state.read_text() != before, what="a promise")
+    if elected:
+        wait_until(lambda: survivor.redis_info("master_link_status") == "down" and survivor.status(), what="a fence")
+        harness.freeze(survivor.process)
+        primary.process.send_signal(signal.SIGCONT)
+        wait_until(lambda: primary.events("ballot_failed"), what="the ballot's end")
+    primary.kill()
+    survivor.process.send_signal(signal.SIGCONT)
 
 
 def check(stage, text, environment=None):
