@@ -705,7 +705,7 @@ constexpr SettingRow kRows[] = {
      .field = field<&Settings::cluster, &ClusterSettings::lease_ms>,
      .doc = "How long the primary may take writes after a majority of voters last agreed; it asks "
             "five times in each. Shorter: a dead primary is replaced sooner. Longer: a stumbling "
-            "network matters less. The same on every node.",
+            "network matters less. Nodes may differ: the shorter counts.",
      .least = 100,
      .most = 60'000,
      .needs_restart = true},

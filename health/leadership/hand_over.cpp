@@ -192,12 +192,12 @@ void Leadership::Machine::hand_over_progress(Instant now) {
       plan.stage = HandOver::Stage::kDemoting;
       plan.stage_since = now;
       plan.next_ask = now;
-    } else if (now >= plan.stage_since + successor.round_trip.deadline(times.lease, 3)) {
+    } else if (now >= plan.stage_since + successor.round_trip.deadline(times.ballot, 3)) {
       abandon_hand_over(now, plan.to + " did not catch up in time");
     }
     return;
   }
-  if ((!redis.master && caught_up) || gone || now >= plan.stage_since + times.lease) {
+  if ((!redis.master && caught_up) || gone || now >= plan.stage_since + times.ballot) {
     Ballot asked;
     if (plan.named || redis.disk_trouble.empty()) asked.preferred = plan.to;
     asked.by_hand = plan.by_hand;

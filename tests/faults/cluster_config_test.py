@@ -1,5 +1,5 @@
 """A cluster's users and settings outlive failovers and restarts, and no right is given back (I12)."""
-# load: 50 s, 20 % of a core
+# load: 58 s, 20 % of a core
 import os
 import pathlib
 import signal
@@ -104,14 +104,13 @@ def a_frozen_member_does_not_read_by_a_right_that_is_gone(stage: Stage) -> None:
 def a_frozen_member_with_a_longer_lease_does_not_read_by_it_either(stage: Stage) -> None:
     with Cluster(stage, start=False) as cluster:
         node = cluster.nodes[-1]
-        node.more_text = "lease_ms = 3000"
+        node.more_text = "lease_ms = 3000\n[reads]\nlag_ms_max = 60000"  # so that only the permission stops it
         for each in cluster.nodes:
             each.start()
         primary = cluster.lead_by("a1")
         cluster.write(primary, "salary", SALARY)
         change(primary, "ACL SETUSER sleeper on >sleeper ~* +@all")
         with local_reader(node, ["sleeper", "sleeper"]) as reader:
-            assert reader.cmd("AZIMUTH", "CONSISTENCY", "eventual") == "OK"
             freeze(node.process)
             change(primary, "ACL SETUSER sleeper resetkeys")
             reader.send("GET", "salary")

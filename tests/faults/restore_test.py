@@ -1,5 +1,5 @@
 """`azimuth restore`: all members end with the file's data or all keep their own, whatever fails (I5)."""
-# load: 45 s, 30 % of a core
+# load: 53 s, 30 % of a core
 # checks: dev
 # checks: tsan --only after_flushall
 # full: release --all-kills
