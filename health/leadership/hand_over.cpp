@@ -14,7 +14,7 @@
 namespace azimuth {
 namespace {
 
-// Where no member's disk works, the primary looks for a better one so often.
+// A primary whose disk fails tries to hand over at most this often.
 constexpr Duration kLeavesBadDiskEvery = seconds(60);
 
 }  // namespace
@@ -148,10 +148,14 @@ void Leadership::Machine::on_drained(Instant now) {
 void Leadership::Machine::hand_over_progress(Instant now) {
   // Its Redis takes no writes for want of a disk. In a ballot each says that of itself, and those
   // whose disks work go first among equals: so the primary holds one, behind a hand-over that loses
-  // nothing. Where no disk works it wins again, since it led last.
+  // nothing. It stays while the others are known to be no better off.
   if (!redis.disk_trouble.empty()) {
     reluctant_until = later_of(reluctant_until, now + times.lease);
-    const bool may = lead && lead->ready && !hand_over && !change;
+    const auto is_better = [&](const std::string& voter) {
+      return unfit(now, voter).empty() && !peers.at(voter).grant->reluctant;
+    };
+    const bool may = lead && lead->ready && !hand_over && !change &&
+                     std::ranges::any_of(other_voters(state.electorate), is_better);
     if (may && now >= last_re_election + kLeavesBadDiskEvery && begin_hand_over(now, {}).ok()) {
       last_re_election = now;
       event("disk_trouble", "the Redis of " + settings.node + ": " + redis.disk_trouble);

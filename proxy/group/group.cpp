@@ -167,6 +167,7 @@ void Group::share_facts(Instant now) {
     }
     LocalRedis facts = redis_.current_facts();
     facts.refuses_users = config_.standing().reluctant;
+    if (!facts.disk_trouble.empty() && !may_leave_bad_disk(now)) facts.disk_trouble.clear();
     const MemberRedis::Changes changed = redis_.refresh_facts(facts);
     if (changed.release) hooks_.on_release(facts.release);
     if (changed.followed_epoch) topology_stale_ = true;

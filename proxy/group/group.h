@@ -227,6 +227,7 @@ class Group {
   // group_mail.cpp
   void start_redis(const TlsContexts& tls);
   void on_envelope(Instant now, std::string_view from, const Envelope& envelope);
+  bool may_leave_bad_disk(Instant now);
   // Returns true if a turn should follow.
   bool on_message(Instant now, std::string_view from, const Envelope& envelope);
   void on_applied(std::string_view replid, std::uint64_t offset);
@@ -277,6 +278,11 @@ class Group {
   struct {
     std::set<std::string> elsewhere, too_old;
   } nodes_;
+
+  struct {
+    Instant ask_at{};
+    std::set<std::string> voters;  // whose disks have passed the last trial
+  } savers_;
 
   std::uint64_t source_changes_ = 0;  // for /status
 };

@@ -122,16 +122,44 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
   turns_.run();
 }
 
+// A primary whose disk fails gives up its role, and without a primary most reads stop as well. So
+// it first has each voter try its disk. One that cannot save does not answer (on_message()).
+bool Group::may_leave_bad_disk(Instant now) {
+  constexpr Duration kTryDisksEvery = seconds(1);
+  const GroupView& view = leadership_.view();
+  if (!view.leading || view.handing_over) return true;
+  if (now >= savers_.ask_at) {
+    savers_ = {now + kTryDisksEvery, {}};
+    for (const std::string& voter : view.electorate.voters) {
+      if (voter != gossip_.self().id) {
+        messenger_.send(voter, Probe{view.epoch, 0});
+      } else if (membership_.file->can_save()) {
+        savers_.voters.insert(voter);
+      }
+    }
+  }
+  return savers_.voters.size() >= view.electorate.majority();
+}
+
 bool Group::on_message(Instant now, std::string_view from, const Envelope& envelope) {
   const std::optional<GroupMessage> message = messenger_.accept(from, envelope);
   if (!message) return true;
   const std::string sender(envelope.sender);
   gossip_.on_heard(now, envelope.sender);
   if (has_left()) return false;
-  if (const auto* reply = std::get_if<ProbeReply>(&*message); reply != nullptr && is_sidecar()) {
-    sidecar_.on_probe_reply(sender, *reply);
-    return true;
+  const GroupState& state = leadership_.state();
+  if (const auto* reply = std::get_if<ProbeReply>(&*message)) {
+    if (is_sidecar()) {
+      sidecar_.on_probe_reply(sender, *reply);
+      return true;
+    }
+    if (reply->accepted == state.accepted && !reply->forgetful && state.electorate.has(sender))
+      savers_.voters.insert(sender);
   }
+  // A primary that has not released its lease asks whether an election could be saved.
+  const auto* const probe = std::get_if<Probe>(&*message);
+  const bool tries_disk = probe != nullptr && probe->released == 0 && sender == state.leader;
+  if (tries_disk && !membership_.file->can_save()) return false;
   if (copies_.on_message(now, sender, *message)) return false;
   if (proofs_.on_message(now, sender, *message)) return false;
   share_facts(now);  // so that a reply carries Redis's latest offset

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <cstdio>
 #include <cstring>
 #include <filesystem>
 #include <string_view>
@@ -21,6 +22,8 @@ namespace {
 constexpr const char* kName = "group.state";
 constexpr const char* kMembersName = "group.members";
 constexpr const char* kLockName = "lock";
+constexpr const char* kSpareSuffix = ".spare";
+constexpr std::size_t kSpareBytes = 4 * kKiB;
 constexpr mode_t kFileMode = 0600;
 
 std::string_view advice_for(int error) {
@@ -52,6 +55,27 @@ int write_file(int directory, const char* name, std::string_view bytes) {
   // A close that fails may be a write that failed late.
   if (::close(fd) != 0 && error == 0 && errno != EINTR) error = errno;
   return error;
+}
+
+// Takes the room that replace_by_spare() needs, while there is some.
+void keep_spares(int directory) {
+  for (const std::string name : {kName, kMembersName}) {
+    const std::string spare = name + kSpareSuffix;
+    if (::faccessat(directory, spare.c_str(), F_OK, 0) == 0) continue;
+    if (write_file(directory, spare.c_str(), std::string(kSpareBytes, '\n')) != 0)
+      ::unlinkat(directory, spare.c_str(), 0);
+  }
+}
+
+// Needs no new block: the spare is overwritten in place, and the old file becomes the next spare.
+// The first fsync makes sure that it is the spare on the disk, too.
+bool replace_by_spare(int directory, const char* name, std::string_view bytes) {
+  const std::string spare = std::string(name) + kSpareSuffix;
+  const OwnedFd file(::openat(directory, spare.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW));
+  return file.fd >= 0 && ::fsync(directory) == 0 && write_all(file.fd, bytes) &&
+         ::ftruncate(file.fd, std::ssize(bytes)) == 0 && ::fsync(file.fd) == 0 &&
+         ::renameat2(directory, spare.c_str(), directory, name, RENAME_EXCHANGE) == 0 &&
+         ::fsync(directory) == 0;
 }
 
 // The file's bytes, at most one more than may be; 0 or an errno.
@@ -109,6 +133,7 @@ Result<std::optional<GroupState>> StateFile::load(const std::string& cluster,
                         "cluster.name");
   }
   state->members = decode_members(read(kMembersName));
+  keep_spares(directory_.fd);
   return std::optional<GroupState>(std::move(*state));
 }
 
@@ -123,7 +148,13 @@ Outcome StateFile::save(const GroupState& state) {
   }
   Outcome saved = write(kName, encode(state));
   in_doubt_ = !saved.ok();
+  if (saved.ok()) keep_spares(directory_.fd);
   return saved;
+}
+
+bool StateFile::can_save() const {
+  const std::string text = read(kName);
+  return !text.empty() && replace(kName, text).ok();
 }
 
 std::string StateFile::read(const char* name) const {
@@ -155,6 +186,8 @@ Outcome StateFile::replace(const char* name, std::string_view text) const {
   const std::string beside = std::string(name) + ".new";
   if (const int error = write_file(directory_.fd, beside.c_str(), text); error != 0) {
     ::unlinkat(directory_.fd, beside.c_str(), 0);  // a full disk needs the room
+    if ((error == ENOSPC || error == EDQUOT) && replace_by_spare(directory_.fd, name, text))
+      return Done{};
     return disk_fault(what, error);
   }
   if (::renameat(directory_.fd, beside.c_str(), directory_.fd, name) != 0)

@@ -26,9 +26,11 @@ class StateFile {
 
   // What was saved; nothing where there never was a file.
   Result<std::optional<GroupState>> load(const std::string& cluster, const std::string& node) const;
-  // Writes group.state and group.members, as far as they differ. Where the second cannot be written
-  // it is deleted, which a full disk allows.
+  // Writes group.state and group.members, as far as they differ. On a full disk it uses the room of
+  // their spares. Where the second cannot be written it is deleted.
   Outcome save(const GroupState& state);
+  // Whether save() would succeed now. It writes the saved state again, and waits for the disk.
+  bool can_save() const;
 
   // For other small files in the same directory; any thread may call these. A file that cannot be
   // read is empty. replace() is as atomic and durable as save().

@@ -43,7 +43,7 @@ TEST_CASE("where all disks fail the primary stays who it is, until one works aga
     world.run(50'000);
     CHECK(world.leader() == led);
   }
-  CHECK(world.epoch() <= epoch + 5);
+  CHECK(world.epoch() <= epoch + 1);  // one election, before it has heard of the others' trouble
   const std::string next = led == "b2" ? "c3" : "b2";
   world.node(next).redis.disk_trouble.clear();
   CHECK(world.run_until([&] { return world.leader() == next; }, 70'000));
