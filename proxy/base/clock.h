@@ -1,8 +1,9 @@
 // The clocks. That for leases and deadlines is monotonic and keeps running during a suspend.
 //
 // It uses CLOCK_BOOTTIME, not CLOCK_MONOTONIC, because an expired lease must not look valid after a
-// suspended laptop or a migrated virtual machine wakes up. Reading it is a vDSO call of about 20
-// ns. Thread-safe.
+// suspended machine wakes up. Whether it also counts the time for which a hypervisor has paused a
+// virtual machine depends on that hypervisor (examples/manual/consistency.md). Reading it is a vDSO
+// call of about 20 ns. Thread-safe.
 #pragma once
 
 #include <cstdint>
