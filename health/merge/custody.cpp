@@ -9,26 +9,54 @@
 #include "health/merge/split.h"
 
 namespace azimuth::merge {
+namespace {
 
-std::string to_text(const Reign& reign) {
+std::string text_of(const std::vector<Fork>& forks, const auto&... fields) {
   Command record;
   RecordWriter write(record);
-  write(reign.since, reign.saved, reign.saved_before);
-  for (const Fork& fork : reign.forks) write(fork.epoch, fork.replid, fork.begin);
+  write(fields...);
+  for (const Fork& fork : forks) write(fork.epoch, fork.replid, fork.begin);
   return encode(record);
 }
 
-std::optional<Reign> reign_from(std::string_view text) {
+bool read_text(std::string_view text, std::vector<Fork>& forks, auto&... fields) {
   Words record;
-  if (parse_command(text, record) != text.size()) return std::nullopt;
-  Reign reign;
+  if (parse_command(text, record) != text.size()) return false;
   RecordReader read(record);
-  read(reign.since, reign.saved, reign.saved_before);
+  read(fields...);
   while (!read.at_end()) {
-    Fork& fork = reign.forks.emplace_back();
+    Fork& fork = forks.emplace_back();
     read(fork.epoch, fork.replid, fork.begin);
   }
-  return read.ok() ? std::optional(reign) : std::nullopt;
+  return read.ok();
+}
+
+}  // namespace
+
+std::string to_text(const Reign& reign) {
+  return text_of(reign.forks, reign.since, reign.saved, reign.saved_before);
+}
+
+std::optional<Reign> reign_from(std::string_view text) {
+  Reign reign;
+  const bool ok = read_text(text, reign.forks, reign.since, reign.saved, reign.saved_before);
+  return ok ? std::optional(reign) : std::nullopt;
+}
+
+// The first word tells it from the messages of news.h.
+std::string to_text(const Past& past) {
+  const auto& [history, origin, aof] = past;
+  return text_of(history, std::string("past"), origin.epoch, origin.replid, origin.known,
+                 origin.likely, aof.replid, aof.offset, aof.bytes, aof.base);
+}
+
+std::optional<Past> past_from(std::string_view text) {
+  Past past;
+  auto& [history, origin, aof] = past;
+  std::string title;
+  const bool ok = read_text(text, history, title, origin.epoch, origin.replid, origin.known,
+                            origin.likely, aof.replid, aof.offset, aof.bytes, aof.base);
+  return ok && title == "past" ? std::optional(past) : std::nullopt;
 }
 
 Custody::Custody(Reign saved) : reign_(std::move(saved)) {}

@@ -27,9 +27,38 @@ struct Reign {
   friend bool operator==(const Reign&, const Reign&) = default;
 };
 
-// For a file. Nothing if the text is damaged.
+// What the Redis that began a new fork table held of the table before.
+struct Origin {
+  static constexpr Position kRestored{UINT64_MAX, 0};  // a backup replaces all
+  std::uint64_t epoch = 0;                             // the first of the new table
+  std::string replid;                                  // the lineage of `known`
+  Position known, likely;  // its AOF's mark; where it was last seen, if it led
+
+  bool follows(const std::vector<Fork>& old) const {
+    return !old.empty() && epoch > old.back().epoch;
+  }
+};
+
+// The AOF of a primary had `bytes` when its stream was at `offset`.
+struct AofSize {
+  std::string replid;
+  std::uint64_t offset = 0, bytes = 0;
+  std::uint64_t base =
+      0;  // its base file's part of them; Redis counts none that it made at its start
+};
+
+// What this node remembers beside its reign.
+struct Past {
+  std::vector<Fork> history;  // the table that its Redis last followed or led in
+  Origin origin;              // the latest that it has heard of
+  AofSize aof;                // as last seen while it led
+};
+
+// For a file or a datagram. Nothing if the text is damaged.
 std::string to_text(const Reign& reign);
 std::optional<Reign> reign_from(std::string_view text);
+std::string to_text(const Past& past);
+std::optional<Past> past_from(std::string_view text);
 
 class Custody {
  public:
@@ -44,7 +73,7 @@ class Custody {
   // This node does.
   void on_lead(const std::vector<Fork>& forks);
   void on_follow() { reign_ = {}; }
-  void on_saved(std::uint64_t offset) { reign_.saved = offset; }
+  void on_saved(std::uint64_t offset) { reign_.saved = reign_.forks.empty() ? 0 : offset; }
   const Reign& reign() const { return reign_; }
 
  private:

@@ -7,6 +7,9 @@
 namespace azimuth::merge {
 namespace {
 
+// A primary pings through its stream, and every write is longer than that.
+constexpr std::uint64_t kPingBytes = 14;
+
 // Which lineage the data of `redis` is of, where it ends, and what shows that.
 std::optional<Split> place_data(const std::vector<Fork>& forks, const LocalRedis& redis,
                                 const Reign& reign) {
@@ -76,7 +79,8 @@ std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis
   if (!split || !place_fork(*split, forks, reign)) return std::nullopt;
   split->saved = reign.saved_before;
   split->begin = std::max(split->begin, reign.saved_before);
-  if (split->end > split->begin) return split;
+  const std::uint64_t pings = split->evidence == Evidence::kProcess ? 0 : kPingBytes;
+  if (split->end > split->begin && split->end - split->begin > pings) return split;
   // It has written nothing itself, but what it inherited has yet to be filed.
   const bool is_unsaved = split->end == split->begin && split->end > reign.saved_before;
   if (is_unsaved && split->inherits() && split->evidence == Evidence::kProcess) return split;
@@ -84,6 +88,73 @@ std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis
   split->end = split->begin;
   split->evidence = Evidence::kNone;
   return split;
+}
+
+std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRedis& redis,
+                                   bool intact, const Reign& reign, const Past& past) {
+  if (std::optional<Split> tail = find_split(forks, redis, reign)) return tail;
+  if (!redis.master && reign.saved > reign.saved_before) return std::nullopt;
+  const std::vector<Fork>& history = reign.forks.empty() ? past.history : reign.forks;
+  const auto is_known = [&](const std::string& replid) {
+    return epoch_of(forks, replid) != 0 || epoch_of(history, replid) != 0;
+  };
+  std::optional<Split> unplaced;
+  if (!redis.empty) unplaced = {.replid = redis.run_id, .evidence = Evidence::kUnplaced};
+
+  Split held{.replid = redis.replid, .begin = redis.offset, .end = redis.offset};
+  const bool has_position = is_known(redis.replid) || is_known(redis.replid2);
+  if (has_position && !is_known(redis.replid)) {
+    held.replid = redis.replid2;
+    held.begin = static_cast<std::uint64_t>(redis.second_offset - 1);
+    if (!redis.master) held.end = held.begin;
+  } else if (!has_position) {
+    // Redis 6 loads no position from any file. A replica holds what its primary had.
+    const bool is_own = redis.aof_mark || (redis.release.major == 6 && !history.empty());
+    if (!is_own || redis.second_offset > 0 || redis.empty)
+      return redis.master ? unplaced : std::nullopt;
+    const AofMark mark = redis.aof_mark.value_or(AofMark{});
+    held = {.replid = mark.replid, .begin = mark.offset, .end = mark.offset};
+  }
+
+  const std::uint64_t written = held.begin - std::min(held.begin, kPingBytes);
+  const Position at = position_of(history, held.replid, written, {}, -1).value_or(Position{});
+  const bool led = redis.master && !reign.forks.empty();
+  held.fork = held.begin;
+  if (Split shared = held; is_known(held.replid) && place_fork(shared, forks, {history})) {
+    const std::uint64_t fork = std::max(shared.fork, reign.saved_before);
+    if (written > fork) held.fork = fork;
+  } else if (const Origin& origin = past.origin; !origin.follows(history)) {
+    if (led) return unplaced;  // it may have writes that it never passed on
+  } else if (origin.known != Origin::kRestored) {
+    if (led && (!has_position || !is_known(origin.replid))) return unplaced;
+    if (at > (intact ? origin.known : origin.likely)) return unplaced;
+  }
+  held.evidence = Evidence::kCopied;
+  return held.fork < held.end ? std::optional(held) : std::nullopt;
+}
+
+// The file grows by the commands of the stream, except pings and messages, which could hide writes.
+bool aof_ends_by_fork(const Split& split, const AofSize& before, std::uint64_t last_seen,
+                      const AofSize& now, bool has_expired) {
+  const std::uint64_t bytes = now.bytes - (before.base == 0 ? now.base : 0);
+  if (split.evidence != Evidence::kNone || split.shared_replid != before.replid ||
+      split.replid != before.replid || bytes < before.bytes) {
+    return false;
+  }
+  const std::uint64_t end = before.offset + (bytes - before.bytes);
+  if (last_seen == split.fork && (end <= split.fork || has_expired)) return true;
+  return end <= split.fork && (bytes == before.bytes || split.fork - end <= kPingBytes);
+}
+
+Origin origin_of(std::uint64_t epoch, const std::vector<Fork>& history, const LocalRedis& redis,
+                 bool restored) {
+  if (restored) return {epoch, {}, Origin::kRestored, Origin::kRestored};
+  const AofMark mark = redis.aof_mark.value_or(AofMark{});
+  const auto place = [&](const auto& at) {
+    return position_of(history, at.replid, at.offset, {}, -1).value_or(Position{});
+  };
+  const Position reached = mark.reached ? place(*mark.reached) : Position{};
+  return {epoch, mark.replid, place(mark), std::max(place(mark), reached)};
 }
 
 std::optional<std::uint64_t> fork_in(const std::vector<Fork>& forks, const Split& split) {

@@ -1,6 +1,6 @@
 // Whether a Redis holds writes that the group's history lacks, and where the two parted.
 //
-// Invariant: only the Redis of a former primary of this group has a split (I5). Pure.
+// Invariant: only the writes of a former primary of this group are merged (I5, I6). Pure.
 #pragma once
 
 #include <algorithm>
@@ -21,6 +21,9 @@ enum class Evidence : std::uint8_t {
   kSnapshot,  // it has restarted from an RDB file that ends past the fork
   kLog,       // ... from an append-only file whose mark (health/redis/aof_mark.h) is past the fork
   kNone,      // ... from a file that may be older, or another group's
+  // These are never merged.
+  kCopied,    // it has copied from `fork` to `begin`, and may itself have written up to `end`
+  kUnplaced,  // its data has no place in the history
 };
 
 struct Split {
@@ -50,6 +53,18 @@ std::optional<std::uint64_t> reach_of(const std::vector<Fork>& forks, const std:
 // `forks`: the history of the primary that `redis` is about to follow. `redis` must be fenced.
 std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis& redis,
                                 const Reign& reign);
+// What must be merged or kept before `redis` follows: find_split(), or else whatever it is known to
+// hold beyond `forks`. Nothing if it is merely stale. For a replica the result tells only that it
+// holds something; ask again once it has been promoted.
+std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRedis& redis,
+                                   bool intact, const Reign& reign, const Past& past);
+// Whether a former primary that has restarted from its AOF has no tail after all.
+// `last_seen`: the offset of the process before, or 0. `has_expired`: it has appended deletions.
+bool aof_ends_by_fork(const Split& split, const AofSize& before, std::uint64_t last_seen,
+                      const AofSize& now, bool has_expired);
+// What `redis`, which has no position, brings from `history` if it leads `epoch`.
+Origin origin_of(std::uint64_t epoch, const std::vector<Fork>& history, const LocalRedis& redis,
+                 bool restored);
 
 // Elections go on while a tail waits to be merged. This is where the history leaves the loser's by
 // now; nothing if it may hold some of the tail, or no longer tells.

@@ -61,6 +61,9 @@ struct RedisNumbers {
   double write_bytes_per_s = 0;
   double saved_share = 0;           // 0 to 1: of the snapshot that is being written, or copied
   std::uint64_t dataset_bytes = 0;  // in memory
+  std::uint64_t aof_bytes = 0, aof_offset = 0;  // its AOF's size, and its offset at that moment
+  std::uint64_t aof_base_bytes = 0;             // of its base file; Redis 6 has none
+  bool expired = false;                         // it has removed a key by its TTL
 };
 
 class RedisPilot {

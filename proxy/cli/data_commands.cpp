@@ -30,6 +30,9 @@ int list_losers(const Command& command, const SettingsArguments& settings,
   if (wanted.unit != 0 && wanted.merge.empty()) {
     return mistake(command, "--unit counts within one merge: add --merge ID");
   }
+  if (wanted.discard && (wanted.merge.empty() || wanted.restore)) {
+    return mistake(command, "--discard takes the --merge ID that status names, and no --restore");
+  }
   if (wanted.restore && wanted.json) {
     return mistake(command, "--restore prints commands and --json prints lines: choose one");
   }
@@ -72,6 +75,8 @@ void add_losers(Commands& commands) {
   losers.flag("--json", "Print the file's own lines, with whole values", wanted.json);
   losers.flag("--restore", "Print the commands that bring the values back, for redis-cli --pipe",
               wanted.restore);
+  losers.flag("--discard", "Give up the data that this node cannot keep, so that it rejoins",
+              wanted.discard);
   losers.action = [&] { return list_losers(losers, settings, wanted); };
 }
 

@@ -34,9 +34,10 @@ Result<dissolution::State> load_dissolution(const StateFile& file) {
   if (state->stage < dissolution::Stage::kLeft || !left->empty()) return std::move(*state);
   // A Redis that was not handed back has azimuth's settings, not its own.
   const bool handed_back = state->stage == dissolution::Stage::kDone;
-  for (const char* name : {"group.state", "group.state.spare", "group.members",
-                           "group.members.spare", "cluster.config", "aof.mark", "aof.reached",
-                           "merge.reign", FoundSettings::kFileName, kLeaveStateName}) {
+  for (const char* name :
+       {"group.state", "group.state.spare", "group.members", "group.members.spare",
+        "cluster.config", "aof.mark", "aof.reached", "merge.reign", "merge.past",
+        FoundSettings::kFileName, kLeaveStateName}) {
     std::error_code error;
     if (handed_back || name != std::string_view(FoundSettings::kFileName)) {
       std::filesystem::remove(folder / name, error);

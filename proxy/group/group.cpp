@@ -152,6 +152,7 @@ void Group::run_round(Instant now) {
   if (!has_left()) take_leadership(now);
   take_dissolution(now);
   messenger_.send_merge_news(merges_.news().on_tick(now));
+  messenger_.send_merge_news(merges_.origin_to_tell(now));
   topology_stale_ |= merges_.news().tails() != topology_->merged;
   publish(now);
   apply_back_pressure(now);
@@ -291,8 +292,9 @@ void Group::order(Instant now, const RedisOrder& wanted) {
   const bool waits =
       !has_say() || (wanted.kind == OrderKind::kLead && !config_.standing().may_lead);
   RedisOrder now_wanted = waits ? wanted.withheld() : wanted;
-  now_wanted = merges_.on_round(now_wanted, {now, redis_.control(), leadership_.view(),
-                                             leadership_.state().forks, *topology_, gossip_});
+  now_wanted = merges_.on_round(
+      now_wanted, {now, redis_.control(), leadership_.view(), leadership_.state().forks, *topology_,
+                   gossip_, leadership_.state()});
   if (redis_.order(std::move(now_wanted))) topology_stale_ = true;
   route_tunnel();
 }

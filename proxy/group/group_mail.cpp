@@ -107,7 +107,7 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
       if (!on_message(now, from, envelope)) return;
       break;
     case DatagramKind::kMerge:
-      merges_.news().on_message(now, envelope.body);
+      merges_.on_message(now, envelope.body);
       break;
     case DatagramKind::kTakeover:
       migration_.on_datagram(envelope);
@@ -230,6 +230,7 @@ Findings Group::findings() const {
   for (Finding& each : reach_.findings(published_, leadership_.unreached_by(gossip_.self().id))) {
     all.push_back(std::move(each));
   }
+  merges_.add_findings(all);
   return all;
 }
 

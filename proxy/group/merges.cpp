@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "conf/split_epoch.h"
+#include "health/leadership/split_history.h"
 #include "proxy/base/log.h"
 #include "proxy/group/blocking_socket.h"
 #include "proxy/merge/snapshot.h"
@@ -19,14 +20,15 @@
 namespace azimuth {
 namespace {
 
-// How long a member stays out: to save its tail; if that fails, for a snapshot; or else for the
-// merge, which can go on without it.
+// How long a member stays out: to save its tail; and for the merge, which can go on without it.
 constexpr Duration kSaveWithin = seconds(60);
 constexpr Duration kSaveWithinIfNeeded = seconds(5);
-constexpr Duration kSnapshotWithin = seconds(600);
-constexpr Duration kSnapshotWithinIfNeeded = seconds(60);
 constexpr Duration kMergeWithin = seconds(10);
 constexpr Duration kMergeWithinIfNeeded = seconds(1);
+
+// Nobody tells the origin of a fork table that an older release has begun.
+constexpr Duration kOriginWithin = seconds(3);
+constexpr Duration kSnapshotRetryMax = seconds(60);
 
 // Members look apart for a moment at each start and switchover, which needs no larger backlog.
 constexpr Duration kStretchAfter = seconds(1);
@@ -37,6 +39,7 @@ constexpr Duration kMergeRetryStep = milliseconds(250);
 constexpr int kMergeAttemptsMax = 50;
 
 constexpr const char* kReignName = "merge.reign";
+constexpr const char* kPastName = "merge.past";
 
 merge::Reign load_reign(const StateFile& directory, const std::filesystem::path& data_dir) {
   if (const auto reign = merge::reign_from(directory.read(kReignName))) return *reign;
@@ -91,6 +94,15 @@ std::vector<EpochStart> last_epochs(const merge::Split& split, const merge::Reig
   return starts;
 }
 
+merge::AofSize aof_of(const RedisPilot& pilot) {
+  const RedisNumbers numbers = pilot.numbers();
+  return {pilot.facts().replid, numbers.aof_offset, numbers.aof_bytes, numbers.aof_base_bytes};
+}
+
+bool has_ended(const auto& future) {
+  return future.wait_for(std::chrono::seconds(0)) != std::future_status::timeout;
+}
+
 merge::Server server_at(const char* name, const RedisSettings& login, const std::stop_token& stop,
                         const Opener& open) {
   return blocking_server(name, stop, open, seconds(15), login.username, login.password);
@@ -115,6 +127,8 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
       saved->forks.back().epoch == saved->accepted) {
     custody_.on_lead(saved->forks);
   }
+  if (saved) past_ = merge::past_from(directory_.read(kPastName)).value_or(past_);
+  if (saved && past_.history.empty()) past_.history = saved->forks;
   if (pending_) progress_.update([](auto& report) { report.last.stage = merge::Stage::kWaiting; });
 }
 
@@ -125,14 +139,16 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   const LocalRedis& redis = sight.redis.pilot().facts();
   collect(sight.now);
   if (has_begun) keep_custody(wanted, sight);
+  note_past(wanted, has_begun, sight);
   if (sides_go_on_ && !closed_) prepare_for_merge(sight);
   // After a full copy, the spool should soon reach the new backlog, in case this member is elected.
-  const bool followed = std::exchange(follows_, redis.done == OrderKind::kFollow);
-  if (follows_ && !followed) retry_at_ = sight.now;
+  const bool followed = std::exchange(rejoin_.follows, redis.done == OrderKind::kFollow);
+  if (rejoin_.follows && !followed) retry_at_ = sight.now;
   const bool holding =
       wanted.kind == OrderKind::kFollow && has_begun && !may_follow(wanted.epoch, sight);
-  // With `pause` the node's state tells enough until then, so a failover need not wait for this.
-  if (sides_go_on_ || (holding && rejoin_.found != kNever) || !stored_.forks.empty()) store_reign();
+  if (!holding) rejoin_.stuck.clear();
+  // With `pause` the node's state tells enough until then, so an election need not wait for this.
+  if (sides_go_on_ || holding || !stored_.forks.empty()) store_reign();
   if (thread_.valid() && (job_epoch_ != wanted.epoch || (job_ != Job::kApply && !holding))) {
     stop_.request_stop();
   }
@@ -144,6 +160,36 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
 
 Instant Merges::next_wakeup(Instant now) const {
   return thread_.valid() ? now + kMergePoll : marks_.next_wakeup(now);
+}
+
+void Merges::on_message(Instant now, std::string_view message) {
+  news_.on_message(now, message);
+  const std::optional<merge::Past> told = merge::past_from(message);
+  if (!told) return;
+  notes_.tells |= told->origin.epoch < past_.origin.epoch && !past_.history.empty();
+  if (told->origin.epoch > past_.origin.epoch) past_.origin = told->origin;
+}
+
+std::string Merges::origin_to_tell(Instant now) {
+  if (now < notes_.tell_at || !std::exchange(notes_.tells, false)) return {};
+  notes_.tell_at = now + milliseconds(100);
+  return to_text(merge::Past{{}, past_.origin, {}});
+}
+
+void Merges::add_findings(Findings& all) const {
+  if (const std::string id = report().last.id; !rejoin_.stuck.empty()) {
+    all.push_back({Finding::Level::kProblem, "data_not_kept", id,
+                   "this member keeps its data and does not follow: " + rejoin_.why +
+                       "; no snapshot: " + rejoin_.stuck,
+                   "make room, or give that data up by `azimuth losers --data-dir " +
+                       data_dir_.string() + " --merge " + id + " --discard`"});
+  }
+  for (const std::filesystem::path& file : merge::merge_files(data_dir_, ".rdb")) {
+    all.push_back({Finding::Level::kWarning, "data_kept", file,
+                   file.string() + " holds this member's data from before it was overwritten",
+                   "start a separate Redis with a copy as its dump.rdb, take what the cluster "
+                   "lacks, and delete the file"});
+  }
 }
 
 void Merges::close() {
@@ -174,6 +220,31 @@ void Merges::store_reign() {
   if (!saved.ok()) log_warning("merge_state_not_saved", {{"reason", saved.error().message}});
 }
 
+void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& sight) {
+  const LocalRedis& redis = sight.redis.pilot().facts();
+  const bool leads = redis.done == OrderKind::kLead;
+  if (wanted.kind == OrderKind::kLead && !leads)
+    notes_.claimed = merge::origin_of(wanted.epoch, past_.history, redis, sight.state.restoring);
+  if (has_begun) {
+    const std::uint64_t first = sight.forks.front().epoch;
+    if (past_.origin.epoch > first && past_.origin.epoch <= wanted.epoch) past_.origin = {};
+    if (leads && notes_.claimed.epoch == first && past_.origin.epoch < first) {
+      past_.origin = notes_.claimed;
+      notes_.tells = true;
+    }
+    if (redis.done != OrderKind::kFence && redis.done_epoch == wanted.epoch)
+      past_.history = sight.forks;
+  }
+  if (redis.replid == past_.aof.replid) notes_.seen = redis.offset;
+  if (std::exchange(notes_.asked, redis.asked.at) == redis.asked.at) return;
+  if (const auto aof = aof_of(sight.redis.pilot()); leads && aof.bytes != 0) past_.aof = aof;
+  if (notes_.writer.valid() && !has_ended(notes_.writer)) return;  // leases wait for no disk
+  if (const std::string was = std::exchange(notes_.text, to_text(past_)); was == notes_.text)
+    return;
+  notes_.writer =
+      std::async([this, text = notes_.text] { return directory_.replace(kPastName, text); });
+}
+
 // Replicas keep their backlogs, too, since any of them may lead when the split ends.
 void Merges::prepare_for_merge(const Sight& sight) {
   const bool apart = is_split_epoch(sight.view.epoch) || is_apart(sight);
@@ -185,8 +256,12 @@ void Merges::prepare_for_merge(const Sight& sight) {
 // --- when Redis may follow -----------------------------------------------------------------------
 
 bool Merges::may_follow(std::uint64_t epoch, const Sight& sight) {
-  if (rejoin_.epoch != epoch) {
-    rejoin_ = {epoch};
+  const LocalRedis& redis = sight.redis.pilot().facts();
+  // The next process must be looked at before it is told to follow. A copy is not broken off.
+  if (!redis.alive && !redis.fenced && !redis.copying) return false;
+  if (rejoin_.epoch != epoch || rejoin_.run_id != redis.run_id) {
+    if (job_ != Job::kApply) stop_.request_stop();
+    rejoin_ = {epoch, redis.run_id};
     failures_ = 0;
     retry_at_ = sight.now;
   }
@@ -197,37 +272,48 @@ bool Merges::may_follow(std::uint64_t epoch, const Sight& sight) {
   return rejoin_.allowed;
 }
 
+// Asks the others what a table that has nothing in common with this node's went on from.
+bool Merges::awaits_origin(const Sight& sight) {
+  const auto is_shared = [&](const Fork& own) { return epoch_of(sight.forks, own.replid) != 0; };
+  if (past_.origin.follows(past_.history) || std::ranges::any_of(past_.history, is_shared))
+    return false;
+  rejoin_.asked = earlier_of(rejoin_.asked, sight.now);
+  notes_.tells = !past_.history.empty() && sight.now - rejoin_.asked < kOriginWithin;
+  return notes_.tells;
+}
+
 // Starts to save the tail if there is one.
 bool Merges::has_nothing_to_save(const Sight& sight) {
-  const LocalRedis& redis = sight.redis.pilot().facts();
-  const merge::Reign& reign = custody_.reign();
-  const bool may_have_led = !reign.forks.empty() || epoch_of(sight.forks, redis.replid) != 0;
-  if (!redis.run_id.empty() && (!redis.master || !may_have_led)) return true;
-  // Only an offset that was measured behind the fence shows where the tail ends.
+  const RedisPilot& pilot = sight.redis.pilot();
+  const LocalRedis& redis = pilot.facts();
+  if (!redis.alive) return false;
+  if (sight.state.restoring || (redis.loading && !redis.copying)) return true;  // replaced by now
+  // Only an offset that was measured behind the fence shows where a primary's tail ends.
   const bool fenced = redis.done == OrderKind::kFence && redis.done_epoch == rejoin_.epoch;
-  if (!fenced || !redis.alive || redis.loading) return false;
-
-  const std::optional<merge::Split> split = merge::find_split(sight.forks, redis, reign);
-  if (!split) {
-    const std::uint64_t led = reign.forks.empty() ? 0 : reign.forks.back().epoch;
-    if ((!redis.empty || is_split_epoch(led)) &&
-        !position_of(sight.forks, redis.replid, redis.offset, redis.replid2, redis.second_offset)) {
-      log_warning("merge_impossible", {{"epoch", led},
-                                       {"reason",
-                                        "the data of this former primary is gone, or has no place "
-                                        "in the cluster's history and will be overwritten"}});
-    }
-    return true;
+  if (redis.master && !fenced) return false;
+  const bool is_placed = epoch_of(sight.forks, redis.replid) != 0;
+  if (!is_placed && (redis.loading || (!redis.empty && awaits_origin(sight)))) return false;
+  const merge::Reign& reign = custody_.reign();
+  const auto split =
+      find_unshared(sight.forks, redis, redis.run_id == sight.state.intact_run_id, reign, past_);
+  if (!split && redis.empty && redis.offset == 0 && ends_in_split(reign.forks)) {
+    log_warning("merge_impossible", {{"epoch", reign.forks.back().epoch},
+                                     {"reason", "the data of this former primary is gone"}});
   }
+  if (!split || is_discarded(*split)) return true;
+  if (redis.loading || !redis.fenced) return false;
+  if (aof_ends_by_fork(*split, past_.aof, notes_.seen, aof_of(pilot), pilot.numbers().expired))
+    return true;
   rejoin_.found = earlier_of(rejoin_.found, sight.now);
   const bool will_merge =
       failures_ == 0 && !quorum_only_ && split->evidence != merge::Evidence::kNone;
   const Duration within = !will_merge && is_needed(sight) ? kSaveWithinIfNeeded : kSaveWithin;
-  if (sight.now - rejoin_.found > within) {
+  if (redis.master && split->evidence == merge::Evidence::kUnplaced) {
+    give_up_saving(sight.now, "the local Redis holds data that the primary may lack");
+  } else if (redis.master && sight.now - rejoin_.found > within) {
     give_up_saving(sight.now,
                    failures_ == 0 ? "saving the unreplicated writes took too long" : last_error_);
   }
-  if (rejoin_.given_up != kNever) return has_no_time_for_snapshot(*split, sight);
   if (may_start(sight.now)) start_saving(*split, sight);
   return false;
 }
@@ -239,18 +325,14 @@ void Merges::give_up_saving(Instant now, const std::string& why) {
   stop_.request_stop();
 }
 
-// Starts the snapshot if there is time. Data that nobody is likely to miss is worth less of it.
-bool Merges::has_no_time_for_snapshot(const merge::Split& split, const Sight& sight) {
-  const bool is_minor = quorum_only_ || split.evidence == merge::Evidence::kNone;
-  const Duration if_needed = is_minor ? kSaveWithinIfNeeded : kSnapshotWithinIfNeeded;
-  const Duration within = is_needed(sight) ? if_needed : kSnapshotWithin;
-  if (sight.now - rejoin_.given_up > within) {
-    const std::string why = rejoin_.why + "; no snapshot: it took too long";
-    merge::report_failure(progress_, split.id(), why, "nowhere");
-    return true;
-  }
-  if (may_start(sight.now)) start_snapshot(split, sight);
-  return false;
+bool Merges::is_discarded(const merge::Split& split) {
+  if (rejoin_.given_up == kNever || directory_.read(merge::kDiscardName) != split.id())
+    return false;
+  std::error_code ignored;
+  std::filesystem::remove(data_dir_ / merge::kDiscardName, ignored);
+  merge::report_failure(progress_, split.id(), rejoin_.why + "; discarded by command", "nowhere");
+  custody_.on_saved(split.end);
+  return true;
 }
 
 bool Merges::has_waited_for_merge(const Sight& sight) const {
@@ -260,30 +342,33 @@ bool Merges::has_waited_for_merge(const Sight& sight) const {
 
 // --- the thread ----------------------------------------------------------------------------------
 
-merge::FormerPrimary Merges::former_primary(const merge::Split& split, const Sight& sight) const {
-  return {
+// A replica without its link gives neither its backlog nor a snapshot, so it is promoted first.
+// Behind the fence that changes neither its data nor its position.
+void Merges::start_saving(const merge::Split& split, const Sight& sight) {
+  stop_ = {};
+  job_end_ = split.end;
+  const merge::FormerPrimary loser{
       server_at("the local Redis", sight.redis.settings(), stop_.get_token(), sight.redis.opener()),
       sight.redis.pilot().facts().run_id,
       split,
       quorum_only_,
       last_epochs(split, custody_.reign()),
       {sight.forks.back().epoch, sight.forks.back().begin}};
-}
-
-void Merges::start_saving(const merge::Split& split, const Sight& sight) {
-  stop_ = {};
-  job_end_ = split.end;
-  start(Job::kSave, sight, [this, loser = former_primary(split, sight)] {
-    merge::save_tail(loser, data_dir_, progress_);
-    ::malloc_trim(0);  // the merge needs as much again, and its thread may get another arena
-  });
-}
-
-void Merges::start_snapshot(const merge::Split& split, const Sight& sight) {
-  stop_ = {};
-  start(Job::kSnapshot, sight, [this, loser = former_primary(split, sight), why = rejoin_.why] {
-    merge::keep_snapshot(loser, data_dir_, why, progress_);
-  });
+  if (!sight.redis.pilot().facts().master) {
+    retry_at_ = sight.now + kMergeRetryStep;  // until the facts show it
+    start(Job::kPromote, sight, [loser] {
+      merge::Redis(loser.server).ask({"REPLICAOF", "NO", "ONE"});
+    });
+  } else if (rejoin_.given_up != kNever) {
+    start(Job::kSnapshot, sight, [this, loser, why = rejoin_.why] {
+      merge::keep_snapshot(loser, data_dir_, why, progress_);
+    });
+  } else {
+    start(Job::kSave, sight, [this, loser] {
+      merge::save_tail(loser, data_dir_, progress_);
+      ::malloc_trim(0);  // the merge needs as much again, and its thread may get another arena
+    });
+  }
 }
 
 void Merges::start_applying(const Sight& sight) {
@@ -337,23 +422,28 @@ void Merges::start(Job job, const Sight& sight, std::function<void()> work) {
 
 void Merges::collect(Instant now) {
   if (!thread_.valid()) return;
-  const bool ended = thread_.wait_for(std::chrono::seconds(0)) == std::future_status::ready;
+  const bool ended = has_ended(thread_);
   news_.on_merged(now, progress_.get().merged);
   if (!ended) return;
   const JobEnd end = thread_.get();
   const Outcome& outcome = end.outcome;
-  const bool is_for_rejoin = job_ != Job::kApply && job_epoch_ == rejoin_.epoch;
+  const bool saves = job_ == Job::kSave || job_ == Job::kSnapshot;
+  const bool is_for_rejoin = saves && job_epoch_ == rejoin_.epoch && rejoin_.found != kNever;
   pending_ = !merge::pending_tails(data_dir_).empty();
   if (outcome.ok()) {
     failures_ = 0;
-    if (job_ == Job::kSave) custody_.on_saved(job_end_);
+    if (saves) custody_.on_saved(job_end_);
     if (is_for_rejoin) rejoin_.saved = now;
     return;
   }
-  if (end.lasting && is_for_rejoin && !rejoin_.allowed) {
+  if (end.lasting && is_for_rejoin && job_ == Job::kSave && !rejoin_.allowed) {
     return give_up_saving(now, outcome.error().message);
   }
   if (!stop_.stop_requested()) on_failure(now, outcome.error().message);
+  if (!stop_.stop_requested() && is_for_rejoin && job_ == Job::kSnapshot) {
+    rejoin_.stuck = last_error_;
+    retry_at_ = retry_at_ + std::min(now - rejoin_.given_up, kSnapshotRetryMax);
+  }
   progress_.update([&](merge::MergeReport& report) {
     if (!report.last.under_way()) return;
     report.last.stage = pending_ ? merge::Stage::kWaiting : merge::Stage::kNone;

@@ -1,12 +1,12 @@
-// Keeps a former primary's Redis from being overwritten while it holds writes that the group lacks,
-// and runs their merge (proxy/merge) on a thread that exists only meanwhile.
+// Keeps a member's Redis from being overwritten while it holds writes that the group lacks, and
+// runs their merge (proxy/merge) on a thread that exists only meanwhile.
 //
-//   ordered to follow -> fenced -> tail saved -> merged, or the wait is over -> follows
-//                               -> saving given up -> a snapshot is tried    -> follows
+//   ordered to follow -> fenced -> tail saved -> merged, or the wait is over  -> follows
+//                               -> saving given up -> a snapshot, or discarded -> follows
 //
-// Invariants: it only ever replaces an order to follow by a fence, and for a bounded time once
-// Redis answers. A saved tail is merged into whoever leads, also after this node has rejoined or
-// restarted. Owned by the control thread, which waits for the other one only in close().
+// Invariants: it only ever replaces an order to follow by a fence, so the member keeps its vote. A
+// saved tail is merged into whoever leads, also after this node has rejoined or restarted. Owned by
+// the control thread, which waits for other ones only in close() and when it is destroyed.
 #pragma once
 
 #include <cstdint>
@@ -24,6 +24,7 @@
 #include "health/leadership/leadership.h"
 #include "health/merge/custody.h"
 #include "health/merge/news.h"
+#include "health/operations/findings.h"
 #include "proxy/group/membership.h"
 #include "proxy/group/redis_control.h"
 #include "proxy/group/time_marks.h"
@@ -48,6 +49,7 @@ class Merges {
     const std::vector<Fork>& forks;
     const Topology& topology;
     const Gossip& gossip;
+    const GroupState& state;
   };
 
   // `membership` must outlive this object.
@@ -64,18 +66,35 @@ class Merges {
   // This node has a tail that is still to be merged.
   bool pending() const { return pending_; }
   merge::News& news() { return news_; }
+  // Another node's datagram, and one for all others (or an empty one).
+  void on_message(Instant now, std::string_view message);
+  std::string origin_to_tell(Instant now);
+  // Data that waits for an operator.
+  void add_findings(Findings& all) const;
   void close();
 
  private:
   // The way of the local Redis into one epoch.
   struct Rejoin {
     std::uint64_t epoch = 0;
-    bool allowed = false;
+    std::string run_id = {};
+    bool allowed = false, follows = false;
+    Instant asked = kNever;                  // for the origin of the fork table
     Instant found = kNever, saved = kNever;  // its tail
     Instant given_up = kNever;               // saving it
     std::string why = {};                    // ... was given up
+    std::string stuck = {};                  // why there is no snapshot either
   };
-  enum class Job : std::uint8_t { kSave, kSnapshot, kApply };
+  // What keeps `past_` up to date.
+  struct Notes {
+    merge::Origin claimed;  // if the epoch that this node is about to lead begins a table
+    Instant asked{}, tell_at{};
+    bool tells = false;      // the origin, which also asks for a later one
+    std::uint64_t seen = 0;  // the offset of the lineage that it led
+    std::string text;        // as it is on disk
+    std::future<Outcome> writer;
+  };
+  enum class Job : std::uint8_t { kPromote, kSave, kSnapshot, kApply };
   struct JobEnd {
     Outcome outcome;
     bool lasting = false;  // another attempt would fail in the same way
@@ -83,15 +102,15 @@ class Merges {
 
   void keep_custody(const RedisOrder& wanted, const Sight& sight);
   void store_reign();
+  void note_past(const RedisOrder& wanted, bool has_begun, const Sight& sight);
+  bool awaits_origin(const Sight& sight);
   void prepare_for_merge(const Sight& sight);
   bool may_follow(std::uint64_t epoch, const Sight& sight);
   bool has_nothing_to_save(const Sight& sight);
   void give_up_saving(Instant now, const std::string& why);
-  bool has_no_time_for_snapshot(const merge::Split& split, const Sight& sight);
+  bool is_discarded(const merge::Split& split);
   bool has_waited_for_merge(const Sight& sight) const;
-  merge::FormerPrimary former_primary(const merge::Split& split, const Sight& sight) const;
   void start_saving(const merge::Split& split, const Sight& sight);
-  void start_snapshot(const merge::Split& split, const Sight& sight);
   void start_applying(const Sight& sight);
   void start(Job job, const Sight& sight, std::function<void()> work);
   void collect(Instant now);
@@ -110,9 +129,10 @@ class Merges {
   merge::News news_;
   merge::Reign stored_;  // as it is on disk
   merge::Custody custody_;
+  merge::Past past_;
+  Notes notes_;
   Rejoin rejoin_;
   bool pending_ = false;  // there are tail files
-  bool follows_ = false;
   bool closed_ = false;
 
   Job job_ = Job::kSave;

@@ -18,6 +18,7 @@
 #include "conf/text.h"
 #include "proxy/base/log.h"
 #include "proxy/merge/losers.h"
+#include "proxy/merge/snapshot.h"
 
 namespace azimuth::merge {
 namespace {
@@ -247,6 +248,11 @@ int run_losers(const LosersOptions& options) {
   if (!std::filesystem::is_directory(folder)) {
     printer.complain("there is no folder \"" + options.data_dir +
                      "\"; name a node's data_dir with --data-dir, or its settings with --config");
+    return 1;
+  }
+  if (options.discard) {
+    if (std::ofstream(folder / kDiscardName) << options.merge << std::flush) return 0;
+    printer.complain("cannot write in " + options.data_dir + "; run this as azimuth's user");
     return 1;
   }
   printer.index_file(folder / kOlderLosersName);

@@ -17,6 +17,7 @@ struct LosersOptions {
   int db = -1;        // also stands for the database of lines that name none
   bool json = false;
   bool restore = false;
+  bool discard = false;  // instead: lets the node overwrite the data that `merge` cannot keep
 };
 
 // Returns the exit code: 1 if a file or a line could not be read or used, 2 for a wrong filter.

@@ -31,6 +31,10 @@ constexpr std::int64_t kBulkyAbove = 50'000;
 constexpr std::uint64_t kComparedKeysMax = 250'000;
 constexpr std::uint64_t kComparedBytesMax = 256 * kMiB;
 
+std::string how_to_restore(const std::string& options) {
+  return "`azimuth losers --merge " + options + " --restore | redis-cli --pipe` writes them back";
+}
+
 // One key of the tail.
 struct Source {
   UnitId first_unit;
@@ -69,7 +73,8 @@ class Saver {
 
   void run() {
     try {
-      save(has_tail_ ? read_tail() : list_all_keys());
+      split_.evidence == Evidence::kCopied ? file_copied()
+                                           : save(has_tail_ ? read_tail() : list_all_keys());
     } catch (const LastingFailure& failure) {
       if (!has_tail_) throw;
       file_commands(split_.begin, split_.end, first_db_, all_as(reason::kUnmerged));
@@ -273,10 +278,10 @@ class Saver {
 
   // The key's commands are filed in place of its value.
   void leave_unread(Change& change, const Source& source, std::string_view why) {
-    if (!has_tail_ && why == reason::kForbidden) {
+    if (!has_tail_) {
       throw LastingFailure(
-          "the unreplicated writes have left the backlog, and azimuth's login may not read all "
-          "keys to compare");
+          "the unreplicated writes have left the backlog, and a key to compare is too large, or "
+          "azimuth's login may not read it");
     }
     change.withheld = why;
     if (why == reason::kForbidden) change.did = {};
@@ -377,6 +382,26 @@ class Saver {
     file_commands(from, split_.begin, db.value_or(kUnknownDb), all_as(reason::kInherited));
   }
 
+  // Expiries move the offset, too, in a Redis that has only started or was only promoted here.
+  void file_copied() {
+    const bool ahead = split_.fork < split_.begin;
+    if (!ahead && info_.number("rdb_changes_since_last_save") + info_.number("rdb_saves") == 0)
+      return;
+    if (!info_.backlog_reaches(split_.fork))
+      throw LastingFailure("the local Redis holds writes that the primary lacks, but no backlog");
+    const auto db = survey_of(split_.fork, split_.end).find_database(loser_.server, split_.fork);
+    const std::string why(ahead ? reason::kInherited : reason::kUnmerged);
+    file_commands(split_.fork, split_.end, db.value_or(kUnknownDb), all_as(why));
+    if (losers_.lines() == 0) return;
+    const std::string text = "this Redis had writes that the primary lacks; " +
+                             std::string(ahead ? "unless a former primary merges them, " : "") +
+                             how_to_restore(split_.id() + " --reason " + why);
+    log_warning("writes_kept", {{"merge", split_.id()}, {"text", text}});
+    progress_.update([&](MergeReport& report) {
+      report.last = {.stage = Stage::kDone, .id = split_.id(), .reason = text};
+    });
+  }
+
   const FormerPrimary& loser_;
   Split split_;
   const std::filesystem::path& data_dir_;
@@ -419,7 +444,7 @@ void report_failure(Progress& progress, const std::string& id, const std::string
     if (report.last.id != id) report.last = {.id = id};
     report.last.stage = Stage::kFailed;
     report.last.keys_left = 0;
-    report.last.reason = why;
+    report.last.reason = why + (kept.ends_with(kLosersName) ? "; " + how_to_restore(id) : "");
     ++report.failed;
   });
 }

@@ -62,11 +62,7 @@ void keep_snapshot(const FormerPrimary& loser, const std::filesystem::path& data
   progress.update([&](MergeReport& report) {
     report.last = {.stage = Stage::kSaving, .id = id, .reason = why};
   });
-  try {
-    write_snapshot(loser, path);
-  } catch (const Failure& failure) {
-    return report_failure(progress, id, why + "; no snapshot: " + failure.what(), "nowhere");
-  }
+  write_snapshot(loser, path);
   drop_snapshots_before(path);
   report_failure(progress, id, why, path);
 }

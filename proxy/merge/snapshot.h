@@ -1,4 +1,4 @@
-// `data_dir/merge-ID.rdb`: all data of a former primary whose tail can be neither saved nor filed.
+// `data_dir/merge-ID.rdb`: all data of a Redis whose own writes can be neither merged nor filed.
 // It is the last resort before that Redis is overwritten, and only an operator reads it.
 //
 // Invariants: a file has its name only once it is whole and durable. It takes half of the free
@@ -16,7 +16,10 @@ namespace azimuth::merge {
 
 inline constexpr std::size_t kSnapshotsKept = 3;
 
-// Makes one attempt. Then it reports that the merge has failed because of `why`, and what is kept.
+// Holds the id of a merge whose data an operator gives up.
+inline constexpr const char* kDiscardName = "merge.discard";
+
+// Makes one attempt, or throws Failure. Then it reports that the merge has failed because of `why`.
 void keep_snapshot(const FormerPrimary& loser, const std::filesystem::path& data_dir,
                    const std::string& why, Progress& progress);
 

@@ -69,6 +69,110 @@ TEST_CASE("merge: only a former primary past the fork has a split") {
   CHECK(id_of(master("b", 900, "a", 121), {2, "b", 120}) == "b-120");
 }
 
+LocalRedis replica(const char* replid, std::uint64_t offset) {
+  LocalRedis redis = master(replid, offset);
+  redis.master = false;
+  return redis;
+}
+
+LocalRedis from_aof(const char* replid, std::uint64_t mark) {
+  LocalRedis redis = master("restarted", 0);
+  redis.aof_mark = AofMark{replid, mark};
+  return redis;
+}
+
+// "nothing", "all", "tail", or the offsets at which the copied writes begin and end, and its own
+// end.
+std::string kept(const std::vector<Fork>& forks, const LocalRedis& redis, const Past& past,
+                 const Reign& reign = {}) {
+  const bool intact = redis.replid != "restarted";
+  const Past stored = past_from(to_text(past)).value_or(Past{});
+  const auto split = find_unshared(forks, redis, intact, reign, stored);
+  if (!split) return "nothing";
+  if (split->evidence != Evidence::kCopied)
+    return split->evidence == Evidence::kUnplaced ? "all" : "tail";
+  return std::to_string(split->fork) + " " + std::to_string(split->begin) + " " +
+         std::to_string(split->end);
+}
+
+TEST_CASE("merge: a member keeps what it is known to hold beyond the fork") {
+  const std::vector<Fork> forks = {{1, "a", 0}, {3, "c", 100}};
+  const Past past{{{1, "a", 0}, {2, "b", 90}}, {}, {}};
+  CHECK(kept(forks, replica("a", 100), past) == "nothing");
+  CHECK(kept(forks, replica("a", 114), past) == "nothing");  // a ping
+  CHECK(kept(forks, replica("c", 900), past) == "nothing");
+  CHECK(kept(forks, replica("a", 150), past) == "100 150 150");
+  CHECK(kept(forks, master("promoted", 150, "a", 151), past) == "100 150 150");
+  CHECK(kept(forks, replica("b", 150), past) == "90 150 150");  // its epoch was dropped
+  CHECK(kept(forks, master("restarted", 80, "a", 81), past) == "nothing");
+  CHECK(kept(forks, master("written", 200, "a", 81), past) == "80 80 200");
+  CHECK(kept(forks, master("written", 200, "c", 151), {}) == "150 150 200");
+  CHECK(kept(forks, from_aof("a", 100), past) == "nothing");
+  CHECK(kept(forks, from_aof("", 0), past) == "nothing");
+  CHECK(kept(forks, from_aof("a", 150), past) == "100 150 150");
+
+  LocalRedis foreign = master("foreign", 0);
+  CHECK(kept(forks, foreign, past) == "all");
+  CHECK(kept(forks, master("foreign", 50, "other", 51), past) == "all");
+  CHECK(kept(forks, replica("source", 900), {}) == "nothing");
+  foreign.release.major = 6;
+  CHECK(kept(forks, foreign, past) == "nothing");
+  CHECK(kept(forks, foreign, {}) == "all");
+
+  Reign reign{{forks[0]}, 1};
+  CHECK(kept(forks, master("a", 150), past, reign) == "tail");
+  CHECK(kept(forks, replica("a", 150), past, reign) == "100 150 150");
+  reign.saved = 150;
+  CHECK(kept(forks, replica("a", 180), past, reign) == "nothing");
+}
+
+TEST_CASE("merge: beside a new table, a member keeps more than the winner is known to have held") {
+  const std::vector<Fork> forks = {{5, "new", 0}};
+  Past past{{{1, "a", 0}, {2, "b", 90}}, {}, {}};
+  const Reign reign{past.history, 2};
+  CHECK(kept(forks, replica("b", 900), past) == "nothing");  // it has missed many elections
+  CHECK(kept(forks, master("b", 900), past, reign) == "all");
+
+  LocalRedis winner = from_aof("b", 200);
+  winner.aof_mark = AofMark{"b", 200, StreamOffset{"b", 300}};
+  past.origin = origin_of(5, past.history, winner, false);
+  CHECK(kept(forks, replica("a", 80), past) == "nothing");
+  CHECK(kept(forks, replica("b", 200), past) == "nothing");
+  CHECK(kept(forks, replica("b", 250), past) == "all");
+  CHECK(kept(forks, master("promoted", 250, "b", 251), past) == "all");
+  CHECK(kept(forks, master("restarted", 250, "b", 251), past) == "nothing");
+  CHECK(kept(forks, from_aof("b", 300), past) == "nothing");
+  CHECK(kept(forks, from_aof("b", 350), past) == "all");
+  CHECK(kept(forks, from_aof("b", 100), past, reign) == "all");
+  CHECK(kept(forks, master("restarted", 80, "a", 81), past, reign) == "nothing");
+
+  past.origin = origin_of(5, past.history, winner, true);
+  CHECK(kept(forks, replica("b", 900), past) == "nothing");
+  CHECK(kept(forks, master("b", 900), past, reign) == "nothing");
+}
+
+TEST_CASE("merge: the size of a former primary's AOF shows whether it ends by the fork") {
+  const std::vector<Fork> forks = {{1, "a", 0}, {3, "c", 500}};
+  const Split split = find_split(forks, from_aof("a", 200), {{forks[0]}, 1}).value_or(Split{});
+  const auto ends = [&](std::uint64_t last_seen, std::uint64_t bytes, bool has_expired) {
+    return aof_ends_by_fork(split, {"a", 400, 9000, 89}, last_seen, {"", 0, bytes, 89},
+                            has_expired);
+  };
+  CHECK(ends(0, 9000, false));
+  CHECK(ends(0, 9100, false));
+  CHECK_FALSE(ends(0, 9120, false));
+  CHECK_FALSE(ends(0, 9120, true));
+  CHECK_FALSE(ends(0, 9050, false));  // messages in the stream may hide a write
+  CHECK(ends(500, 9050, false));
+  CHECK_FALSE(ends(500, 9120, false));  // appended, but not sent
+  CHECK(ends(500, 9120, true));
+  CHECK_FALSE(ends(520, 9120, true));
+  CHECK_FALSE(ends(500, 8000, false));  // another file
+  CHECK_FALSE(aof_ends_by_fork(split, {"a", 550, 9000}, 0, {"", 0, 9000}, false));
+  CHECK_FALSE(aof_ends_by_fork(split, {"earlier", 400, 9000}, 0, {"", 0, 9000}, false));
+  CHECK(aof_ends_by_fork(split, {"a", 400, 9000, 0}, 0, {"", 0, 9089, 89}, false));
+}
+
 TEST_CASE("merge: each write has one keeper") {
   const std::vector<Fork> side = {{1, "a", 0}, {2, "b", 120}},
                           winner = {{1, "a", 0}, {9, "c", 100}};
@@ -326,8 +430,9 @@ TEST_CASE("merge: a job is known by its own id, not by one among its arguments")
 }
 
 TEST_CASE("merge: a change that an earlier release has saved is merged key by key") {
-  const Words record = {"0", "k", "2", "0", "0", "0", "0", "0", "",  "3", "3", "0", "0", "0", "0",
-                        "0", "0", "77", "2", "a", "+1", "",  "0", "3", "2", "b", "+2", "", "0", "3"};
+  const Words record = {"0",  "k", "2", "0", "0", "0", "0",  "0",  "",  "3",
+                        "3",  "0", "0", "0", "0", "0", "0",  "77", "2", "a",
+                        "+1", "",  "0", "3", "2", "b", "+2", "",   "0", "3"};
   CHECK_FALSE(change_from(record));
   const Change change = change_from(record, 2).value_or(Change{});
   const Touch winner = winner_after({{"SELECT", "0"}, {"HSET", "k", "b", "w"}});

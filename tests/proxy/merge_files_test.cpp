@@ -250,8 +250,7 @@ TEST_CASE("merge: only whole snapshots are kept, and only the last ones") {
   };
   const std::string mark(40, 'm'), data = "REDIS\r\n" + mark.substr(1) + "!";
   const std::string broken = "$EOF:" + mark + "\r\n" + data, whole = broken + mark;
-  CHECK(kept_of(1, broken).empty());
-  CHECK(progress.get().last.reason == "why; no snapshot: the connection is closed");
+  CHECK_THROWS_AS(kept_of(1, broken), Failure);
   CHECK(files() == 0);
   CHECK(kept_of(1, "$47\r\n" + data + encode({"PING"})) == data);
   for (std::uint64_t begin = 2; begin <= kSnapshotsKept + 1; ++begin) {

@@ -1,0 +1,236 @@
+"""Before a member's Redis is overwritten, what only it holds is kept, and nothing else is (I5, I10)."""
+# load: 37 s, 28 % of a core
+# checks: release --server redis-8.8 --only a_crash
+# full: release --server valkey-9
+import os
+import pathlib
+import re
+import shlex
+import shutil
+import signal
+import subprocess
+
+from splits import Split, ask, at_redis, losers_of, merge_of, restore, wait_merge, wait_settled
+
+import harness
+from cluster import Cluster, ClusterNode
+from harness import RedisServer, Stage, needs, only_azimuth, wait_until
+
+AOF = ("--appendonly", "yes")
+
+
+def snapshots(node: ClusterNode) -> list[pathlib.Path]:
+    return list(pathlib.Path(node.data_dir).glob("merge-*.rdb"))
+
+
+def finding(node: ClusterNode, name: str) -> dict[str, str]:
+    return next((each for each in (node.status() or {}).get("findings", []) if each["name"] == name), {})
+
+
+def assert_nothing_kept(cluster: Cluster) -> None:
+    wait_settled(cluster)
+    for node in cluster.members():
+        assert not (node.events("merge_failed") or snapshots(node) or losers_of(node)), node.log()[-3000:]
+
+
+def in_snapshot(node: ClusterNode, command: str) -> object:
+    """The reply of a server that has loaded the file which status names."""
+    redis = RedisServer(start=False)
+    shutil.copy(wait_until(lambda: finding(node, "data_kept"), 60, "a snapshot")["subject"], f"{redis.dir}/dump.rdb")
+    with redis.start(), redis.connect() as client:
+        return client.cmd(*command.split())
+
+
+def wait_copied(primary: ClusterNode, *nodes: ClusterNode) -> None:
+    written = int(primary.redis_info("master_repl_offset"))
+    wait_until(lambda: all(int(node.redis_info("master_repl_offset")) >= written for node in nodes), 60, "replicated")
+
+
+def wait_noted(node: ClusterNode, name: str, replid: str) -> None:
+    file = pathlib.Path(node.data_dir, name)
+    wait_until(lambda: file.exists() and replid in file.read_text(), 60, name)
+
+
+def others(cluster: Cluster, node: ClusterNode) -> list[ClusterNode]:
+    return [each for each in cluster.members() if each is not node]
+
+
+def elect(node: ClusterNode) -> None:
+    def leads() -> bool:
+        subprocess.run([node.binary, "elect", "--force", node.id, "--addr", f"127.0.0.1:{node.admin_port}"],
+                       capture_output=True, timeout=60, check=False)
+        return bool(node.status()["role"] == "primary")
+    wait_until(leads, 60, "elected")
+
+
+# --- a former primary that restarts from its AOF -------------------------------------------------
+
+def primary_with_aof(cluster: Cluster) -> ClusterNode:
+    primary: ClusterNode = cluster.wait_whole()
+    wait_noted(primary, "merge.past", primary.redis_info("master_replid"))
+    ask(primary, "RPUSH list a b c")
+    wait_noted(primary, "merge.past", f"\n{primary.redis_info('aof_current_size')}\n")
+    return primary
+
+
+@only_azimuth
+def a_crash_of_node_and_redis_that_lost_nothing_reports_nothing(stage: Stage) -> None:
+    with Cluster(stage, redis=AOF) as cluster:
+        primary = primary_with_aof(cluster)
+        ask(primary, "INCR n")
+        split = Split(cluster, primary)
+        primary.redis.kill()
+        ask(split.winner, "RPUSH list d")
+        primary.redis.restart()
+        primary.start()
+        assert_nothing_kept(cluster)
+
+
+@only_azimuth
+def a_crash_of_redis_that_lost_nothing_reports_nothing(stage: Stage) -> None:
+    with Cluster(stage, redis=AOF) as cluster:
+        primary = primary_with_aof(cluster)
+        ask(primary, "PUBLISH news 1", "SET brief 1 PX 1000")
+        wait_copied(primary, *others(cluster, primary))
+        primary.redis.kill()
+        winner = cluster.wait_primary(but=primary)
+        ask(winner, "RPUSH list d")
+        wait_until(lambda: ask(winner, "EXISTS brief") == [0], 60, "expired")
+        primary.redis.restart()
+        assert_nothing_kept(cluster)
+
+
+# --- other members -------------------------------------------------------------------------------
+
+@only_azimuth
+def a_replica_that_is_ahead_files_its_last_writes(stage: Stage) -> None:
+    with Cluster(stage, members=2, witnesses=1) as cluster:
+        wait_until(lambda: len(cluster.wait_whole().status()["cluster"]["voters"]) == 3, what="the witness votes")
+        reader = cluster.add("r1", voter=False).start()
+        primary = cluster.wait_whole()
+        behind = next(node for node in others(cluster, primary) if node is not reader)
+        ask(primary, "INCR n")
+        wait_copied(primary, behind)
+        behind.kill()
+        at_redis(primary, "INCRBY n 10")
+        wait_copied(primary, reader)
+        primary.kill(redis=True)
+        reader.kill()
+        elect(behind.start())
+        status = wait_merge(reader.start(), "done")
+        wait_until(lambda: reader.redis_info("master_link_status") == "up", 60, "it has rejoined")
+        assert at_redis(reader, "GET n") == [b"1"] and not snapshots(reader)
+        restore(reader, *re.findall(r"azimuth losers (.*) --restore", status["reason"])[0].split())
+        assert at_redis(behind, "GET n") == [b"11"]
+
+
+@only_azimuth
+@needs((7, 0))
+def writes_behind_azimuths_back_are_filed_but_expiries_are_not(stage: Stage) -> None:
+    with Cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        stale, written = others(cluster, primary)
+        ask(primary, "SET k 1", "SET brief 1 PX 500")
+        wait_copied(primary, stale, written)
+        stale.kill()
+        at_redis(stale, "SAVE")
+        stale.redis.kill()
+        wait_until(lambda: ask(primary, "EXISTS brief") == [0], 60, "expired")
+        stale.redis.restart()
+        stale.start()
+        assert_nothing_kept(cluster)
+        written.kill()
+        at_redis(written, "REPLICAOF NO ONE", "CONFIG SET min-replicas-to-write 0", "SET own 1")
+        wait_merge(written.start(), "done")
+        assert ask(wait_settled(cluster), "GET own") == [None]
+        restore(written)
+        assert ask(written, "GET own") == [b"1"]
+
+
+@only_azimuth
+@needs((7, 0))
+def data_that_cannot_be_kept_stays_until_there_is_room_or_it_is_discarded(stage: Stage) -> None:
+    with Cluster(stage) as cluster, RedisServer() as foreign, foreign.connect() as client:
+        client.pipeline(["SET", "k", "foreign"], ["SAVE"])
+        primary = cluster.wait_whole()
+        ask(primary, "SET k ours")
+        member, third = others(cluster, primary)
+        in_the_way = pathlib.Path(member.data_dir, "merge.rdb.draft", "in-the-way")
+        in_the_way.mkdir(parents=True)
+
+        def blocked() -> dict[str, str]:
+            member.redis.kill()
+            shutil.copy(f"{foreign.dir}/dump.rdb", member.redis.dir)
+            member.redis.restart()
+            found: dict[str, str] = wait_until(lambda: finding(member, "data_not_kept"), 60, "it says why it waits")
+            assert at_redis(member, "GET k") == [b"foreign"]
+            return found
+
+        discard = shlex.split(blocked()["advice"].split("`")[1])
+        third.kill()
+        elect(primary)  # there is no majority without the member's vote
+        third.start()
+        subprocess.run([stage.binary, *discard[1:]], check=True, timeout=60)
+        wait_settled(cluster)
+        assert at_redis(member, "GET k") == [b"ours"] and "discarded" in merge_of(member)["reason"]
+        assert not finding(member, "data_not_kept") and not snapshots(member)
+        blocked()
+        in_the_way.rmdir()
+        assert in_snapshot(member, "GET k") == b"foreign"
+        wait_settled(cluster)
+
+
+# --- a history that begins anew ------------------------------------------------------------------
+
+@only_azimuth
+def a_power_cut_and_a_restore_leave_nothing_even_at_a_member_that_was_away(stage: Stage) -> None:
+    with Cluster(stage, redis=AOF) as cluster:
+        primary = primary_with_aof(cluster)
+        wait_copied(primary, *others(cluster, primary))
+        for node in cluster.members():
+            wait_noted(node, "aof.mark", primary.redis_info("master_replid"))
+        for node in cluster.members():
+            node.process.send_signal(signal.SIGSTOP)
+        for node in cluster.members():
+            node.kill(redis=True)
+        for node in cluster.members():
+            node.redis.restart()
+            node.start()
+        assert_nothing_kept(cluster)
+
+        primary = cluster.wait_whole()
+        asked, away = others(cluster, primary)
+        transfer = [f"{asked.dir}/backup.rdb", "--addr", f"127.0.0.1:{asked.admin_port}"]
+        subprocess.run([stage.binary, "backup", *transfer], check=True, capture_output=True, timeout=60)
+        ask(primary, "SET later 1")
+        wait_copied(primary, away)
+        away.kill()
+        subprocess.run([stage.binary, "restore", "--yes", *transfer], check=True, capture_output=True, timeout=120)
+        away.start()
+        assert_nothing_kept(cluster)
+        assert at_redis(away, "GET later") == [None]
+
+
+@only_azimuth
+def a_member_that_holds_more_than_a_forced_append_only_file_keeps_a_snapshot(stage: Stage) -> None:
+    with Cluster(stage, redis=AOF) as cluster:
+        primary = primary_with_aof(cluster)
+        forced, ahead = others(cluster, primary)
+        forced.kill(redis=True)
+        at_redis(primary, "SET late 1")
+        wait_copied(primary, ahead)
+        ahead.process.send_signal(signal.SIGSTOP)
+        primary.kill(redis=True)
+        ahead.kill()
+        shutil.rmtree(primary.redis.dir)
+        os.mkdir(primary.redis.dir)
+        for node in (primary, forced):
+            node.redis.restart()
+            node.start()
+        elect(forced)
+        assert in_snapshot(ahead.start(), "GET late") == b"1"
+        assert ask(wait_settled(cluster), "GET late") == [None]
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
