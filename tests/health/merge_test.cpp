@@ -262,11 +262,12 @@ TEST_CASE("merge: a restarted Redis is believed only if its file is known to be 
         .value_or(Split{})
         .evidence;
   };
-  CHECK(evidence(master("new", 0), AofMark{"a", 101}) == Evidence::kLog);
+  CHECK(evidence(master("new", 0), AofMark{"a", 115}) == Evidence::kLog);
+  CHECK(evidence(master("new", 0), AofMark{"a", 114}) == Evidence::kNone);  // a ping
   CHECK(evidence(master("new", 0), AofMark{"a", 100}) == Evidence::kNone);
   CHECK(evidence(master("new", 0), AofMark{"older", 900}) == Evidence::kNone);
   CHECK(evidence(master("new", 0), std::nullopt) == Evidence::kNone);
-  CHECK(evidence(master("new", 900, "foreign", 901), AofMark{"a", 101}) == Evidence::kNone);
+  CHECK(evidence(master("new", 900, "foreign", 901), AofMark{"a", 115}) == Evidence::kNone);
 }
 
 void read_mark(Timeline& timeline, std::string_view requests) {
