@@ -3,7 +3,7 @@
 The absent one is a voter that left earlier, one that is still copying, a witness, a non-voting replica, or a primary
 with a longer lease than the others.
 """
-# load: 55 s, 15 % of a core
+# load: 60 s, 15 % of a core
 import pathlib
 from collections.abc import Callable, Sequence
 

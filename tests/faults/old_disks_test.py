@@ -3,7 +3,7 @@
 The old disk is that of a member that was away, a snapshot, an append-only file whose rewrite had not ended, or one that
 somebody has put back. Afterwards the cluster has every `quorum` write.
 """
-# load: 80 s, 20 % of a core
+# load: 90 s, 20 % of a core
 import os
 import signal
 from collections.abc import Callable, Sequence
