@@ -286,6 +286,11 @@ Result<GroupState> decode_group_state(std::string_view text) {
   return state;
 }
 
+bool is_still_true(const MembersState& old, const MembersState& now) {
+  return std::ranges::all_of(
+      old.behind, [&](const Behind& one) { return std::ranges::count(now.behind, one) > 0; });
+}
+
 std::string encode(const MembersState& members) {
   using std::to_string;
   std::string out;

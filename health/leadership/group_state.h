@@ -104,6 +104,9 @@ struct MembersState {
 };
 inline constexpr std::size_t kRememberedMax = 256;
 
+// Whether `old` may stay on a disk that does not take `now`.
+bool is_still_true(const MembersState& old, const MembersState& now);
+
 struct GroupState {
   std::string cluster, node;
   std::uint64_t promised = 0;  // no older epoch gets anything from this node

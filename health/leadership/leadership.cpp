@@ -38,7 +38,7 @@ Leadership::Machine::Machine(LeadershipSettings given, std::optional<GroupState>
       last_now(now),
       in_sync_at(now) {
   // One that would be a group of its own first listens whether there is one already.
-  if (settings.bootstrap_expect == 1) next_bootstrap = now + times.lease;
+  if (settings.bootstrap_expect == 1) next_bootstrap = now + times.ballot;
   state.cluster = settings.cluster;
   state.node = settings.node;
   // A crash may have come between the saves of the two files.

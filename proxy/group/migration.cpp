@@ -39,7 +39,8 @@ void Migration::start(uv_loop_t* loop, const TlsContexts& tls, Instant now,
   mark_ = load_source_mark(file_);
   over_ = mark_.over;
   // A cluster of one first listens whether there is one already.
-  listen_until_ = now + milliseconds(expected == 1 ? settings_.cluster->lease_ms : 0);
+  listen_until_ =
+      now + milliseconds(expected == 1 ? std::max(settings_.cluster->lease_ms, 1000U) : 0);
   watch_ = std::make_unique<SourceWatch>(
       loop, settings_, tls,
       SourceWatch::Hooks{std::move(on_news), [this] { return takeover_.wants_end(); },

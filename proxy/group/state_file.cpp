@@ -143,8 +143,13 @@ Outcome StateFile::save(const GroupState& state) {
     return !all && read(name) == text ? Done{} : replace(name, text);
   };
   if (Outcome saved = write(kMembersName, encode(state.members)); !saved.ok()) {
-    const bool gone = ::unlinkat(directory_.fd, kMembersName, 0) == 0 || errno == ENOENT;
-    if (!gone || ::fsync(directory_.fd) != 0) return saved;
+    const auto remove = [this] {
+      return (::unlinkat(directory_.fd, kMembersName, 0) == 0 || errno == ENOENT) &&
+             ::fsync(directory_.fd) == 0;
+    };
+    const Result<std::string> old = load_bytes(kMembersName, kGroupStateFileBytesMax);
+    const bool may_stay = !all && old.ok() && is_still_true(decode_members(*old), state.members);
+    if (!may_stay && !remove()) return saved;
   }
   Outcome saved = write(kName, encode(state));
   in_doubt_ = !saved.ok();

@@ -27,7 +27,7 @@ class StateFile {
   // What was saved; nothing where there never was a file.
   Result<std::optional<GroupState>> load(const std::string& cluster, const std::string& node) const;
   // Writes group.state and group.members, as far as they differ. On a full disk it uses the room of
-  // their spares. Where the second cannot be written it is deleted.
+  // their spares. Where the second cannot be written it stays, or is deleted if it is untrue.
   Outcome save(const GroupState& state);
   // Whether save() would succeed now. It writes the saved state again, and waits for the disk.
   bool can_save() const;

@@ -165,6 +165,23 @@ TEST_CASE("a directory that cannot be written is told with what to do") {
   CHECK(file->save(some_state()).ok());
 }
 
+TEST_CASE("a record of the members that cannot be replaced stays only while it is true") {
+  TempDirectory directory;
+  const auto file = open_file(directory.path());
+  GroupState state = some_state();
+  const auto on_disk = [&] { return (*file->load(state.cluster, state.node))->members; };
+  state.members.behind = {{"b2", {5, 310}}};
+  REQUIRE(file->save(state).ok());
+  const MembersState first = state.members;
+  fs::create_directories(directory.file("group.members.new"));
+  state.members.behind.push_back({"c3", {5, 320}});
+  CHECK(file->save(state).ok());
+  CHECK(on_disk() == first);
+  state.members.behind.clear();
+  CHECK(file->save(state).ok());
+  CHECK(on_disk() == MembersState{});
+}
+
 // --- wishes --------------------------------------------------------------------------------------
 
 namespace {
