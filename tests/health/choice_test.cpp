@@ -196,7 +196,7 @@ TEST_CASE("I5: no older file wins over the append-only file of who led last") {
   Promise file = restarted({5, 310});
   const Choice unsure = choose_among({{"a1", file}, {"b2", file}, {"c3", last}});
   CHECK(unsure.winner.empty());
-  CHECK_THAT(unsure.why, Catch::Contains("AZIMUTH ELECT FORCE c3"));
+  CHECK_THAT(unsure.why, Catch::Contains("AZIMUTH ELECT FORCE a1"));  // it is known to hold most
   // ... once it is certain that it is no more than a file.
   file.restarted = true;
   CHECK(choose_among({{"a1", file}, {"b2", file}, {"c3", last}}).winner == "c3");
