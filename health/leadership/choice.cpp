@@ -306,9 +306,10 @@ std::string held_by_files(const Question& q, const std::string& best, const Name
   const bool leader_alone = leader != nullptr && runs && voters_where(q, is_whole).empty();
   if (files.empty() || (files.size() < copies_for(q.electorate, members_of(q)) && !leader_alone))
     return {};
+  const bool stopped_first = leader != nullptr && its.restarted && holds(its) < seen;
   return "the Redis of " + listed(files) +
          " have restarted with data of unknown age, which may be more than that of " + best + ": " +
-         force_advice(best) + " goes on from there";
+         force_advice(stopped_first ? leader->first : best) + " goes on from there";
 }
 
 // I5: the members without a vote would be made copies of `best`.

@@ -147,8 +147,14 @@ bool aof_ends_by_fork(const Split& split, const AofSize& before, std::uint64_t l
 }
 
 Origin origin_of(std::uint64_t epoch, const std::vector<Fork>& history, const LocalRedis& redis,
-                 bool restored) {
-  if (restored) return {epoch, {}, Origin::kRestored, Origin::kRestored};
+                 const GroupState& state) {
+  if (state.restoring) return {epoch, {}, Origin::kRestored, Origin::kRestored};
+  // After an orderly stop the file has all of its epoch, though the mark trails.
+  const bool has_file = redis.aof_mark || (redis.release.major == 6 && !redis.empty);
+  if (has_file && !history.empty() && history.back().epoch == state.rested) {
+    const Position all{state.rested, UINT64_MAX};
+    return {epoch, history.back().replid, all, all};
+  }
   const AofMark mark = redis.aof_mark.value_or(AofMark{});
   const auto place = [&](const auto& at) {
     return position_of(history, at.replid, at.offset, {}, -1).value_or(Position{});

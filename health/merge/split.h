@@ -64,7 +64,7 @@ bool aof_ends_by_fork(const Split& split, const AofSize& before, std::uint64_t l
                       const AofSize& now, bool has_expired);
 // What `redis`, which has no position, brings from `history` if it leads `epoch`.
 Origin origin_of(std::uint64_t epoch, const std::vector<Fork>& history, const LocalRedis& redis,
-                 bool restored);
+                 const GroupState& state);
 
 // Elections go on while a tail waits to be merged. This is where the history leaves the loser's by
 // now; nothing if it may hold some of the tail, or no longer tells.

@@ -224,7 +224,7 @@ void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& si
   const LocalRedis& redis = sight.redis.pilot().facts();
   const bool leads = redis.done == OrderKind::kLead;
   if (wanted.kind == OrderKind::kLead && !leads)
-    notes_.claimed = merge::origin_of(wanted.epoch, past_.history, redis, sight.state.restoring);
+    notes_.claimed = merge::origin_of(wanted.epoch, past_.history, redis, sight.state);
   if (has_begun) {
     const std::uint64_t first = sight.forks.front().epoch;
     if (past_.origin.epoch > first && past_.origin.epoch <= wanted.epoch) past_.origin = {};
@@ -239,6 +239,7 @@ void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& si
   if (std::exchange(notes_.asked, redis.asked.at) == redis.asked.at) return;
   if (const auto aof = aof_of(sight.redis.pilot()); leads && aof.bytes != 0) past_.aof = aof;
   if (notes_.writer.valid() && !has_ended(notes_.writer)) return;  // leases wait for no disk
+  if (notes_.writer.valid() && !notes_.writer.get().ok()) notes_.text.clear();
   if (const std::string was = std::exchange(notes_.text, to_text(past_)); was == notes_.text)
     return;
   notes_.writer =
@@ -294,8 +295,10 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
   const bool is_placed = epoch_of(sight.forks, redis.replid) != 0;
   if (!is_placed && (redis.loading || (!redis.empty && awaits_origin(sight)))) return false;
   const merge::Reign& reign = custody_.reign();
-  const auto split =
-      find_unshared(sight.forks, redis, redis.run_id == sight.state.intact_run_id, reign, past_);
+  // To ask for a snapshot may cost Redis its position, so what was found before stays.
+  std::optional<merge::Split>& split = rejoin_.split;
+  const bool intact = redis.run_id == sight.state.intact_run_id;
+  if (rejoin_.given_up == kNever) split = find_unshared(sight.forks, redis, intact, reign, past_);
   if (!split && redis.empty && redis.offset == 0 && ends_in_split(reign.forks)) {
     log_warning("merge_impossible", {{"epoch", reign.forks.back().epoch},
                                      {"reason", "the data of this former primary is gone"}});

@@ -81,6 +81,7 @@ class Merges {
     bool allowed = false, follows = false;
     Instant asked = kNever;                  // for the origin of the fork table
     Instant found = kNever, saved = kNever;  // its tail
+    std::optional<merge::Split> split = {};  // ... and where that lies
     Instant given_up = kNever;               // saving it
     std::string why = {};                    // ... was given up
     std::string stuck = {};                  // why there is no snapshot either

@@ -10,6 +10,7 @@ import shutil
 import signal
 import subprocess
 
+from disks import cut_power, owning_cluster, with_quorum
 from splits import Split, ask, at_redis, losers_of, merge_of, restore, wait_merge, wait_settled
 
 import harness
@@ -122,6 +123,21 @@ def a_replica_that_is_ahead_files_its_last_writes(stage: Stage) -> None:
         assert at_redis(reader, "GET n") == [b"1"] and not snapshots(reader)
         restore(reader, *re.findall(r"azimuth losers (.*) --restore", status["reason"])[0].split())
         assert at_redis(behind, "GET n") == [b"11"]
+
+
+@only_azimuth
+def a_replica_that_is_ahead_after_an_orderly_stop_keeps_a_snapshot(stage: Stage) -> None:
+    """It has no backlog, and loses its position when it is asked for the snapshot."""
+    with owning_cluster(stage, options=("--rdb-key-save-delay", "300000")) as cluster:
+        primary = cluster.wait_whole()
+        behind, ahead = others(cluster, primary)
+        behind.end()
+        with_quorum(primary, ["SET", "k", "only here"])
+        ahead.end()
+        cut_power([primary])
+        ahead.start()
+        elect(behind.start())
+        assert in_snapshot(ahead, "GET k") == b"only here"
 
 
 @only_azimuth

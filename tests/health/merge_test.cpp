@@ -135,7 +135,7 @@ TEST_CASE("merge: beside a new table, a member keeps more than the winner is kno
 
   LocalRedis winner = from_aof("b", 200);
   winner.aof_mark = AofMark{"b", 200, StreamOffset{"b", 300}};
-  past.origin = origin_of(5, past.history, winner, false);
+  past.origin = origin_of(5, past.history, winner, {});
   CHECK(kept(forks, replica("a", 80), past) == "nothing");
   CHECK(kept(forks, replica("b", 200), past) == "nothing");
   CHECK(kept(forks, replica("b", 250), past) == "all");
@@ -146,7 +146,15 @@ TEST_CASE("merge: beside a new table, a member keeps more than the winner is kno
   CHECK(kept(forks, from_aof("b", 100), past, reign) == "all");
   CHECK(kept(forks, master("restarted", 80, "a", 81), past, reign) == "nothing");
 
-  past.origin = origin_of(5, past.history, winner, true);
+  GroupState state;
+  state.rested = 2;
+  past.origin = origin_of(5, past.history, winner, state);
+  CHECK(kept(forks, replica("b", 900), past) == "nothing");
+  past.origin = origin_of(5, past.history, master("its file is lost", 0), state);
+  CHECK(kept(forks, replica("b", 900), past) == "all");
+
+  state.restoring = true;
+  past.origin = origin_of(5, past.history, winner, state);
   CHECK(kept(forks, replica("b", 900), past) == "nothing");
   CHECK(kept(forks, master("b", 900), past, reign) == "nothing");
 }

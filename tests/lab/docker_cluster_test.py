@@ -121,7 +121,7 @@ def a_full_cluster_answers_oom_and_nothing_is_killed(stage: Stage) -> None:
             while (reply := client.cmd("SET", count, os.urandom(100_000))) == "OK":
                 count += 1
         assert reply.startswith("OOM") and count > 300, (reply, count)
-        cluster.compose("restart", cluster.primary())  # it returns by a full copy
+        cluster.compose("restart", cluster.primary())  # it saves, loads and rewrites its AOF
         cluster.wait_whole()
         assert ask(cluster.docker, 6382, "DBSIZE") == count
         log = cluster.compose("logs")
