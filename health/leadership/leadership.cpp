@@ -233,7 +233,6 @@ std::size_t Leadership::Machine::quorum_copies() const {
 std::vector<std::string> Leadership::Machine::counted() const {
   const auto& [before, next] = electorates();
   std::vector<std::string> nodes = next.voters;
-  std::erase_if(nodes, [&](const std::string& node) { return !is_counted(node); });
   if (copies_beside(before) > 1)
     std::erase_if(nodes, [&, &old = before](const std::string& node) { return !old.has(node); });
   return nodes;
@@ -268,6 +267,7 @@ GroupView Leadership::Machine::present_view(Instant now) const {
 
   seen.quorum_copies = quorum_copies();
   if (lead) seen.counted = counted();
+  std::erase_if(seen.counted, [&](const std::string& node) { return is_behind(node); });
   // A split needs a second copy and counts nobody's, so it acknowledges no `quorum` write (I3).
   if (in_split() && !defective(Defect::kQuorumInSplit)) {
     seen.quorum_copies = std::max<std::size_t>(seen.quorum_copies, 2);

@@ -438,7 +438,7 @@ struct Leadership::Machine {
   void memory_progress(Instant now);
   void watch_behind(Instant now);
   Position counted_to(std::string_view node) const;  // {}: not recorded as behind
-  bool is_counted(std::string_view node) const;
+  bool is_behind(std::string_view node) const;  // its copies do not count
   void note_committed();
   // Whether a node with that electorate (version 0: not told) has another history than this one.
   bool contradicts(const Electorate& electorate, const std::vector<VersionRange>& committed) const;

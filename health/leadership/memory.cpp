@@ -75,10 +75,10 @@ Position Leadership::Machine::counted_to(std::string_view node) const {
   return found == state.members.behind.end() ? Position{} : found->counted_to;
 }
 
-bool Leadership::Machine::is_counted(std::string_view node) const {
-  if (defective(Defect::kBehindStillCounted)) return true;
+bool Leadership::Machine::is_behind(std::string_view node) const {
+  if (defective(Defect::kBehindStillCounted)) return false;
   const auto found = peers.find(node);
-  return counted_to(node) == Position{} && (found == peers.end() || !found->second.uncounted);
+  return counted_to(node) != Position{} || (found != peers.end() && found->second.uncounted);
 }
 
 // --- disks that were put back in time ------------------------------------------------------------
