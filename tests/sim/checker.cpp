@@ -19,7 +19,7 @@ void Checker::on_save(std::size_t node, const GroupState* before, const GroupSta
   if (after.electorate.version > 0 && (saved.empty() || saved.back() != after.electorate)) {
     saved.push_back(after.electorate);
   }
-  if (before == nullptr) return;
+  if (before == nullptr || strays_.contains(node)) return;
   if (after.promised < before->promised) world_.fail(node, "I1", "takes a promise back");
   if (after.accepted < before->accepted) world_.fail(node, "I1", "accepts an older epoch");
   if (before->electorate.newer_than(after.electorate)) {
@@ -33,13 +33,13 @@ void Checker::on_save(std::size_t node, const GroupState* before, const GroupSta
   if (changed) check_electorate(node, before->electorate);
 }
 
-// An electorate is changed again only when a majority of it has saved it. A voter may have lost its
-// disk since it said so, which the leader cannot know.
+// An electorate is changed again only when a majority of it has said that it has saved this very
+// one. A voter may have lost its disk since then, which the leader cannot know.
 void Checker::check_electorate(std::size_t node, const Electorate& before) {
-  const auto is_current = [&](const Electorate& saved) { return !before.newer_than(saved); };
+  const std::set<std::size_t>& confirmed = confirmed_[{before.epoch, before.version}];
   std::size_t know = 0;
   for (const std::string& voter : before.voters) {
-    if (std::ranges::any_of(electorates_[world_.index_of(voter)], is_current)) ++know;
+    if (world_.index_of(voter) == node || confirmed.contains(world_.index_of(voter))) ++know;
   }
   if (know < before.majority()) {
     world_.fail(node, "I1", "changes an electorate that no majority knows yet");
@@ -47,6 +47,7 @@ void Checker::check_electorate(std::size_t node, const Electorate& before) {
 }
 
 void Checker::on_message(std::size_t node, std::string_view to, const GroupMessage& message) {
+  if (strays_.contains(node)) return;
   const GroupState* disk = world_.node(node).on_disk();
   std::uint64_t said = 0;
   if (const auto* promise = std::get_if<Promise>(&message)) {
@@ -60,6 +61,9 @@ void Checker::on_message(std::size_t node, std::string_view to, const GroupMessa
   }
   if (const auto* grant = std::get_if<Grant>(&message); grant != nullptr && grant->granted) {
     said = grant->epoch;
+    const std::pair version(grant->electorate_epoch, grant->electorate_version);
+    if (disk != nullptr && version == std::pair(disk->electorate.epoch, disk->electorate.version))
+      confirmed_[version].insert(node);
   }
   if (said > (disk != nullptr ? disk->promised : 0)) {
     world_.fail(node, "I1", "says a promise that is not on its disk: " + std::to_string(said));
@@ -68,8 +72,23 @@ void Checker::on_message(std::size_t node, std::string_view to, const GroupMessa
 
 void Checker::on_start(std::size_t node) { last_epoch_.erase(node); }
 
+void Checker::on_disk_put_back(std::size_t node) {
+  const GroupState* const disk = world_.node(node).on_disk();
+  if (disk == nullptr || disk->electorate.voters.size() != 1) return;
+  if (disk->electorate.voters != electorates_[node].back().voters) strays_.insert(node);
+}
+
+void Checker::count_readers() {
+  const std::optional<std::size_t> leader = world_.leader();
+  for (std::size_t i = 0; leader && i < world_.size(); ++i) {
+    const bool votes = world_.node(*leader).view().electorate.has(world_.node(i).setup().id);
+    if (world_.member(i) && world_.node(i).running() && !votes) readers_.insert(i);
+  }
+}
+
 void Checker::on_disk_lost(std::size_t loser) {
   std::erase_if(promised_, [&](const auto& entry) { return entry.first.first == loser; });
+  readers_.clear();
   Electorate newest;
   for (std::size_t node = 0; node < world_.size(); ++node) {
     const GroupState* disk = world_.node(node).on_disk();
@@ -85,7 +104,7 @@ void Checker::on_disk_lost(std::size_t loser) {
   world_.user_checker.give_up();
   world_.history.give_up();
   for (Write& write : writes_) {
-    if (write.quorum_acked && !write.forgiven) ++quorum_forgiven_;
+    if (write.safe && !write.forgiven) ++quorum_forgiven_;
     write.forgiven = true;
   }
   leader_of_.clear();
@@ -96,6 +115,10 @@ void Checker::on_disk_lost(std::size_t loser) {
 void Checker::on_turn(std::size_t index) {
   const Node& node = world_.node(index);
   const GroupView& view = node.view();
+  if (strays_.contains(index)) {
+    if (view.leader.empty() || view.leader == node.setup().id) return;
+    strays_.erase(index);
+  }
   std::uint64_t& last = last_epoch_[index];
   if (view.epoch < last) {
     world_.fail(
@@ -108,7 +131,13 @@ void Checker::on_turn(std::size_t index) {
     server.forgot = false;
   }
   check_ring(index);
-  if (!node.lease_holds(view.epoch)) return;
+  if (node.lease_holds(view.epoch)) check_lead(index);
+}
+
+void Checker::check_lead(std::size_t index) {
+  const Node& node = world_.node(index);
+  const GroupView& view = node.view();
+  const RedisServer& server = world_.server(index);
   last_lease_[index] = world_.scheduler.now();
   if (!is_split_epoch(view.epoch)) world_.members.on_lease(index);
   const auto [found, fresh] = leader_of_.try_emplace(view.epoch, node.setup().id);
@@ -116,7 +145,7 @@ void Checker::on_turn(std::size_t index) {
     world_.fail(index, "I1",
                 "leads epoch " + std::to_string(view.epoch) + ", which " + found->second + " led");
   }
-  if (view.leader_ready && !view.replid.empty()) lineages_.insert(view.replid);
+  if (view.leader_ready && !view.replid.empty()) holdings_.on_lineage(view.replid, server.redis());
   if (is_split_epoch(view.epoch)) {
     if (view.leader_ready && server.redis() != nullptr && ready_splits_.insert(view.epoch).second) {
       world_.history.on_leader(view.epoch, server.redis()->data());
@@ -124,7 +153,7 @@ void Checker::on_turn(std::size_t index) {
     return;
   }
   for (std::size_t other = 0; other < world_.size(); ++other) {
-    if (other == index || !world_.node(other).running()) continue;
+    if (other == index || !world_.node(other).running() || strays_.contains(other)) continue;
     if (is_split_epoch(world_.node(other).view().epoch)) continue;
     if (era_of(world_.node(other).view().epoch) != era_of(view.epoch)) continue;
     if (world_.node(other).lease_holds(world_.node(other).view().epoch)) {
@@ -145,17 +174,34 @@ void Checker::check_ring(std::size_t index) {
   world_.fail(index, "I4", "the tunnels of epoch " + std::to_string(epoch) + " make a ring");
 }
 
-bool Checker::intact_holder(const Write& write, WriteId id, const Electorate& voters) const {
-  for (const auto& [machine, generation] : write.holders) {
+bool Checker::has_intact_holder(WriteId id, const Electorate& electorate) const {
+  for (const auto& [machine, generation] : writes_[id].holders) {
     const RedisServer& server = world_.server(machine);
     // What only those hold that an operator took out since, he has given up.
-    if (!voters.has(world_.node(machine).setup().id)) continue;
+    if (!electorate.has(world_.node(machine).setup().id)) continue;
     if (server.generation() == generation && server.redis() != nullptr &&
         server.redis()->data().holds(id)) {
       return true;
     }
   }
   return false;
+}
+
+std::string Checker::keeper_of(WriteId id, const Electorate& electorate) const {
+  if (has_intact_holder(id, electorate)) return "an intact voter";
+  std::size_t copies = 0;
+  for (std::size_t machine = 0; machine < world_.size(); ++machine) {
+    const std::string& node = world_.node(machine).setup().id;
+    const bool reads = readers_.contains(machine) && !electorate.removes(node);
+    if ((electorate.has(node) || reads) && holdings_.is_known_to_keep(machine, id)) return node;
+    if (electorate.has(node) && holdings_.keeps(machine, id)) ++copies;
+  }
+  const std::string& last = world_.node(last_leader_).setup().id;
+  const RedisServer& server = world_.server(last_leader_);
+  const bool in_its_aof = server.disk().file() && server.disk().file()->has_content() &&
+                          holdings_.keeps(last_leader_, id);
+  if (!in_its_aof || !electorate.has(last) || copies < copies_needed(electorate)) return {};
+  return "the AOF of the last leader, " + last + ",";
 }
 
 bool Checker::held_elsewhere(std::size_t node, WriteId id) const {
@@ -188,16 +234,20 @@ void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
   if (epoch == *ready_.rbegin()) newest_ = redis->data();
   world_.trace(index, "leads epoch " + std::to_string(epoch) + " with " +
                           std::to_string(redis->data().count) + " writes");
+  const Electorate& electorate = world_.node(index).view().electorate;
   for (WriteId id = 1; id < writes_.size(); ++id) {
     Write& write = writes_[id];
     write.carried |= redis->data().holds(id) && epoch > write.epoch;
     if (redis->data().holds(id) || write.forgiven || era_of(write.epoch) != era_of(epoch)) continue;
-    if (write.quorum_acked && intact_holder(write, id, world_.node(index).view().electorate)) {
+    const std::string keeper = write.safe ? keeper_of(id, electorate) : "";
+    if (!keeper.empty()) {
       return world_.fail(index, "I3",
                          "leads epoch " + std::to_string(epoch) + " without quorum write " +
-                             std::to_string(id) + " of epoch " + std::to_string(write.epoch));
+                             std::to_string(id) + " of epoch " + std::to_string(write.epoch) +
+                             ", which " + keeper + " keeps");
     }
-    if (write.acked && expecting_ && held_elsewhere(index, id)) {
+    const bool survives = files_count_ || (expecting_ && held_elsewhere(index, id));
+    if (write.acked && !write.dropped && survives) {
       return world_.fail(index, "loss",
                          "leads epoch " + std::to_string(epoch) +
                              " without the acknowledged write " + std::to_string(id) +
@@ -206,11 +256,13 @@ void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
     if (write.epoch == 0 && !write.acked) continue;  // it has not run
     // A client may read its acknowledgement long after all that held the write have died.
     write.passed_over = write.passed_over || held_anywhere(id);
-    if (write.acked || !write.passed_over) {
+    write.dropped = true;
+    if (write.safe || !write.passed_over) {
       write.forgiven = true;
-      if (write.quorum_acked) ++quorum_forgiven_;
+      if (write.safe) ++quorum_forgiven_;
     }
   }
+  if (epoch == *ready_.rbegin()) last_leader_ = index;
 }
 
 void Checker::on_fence_lifted(std::size_t machine) {
@@ -220,7 +272,8 @@ void Checker::on_fence_lifted(std::size_t machine) {
   const bool was_paused = now - world_.server(machine).resumes() < ms(100) && now > ms(100);
   const auto last = last_lease_.find(machine);
   const bool recent = last != last_lease_.end() && now - last->second < ms(100);
-  if (!was_paused && !recent && !node.lease_holds(node.view().epoch)) {
+  if (!was_paused && !recent && !strays_.contains(machine) &&
+      !node.lease_holds(node.view().epoch)) {
     world_.fail(machine, "I2", "its Redis is opened for writes without the lease");
   }
 }
@@ -238,26 +291,30 @@ void Checker::on_flush(std::size_t node, std::uint64_t epoch) {
 void Checker::on_executed(std::size_t node, WriteId id, std::uint64_t epoch, const Values& before) {
   writes_[id].epoch = epoch;
   writes_[id].electorate = std::max<std::size_t>(electorates_[node].size(), 1) - 1;
+  holdings_.on_executed(id, *world_.server(node).redis());
   if (world_.plan.splits) world_.merges.on_executed(node, id);
   world_.history.on_executed(node, id, epoch, before);
 }
 
-// It takes half of the voters, and two at least, as far as they have a Redis. The acknowledgement
-// was on its way for a while, so a copy that is lost by now counts, and so does each electorate
-// that the leader has had since the write ran.
+// Half of the voters, and two at least, as far as they have a Redis.
+std::size_t Checker::copies_needed(const Electorate& electorate) const {
+  std::size_t members = 0;
+  for (const std::string& voter : electorate.voters)
+    members += world_.member(world_.index_of(voter)) ? 1 : 0;
+  return std::min(std::max<std::size_t>((electorate.voters.size() + 1) / 2, 2), members);
+}
+
+// The acknowledgement was on its way for a while, so a copy that is lost by now counts, and so does
+// each electorate that the leader has had since the write ran.
 void Checker::check_copies(std::size_t leader, WriteId id) {
   const std::vector<Electorate>& electorates = electorates_[leader];
   std::size_t copies = 0;
   std::size_t needed = 0;
   for (std::size_t i = writes_[id].electorate; i < electorates.size(); ++i) {
-    const std::vector<std::string>& voters = electorates[i].voters;
-    std::size_t members = 0;
     copies = 0;
-    for (const std::string& voter : voters) {
-      members += world_.member(world_.index_of(voter)) ? 1 : 0;
+    for (const std::string& voter : electorates[i].voters)
       copies += world_.server(world_.index_of(voter)).has_held(id) ? 1 : 0;
-    }
-    needed = std::min(std::max<std::size_t>((voters.size() + 1) / 2, 2), members);
+    needed = copies_needed(electorates[i]);
     if (copies >= needed) return;
   }
   world_.fail(leader, "I3",
@@ -274,7 +331,6 @@ void Checker::on_acked(std::size_t node, WriteId id, bool quorum) {
   if (!quorum) return;
   if (is_split_epoch(write.epoch)) world_.fail(node, "I3", "a split acknowledges a quorum write");
   ++quorum_acked_;
-  write.quorum_acked = true;
   check_copies(node, id);
   if (electorates_[node].empty()) return;  // that check has failed
   // (Its leader may be gone by the time that another node acknowledges it.)
@@ -286,35 +342,56 @@ void Checker::on_acked(std::size_t node, WriteId id, bool quorum) {
       write.holders.emplace_back(machine, server.generation());
     }
   }
+  make_safe(node, id, "acknowledges quorum write ");
+}
+
+void Checker::on_shown(std::size_t node, WriteId id) {
+  if (!writes_[id].safe) make_safe(node, id, "a strong read shows write ");
+}
+
+void Checker::make_safe(std::size_t node, WriteId id, const std::string& how) {
+  Write& write = writes_[id];
+  write.safe = true;
   // (What was carried on, and is lost since, was lost with the memory of all that held it.)
   const bool later = !ready_.empty() && *ready_.rbegin() > write.epoch;
   if (write.forgiven) ++quorum_forgiven_;
   if (!later || newest_.holds(id) || write.carried || write.forgiven) return;
   if (era_of(write.epoch) < era_of(*ready_.rbegin())) return;  // its voters were given up
   world_.fail(node, "I3",
-              "acknowledges quorum write " + std::to_string(id) + " of epoch " +
-                  std::to_string(write.epoch) + ", which the leader of epoch " +
-                  std::to_string(*ready_.rbegin()) + " began without");
+              how + std::to_string(id) + " of epoch " + std::to_string(write.epoch) +
+                  ", which the leader of epoch " + std::to_string(*ready_.rbegin()) +
+                  " began without");
 }
 
 void Checker::on_full_sync(std::size_t node, const DataSet& old, const Snapshot& incoming) {
   if (old.empty()) return;
-  if (!lineages_.contains(incoming.replid)) {
+  if (!holdings_.is_lineage(incoming.replid)) {
     world_.fail(node, "I5", "takes a full sync of a lineage that no leader had");
   }
   for (WriteId id = 1; id < writes_.size(); ++id) {
-    if (writes_[id].quorum_acked && !writes_[id].forgiven && old.holds(id) &&
-        !incoming.data.holds(id) &&
+    if (writes_[id].safe && !writes_[id].forgiven && old.holds(id) && !incoming.data.holds(id) &&
         era_of(writes_[id].epoch) == era_of(world_.node(node).view().epoch) &&
-        intact_holder(writes_[id], id, world_.node(node).view().electorate)) {
+        !keeper_of(id, world_.node(node).view().electorate).empty()) {
       world_.fail(node, "I5", "a full sync wipes quorum write " + std::to_string(id));
     }
   }
 }
 
-void Checker::on_forced() {
+void Checker::on_forced(bool advised) {
   world_.history.give_up();
-  for (Write& write : writes_) write.forgiven = write.forgiven || write.acked;
+  stop_expecting();
+  for (WriteId id = 1; id < writes_.size(); ++id) {
+    Write& write = writes_[id];
+    bool kept = false;
+    for (std::size_t machine = 0; machine < world_.size() && advised && write.safe; ++machine)
+      kept = kept || (world_.node(machine).running() && holdings_.is_known_to_keep(machine, id));
+    if (!kept && (write.acked || write.safe)) write.forgiven = true;
+  }
+}
+
+void Checker::expect_files_to_count() {
+  const RedisServer& server = world_.server(last_leader_);
+  files_count_ = server.has_aof() && server.disk().appends();
 }
 
 void Checker::expect_no_loss(std::optional<std::size_t> failed) {

@@ -5,7 +5,8 @@
 //   I2  no write reaches a Redis without the lease, and none is opened for writes without it;
 //       no two leases of majorities live at one true instant in one era (health/leadership/era.h)
 //   I3  what is acknowledged with `quorum` has reached enough voters, and is in every later primary
-//       of a majority, in its era
+//       of a majority, in its era, while a member is known to keep it (holdings.h); so is what a
+//       `strong` read has shown
 //   I4  no read shows a session less than it must see (history.h)
 //   I4  ... and tunnels of one epoch make no ring, in which all would be connected and stale
 //   I5  no full sync from a lineage that is no leader's; none wipes a quorum write
@@ -24,6 +25,7 @@
 #include "health/leadership/group_state.h"
 #include "health/leadership/leadership_messages.h"
 #include "tests/sim/fake_redis.h"
+#include "tests/sim/holdings.h"
 #include "tests/sim/node.h"
 
 namespace azimuth::sim {
@@ -32,7 +34,7 @@ class World;
 
 class Checker {
  public:
-  explicit Checker(World& world) : world_(world) {}
+  explicit Checker(World& world) : world_(world), holdings_(world) {}
 
   WriteId new_write(bool quorum);
   void on_save(std::size_t node, const GroupState* before, const GroupState& after);
@@ -42,18 +44,32 @@ class Checker {
   // A disk is lost. Where no majority of the voters remembers the group any more nothing is
   // promised: another one may be founded, and an operator decides what becomes of the rest.
   void on_disk_lost(std::size_t node);
+  // If its electorate of that time was itself alone, it leads a cluster of its own, and is not
+  // judged until it follows another node.
+  void on_disk_put_back(std::size_t node);
+  // The members that have no vote now have been there for so long that the voters must know them.
+  void count_readers();
   bool majority_forgot() const { return majority_forgot_; }
   void on_fence_lifted(std::size_t machine);
   void on_flush(std::size_t node, std::uint64_t epoch);
   void on_executed(std::size_t node, WriteId id, std::uint64_t epoch, const Values& before);
   void on_acked(std::size_t node, WriteId id, bool quorum);
+  void on_shown(std::size_t node, WriteId id);  // by a `strong` read
   void on_full_sync(std::size_t node, const DataSet& old, const Snapshot& incoming);
-  // An operator has overruled the election: what was held by others may be gone.
-  void on_forced();
+  // An operator overrules the election: what others held may be gone. `advised`: by status, which
+  // must not give up what a member that answers is known to keep.
+  void on_forced(bool advised);
   // From here on every leader must have all that a machine other than this has: the single failure
   // under way. None: no claim is made of `async` writes.
   void expect_no_loss(std::optional<std::size_t> failed);
-  void stop_expecting() { expecting_ = false; }
+  // All are about to end, and no file loses its tail. If the leader appends to an AOF, every later
+  // one must have each write that it has acknowledged.
+  void expect_files_to_count();
+  void stop_expecting() { expecting_ = files_count_ = false; }
+
+  const TrueHoldings& holdings() const { return holdings_; }
+  // The machine that led the newest epoch that was ready.
+  std::size_t last_leader() const { return last_leader_; }
 
   std::uint64_t elections() const { return elections_; }
   std::uint64_t acked() const { return acked_; }
@@ -67,8 +83,10 @@ class Checker {
   struct Write {
     std::uint64_t epoch = 0;
     std::size_t electorate = 0;  // when it ran: an index into its leader's `electorates_`
-    bool acked = false, quorum_acked = false;
-    bool forgiven = false;     // all that held it have lost their memory
+    bool acked = false;
+    bool safe = false;         // acknowledged with `quorum`, or shown by a `strong` read
+    bool forgiven = false;     // nobody is known to keep it
+    bool dropped = false;      // a later leader began without it
     bool carried = false;      // a later leader began with it
     bool passed_over = false;  // a later leader began without it, though some Redis held it
     // Machine and generation of the voters' Redis processes that held it when it was acknowledged.
@@ -79,22 +97,32 @@ class Checker {
   void check_copies(std::size_t leader, WriteId id);
   void check_ring(std::size_t node);
   void on_ready(std::size_t node, std::uint64_t epoch);
-  bool intact_holder(const Write& write, WriteId id, const Electorate& voters) const;
+  void check_lead(std::size_t node);
+  void make_safe(std::size_t node, WriteId id, const std::string& how);
+  bool has_intact_holder(WriteId id, const Electorate& electorate) const;
+  // Who keeps the write, so that no leader of `electorate` may lack it; empty: nobody.
+  std::string keeper_of(WriteId id, const Electorate& electorate) const;
+  std::size_t copies_needed(const Electorate& electorate) const;
   bool held_elsewhere(std::size_t node, WriteId id) const;
   bool held_anywhere(WriteId id) const;
 
   World& world_;
+  TrueHoldings holdings_;
   std::vector<Write> writes_{1};
   std::map<std::uint64_t, std::string> leader_of_;
   std::map<std::pair<std::size_t, std::uint64_t>, std::string> promised_;  // by node and epoch
   // By node: each electorate that it has saved, in order, even if that disk is lost.
   std::map<std::size_t, std::vector<Electorate>> electorates_;
+  // By the epoch and version of an electorate: the voters that have told a leader that they have
+  // it.
+  std::map<std::pair<std::uint64_t, std::uint64_t>, std::set<std::size_t>> confirmed_;
+  std::set<std::size_t> readers_, strays_;
   std::map<std::size_t, std::uint64_t> last_epoch_;
   std::map<std::size_t, Time> last_lease_;  // when it was last seen to live
   std::set<std::uint64_t> ready_, ready_splits_;
   DataSet newest_;  // what the newest epoch began with
-  std::set<std::string> lineages_;
-  bool expecting_ = false, majority_forgot_ = false;
+  std::size_t last_leader_ = 0;
+  bool expecting_ = false, files_count_ = false, majority_forgot_ = false;
   std::optional<std::size_t> failed_;
   std::uint64_t elections_ = 0, acked_ = 0, quorum_acked_ = 0, quorum_forgiven_ = 0;
   Time last_ack_ = 0;

@@ -15,23 +15,24 @@ constexpr std::uint64_t kPingBytes = 14, kGetackBytes = 37;
 
 }  // namespace
 
-void DataSet::add(WriteId id) {
+void DataSet::add(WriteId id, bool deletes) {
   if (has.size() <= id) has.resize(id + 1, false);
   if (!has[id]) ++count;
   has[id] = true;
   values[key_of(id)] = id;
+  present[key_of(id)] = !deletes;
   digest = (digest ^ id) * 0x9e3779b97f4a7c15;
   digest ^= digest >> 31;
 }
 
 FakeRedis::FakeRedis(RedisHost& host, Scheduler& scheduler, Random& random,
-                     std::map<std::string, std::string> config, const Snapshot* disk, bool from_aof)
+                     std::map<std::string, std::string> config, const Snapshot* disk)
     : host_(host), scheduler_(scheduler), random_(random), config_(std::move(config)) {
   run_id_ = fresh_id();
   replid_ = fresh_id();
   if (disk != nullptr) {
     data_ = disk->data;
-    if (!from_aof && !disk->replid.empty()) {
+    if (!disk->replid.empty()) {
       replid2_ = disk->replid;
       offset_ = disk->offset;
       second_offset_ = static_cast<std::int64_t>(offset_) + 1;
@@ -108,9 +109,10 @@ WriteResult FakeRedis::write(WriteId id, std::uint64_t bytes) {
   if (loading()) return WriteResult::kLoading;
   if (!master()) return WriteResult::kReadOnly;
   if (fenced()) return WriteResult::kFenced;
-  data_.add(id);
+  const bool deletes = host_.writes_delete();
+  data_.add(id, deletes);
   // Without a backlog the offset stands still.
-  if (has_backlog_) append({0, bytes, id, false, 0});
+  if (has_backlog_) append({0, bytes, id, false, 0, false, deletes});
   return WriteResult::kDone;
 }
 

@@ -9,6 +9,7 @@
 #pragma once
 
 #include <array>
+#include <bitset>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -27,7 +28,8 @@ namespace azimuth::sim {
 
 using WriteId = std::uint32_t;  // from 1; 0: none
 
-// Each write sets one key to its own id.
+// Each write sets one key to its own id. One that deletes its key leaves its id there too, so that
+// the judges can tell one absence from another; INFO counts no such key.
 constexpr std::size_t kKeys = 8;
 constexpr std::size_t key_of(WriteId id) { return id % kKeys; }
 
@@ -36,16 +38,17 @@ using Values = std::array<WriteId, kKeys>;  // by key
 struct DataSet {
   std::vector<bool> has;  // by write id
   Values values{};
+  std::bitset<kKeys> present;
   std::uint32_t count = 0;
   std::uint64_t digest = 0;
 
-  void add(WriteId id);
+  void add(WriteId id, bool deletes);
   void erase(WriteId id) { values[key_of(id)] = 0; }
   bool holds(WriteId id) const { return id < has.size() && has[id]; }
   bool empty() const { return count == 0; }
 };
 
-// What an RDB file holds; without replid where the master that wrote it had no backlog.
+// What a file holds. An AOF has no replid, nor has the RDB file of a master without a backlog.
 struct Snapshot {
   DataSet data;
   std::string replid;
@@ -58,6 +61,7 @@ struct StreamItem {
   bool getack = false;
   std::uint64_t digest = 0;  // of the primary's data, behind this item
   bool erases = false;       // the key that `write` had set
+  bool deletes = false;      // `write` itself deletes its key
 };
 
 // What a replication connection carries.
@@ -88,6 +92,8 @@ class RedisHost {
   virtual void on_tap_end() = 0;
   virtual void on_full_sync(const Snapshot& incoming) = 0;  // before the old data goes
   virtual void on_fence_lifted() = 0;
+  virtual std::string aof_info() const = 0;  // lines of INFO
+  virtual bool writes_delete() const = 0;
   virtual void on_broken(const std::string& what) = 0;  // an impossibility: a check has failed
 };
 
@@ -96,7 +102,7 @@ enum class WriteResult : std::uint8_t { kDone, kLoading, kReadOnly, kFenced };
 class FakeRedis {
  public:
   FakeRedis(RedisHost& host, Scheduler& scheduler, Random& random,
-            std::map<std::string, std::string> config, const Snapshot* disk, bool from_aof);
+            std::map<std::string, std::string> config, const Snapshot* disk);
 
   // The pilot's connection. Null: no reply (GETACK).
   std::optional<RedisReply> execute(const std::vector<std::string>& command);
@@ -136,6 +142,7 @@ class FakeRedis {
   const std::deque<StreamItem>& backlog() const { return backlog_; }
   const std::string& run_id() const { return run_id_; }
   const std::string& replid() const { return replid_; }
+  const std::string& former_replid() const { return replid2_; }
   std::uint64_t offset() const { return offset_; }
   std::uint64_t full_syncs() const { return full_syncs_; }
   std::uint64_t partial_syncs() const { return partial_syncs_; }

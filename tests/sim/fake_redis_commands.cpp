@@ -134,14 +134,15 @@ std::string FakeRedis::info(const std::string& section) const {
         run_id_ + "\r\nuptime_in_seconds:5\r\n";
   }
   if (all || section == "persistence") {
+    const bool appends = config_is("appendonly", "yes") && !loading();
     text += "# Persistence\r\nloading:" + std::string(loading() ? "1" : "0") +
             "\r\nasync_loading:0\r\nrdb_bgsave_in_progress:0\r\naof_enabled:" +
-            (config_is("appendonly", "yes") ? "1" : "0") + "\r\n";
+            (appends ? "1\r\n" + host_.aof_info() : "0\r\n");
   }
   if (all || section == "replication") text += info_replication();
   if (all || section == "keyspace") {
     text += "# Keyspace\r\n";
-    if (!data_.empty()) {
+    if (data_.present.any()) {
       text += "db0:keys=" + std::to_string(data_.count) + ",expires=0,avg_ttl=0\r\n";
     }
   }

@@ -5,13 +5,16 @@
 namespace azimuth::sim {
 
 void Faults::mend_after(Time how_long, std::function<void()> mend) {
-  const Time when = std::min(world_.scheduler.now() + how_long, end_);
+  const Time now = world_.scheduler.now();
+  const Time when = std::max(now, std::min(now + how_long, end_));
   world_.scheduler.at(when, [this, healed = healed_, mend = std::move(mend)] {
     if (healed == healed_) mend();
   });
 }
 
-void Faults::restart(std::size_t machine) { world_.start(machine); }
+void Faults::restart_after(Time down, std::size_t machine) {
+  mend_after(down, [this, machine] { world_.start(machine); });
+}
 
 std::size_t Faults::a_machine() {
   // Leaders are where it hurts.
@@ -27,13 +30,13 @@ void Faults::kill_redis(std::size_t machine, Time down) {
 
 void Faults::crash_node(std::size_t machine, Time down) {
   world_.node(machine).crash(Node::Crash::kProcess);
-  mend_after(down, [this, machine] { restart(machine); });
+  restart_after(down, machine);
 }
 
 void Faults::crash_machine(std::size_t machine, Time down, bool lose_disk) {
   world_.node(machine).crash(Node::Crash::kMachine);
   world_.node(machine).lose_unsynced_config();
-  if (world_.member(machine)) world_.server(machine).kill();
+  world_.server(machine).lose_power();
   world_.node(machine).restart_clock(
       {world_.random.between(1'000, 1'000'000'000), world_.random.between(-10'000, 10'000)});
   if (lose_disk) {
@@ -43,7 +46,7 @@ void Faults::crash_machine(std::size_t machine, Time down, bool lose_disk) {
     world_.server(machine).users.lose_files();
     world_.checker.on_disk_lost(machine);
   }
-  mend_after(down, [this, machine] { restart(machine); });
+  restart_after(down, machine);
 }
 
 void Faults::pause_node(std::size_t machine, Time how_long) {
@@ -120,7 +123,7 @@ void Faults::fill_disk(std::size_t machine, Time how_long) {
 void Faults::crash_at_save(std::size_t machine, Time down) {
   world_.node(machine).crash_at_save(world_.random.chance(0.5) ? Node::CrashAtSave::kBefore
                                                                : Node::CrashAtSave::kAfter);
-  mend_after(down, [this, machine] { restart(machine); });
+  restart_after(down, machine);
 }
 
 void Faults::undermine() {
@@ -201,7 +204,7 @@ void Faults::heal() {
     world_.node(i).fill_disk(false);
     world_.node(i).cut_links(false);
     world_.node(i).crash_at_save(Node::CrashAtSave::kNo);
-    restart(i);
+    world_.start(i);
   }
 }
 

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <cstddef>
+#include <map>
 #include <string>
 #include <vector>
 
@@ -34,7 +35,29 @@ class Faults {
   // One voter no longer hears the leader, and another one restarts, at once.
   void undermine();
 
-  // One of them, anywhere.
+  // Time passes in here, until all of `machines` have ended.
+  enum class RedisEnd : std::uint8_t { kStays, kSaves, kKilled };
+  void stop_in_order(const std::vector<std::size_t>& machines, Time down, RedisEnd end);
+  // Every node and every Redis, at once. Each is down for at most `down`.
+  enum class End : std::uint8_t { kProcesses, kPowerCut, kInOrder };
+  void end_all(End how, Time down);
+  // A machine's disk at some moment.
+  struct Image {
+    Node::Files node;
+    RedisDisk redis;
+  };
+  Image image_of(std::size_t machine) const;
+  void put_back_disk(std::size_t machine, const Image& image, Time down);
+  // The operator deletes the AOF's mark, as the manual says.
+  void put_back_redis_files(std::size_t machine, const Image& image, Time down);
+  void lose_redis_files(std::size_t machine, Time down);
+  // Of all machines, for the two functions that follow.
+  void take_images();
+  // One of these faults, anywhere; or at this machine. `alone`: no other fault is under way.
+  void any_of_disks();
+  void any_of_disk(std::size_t machine, Time how_long, bool alone);
+
+  // One of the other faults, anywhere.
   void any();
   // One of them, with this machine alone.
   void any_of(std::size_t machine, Time how_long);
@@ -43,10 +66,11 @@ class Faults {
  private:
   void mend_after(Time how_long, std::function<void()> mend);
   void part_sides(const std::vector<bool>& side, Time how_long);
-  void restart(std::size_t machine);
+  void restart_after(Time down, std::size_t machine);
   std::size_t a_machine();
 
   World& world_;
+  std::map<std::size_t, Image> images_;
   Time end_ = 0;
   std::uint64_t healed_ = 0;  // what was to be mended before that has been
 };

@@ -10,7 +10,7 @@
 //   - monotonic writes and writes-follow-reads: where a write of its is executed, all that it had
 //     read and written of any key when it sent it is there.
 // Of one that reads with a bound of milliseconds: at least what the primary had so long before it
-// asked.
+// asked. A `strong` read is checked both ways, with a bound of 0.
 //
 // A session must be told that a failover has lost what it wrote or read, before that shows; from
 // there on it must see what the new epoch began with. The exceptions are reads that a replica or
@@ -85,7 +85,7 @@ class History {
     bool forgiven = false;
     std::map<std::size_t, Served> served;  // by server: the last read that it answered with this
   };
-  struct Known {  // by key: this, or something newer
+  struct Known {    // by key: this, or something newer
     Values owed{};  // unless the session is told of its loss
     Values read{};  // unless it is lost
   };

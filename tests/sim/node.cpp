@@ -41,7 +41,7 @@ const GroupState* Node::state() const { return process_ ? &process_->leadership.
 unsigned Node::local_health() const { return process_ ? process_->gossip.local_health() : 0; }
 
 bool Node::lease_holds(std::uint64_t epoch) const {
-  return process_ && !process_->unsaved && view().leading && view().epoch == epoch &&
+  return process_ && process_->has_say() && view().leading && view().epoch == epoch &&
          now() < view().lease_until;
 }
 
@@ -63,12 +63,12 @@ void Node::start() {
   record.bootstrap_expect = setup_.bootstrap_expect;
 
   std::optional<GroupState> saved;
-  if (!disk_.empty()) {
-    auto decoded = decode_group_state(disk_);
+  if (!files_.state_text.empty()) {
+    auto decoded = decode_group_state(files_.state_text);
     if (!decoded) return world_.fail(index_, "state", decoded.error().message);
     saved = decoded.value();
   }
-  saved_ = saved;
+  files_.state = saved;
   record.has_state = saved.has_value();
   LeadershipSettings settings;
   settings.cluster = "sim";
@@ -78,6 +78,7 @@ void Node::start() {
   settings.has_redis = setup_.member;
   settings.wants_vote = setup_.votes;
   settings.bootstrap_expect = setup_.bootstrap_expect;
+  settings.lease = setup_.lease;
   settings.splits = world_.plan.splits;
   if (settings.splits) world_.merges.on_start(index_);
   process_ = std::make_unique<Process>(world_, *this, index_, record, settings, saved, now());
@@ -86,7 +87,7 @@ void Node::start() {
   process_->gossip.set_seeds(world_.seeds(index_));
   if (setup_.member) {
     process_->pilot = std::make_unique<RedisPilot>("10.0.0." + std::to_string(index_), 6379, now());
-    process_->pilot->set_aof_mark(aof_mark_);
+    process_->pilot->set_aof_mark(files_.aof_mark);
   }
   if (world_.plan.changes_users) start_config();
   world_.trace(index_, saved ? "starts" : "starts, without state");
@@ -101,6 +102,32 @@ void Node::crash(Crash how) {
   process_.reset();
   if (FakeRedis* redis = world_.server(index_).redis()) redis->detach_tap();
   world_.on_node_gone(index_, how == Crash::kMachine);
+}
+
+void Node::prepare_to_leave() {
+  turn(generation_, [this] {
+    world_.trace(index_, "stops in order");
+    process_->leadership.on_leaving(now());
+    if (view().leading) (void)process_->leadership.switch_over(now(), {});
+  });
+}
+
+void Node::depart() {
+  turn(generation_, [this] {
+    process_->departs = true;
+    process_->gossip.leave(now(), world_.random.next());
+    process_->leadership.on_rest(now());
+    if (process_->pilot) process_->pilot->leave(now());
+  });
+}
+
+bool Node::has_departed() const {
+  return !process_ || (process_->departs && (!process_->pilot || process_->pilot->left()));
+}
+
+void Node::exit() {
+  if (process_ && process_->departs) save_aof_mark();
+  crash(Crash::kProcess);
 }
 
 void Node::pause(Time until) { standstill_.stop(until); }
@@ -180,7 +207,9 @@ bool Node::feed_leadership() {
       process_->promoted = process_->told_redis.run_id;
       process_->workers.shared().lease.set_process(process_of(process_->promoted));
     }
-    if (!disk_full_) aof_mark_ = process_->pilot->aof_mark();
+    // A thread of its own writes the mark.
+    if (process_->pilot->aof_mark() != files_.aof_mark)
+      later(world_.random.mostly_little(ms(1), ms(200)), [this] { save_aof_mark(); });
     process_->leadership.on_redis(now(), process_->told_redis);
     moved = true;
   }
@@ -231,14 +260,18 @@ bool Node::save(const GroupState& state) {
     return false;
   }
   if (disk_full_) return false;
-  world_.on_save(index_, saved_ ? &*saved_ : nullptr, state);
-  disk_ = encode(state);
-  saved_ = state;
+  world_.on_save(index_, on_disk(), state);
+  files_.state_text = encode(state);
+  files_.state = state;
   if (crash_at_save_ == CrashAtSave::kAfter) {
     crash(Crash::kProcess);
     return false;
   }
   return true;
+}
+
+void Node::save_aof_mark() {
+  if (process_->pilot && !disk_full_) files_.aof_mark = process_->pilot->aof_mark();
 }
 
 bool Node::carry_out_leadership() {
@@ -254,6 +287,7 @@ bool Node::carry_out_leadership() {
     }
   }
   publish_lease();
+  if (process_->departs) return false;
   if (view().leading) {
     process_->quorum = std::max<std::size_t>(view().quorum_copies, 1) - 1;
     process_->counted = view().counted;
@@ -303,7 +337,7 @@ bool Node::carry_out_leadership() {
 
 void Node::send(const std::string& to, const GroupMessage& message) {
   const std::size_t index = world_.index_of(to);
-  if (process_->unsaved || process_->gossip.find(to) == nullptr) return;
+  if (!process_->has_say() || process_->gossip.find(to) == nullptr) return;
   world_.network.send(index_, index, encode(message), [this, index](const std::string& bytes) {
     world_.node(index).on_group_message(setup_.id, bytes);
   });

@@ -34,6 +34,7 @@ struct NodeSetup {
   bool votes = true;
   bool sidecar() const { return !member && !votes; }
   std::uint32_t bootstrap_expect = 3;
+  Duration lease = seconds(1);
 };
 
 // A client's write on its way.
@@ -57,8 +58,15 @@ class Node {
   void start();
   // From its next start on.
   void set_votes(bool votes) { setup_.votes = votes; }
+  void set_lease(Duration lease) { setup_.lease = lease; }
   enum class Crash : std::uint8_t { kProcess, kMachine };
   void crash(Crash how);
+  // The steps of an orderly stop, as in proxy/control. A leader tries to hand over in the first.
+  void prepare_to_leave();
+  bool has_stepped_down() const { return !view().leading; }
+  void depart();
+  bool has_departed() const;
+  void exit();
   void pause(Time until);
   // At the next save of its state: before it is on the disk, or right after.
   enum class CrashAtSave : std::uint8_t { kNo, kBefore, kAfter };
@@ -66,12 +74,18 @@ class Node {
   void fill_disk(bool full) { disk_full_ = full; }
   void cut_links(bool down) { links_down_ = down; }
   void lose_disk() {
-    disk_.clear();
+    files_ = {};
     config_file_.clear();
     config_synced_bytes_ = 0;
-    aof_mark_.reset();
-    saved_.reset();
   }
+  // Its data_dir, but for the file of users.
+  struct Files {
+    std::string state_text;
+    std::optional<GroupState> state;  // the same, read
+    std::optional<AofMark> aof_mark;
+  };
+  const Files& files() const { return files_; }
+  void set_files(Files files) { files_ = std::move(files); }
   // A power failure takes some of what was appended to the file of users and not synced.
   void lose_unsynced_config();
   void restart_clock(NodeClock clock) { clock_ = clock; }
@@ -85,7 +99,7 @@ class Node {
   const GroupView& view() const;
   const LocalRedis& facts() const;
   const GroupState* state() const;  // null: not running
-  const GroupState* on_disk() const { return saved_ ? &*saved_ : nullptr; }
+  const GroupState* on_disk() const { return files_.state ? &*files_.state : nullptr; }
   unsigned local_health() const;
   bool lease_holds(std::uint64_t epoch) const;
   // Where its tunnel leads, once it does; empty: nowhere yet.
@@ -136,6 +150,7 @@ class Node {
   void feed_record();
   bool carry_out_leadership();
   bool save(const GroupState& state);
+  void save_aof_mark();
   bool carry_out_pilot();
   bool carry_out_gossip();
   void hear_leaders();
@@ -191,10 +206,8 @@ class Node {
   std::unique_ptr<Process> process_;
   std::uint64_t generation_ = 0;
   Standstill standstill_;
-  std::string disk_;                 // the state file
-  std::optional<GroupState> saved_;  // the same, read
-  std::optional<AofMark> aof_mark_;  // its file
-  std::string config_file_;          // users and settings
+  Files files_;
+  std::string config_file_;  // users and settings
   std::size_t config_synced_bytes_ = 0;
   bool disk_full_ = false;
   bool links_down_ = false;

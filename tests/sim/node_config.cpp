@@ -20,6 +20,7 @@ void Node::start_config() {
   settings.node = setup_.id;
   settings.has_redis = setup_.member;
   settings.keeps_record = !setup_.sidecar();
+  settings.lease = setup_.lease;
   settings.hash = [](std::string_view password) { return std::string(password); };
   settings.cipher = {settings.hash,
                      [](std::string_view sealed) { return std::optional<std::string>(sealed); }};

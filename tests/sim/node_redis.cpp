@@ -210,7 +210,7 @@ const std::string& Node::tunnel_source() const {
 std::uint64_t Node::tunnel_epoch() const { return process_ ? process_->tunnel_epoch : 0; }
 
 bool Node::feeds(std::uint64_t epoch, bool anew) const {
-  if (!process_ || process_->unsaved || process_->followed_epoch != epoch) return false;
+  if (!process_ || !process_->has_say() || process_->followed_epoch != epoch) return false;
   const RedisOrder& order = process_->told_order;
   if (order.kind != OrderKind::kFollow || order.epoch != epoch || view().epoch != epoch)
     return false;

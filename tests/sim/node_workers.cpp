@@ -47,7 +47,7 @@ void Node::publish_lease() {
   if (seen.leading) {
     lease.quorum.set(seen.epoch, std::max<std::size_t>(seen.quorum_copies, 1) - 1, seen.counted);
   }
-  seen.leading && !process_->unsaved ? lease.set(seen.epoch, seen.lease_until) : lease.drop();
+  seen.leading && process_->has_say() ? lease.set(seen.epoch, seen.lease_until) : lease.drop();
 }
 
 }  // namespace azimuth::sim

@@ -99,7 +99,29 @@ Plan draw_one_site(std::uint64_t seed, unsigned nodes) {
   return plan;
 }
 
+void vary_disks_and_leases(Plan& plan) {
+  Random random(plan.seed * 3 + 0x5eed);
+  const bool faulty = plan.trouble == Trouble::kSingle || plan.trouble == Trouble::kChaos;
+  plan.tries_disks = faulty && random.chance(0.6);
+  plan.empties = random.chance(0.25);
+  plan.leases_differ = faulty && !plan.has_far_regions && random.chance(0.25);
+  plan.has_strong_reads = random.chance(0.5);
+  const bool unlike = plan.tries_disks && random.chance(0.25);
+  const bool append_only = plan.tries_disks && random.chance(0.4);
+  const Time rewrites_take = random.chance(0.5) ? ms(200) : seconds_of(8);
+  for (MachinePlan& machine : plan.machines) {
+    if (append_only) machine.redis.persistence = Persistence::kAof;
+    if (unlike) machine.redis.persistence = static_cast<Persistence>(random.below(3));
+    machine.redis.rewrite_takes = random.between(0, rewrites_take);
+    if (plan.leases_differ) machine.node.lease = draw_lease(random);
+  }
+}
+
 }  // namespace
+
+Duration draw_lease(Random& random) {
+  return milliseconds(random.pick(std::vector<std::int64_t>{500, 1000, 1000, 2500}));
+}
 
 std::string_view to_string(Trouble trouble) {
   switch (trouble) {
@@ -145,6 +167,7 @@ void add_far_regions(Plan& plan) {
 Plan draw_plan(std::uint64_t seed, unsigned nodes) {
   Plan plan = draw_one_site(seed, nodes);
   if (nodes == 0 && seed % 10 == 8) add_far_regions(plan);
+  vary_disks_and_leases(plan);
   return plan;
 }
 
@@ -173,10 +196,17 @@ std::string describe(const Plan& plan) {
     if (machine.joins_late) text += "(late)";
   }
   if (plan.changes_members) text += ", members change";
-  const Persistence persistence = plan.machines[0].redis.persistence;
-  text += persistence == Persistence::kNone  ? ", no persistence"
-          : persistence == Persistence::kRdb ? ", rdb"
-                                             : ", aof";
+  if (plan.tries_disks) text += ", disks are tried";
+  if (plan.empties) text += ", keys are deleted";
+  if (plan.leases_differ) text += ", leases differ";
+  text += ", persistence";
+  for (const MachinePlan& machine : plan.machines) {
+    const Persistence persistence = machine.redis.persistence;
+    if (!machine.node.member) continue;
+    text += persistence == Persistence::kNone  ? " none"
+            : persistence == Persistence::kRdb ? " rdb"
+                                               : " aof";
+  }
   text += ", delay " + std::to_string(plan.weather.delay) + "+" +
           std::to_string(plan.weather.jitter) + " us, loss " +
           std::to_string(static_cast<int>(plan.weather.loss * 100)) + " %";

@@ -47,10 +47,16 @@ struct Plan {
   bool splits = false;           // partition = "merge"
   bool loses_region = false;     // an operator gives up voters, which may be alive
   bool has_far_regions = false;  // which are cut off, and to which operators move the primary
+  bool tries_disks = false;  // orderly stops, the end of all machines, files that go back in time
+  bool empties = false;      // at times all keys are deleted
+  bool leases_differ = false;
+  bool has_strong_reads = false;
   const Scenario* scenario = nullptr;
 
   bool has_sides() const { return splits || loses_region; }
 };
+
+Duration draw_lease(Random& random);
 
 // Adds one or two regions of readers and sidecars, 80 to 600 ms away, with up to 5 % loss.
 void add_far_regions(Plan& plan);

@@ -57,7 +57,10 @@ struct Node::Process {
   NodeRecord told_record;
   RedisOrder told_order;
   bool told_any_redis = false;
-  bool unsaved = false;  // the last save has failed: nothing may be sent
+  bool unsaved = false;  // the last save has failed
+  bool departs = false;
+  // Otherwise it has no lease, and sends nothing but gossip.
+  bool has_say() const { return !unsaved && !departs; }
 
   Time armed = 0;  // the tick that is under way
   std::uint64_t ticks = 0;

@@ -6,7 +6,8 @@
 namespace azimuth::sim {
 
 RedisServer::RedisServer(Simulation& world, std::size_t machine, RedisSetup setup)
-    : users(setup.has_acl_file),
+    : rewrite_takes(setup.rewrite_takes),
+      users(setup.has_acl_file),
       world_(world),
       machine_(machine),
       setup_(setup),
@@ -35,13 +36,15 @@ void RedisServer::start() {
       {"requirepass", ""},
       {"replica-serve-stale-data", "yes"},
       {"save", setup_.persistence == Persistence::kRdb ? "3600 1" : ""},
-      {"appendonly", setup_.persistence == Persistence::kAof ? "yes" : "no"},
+      {"appendonly", has_aof() ? "yes" : "no"},
   };
   ++generation_;
   standstill_.reset();
+  std::optional<Snapshot> loaded = has_aof() ? std::nullopt : disk_.snapshot;
+  if (has_aof() && disk_.file()) loaded = {disk_.file()->data, {}, 0};
+  disk_.on_start();
   redis_ = std::make_unique<FakeRedis>(*this, world_.scheduler, world_.random, std::move(config),
-                                       disk_ ? &*disk_ : nullptr,
-                                       setup_.persistence == Persistence::kAof);
+                                       loaded ? &*loaded : nullptr);
   users.start(redis_->run_id());
   world_.tcp.listen({machine_, kRedisPort}, [this](const std::shared_ptr<Socket>& socket) {
     std::erase_if(connections_, [](const auto& each) { return each->closed(); });
@@ -53,7 +56,19 @@ void RedisServer::start() {
 
 void RedisServer::cron() {
   redis_->on_cron();
+  if (has_aof() && !redis_->loading()) mind_aof();
   run_at(world_.scheduler.now() + ms(100), [this] { cron(); });
+}
+
+void RedisServer::mind_aof() {
+  const Time now = world_.scheduler.now();
+  if (disk_.rewrites() && now >= rewrite_ends_) {
+    world_.trace(machine_, "its AOF is rewritten");
+    disk_.end_rewrite(redis_->data());
+  }
+  if (now < next_flush_) return;
+  next_flush_ = now + seconds_of(1);
+  disk_.flush(redis_->data());
 }
 
 bool RedisServer::has_held(WriteId id) const {
@@ -72,7 +87,7 @@ void RedisServer::kill() {
   if (!redis_) return;
   note_held();
   world_.trace(machine_, "redis killed, " + std::to_string(redis_->data().count) + " writes");
-  if (setup_.persistence == Persistence::kAof) disk_ = redis_->snapshot();
+  if (has_aof()) disk_.write(redis_->data());
   ++generation_;
   forgot = true;
   world_.tcp.stop_listening({machine_, kRedisPort});
@@ -82,15 +97,33 @@ void RedisServer::kill() {
   world_.on_redis_gone(machine_);
 }
 
+// Redis does not end while it writes the first AOF after a full sync, so it is killed then.
+void RedisServer::shut_down() {
+  if (redis_ && has_aof()) disk_.flush(redis_->data());
+  if (!has_aof()) save();
+  kill();
+}
+
+// The kernel may have written the AOF's tail by itself.
+void RedisServer::lose_power() {
+  kill();
+  if (has_aof() && world_.random.chance(0.8)) disk_.lose_tail();
+}
+
 void RedisServer::save() {
-  if (redis_ && setup_.persistence == Persistence::kRdb && !redis_->loading()) {
-    disk_ = redis_->snapshot();
-  }
+  if (!redis_ || redis_->loading()) return;
+  if (setup_.persistence == Persistence::kRdb) disk_.snapshot = redis_->snapshot();
+  if (!has_aof() || disk_.rewrites()) return;
+  disk_.begin_rewrite();
+  rewrite_ends_ = world_.scheduler.now() + rewrite_takes;
 }
 
 void RedisServer::pause(Time until) { standstill_.stop(until); }
 
-void RedisServer::lose_disk() { disk_.reset(); }
+void RedisServer::set_disk(RedisDisk disk) {
+  disk_ = std::move(disk);
+  disk_.lose_tail();
+}
 
 void RedisServer::post(Time delay, std::function<void(FakeRedis&)> happen) {
   run_at(world_.scheduler.now() + delay, [this, happen = std::move(happen)] { happen(*redis_); });
@@ -123,9 +156,16 @@ void RedisServer::on_full_sync(const Snapshot& incoming) {
   // The file of a full sync stays behind as dump.rdb, unless Redis is told to delete it and has no
   // persistence of its own.
   if (setup_.persistence == Persistence::kRdb || redis_->config_is("rdb-del-sync-files", "no")) {
-    disk_ = incoming;
+    disk_.snapshot = incoming;
   }
+  if (!has_aof()) return;
+  disk_.on_full_sync(redis_->data());
+  rewrite_ends_ = world_.scheduler.now() + rewrite_takes;
 }
+
+std::string RedisServer::aof_info() const { return disk_.info(redis_->data()); }
+
+bool RedisServer::writes_delete() const { return world_.deleting; }
 
 void RedisServer::on_fence_lifted() { world_.on_fence_lifted(machine_); }
 

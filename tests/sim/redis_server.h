@@ -13,6 +13,7 @@
 
 #include "tests/sim/fake_redis.h"
 #include "tests/sim/fake_users.h"
+#include "tests/sim/redis_disk.h"
 #include "tests/sim/standstill.h"
 
 namespace azimuth::sim {
@@ -28,6 +29,7 @@ struct RedisSetup {
   bool boots_fenced = true;
   bool has_acl_file = true;
   std::uint64_t backlog_bytes = 1 << 20;
+  Time rewrite_takes = 0;  // of its AOF, at least
 };
 
 class RedisServer final : public RedisHost {
@@ -37,9 +39,16 @@ class RedisServer final : public RedisHost {
 
   void start();
   void kill();
-  void save();  // BGSAVE
+  void shut_down();  // saves or flushes, and ends
+  void lose_power();
+  void save();  // BGSAVE, or BGREWRITEAOF
   void pause(Time until);
-  void lose_disk();
+  void lose_disk() { disk_ = {}; }
+  // As after a power cut. Redis must not run.
+  void set_disk(RedisDisk disk);
+  // While Redis runs, its AOF here lacks up to a second.
+  const RedisDisk& disk() const { return disk_; }
+  bool has_aof() const { return setup_.persistence == Persistence::kAof; }
 
   FakeRedis* redis() { return redis_.get(); }
   const FakeRedis* redis() const { return redis_.get(); }
@@ -52,6 +61,7 @@ class RedisServer final : public RedisHost {
   void post(Time delay, std::function<void(FakeRedis&)> happen);
   // Whether it has lost memory since its node last found it whole.
   bool forgot = false;
+  Time rewrite_takes;
   FakeUsers users;
   const Sharding* sharding = nullptr;  // null: it is no part of a Redis Cluster
 
@@ -61,10 +71,13 @@ class RedisServer final : public RedisHost {
   void on_tap_end() override;
   void on_full_sync(const Snapshot& incoming) override;
   void on_fence_lifted() override;
+  std::string aof_info() const override;
+  bool writes_delete() const override;
   void on_broken(const std::string& what) override;
 
  private:
   void cron();
+  void mind_aof();
   void note_held();
   void run(std::uint64_t generation, const std::function<void()>& happen);
 
@@ -74,7 +87,8 @@ class RedisServer final : public RedisHost {
   std::unique_ptr<FakeRedis> redis_;
   std::uint64_t generation_ = 0;
   Standstill standstill_;
-  std::optional<Snapshot> disk_;
+  RedisDisk disk_;
+  Time next_flush_ = 0, rewrite_ends_ = 0;
   std::vector<bool> held_;  // by write: it was in data that a crash or a full sync has taken
   std::vector<std::shared_ptr<RedisConnection>> connections_;
   std::uint64_t accepted_ = 0;

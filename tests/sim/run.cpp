@@ -4,6 +4,7 @@
 #include <cstdio>
 
 #include "health/leadership/era.h"
+#include "tests/sim/force.h"
 #include "tests/sim/modes/front_run.h"
 #include "tests/sim/region_scenarios.h"
 #include "tests/sim/scenarios.h"
@@ -49,6 +50,14 @@ class Run {
     }
     next_write();
     start_sessions();
+    if (plan_.empties) delete_at_times();
+  }
+
+  void delete_at_times() {
+    world_.scheduler.after(world_.random.between(0, seconds_of(15)), [this] {
+      world_.deleting = !world_.deleting;
+      delete_at_times();
+    });
   }
 
   void start_sessions() {
@@ -64,6 +73,7 @@ class Run {
     for (std::size_t i = 0; i < plan_.sessions; ++i) {
       Promises promises;
       promises.quorum = i % 4 == 2 && random.chance(0.5);
+      promises.strong = i % 4 == 1 && plan_.has_strong_reads;
       const bool bounded = i % 4 == 3, far = plan_.has_far_regions;
       if (bounded)
         promises.bound_ms = static_cast<std::uint32_t>(random.between(50, far ? 5000 : 1000));
@@ -124,10 +134,7 @@ class Run {
 
   bool expect_whole(const std::string& when) {
     if (wait_whole()) return true;
-    // Of two voters one is half: what a single disk takes may be for an operator to mend.
-    if (going() && world_.checker.majority_forgot()) return force();
-    // So may what a single Redis forgets, if a reader still has it.
-    if (going() && plan_.has_far_regions && excusable()) return force();
+    if (going() && may_need_force(world_)) return force();
     if (going()) world_.fail(0, "liveness", "not whole " + when + ": " + why_not());
     return false;
   }
@@ -186,6 +193,8 @@ class Run {
       // A replica that is in sync is known to be so a moment later.
       pass(seconds_of(1));
       if (!wait_same()) return;
+      world_.checker.count_readers();
+      if (plan_.tries_disks && fault % 2 == 0) faults_.take_images();
       const auto leader = world_.leader();
       const std::size_t machine =
           leader && world_.random.chance(0.6) ? *leader : world_.random.below(world_.size());
@@ -195,6 +204,8 @@ class Run {
         world_.checker.expect_no_loss({});
         any_region_trouble(stage_, how_long);
         expect_move_to_end(stage_);
+      } else if (plan_.tries_disks && world_.random.chance(0.6)) {
+        single_of_disks(machine, how_long);
       } else if (world_.random.chance(0.25)) {
         world_.checker.expect_no_loss({});
         const std::string why = world_.node(machine).switch_over({});
@@ -211,6 +222,16 @@ class Run {
     }
   }
 
+  void single_of_disks(std::size_t machine, Time how_long) {
+    if (world_.random.chance(0.6)) {
+      world_.checker.expect_no_loss(machine);
+      return faults_.any_of_disk(machine, how_long, true);
+    }
+    const auto how = static_cast<Faults::End>(world_.random.below(3));
+    if (how == Faults::End::kProcesses) world_.checker.expect_files_to_count();
+    faults_.end_all(how, how_long);
+  }
+
   bool wait_same() {
     const auto settled = [this] { return same_data(); };
     set_writing(false);
@@ -222,6 +243,10 @@ class Run {
   }
 
   void chaos() {
+    if (plan_.has_far_regions) {
+      pass(seconds_of(3));
+      world_.checker.count_readers();
+    }
     const Time end = now() + plan_.trouble_for;
     faults_.set_end(end);
     while (going() && now() < end) {
@@ -231,6 +256,8 @@ class Run {
         faults_.split(world_.random.between(seconds_of(3), seconds_of(12)));
       else if (plan_.has_far_regions && world_.random.chance(0.3))
         any_region_trouble(stage_, world_.random.between(ms(100), seconds_of(12)));
+      else if (plan_.tries_disks && world_.random.chance(0.35))
+        faults_.any_of_disks();
       else
         faults_.any();
       if (!joined_ && world_.random.chance(0.2)) join_late();
@@ -246,7 +273,7 @@ class Run {
       if (!going()) return;
       // With the last voters' disks the group itself is gone: it has to be founded anew.
       if (plan_.changes_members && world_.checker.majority_forgot()) return;
-      if (!excusable() && !world_.checker.majority_forgot() && !asks_an_operator()) {
+      if (!may_need_force(world_)) {
         return world_.fail(0, "liveness", "not whole after healing: " + world_.why_not_whole());
       }
       if (!force()) return;
@@ -280,72 +307,9 @@ class Run {
     return true;
   }
 
-  // Whether only an operator can say how to go on: a majority has lost its state or its memory.
-  bool excusable() const {
-    Electorate newest;
-    for (std::size_t i = 0; i < world_.size(); ++i) {
-      const GroupState* state = world_.node(i).state();
-      if (state != nullptr && state->electorate.newer_than(newest)) newest = state->electorate;
-    }
-    std::size_t fit = 0, voters = 0;
-    for (std::size_t i = 0; i < world_.size(); ++i) {
-      if (!newest.has(world_.node(i).setup().id)) continue;  // a newcomer has no say yet
-      ++voters;
-      const GroupState* state = world_.node(i).state();
-      const bool remembers = state != nullptr && state->electorate.version > 0 && !state->forgetful;
-      // The first voters of an era may be readers that had never caught up.
-      const bool behind = remembers && state->accepted < era_of(newest.version) &&
-                          state->intact_run_id != world_.node(i).facts().run_id;
-      const bool intact = !world_.member(i) || (!world_.server(i).forgot && !behind);
-      if (remembers && intact) ++fit;
-    }
-    return fit < voters / 2 + 1 || only_a_newcomer_has_data(newest);
-  }
-
-  // Every voter's Redis has lost its data before a member that joined late got its vote. The group
-  // must not overwrite that member (I5), and cannot elect it.
-  bool only_a_newcomer_has_data(const Electorate& electorate) const {
-    bool found = false;
-    for (std::size_t i = 0; i < world_.size(); ++i) {
-      if (!world_.member(i) || world_.server(i).forgot) continue;
-      if (!plan_.machines[i].joins_late || electorate.has(world_.node(i).setup().id)) return false;
-      const FakeRedis* redis = world_.server(i).redis();
-      found = found || (redis != nullptr && redis->data().count != 0);
-    }
-    return found;
-  }
-
-  // ... or the group itself says so, and whom it waits for has lost its disk.
-  bool asks_an_operator() const {
-    bool disk_lost = false;
-    for (std::size_t i = 0; i < world_.size(); ++i) {
-      if (world_.node(i).setup().sidecar()) continue;
-      const GroupState* state = world_.node(i).state();
-      disk_lost =
-          disk_lost || state == nullptr || state->electorate.version == 0 || state->forgetful;
-    }
-    return disk_lost && world_.why_not_whole().find("ELECT FORCE") != std::string::npos;
-  }
-
-  // An operator takes the fullest data set that the group lets itself be given.
   bool force() {
-    std::vector<std::pair<std::uint32_t, std::size_t>> candidates;
-    for (std::size_t i = 0; i < world_.size(); ++i) {
-      const FakeRedis* redis = world_.server(i).redis();
-      if (redis != nullptr) candidates.emplace_back(redis->data().count, i);
-    }
-    std::sort(candidates.rbegin(), candidates.rend());
     forced_ = true;
-    world_.checker.on_forced();
-    for (const auto& [count, best] : candidates) {
-      const std::string& id = world_.node(best).setup().id;
-      for (std::size_t asked = 0; asked < world_.size() && going(); ++asked) {
-        const std::string why = world_.node(asked).force(id);
-        world_.trace(asked, "is told to make " + id + " lead: " + why);
-        if (why.empty() && wait_whole()) return true;
-      }
-    }
-    if (empty_the_others()) return true;
+    if (force_an_election(world_) || empty_the_others()) return true;
     if (going()) world_.fail(0, "liveness", "forced, and not whole: " + world_.why_not_whole());
     return false;
   }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "tests/sim/disk_scenarios.h"
 #include "tests/sim/lost_scenarios.h"
 #include "tests/sim/member_scenarios.h"
 #include "tests/sim/region_scenarios.h"
@@ -294,9 +295,8 @@ void power_cut(Stage& stage) {
     stage.faults.pause_redis(world.random.pick(cast->others), seconds_of(1));
     stage.pass(ms(500));
     if (world.leader() != cast->leader) continue;
-    if (persistence == Persistence::kAof) keep();
-    for (std::size_t i = 0; i < world.size(); ++i)
-      stage.faults.crash_machine(i, world.random.between(ms(1), seconds_of(4)), false);
+    stage.faults.end_all(Faults::End::kPowerCut, seconds_of(4));
+    if (const auto& file = world.server(cast->leader).disk().file()) kept = file->data;
     if (!stage.wait_for(seconds_of(20), [&] { return world.whole(); })) {
       if (stage.going())
         world.fail(0, "liveness", "not whole after a power cut: " + world.why_not_whole());
@@ -393,6 +393,24 @@ const std::vector<Scenario>& scenarios() {
       {"power_cut_of_unlike_disks", 3, unlike_disks, power_cut},
       {"power_cut_beside_a_reader", 4, all_append_only_and_a_reader, power_cut},
       {"two_of_three_restart", 5, append_only_and_a_newcomer, two_of_three_restart},
+      {"emptied_and_stopped", 3, append_only, emptied_and_stopped},
+      {"leader_has_not_rewritten", 3, append_only, leader_has_not_rewritten},
+      {"leader_is_killed_before_it_saves", 3, first_has_snapshots,
+       leader_is_killed_before_it_saves},
+      {"cut_off_one_outlives_the_others", 3, first_has_snapshots, cut_off_one_outlives_the_others},
+      {"leader_gets_an_older_file", 3, append_only, leader_gets_an_older_file},
+      {"founder_is_put_back", 3, founder_and_two_that_join, founder_is_put_back},
+      {"voters_return_before_the_reader", 4, snapshots_and_a_reader,
+       voters_return_before_the_reader},
+      {"sole_voter_returns_empty", 2, one_and_a_reader_without_disks,
+       voters_return_before_the_reader},
+      {"advice_is_followed", 3, append_only, advice_is_followed},
+      {"removed_one_gets_other_data", 4, snapshots_without_a_fence, removed_one_gets_other_data},
+      {"lease_is_lowered", 3, long_leases, lease_is_lowered},
+      {"all_end_again_and_again", 3, append_only, all_end_again_and_again},
+      {"one_is_away_and_redis_restarts", 3, append_only, one_is_away_and_redis_restarts},
+      {"one_copies_and_leader_dies", 3, append_only_and_slow_copies, one_copies_and_leader_dies},
+      {"restart_without_the_witness", 3, append_only_and_a_witness, restart_without_the_witness},
       {"reads_next_door", 3, far_and_uneven, reads_next_door},
       {"sessions_move_to_one_that_lags", 3, near, sessions_move_to_one_that_lags},
       {"replicas_restart", 3, near_without_disks, replicas_restart},

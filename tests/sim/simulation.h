@@ -41,6 +41,7 @@ class Simulation {
   Tcp tcp{scheduler, random, network};
   History history{*this};
   Ledger ledger{*this};
+  bool deleting = false;  // each write deletes its key, so that the data set becomes empty
 
   RedisServer& server(std::size_t machine) { return *servers_[machine]; }
   const RedisServer& server(std::size_t machine) const { return *servers_[machine]; }
@@ -82,6 +83,8 @@ class Simulation {
   virtual void on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
                            const Values& before) = 0;
   virtual void on_acked(std::size_t /*machine*/, WriteId, bool /*quorum*/) {}
+  // A `strong` read has shown this write.
+  virtual void on_shown(std::size_t /*machine*/, WriteId) {}
 
   // --- what Redis servers ask and tell
   // A replica connects to its primary. Null: refused.

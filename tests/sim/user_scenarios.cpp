@@ -104,6 +104,9 @@ void any_world_with_users(Plan& plan, Random& random) {
   const Plan drawn = draw_plan(plan.seed, 0);
   plan.weather = drawn.weather;
   plan.disk_loss = drawn.disk_loss;
+  for (MachinePlan& machine : plan.machines) {
+    if (drawn.leases_differ) machine.node.lease = draw_lease(random);
+  }
 }
 
 void expect_alike(Stage& stage) {

@@ -82,6 +82,7 @@ class World final : public Simulation {
   void on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
                    const Values& before) override;
   void on_acked(std::size_t machine, WriteId id, bool quorum) override;
+  void on_shown(std::size_t machine, WriteId id) override { checker.on_shown(machine, id); }
 
   std::string name_of(std::size_t machine) const override { return node(machine).setup().id; }
   WriteId new_write() override { return checker.new_write(false); }

@@ -108,6 +108,11 @@ bool ReplyJudge::take_step(const Request& request, const Step& step, const resp:
     simulation_.history.on_bounded_read(machine_, step.key, *value, request.asked,
                                         ms(bound_ms) + slack_of(bound_ms));
   }
+  if (promises_.strong) {
+    if (!simulation_.has_sides())
+      simulation_.history.on_bounded_read(machine_, step.key, *value, request.asked, 0);
+    if (*value != 0) simulation_.on_shown(machine_, *value);
+  }
   return true;
 }
 

@@ -14,6 +14,7 @@ struct Promises {
   std::size_t session = 0;     // in the History
   std::uint32_t bound_ms = 0;  // of its reads' staleness; 0: they are `causal`
   bool quorum = false;
+  bool strong = false;        // its reads, on top of `causal`
   bool order_by_key = false;  // its writes keep their order for each key, and not all together
 };
 

@@ -46,6 +46,7 @@ void Session::connect() {
   if (promises_.quorum) set({"AZIMUTH", "DURABILITY", "quorum"});
   if (promises_.bound_ms != 0)
     set({"AZIMUTH", "CONSISTENCY", "bounded-staleness", std::to_string(promises_.bound_ms)});
+  if (promises_.strong) set({"AZIMUTH", "CONSISTENCY", "strong"});
   if (random.chance(0.2)) set({"HELLO", "3"});
   if (token_ && ++token_uses_ <= kTokenUsesMax) {
     set({"AZIMUTH", "TOKEN", *token_}, Kind::kTakeToken);
@@ -89,8 +90,9 @@ void Session::think() {
 
 void Session::act() {
   Random& random = simulation_.random;
-  // A `quorum` write is judged when its client reads the reply, so that client is prompt.
-  const bool may_dawdle = !promises_.quorum && random.chance(0.01);
+  // A `quorum` write or `strong` read is judged when its client reads the reply, so that client is
+  // prompt.
+  const bool may_dawdle = !promises_.quorum && !promises_.strong && random.chance(0.01);
   if (may_dawdle && traffic_.floods > 0) {
     --traffic_.floods;
     read_late(kFloodReplies, false);

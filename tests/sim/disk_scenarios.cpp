@@ -1,0 +1,319 @@
+#include "tests/sim/disk_scenarios.h"
+
+#include <algorithm>
+
+#include "tests/sim/force.h"
+
+namespace azimuth::sim {
+
+namespace {
+
+using RedisEnd = Faults::RedisEnd;
+
+constexpr Time kUntilTheEnd = seconds_of(200);
+// By then the AOF marks cover what was written before.
+constexpr Time kMarkedAfter = seconds_of(5);
+
+void give_disks(Plan& plan, Random& random, Persistence persistence) {
+  plan.weather.delay = random.between(us(50), ms(1));
+  plan.write_every = random.between(ms(20), ms(40));
+  for (MachinePlan& machine : plan.machines) machine.redis.persistence = persistence;
+}
+
+void make_last_a_reader(Plan& plan) {
+  for (MachinePlan& machine : plan.machines)
+    machine.node.bootstrap_expect = static_cast<std::uint32_t>(plan.machines.size()) - 1;
+  plan.machines.back().node.votes = false;
+  plan.machines.back().node.bootstrap_expect = 0;
+}
+
+std::optional<Stage::Cast> cast_led_by_first(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast || cast->leader == 0) return cast;
+  (void)stage.world.node(cast->leader).switch_over(stage.world.node(0).setup().id);
+  stage.other_leads(cast->leader);
+  return stage.cast();
+}
+
+void stop_one_by_one(Stage& stage, const std::vector<std::size_t>& machines) {
+  for (const std::size_t machine : machines)
+    stage.faults.stop_in_order({machine}, kUntilTheEnd, RedisEnd::kSaves);
+}
+
+// The nodes that run become whole by themselves, in an epoch after `epoch`.
+bool recovers_unaided(Stage& stage, std::uint64_t epoch) {
+  World& world = stage.world;
+  const auto whole = [&] {
+    return world.running_are_whole() && *world.checker.ready_epochs().rbegin() > epoch;
+  };
+  if (!stage.wait_for(seconds_of(20), whole) && stage.going())
+    world.fail(0, "liveness", "needs an operator: " + world.why_not_whole(false));
+  return stage.going();
+}
+
+}  // namespace
+
+void append_only(Plan& plan, Random& random) { give_disks(plan, random, Persistence::kAof); }
+
+void append_only_and_slow_copies(Plan& plan, Random& random) {
+  append_only(plan, random);
+  plan.copies_take = seconds_of(4);
+}
+
+void append_only_and_a_witness(Plan& plan, Random& random) {
+  append_only(plan, random);
+  for (MachinePlan& machine : plan.machines) machine.node.bootstrap_expect = 2;
+  plan.machines[2].node.member = false;
+}
+
+void first_has_snapshots(Plan& plan, Random& random) {
+  append_only(plan, random);
+  plan.machines[0].redis.persistence = Persistence::kRdb;
+}
+
+void snapshots_without_a_fence(Plan& plan, Random& random) {
+  give_disks(plan, random, Persistence::kRdb);
+  for (MachinePlan& machine : plan.machines) machine.redis.boots_fenced = false;
+}
+
+void snapshots_and_a_reader(Plan& plan, Random& random) {
+  give_disks(plan, random, Persistence::kRdb);
+  make_last_a_reader(plan);
+}
+
+void one_and_a_reader_without_disks(Plan& plan, Random& random) {
+  give_disks(plan, random, Persistence::kNone);
+  make_last_a_reader(plan);
+}
+
+// No session writes to the founder while it takes itself for the whole cluster.
+void founder_and_two_that_join(Plan& plan, Random& random) {
+  append_only(plan, random);
+  plan.sessions = 0;
+  for (std::size_t i = 0; i < plan.machines.size(); ++i) {
+    plan.machines[i].node.bootstrap_expect = i == 0 ? 1 : 0;
+    plan.machines[i].joins_late = i > 0;
+  }
+}
+
+void long_leases(Plan& plan, Random& random) {
+  append_only(plan, random);
+  plan.has_strong_reads = true;
+  for (MachinePlan& machine : plan.machines) machine.node.lease = seconds(4);
+}
+
+// One member is stopped while there are keys, and the others when all keys are deleted.
+void emptied_and_stopped(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stage.pass(kMarkedAfter);
+  stop_one_by_one(stage, {cast->others[0]});
+  stage.world.deleting = true;
+  stage.pass(kMarkedAfter);
+  const std::uint64_t epoch = stage.world.epoch_at(cast->leader);
+  stop_one_by_one(stage, {cast->others[1], cast->leader});
+  stage.faults.heal();
+  recovers_unaided(stage, epoch);
+}
+
+// A member returns, takes a full copy and is elected. Its file is still the one from before its
+// absence when the power fails.
+void leader_has_not_rewritten(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  const std::size_t absent = cast->others[0];
+  stage.pass(kMarkedAfter);
+  stage.world.server(absent).rewrite_takes = seconds_of(30);
+  stage.faults.crash_machine(absent, seconds_of(2), false);
+  stage.pass(seconds_of(2));
+  if (!stage.cast()) return;
+  stage.part(cast->leader, cast->others[1]);
+  stage.pass(ms(300));
+  stage.faults.crash_node(cast->leader, seconds_of(2));
+  stage.other_leads(cast->leader);
+  stage.world.network.heal();
+  stage.pass(seconds_of(2) + kMarkedAfter);
+  stage.faults.end_all(Faults::End::kPowerCut, seconds_of(1));
+}
+
+// Its node stops in order, and all that its Redis leaves is an old snapshot.
+void leader_is_killed_before_it_saves(Stage& stage) {
+  const auto cast = cast_led_by_first(stage);
+  if (!cast) return;
+  stage.world.server(cast->leader).save();
+  stage.pass(kMarkedAfter);
+  stop_one_by_one(stage, cast->others);
+  stage.faults.stop_in_order({cast->leader}, kUntilTheEnd, RedisEnd::kKilled);
+}
+
+// It is intact and far behind. Of the others one has an old snapshot, and one an AOF with a mark.
+void cut_off_one_outlives_the_others(Stage& stage) {
+  const auto cast = cast_led_by_first(stage);
+  if (!cast) return;
+  stage.world.server(cast->leader).save();
+  stage.isolate(cast->others[0]);
+  stage.pass(kMarkedAfter);
+  for (const std::size_t each : {cast->leader, cast->others[1]})
+    stage.faults.crash_machine(each, kUntilTheEnd, false);
+}
+
+void leader_gets_an_older_file(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stage.pass(seconds_of(1));
+  const Faults::Image older = stage.faults.image_of(cast->leader);
+  stage.pass(kMarkedAfter);
+  stop_one_by_one(stage, {cast->others[0], cast->others[1], cast->leader});
+  stage.faults.put_back_redis_files(cast->leader, older, kUntilTheEnd);
+}
+
+// Its disk is from when it was the only voter. It restarts until its epoch is the highest, and then
+// meets the replica before the primary.
+void founder_is_put_back(Stage& stage) {
+  World& world = stage.world;
+  if (!stage.cast()) return;
+  stage.pass(seconds_of(1));
+  const Faults::Image alone = stage.faults.image_of(0);
+  world.start(1);
+  world.start(2);
+  const auto all_vote = [&] { return world.node(2).view().electorate.voters.size() == 3; };
+  if (!stage.wait_for(seconds_of(20), all_vote) || !stage.cast()) return;
+  stage.origin = 1;
+  stage.faults.crash_machine(0, kUntilTheEnd, false);
+  const auto cast = stage.other_leads(0) ? stage.cast() : std::nullopt;
+  if (!cast) return;
+  stage.isolate(0);
+  stage.faults.put_back_disk(0, alone, ms(1));
+  stage.pass(seconds_of(2));
+  while (stage.going() && world.epoch_at(0) <= world.epoch_at(cast->leader)) {
+    stage.faults.crash_machine(0, ms(1), false);
+    stage.pass(seconds_of(2));
+  }
+  stage.part(0, cast->others[0], false);
+  stage.pass(seconds_of(4));
+  world.network.heal();
+  recovers_unaided(stage, 0);
+}
+
+// The reader, which is the last machine, has all that the voters have lost.
+void voters_return_before_the_reader(Stage& stage) {
+  if (!stage.cast()) return;
+  const std::size_t reader = stage.world.size() - 1;
+  stage.pass(seconds_of(2));
+  stage.world.checker.count_readers();
+  stage.isolate(reader);
+  for (std::size_t voter = 0; voter < reader; ++voter)
+    stage.faults.crash_machine(voter, ms(100), false);
+  stage.pass(seconds_of(5));
+}
+
+// One member goes, and the leader loses power before it has given that one up. The third one is
+// intact, and has what the leader's AOF has lost.
+void advice_is_followed(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stage.pass(kMarkedAfter);
+  const Faults::Image flushed = stage.faults.image_of(cast->leader);
+  stage.faults.crash_machine(cast->others[0], kUntilTheEnd, false);
+  stage.pass(ms(400));
+  stage.faults.crash_machine(cast->leader, ms(100), false);
+  world.server(cast->leader).set_disk(flushed.redis);
+  stage.pass(seconds_of(6));
+  if (world.leader() || !stage.going()) return;
+  if ((!advised_member(world) || !force_an_election(world)) && stage.going())
+    world.fail(0, "liveness", "no advice helps: " + world.why_not_whole(false));
+}
+
+// Its Redis restarts from a snapshot, which has the cluster's replication id, and is put to another
+// use. Then it is let in again.
+void removed_one_gets_other_data(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = stage.cast();
+  if (!cast) return;
+  const std::size_t reused = cast->others[0];
+  world.members.remove(cast->leader, reused);
+  if (!stage.wait_for(seconds_of(15), [&] { return world.node(reused).view().removed; })) return;
+  stop_one_by_one(stage, {reused});
+  world.server(reused).start();
+  stage.pass(ms(300));
+  const WriteId own = world.checker.new_write(false);
+  FakeRedis& redis = *world.server(reused).redis();
+  redis.write(own, 30);
+  world.start(reused);
+  world.members.add(cast->leader, reused);
+  stage.pass(seconds_of(6));
+  if (stage.going() && !redis.data().holds(own))
+    world.fail(reused, "I5", "has joined, and lost data of its own");
+}
+
+// The replicas have the shorter lease already when the leader is cut off.
+void lease_is_lowered(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  for (const std::size_t replica : cast->others) {
+    stage.world.node(replica).set_lease(seconds(1));
+    stage.faults.stop_in_order({replica}, ms(10), RedisEnd::kStays);
+    stage.pass(seconds_of(1));
+  }
+  stage.isolate(cast->leader);
+  stage.pass(seconds_of(5));
+}
+
+// In each of the three ways, under load.
+void all_end_again_and_again(Stage& stage) {
+  using End = Faults::End;
+  for (const End how : {End::kProcesses, End::kPowerCut, End::kInOrder, End::kProcesses}) {
+    const auto cast = stage.cast();
+    if (!cast) return;
+    stage.pass(stage.world.random.between(0, kMarkedAfter));
+    const std::uint64_t epoch = stage.world.epoch_at(cast->leader);
+    if (how != End::kPowerCut) stage.world.checker.expect_files_to_count();
+    stage.faults.end_all(how, seconds_of(2));
+    if (!recovers_unaided(stage, epoch)) return;
+    stage.world.checker.stop_expecting();
+  }
+}
+
+void one_is_away_and_redis_restarts(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stop_one_by_one(stage, {cast->others[0]});
+  stage.pass(seconds_of(3));
+  const std::uint64_t epoch = stage.world.epoch_at(cast->leader);
+  stage.faults.kill_redis(cast->leader, ms(10));
+  recovers_unaided(stage, epoch);
+}
+
+// A step of a rolling restart, in which first the leader's Redis dies, and then its machine.
+void one_copies_and_leader_dies(Stage& stage) {
+  for (const bool machine_too : {false, true}) {
+    const auto cast = stage.cast();
+    if (!cast) return;
+    stage.faults.stop_in_order({cast->others[0]}, ms(100), RedisEnd::kSaves);
+    stage.pass(seconds_of(3));
+    const std::uint64_t epoch = stage.world.epoch_at(cast->leader);
+    if (machine_too) {
+      stage.faults.crash_machine(cast->leader, kUntilTheEnd, false);
+    } else {
+      stage.faults.kill_redis(cast->leader, ms(10));
+    }
+    if (!recovers_unaided(stage, epoch)) return;
+  }
+}
+
+void restart_without_the_witness(Stage& stage) {
+  World& world = stage.world;
+  const auto votes = [&] { return world.node(2).view().electorate.voters.size() == 3; };
+  const auto cast = stage.wait_for(seconds_of(20), votes) ? stage.cast() : std::nullopt;
+  if (!cast) return;
+  stage.faults.crash_machine(2, kUntilTheEnd, false);
+  stage.pass(seconds_of(2));
+  const std::uint64_t epoch = world.epoch_at(cast->leader);
+  stop_one_by_one(stage, {cast->others[0], cast->leader});
+  world.start(0);
+  world.start(1);
+  recovers_unaided(stage, epoch);
+}
+
+}  // namespace azimuth::sim

@@ -1,0 +1,37 @@
+// Troubles around restarts, in which disks decide; rows of scenarios().
+#pragma once
+
+#include "tests/sim/scenarios.h"
+
+namespace azimuth::sim {
+
+void append_only(Plan& plan, Random& random);
+void append_only_and_slow_copies(Plan& plan, Random& random);
+void append_only_and_a_witness(Plan& plan, Random& random);
+void first_has_snapshots(Plan& plan, Random& random);
+void snapshots_without_a_fence(Plan& plan, Random& random);
+void snapshots_and_a_reader(Plan& plan, Random& random);
+void one_and_a_reader_without_disks(Plan& plan, Random& random);
+void founder_and_two_that_join(Plan& plan, Random& random);
+void long_leases(Plan& plan, Random& random);
+
+// An older Redis must not overwrite a newer one.
+void emptied_and_stopped(Stage& stage);
+void leader_has_not_rewritten(Stage& stage);
+void leader_is_killed_before_it_saves(Stage& stage);
+void cut_off_one_outlives_the_others(Stage& stage);
+void leader_gets_an_older_file(Stage& stage);
+void founder_is_put_back(Stage& stage);
+void voters_return_before_the_reader(Stage& stage);
+void advice_is_followed(Stage& stage);
+void removed_one_gets_other_data(Stage& stage);
+
+void lease_is_lowered(Stage& stage);
+
+// No operator must be needed.
+void all_end_again_and_again(Stage& stage);
+void one_is_away_and_redis_restarts(Stage& stage);
+void one_copies_and_leader_dies(Stage& stage);
+void restart_without_the_witness(Stage& stage);
+
+}  // namespace azimuth::sim

@@ -1,0 +1,113 @@
+#include "tests/sim/force.h"
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "health/leadership/choice.h"
+#include "health/leadership/era.h"
+
+namespace azimuth::sim {
+
+namespace {
+
+constexpr Time kForcedWithin = seconds_of(20);
+
+bool remembers_group(const Node& node) {
+  const GroupState* const state = node.state();
+  return state != nullptr && state->electorate.version > 0 && !state->forgetful;
+}
+
+Electorate newest_electorate(const World& world) {
+  Electorate newest;
+  for (std::size_t i = 0; i < world.size(); ++i) {
+    const GroupState* const state = world.node(i).state();
+    if (state != nullptr && state->electorate.newer_than(newest)) newest = state->electorate;
+  }
+  return newest;
+}
+
+// A majority has lost its state or its memory.
+bool too_few_are_fit(const World& world, const Electorate& electorate) {
+  std::size_t fit = 0;
+  for (const std::string& voter : electorate.voters) {
+    const std::size_t i = world.index_of(voter);
+    if (!remembers_group(world.node(i))) continue;
+    const GroupState& state = *world.node(i).state();
+    // The first voters of an era may be readers that had never caught up.
+    const bool behind = state.accepted < era_of(electorate.version) &&
+                        state.intact_run_id != world.node(i).facts().run_id;
+    if (!world.member(i) || (!world.server(i).forgot && !behind)) ++fit;
+  }
+  return fit < electorate.majority();
+}
+
+// Every voter's Redis has lost its data before a member that joined late got its vote. The group
+// must not overwrite that member (I5), and cannot elect it.
+bool only_a_newcomer_has_data(const World& world, const Electorate& electorate) {
+  bool found = false;
+  for (std::size_t i = 0; i < world.size(); ++i) {
+    if (!world.member(i) || world.server(i).forgot) continue;
+    if (!world.plan.machines[i].joins_late || electorate.has(world.node(i).setup().id))
+      return false;
+    const FakeRedis* const redis = world.server(i).redis();
+    found = found || (redis != nullptr && redis->data().count != 0);
+  }
+  return found;
+}
+
+// The group itself asks for an operator, and whom it waits for has lost its disk.
+bool waits_for_a_lost_disk(const World& world) {
+  bool disk_lost = false;
+  for (std::size_t i = 0; i < world.size(); ++i)
+    disk_lost = disk_lost || (!world.node(i).setup().sidecar() && !remembers_group(world.node(i)));
+  return disk_lost && world.why_not_whole().find(kForceCommand) != std::string::npos;
+}
+
+bool elect_by_force(World& world, std::size_t member) {
+  const std::string& id = world.node(member).setup().id;
+  for (std::size_t asked = 0; asked < world.size() && world.going(); ++asked) {
+    const std::string why = world.node(asked).force(id);
+    world.trace(asked, "is told to make " + id + " lead: " + why);
+    if (why.empty() && world.wait_for(kForcedWithin, [&] { return world.running_are_whole(); }))
+      return true;
+  }
+  return false;
+}
+
+}  // namespace
+
+bool may_need_force(const World& world) {
+  const Electorate electorate = newest_electorate(world);
+  return world.checker.majority_forgot() || waits_for_a_lost_disk(world) ||
+         too_few_are_fit(world, electorate) || only_a_newcomer_has_data(world, electorate);
+}
+
+std::optional<std::size_t> advised_member(const World& world) {
+  for (std::size_t i = 0; i < world.size(); ++i) {
+    const GroupView& view = world.node(i).view();
+    const std::size_t command = view.why.find(kForceCommand);
+    if (!view.leader.empty() || command == std::string::npos) continue;
+    const std::string rest = view.why.substr(command + kForceCommand.size());
+    for (std::size_t named = 0; named < world.size(); ++named) {
+      if (rest.starts_with(" " + world.node(named).setup().id + " ")) return named;
+    }
+  }
+  return std::nullopt;
+}
+
+bool force_an_election(World& world) {
+  const std::optional<std::size_t> advised = advised_member(world);
+  world.checker.on_forced(advised.has_value());
+  if (advised) return elect_by_force(world, *advised);
+  std::vector<std::pair<std::uint32_t, std::size_t>> candidates;
+  for (std::size_t i = 0; i < world.size(); ++i) {
+    const FakeRedis* const redis = world.server(i).redis();
+    if (redis != nullptr) candidates.emplace_back(redis->data().count, i);
+  }
+  std::sort(candidates.rbegin(), candidates.rend());
+  return std::ranges::any_of(candidates,
+                             [&](const auto& each) { return elect_by_force(world, each.second); });
+}
+
+}  // namespace azimuth::sim
