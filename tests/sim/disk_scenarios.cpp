@@ -151,6 +151,7 @@ void cut_off_one_outlives_the_others(Stage& stage) {
   const auto cast = cast_led_by_first(stage);
   if (!cast) return;
   stage.world.server(cast->leader).save();
+  stage.pass(seconds_of(1));
   stage.isolate(cast->others[0]);
   stage.pass(kMarkedAfter);
   for (const std::size_t each : {cast->leader, cast->others[1]})
