@@ -67,6 +67,7 @@ class Checker {
   void expect_files_to_count();
   void stop_expecting() { expecting_ = files_count_ = false; }
 
+  std::size_t copies_needed(const Electorate& electorate) const;  // of a `quorum` write
   const TrueHoldings& holdings() const { return holdings_; }
   // The machine that led the newest epoch that was ready.
   std::size_t last_leader() const { return last_leader_; }
@@ -102,7 +103,6 @@ class Checker {
   bool has_intact_holder(WriteId id, const Electorate& electorate) const;
   // Who keeps the write, so that no leader of `electorate` may lack it; empty: nobody.
   std::string keeper_of(WriteId id, const Electorate& electorate) const;
-  std::size_t copies_needed(const Electorate& electorate) const;
   bool held_elsewhere(std::size_t node, WriteId id) const;
   bool held_anywhere(WriteId id) const;
 

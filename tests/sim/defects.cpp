@@ -22,7 +22,7 @@ struct Row {
   std::uint64_t first;   // the seed that last caught it, so that there is nothing to look for
 };
 
-constexpr std::array<Row, 50> kRows = {{
+constexpr std::array<Row, 60> kRows = {{
     {Defect::kPromiseNotSaved, "promise_not_saved", "leader_dies", 1},
     {Defect::kLineagesCompared, "lineages_compared", "longer_history_of_an_old_epoch", 1},
     {Defect::kLeaseFromReply, "lease_from_reply", "grants_wait_in_the_socket", 1},
@@ -31,6 +31,16 @@ constexpr std::array<Row, 50> kRows = {{
     {Defect::kIntactIgnored, "intact_ignored", "one_lags_and_one_forgets", 1},
     {Defect::kLowestWins, "lowest_wins", "one_lags", 1},
     {Defect::kAnyDiskWins, "any_disk_wins", "power_cut", 100},
+    {Defect::kEmptyIsLost, "empty_is_lost", "emptied_and_stopped", 1},
+    {Defect::kAnyLeaderAofWins, "any_leader_aof_wins", "leader_has_not_rewritten", 1},
+    {Defect::kRestedSnapshotWins, "rested_snapshot_wins", "leader_is_killed_before_it_saves", 1},
+    {Defect::kMarksIgnored, "marks_ignored", "cut_off_one_outlives_the_others", 1},
+    {Defect::kForceNamesLastLeader, "force_names_last_leader", "advice_is_followed", 1},
+    {Defect::kReadersForgotten, "readers_forgotten", "voters_return_before_the_reader", 1},
+    {Defect::kBehindStillCounted, "behind_still_counted", "silent_one_has_the_only_copy", 1},
+    {Defect::kOwnLeaseCounted, "own_lease_counted", "lease_is_lowered", 1},
+    {Defect::kAnyLeaderFollowed, "any_leader_followed", "founder_is_put_back", 1},
+    {Defect::kFormerIdAdopted, "former_id_adopted", "removed_one_gets_other_data", 1},
     {Defect::kAnyFullSync, "any_full_sync", "redis_restarts_empty", 2},
     {Defect::kPromiseToAnyone, "promise_to_anyone", "two_coordinators", 1},
     {Defect::kFenceLiftedEarly, "fence_lifted_early", "leader_dies", 1},

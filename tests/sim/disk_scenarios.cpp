@@ -208,6 +208,23 @@ void voters_return_before_the_reader(Stage& stage) {
   stage.pass(seconds_of(5));
 }
 
+// The leader has given up a voter whose datagrams are lost, and which goes on replicating. For a
+// moment the other voter gets nothing. Then that one is elected without the first.
+void silent_one_has_the_only_copy(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stage.origin = cast->leader;
+  world.network.mute(cast->others[0]);
+  stage.pass(seconds_of(2));
+  stage.part(cast->leader, cast->others[1]);
+  stage.pass(ms(400));
+  stage.faults.crash_node(cast->others[0], kUntilTheEnd);
+  stage.faults.crash_machine(cast->leader, ms(100), false);
+  world.network.heal();
+  recovers_unaided(stage, world.epoch_at(cast->others[1]));
+}
+
 // One member goes, and the leader loses power before it has given that one up. The third one is
 // intact, and has what the leader's AOF has lost.
 void advice_is_followed(Stage& stage) {
@@ -216,8 +233,9 @@ void advice_is_followed(Stage& stage) {
   if (!cast) return;
   stage.pass(kMarkedAfter);
   const Faults::Image flushed = stage.faults.image_of(cast->leader);
+  stage.pass(ms(200));
   stage.faults.crash_machine(cast->others[0], kUntilTheEnd, false);
-  stage.pass(ms(400));
+  stage.pass(ms(200));
   stage.faults.crash_machine(cast->leader, ms(100), false);
   world.server(cast->leader).set_disk(flushed.redis);
   stage.pass(seconds_of(6));

@@ -23,6 +23,7 @@ void cut_off_one_outlives_the_others(Stage& stage);
 void leader_gets_an_older_file(Stage& stage);
 void founder_is_put_back(Stage& stage);
 void voters_return_before_the_reader(Stage& stage);
+void silent_one_has_the_only_copy(Stage& stage);
 void advice_is_followed(Stage& stage);
 void removed_one_gets_other_data(Stage& stage);
 

@@ -121,8 +121,7 @@ void Faults::fill_disk(std::size_t machine, Time how_long) {
 }
 
 void Faults::crash_at_save(std::size_t machine, Time down) {
-  world_.node(machine).crash_at_save(world_.random.chance(0.5) ? Node::CrashAtSave::kBefore
-                                                               : Node::CrashAtSave::kAfter);
+  world_.node(machine).crash_at_save(static_cast<Node::CrashAtSave>(world_.random.between(1, 3)));
   restart_after(down, machine);
 }
 

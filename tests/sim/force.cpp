@@ -42,18 +42,44 @@ bool too_few_are_fit(const World& world, const Electorate& electorate) {
   return fit < electorate.majority();
 }
 
-// Every voter's Redis has lost its data before a member that joined late got its vote. The group
-// must not overwrite that member (I5), and cannot elect it.
-bool only_a_newcomer_has_data(const World& world, const Electorate& electorate) {
-  bool found = false;
+// The group must not overwrite such a member (I5), and cannot elect it.
+bool one_without_a_vote_has_data(const World& world, const Electorate& electorate) {
   for (std::size_t i = 0; i < world.size(); ++i) {
-    if (!world.member(i) || world.server(i).forgot) continue;
-    if (!world.plan.machines[i].joins_late || electorate.has(world.node(i).setup().id))
-      return false;
+    const std::string& id = world.node(i).setup().id;
     const FakeRedis* const redis = world.server(i).redis();
-    found = found || (redis != nullptr && redis->data().count != 0);
+    if (redis != nullptr && !redis->data().empty() && !electorate.has(id)) return true;
   }
-  return found;
+  return false;
+}
+
+// Every Redis has restarted, and none is known to keep a write that the last leader's lacks.
+bool last_leader_has_most(const World& world) {
+  const std::size_t last = world.checker.last_leader();
+  const TrueHoldings& holdings = world.checker.holdings();
+  for (std::size_t i = 0; i < world.size(); ++i) {
+    const FakeRedis* const redis = world.server(i).redis();
+    if (redis == nullptr) continue;
+    if (holdings.is_lineage(redis->replid())) return false;
+    for (WriteId id = 1; id < redis->data().has.size(); ++id) {
+      if (holdings.is_known_to_keep(i, id) && !holdings.keeps(last, id)) return false;
+    }
+  }
+  return true;
+}
+
+// A `quorum` write may be on AOFs of unknown end alone.
+bool files_are_in_doubt(const World& world, const Electorate& electorate) {
+  std::size_t files = 0;
+  bool of_last_leader = false;
+  for (const std::string& voter : electorate.voters) {
+    const std::size_t i = world.index_of(voter);
+    const std::optional<AppendOnlyFile>& file = world.server(i).disk().file();
+    if (!file || !file->has_content() || world.checker.holdings().is_placed(i)) continue;
+    ++files;
+    of_last_leader = of_last_leader || i == world.checker.last_leader();
+  }
+  if (of_last_leader) return !last_leader_has_most(world);
+  return files >= world.checker.copies_needed(electorate);
 }
 
 // The group itself asks for an operator, and whom it waits for has lost its disk.
@@ -79,8 +105,9 @@ bool elect_by_force(World& world, std::size_t member) {
 
 bool may_need_force(const World& world) {
   const Electorate electorate = newest_electorate(world);
-  return world.checker.majority_forgot() || waits_for_a_lost_disk(world) ||
-         too_few_are_fit(world, electorate) || only_a_newcomer_has_data(world, electorate);
+  if (world.checker.majority_forgot() || waits_for_a_lost_disk(world)) return true;
+  return too_few_are_fit(world, electorate) &&
+         (one_without_a_vote_has_data(world, electorate) || files_are_in_doubt(world, electorate));
 }
 
 std::optional<std::size_t> advised_member(const World& world) {

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -35,7 +36,10 @@ class Network {
   std::vector<std::string> regions;  // by node; empty: all are in one
 
   void cut(std::size_t from, std::size_t to, bool is_cut) { cut_[from][to] = is_cut; }
+  // Its datagrams are lost, and its connections go on.
+  void mute(std::size_t node) { muted_.insert(node); }
   void heal() {
+    muted_.clear();
     for (auto& row : cut_) row.assign(row.size(), false);
   }
   bool open(std::size_t from, std::size_t to) const { return !cut_[from][to]; }
@@ -55,7 +59,8 @@ class Network {
 
   void send(std::size_t from, std::size_t to, const std::string& bytes,
             const std::function<void(const std::string&)>& deliver) {
-    if (!open(from, to) || random_.chance(weather.loss) || loses_afar(from, to)) return;
+    if (!open(from, to) || muted_.contains(from)) return;
+    if (random_.chance(weather.loss) || loses_afar(from, to)) return;
     const int copies = random_.chance(weather.duplicate) ? 2 : 1;
     for (int copy = 0; copy < copies; ++copy) {
       Time late = travel(from, to);
@@ -81,6 +86,7 @@ class Network {
   Scheduler& scheduler_;
   Random& random_;
   std::vector<std::vector<bool>> cut_;
+  std::set<std::size_t> muted_;
 };
 
 }  // namespace azimuth::sim

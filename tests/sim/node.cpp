@@ -67,6 +67,7 @@ void Node::start() {
     auto decoded = decode_group_state(files_.state_text);
     if (!decoded) return world_.fail(index_, "state", decoded.error().message);
     saved = decoded.value();
+    saved->members = decode_members(files_.members_text);
   }
   files_.state = saved;
   record.has_state = saved.has_value();
@@ -254,20 +255,25 @@ void Node::feed_record() {
   process_->gossip.update_self(record);
 }
 
+// As proxy/group/state_file.cpp: a full disk still lets the file of members be deleted.
 bool Node::save(const GroupState& state) {
-  if (crash_at_save_ == CrashAtSave::kBefore) {
-    crash(Crash::kProcess);
-    return false;
+  const auto crashes = [this](CrashAtSave when) {
+    if (crash_at_save_ == when) crash(Crash::kProcess);
+    return !process_;
+  };
+  if (crashes(CrashAtSave::kBefore)) return false;
+  if (const std::string text = encode(state.members); text != files_.members_text) {
+    files_.members_text = disk_full_ ? "" : text;
+    if (files_.state) files_.state->members = decode_members(files_.members_text);
   }
-  if (disk_full_) return false;
+  if (crashes(CrashAtSave::kBetween)) return false;
+  const std::string text = encode(state);
+  if (disk_full_ && (process_->unsaved || text != files_.state_text)) return false;
   world_.on_save(index_, on_disk(), state);
-  files_.state_text = encode(state);
+  files_.state_text = text;
   files_.state = state;
-  if (crash_at_save_ == CrashAtSave::kAfter) {
-    crash(Crash::kProcess);
-    return false;
-  }
-  return true;
+  files_.state->members = decode_members(files_.members_text);
+  return !crashes(CrashAtSave::kAfter);
 }
 
 void Node::save_aof_mark() {
@@ -288,7 +294,7 @@ bool Node::carry_out_leadership() {
   }
   publish_lease();
   if (process_->departs) return false;
-  if (view().leading) {
+  if (view().leading && process_->has_say()) {
     process_->quorum = std::max<std::size_t>(view().quorum_copies, 1) - 1;
     process_->counted = view().counted;
     process_->copies.lead(view(), setup_.id, process_->told_redis.offset);

@@ -68,8 +68,8 @@ class Node {
   bool has_departed() const;
   void exit();
   void pause(Time until);
-  // At the next save of its state: before it is on the disk, or right after.
-  enum class CrashAtSave : std::uint8_t { kNo, kBefore, kAfter };
+  // At the next save of its state: before it is on the disk, between its two files, or right after.
+  enum class CrashAtSave : std::uint8_t { kNo, kBefore, kBetween, kAfter };
   void crash_at_save(CrashAtSave when) { crash_at_save_ = when; }
   void fill_disk(bool full) { disk_full_ = full; }
   void cut_links(bool down) { links_down_ = down; }
@@ -80,7 +80,7 @@ class Node {
   }
   // Its data_dir, but for the file of users.
   struct Files {
-    std::string state_text;
+    std::string state_text, members_text;
     std::optional<GroupState> state;  // the same, read
     std::optional<AofMark> aof_mark;
   };

@@ -44,10 +44,9 @@ void Node::work_later(Time delay, std::function<void()> happen) {
 void Node::publish_lease() {
   Lease& lease = process_->workers.shared().lease;
   const GroupView& seen = view();
-  if (seen.leading) {
-    lease.quorum.set(seen.epoch, std::max<std::size_t>(seen.quorum_copies, 1) - 1, seen.counted);
-  }
-  seen.leading && process_->has_say() ? lease.set(seen.epoch, seen.lease_until) : lease.drop();
+  if (!seen.leading || !process_->has_say()) return lease.drop();
+  lease.quorum.set(seen.epoch, std::max<std::size_t>(seen.quorum_copies, 1) - 1, seen.counted);
+  lease.set(seen.epoch, seen.lease_until);
 }
 
 }  // namespace azimuth::sim

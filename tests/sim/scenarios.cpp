@@ -404,6 +404,7 @@ const std::vector<Scenario>& scenarios() {
        voters_return_before_the_reader},
       {"sole_voter_returns_empty", 2, one_and_a_reader_without_disks,
        voters_return_before_the_reader},
+      {"silent_one_has_the_only_copy", 3, append_only, silent_one_has_the_only_copy},
       {"advice_is_followed", 3, append_only, advice_is_followed},
       {"removed_one_gets_other_data", 4, snapshots_without_a_fence, removed_one_gets_other_data},
       {"lease_is_lowered", 3, long_leases, lease_is_lowered},
