@@ -30,7 +30,7 @@ constexpr std::array<Row, 60> kRows = {{
     {Defect::kNoWaitAfterBoot, "no_wait_after_boot", "one_is_deaf_and_one_restarts", 1},
     {Defect::kIntactIgnored, "intact_ignored", "one_lags_and_one_forgets", 1},
     {Defect::kLowestWins, "lowest_wins", "one_lags", 1},
-    {Defect::kAnyDiskWins, "any_disk_wins", "power_cut", 100},
+    {Defect::kAnyDiskWins, "any_disk_wins", "emptied_and_stopped", 2},
     {Defect::kEmptyIsLost, "empty_is_lost", "emptied_and_stopped", 1},
     {Defect::kAnyLeaderAofWins, "any_leader_aof_wins", "leader_has_not_rewritten", 1},
     {Defect::kRestedSnapshotWins, "rested_snapshot_wins", "leader_is_killed_before_it_saves", 1},
