@@ -27,10 +27,10 @@ void make_last_a_reader(Plan& plan) {
   plan.machines.back().node.bootstrap_expect = 0;
 }
 
-std::optional<Stage::Cast> cast_led_by_first(Stage& stage) {
+std::optional<Stage::Cast> cast_led_by(Stage& stage, std::size_t leader) {
   const auto cast = stage.cast();
-  if (!cast || cast->leader == 0) return cast;
-  (void)stage.world.node(cast->leader).switch_over(stage.world.node(0).setup().id);
+  if (!cast || cast->leader == leader) return cast;
+  (void)stage.world.node(cast->leader).switch_over(stage.world.node(leader).setup().id);
   stage.other_leads(cast->leader);
   return stage.cast();
 }
@@ -102,9 +102,9 @@ void long_leases(Plan& plan, Random& random) {
   for (MachinePlan& machine : plan.machines) machine.node.lease = seconds(4);
 }
 
-// One member is stopped while there are keys, and the others when all keys are deleted.
+// The first member is stopped while there are keys, and the others when all keys are deleted.
 void emptied_and_stopped(Stage& stage) {
-  const auto cast = stage.cast();
+  const auto cast = cast_led_by(stage, 2);
   if (!cast) return;
   stage.pass(kMarkedAfter);
   stop_one_by_one(stage, {cast->others[0]});
@@ -138,7 +138,7 @@ void leader_has_not_rewritten(Stage& stage) {
 
 // Its node stops in order, and all that its Redis leaves is an old snapshot.
 void leader_is_killed_before_it_saves(Stage& stage) {
-  const auto cast = cast_led_by_first(stage);
+  const auto cast = cast_led_by(stage, 0);
   if (!cast) return;
   stage.world.server(cast->leader).save();
   stage.pass(kMarkedAfter);
@@ -148,7 +148,7 @@ void leader_is_killed_before_it_saves(Stage& stage) {
 
 // It is intact and far behind. Of the others one has an old snapshot, and one an AOF with a mark.
 void cut_off_one_outlives_the_others(Stage& stage) {
-  const auto cast = cast_led_by_first(stage);
+  const auto cast = cast_led_by(stage, 0);
   if (!cast) return;
   stage.world.server(cast->leader).save();
   stage.pass(seconds_of(1));
@@ -275,6 +275,7 @@ void lease_is_lowered(Stage& stage) {
     stage.faults.stop_in_order({replica}, ms(10), RedisEnd::kStays);
     stage.pass(seconds_of(1));
   }
+  stage.pass(seconds_of(4));  // a voter that has restarted waits out its former lease
   stage.isolate(cast->leader);
   stage.pass(seconds_of(5));
 }
