@@ -187,12 +187,15 @@ bool Checker::has_intact_holder(WriteId id, const Electorate& electorate) const 
   return false;
 }
 
-std::string Checker::keeper_of(WriteId id, const Electorate& electorate) const {
+std::string Checker::keeper_of(WriteId id, const Electorate& electorate,
+                               const DataSet& data) const {
   if (has_intact_holder(id, electorate)) return "an intact voter";
   std::size_t copies = 0;
   for (std::size_t machine = 0; machine < world_.size(); ++machine) {
     const std::string& node = world_.node(machine).setup().id;
-    const bool reads = readers_.contains(machine) && !electorate.removes(node);
+    const FakeRedis* const redis = world_.server(machine).redis();
+    const bool both_empty = redis != nullptr && redis->data().present.none() && data.present.none();
+    const bool reads = readers_.contains(machine) && !electorate.removes(node) && !both_empty;
     if ((electorate.has(node) || reads) && holdings_.is_known_to_keep(machine, id)) return node;
     if (electorate.has(node) && holdings_.keeps(machine, id)) ++copies;
   }
@@ -239,7 +242,7 @@ void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
     Write& write = writes_[id];
     write.carried |= redis->data().holds(id) && epoch > write.epoch;
     if (redis->data().holds(id) || write.forgiven || era_of(write.epoch) != era_of(epoch)) continue;
-    const std::string keeper = write.safe ? keeper_of(id, electorate) : "";
+    const std::string keeper = write.safe ? keeper_of(id, electorate, redis->data()) : "";
     if (!keeper.empty()) {
       return world_.fail(index, "I3",
                          "leads epoch " + std::to_string(epoch) + " without quorum write " +
@@ -371,7 +374,7 @@ void Checker::on_full_sync(std::size_t node, const DataSet& old, const Snapshot&
   for (WriteId id = 1; id < writes_.size(); ++id) {
     if (writes_[id].safe && !writes_[id].forgiven && old.holds(id) && !incoming.data.holds(id) &&
         era_of(writes_[id].epoch) == era_of(world_.node(node).view().epoch) &&
-        !keeper_of(id, world_.node(node).view().electorate).empty()) {
+        !keeper_of(id, world_.node(node).view().electorate, incoming.data).empty()) {
       world_.fail(node, "I5", "a full sync wipes quorum write " + std::to_string(id));
     }
   }

@@ -101,8 +101,8 @@ class Checker {
   void check_lead(std::size_t node);
   void make_safe(std::size_t node, WriteId id, const std::string& how);
   bool has_intact_holder(WriteId id, const Electorate& electorate) const;
-  // Who keeps the write, so that no leader of `electorate` may lack it; empty: nobody.
-  std::string keeper_of(WriteId id, const Electorate& electorate) const;
+  // Who keeps the write, so that `data` of a leader of `electorate` must have it; empty: nobody.
+  std::string keeper_of(WriteId id, const Electorate& electorate, const DataSet& data) const;
   bool held_elsewhere(std::size_t node, WriteId id) const;
   bool held_anywhere(WriteId id) const;
 

@@ -56,6 +56,7 @@ class Run {
   void delete_at_times() {
     world_.scheduler.after(world_.random.between(0, seconds_of(15)), [this] {
       world_.deleting = !world_.deleting;
+      world_.trace(0, world_.deleting ? "writes delete their keys" : "writes set their keys");
       delete_at_times();
     });
   }
