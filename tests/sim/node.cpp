@@ -59,6 +59,7 @@ void Node::start() {
   record.member = setup_.member;
   record.wants_vote = setup_.votes;
   record.knows_regions = true;
+  if (setup_.member) record.lease_ms = static_cast<std::uint32_t>(setup_.lease.ms);
   record.shares_config = world_.plan.changes_users;
   record.bootstrap_expect = setup_.bootstrap_expect;
 
