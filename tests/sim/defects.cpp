@@ -62,7 +62,7 @@ constexpr std::array<Row, 61> kRows = {{
     {Defect::kFloorLostAtReconnect, "floor_lost_at_reconnect", "sessions_move_to_one_that_lags",
      100},
     {Defect::kSplitOutranks, "split_outranks", "three_sides", 1},
-    {Defect::kMostWritesWin, "most_writes_win", "two_against_two", 100},
+    {Defect::kMostWritesWin, "most_writes_win", "two_against_two", 2},
     {Defect::kSidesShareEpoch, "sides_share_epoch", "three_sides", 1},
     {Defect::kSplitOverwrites, "split_overwrites", "one_changes_sides", 100},
     {Defect::kQuorumInSplit, "quorum_in_split", "two_against_two", 1},
