@@ -256,17 +256,19 @@ void Node::feed_record() {
   process_->gossip.update_self(record);
 }
 
-// As proxy/group/state_file.cpp: a full disk still lets the file of members be deleted.
+// As proxy/group/state_file.cpp: on a full disk, a file of members that is untrue is deleted.
 bool Node::save(const GroupState& state) {
   const auto crashes = [this](CrashAtSave when) {
     if (crash_at_save_ == when) crash(Crash::kProcess);
     return !process_;
   };
   if (crashes(CrashAtSave::kBefore)) return false;
-  if (const std::string text = encode(state.members); text != files_.members_text) {
-    files_.members_text = disk_full_ ? "" : text;
-    if (files_.state) files_.state->members = decode_members(files_.members_text);
+  if (!disk_full_) {
+    files_.members_text = encode(state.members);
+  } else if (!is_still_true(decode_members(files_.members_text), state.members)) {
+    files_.members_text.clear();
   }
+  if (files_.state) files_.state->members = decode_members(files_.members_text);
   if (crashes(CrashAtSave::kBetween)) return false;
   const std::string text = encode(state);
   if (disk_full_ && (process_->unsaved || text != files_.state_text)) return false;
