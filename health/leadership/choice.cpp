@@ -110,6 +110,8 @@ Position holds(const Promise& promise) {
   return marked ? promise.appended : Position{};
 }
 
+Position holds(const Holding& other) { return std::max(other.position, other.at_least); }
+
 // No later epoch has had a lease, if a majority has promised.
 std::uint64_t last_epoch(const Question& q) {
   std::uint64_t last = 1;
@@ -145,7 +147,7 @@ bool has_rested_aof(const Question& q) {
 bool outruns(const Holding& other, const Promise& leader) {
   if (leader.rested || defective(Defect::kAnyLeaderAofWins)) return false;
   if (other.restarted) return other.at_least > leader.reached;
-  return std::max(other.position, other.at_least) > holds(leader);
+  return holds(other) > holds(leader);
 }
 
 // A replica that outlived its link has all in its AOF that it had in memory.
@@ -312,22 +314,30 @@ std::string held_by_files(const Question& q, const std::string& best, const Name
          force_advice(stopped_first ? leader->first : best) + " goes on from there";
 }
 
+// Of q.others, those that are known to hold more than `best` (which may be empty), the fullest
+// last.
+Names others_with_more(const Question& q, const std::string& best) {
+  const Promise its = best.empty() ? Promise{} : promise_of(q, best);
+  const auto* leader = appending_leader(q);
+  const bool appended = leader != nullptr && leader->first == best;
+  Names holders;
+  for (const auto& [node, other] : q.others) {
+    const bool both_empty = its.empty && other.position == Position{} && !other.unplaced;
+    if (!both_empty && (appended ? outruns(other, its) : holds(other) > holds(its)))
+      holders.push_back(node);
+  }
+  std::ranges::stable_sort(holders, {}, [&](const auto& node) { return holds(q.others.at(node)); });
+  return holders;
+}
+
 // I5: the members without a vote would be made copies of `best`.
 std::string held_by_others(const Question& q, const std::string& best) {
   const Promise& its = promise_of(q, best);
-  const auto* leader = appending_leader(q);
-  const bool appended = leader != nullptr && leader->first == best;
   const bool rested = its.rested && led_last(q, its) && has_data(its);
-  Names holders, unknown;
-  std::pair<Position, std::string> most;
+  const Names holders = others_with_more(q, best);
+  Names unknown;
   for (const auto& [node, other] : q.others) {
-    const Position at = std::max(other.position, other.at_least);
-    const bool both_empty = its.empty && other.position == Position{} && !other.unplaced;
-    if (!both_empty && (appended ? outruns(other, its) : at > holds(its))) {
-      holders.push_back(node);
-      most = std::max(most, std::pair(at, node));
-    }
-    const bool is_a_file = other.restarted && (at != Position{} || is_unplaced(&its));
+    const bool is_a_file = other.restarted && (holds(other) != Position{} || is_unplaced(&its));
     if (other.unplaced && !is_a_file && !rested) unknown.push_back(node);
   }
   const std::string lost = has_data(its) ? "no majority of the voters has kept what it held, and " +
@@ -337,7 +347,7 @@ std::string held_by_others(const Question& q, const std::string& best) {
   if (!holders.empty()) {
     return lost + listed(holders) +
            (holders.size() == 1 ? ", which has no vote, holds" : ", which have no vote, hold") +
-           " more: " + force_advice(most.second) + " goes on from there" + or_best;
+           " more: " + force_advice(holders.back()) + " goes on from there" + or_best;
   }
   if (!unknown.empty()) {
     return lost + "the Redis of " + listed(unknown) +
@@ -374,8 +384,9 @@ Choice await(const Question& q, std::string best, const Names& uncertain, const 
   const std::string without = is_certain ? best : std::string();
   if (const auto* leader = appending_leader(q); leader && defective(Defect::kForceNamesLastLeader))
     best = leader->first;
-  const bool can_lead = !best.empty() && obeys(&promise_of(q, best));
-  const std::string force = "; " + force_advice(can_lead ? best : "<node>") + " goes on without";
+  std::string advised = !best.empty() && obeys(&promise_of(q, best)) ? best : "<node>";
+  if (const Names more = others_with_more(q, best); !more.empty()) advised = more.back();
+  const std::string force = "; " + force_advice(advised) + " goes on without";
   if (missing.empty()) {
     return only_by_force("waiting for the Redis of " + listed(unseen) +
                              ", which may hold writes that no other has" + force,

@@ -58,7 +58,7 @@ void Leadership::Machine::on_probe_reply(Instant now, std::string_view from,
   if (Peer* const known = peer(from)) known->forgetful = reply.forgetful;
   if (!other_group && now <= survey.asked + times.lease && peers.contains(from))
     survey.answers.insert_or_assign(std::string(from), Surveyed{reply, now});
-  if (ballot && reply.epoch == ballot->epoch && !ballot->electorate.has(from)) {
+  if (ballot && reply.epoch == ballot->epoch && !ballot->has_vote(from)) {
     // (Where another group is says nothing here.)
     const Holding holding{reply.position, reply.unplaced, reply.restarted, reply.at_least};
     ballot->others.insert_or_assign(std::string(from), other_group ? Holding{} : holding);
@@ -139,8 +139,9 @@ void Leadership::Machine::send_prepares(Instant now) {
     send(node, Probe{ballot->epoch, ballot->released});
 }
 
-// Members without a vote: what they hold matters where the voters have lost theirs, and nothing but
-// what they say of it. (Of the first ballot it is known that no history is the group's.)
+// Members without a vote, or without their state: what they hold matters where the voters have lost
+// theirs, and nothing but what they say of it. (Of the first ballot it is known that no history is
+// the group's.)
 std::vector<std::string> Leadership::Machine::others_to_hear(Instant now) const {
   if (ballot->bootstrap || !ballot->forced.empty()) return {};
   std::set<std::string> members;
@@ -149,7 +150,7 @@ std::vector<std::string> Leadership::Machine::others_to_hear(Instant now) const 
   for (const auto& [node, known] : peers)
     if (known.facts.alive && known.facts.member) members.insert(node);
   std::erase_if(members, [&](const std::string& node) {
-    return ballot->electorate.has(node) || ballot->electorate.removes(node) ||
+    return ballot->has_vote(node) || ballot->electorate.removes(node) ||
            ballot->others.contains(node);
   });
   return {members.begin(), members.end()};

@@ -255,6 +255,11 @@ struct Leadership::Machine {
     Instant next_send{};
     // An operator may name a member that does not vote.
     bool asks(std::string_view node) const { return electorate.has(node) || node == forced; }
+    // Not so a voter that has lost its state.
+    bool has_vote(std::string_view node) const {
+      const auto refuser = refusers.find(node);
+      return electorate.has(node) && (refuser == refusers.end() || !refuser->second.empty());
+    }
     Promises promises;
     Holdings others;                                           // of members without a vote
     std::map<std::string, std::string, std::less<>> refusers;  // and whom they have promised

@@ -354,7 +354,8 @@ bool Leadership::Machine::learn(Instant now, std::string_view from, const Renew&
   adopt(renew.electorate);
   if (!renew.forks.empty() && renew.forks != state.forks) take_forks(renew.forks, renew.restored);
   std::vector<VersionRange>& committed = state.members.committed;
-  if (!renew.committed.empty() &&
+  // Not before this node has the electorate itself, which would then seem to replace them.
+  if (!renew.committed.empty() && renew.committed.back().last <= state.electorate.version &&
       (committed.empty() || committed.back().last < renew.committed.back().last)) {
     committed = renew.committed;
     dirty = true;

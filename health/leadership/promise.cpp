@@ -289,6 +289,9 @@ Promise Leadership::Machine::stated(bool shown) const {
       const Position reached = place(mark.reached->replid, mark.reached->offset);
       if (mark.reached->replid.empty() || (reached != Position{} && reached >= promise.appended))
         promise.reached = reached;
+      // An AOF that has won holds the start of the table that it began, while its mark is older.
+      if (promise.appended == Position{} && !mark.replid.empty())
+        promise.appended = place(mark.reached->replid, 0);
     }
   }
   promise.counted_to = news.counted_to;

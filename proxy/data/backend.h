@@ -95,8 +95,10 @@ class Backend {
   // role_for() in a session without special state.
   Role plain_role(const CommandRow& row) const { return plain_roles_[row.id]; }
   // A `strong` session sees only what every later primary has. A single Redis has no later one.
+  // A node that has just started knows of no epoch yet.
   bool is_strong(const Client& client) const {
-    return client.session.consistency == Consistency::kStrong && clustered();
+    return client.session.consistency == Consistency::kStrong &&
+           (clustered() || topology_->vacant());
   }
   bool wants_quorum(const Client& client) const {
     return client.session.durability == Durability::kQuorum || is_strong(client);
