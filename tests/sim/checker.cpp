@@ -275,7 +275,10 @@ void Checker::on_fence_lifted(std::size_t machine) {
   const bool was_paused = now - world_.server(machine).resumes() < ms(100) && now > ms(100);
   const auto last = last_lease_.find(machine);
   const bool recent = last != last_lease_.end() && now - last->second < ms(100);
-  if (!was_paused && !recent && !strays_.contains(machine) &&
+  // A Redis that the group has not taken gets back the settings that it was found with (I13).
+  const bool is_outside =
+      node.on_disk() != nullptr && !node.on_disk()->adopted && node.has_departed();
+  if (!was_paused && !recent && !is_outside && !strays_.contains(machine) &&
       !node.lease_holds(node.view().epoch)) {
     world_.fail(machine, "I2", "its Redis is opened for writes without the lease");
   }

@@ -78,7 +78,7 @@ void Faults::take_images() {
 }
 
 // A voter that forgets a promise or a voter can break any protocol of this kind. So the whole disk
-// goes back only if it forgets neither, or if all else is sound and it had the same voters.
+// goes back only if it forgets neither, or if all else is sound and other voters remember.
 void Faults::any_of_disk(std::size_t machine, Time how_long, bool alone) {
   Node& node = world_.node(machine);
   const auto image = images_.find(machine);
@@ -96,7 +96,8 @@ void Faults::any_of_disk(std::size_t machine, Time how_long, bool alone) {
       return put_back_redis_files(machine, image->second, how_long);
     default: {
       const std::optional<GroupState>&then = image->second.node.state, &now = node.files().state;
-      const bool same_voters = then && now && then->electorate.voters == now->electorate.voters;
+      const bool same_voters = then && now && then->electorate.voters == now->electorate.voters &&
+                               now->electorate.voters.size() > 1;
       if (then == now || (alone && same_voters)) put_back_disk(machine, image->second, how_long);
     }
   }

@@ -52,13 +52,19 @@ bool one_without_a_vote_has_data(const World& world, const Electorate& electorat
   return false;
 }
 
-// Every Redis has restarted, and none is known to keep a write that the last leader's lacks.
+// Every Redis has restarted, and nothing suggests that the last leader's AOF lacks a write: it was
+// being appended to, no replica outlived it with a later mark, and none is known to keep more.
 bool last_leader_has_most(const World& world) {
   const std::size_t last = world.checker.last_leader();
   const TrueHoldings& holdings = world.checker.holdings();
+  const std::optional<AofMark>& own = world.node(last).files().aof_mark;
+  if (!own || own->reached == StreamOffset{}) return false;
   for (std::size_t i = 0; i < world.size(); ++i) {
     const FakeRedis* const redis = world.server(i).redis();
     if (redis == nullptr) continue;
+    const std::optional<AofMark>& mark = world.node(i).files().aof_mark;
+    const bool outlived = mark && mark->reached == StreamOffset{mark->replid, mark->offset};
+    if (i != last && outlived && mark->offset > own->offset) return false;
     if (holdings.is_lineage(redis->replid())) return false;
     for (WriteId id = 1; id < redis->data().has.size(); ++id) {
       if (holdings.is_known_to_keep(i, id) && !holdings.keeps(last, id)) return false;
