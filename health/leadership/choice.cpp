@@ -343,17 +343,19 @@ std::string held_by_others(const Question& q, const std::string& best) {
   const std::string lost = has_data(its) ? "no majority of the voters has kept what it held, and " +
                                                best + " is the most current of them; "
                                          : "the Redises of all voters are empty; ";
-  const std::string or_best = has_data(its) ? ", " + force_advice(best) + " without that" : "";
+  const std::string without = has_data(its) ? force_advice(best) + " goes on without that" : "";
   if (!holders.empty()) {
     return lost + listed(holders) +
            (holders.size() == 1 ? ", which has no vote, holds" : ", which have no vote, hold") +
-           " more: " + force_advice(holders.back()) + " goes on from there" + or_best;
+           " more: " + force_advice(holders.back()) + " goes on from there" +
+           (without.empty() ? "" : ", " + without);
   }
   if (!unknown.empty()) {
     return lost + "the Redis of " + listed(unknown) +
            ", without a vote, may hold more, since it does not answer yet, or has restarted with "
            "data of unknown age: " +
-           force_advice(unknown.front()) + " goes on from there" + or_best;
+           (without.empty() ? "" : without + ", ") + force_advice(unknown.front()) +
+           " goes on from there";
   }
   if (q.awaited.empty() || rested) return {};
   return lost + listed(q.awaited) +
