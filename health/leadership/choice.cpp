@@ -321,12 +321,14 @@ Names others_with_more(const Question& q, const std::string& best) {
   const auto* leader = appending_leader(q);
   const bool appended = leader != nullptr && leader->first == best;
   Names holders;
-  for (const auto& [node, other] : q.others) {
-    const bool both_empty = its.empty && other.position == Position{} && !other.unplaced;
-    if (!both_empty && (appended ? outruns(other, its) : holds(other) > holds(its)))
-      holders.push_back(node);
-  }
+  for (const auto& [node, other] : q.others) holders.push_back(node);
   std::ranges::stable_sort(holders, {}, [&](const auto& node) { return holds(q.others.at(node)); });
+  const auto has_more = [&](const std::string& node) {
+    const Holding& other = q.others.at(node);
+    const bool both_empty = its.empty && other.position == Position{} && !other.unplaced;
+    return !both_empty && (appended ? outruns(other, its) : holds(other) > holds(its));
+  };
+  holders.erase(holders.begin(), std::ranges::find_if(holders, has_more));
   return holders;
 }
 

@@ -163,6 +163,10 @@ void Leadership::Machine::add_fork(std::vector<Fork> forks, const std::optional<
 void Leadership::Machine::note_rejoined() {
   if (lead || !in_sync()) return;
   if (state.split.kept.empty() && !state.split.wrote) return;
+  // Its AOF is still of the table before, until the rewrite has ended.
+  if (redis.aof_mark && epoch_of(state.forks, redis.aof_mark->replid) == 0 &&
+      epoch_of(state.split.kept, redis.aof_mark->replid) != 0)
+    return;
   state.split.kept.clear();
   state.split.wrote = false;
   dirty = true;
