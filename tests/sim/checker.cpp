@@ -230,6 +230,7 @@ bool Checker::held_anywhere(WriteId id) const {
 void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
   const FakeRedis* redis = world_.server(index).redis();
   if (redis == nullptr) return;  // it has died a moment ago
+  const std::uint64_t before = ready_.empty() ? 0 : *ready_.rbegin();
   ready_.insert(epoch);
   ++elections_;
   world_.history.on_leader(epoch, redis->data());
@@ -249,7 +250,10 @@ void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
                              std::to_string(id) + " of epoch " + std::to_string(write.epoch) +
                              ", which " + keeper + " keeps");
     }
-    const bool survives = files_count_ || (expecting_ && held_elsewhere(index, id));
+    // A paused primary may run a write when its successor leads already.
+    const bool was_in_file = write.carried || write.epoch == before;
+    const bool survives =
+        (files_count_ && was_in_file) || (expecting_ && held_elsewhere(index, id));
     if (write.acked && !write.dropped && survives) {
       return world_.fail(index, "loss",
                          "leads epoch " + std::to_string(epoch) +
@@ -276,8 +280,9 @@ void Checker::on_fence_lifted(std::size_t machine) {
   const auto last = last_lease_.find(machine);
   const bool recent = last != last_lease_.end() && now - last->second < ms(100);
   // A Redis that the group has not taken gets back the settings that it was found with (I13).
+  const GroupState* const disk = node.on_disk();
   const bool is_outside =
-      node.on_disk() != nullptr && !node.on_disk()->adopted && node.has_departed();
+      disk != nullptr && !disk->adopted && !disk->leader.empty() && disk->leader != disk->node;
   if (!was_paused && !recent && !is_outside && !strays_.contains(machine) &&
       !node.lease_holds(node.view().epoch)) {
     world_.fail(machine, "I2", "its Redis is opened for writes without the lease");

@@ -73,14 +73,18 @@ bool last_leader_has_most(const World& world) {
   return true;
 }
 
-// A `quorum` write may be on AOFs of unknown end alone.
+// A `quorum` write may be on files of unknown end alone: AOFs, or snapshots under an id of their
+// own.
 bool files_are_in_doubt(const World& world, const Electorate& electorate) {
   std::size_t files = 0;
   bool of_last_leader = false;
   for (const std::string& voter : electorate.voters) {
     const std::size_t i = world.index_of(voter);
     const std::optional<AppendOnlyFile>& file = world.server(i).disk().file();
-    if (!file || !file->has_content() || world.checker.holdings().is_placed(i)) continue;
+    const std::optional<Snapshot>& snapshot = world.server(i).disk().snapshot;
+    const bool has_data =
+        world.server(i).has_aof() ? file && file->has_content() : snapshot.has_value();
+    if (!has_data || world.checker.holdings().is_placed(i)) continue;
     ++files;
     of_last_leader = of_last_leader || i == world.checker.last_leader();
   }
