@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <map>
+#include <tuple>
 
 #include "health/leadership/choice.h"
 #include "tests/catch.h"
@@ -25,7 +26,10 @@ struct Shown {
   int counted_to = kNone;  // the leader has saved that it counts this follower no further
 
   bool answers() const { return kind > Kind::kRedisDown; }
-  friend auto operator<=>(const Shown&, const Shown&) = default;
+  friend bool operator<(const Shown& a, const Shown& b) {
+    return std::tie(a.kind, a.known, a.reached, a.counted_to) <
+           std::tie(b.kind, b.known, b.reached, b.counted_to);
+  }
 };
 
 struct Member {

@@ -28,7 +28,7 @@ void make_last_a_reader(Plan& plan) {
 }
 
 std::optional<Stage::Cast> cast_led_by(Stage& stage, std::size_t leader) {
-  const auto cast = stage.cast();
+  auto cast = stage.cast();
   if (!cast || cast->leader == leader) return cast;
   (void)stage.world.node(cast->leader).switch_over(stage.world.node(leader).setup().id);
   stage.other_leads(cast->leader);

@@ -102,9 +102,10 @@ bool waits_for_a_lost_disk(const World& world) {
 
 bool elect_by_force(World& world, std::size_t member) {
   const std::string& id = world.node(member).setup().id;
+  const std::string told = "is told to make " + id + " lead: ";
   for (std::size_t asked = 0; asked < world.size() && world.going(); ++asked) {
     const std::string why = world.node(asked).force(id);
-    world.trace(asked, "is told to make " + id + " lead: " + why);
+    world.trace(asked, told + why);
     if (why.empty() && world.wait_for(kForcedWithin, [&] { return world.running_are_whole(); }))
       return true;
   }
