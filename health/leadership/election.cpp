@@ -298,7 +298,9 @@ void Leadership::Machine::on_promise(Instant now, std::string_view from, const P
   if (now >= ballot->since + times.ballot) return;
   // Its disk was put back in time, so it knows neither the voters nor its own promises.
   if (contradicts(promise.electorate, promise.committed)) {
-    if (ballot->asks(from)) ballot->refusers.insert_or_assign(std::string(from), "");
+    if (!ballot->asks(from)) return;
+    ballot->refusers.insert_or_assign(std::string(from), "");
+    ballot->others.insert_or_assign(std::string(from), Holding{});  // its position says nothing
     return;
   }
   if (!ballot->bootstrap && adopt(promise.electorate)) {

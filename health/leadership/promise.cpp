@@ -138,6 +138,8 @@ ProbeReply Leadership::Machine::reply_to(Instant now, std::string_view from,
     (redis.empty ? reply.at_least : reply.position) = base_of(history(), *at);
   else if (has_mark())
     reply.at_least = place(redis.aof_mark->replid, redis.aof_mark->offset);
+  // A founder that has given way still has the table of another history.
+  if (state.forgetful && is_self(state.leader)) reply.position = reply.at_least = {};
   reply.unplaced = holds_unplaced();
   reply.restarted = settings.has_redis && restarted();
   reply.leader_at = leader_at;

@@ -5,6 +5,7 @@ somebody has put back. Afterwards the cluster has every `quorum` write.
 """
 # load: 90 s, 20 % of a core
 import os
+import pathlib
 import signal
 from collections.abc import Callable, Sequence
 
@@ -60,7 +61,8 @@ def i5_the_last_primary_loses_if_its_file_is_from_before_its_full_copy(stage: St
             assert client.cmd("CONFIG", "SET", "rdb-key-save-delay", 300_000) == "OK"  # as for a large data set
         try:
             c.start()
-            cluster.wait_whole()
+            state = pathlib.Path(c.data_dir, "group.state")
+            wait_until(lambda: c.redis_info("run_id") in state.read_text(), 40, "c counts as intact")
             b.kill()
             ledger.write(a)  # so that only c can succeed a
             a.kill()
