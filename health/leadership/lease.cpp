@@ -346,6 +346,7 @@ bool Leadership::Machine::learn(Instant now, std::string_view from, const Renew&
     accept(renew.epoch, from);
     news = {};
     news.epoch = renew.epoch;
+    quiet_until = earlier_of(quiet_until, now + times.lease);  // that ballot is over
     ballots_failed = 0;
     absent_since.reset();
     why.clear();
