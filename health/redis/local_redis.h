@@ -79,6 +79,9 @@ struct LocalRedis {
   // take none as the primary.
   std::string disk_trouble;
   bool refuses_users = false;  // of the cluster's (health/config); not the pilot's to know
+  // It has failed to apply a replicated write since its last full copy (I15).
+  bool diverged = false;
+  bool priority_zero = false;  // replica-priority 0: its operator does not want it to lead
   ServerRelease release;       // which server it is, and so whose full copies it loads
   // It has a maxmemory, and evicts what is read least: reads elsewhere have to count here.
   bool counts_reads = false;
