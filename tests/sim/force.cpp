@@ -65,6 +65,9 @@ bool last_leader_has_most(const World& world) {
     const std::optional<AofMark>& mark = world.node(i).files().aof_mark;
     const bool outlived = mark && mark->reached == StreamOffset{mark->replid, mark->offset};
     if (i != last && outlived && mark->offset > own->offset) return false;
+    // It may have kept what a power cut took from the leader, and may lack what another copy has.
+    const bool same = mark && own->reached && mark->replid == own->reached->replid;
+    if (i != last && same && mark->offset > own->reached->offset) return false;
     if (holdings.is_lineage(redis->replid())) return false;
     for (WriteId id = 1; id < redis->data().has.size(); ++id) {
       if (holdings.is_known_to_keep(i, id) && !holdings.keeps(last, id)) return false;
