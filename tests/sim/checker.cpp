@@ -379,7 +379,13 @@ void Checker::on_full_sync(std::size_t node, const DataSet& old, const Snapshot&
   if (!holdings_.is_lineage(incoming.replid)) {
     world_.fail(node, "I5", "takes a full sync of a lineage that no leader had");
   }
+  // No write rests on a member without a vote, and its neighbour may lag: the rest is on its way.
+  const FakeRedis* const primary = world_.server(last_leader_).redis();
+  const bool streams =
+      primary != nullptr && primary->replid() == incoming.replid &&
+      !world_.node(last_leader_).view().electorate.has(world_.node(node).setup().id);
   for (WriteId id = 1; id < writes_.size(); ++id) {
+    if (streams && primary->data().holds(id)) continue;
     if (writes_[id].safe && !writes_[id].forgiven && old.holds(id) && !incoming.data.holds(id) &&
         era_of(writes_[id].epoch) == era_of(world_.node(node).view().epoch) &&
         !keeper_of(id, world_.node(node).view().electorate, incoming.data).empty()) {
