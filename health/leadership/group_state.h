@@ -91,8 +91,8 @@ struct Behind {
   friend bool operator==(const Behind&, const Behind&) = default;
 };
 
-// What a node remembers of the others. It has a file of its own, and to lose that file is safe:
-// elections then wait for more. Only an outdated `behind` would be unsafe.
+// What a node remembers of the others, in a file of its own. A node without that file is as safe as
+// release 0.3.0, which has none. An outdated `behind` would be unsafe.
 struct MembersState {
   // Other nodes with a Redis, and witnesses. Sorted; each at most kRememberedMax.
   std::vector<std::string> with_redis = {}, witnesses = {};

@@ -26,10 +26,11 @@ std::string encode(const StreamOffset& at) {
 
 std::string encode(const AofMark& mark) { return encode(StreamOffset{mark.replid, mark.offset}); }
 
-std::optional<AofMark> decode_aof_mark(std::string_view text, std::string_view reached) {
+std::optional<AofMark> decode_aof_mark(std::string_view text, std::string_view reached,
+                                       std::string_view empty) {
   const std::optional<StreamOffset> at = decode_stream_offset(text);
   if (!at) return std::nullopt;
-  return AofMark{at->replid, at->offset, decode_stream_offset(reached)};
+  return AofMark{at->replid, at->offset, decode_stream_offset(reached), empty == text};
 }
 
 void AofTracker::observe(Instant now, const LocalRedis& redis, AofState state) {
@@ -42,7 +43,8 @@ void AofTracker::observe(Instant now, const LocalRedis& redis, AofState state) {
                                    (mark_->reached && mark_->reached->replid == redis.replid));
   const bool in_group =
       redis.done == OrderKind::kFollow || redis.done == OrderKind::kLead || is_marked;
-  const bool file_is_lost = state == AofState::kBlank && redis.empty && !in_group;
+  const bool was_empty = mark_ && mark_->empty;
+  const bool file_is_lost = state == AofState::kBlank && redis.empty && !in_group && !was_empty;
   if (state == AofState::kOff || file_is_lost) return mark_.reset();
   if (!mark_ && in_group) mark_.emplace();
   if (!mark_) return;
@@ -51,20 +53,23 @@ void AofTracker::observe(Instant now, const LocalRedis& redis, AofState state) {
     mark_->offset = next_->at.offset;
     next_.reset();
   }
+  // A blank file proves nothing: a new cluster has one, and so has a copy that broke off.
+  mark_->empty = redis.empty && (was_empty || state == AofState::kCurrent);
   if (in_group || !current) note_reached(now, redis, current);
   if (in_group && current && !next_)
     next_ = Sample{{redis.replid, redis.offset}, redis.run_id, now};
 }
 
-// A primary takes no full copy, so its file goes on through a rewrite if it was whole before.
+// A primary takes no full copy, so its file goes on through a rewrite if it was whole before. That
+// holds for a demoted one too, which keeps its id until it has copied.
 void AofTracker::note_reached(Instant now, const LocalRedis& redis, bool current) {
   std::optional<StreamOffset>& reached = mark_->reached;
   const bool same = reached && reached->replid == redis.replid;
   const StreamOffset at{redis.replid, redis.offset};
   if (redis.link_up || redis.master) linked_at_ = now;
-  if (!redis.master) {
-    const bool ends =
-        now >= linked_at_ + kFlushTime && at == StreamOffset{mark_->replid, mark_->offset};
+  const StreamOffset marked{mark_->replid, mark_->offset};
+  if (!redis.master && !(same && *reached != marked)) {
+    const bool ends = now >= linked_at_ + kFlushTime && at == marked;
     reached = !current ? StreamOffset{} : ends ? std::optional(at) : std::nullopt;
   } else if (same ? now >= reached_at_ + kReachedEvery : current) {
     reached = at;

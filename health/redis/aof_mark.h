@@ -32,15 +32,19 @@ struct AofMark {
   // A replica that has outlived its link by kFlushTime repeats its mark here: the file ends there.
   // Without a replid: the file may lack a full copy. None: no such limit is known.
   std::optional<StreamOffset> reached = {};
+  // All keys had been deleted when Redis was last seen. A rewritten file then looks like a lost
+  // one, and either holds the same.
+  bool empty = false;
 
   friend bool operator==(const AofMark&, const AofMark&) = default;
 };
 
-// One line of text each: the mark without `reached`, and `reached`. Truncated or malformed text
-// decodes to none.
+// One line of text each: the mark's offset, `reached`, and the offset again if `empty`. Truncated
+// or malformed text decodes to none.
 std::string encode(const AofMark& mark);
 std::string encode(const StreamOffset& at);
-std::optional<AofMark> decode_aof_mark(std::string_view text, std::string_view reached = {});
+std::optional<AofMark> decode_aof_mark(std::string_view text, std::string_view reached = {},
+                                       std::string_view empty = {});
 
 enum class AofState : std::uint8_t {
   kOff,

@@ -17,9 +17,17 @@ import netns
 from cluster import Cluster, ClusterNode
 from cluster_config import command_line
 from harness import RedisServer, Skipped, Stage, held, needs, only_azimuth, wait_until
+from resp import RespError
 
 
-def popped_jobs_stay_popped(stage: Stage, crash: bool) -> None:
+def rewrite(node: ClusterNode) -> None:
+    with node.redis.connect() as client:
+        wait_until(lambda: not isinstance(client.cmd("BGREWRITEAOF"), RespError), what=f"a rewrite at {node.id}")
+    wait_until(lambda: node.redis_info("aof_rewrite_in_progress") == node.redis_info("aof_rewrite_scheduled") == "0",
+               what="the end of the rewrite")
+
+
+def popped_jobs_stay_popped(stage: Stage, crash: bool, rewritten: bool = False) -> None:
     with owning_cluster(stage) as cluster:
         a, b, c = cluster.nodes
         cluster.lead_by(a.id)
@@ -29,6 +37,9 @@ def popped_jobs_stay_popped(stage: Stage, crash: bool) -> None:
         with_quorum(a, ["LTRIM", "jobs", 50, -1])
         if crash:
             wait_marked([a, b], a)
+            if rewritten:
+                rewrite(a)
+                rewrite(b)
             cut_power([a, b])
         else:
             shut_down([b, a])
@@ -45,6 +56,11 @@ def i5_an_emptied_queue_stays_empty_after_an_orderly_stop(stage: Stage) -> None:
 @only_azimuth
 def i5_an_emptied_queue_stays_empty_after_a_power_cut(stage: Stage) -> None:
     popped_jobs_stay_popped(stage, crash=True)
+
+
+@only_azimuth
+def i5_an_emptied_queue_stays_empty_though_its_files_were_rewritten(stage: Stage) -> None:
+    popped_jobs_stay_popped(stage, crash=True, rewritten=True)
 
 
 @only_azimuth

@@ -11,6 +11,7 @@ namespace {
 struct Appending {
   Appending() {
     redis.alive = redis.link_up = true;
+    redis.empty = false;
     redis.run_id = "first";
     redis.replid = "r1";
     redis.done = OrderKind::kFollow;
@@ -65,14 +66,28 @@ TEST_CASE_METHOD(Appending, "a Redis without an AOF, or outside the group, has n
   CHECK_FALSE(after(10));
 }
 
-TEST_CASE_METHOD(Appending, "an empty Redis keeps its mark only if it has loaded a file") {
+TEST_CASE_METHOD(Appending, "a blank file is a lost one, unless all keys had been deleted") {
   after(3);
+  const bool was_emptied = GENERATE(false, true);
+  redis.empty = true;
+  if (was_emptied) after(1);
   redis.run_id = redis.replid = "second";
   redis.done = OrderKind::kFence;
   redis.master = GENERATE(false, true);
+  const std::optional<AofMark> mark = after(1, AofState::kBlank);
+  REQUIRE(mark.has_value() == was_emptied);
+  if (!mark) return;
+  CHECK(mark == AofMark{"r1", 100, {}, true});
+  CHECK(decode_aof_mark(encode(*mark), {}, encode(*mark)) == mark);
+  CHECK(decode_aof_mark(encode(*mark), {}, "50 r1\n") == AofMark{"r1", 100});
+}
+
+TEST_CASE_METHOD(Appending, "a data set that never had a key, or has one again, is not emptied") {
   redis.empty = true;
-  CHECK(after(3) == AofMark{"r1", 100});
-  CHECK_FALSE(after(1, AofState::kBlank));
+  CHECK(after(3, AofState::kBlank) == AofMark{"r1", 100});
+  CHECK(after(1) == AofMark{"r1", 100, {}, true});
+  redis.empty = false;
+  CHECK(after(1) == AofMark{"r1", 300});
 }
 
 TEST_CASE_METHOD(Appending, "a replica that has outlived its link notes where its file ends") {
@@ -95,6 +110,19 @@ TEST_CASE_METHOD(Appending, "a primary notes where it was last seen, if its file
   CHECK(after(2, AofState::kUncertain)->reached == StreamOffset{"r2", 900});
   const AofMark& mark = *tracker.mark();
   CHECK(decode_aof_mark(encode(mark), encode(*mark.reached)) == mark);
+}
+
+TEST_CASE_METHOD(Appending, "a primary that is demoted during a rewrite keeps its whole file") {
+  redis.master = true;
+  redis.done = OrderKind::kLead;
+  after(3);
+  after(1, AofState::kUncertain);
+  redis.master = redis.link_up = false;
+  redis.done = OrderKind::kFence;
+  step = 0;
+  CHECK(after(3, AofState::kUncertain) == AofMark{"r1", 100, StreamOffset{"r1", 400}});
+  redis.replid = "r2";
+  CHECK(after(1, AofState::kUncertain) == AofMark{"r1", 100, StreamOffset{}});
 }
 
 TEST_CASE("an AOF mark is read whole or not at all") {

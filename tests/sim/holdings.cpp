@@ -34,7 +34,7 @@ bool TrueHoldings::is_known_to_keep(std::size_t machine, WriteId id) const {
   const RedisDisk& disk = server.disk();
   if (!server.has_aof()) return server.redis() == nullptr && is_lineage(disk.snapshot->replid);
   const std::optional<AofMark>& mark = world_.node(machine).files().aof_mark;
-  return disk.file() && disk.file()->has_content() && mark && covers(*mark, id);
+  return disk.file() && mark && (disk.file()->has_content() || mark->empty) && covers(*mark, id);
 }
 
 bool TrueHoldings::covers(const AofMark& mark, WriteId id) const {
