@@ -238,9 +238,21 @@ auto rank(const Question& q, const std::string& voter, bool whole) {
                     has_data(promise) ? promise.led : 0, liking(q, voter));
 }
 
+// I15: it has failed to apply a write, and a Redis that has not has that write and is current.
+bool is_outdone(const Question& q, const Promise& diverged) {
+  const auto has_the_data = [&](const Promise* other) {
+    return obeys(other) && other->diverged_at == Position{} && has_data(*other) &&
+           holds(*other) >= std::min(diverged.diverged_at, holds(diverged)) &&
+           behind(q, holds(*other)) <= kElectionLagBytesMax;
+  };
+  return diverged.diverged_at != Position{} && !voters_where(q, has_the_data).empty();
+}
+
 // Of the Redises that answer; the lowest id among equals. Empty: none does.
 std::string fullest(const Question& q, bool whole) {
-  const Names there = voters_where(q, answers), unplaced = voters_where(q, is_unplaced);
+  const Names there = voters_where(
+      q, [&](const Promise* promise) { return answers(promise) && !is_outdone(q, *promise); });
+  const Names unplaced = voters_where(q, is_unplaced);
   if (there.empty()) return {};
   if (defective(Defect::kAnyDiskWins) && !whole && !unplaced.empty()) return unplaced.front();
   if (const auto* leader = appending_leader(q); leader != nullptr && !whole) {
@@ -299,11 +311,12 @@ std::string held_by_files(const Question& q, const std::string& best, const Name
   const auto* leader = appending_leader(q);
   const Position seen = leader != nullptr ? leader->second.reached : Position{};
   const bool runs = its.known && !its.restarted;
+  const bool together = !runs && counted_to(q, best) == kNoLimit;
   Names files = voters_where(q, is_unplaced);
   std::erase_if(files, [&](const std::string& voter) {
     const Promise& file = promise_of(q, voter);
     return voter == best || std::ranges::count(uncertain, voter) == 0 || ends_at_mark(file) ||
-           (!runs && holds(file) > seen);
+           (together && holds(file) > seen);
   });
   const bool leader_alone = leader != nullptr && runs && voters_where(q, is_whole).empty();
   if (files.empty() || (files.size() < copies_for(q.electorate, members_of(q)) && !leader_alone))

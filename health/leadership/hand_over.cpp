@@ -26,6 +26,9 @@ std::string Leadership::Machine::unfit(Instant now, const std::string& node) con
   const Peer& known = found->second;
   if (!known.facts.member) return node + " has no Redis";
   if (state.electorate.removes(node)) return node + " was taken out of the cluster";
+  // A primary that is about to end has no choice, and one of the same kind is no better.
+  if (known.grant && known.grant->priority_zero && !redis.priority_zero && !leaving)
+    return "the Redis of " + node + " has replica-priority 0";
   if (state.electorate.has(node)) return unready(now, node);
   if (!is_outside(node)) return node + " does not vote";
   return node + " does not vote, as the primary region is " + state.electorate.region +
@@ -70,7 +73,7 @@ std::string Leadership::Machine::why_too_old(const std::vector<std::string>& old
 
 std::string Leadership::Machine::successor(Instant now, std::string* obstacle, bool inside) const {
   std::string best;
-  std::tuple<std::ptrdiff_t, std::ptrdiff_t, std::size_t, std::uint64_t> best_rank;
+  std::tuple<bool, std::ptrdiff_t, std::ptrdiff_t, std::size_t, std::uint64_t> best_rank;
   const std::string& region = state.electorate.region;
   *obstacle = inside ? "no member is in the region " + region : "no other member votes";
   for (const std::string& node : inside ? members_in(region) : other_voters(state.electorate)) {
@@ -79,9 +82,12 @@ std::string Leadership::Machine::successor(Instant now, std::string* obstacle, b
     if (inside && flaw.empty() && found->second.grant->reluctant)
       flaw = node + " has failed to lead, lacks users, or its disk fails";
     if (flaw.empty()) {
-      // Whom most can reach; whose copies most can load; the most preferred; who is furthest.
-      const std::tuple rank(-std::ssize(unreached_by(node)), -std::ssize(too_old_for(node)),
-                            SIZE_MAX - place_rank(node), found->second.grant->offset);
+      // Who may lead; whom most can reach; whose copies most can load; the most preferred; who is
+      // furthest.
+      const Grant& its = *found->second.grant;
+      const std::tuple rank(!its.priority_zero, -std::ssize(unreached_by(node)),
+                            -std::ssize(too_old_for(node)), SIZE_MAX - place_rank(node),
+                            its.offset);
       if (best.empty() || rank > best_rank) {
         best = node;
         best_rank = rank;
@@ -145,22 +151,29 @@ void Leadership::Machine::on_drained(Instant now) {
   hand_over->target = UINT64_MAX;  // not read yet
 }
 
+// Its Redis takes no writes for want of a disk, or has replica-priority 0. In a ballot each says
+// that of itself, and the others go first among equals: so the primary holds one, behind a
+// hand-over that loses nothing. It stays while the others are known to be no better off.
+void Leadership::Machine::give_way(Instant now) {
+  const bool bad_disk = !redis.disk_trouble.empty();
+  if (!bad_disk && !redis.priority_zero) return;
+  reluctant_until = later_of(reluctant_until, now + times.lease);
+  const auto is_better = [&](const std::string& voter) {
+    return unfit(now, voter).empty() && !peers.at(voter).grant->reluctant;
+  };
+  if (!lead || !lead->ready || hand_over || change) return;
+  if (now < last_re_election + (bad_disk ? kLeavesBadDiskEvery : times.patience)) return;
+  if (std::ranges::none_of(other_voters(state.electorate), is_better)) return;
+  if (!begin_hand_over(now, {}).ok()) return;
+  last_re_election = now;
+  if (bad_disk)
+    event("disk_trouble", "the Redis of " + settings.node + ": " + redis.disk_trouble);
+  else
+    event("preferred", "the Redis of " + settings.node + " has replica-priority 0");
+}
+
 void Leadership::Machine::hand_over_progress(Instant now) {
-  // Its Redis takes no writes for want of a disk. In a ballot each says that of itself, and those
-  // whose disks work go first among equals: so the primary holds one, behind a hand-over that loses
-  // nothing. It stays while the others are known to be no better off.
-  if (!redis.disk_trouble.empty()) {
-    reluctant_until = later_of(reluctant_until, now + times.lease);
-    const auto is_better = [&](const std::string& voter) {
-      return unfit(now, voter).empty() && !peers.at(voter).grant->reluctant;
-    };
-    const bool may = lead && lead->ready && !hand_over && !change &&
-                     std::ranges::any_of(other_voters(state.electorate), is_better);
-    if (may && now >= last_re_election + kLeavesBadDiskEvery && begin_hand_over(now, {}).ok()) {
-      last_re_election = now;
-      event("disk_trouble", "the Redis of " + settings.node + ": " + redis.disk_trouble);
-    }
-  }
+  give_way(now);
   if (!hand_over || !lead) return;
   HandOver& plan = *hand_over;
   const Peer* known = &peers[plan.to];

@@ -208,6 +208,7 @@ struct Leadership::Machine {
   std::optional<Lead> lead;
   Instant last_re_election = kLongAgo;
   Instant reluctant_until = kLongAgo;  // after a promotion that failed
+  Position diverged_at;                // as in a Promise
   bool leaving = false;
 
   struct Change {
@@ -649,6 +650,7 @@ struct Leadership::Machine {
   std::string successor(Instant now, std::string* obstacle, bool inside = false) const;
   bool next_successor(Instant now);
   void on_drained(Instant now);
+  void give_way(Instant now);
   void hand_over_progress(Instant now);
   std::string not_the_primary() const;
   void abandon_hand_over(Instant now, std::string_view reason);

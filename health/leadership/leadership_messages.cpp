@@ -141,6 +141,7 @@ void fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.copy_format);
     if (codec.more()) codec(m.prefer_digest), codec(m.reluctant);
     if (codec.more()) codec(m.lease_ms);
+    if (codec.more()) codec(m.priority_zero);
   } else if constexpr (kIs<M, Refuse>) {
     codec(m.epoch), codec(m.promised);
   } else if constexpr (kIs<M, Probe>) {
@@ -178,6 +179,8 @@ void fields(Codec& codec, M& m) {
       inner.name(one.node, kNameBytesMax), inner(one.counted_to.epoch),
           inner(one.counted_to.offset);
     });
+    if (codec.more(m.diverged_at != Position{}))
+      codec(m.diverged_at.epoch), codec(m.diverged_at.offset);
   } else if constexpr (kIs<M, Reject>) {
     codec(m.epoch), codec(m.promised), codec.name(m.promised_to, kNameBytesMax);
     codec.choice(m.reason, RejectReason::kNotReady);

@@ -275,7 +275,7 @@ void Leadership::Machine::on_renew(Instant now, std::string_view from, const Ren
 
 bool Leadership::Machine::in_sync() const {
   return settings.has_redis && ready_redis() && redis.done == OrderKind::kFollow &&
-         redis.done_epoch == state.accepted && news.epoch == state.accepted;
+         redis.done_epoch == state.accepted && news.epoch == state.accepted && !redis.diverged;
 }
 
 void Leadership::Machine::send_grant(std::string_view leader, std::uint64_t epoch, bool learned) {
@@ -299,6 +299,7 @@ void Leadership::Machine::send_grant(std::string_view leader, std::uint64_t epoc
     grant.copy_format = copy_format(redis.release);
     grant.prefer_digest = settings.prefer.digest();
     grant.reluctant = last_now < reluctant_until || redis.refuses_users;
+    grant.priority_zero = redis.priority_zero;
     news.told_source = carried_source();
     grant.source_version = news.told_source.version;
     grant.source = news.told_source.source;

@@ -44,6 +44,10 @@ bool Leadership::Machine::restarted() const {
 }
 
 void Leadership::Machine::watch_intactness() {
+  if (!redis.diverged)
+    diverged_at = {};
+  else if (diverged_at == Position{})
+    diverged_at = own_position().value_or(kNoLimit);
   if (!settings.has_redis || lead) return;
   // A copy replaces what was there before it is whole itself. A whole one has the leader's data,
   // and so all that this process ever acknowledged, like one that was too quick to be seen. Only
@@ -296,6 +300,7 @@ Promise Leadership::Machine::stated(bool shown) const {
         promise.appended = place(mark.reached->replid, 0);
     }
   }
+  promise.diverged_at = diverged_at;
   promise.counted_to = news.counted_to;
   promise.behind = state.members.behind;
   promise.accepted = majority_epoch();
@@ -317,6 +322,7 @@ Promise Leadership::Machine::stated(bool shown) const {
   if (!fits(promise)) promise.trouble = promise.trouble.substr(0, kReasonBesideElectorateBytesMax);
   if (!fits(promise)) promise.behind.clear();
   if (!fits(promise)) promise.committed.clear();
+  if (!fits(promise)) promise.diverged_at = {};
   return promise;
 }
 

@@ -717,5 +717,24 @@ def a_primary_that_stops_waits_for_replicas_that_are_behind(stage):
             assert client.cmd("GET", "key") == b"value"
 
 
+@only_azimuth
+def a_member_with_priority_zero_votes_and_gives_way(stage):
+    with Cluster(stage) as cluster:
+        a, b, c = cluster.nodes
+        cluster.lead_by(b.id)
+        cluster.write(b, "key", "value")
+        with b.redis.connect() as client:
+            assert client.cmd("CONFIG", "SET", "replica-priority", 0) == "OK"
+        primary = cluster.wait_primary(but=b)
+        cluster.wait_whole()
+        with primary.client() as client:
+            assert "replica-priority 0" in str(client.cmd("AZIMUTH", "SWITCHOVER", b.id))
+        primary.kill(redis=True)
+        other = c if primary is a else a
+        wait_until(lambda: cluster.agreed([b, other]) is other, 30, f"{other.id} leads")
+        with other.client() as client:
+            assert client.cmd("GET", "key") == b"value"
+
+
 if __name__ == "__main__":
     harness.run(__doc__, rounds_option)

@@ -56,6 +56,29 @@ TEST_CASE(
   CHECK(choose_among({{"b2", whole({5, 309})}, {"c3", led}}, "b2").winner == "c3");
 }
 
+TEST_CASE("I15: a diverged member's lead counts only against one that lacks much") {
+  Promise diverged = whole({5, 900}), clean = whole({5, 400});
+  diverged.diverged_at = {5, 400};
+  CHECK(choose_among({{"b2", diverged}, {"c3", clean}}).winner == "c3");
+  diverged.position.offset += kElectionLagBytesMax;
+  diverged.leader_at = diverged.position;
+  CHECK(choose_among({{"b2", diverged}, {"c3", clean}}).winner == "b2");
+}
+
+TEST_CASE("I3: the mark of a member that had fallen behind says nothing about the others' files") {
+  const auto file = [](std::uint64_t mark) {
+    Promise promise = dead();
+    promise.alive = promise.marked = promise.restarted = true;
+    promise.accepted = 5;
+    promise.appended = {5, mark};
+    return promise;
+  };
+  Promises promises{{"a1", file(400)}, {"b2", file(410)}, {"c3", file(420)}};
+  CHECK(choose_among(promises).winner == "c3");
+  promises["c3"].counted_to = {5, 450};
+  CHECK(choose_among(promises).winner.empty());
+}
+
 TEST_CASE(
     "I3: a minority's promises elect nobody, nor do those of members that lost their memory") {
   CHECK(choose_among({{"b2", whole({5, 310})}}).winner.empty());

@@ -19,15 +19,16 @@ Electorate largest_electorate() {
 
 // By kind, how many bytes shorter what an older release writes may be: before each field that was
 // appended.
-const std::map<std::size_t, std::set<std::size_t>> kAppended{{0, {11, 10, 8, 7, 6}},
-                                                             {1, {11, 10, 6, 4, 3, 1}},
-                                                             {4, {12, 10, 9, 8, 7, 6, 5, 2}},
-                                                             {5, {2, 1}},
-                                                             {6, {14, 20, 21, 22, 25, 26, 27, 28}},
-                                                             {8, {3, 2, 1}},
-                                                             {10, {1}},
-                                                             {15, {11, 10, 8, 7, 6}},
-                                                             {19, {1}}};
+const std::map<std::size_t, std::set<std::size_t>> kAppended{
+    {0, {11, 10, 8, 7, 6}},
+    {1, {12, 11, 7, 5, 4, 2, 1}},
+    {4, {12, 10, 9, 8, 7, 6, 5, 2}},
+    {5, {2, 1}},
+    {6, {2, 16, 22, 23, 24, 27, 28, 29, 30}},
+    {8, {3, 2, 1}},
+    {10, {1}},
+    {15, {11, 10, 8, 7, 6}},
+    {19, {1}}};
 
 std::vector<GroupMessage> one_of_each() {
   Renew renew{UINT64_MAX, UINT64_MAX, UINT64_MAX, UINT64_MAX, true, UINT64_MAX,
@@ -51,6 +52,7 @@ std::vector<GroupMessage> one_of_each() {
   promise.counted_to = {2, 50};
   promise.committed = {{1, 4, 9}};
   promise.behind = {{"b2", {2, 40}}};
+  promise.diverged_at = {3, 66};
   promise.electorate = largest_electorate();
   return {renew,
           Grant{3, 4, 5,  true,  false, 6,    true, true, false, 7,
@@ -116,10 +118,10 @@ TEST_CASE("a source goes there and back, and is none of an older release's") {
   grant.copies_broken = 3;
   const std::string bytes = encode(grant);
   CHECK(std::get<Grant>(*decode_group_message(bytes)) == grant);
-  const Result<GroupMessage> older = decode_group_message(bytes.substr(0, bytes.size() - 12));
+  const Result<GroupMessage> older = decode_group_message(bytes.substr(0, bytes.size() - 13));
   REQUIRE(older.ok());
   CHECK_FALSE(std::get<Grant>(*older).knows_sources);
-  const Result<GroupMessage> between = decode_group_message(bytes.substr(0, bytes.size() - 6));
+  const Result<GroupMessage> between = decode_group_message(bytes.substr(0, bytes.size() - 7));
   REQUIRE(between.ok());
   CHECK(std::get<Grant>(*between).source == "b1");
   CHECK_FALSE(std::get<Grant>(*between).waits);

@@ -267,6 +267,8 @@ void World::report_redis(const std::string& id) {
     facts.offset = redis.words.size();
     facts.trouble = redis.trouble;
     facts.disk_trouble = redis.disk_trouble;
+    facts.diverged = redis.diverged;
+    facts.priority_zero = redis.priority_zero;
     facts.release = redis.release;
     if (redis.done.kind == redis.order.kind && redis.done.epoch == redis.order.epoch) {
       facts.done = redis.done.kind;

@@ -34,6 +34,7 @@ struct FakeRedis {
   RedisOrder order;
   std::string trouble;  // it takes no more orders
   std::string disk_trouble;
+  bool diverged = false, priority_zero = false;
   ServerRelease release;
 };
 
