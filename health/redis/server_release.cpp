@@ -14,10 +14,10 @@ constexpr std::string_view kWorksWith = "azimuth works with Redis 6.0 or newer, 
 struct Format {
   unsigned major, minor, number;
 };
-// From this version on.
-constexpr std::array<Format, 7> kOfRedis = {
-    {{6, 0, 9}, {7, 0, 10}, {7, 2, 11}, {7, 4, 12}, {8, 6, 13}, {8, 8, 14}, {8, 9, 0}}};
-constexpr std::array<Format, 3> kOfValkey = {{{7, 2, 11}, {9, 0, 80}, {10, 0, 0}}};
+// From this version on. The last row is the newest minor version that is known.
+constexpr std::array<Format, 6> kOfRedis = {
+    {{6, 0, 9}, {7, 0, 10}, {7, 2, 11}, {7, 4, 12}, {8, 6, 13}, {8, 8, 14}}};
+constexpr std::array<Format, 3> kOfValkey = {{{7, 2, 11}, {9, 0, 80}, {9, 2, 81}}};
 // Valkey went on from here, and Redis from 12: neither loads what the other has written since.
 constexpr unsigned kFirstOfValkey = 80;
 constexpr unsigned kLastCommon = 11;
@@ -74,9 +74,16 @@ bool has_reset(const ServerRelease& release) {
          std::pair(release.major, release.minor) >= std::pair(6U, 2U);
 }
 
-unsigned copy_format(const ServerRelease& release) {
+unsigned least_copy_format(const ServerRelease& release) {
   if (release.kind == ServerRelease::Kind::kRedis) return format_in(kOfRedis, release);
   return release.kind == ServerRelease::Kind::kValkey ? format_in(kOfValkey, release) : 0;
+}
+
+unsigned copy_format(const ServerRelease& release) {
+  const auto last =
+      release.kind == ServerRelease::Kind::kRedis ? kOfRedis.back() : kOfValkey.back();
+  const bool newer = std::pair(release.major, release.minor) > std::pair(last.major, last.minor);
+  return newer ? 0 : least_copy_format(release);
 }
 
 bool loads_copy(unsigned to, unsigned of) {
@@ -86,8 +93,7 @@ bool loads_copy(unsigned to, unsigned of) {
 }
 
 bool can_copy(unsigned from, unsigned to) {
-  const bool stoops = from >= kFirstOfValkey && to < kFirstOfValkey;
-  return loads_copy(to, stoops ? kLastCommon : from);
+  return loads_copy(to, from >= kFirstOfValkey ? kLastCommon : from);
 }
 
 }  // namespace azimuth

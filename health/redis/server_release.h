@@ -2,7 +2,7 @@
 // whose full copies it can load.
 //
 // Invariant: what is not known is not judged: a server newer than this release loads everything.
-// Pure. Sources: RDB_VERSION in rdb.h of Redis 6.0 to 8.0, and of Valkey 7.2 to 9, whose rdbLoad
+// Pure. Sources: RDB_VERSION in rdb.h of Redis 6.0 to 8.8, and of Valkey 7.2 to 9.2, whose rdbLoad
 // refuses what Redis has written since they parted.
 #pragma once
 
@@ -33,6 +33,8 @@ bool has_reset(const ServerRelease& release);
 
 // The newest format of a full copy (RDB) that it writes and loads; 0: not known.
 unsigned copy_format(const ServerRelease& release);
+// The same, but for a server newer than this release the last known one: it writes no older one.
+unsigned least_copy_format(const ServerRelease& release);
 // Whether a Redis of the format `to` can load a copy that is written in the format `of`.
 bool loads_copy(unsigned to, unsigned of);
 // ... what a Redis of the format `from` sends it: Valkey 9 writes for an older replica as it reads.

@@ -55,4 +55,25 @@ TEST_CASE("an older server cannot load what a newer one copies, but for Valkey 9
   CHECK(copies(server_release("12.0.0", "", ""), kRedis60));  // which nobody knows
 }
 
+TEST_CASE("Valkey 9.2 loads its own format, and writes for an older Valkey") {
+  const ServerRelease valkey92 = server_release("7.2.4", "valkey", "9.2.0");
+  CHECK(loads_copy(copy_format(valkey92), 81));
+  CHECK_FALSE(loads_copy(copy_format(kValkey9), 81));
+  CHECK(copies(valkey92, kValkey9));
+  CHECK(copies(valkey92, kValkey8));
+  CHECK_FALSE(copies(valkey92, kRedis70));
+  CHECK_FALSE(copies(kRedis80, valkey92));
+}
+
+TEST_CASE("a server after the last known minor version is refused nothing") {
+  for (const ServerRelease& each :
+       {server_release("8.9.240", "", ""), server_release("8.10.0", "", ""),
+        server_release("255.255.255", "", ""), server_release("7.2.4", "valkey", "9.3.0"),
+        server_release("7.2.4", "valkey", "10.0.0")}) {
+    CAPTURE(each.text);
+    CHECK(why_unsupported(each).empty());
+    for (const unsigned format : {9U, 15U, 82U}) CHECK(loads_copy(copy_format(each), format));
+  }
+}
+
 }  // namespace azimuth::server_release_test

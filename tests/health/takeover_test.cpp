@@ -136,6 +136,10 @@ TEST_CASE("source: a newer one and a replica are not copied", "[takeover]") {
   CHECK(why_not_copied(source, server_release("8.0.0", "", "")).empty());
   CHECK(why_not_copied(source, server_release("7.0.15", "", "")).find("upgrade") !=
         std::string::npos);
+  apply_info(source, "redis_version:12.0.0\r\n");  // newer than any table
+  CHECK(why_not_copied(source, server_release("12.0.0", "", "")).empty());
+  CHECK(why_not_copied(source, server_release("8.8.0", "", "")).empty());
+  CHECK_FALSE(why_not_copied(source, server_release("8.0.0", "", "")).empty());
   apply_info(source, "role:slave\r\nmaster_host:10.0.0.1\r\nmaster_port:6379\r\n");
   CHECK(why_not_copied(source, {}).starts_with("it is a replica of 10.0.0.1:6379"));
 }
