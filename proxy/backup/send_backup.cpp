@@ -14,79 +14,78 @@ constexpr Duration kSourcePatience = seconds(60);  // Redis's own repl-timeout
 constexpr Duration kInfoPatience = seconds(5);
 constexpr Duration kCatchUpWithin = seconds(10);
 
-// INFO on a connection of its own. A backup goes on without it: a sidecar has no login, and the
-// operator's may lack the right.
+// INFO on a connection of its own.
 class Observer {
  public:
-  Observer(const Job& job, const Way& way) {
-    try {
-      redis_.emplace(job.around.local || !job.around.password.empty()
-                         ? job.connect_as_azimuth(way, kInfoPatience)
-                         : job.connect_as_operator(way, kInfoPatience));
-    } catch (const Failure&) {
-      redis_.reset();
+  Observer(const Job& job, const Way& way) : job_(job), way_(way) {}
+
+  // Empty if the login may not ask: a sidecar has none, and the operator's may lack the right.
+  merge::Info info() {
+    if (!redis_) {
+      redis_.emplace(job_.around.local || !job_.around.password.empty()
+                         ? job_.connect_as_azimuth(way_, kInfoPatience)
+                         : job_.connect_as_operator(way_, kInfoPatience));
     }
+    redis_->send({"INFO"});
+    const merge::Reply reply = redis_->read();
+    const std::string text = reply.text.value_or("");
+    if (text.starts_with("NOPERM") || text.starts_with("NOAUTH")) return {};
+    return merge::Info(merge::expect(reply, "INFO").text.value_or(""));
   }
 
-  std::optional<merge::Info> info() {
+  merge::Info info_or_empty() {
     try {
-      if (redis_) return redis_->info();
+      return info();
     } catch (const Failure&) {
       redis_.reset();
+      return {};
     }
-    return std::nullopt;
   }
 
  private:
+  const Job& job_;
+  const Way& way_;
   std::optional<merge::Redis> redis_;
 };
 
 const Way& choose_source(const Surroundings& around, bool from_primary) {
   if (!around.why_no_backup.empty()) throw Failure(around.why_no_backup);
-  if (around.replica && !from_primary) return *around.replica;
   if (!around.primary) throw Failure("there is no primary; azimuth status says why");
+  if (around.replica && !from_primary) return *around.replica;
   if (from_primary || around.single) return *around.primary;
   throw Failure("no replica is in sync. --from-primary takes the backup from " +
                 around.primary->name + ", which then forks");
 }
 
-// The backup is to hold every write that was acknowledged before it was asked for.
-void await_primary(const Job& job, const Way& source, Observer& replica) {
-  if (!job.around.primary) return;
-  const std::optional<merge::Info> primary = Observer(job, *job.around.primary).info();
-  if (!primary) return;
-  const Instant deadline = clock_now() + kCatchUpWithin;
-  while (const std::optional<merge::Info> info = replica.info()) {
-    if (info->text("master_replid") == primary->text("master_replid") &&
-        info->number("master_repl_offset") >= primary->number("master_repl_offset")) {
-      return;
+// Until the replica has every write that the primary has acknowledged. False: INFO is not allowed.
+bool await_primary(const Job& job, const Way& source, Observer& replica) {
+  const merge::Info primary = Observer(job, *job.around.primary).info();
+  for (const Instant deadline = clock_now() + kCatchUpWithin;; job.pause()) {
+    const merge::Info info = replica.info();
+    if (primary.all().empty() || info.all().empty()) return false;
+    if (info.text("master_replid") == primary.text("master_replid") &&
+        info.number("master_repl_offset") >= primary.number("master_repl_offset")) {
+      return true;
     }
     if (clock_now() > deadline) {
       throw Failure(source.name + " does not catch up with the primary: try again, at another " +
                     "node, or with --from-primary");
     }
-    job.pause();
   }
 }
 
 // The size of a diskless copy is not known, but Redis counts the keys that it has written.
 std::uint64_t percent_copied(Observer& source, std::uint64_t bytes, std::uint64_t size) {
   if (size != 0) return bytes * 100 / size;
-  const merge::Info info = source.info().value_or(merge::Info{});
+  const merge::Info info = source.info_or_empty();
   const std::uint64_t keys = info.number("current_save_keys_total");
   const std::uint64_t memory = info.number("used_memory");
   return std::max(keys == 0 ? 0 : info.number("current_save_keys_processed") * 100 / keys,
                   memory == 0 ? 0 : bytes * 100 / memory);
 }
 
-}  // namespace
-
-std::string send_backup(const Job& job, bool from_primary) {
-  const Way& source = choose_source(job.around, from_primary);
-  const bool is_replica = job.around.replica && !from_primary;
+merge::FullCopy begin_copy(const Job& job, const Way& source) {
   merge::Redis redis = job.connect_as_operator(source, kSourcePatience);
-  Observer observer(job, source);
-  if (is_replica) await_primary(job, source, observer);
   // Each may be refused. They ask for a copy that needs no disk there, for no stream behind it,
   // and for Valkey's own format instead of that of its oldest replicas.
   for (const auto& [option, value] :
@@ -94,14 +93,26 @@ std::string send_backup(const Job& job, bool from_primary) {
     redis.send({"REPLCONF", option, value});
     redis.read();
   }
-  const std::unique_ptr<merge::Channel> channel = std::move(redis).release();
-  merge::FullCopy copy(*channel);
-  const std::string step = "copying from " + source.name;
-  job.client.report(step, 0);
+  merge::FullCopy copy(std::move(redis));
   std::string error = copy.ask({"PSYNC", "?", "-1"});
   if (error.starts_with("-NOPERM") || error.starts_with("-ERR")) error = copy.ask({"SYNC"});
   check_permission(error, "copy its data", "+sync or +psync");
   if (!error.empty()) throw Failure("the Redis of " + source.name + " refuses a copy: " + error);
+  return copy;
+}
+
+}  // namespace
+
+std::string send_backup(const Job& job, bool from_primary) {
+  const Way& source = choose_source(job.around, from_primary);
+  const bool is_replica = job.around.replica && !from_primary;
+  Observer observer(job, source);
+  const bool caught_up = !is_replica || await_primary(job, source, observer);
+  const std::string step = "copying from " + source.name;
+  merge::FullCopy copy = merge::FullCopy::fresh(observer.info_or_empty(), [&] {
+    job.client.report(step, 0);
+    return begin_copy(job, source);
+  });
 
   std::uint64_t bytes = 0, percent = 0;
   Instant ask_at = clock_now();
@@ -117,7 +128,8 @@ std::string send_backup(const Job& job, bool from_primary) {
     job.client.report(step, percent);
   });
   const char* const role = is_replica ? "the replica " : job.around.single ? "" : "the primary ";
-  return size_text(bytes) + " from " + role + source.name;
+  return size_text(bytes) + " from " + role + source.name +
+         (caught_up ? "" : " (it may lack the latest writes, since the login lacks +info)");
 }
 
 }  // namespace azimuth::backup

@@ -4,8 +4,10 @@
 
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "proxy/merge/redis.h"
 
@@ -13,8 +15,11 @@ namespace azimuth::merge {
 
 class FullCopy {
  public:
-  // `channel` must outlive this object.
-  explicit FullCopy(Channel& channel) : channel_(channel) {}
+  explicit FullCopy(Redis redis) : channel_(std::move(redis).release()) {}
+
+  // A copy with all that Redis held when it gave the INFO `before`, or at this call if that is
+  // empty. `begin` connects anew, and returns a copy that has begun. It is called once or twice.
+  static FullCopy fresh(const Info& before, const std::function<FullCopy()>& begin);
 
   // Sends SYNC, or PSYNC for a full copy, and waits until the copy begins. Returns Redis's error,
   // or an empty string.
@@ -26,7 +31,7 @@ class FullCopy {
  private:
   std::string next_line();
 
-  Channel& channel_;
+  std::unique_ptr<Channel> channel_;
   std::string buffer_;
   std::string mark_;  // ends a copy of unknown size
   std::uint64_t size_ = 0;

@@ -1,6 +1,5 @@
 #include "proxy/merge/snapshot.h"
 
-#include <memory>
 #include <string_view>
 #include <system_error>
 #include <utility>
@@ -14,15 +13,19 @@
 namespace azimuth::merge {
 namespace {
 
-void copy_to(const FormerPrimary& loser, OutputFile& file) {
+FullCopy begin_copy(const FormerPrimary& loser) {
   Redis redis(loser.server);
   loser.verified_info(redis);
   redis.ask({"REPLCONF", "capa", "eof"});
-  const std::unique_ptr<Channel> channel = std::move(redis).release();
-  FullCopy copy(*channel);
+  FullCopy copy(std::move(redis));
   if (const std::string error = copy.ask({"PSYNC", "?", "-1"}); !error.empty()) {
     throw Failure("Redis refuses a full copy: " + error);
   }
+  return copy;
+}
+
+void copy_to(const FormerPrimary& loser, OutputFile& file) {
+  FullCopy copy = FullCopy::fresh(Redis(loser.server).info(), [&] { return begin_copy(loser); });
   copy.read([&](std::string_view bytes) {
     file.append(bytes);
     file.check_room();

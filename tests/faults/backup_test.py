@@ -1,5 +1,5 @@
 """`azimuth backup`: a whole, checked file from a replica or no file, and only for those whom Redis lets copy (I9)."""
-# load: 20 s, 40 % of a core
+# load: 24 s, 40 % of a core
 # checks: dev
 # checks: tsan --only every_node
 # full: release --server redis-8.0
@@ -8,20 +8,23 @@
 import argparse
 import os
 import pty
+import re
 import resource
+import signal
 import subprocess
 import time
 
 import netns
-from backups import (DEBUG, azimuth, command_line, digest, digest_of_file, fails, fill, folder, succeeds,
-                     wait_seen_whole)
+from backups import (DEBUG, azimuth, command_line, digest, digest_of_file, fails, fill, folder, replica_of,
+                     succeeds, wait_seen_whole)
 from splits import BASIC_RIGHTS, ask, at_redis, cluster_with_login
 
 import harness
-from cluster import Cluster
+from cluster import Cluster, ClusterNode
 from followed import Follower, group
-from harness import Stage, memory_kib, only_azimuth, only_plain, wait_until
+from harness import RedisServer, Stage, in_time, memory_kib, only_azimuth, only_plain, wait_until
 from node import Node
+from resp import encode
 
 QUICK = ("--repl-diskless-sync-delay", "0")
 
@@ -53,6 +56,58 @@ def every_node_takes_it_from_a_replica_with_the_last_write(stage: Stage) -> None
         wait_until(lambda: sum(each["ready"] for each in primary.status()["members"]) == 1, what="no replica")
         fails(azimuth(stage, primary, "backup", file), "no replica is in sync", "--from-primary")
         succeeds(azimuth(stage, primary, "backup", file, "--from-primary"), f"from the primary {primary.id}")
+
+
+def overlap_a_snapshot(stage: Stage, node: Node | ClusterNode, source: RedisServer) -> None:
+    """`source` begins a snapshot for somebody else. Then a write at `node`, and a backup with the least rights."""
+    with node.client() as client, source.connect() as admin, source.connect() as other:
+        assert client.cmd("SET", "before", "1") == "OK"
+        wait_until(lambda: admin.cmd("EXISTS", "before"), what="a key that takes time")
+        admin.cmd("ACL", "SETUSER", "copier", "on", ">pw", "+sync")
+        admin.cmd("CONFIG", "SET", "rdb-key-save-delay", 10**6)
+        seen = len(source.log())
+        other.send_raw(encode(["SYNC"]))
+        child = int(wait_until(lambda: re.search(rb"started by pid (\d+)", source.log()[seen:]), what="fork")[1])
+        in_time(os.path.exists(f"/proc/{child}"), "the snapshot is over")
+        os.kill(child, signal.SIGSTOP)
+        try:
+            admin.cmd("CONFIG", "SET", "rdb-key-save-delay", 0)
+            assert client.cmd("SET", "acknowledged", "1") == "OK"
+            backup = subprocess.Popen(command_line(stage, node, "backup", "-", "--user", "copier"),
+                                      stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                                      env={**os.environ, "REDISCLI_AUTH": "pw"})
+            wait_until(lambda: b"Waiting for end of BGSAVE" in source.log()[seen:], what="the backup has joined it")
+        finally:
+            os.kill(child, signal.SIGCONT)
+        data, said = backup.communicate(timeout=60)
+        assert b"acknowledged" in data and backup.returncode == 0, said
+
+
+@only_azimuth
+def it_has_the_writes_since_a_snapshot_that_it_joins(stage: Stage) -> None:
+    with Cluster(stage, members=2) as cluster:
+        replica = replica_of(cluster)
+        wait_seen_whole(cluster)
+        overlap_a_snapshot(stage, replica, replica.redis)
+    redis = stage.redis()
+    node = Node(stage, redis)
+    node.wait_ready()
+    overlap_a_snapshot(stage, node, redis)
+    node.stop()
+
+
+@only_azimuth
+def it_never_hides_that_the_replica_may_be_behind(stage: Stage) -> None:
+    with Cluster(stage, members=2, sidecars=1) as cluster:
+        primary, sidecar = wait_seen_whole(cluster), cluster.by_id("s1")
+        ask(primary, "ACL SETUSER copier on >pw +sync")
+        backup, login = ("backup", "-", "--user", "copier"), {"REDISCLI_AUTH": "pw"}
+        succeeds(azimuth(stage, sidecar, *backup, env=login), "may lack the latest writes", "+info")
+        ask(primary, "ACL SETUSER copier +info")
+        done = azimuth(stage, sidecar, *backup, env=login)
+        assert done.returncode == 0 and b"may lack" not in done.stderr, done
+        at_redis(primary, "ACL SETUSER copier off")  # so only the replica answers
+        fails(azimuth(stage, sidecar, *backup, env=login), "WRONGPASS")
 
 
 @only_azimuth

@@ -259,5 +259,23 @@ TEST_CASE("merge: only whole snapshots are kept, and only the last ones") {
   CHECK(std::cmp_equal(files(), kSnapshotsKept));
 }
 
+TEST_CASE("merge: a snapshot that Redis was already writing is not the one that is kept") {
+  const MergeFolder folder;
+  const Split split{2, "b", 1};
+  bool saving = true;
+  const FormerPrimary loser = played_loser(split, [&](const Words& words) -> std::string {
+    const std::string info = "run_id:process\r\nrole:master\r\nrdb_bgsave_in_progress:" +
+                             std::string(saving ? "1" : "0");
+    if (words[0] == "INFO") return "$" + std::to_string(info.size()) + "\r\n" + info + "\r\n";
+    if (words[0] != "PSYNC") return "+OK\r\n";
+    return std::exchange(saving, false) ? "+FULLRESYNC b 5\r\n$3\r\nold"
+                                        : "+FULLRESYNC b 9\r\n$3\r\nnew";
+  });
+  Progress progress;
+  keep_snapshot(loser, folder.path, "why", progress);
+  std::ifstream file(folder.path / ("merge-" + split.id() + ".rdb"));
+  CHECK(std::string(std::istreambuf_iterator<char>(file), {}) == "new");
+}
+
 }  // namespace
 }  // namespace azimuth::merge::merge_files_test
