@@ -1,36 +1,42 @@
 """A cluster whose redis-servers are upgraded one by one: a newer one's full copies are nothing to an older one."""
-# load: 40 s, 35 % of a core
+# load: 45 s, 35 % of a core
+# checks: release --newer redis-8.8 --only quorum_writers
+import argparse
 import os
+import signal
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
 
+from backups import azimuth, folder, succeeds, wait_seen_whole  # noqa: E402
+from writers import Writers  # noqa: E402
+
 import harness  # noqa: E402
-from cluster import Cluster  # noqa: E402
-from harness import only_azimuth, server_folder, wait_until  # noqa: E402
+from cluster import Cluster, ClusterNode  # noqa: E402
+from harness import Stage, only_azimuth, server_folder, wait_until  # noqa: E402
 
 
-def newer_option(parser):
+def newer_option(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--newer", default="redis-8.0",
                         help="what is upgraded to: as --server, whose full copies that one cannot load")
     if harness.server_has(redis=(8, 0), valkey=None) and not parser.get_default("server"):
         parser.set_defaults(server="redis-6.0")  # the machine's own is not older
 
 
-def upgrade(stage, node):
-    """Its Redis ends, and another one starts in its place, with nothing."""
+def upgrade(stage: Stage, node: ClusterNode) -> None:
+    """Its Redis ends, and another one starts in its place, with nothing but its files."""
     node.redis.kill()
     node.redis.program = os.path.join(server_folder(stage.options.newer), "redis-server")
     node.redis.restart()
 
 
-def keys_at(node):
+def keys_at(node: ClusterNode) -> object:
     with node.redis.connect(timeout=5) as client:
         return client.cmd("DBSIZE")
 
 
 @only_azimuth
-def among_equals_the_older_server_leads(stage):
+def among_equals_the_older_server_leads(stage: Stage) -> None:
     with Cluster(stage, start=False) as cluster:
         upgrade(stage, cluster.by_id("a1"))  # which would win: it has the lowest id
         for node in cluster.nodes:
@@ -39,7 +45,7 @@ def among_equals_the_older_server_leads(stage):
 
 
 @only_azimuth
-def replicas_first_and_the_primary_last(stage):
+def replicas_first_and_the_primary_last(stage: Stage) -> None:
     with Cluster(stage) as cluster:
         old = cluster.wait_whole()
         cluster.write(old, "k", "v")
@@ -68,6 +74,33 @@ def replicas_first_and_the_primary_last(stage):
         upgrade(stage, old)
         wait_until(lambda: keys_at(old) == 2, 20, "a copy")
         cluster.wait_whole()
+
+
+@only_azimuth
+def the_manuals_upgrade_fails_no_write_of_quorum_writers(stage: Stage) -> None:
+    """operations.md, "Upgrade Redis". The writers use a client node, since a member's stop disconnects them."""
+    with Cluster(stage, sidecars=1, redis=("--save", "3600", "1")) as cluster:
+        old = wait_seen_whole(cluster)
+        with Writers(stage, [cluster.by_id("s1")], durabilities=("quorum",)) as writers:
+            def restart_upgraded(node: ClusterNode) -> None:
+                node.end()
+                node.redis.kill(signal.SIGTERM)
+                upgrade(stage, node)
+                node.start()
+                wait_until(lambda: node.get("/readyz/synced")[0] == 200, 40, f"{node.id} is in sync")
+                writers.progress()
+
+            writers.progress()
+            succeeds(azimuth(stage, old, "backup", folder() / "before.rdb"))
+            for node in cluster.members():
+                if node is not old:
+                    restart_upgraded(node)
+            cluster.switch_over(old)
+            restart_upgraded(old)
+            writers.stop()
+            assert not writers.errors(), writers.summary()
+            assert writers.audit(cluster.wait_whole().redis) == 0
+            print(f"       {writers.summary()}", flush=True)
 
 
 if __name__ == "__main__":
