@@ -56,6 +56,10 @@ constexpr std::string_view kCompared[] = {"maxmemory",
                                           "appendfsync",
                                           "save",
                                           "stop-writes-on-bgsave-error"};
+constexpr std::string_view kPersistence[] = {"*appendfsync*", "appendonly", "save", "shutdown-on-*",
+                                             "stop-writes-on-bgsave-error"};
+constexpr std::string_view kSafest[] = {"appendonly yes", "appendfsync always", "no-append* no",
+                                        "stop-writes-on-bgsave-error yes"};
 
 // What azimuth's own user cannot do without, and the ACL categories of each.
 struct Needed {
@@ -179,6 +183,11 @@ bool is_shared_setting(std::string_view name) {
 }
 
 bool is_compared_setting(std::string_view name) { return is_among(kCompared, name); }
+
+bool may_weaken_persistence(const Name& name, const Value& value) {
+  return name.kind == Kind::kSetting && is_among(kPersistence, name.text) &&
+         !is_among(kSafest, name.text + ' ' + value.value_or(""));
+}
 
 std::string why_managed(std::span<const std::string_view> args) {
   for (std::size_t i = 2; i + 1 < args.size(); i += 2) {

@@ -47,6 +47,8 @@ bool is_machine_setting(std::string_view word);
 bool is_shared_setting(std::string_view name);
 // Whether a difference in it is reported even if it was never set through azimuth.
 bool is_compared_setting(std::string_view name);
+// Whether some Redis would keep less on disk with this value. Without one: with any value at all.
+bool may_weaken_persistence(const Name& name, const Value& value = {});
 
 // --- azimuth's own user. `user` is a value of Kind::kUser.
 

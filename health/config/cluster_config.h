@@ -221,6 +221,7 @@ class ClusterConfig {
   std::string why_alone() const;
   std::vector<Note> own_notes() const;
   std::vector<Note> group_notes(Instant now) const;
+  std::string describe_align(const LocalConfig::Values& values) const;
 
   const Settings settings_;
   Store store_;

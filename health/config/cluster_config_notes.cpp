@@ -10,6 +10,8 @@ namespace {
 
 constexpr std::size_t kNamesShownMax = 4;
 constexpr std::size_t kNameShownBytesMax = 40;
+// A note names its remedy after ": run ", unless that is `azimuth align`.
+constexpr const char* kIfRefused = ": run the refused command in a form that it accepts";
 
 // "the users a, b, c, d and 7 more", or "maxmemory". Empty if `names` has none of that kind.
 std::string listed(const std::set<Name>& names, Kind kind) {
@@ -29,9 +31,10 @@ Note note_of_refusal(const std::string& node, const Name& name, const std::strin
   const std::string refuses = "the Redis of " + node + " refuses ";
   const std::string what = listed({name}, name.kind), why = " (" + printable(error) + ")";
   if (name.kind == Kind::kUser) {
-    return {Note::Kind::kUsers, refuses + what + why + ", and answers no reads"};
+    return {Note::Kind::kUsers, refuses + what + why + ", and answers no reads" + kIfRefused};
   }
-  if (name.kind != Kind::kScript) return {Note::Kind::kSettings, refuses + what + why};
+  const char* remedy = name.kind == Kind::kSetting ? kIfRefused : ": run it again when mended";
+  if (name.kind != Kind::kScript) return {Note::Kind::kSettings, refuses + what + why + remedy};
   if (!error.starts_with("NOPERM")) return {Note::Kind::kLimit, refuses + "a script" + why};
   return {Note::Kind::kLimit, node + " cannot share scripts: azimuth's login lacks +script"};
 }
@@ -74,11 +77,16 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
     if (found == followers_.end()) continue;
     const Follower& each = found->second;
     if (each.report) std::ranges::copy(each.report->notes, std::back_inserter(notes));
+    const auto refusal = [](const Note& note) { return note.text.ends_with(kIfRefused); };
+    const auto of_disk = [](const Name& name) { return may_weaken_persistence(name); };
+    const char* remedy = "";
+    if (each.report && std::ranges::any_of(each.report->notes, refusal)) remedy = kIfRefused;
+    if (std::ranges::all_of(each.differences, of_disk)) remedy = ": run CONFIG SET at any node";
     for (const Kind kind : {Kind::kUser, Kind::kSetting}) {
       const std::string names = listed(each.differences, kind);
       if (names.empty()) continue;
       notes.push_back({kind == Kind::kUser ? Note::Kind::kUsers : Note::Kind::kSettings,
-                       peer.id + " differs from the primary in " + names});
+                       peer.id + " differs from the primary in " + names + remedy});
     }
     const Stamp applied = each.report ? each.report->applied : Stamp{};
     if (peer.member && applied != record().version() && !may_still_read(now, each)) {
@@ -89,6 +97,25 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
   }
   std::ranges::stable_sort(notes, {}, &Note::kind);
   return notes;
+}
+
+// `values` are the primary's. Only those of the compared settings are known to be no secrets.
+std::string ClusterConfig::describe_align(const LocalConfig::Values& values) const {
+  std::string text, last(kAligned);
+  for (const auto& [name, value] : values) {
+    const bool kept = may_weaken_persistence(name, value);
+    std::string what = kept ? ": kept its own " : value ? ": changed " : ": deleted ";
+    what += listed({name}, name.kind);
+    if (name.kind == Kind::kSetting && is_compared_setting(name.text))
+      what += (kept ? "; the primary has " : " to ") + azimuth::quoted(value.value_or(""));
+    for (const auto& [id, each] : followers_) {
+      if (find_peer(id) == nullptr || !each.differences.contains(name)) continue;
+      if (kept) last = "persistence still differs: to choose for all, run CONFIG SET at any node";
+      text += id + what + '\n';
+    }
+  }
+  const std::size_t end = text.find('\n', kChangeBytesMax / 2);
+  return end == std::string::npos ? text + last : text.substr(0, end) + "\nand so on\n" + last;
 }
 
 bool ClusterConfig::members_differ() const {
@@ -109,7 +136,7 @@ std::vector<Note> ClusterConfig::notes(Instant now) const {
   add_files_notes(notes);
   if (!settings_.keeps_record && sight_.members_differ) {
     notes.push_back({Note::Kind::kSettings,
-                     "members differ in users or settings; a member's status says in what"});
+                     "members differ in users or settings: run azimuth doctor at a member"});
   }
   if (!sight_.older_sidecar.empty()) {
     notes.push_back({Note::Kind::kLimit, "ACL and CONFIG SET at " + sight_.older_sidecar +

@@ -199,8 +199,9 @@ void ClusterConfig::capture(Job& job, const LocalConfig::Values& values) {
     job.verdict = {Verdict::Kind::kUncertain, "the primary's Redis has restarted or moved"};
     return;
   }
-  job.verdict = {Verdict::Kind::kDone};
+  job.verdict = {Verdict::Kind::kDone, change.align ? describe_align(values) : ""};
   for (const auto& [name, value] : values) {
+    if (change.align && may_weaken_persistence(name, value)) continue;
     if (is_user(name) ? !local_.why_no_users().empty() : !value) continue;
     name == local_.own_user() ? capture_own_user(job, value) : order(name, value, true);
     if (is_user(name) && name.text == "default" && sight_.has_outsiders) {

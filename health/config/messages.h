@@ -74,6 +74,8 @@ struct Request {
   std::optional<FilesChange> files = {};
 };
 
+inline constexpr std::string_view kAligned = "all members have the primary's users and settings";
+
 struct Verdict {
   enum class Kind : std::uint8_t {
     kWait,       // between nodes only: ask again
@@ -84,7 +86,7 @@ struct Verdict {
     kUncertain,  // it has run, and the others may not have it
   };
   Kind kind = Kind::kWait;
-  std::string why = {};
+  std::string why = {};  // kDone of an align: lines for the operator; an older leader has none
   std::string leader = {};
   std::uint64_t epoch = 0;
   std::uint64_t generation = 0;  // LocalConfig::generation() at the leader

@@ -207,6 +207,7 @@ class Control {
   Shutdown shutdown_;
   std::unique_ptr<live::Site> site_;  // null if there is neither an admin listener nor a cluster
   WishLog wishes_;
+  std::string aligned_;  // ClusterReport::aligned
   StatusBoard board_;
   FrontDoor front_door_;
 };

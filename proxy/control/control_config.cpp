@@ -77,8 +77,10 @@ void Control::align(const Wishes::Answer& answer) {
   config::Request request{config::Request::Step::kCommit, {}};
   request.change.align = true;
   const Duration within = milliseconds(settings_->hold.timeout_ms);
-  group_->config().request(std::move(request), within, [answer](const config::Verdict& verdict) {
-    answer(verdict.kind == config::Verdict::Kind::kDone ? "" : verdict.why);
+  group_->config().request(std::move(request), within, [this, answer](const auto& verdict) {
+    const bool done = verdict.kind == config::Verdict::Kind::kDone;
+    if (done) aligned_ = verdict.why;
+    answer(done ? "" : verdict.why);
   });
 }
 

@@ -112,6 +112,7 @@ NodeReport Control::status_without_secrets() {
   if (group_) {
     group_->describe(node);
     node.cluster->wishes = wishes_.outcomes();
+    node.cluster->aligned = aligned_;
     syncs_->describe(clock_now(), group_->pilot(), *node.cluster);
     append_links(*node.cluster);
     add_reason(node.why, trouble_with_login());

@@ -92,6 +92,7 @@ struct ClusterReport {
   std::string switchover;           // outcome of the last switchover requested at this node
   std::string change;               // outcome of the last membership change requested here
   std::vector<WishOutcome> wishes;  // the most recent requests made by POST
+  std::string aligned;              // what the last align requested here has done, in lines
   // How far this member's clock is ahead of the primary's. Unset if unknown, and on the primary.
   std::optional<int64_t> clock_ahead_ms;
   // How old the state of this member's replica is at most. Unset in the same cases.

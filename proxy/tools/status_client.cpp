@@ -13,6 +13,7 @@
 
 #include "conf/settings_url.h"
 #include "conf/url.h"
+#include "health/config/messages.h"
 #include "health/leadership/leadership_messages.h"
 #include "proxy/control/admin/admin_login.h"
 #include "proxy/control/admin/status.h"
@@ -258,8 +259,10 @@ int run_region_reset(const std::string& address) {
 }
 
 int run_align(const std::string& address) {
-  return run_wish("align", address, "/align", [](const Json&) {
-    std::puts("all members have the primary's users and settings");
+  return run_wish("align", address, "/align", [](const Json& status) {
+    std::vector<std::string> lines = texts_of(member(status, "cluster"), "aligned");
+    if (lines.empty()) lines.emplace_back(config::kAligned);  // by an older release
+    for (const std::string& line : lines) std::puts(line.c_str());
   });
 }
 

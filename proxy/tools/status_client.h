@@ -54,7 +54,7 @@ int run_region_reset(const std::string& address);
 // `azimuth region lost`, alike: `names` have spaces between them. It prints what may be missing
 // and, unless `confirmed`, asks on the terminal. 0 when the survivors have a primary.
 int run_region_lost(const std::string& address, const std::string& names, bool confirmed);
-// `azimuth align`, alike: 0 when all members have the primary's users and settings.
+// `azimuth align`, alike: prints what it has changed and kept at each member.
 int run_align(const std::string& address);
 // `azimuth takeover`, alike: 0 when the cluster has its first primary.
 int run_takeover(const std::string& address, const TakeoverTerms& terms);

@@ -1,10 +1,11 @@
 """Users, settings and scripts that are changed at any node belong to the whole cluster (I12), and what is refused."""
-# load: 30 s, 25 % of a core
+# load: 36 s, 25 % of a core
 # checks: dev
 # checks: tsan --only any_node two_operators
 # full: release --users 10000 --only many_users
 import argparse
 import hashlib
+import json
 import os
 import time
 from typing import Any
@@ -12,9 +13,9 @@ from typing import Any
 import harness
 from cluster import Cluster, ClusterNode
 from cluster_config import (RIGHTS_TO_LEAD, SALARY, Reused, ask, assert_secret, change, command_line, direct,
-                            local_reader, logged_in, reads_locally, refused, restart_redis, served, setting_at,
-                            setting_everywhere, sha256, switch_over, user_everywhere, users_at, users_in, wait_alike,
-                            wait_reported, wait_serving)
+                            local_reader, logged_in, reads_locally, refused, reported, restart_redis, served,
+                            setting_at, setting_everywhere, sha256, switch_over, user_everywhere, users_at, users_in,
+                            wait_alike, wait_reported, wait_serving)
 from harness import Stage, free_port, held, only_azimuth, server_folder, server_has, wait_until
 from reading import replicas_of
 from resp import Closed, RespError
@@ -217,13 +218,18 @@ def differences_are_told_and_align_ends_them(stage: Stage) -> None:
         direct(primary, "ACL SETUSER by-hand on >by-hand-password")
         for node in cluster.members():
             wait_reported(node, "differences", one.id, "maxmemory", other.id, "billing", "stray", "by-hand")
+        wait_until(lambda: reported(primary, "differences").count("by-hand") == 2, 30, "both are compared")
         lines = [line for line in command_line(one, "status").stdout.splitlines() if line.startswith("differs")]
         assert any(one.id in line and "maxmemory" in line for line in lines), lines
         assert_secret(cluster, "billing-password", "by-hand-password")
         assert setting_at(one, "maxmemory") == str(9 << 30) and "-get" in users_at(other)["billing"]
 
         aligned = command_line(cluster.by_id("s1"), "align")
-        assert (aligned.returncode, aligned.stdout) == (0, "all members have the primary's users and settings\n")
+        *changes, last = aligned.stdout.splitlines()
+        assert (aligned.returncode, last) == (0, "all members have the primary's users and settings"), aligned
+        assert set(changes) == {f'{one.id}: changed maxmemory to "{setting_at(primary, "maxmemory")}"',
+                                f"{other.id}: changed the user billing", f"{other.id}: deleted the user stray",
+                                *(f"{node.id}: changed the user by-hand" for node in (one, other))}, changes
         assert setting_everywhere(cluster.members(), "maxmemory") != str(9 << 30)
         assert "-get" not in user_everywhere(cluster.members(), "billing")
         assert user_everywhere(cluster.members(), "by-hand") and not user_everywhere(cluster.members(), "stray")
@@ -236,6 +242,47 @@ def differences_are_told_and_align_ends_them(stage: Stage) -> None:
         assert one.get("/align", "POST")[0] == 202
         wait_until(lambda: {setting_at(node, "maxmemory") for node in cluster.members()} == {str(9 << 30)}, what="9gb")
         wait_alike(cluster)
+
+
+def remedies(node: ClusterNode) -> set[str]:
+    """What `doctor` advises against differences between the members."""
+    findings = json.loads(command_line(node, "doctor", "--json", "--config", node.file).stdout)
+    return {each["advice"] for each in findings if each["name"] == "members_differ"}
+
+
+@only_azimuth
+def align_strengthens_persistence_and_never_weakens_it(stage: Stage) -> None:
+    with Cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        strong, away = replicas_of(cluster, primary)
+        away.end()
+        own = {"appendonly": "yes", "appendfsync": "always", "save": "3600 1", "replica-priority": "0"}
+        for name, value in own.items():
+            for node in (strong, away):
+                direct(node, ["CONFIG", "SET", name, value])
+        direct(strong, "CONFIG SET timeout 999")
+        wait_reported(primary, "differences", "appendonly", "appendfsync", "save", "timeout")
+        said = command_line(primary, "align").stdout
+        assert f'{strong.id}: kept its own appendonly; the primary has "no"' in said, said
+        assert "all members have" not in said, said
+        assert f'{strong.id}: changed timeout to "0"' in said and setting_at(strong, "timeout") == "0", said
+        away.start()
+        change(primary, "CONFIG SET timeout 998")  # it arrives behind all that align has recorded
+        wait_until(lambda: setting_at(away, "timeout") == "998", what="the record")
+        for node in (strong, away):
+            assert {name: setting_at(node, name) for name in own} == own
+        wait_until(lambda: remedies(primary) == {"run CONFIG SET at any node"}, 30, "no advice to align")
+
+        change(primary, ["CONFIG", "SET", "save", ""])
+        change(primary, "CONFIG SET appendfsync everysec")
+        for node in (strong, away):
+            direct(node, "CONFIG SET appendonly no")
+        wait_alike(cluster)
+        direct(primary, "CONFIG SET appendonly yes")
+        wait_reported(primary, "differences", f"{strong.id} differs from the primary in appendonly")
+        assert f'{strong.id}: changed appendonly to "yes"' in command_line(strong, "align").stdout
+        wait_until(lambda: setting_at(strong, "appendonly") == "yes", what="an append-only file")
+        wait_until(lambda: remedies(primary) == {"run CONFIG REWRITE"}, 30, "no advice to align")
 
 
 @only_azimuth
@@ -335,6 +382,7 @@ def a_member_whose_redis_is_too_old_for_a_rule(stage: Stage) -> None:
         with logged_in(old.client(), login) as client:
             assert client.cmd("GET", "public:k") is None and refused(client.cmd("GET", "salary"), "NOPERM")
         wait_reported(new, "differences", old.id, "modern")
+        assert not any("align" in each for each in remedies(new))
         assert_secret(cluster, login[1])
 
         change(old, "ACL SETUSER modern +@all")

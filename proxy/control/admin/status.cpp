@@ -162,6 +162,7 @@ Json cluster_json(const ClusterReport& cluster) {
                  {"switchover", cluster.switchover},
                  {"member_change", cluster.change},
                  {"wishes", wishes},
+                 {"aligned", config::split(cluster.aligned, '\n')},
                  {"datagrams", datagrams},
                  {"links", links},
                  {"peers", array_of(cluster.peers, peer_json)}};
