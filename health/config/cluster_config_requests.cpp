@@ -189,7 +189,8 @@ void ClusterConfig::order(const Name& name, Value value, bool in_redis) {
   if (name.kind == Kind::kUser || name.kind == Kind::kSetting) ordered_ = stamp;
   const auto flux = in_flux_.find(name);
   if (flux != in_flux_.end() && --flux->second.changes == 0) in_flux_.erase(flux);
-  for (auto& each : followers_) each.second.differences.erase(name);
+  for (auto& [id, each] : followers_)  // the same difference may return, and with it the digests
+    if (each.differences.erase(name) != 0) each.compared.second = 0;
 }
 
 // Records what the primary's Redis has after the client's command.

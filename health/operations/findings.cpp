@@ -342,9 +342,8 @@ Finding members_differ(const std::string& what, const std::string& here, const s
 }
 
 Finding members_differ(const std::string& difference) {
-  if (const std::size_t remedy = difference.rfind(": run "); remedy != std::string::npos) {
+  if (const std::size_t remedy = difference.rfind(": run "); remedy != std::string::npos)
     return as_warning(split_at("members_differ", difference, difference, remedy));
-  }
   return as_warning(problem_of("members_differ", difference, difference,
                                "run azimuth align to give all members what the primary has"));
 }

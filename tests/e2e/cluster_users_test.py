@@ -266,6 +266,8 @@ def align_strengthens_persistence_and_never_weakens_it(stage: Stage) -> None:
         assert f'{strong.id}: kept its own appendonly; the primary has "no"' in said, said
         assert "all members have" not in said, said
         assert f'{strong.id}: changed timeout to "0"' in said and setting_at(strong, "timeout") == "0", said
+        direct(strong, "CONFIG SET timeout 999")
+        wait_reported(primary, "differences", "timeout")
         away.start()
         change(primary, "CONFIG SET timeout 998")  # it arrives behind all that align has recorded
         wait_until(lambda: setting_at(away, "timeout") == "998", what="the record")
