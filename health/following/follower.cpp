@@ -63,6 +63,8 @@ void Follower::on_info(const Endpoint& address, const Info& info, Instant now) {
     if (info.thorough) server.state = {};
     if (info.thorough && roleless) server.state.role = RedisRole::kMaster;
     apply_info(server.state, info.reply);
+    if (info.thorough)
+      server.divergence.observe(InfoFields(info.reply), server.leads() && &server == primary());
     server.opaque = roleless || (server.opaque && run_id == server.state.run_id);
     if (server.opaque || !is_replid(server.state.replid)) server.state.replid.clear();
     if (!is_replid(server.state.replid2)) server.state.replid2.clear();
@@ -186,7 +188,7 @@ Member Follower::member_of(const FollowedServer& server) const {
     if (member.zone.empty() && each.is_same_process(server)) member.zone = each.zone;
   }
   const FollowedServer* const leader = primary();
-  if (leader != nullptr && server.replicates(lineage_.replid())) {
+  if (leader != nullptr && server.replicates(lineage_.replid()) && !server.divergence.found()) {
     member.readiness = Readiness::kReady;
     const ServerRelease ours = server.state.release(), theirs = leader->state.release();
     member.answers_alike =
@@ -240,6 +242,9 @@ Position Follower::safe() const {
       *std::min_element(leader->acknowledged.begin(), leader->acknowledged.end());
   const std::vector<const FollowedServer*> replicas =
       distinct([this](const FollowedServer& each) { return each.replicates(lineage_.replid()); });
+  const auto diverged =
+      std::ranges::count_if(replicas, [](auto* each) { return each->divergence.found(); });
+  if (diverged >= std::ssize(leader->acknowledged)) return {};
   if (replicas.size() >= leader->acknowledged.size()) {
     std::int64_t least = INT64_MAX;
     for (const FollowedServer* each : replicas) least = std::min(least, each->state.offset);

@@ -17,6 +17,7 @@
 #include "conf/instant.h"
 #include "conf/settings.h"
 #include "health/following/sentinel_panel.h"
+#include "health/redis/divergence.h"
 #include "health/redis/redis_state.h"
 #include "router/topology.h"
 #include "session/lineage.h"
@@ -38,6 +39,7 @@ struct FollowedServer {
   // and only the whole INFO is worth asking.
   bool opaque = false;
   RedisState state = {};
+  Divergence divergence{};
   std::vector<std::uint64_t> acknowledged = {};  // by its online replicas
   // When it was first seen as a primary; nothing if that was by a restart.
   std::optional<Instant> promoted_at = {};

@@ -18,6 +18,7 @@
 
 #include "conf/endpoint.h"
 #include "conf/instant.h"
+#include "health/base/copy_needs.h"
 #include "health/base/round_trip.h"
 #include "health/gossip/clock_sight.h"
 
@@ -80,6 +81,8 @@ struct NodeRecord {
   // most kGossipAddressBytesMax.
   std::string listing = {};
   std::uint32_t lease_ms = 0;  // its cluster.lease_ms, if it has a Redis; 0: not known
+  bool diverged = false;       // its Redis has failed to apply a write (LocalRedis)
+  CopyNeeds needs = {};        // of its Redis, if that leads or has diverged
 
   bool lives() const { return status == NodeStatus::kAlive || status == NodeStatus::kSuspect; }
   friend bool operator==(const NodeRecord&, const NodeRecord&) = default;

@@ -47,6 +47,8 @@ void Gossip::Machine::learn(Instant now, const GossipItem& item, bool direct, bo
     node->record.offset = record.offset;
     if (record.version == known.version && record.address == known.address) {
       node->record.listing = record.listing;
+      node->record.diverged = record.diverged;  // an older release drops these, too
+      node->record.needs = record.needs;
     }
     if (record.knows_regions && !std::exchange(node->record.knows_regions, true))
       emit(News::kUpdated, record.id);

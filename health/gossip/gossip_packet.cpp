@@ -38,6 +38,7 @@ constexpr Flag kFlags[] = {
     {524288, &NodeRecord::redis_loading},
     {1048576, &NodeRecord::knows_regions},
     {32768, &NodeRecord::forwards},
+    {33554432, &NodeRecord::diverged},
 };
 
 std::string encode_record(const NodeRecord& record) {
@@ -62,7 +63,12 @@ std::string encode_record(const NodeRecord& record) {
   out.number(record.founding);
   out.number(record.release);
   out.text(record.listing);
-  if (record.lease_ms != 0) out.number(record.lease_ms);
+  const CopyNeeds& needs = record.needs;
+  if (record.lease_ms != 0 || needs != CopyNeeds{}) out.number(record.lease_ms);
+  if (needs == CopyNeeds{}) return out.take();
+  out.number(needs.databases);
+  out.number(needs.format);
+  out.number(needs.modules);
   return out.take();
 }
 
@@ -105,6 +111,7 @@ bool decode_record(WireReader in, NodeRecord& record) {
   record.release = in.at_end() ? 0 : number32(in);
   if (!in.at_end()) record.listing = in.text(kGossipAddressBytesMax - record.address.size());
   record.lease_ms = in.at_end() ? 0 : number32(in);
+  if (!in.at_end()) record.needs = {number32(in), number32(in), in.number()};
   return in.ok() && !record.id.empty() && !record.address.empty();
 }
 

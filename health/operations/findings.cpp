@@ -272,6 +272,14 @@ Finding password_differs(const std::string& primary, const std::string& error) {
                     "give this node's Redis and its redis.password the password of the others");
 }
 
+Finding replica_diverged(const std::string& replica, const std::string& lack) {
+  return problem_of("diverged", replica,
+                    "the Redis of " + replica + " " + std::string(kDivergedText) +
+                        (lack.empty() ? "" : ", which it may be unable to load: " + lack),
+                    "find the command under CRITICAL in its log, and give it the primary's "
+                    "version, modules, `databases` and `rename-command` lines");
+}
+
 Finding command_refused(const std::string& refusal) {
   const std::size_t end = refusal.rfind("): ");
   return split_at("rights", refusal.substr(0, refusal.find(" (")), refusal,

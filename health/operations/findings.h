@@ -62,6 +62,8 @@ Finding secret_fails(const std::string& address, const std::string& fault);
 Finding shard_down(const std::string& why);
 // The primary's Redis has answered `error` to the login that works at this node's.
 Finding password_differs(const std::string& primary, const std::string& error);
+// `lack`: why it is given no full copy (why_no_copy); empty if nothing is known to be missing.
+Finding replica_diverged(const std::string& replica, const std::string& lack = {});
 // `refusal`: a result of explain_refusal().
 Finding command_refused(const std::string& refusal);
 // What a member's login may do, beyond the commands that were refused.

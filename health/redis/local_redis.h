@@ -13,6 +13,7 @@
 
 #include "conf/instant.h"
 #include "health/redis/aof_mark.h"
+#include "health/redis/divergence.h"
 #include "health/redis/provenance.h"
 #include "health/redis/server_release.h"
 
@@ -83,6 +84,7 @@ struct LocalRedis {
   bool diverged = false;
   bool priority_zero = false;  // replica-priority 0: its operator does not want it to lead
   ServerRelease release;       // which server it is, and so whose full copies it loads
+  CopyNeeds needs;
   // It has a maxmemory, and evicts what is read least: reads elsewhere have to count here.
   bool counts_reads = false;
   std::optional<AofMark> aof_mark;  // how far its append-only file reaches at least

@@ -32,6 +32,8 @@ constexpr Duration kNudgeInterval = milliseconds(50);
 
 constexpr const char* kSaveName = "save";
 constexpr const char* kStopName = "stop-writes-on-bgsave-error";
+constexpr const char* kDatabasesName = "databases";
+constexpr const char* kPriorityName = "replica-priority";
 
 }  // namespace
 
@@ -168,17 +170,19 @@ void RedisPilot::Machine::send(Instant now, std::vector<std::string> words, Aske
 
 void RedisPilot::Machine::ask_round(Instant now, bool with_settings) {
   nudge(now);
-  send(now, {"INFO"}, {Question::kInfo, {}, {}, orders});
+  const auto ask = [&](const std::string& name) {
+    send(now, {"CONFIG", "GET", name}, {Question::kSetting, name, {}, 0});
+  };
+  const std::vector<std::string_view> info = divergence.question();
+  send(now, {info.begin(), info.end()}, {Question::kInfo, {}, {}, orders});
   send(now, {"ROLE"}, {Question::kRole, {}, {}, 0});
   if (with_settings) {
     settings_asked = now;
-    for (const std::string& name : settings.names()) {
-      send(now, {"CONFIG", "GET", name}, {Question::kSetting, name, {}, 0});
-    }
-    send(now, {"CONFIG", "GET", kSaveName}, {Question::kSetting, kSaveName, {}, 0});
-    send(now, {"CONFIG", "GET", kStopName}, {Question::kSetting, kStopName, {}, 0});
+    for (const std::string& name : settings.names()) ask(name);
+    for (const char* const name : {kSaveName, kStopName, kDatabasesName}) ask(name);
   }
-  send(now, {"CONFIG", "GET", kLagName}, {Question::kSetting, kLagName, {}, 0});
+  ask(kPriorityName);
+  ask(kLagName);
   send(now, {"CONFIG", "GET", kFenceName}, {Question::kRoundOver, kFenceName, {}, 0});
 }
 
@@ -302,7 +306,9 @@ void RedisPilot::Machine::answer_setting(std::string_view name, const RedisReply
   std::optional<std::string_view> value;
   if (reply.elements.size() == 2) value = reply.elements[1];
   settings.on_value(name, value);
-  if (value && name != kSaveName && name != kStopName) first_values.emplace(name, *value);
+  const bool only_read =
+      name == kSaveName || name == kStopName || name == kDatabasesName || name == kPriorityName;
+  if (value && !only_read) first_values.emplace(name, *value);
   const auto number = [&]() -> std::optional<std::int64_t> {
     if (!value) return std::nullopt;
     return static_cast<std::int64_t>(leading_number(*value));
@@ -310,6 +316,8 @@ void RedisPilot::Machine::answer_setting(std::string_view name, const RedisReply
   if (name == kFenceName) min_replicas = number();
   if (name == kFenceName && !fence_moved) found_fence = min_replicas;
   if (name == kLagName) max_lag = number();
+  if (name == kPriorityName) priority = number();
+  if (name == kDatabasesName) databases = number();
   if (name == kSaveName && value) saves = !value->empty();
   if (name == kStopName) stops_unsaved = value == "yes";
 }
@@ -392,6 +400,9 @@ void RedisPilot::Machine::update_facts(Instant now) {
     next.use = written ? Provenance::Use::kWritten : Provenance::Use::kWritable;
   }
   next.release = known.release();
+  next.priority_zero = priority == 0;
+  next.needs = {static_cast<std::uint32_t>(databases.value_or(0)), copy_format(next.release),
+                module_bits(extras)};
   next.replid = known.replid;
   next.replid2 = known.replid2;
   next.second_offset = known.second_offset;
@@ -403,6 +414,7 @@ void RedisPilot::Machine::update_facts(Instant now) {
   if (!next.master) lead_done = false;
   if (leads()) lead_done = true;
   judge_done(next);
+  watch_divergence(now, next);
   aof.observe(now, next, aof_state());
   next.aof_mark = aof.mark();
   next.aof_uncertain = aof_state() == AofState::kUncertain;

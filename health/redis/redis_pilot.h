@@ -84,6 +84,9 @@ class RedisPilot {
   // The owner saves the mark when the facts change, and restores it before the first connection.
   void set_aof_mark(std::optional<AofMark> saved);
   const std::optional<AofMark>& aof_mark() const;
+  // Likewise Divergence::to_save().
+  void set_divergence(std::string_view saved);
+  const std::string& divergence() const;
   // What found() has returned to earlier processes; before the first connection.
   void set_found(std::map<std::string, std::string> saved);
 
@@ -100,8 +103,9 @@ class RedisPilot {
   // Redis refuses the tap, and will go on to; empty: not any more.
   void on_tap_trouble(Instant now, std::string_view reason);
   // How far the epoch's primary is, of that lineage, as the group has heard lately: what a replica
-  // gets while it is behind is no measure of what is written.
-  void on_primary(std::string_view replid, std::uint64_t offset);
+  // gets while it is behind is no measure of what is written. A diverged Redis takes a full copy
+  // only if it has what `needs` asks for.
+  void on_primary(std::string_view replid, std::uint64_t offset, const CopyNeeds& needs = {});
   // The tap has seen this much of its lineage applied; more exact and earlier than asking.
   void on_applied(Instant now, std::uint64_t offset);
   void on_tick(Instant now, std::uint64_t random);

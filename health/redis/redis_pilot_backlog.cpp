@@ -56,7 +56,8 @@ void RedisPilot::set_backlog(const BacklogRules& rules) {
 
 void RedisPilot::stretch_backlog(bool wanted) { machine_->backlog.stretch(wanted); }
 
-void RedisPilot::on_primary(std::string_view replid, std::uint64_t offset) {
+void RedisPilot::on_primary(std::string_view replid, std::uint64_t offset, const CopyNeeds& needs) {
+  machine_->primary_needs = needs;
   machine_->primary_replid = replid;
   machine_->primary_offset = offset;
 }

@@ -1,4 +1,4 @@
-// What the pilot derives from INFO about the AOF.
+// What the pilot derives from INFO about the AOF, and about writes that Redis has failed to apply.
 #include <algorithm>
 #include <utility>
 
@@ -48,5 +48,20 @@ void RedisPilot::set_aof_mark(std::optional<AofMark> saved) {
 }
 
 const std::optional<AofMark>& RedisPilot::aof_mark() const { return machine_->aof.mark(); }
+
+void RedisPilot::Machine::watch_divergence(Instant now, LocalRedis& next) {
+  divergence.observe(extras, next.done == OrderKind::kLead);
+  next.diverged = divergence.found();
+  if (!next.diverged || facts.diverged) return;
+  emit("redis_diverged", "it " + std::string(kDivergedText) + "; its log names the command", true);
+  if (now > copy_at + kCopyPauseMax) copy_pauses.reset();
+  copy_at = now + copy_pauses.next(next.offset);
+}
+
+void RedisPilot::set_divergence(std::string_view saved) {
+  machine_->divergence = Divergence(saved);
+}
+
+const std::string& RedisPilot::divergence() const { return machine_->divergence.to_save(); }
 
 }  // namespace azimuth

@@ -38,6 +38,7 @@ struct RedisPilot::Machine {
   static constexpr const char* kFenceName = "min-replicas-to-write";
   static constexpr const char* kLagName = "min-replicas-max-lag";
   static constexpr const char* kBacklogName = "repl-backlog-size";
+  static constexpr Duration kCopyPauseMax = seconds(900);
   static constexpr const char* kTapName = "PSYNC";  // of what the tap is refused
   static constexpr const char* kReleaseName = "its version";
 
@@ -88,6 +89,7 @@ struct RedisPilot::Machine {
   void tell_persistence();
   std::string disk_trouble() const;
   AofState aof_state() const;
+  void watch_divergence(Instant now, LocalRedis& next);
   bool parked() const;
   bool awaits_aof() const;
   bool prepares_aof() const;
@@ -109,6 +111,7 @@ struct RedisPilot::Machine {
   bool hold_fence(Instant now);
   bool hold_settings(Instant now);
   bool follow(Instant now);
+  bool copy_anew(Instant now);
   bool promote(Instant now);
   void set_fence(Instant now, std::int64_t count);
   std::int64_t wanted_fence() const;
@@ -131,6 +134,11 @@ struct RedisPilot::Machine {
   AofTracker aof;
   std::string primary_replid;  // of whom the group has heard, and how far that is
   std::uint64_t primary_offset = 0;
+  CopyNeeds primary_needs;
+  Divergence divergence;
+  // The first pause lets gossip bring the primary's present needs.
+  Backoff copy_pauses{seconds(4), kCopyPauseMax};
+  Instant copy_at{};  // of a Redis that has diverged
   PilotOutbox out;
   LocalRedis facts;
   std::string trouble;
@@ -151,6 +159,7 @@ struct RedisPilot::Machine {
   RedisState known;
   InfoFields extras;  // the last INFO, for what RedisState does not hold
   std::optional<std::int64_t> min_replicas, max_lag;
+  std::optional<std::int64_t> priority, databases;
   std::optional<bool> saves;                  // snapshots, by itself
   bool stops_unsaved = false;                 // takes no writes once a snapshot has failed
   std::string told_unsaved;                   // the process that was told to keep nothing

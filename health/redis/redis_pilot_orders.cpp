@@ -167,6 +167,7 @@ void RedisPilot::Machine::decide(Instant now) {
   bool acted = hold_fence(now);
   acted = hold_settings(now) || acted;
   acted = follow(now) || acted;
+  acted = copy_anew(now) || acted;
   acted = promote(now) || acted;
   if (acted) ask_round(now, false);
 }
@@ -220,11 +221,27 @@ bool RedisPilot::Machine::follow(Instant now) {
   if (effective() != OrderKind::kFollow || !fenced()) return false;
   if (tunnel.epoch != order.epoch || tunnel.port == 0 || dials_tunnel()) return false;
   if (known.loading || awaits_aof() || pending_refusal(now, "REPLICAOF")) return false;
+  // Restarted as a primary, it has an id of its own, and so would get a full copy.
+  const bool would_copy = facts.diverged && facts.master && !facts.empty;
+  if (would_copy && !why_no_copy(primary_needs, facts.needs).empty()) return false;
   const std::string port = std::to_string(tunnel.port);
   const std::string whose =
       order.epoch == kSourceEpoch ? "the source" : "epoch " + std::to_string(order.epoch);
   send(now, {"REPLICAOF", std::string(kLoopback), port},
        {Question::kCommand, "REPLICAOF", "REPLICAOF 127.0.0.1 " + port + " for " + whose, 0});
+  return true;
+}
+
+// A promotion gives Redis a replication id that no source knows, so its next sync is a full one. It
+// keeps its data until that copy has arrived, and its position under the second id.
+bool RedisPilot::Machine::copy_anew(Instant now) {
+  if (!facts.diverged || facts.done != OrderKind::kFollow || now < copy_at) return false;
+  if (primary_replid != facts.replid || !why_no_copy(primary_needs, facts.needs).empty())
+    return false;
+  copy_at = now + copy_pauses.next(facts.offset);
+  send(now, {"REPLICAOF", "NO", "ONE"}, {Question::kCommand, "REPLICAOF", {}, 0});
+  send(now, {"REPLICAOF", std::string(kLoopback), std::to_string(tunnel.port)},
+       {Question::kCommand, "REPLICAOF", "a full copy, because it has failed to apply a write", 0});
   return true;
 }
 

@@ -97,6 +97,17 @@ void ShardSurvey::on_trouble(const Endpoint& asked, const std::string& reached,
   server.due = now + kRevisitTroubled;
 }
 
+std::vector<std::string_view> ShardSurvey::info_question(const Endpoint& asked) const {
+  return (find(asked) != nullptr ? find(asked)->divergence : Divergence()).question();
+}
+
+void ShardSurvey::on_info(const Endpoint& asked, std::string_view reply, Instant now) {
+  if (find(asked) == nullptr) return;
+  Server& server = servers_.at(to_string(asked));
+  server.divergence.observe(InfoFields(reply), info_value(reply, "role") == "master");
+  if (server.divergence.found()) server.due = now + kRevisitTroubled;
+}
+
 void ShardSurvey::suspect(std::string_view id) {
   for (auto& [name, server] : servers_) {
     if (server.id == id && server.well) server.due = {};
@@ -193,6 +204,9 @@ ShardServer ShardSurvey::server_of(const ShardView::Node& node) const {
     if (seed.address == node.endpoint || find(seed.address)->own_id == node.id)
       out.zone = seed.zone;
   }
+  // Only replicas with a zone are read.
+  if (const Server* const server = find(node.endpoint); server && server->divergence.found())
+    out.zone.clear();
   return out;
 }
 
@@ -315,6 +329,7 @@ std::map<std::string, std::string> ShardSurvey::troubles() const {
   std::map<std::string, std::string> all;
   for (const auto& [name, server] : servers_) {
     if (!server.trouble.empty()) all.emplace(name, server.trouble);
+    if (server.divergence.found()) all.emplace(name, "it " + std::string(kDivergedText));
   }
   return all;
 }

@@ -13,6 +13,7 @@
 
 #include "conf/instant.h"
 #include "conf/settings.h"
+#include "health/redis/divergence.h"
 #include "health/shards/shard_view.h"
 #include "router/topology.h"
 
@@ -33,6 +34,9 @@ class ShardSurvey {
                   std::span<const std::string> replies, Instant now);
   void on_trouble(const Endpoint& asked, const std::string& reached, std::string_view why,
                   Instant now);
+  // The INFO command that this server is to be asked as well, and its reply.
+  std::vector<std::string_view> info_question(const Endpoint& asked) const;
+  void on_info(const Endpoint& asked, std::string_view reply, Instant now);
   // Has the server with this id asked soon.
   void suspect(std::string_view id);
   // Brings all below up to date with the news and the time.
@@ -59,6 +63,7 @@ class ShardSurvey {
     std::string reached, trouble, own_id, zone, replicates;
     bool isolated = false;
     bool well = false;
+    Divergence divergence;
     std::optional<ShardView> first_view;  // of a seed, until the cluster is chosen
 
     bool unasked() const { return !well && trouble.empty(); }

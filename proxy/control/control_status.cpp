@@ -72,7 +72,7 @@ AdminResponse Control::admin_response(std::string_view path) {
 
 NodeReport Control::node_status() {
   NodeReport node = status_without_secrets();
-  node.findings = findings();
+  for (Finding& each : findings()) node.findings.push_back(std::move(each));
   const std::vector<std::string> expired = certificates_.expired(*settings_);
   node.certificate_expired = !expired.empty();
   for (const std::string& each : expired) add_reason(node.why, each);

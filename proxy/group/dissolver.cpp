@@ -37,7 +37,7 @@ Result<dissolution::State> load_dissolution(const StateFile& file) {
   for (const char* name :
        {"group.state", "group.state.spare", "group.members", "group.members.spare",
         "cluster.config", "aof.mark", "aof.reached", "aof.empty", "merge.reign", "merge.past",
-        FoundSettings::kFileName, kLeaveStateName}) {
+        "redis.applied", FoundSettings::kFileName, kLeaveStateName}) {
     std::error_code error;
     if (handed_back || name != std::string_view(FoundSettings::kFileName)) {
       std::filesystem::remove(folder / name, error);

@@ -18,6 +18,7 @@ std::string trouble_of(const SentinelPanel& panel, const SentinelPanel::Seat& se
 std::string trouble_of(const Follower& follower, const FollowedServer& server) {
   const FollowedServer* const primary = follower.primary();
   const bool rival = primary != nullptr && server.leads() && !server.is_same_process(*primary);
+  if (server.answers() && server.divergence.found()) return "it " + std::string(kDivergedText);
   return rival ? "it says that it is a primary, too" : server.trouble;
 }
 
@@ -51,6 +52,7 @@ void describe_followed(const Follower& follower, const Topology& topology, const
   report.quorum_replicas = follower.quorum_replicas();
   for (const FollowedServer& each : follower.servers()) {
     report.servers.push_back({to_string(each.address), each.answers(), trouble_of(follower, each)});
+    if (each.divergence.found()) node.findings.push_back(replica_diverged(to_string(each.address)));
   }
   for (const SentinelPanel::Seat& each : follower.sentinels().seats()) {
     report.sentinels.push_back({to_string(each.address), each.contact == Contact::kAnswers,

@@ -120,9 +120,11 @@ void Following::match(Polls& polls, const std::vector<Wanted>& wanted,
 
 PolledServer::Hooks Following::server_hooks() {
   PolledServer::Hooks hooks;
-  hooks.questions = [](bool thorough) {
-    return std::vector{thorough ? own_request(std::vector<std::string_view>{"INFO"})
-                                : std::string(kAskReplication)};
+  hooks.questions = [this](const Endpoint& asked, bool thorough) {
+    const FollowedServer* const server = follower_.find(asked);
+    if (!thorough) return std::vector{std::string(kAskReplication)};
+    return std::vector{
+        own_request((server != nullptr ? server->divergence : Divergence()).question())};
   };
   hooks.on_round = [this](const PolledServer& from, const PolledServer::Round& round) {
     const Follower::Info info{address_text(from.address(), false), round.replies.front(),
@@ -140,7 +142,9 @@ PolledServer::Hooks Following::server_hooks() {
 
 PolledServer::Hooks Following::sentinel_hooks() {
   PolledServer::Hooks hooks;
-  hooks.questions = [this](bool thorough) { return sentinel_questions(name_, thorough); };
+  hooks.questions = [this](const Endpoint&, bool thorough) {
+    return sentinel_questions(name_, thorough);
+  };
   hooks.on_round = [this](const PolledServer& from, const PolledServer::Round& round) {
     follower_.sentinels().on_replies(from.endpoint(), address_text(from.address(), false),
                                      round.replies);

@@ -164,7 +164,7 @@ void Group::share_facts(Instant now) {
   record.replica_port = 0;
   if (redis_.started() && !has_left()) {
     if (const NodeRecord* leader = gossip_.find(published_.leader)) {
-      redis_.control().pilot().on_primary(leader->replid, leader->offset);
+      redis_.control().pilot().on_primary(leader->replid, leader->offset, leader->needs);
     }
     LocalRedis facts = redis_.current_facts();
     facts.refuses_users = config_.standing().reluctant;
@@ -187,6 +187,8 @@ void Group::share_facts(Instant now) {
     record.offset = facts.offset;
     record.release = release_number(facts.release);
     record.counts_reads = facts.counts_reads;
+    record.diverged = facts.diverged;
+    record.needs = facts.diverged || published_.leading ? facts.needs : CopyNeeds{};
     record.outdated = config_.standing().outdated;
     record.users_alike = config_.standing().users_alike;
     record.direct_clients = !redis_.bypass().found().clients.empty();
@@ -221,7 +223,7 @@ void Group::share_facts(Instant now) {
   topology_stale_ |= record.readable != known.readable || record.epoch != known.epoch ||
                      record.replica_port != known.replica_port || record.release != known.release ||
                      record.counts_reads != known.counts_reads || record.outdated != known.outdated;
-  topology_stale_ |= record.users_alike != known.users_alike;
+  topology_stale_ |= record.users_alike != known.users_alike || record.diverged != known.diverged;
   if (record != known) gossip_.update_self(record);
 }
 
@@ -361,7 +363,8 @@ void Group::publish(Instant now) {
   if (is_sidecar()) sidecar_.follow(published_);
   Topology topology = topology_of(sight());
   // Other replicas may replicate from this Redis only while it follows the current primary.
-  topology.fed_epoch = has_say() && redis_.follows(published_.epoch) ? published_.epoch : 0;
+  const bool feeds = has_say() && redis_.follows(published_.epoch) && !gossip_.self().diverged;
+  topology.fed_epoch = feeds ? published_.epoch : 0;
   topology.merged = merges_.news().tails();
   // Without a primary, `eventual` reads would go to a Redis that may hold an untaken backup.
   if (leadership_.state().restoring && topology.vacant() && topology.local >= 0) {

@@ -1,4 +1,5 @@
 // Group's inputs (the local Redis, workers, datagrams, gossip's events) and its part of /status.
+#include <algorithm>
 #include <utility>
 
 #include "proxy/base/clock.h"
@@ -231,6 +232,14 @@ Findings Group::findings() const {
     all.push_back(std::move(each));
   }
   merges_.add_findings(all);
+  std::vector<const NodeRecord*> nodes = gossip_.nodes();
+  nodes.push_back(&gossip_.self());
+  const auto leader = std::ranges::find(nodes, published_.leader, &NodeRecord::id);
+  for (const NodeRecord* each : nodes) {
+    if (!each->diverged || !each->lives()) continue;
+    all.push_back(replica_diverged(
+        each->id, leader != nodes.end() ? why_no_copy((*leader)->needs, each->needs) : ""));
+  }
   return all;
 }
 

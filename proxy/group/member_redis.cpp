@@ -11,6 +11,7 @@ namespace azimuth {
 namespace {
 
 constexpr std::string_view kKeepsNothingEvent = "redis_keeps_nothing";
+constexpr const char* kDivergenceName = "redis.applied";
 
 }  // namespace
 
@@ -48,6 +49,9 @@ void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateF
   control_->pilot().set_backlog(backlog_);
   aof_mark_ = std::make_unique<AofMarkFile>(state);
   control_->pilot().set_aof_mark(aof_mark_->mark());
+  directory_ = &state;
+  divergence_ = state.read(kDivergenceName);
+  control_->pilot().set_divergence(divergence_);
   control_->set_tls(tls);
   control_->start();
   if (!is_loopback(settings_->address)) {
@@ -73,6 +77,11 @@ MemberRedis::Changes MemberRedis::refresh_facts(const LocalRedis& facts) {
   Changes changed{.any = true, .release = facts.release != reported_.release};
   reported_ = facts;
   aof_mark_->set(control_->pilot().aof_mark());
+  if (divergence_ != control_->pilot().divergence()) {
+    divergence_ = control_->pilot().divergence();
+    const Outcome saved = directory_->replace(kDivergenceName, divergence_);
+    if (!saved.ok()) log_warning("divergence_not_saved", {{"reason", saved.error().message}});
+  }
   if (facts.done == OrderKind::kLead) {
     const bool logs_in = !control_->settings().password.empty();
     const bool can_prove = !logs_in || has_reset(facts.release);
@@ -104,7 +113,7 @@ bool MemberRedis::follows(std::uint64_t epoch) const {
 
 std::uint16_t MemberRedis::held_port(std::uint64_t epoch) const {
   const bool holds = followed_epoch_ == epoch && control_->tap_attached() && reported_.alive &&
-                     !reported_.loading && !reported_.master &&
+                     !reported_.loading && !reported_.master && !reported_.diverged &&
                      reported_.replid == followed_replid_;
   return holds ? followed_port_ : std::uint16_t{0};
 }

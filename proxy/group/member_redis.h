@@ -35,8 +35,8 @@ class MemberRedis {
   MemberRedis(std::optional<RedisSettings> settings, const ClusterSettings& cluster, Lease& lease);
 
   // Connects to Redis, unless this node has none. The primary will list this replica as
-  // `announced`. The hooks `on_event` and `may_ack` are supplied here. The AOF mark is kept beside
-  // `state`, which must outlive this object.
+  // `announced`. The hooks `on_event` and `may_ack` are supplied here. The AOF mark and the pilot's
+  // divergence() are kept beside `state`, which must outlive this object.
   void start(uv_loop_t* loop, const Endpoint& announced, const StateFile& state,
              const TlsContexts& tls, RedisControl::Hooks hooks);
   // False before start(), and always on a node without a Redis.
@@ -54,8 +54,8 @@ class MemberRedis {
     bool release = false;         // Redis is a different server or version
     bool followed_epoch = false;  // it has begun to follow another epoch's primary
   };
-  // Updates reported_facts() and the saved AOF mark. Once Redis is promoted, also binds the lease
-  // to its process.
+  // Updates reported_facts() and what is saved of them. Once Redis is promoted, also binds the
+  // lease to its process.
   Changes refresh_facts(const LocalRedis& facts);
   const LocalRedis& reported_facts() const { return reported_; }
 
@@ -99,6 +99,8 @@ class MemberRedis {
   Lease& lease_;
   Bypass bypass_;
   std::unique_ptr<AofMarkFile> aof_mark_;
+  const StateFile* directory_ = nullptr;
+  std::string divergence_;  // as last saved
   std::unique_ptr<RedisControl> control_;
 
   LocalRedis reported_;

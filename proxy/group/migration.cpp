@@ -254,6 +254,8 @@ Takeover::Sight Migration::sight(Instant now) const {
     seen.why =
         about_source(" refuses PSYNC (" + tunnel_.refusal() +
                      "): allow it PSYNC and REPLCONF, or remove [source] and use azimuth restore");
+  } else if (local.diverged) {
+    seen.why = "its Redis has failed to apply a write: make it like the source, and start it empty";
   } else if (local.done != OrderKind::kFollow || local.replid != source.replid) {
     seen.why = "its Redis is not in sync with the source yet";
   } else if (std::cmp_greater(source.offset, local.offset + kHandOverLagBytesMax)) {

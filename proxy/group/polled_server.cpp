@@ -117,7 +117,7 @@ void PolledServer::fail(Contact contact, const std::string& why) {
 
 void PolledServer::ask() {
   round_ = {{}, now() >= thorough_at_};
-  const std::vector<std::string> requests = hooks_.questions(round_.thorough);
+  const std::vector<std::string> requests = hooks_.questions(endpoint_, round_.thorough);
   std::string bytes;
   for (const std::string& each : requests) bytes += each;
   client_.socket().send(bytes);

@@ -63,6 +63,9 @@ void ShardWatch::describe(NodeReport& node) const {
       report_shards(topology_->shards ? *topology_->shards : unread, troubles_, counts_.all());
   node.why = topology_->vacant() ? topology_->why : node.shards->why;
   if (const Member* const home = topology_->primary_member()) node.primary = home->id;
+  for (const auto& [server, why] : troubles_) {
+    if (why.ends_with(kDivergedText)) node.findings.push_back(replica_diverged(server));
+  }
 }
 
 // --- polling -----------------------------------------------------------------------------------
@@ -100,15 +103,16 @@ void ShardWatch::match_polls() {
 
 PolledServer::Hooks ShardWatch::hooks() {
   PolledServer::Hooks hooks;
-  hooks.questions = [](bool thorough) {
+  hooks.questions = [this](const Endpoint& asked, bool thorough) {
     std::vector<std::string> questions = shard_questions();
-    if (thorough) questions.push_back(own_request(std::vector<std::string_view>{"INFO"}));
+    if (thorough) questions.push_back(own_request(survey_.info_question(asked)));
     return questions;
   };
   hooks.on_round = [this](const PolledServer& from, const PolledServer::Round& round) {
     if (round.thorough) note_usage(usage_, to_string(from.endpoint()), round.replies.back());
     const std::span replies(round.replies.data(), round.replies.size() - (round.thorough ? 1 : 0));
     survey_.on_replies(from.endpoint(), address_text(from.address(), false), replies, now());
+    if (round.thorough) survey_.on_info(from.endpoint(), round.replies.back(), now());
     decide_soon();
   };
   hooks.on_trouble = [this](const PolledServer& from, Contact contact, const std::string& why) {

@@ -39,13 +39,13 @@ SourceWatch::SourceWatch(uv_loop_t* loop, const Settings& settings, const TlsCon
                      kSourceReplyBytesMax},
       local_access_(source_access_),
       source_(loop, settings.source->address, source_access_,
-              {[this](bool thorough) { return source_questions(thorough); },
+              {[this](const Endpoint&, bool thorough) { return source_questions(thorough); },
                [this](const PolledServer&, const PolledServer::Round& round) { on_source(round); },
                [this](const PolledServer&, Contact contact, const std::string& why) {
                  on_source_trouble(contact, why);
                }}),
       local_(loop, settings.redis->address, local_access_,
-             {[this](bool) { return local_questions(); },
+             {[this](const Endpoint&, bool) { return local_questions(); },
               [this](const PolledServer&, const PolledServer::Round& round) { on_local(round); },
               [](const PolledServer&, Contact, const std::string&) {}}) {
   set_settings(settings);

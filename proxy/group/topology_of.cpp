@@ -146,8 +146,9 @@ Topology topology_of(const GroupSight& sight) {
     if (member.readiness != Readiness::kNotReady && index != topology.primary)
       member.replica_port = record->replica_port;
     const bool outdated = record->outdated && !topology.region_cut_off;
-    member.answers_alike = primary == nodes.end() ||
-                           (answers_alike(**primary, *record) && !record->hasty && !outdated);
+    member.answers_alike = primary == nodes.end()
+                               ? !record->diverged
+                               : (answers_alike(**primary, *record) && !record->hasty && !outdated);
     member.users_alike = record->users_alike;
     member.votes = record->wants_vote;
     topology.members.push_back(std::move(member));
@@ -313,7 +314,7 @@ std::string release_text(std::uint32_t number) {
 bool is_readable(const LocalRedis& local, const GroupView& view) {
   if (view.leading) return view.leader_ready;
   return local.alive && !local.loading && local.link_up && local.done == OrderKind::kFollow &&
-         local.done_epoch == view.epoch;
+         local.done_epoch == view.epoch && !local.diverged;
 }
 
 void describe(const GroupSight& sight, NodeReport& report) {

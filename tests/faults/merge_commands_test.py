@@ -2,14 +2,12 @@
 # load: 9 s, 35 % of a core
 # checks: release --server redis-8.8
 # checks: release --server valkey-9
-import os
-import pathlib
-import subprocess
 from typing import Any, NamedTuple
 
 from command_samples import (FAR, LIBRARY, ONLY_IN_A_REDIS_CLUSTER, Keys, Sample, name_of, samples_for,
                              write_commands)
 from splits import Split, ask, at_redis, losers_of, restore, run_all, wait_settled
+from tally import compile_module
 
 import harness
 from cluster import Cluster, ClusterNode
@@ -267,13 +265,6 @@ def text_of(reply: object) -> str:
     if isinstance(reply, list):
         return " ".join(map(text_of, reply))
     return reply.decode() if isinstance(reply, bytes) else str(reply)
-
-
-def compile_module() -> str:
-    module = os.path.join(harness.directory(), "tally.so")
-    source = pathlib.Path(__file__).with_name("tally_module.c")
-    subprocess.run(["cc", "-shared", "-fPIC", "-o", module, source], check=True, timeout=60)
-    return module
 
 
 def expired_fields(node: ClusterNode) -> int:

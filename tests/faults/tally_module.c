@@ -1,7 +1,8 @@
-// A module with a type of its own, for merge_commands_test.py. It needs no header of the server's.
+// A module with a type of its own, which tally.py compiles. It needs no header of the server's.
 //
 //   TALLY.BUMP key word...          adds one to the key
 //   TALLY.EACH n key... word...     adds one to each of n keys, which only the module can find
+//   TALLY.EACH -1                   fails, and is replicated all the same
 //   TALLY.GET key
 #include <stddef.h>
 
@@ -47,6 +48,7 @@ static int each(void* context, void** words, int count) {
   }
   if (asks_for_keys) return 0;
   API(int, ReplicateVerbatim)(context);
+  if (keys < 0) return API(int, ReplyWithError)(context, "ERR no such number of keys");
   return API(int, ReplyWithLongLong)(context, keys);
 }
 

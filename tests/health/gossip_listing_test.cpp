@@ -21,6 +21,7 @@ TEST_CASE("a listing survives records that an older release has passed on") {
     NodeRecord whole = node;
     whole.listing = listing;
     whole.lease_ms = 4000;
+    whole.needs = {32, 10, UINT64_MAX};
     gossip.on_packet(Instant{}, node.address, GossipPacketWriter({}, whole).take(), 1);
     return gossip.find("new")->listing;
   };
@@ -32,6 +33,7 @@ TEST_CASE("a listing survives records that an older release has passed on") {
   };
   CHECK(hear_from_older().empty());
   CHECK(hear_directly("first") == "first");
+  CHECK(gossip.find("new")->needs == CopyNeeds{32, 10, UINT64_MAX});
   ++node.version;
   CHECK(hear_from_older() == "first");
   CHECK(gossip.find("new")->lease_ms == 4000);

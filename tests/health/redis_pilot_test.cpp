@@ -154,6 +154,69 @@ TEST_CASE("a server that azimuth does not work with is named, and nothing is cha
   CHECK(s.pilot.facts().fenced);
 }
 
+TEST_CASE("replica-priority 0 is noticed at a primary, and is no setting to give back") {
+  Story s;
+  s.redis.config["replica-priority"] = "100";
+  s.lead(1);
+  CHECK_FALSE(s.pilot.facts().priority_zero);
+  s.redis.config["replica-priority"] = "0";
+  s.pass(600);
+  CHECK(s.pilot.facts().priority_zero);
+  CHECK_FALSE(s.pilot.found().contains("replica-priority"));
+}
+
+TEST_CASE("I15: a diverged replica asks for a copy that it can load, after growing pauses") {
+  Story s;
+  int errors = 0;
+  const auto fail_a_write = [&] {
+    s.redis.extra_info = "unexpected_error_replies:" + std::to_string(++errors) + "\r\n";
+    s.pass(600);
+  };
+  const auto take_a_copy = [&] {
+    s.redis.link = "connected";
+    s.redis.replid = "L";
+    s.redis.second_offset = -1;
+    s.pass(600);
+    s.commands.clear();
+  };
+  s.redis.config["databases"] = "16";
+  fail_a_write();  // from before it follows
+  s.order(OrderKind::kFollow, 5, "b", "L");
+  s.pilot.on_tunnel_port(s.now, {5, 4000});
+  s.settle();
+  take_a_copy();
+  REQUIRE(s.done(OrderKind::kFollow, 5));
+  CHECK_FALSE(s.pilot.facts().diverged);
+
+  fail_a_write();
+  for (const CopyNeeds needs :
+       {CopyNeeds{}, CopyNeeds{17, 10, 0}, CopyNeeds{16, 11, 0}, CopyNeeds{16, 10, 1}}) {
+    s.pilot.on_primary("L", 0, needs);
+    s.pass(10'000);
+    CHECK(s.pilot.facts().diverged);
+    CHECK_FALSE(s.sent("REPLICAOF"));
+  }
+
+  s.pilot.on_primary("L", 0, {16, 10, 0});
+  const Instant until = s.now + seconds(3600);
+  int copies = 0;
+  while (s.now < until) {
+    fail_a_write();
+    if (!s.sent("REPLICAOF NO ONE")) continue;
+    CHECK(s.redis.master_port == "4000");
+    CHECK_FALSE(s.redis.master);
+    ++copies;
+    take_a_copy();
+    CHECK_FALSE(s.pilot.facts().diverged);
+  }
+  CHECK(copies >= 5);
+  CHECK(copies <= 12);
+
+  fail_a_write();
+  s.lead(6);
+  CHECK_FALSE(s.pilot.facts().diverged);
+}
+
 TEST_CASE("a fence that somebody else took down is put up again") {
   Story s;
   s.pass(0);

@@ -96,7 +96,7 @@ void Supervision::ask() {
   look_at_ = clock_now() + kLookAtAofEvery;
   if (!server_) {
     PolledServer::Hooks hooks;
-    hooks.questions = [this](bool) { return questions(); };
+    hooks.questions = [this](const Endpoint&, bool) { return questions(); };
     hooks.on_round = [this](const PolledServer&, const PolledServer::Round& round) {
       on_round(round);
     };
