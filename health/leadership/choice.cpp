@@ -103,6 +103,9 @@ bool majority_promised(const Question& q) {
 
 bool has_data(const Promise& promise) { return promise.known || !promise.empty; }
 
+// Two such Redises hold the same, wherever their histories end.
+bool has_no_key(const Promise& promise) { return promise.empty || promise.keyless; }
+
 // What a Redis that answers is known to hold, at least.
 Position holds(const Promise& promise) {
   if (promise.known) return promise.position;
@@ -162,11 +165,42 @@ Holding holding_of(const Promise& promise) {
           promise.marked ? holds(promise) : Position{}};
 }
 
+// How far the history at `position` falls short of what the last leader is known to have had.
+std::uint64_t behind(const Question& q, Position position) {
+  Position known;
+  for (const auto& [voter, promise] : q.promises) known = std::max(known, promise.leader_at);
+  if (known.epoch < position.epoch) return 0;
+  std::uint64_t common = position.offset;
+  for (const Fork& fork : q.forks) {
+    if (fork.epoch > position.epoch && fork.epoch <= known.epoch)
+      common = std::min(common, fork.begin);
+  }
+  return known.offset > common ? known.offset - common : 0;
+}
+
+// I15: it has failed to apply a write, and a Redis that has not has that write and is current.
+bool is_outdone(const Question& q, const Promise& diverged) {
+  const auto has_the_data = [&](const Promise* other) {
+    return obeys(other) && other->diverged_at == Position{} && has_data(*other) &&
+           holds(*other) >= std::min(diverged.diverged_at, holds(diverged)) &&
+           behind(q, holds(*other)) <= kElectionLagBytesMax;
+  };
+  return diverged.diverged_at != Position{} && !voters_where(q, has_the_data).empty();
+}
+
+// The Redises that answer and may win.
+Names contenders(const Question& q) {
+  return voters_where(
+      q, [&](const Promise* promise) { return answers(promise) && !is_outdone(q, *promise); });
+}
+
 // No `quorum` write beyond this rests on the voter's copy.
 Position counted_to(const Question& q, const std::string& voter) {
   Position limit = kNoLimit;
   for (const auto& [node, promise] : q.promises) {
-    if (node == voter && is_whole(&promise)) return promise.position;
+    if (node == voter && is_whole(&promise))
+      return is_outdone(q, promise) ? std::min(promise.position, promise.diverged_at)
+                                    : promise.position;
     if (node == voter && promise.counted_to != Position{})
       limit = std::min(limit, promise.counted_to);
     for (const Behind& behind : promise.behind) {
@@ -180,8 +214,7 @@ Position counted_to(const Question& q, const std::string& voter) {
 // The members on which a `quorum` write may rest that no Redis here is known to hold.
 Names uncertain_members(const Question& q) {
   Position most;
-  for (const std::string& voter : voters_where(q, answers))
-    most = std::max(most, holds(promise_of(q, voter)));
+  for (const std::string& voter : contenders(q)) most = std::max(most, holds(promise_of(q, voter)));
   if (has_rested_aof(q)) most = std::max(most, {last_epoch(q) + 1, 0});
   Names members = q.electorate.voters;
   std::erase_if(members, [&](const std::string& voter) {
@@ -207,19 +240,6 @@ bool has_all(const Question& q, const Names& uncertain) {
   return whole > 0 && others < copies_for(q.electorate, members);
 }
 
-// How far the history at `position` falls short of what the last leader is known to have had.
-std::uint64_t behind(const Question& q, Position position) {
-  Position known;
-  for (const auto& [voter, promise] : q.promises) known = std::max(known, promise.leader_at);
-  if (known.epoch < position.epoch) return 0;
-  std::uint64_t common = position.offset;
-  for (const Fork& fork : q.forks) {
-    if (fork.epoch > position.epoch && fork.epoch <= known.epoch)
-      common = std::min(common, fork.begin);
-  }
-  return known.offset > common ? known.offset - common : 0;
-}
-
 // --- who holds most ------------------------------------------------------------------------------
 
 // Higher wins. Where the known amounts are equal, an AOF may hold more and a position saves the
@@ -234,25 +254,13 @@ auto rank(const Question& q, const std::string& voter, bool whole) {
   const auto data = std::tuple(at, has_data(promise), unplaced != whole,
                                unplaced && led_last(q, promise), unplaced ? promise.accepted : 0);
   return std::tuple(data, promise.trouble.empty(), voter == q.preferred, promise.apart,
-                    reachability(q, voter), !promise.reluctant, copied_by(q, voter),
-                    has_data(promise) ? promise.led : 0, liking(q, voter));
-}
-
-// I15: it has failed to apply a write, and a Redis that has not has that write and is current.
-bool is_outdone(const Question& q, const Promise& diverged) {
-  const auto has_the_data = [&](const Promise* other) {
-    return obeys(other) && other->diverged_at == Position{} && has_data(*other) &&
-           holds(*other) >= std::min(diverged.diverged_at, holds(diverged)) &&
-           behind(q, holds(*other)) <= kElectionLagBytesMax;
-  };
-  return diverged.diverged_at != Position{} && !voters_where(q, has_the_data).empty();
+                    reachability(q, voter), !promise.reluctant, !promise.priority_zero,
+                    copied_by(q, voter), has_data(promise) ? promise.led : 0, liking(q, voter));
 }
 
 // Of the Redises that answer; the lowest id among equals. Empty: none does.
 std::string fullest(const Question& q, bool whole) {
-  const Names there = voters_where(
-      q, [&](const Promise* promise) { return answers(promise) && !is_outdone(q, *promise); });
-  const Names unplaced = voters_where(q, is_unplaced);
+  const Names there = contenders(q), unplaced = voters_where(q, is_unplaced);
   if (there.empty()) return {};
   if (defective(Defect::kAnyDiskWins) && !whole && !unplaced.empty()) return unplaced.front();
   if (const auto* leader = appending_leader(q); leader != nullptr && !whole) {
@@ -316,7 +324,7 @@ std::string held_by_files(const Question& q, const std::string& best, const Name
   std::erase_if(files, [&](const std::string& voter) {
     const Promise& file = promise_of(q, voter);
     return voter == best || std::ranges::count(uncertain, voter) == 0 || ends_at_mark(file) ||
-           (together && holds(file) > seen);
+           (together && holds(file) > seen) || (has_no_key(file) && has_no_key(its));
   });
   const bool leader_alone = leader != nullptr && runs && voters_where(q, is_whole).empty();
   if (files.empty() || (files.size() < copies_for(q.electorate, members_of(q)) && !leader_alone))
@@ -338,7 +346,7 @@ Names others_with_more(const Question& q, const std::string& best) {
   std::ranges::stable_sort(holders, {}, [&](const auto& node) { return holds(q.others.at(node)); });
   const auto has_more = [&](const std::string& node) {
     const Holding& other = q.others.at(node);
-    const bool both_empty = its.empty && other.position == Position{} && !other.unplaced;
+    const bool both_empty = has_no_key(its) && other.position == Position{} && !other.unplaced;
     return !both_empty && (appended ? outruns(other, its) : holds(other) > holds(its));
   };
   holders.erase(holders.begin(), std::ranges::find_if(holders, has_more));
@@ -460,8 +468,8 @@ Choice choose_first(const Question& q, const Names& missing) {
   // others can load.
   const std::string& winner = *std::ranges::max_element(able, {}, [&](const std::string& member) {
     const Promise& promise = promise_of(q, member);
-    return std::tuple(!promise.reluctant, promise.provenance.use, reachability(q, member),
-                      copied_by(q, member), liking(q, member));
+    return std::tuple(!promise.reluctant, promise.provenance.use, !promise.priority_zero,
+                      reachability(q, member), copied_by(q, member), liking(q, member));
   });
   // To promote a replica whose primary lives elsewhere would make two primaries of one data set.
   const Provenance& from = promise_of(q, winner).provenance;

@@ -16,6 +16,8 @@ namespace {
 
 // A primary whose disk fails tries to hand over at most this often.
 constexpr Duration kLeavesBadDiskEvery = seconds(60);
+// One with replica-priority 0 doubles its pause after each attempt, so many times.
+constexpr unsigned kGiveWayDoublingsMax = 6;
 
 }  // namespace
 
@@ -26,8 +28,9 @@ std::string Leadership::Machine::unfit(Instant now, const std::string& node) con
   const Peer& known = found->second;
   if (!known.facts.member) return node + " has no Redis";
   if (state.electorate.removes(node)) return node + " was taken out of the cluster";
-  // A primary that is about to end has no choice, and one of the same kind is no better.
-  if (known.grant && known.grant->priority_zero && !redis.priority_zero && !leaving)
+  const bool must_go =
+      leaving || wished || is_outside(settings.node) || !redis.disk_trouble.empty();
+  if (known.grant && known.grant->priority_zero && !redis.priority_zero && !must_go)
     return "the Redis of " + node + " has replica-priority 0";
   if (state.electorate.has(node)) return unready(now, node);
   if (!is_outside(node)) return node + " does not vote";
@@ -151,28 +154,36 @@ void Leadership::Machine::on_drained(Instant now) {
   hand_over->target = UINT64_MAX;  // not read yet
 }
 
-// Its Redis takes no writes for want of a disk, or has replica-priority 0. In a ballot each says
-// that of itself, and the others go first among equals: so the primary holds one, behind a
-// hand-over that loses nothing. It stays while the others are known to be no better off.
+bool Leadership::Machine::has_better_successor(Instant now) const {
+  return std::ranges::any_of(other_voters(state.electorate), [&](const std::string& voter) {
+    if (!unfit(now, voter).empty()) return false;
+    const Grant& its = *peers.at(voter).grant;
+    return !its.reluctant && (!its.priority_zero || !redis.disk_trouble.empty());
+  });
+}
+
+// A primary with replica-priority 0 hands over, unless an operator has put it there or is at work.
 void Leadership::Machine::give_way(Instant now) {
-  const bool bad_disk = !redis.disk_trouble.empty();
-  if (!bad_disk && !redis.priority_zero) return;
-  reluctant_until = later_of(reluctant_until, now + times.lease);
-  const auto is_better = [&](const std::string& voter) {
-    return unfit(now, voter).empty() && !peers.at(voter).grant->reluctant;
-  };
-  if (!lead || !lead->ready || hand_over || change) return;
-  if (now < last_re_election + (bad_disk ? kLeavesBadDiskEvery : times.patience)) return;
-  if (std::ranges::none_of(other_voters(state.electorate), is_better)) return;
-  if (!begin_hand_over(now, {}).ok()) return;
-  last_re_election = now;
-  if (bad_disk)
-    event("disk_trouble", "the Redis of " + settings.node + ": " + redis.disk_trouble);
-  else
-    event("preferred", "the Redis of " + settings.node + " has replica-priority 0");
+  if (!redis.priority_zero || !is_free_to_move(now) || now < lead->gives_way_at) return;
+  if (placement.is_pinned() || is_pledged() || !voters_outside().empty()) return;
+  if (!has_better_successor(now) || !begin_hand_over(now, {}).ok()) return;
+  lead->gives_way_at = now + Duration{times.patience.ms << lead->gave_way};
+  lead->gave_way = std::min(lead->gave_way + 1, kGiveWayDoublingsMax);
+  event("preferred", "the Redis of " + settings.node + " has replica-priority 0");
 }
 
 void Leadership::Machine::hand_over_progress(Instant now) {
+  // Its Redis takes no writes for want of a disk. In a ballot each says that of itself, and those
+  // whose disks work go first among equals: so the primary holds one, behind a hand-over that loses
+  // nothing. It stays while the others are known to be no better off.
+  if (!redis.disk_trouble.empty()) {
+    reluctant_until = later_of(reluctant_until, now + times.lease);
+    const bool may = lead && lead->ready && !hand_over && !change && has_better_successor(now);
+    if (may && now >= last_re_election + kLeavesBadDiskEvery && begin_hand_over(now, {}).ok()) {
+      last_re_election = now;
+      event("disk_trouble", "the Redis of " + settings.node + ": " + redis.disk_trouble);
+    }
+  }
   give_way(now);
   if (!hand_over || !lead) return;
   HandOver& plan = *hand_over;

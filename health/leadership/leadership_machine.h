@@ -203,6 +203,8 @@ struct Leadership::Machine {
     Instant next_change = kLongAgo;  // a change of its own was given up
     std::set<std::string, std::less<>> given_up;  // whom those were about: others first
     TunnelTree tree{Instant{}};
+    Instant gives_way_at = kLongAgo;  // for its replica-priority 0
+    unsigned gave_way = 0;
     std::string forced_while;  // elected by force: what the group was waiting for
   };
   std::optional<Lead> lead;
@@ -650,6 +652,7 @@ struct Leadership::Machine {
   std::string successor(Instant now, std::string* obstacle, bool inside = false) const;
   bool next_successor(Instant now);
   void on_drained(Instant now);
+  bool has_better_successor(Instant now) const;
   void give_way(Instant now);
   void hand_over_progress(Instant now);
   std::string not_the_primary() const;

@@ -68,7 +68,7 @@ struct Grant {
   std::uint64_t copies_broken = 0;  // on their way to its Redis, since its node has started
   std::uint32_t copy_format = 0;    // that its Redis writes and loads (server_release.h)
   std::uint32_t prefer_digest = 0;  // of its cluster.prefer (placement.h)
-  bool reluctant = false;           // its last promotion failed, its disk does, or as below
+  bool reluctant = false;           // its last promotion failed, or its disk does
   std::uint32_t lease_ms = 0;       // how long the grant lasts; 0: an older release does not say
   bool priority_zero = false;       // its Redis has replica-priority 0
 
@@ -157,6 +157,8 @@ struct Promise {
   std::vector<VersionRange> committed = {};  // likewise; only beside `electorate`
   // Its Redis has failed to apply a write, and no copy beyond this was counted (I15). {}: none.
   Position diverged_at = {};
+  bool keyless = false;        // if `marked`: all its keys have been deleted
+  bool priority_zero = false;  // as in Grant
 
   friend bool operator==(const Promise&, const Promise&) = default;
 };

@@ -444,7 +444,7 @@ void Leadership::Machine::re_elect(Instant now, std::string_view reason) {
   // Without a lease it may be the only one that does not know better: ask before disturbing.
   if (!leading(now) || in_split()) return end_lead(now, reason);
   Ballot asked;
-  if (now >= reluctant_until) asked.preferred = settings.node;
+  if (now >= reluctant_until && !redis.priority_zero) asked.preferred = settings.node;
   start_ballot(now, std::move(asked));
 }
 

@@ -289,6 +289,7 @@ Promise Leadership::Machine::stated(bool shown) const {
   promise.restarted = shown && restarted();
   if (promise.marked) {
     const AofMark& mark = *redis.aof_mark;
+    promise.keyless = redis.empty;
     promise.appended = place(mark.replid, mark.offset);
     if (mark.reached) {
       // An older release leaves `reached` as it was while the mark goes on.
@@ -301,6 +302,7 @@ Promise Leadership::Machine::stated(bool shown) const {
     }
   }
   promise.diverged_at = diverged_at;
+  promise.priority_zero = redis.priority_zero;
   promise.counted_to = news.counted_to;
   promise.behind = state.members.behind;
   promise.accepted = majority_epoch();
@@ -322,7 +324,7 @@ Promise Leadership::Machine::stated(bool shown) const {
   if (!fits(promise)) promise.trouble = promise.trouble.substr(0, kReasonBesideElectorateBytesMax);
   if (!fits(promise)) promise.behind.clear();
   if (!fits(promise)) promise.committed.clear();
-  if (!fits(promise)) promise.diverged_at = {};
+  if (!fits(promise)) promise.diverged_at = {}, promise.keyless = promise.priority_zero = false;
   return promise;
 }
 

@@ -58,7 +58,8 @@ void Leadership::Machine::split_progress(Instant now) {
 std::optional<Claim> Leadership::Machine::own_claim(Instant now) const {
   if (!votes() || !intact() || !redis.trouble.empty() || leaving || now < reluctant_until)
     return std::nullopt;
-  if (redis.diverged || is_beyond_era(highest + kEraReserve)) return std::nullopt;
+  if (redis.diverged || (redis.priority_zero && !redis.master)) return std::nullopt;
+  if (is_beyond_era(highest + kEraReserve)) return std::nullopt;
   // A majority has replaced this primary, so its tail may be partly merged and must not grow.
   const std::uint64_t wrote = redis.master ? epoch_of(history(), redis.replid) : 0;
   if (wrote != 0 && wrote < majority_epoch()) return std::nullopt;

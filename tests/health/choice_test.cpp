@@ -65,6 +65,14 @@ TEST_CASE("I15: a diverged member's lead counts only against one that lacks much
   CHECK(choose_among({{"b2", diverged}, {"c3", clean}}).winner == "b2");
 }
 
+TEST_CASE("I3: a diverged member that is passed over does not vouch for the winner") {
+  Promise diverged = whole({5, 900}), older = restarted({5, 500});
+  diverged.diverged_at = {5, 400};
+  older.counted_to = {5, 850};
+  CHECK_THAT(choose_among({{"b2", diverged}, {"c3", older}}).why,
+             Catch::Contains("waiting for a1"));
+}
+
 TEST_CASE("I3: the mark of a member that had fallen behind says nothing about the others' files") {
   const auto file = [](std::uint64_t mark) {
     Promise promise = dead();
@@ -77,6 +85,8 @@ TEST_CASE("I3: the mark of a member that had fallen behind says nothing about th
   CHECK(choose_among(promises).winner == "c3");
   promises["c3"].counted_to = {5, 450};
   CHECK(choose_among(promises).winner.empty());
+  for (auto& [voter, promise] : promises) promise.keyless = true;
+  CHECK(choose_among(promises).winner == "c3");
 }
 
 TEST_CASE(

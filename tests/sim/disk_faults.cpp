@@ -69,7 +69,11 @@ void Faults::put_back_redis_files(std::size_t machine, const Image& image, Time 
 void Faults::lose_redis_files(std::size_t machine, Time down) {
   kill_redis(machine, down);
   world_.trace(machine, "its redis loses its files");
-  world_.server(machine).lose_disk();
+  RedisDisk left;
+  // Without a key, the file that Redis makes anew is the one that a rewrite would have made.
+  const std::optional<AppendOnlyFile>& file = world_.server(machine).disk().file();
+  if (file && file->data.present.none()) left.end_rewrite(file->data);
+  world_.server(machine).set_disk(left);
 }
 
 void Faults::take_images() {
