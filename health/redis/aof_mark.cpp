@@ -35,7 +35,9 @@ std::optional<AofMark> decode_aof_mark(std::string_view text, std::string_view r
 
 void AofTracker::observe(Instant now, const LocalRedis& redis, AofState state) {
   const bool current = (state == AofState::kCurrent || state == AofState::kBlank) && !redis.loading;
-  if (next_ && (!current || next_->run_id != redis.run_id)) next_.reset();
+  if (latest_ && (!current || latest_->run_id != redis.run_id)) next_ = latest_ = std::nullopt;
+  if (const StreamOffset at{redis.replid, redis.offset}; current && (!latest_ || latest_->at != at))
+    latest_ = Sample{at, redis.run_id, now};
   if (redis.loading) return;  // Redis reports aof_enabled:0 while it loads that very file
   // A restarted Redis has drawn a replication id of its own, which must not replace the mark.
   // A fenced one keeps its id, and its last writes count only if the mark has them.
@@ -56,8 +58,7 @@ void AofTracker::observe(Instant now, const LocalRedis& redis, AofState state) {
   // A blank file proves nothing: a new cluster has one, and so has a copy that broke off.
   mark_->empty = redis.empty && (was_empty || state == AofState::kCurrent);
   if (in_group || !current) note_reached(now, redis, current);
-  if (in_group && current && !next_)
-    next_ = Sample{{redis.replid, redis.offset}, redis.run_id, now};
+  if (in_group && !next_) next_ = latest_;
 }
 
 // A primary takes no full copy, so its file goes on through a rewrite if it was whole before. That

@@ -81,6 +81,7 @@ class AofTracker {
 
   std::optional<AofMark> mark_;
   std::optional<Sample> next_;  // becomes the mark after kFlushTime
+  std::optional<Sample> latest_;  // the present offset, and since when Redis has held it
   Instant reached_at_{}, linked_at_{};
 };
 

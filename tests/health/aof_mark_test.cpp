@@ -39,6 +39,12 @@ TEST_CASE_METHOD(Appending, "the AOF mark trails Redis by the time a flush takes
   CHECK(after(2) == AofMark{"r1", 300});
 }
 
+TEST_CASE_METHOD(Appending, "the AOF mark reaches the last write one flush after it") {
+  after(4);
+  step = 0;
+  CHECK(after(2) == AofMark{"r1", 400});
+}
+
 TEST_CASE_METHOD(Appending, "the AOF mark stands still while the file may be incomplete") {
   after(3);
   CHECK(after(5, AofState::kUncertain) == AofMark{"r1", 100, StreamOffset{}});
