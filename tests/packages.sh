@@ -31,6 +31,10 @@ AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES php-illuminate-queue php-illuminat
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES php-predis"
 # In front of a cluster: dig, a resolver and a load balancer.
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES bind9-dnsutils dnsmasq-base haproxy"
+# A real module, for a Redis that moves in. Debian 13 lacks it, so elsewhere the test unpacks that of Debian 12.
+if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then
+  AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES redis-redisearch"
+fi
 # To drop single connections without a word, in a network namespace.
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES nftables"
 # The status page is tested in a browser, and its width is measured in the font that it asks for.

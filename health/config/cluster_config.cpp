@@ -65,6 +65,11 @@ void ClusterConfig::on_group(Instant now, Sight sight) {
   jobs_.clear();
 }
 
+void ClusterConfig::set_startup(Startup startup) {
+  startup_ = std::move(startup);
+  local_.digest_also(hash_of(encode(Survey{{}, false, {}, {}, startup_.facts})));
+}
+
 Outbox ClusterConfig::turn(Instant now, const Disk& disk) {
   now_ = now;
   if (leads()) gathered_ ? follow_drift() : gather(now);
@@ -207,8 +212,8 @@ std::string ClusterConfig::answer(Instant now, std::string_view bytes) {
   if (question->epoch != sight_.view.epoch) return {};
   if (question->kind == Question::Kind::kSurvey) {
     if (local_.digest() == 0) return {};
-    return encode(
-        Survey{local_.version(), local_.why_no_users().empty(), applied_, local_.present()});
+    return encode(Survey{local_.version(), local_.why_no_users().empty(), applied_,
+                         local_.present(), startup_.facts});
   }
   // A leader that restarts must not give a stamp that others have seen to another change.
   if (!follows() && (!gathered_ || store_.saved() != record().version())) return {};

@@ -19,6 +19,7 @@
 #include "conf/instant.h"
 #include "health/config/local_config.h"
 #include "health/config/messages.h"
+#include "health/config/startup.h"
 #include "health/config/store.h"
 #include "health/leadership/leadership.h"
 
@@ -85,6 +86,9 @@ class ClusterConfig {
   void set_login(const std::string& user, const std::string& password);
   // The content of cluster.users_dir, whenever that was read. Only for a member.
   void set_user_files(const Folder& folder);
+  // What the local Redis was started with, whenever that was read.
+  void set_startup(Startup startup);
+  const Startup& startup() const { return startup_; }
   // The cipher has a new key.
   void reseal() { store_.rewrite(); }
   // `id` is random. The verdict comes by the outbox, after `within` at the latest.
@@ -128,6 +132,7 @@ class ClusterConfig {
     std::pair<std::uint64_t, std::uint64_t> compared;  // the digests of its Redis and of this one
     Instant compare_at{};
     std::set<Name> differences;
+    std::string unlike;  // summary() of how its Redis was started otherwise
   };
   // A request that this node works on as the leader.
   struct Job {
@@ -227,6 +232,7 @@ class ClusterConfig {
   Store store_;
   Outbox out_;
   LocalConfig local_;
+  Startup startup_;
   Sight sight_;
   Instant now_{};  // of the last input
 

@@ -113,6 +113,7 @@ void ClusterConfig::lead(Instant now) {
     if (digests.first == digests.second) {
       each.compared = digests;
       each.differences.clear();
+      each.unlike.clear();
     } else if (now >= each.compare_at) {
       each.compare_at = now + kCompareInterval;
       ask(peer.id, {Question::Kind::kSurvey});
@@ -163,6 +164,8 @@ void ClusterConfig::compare(Instant now, const std::string& node, const Survey& 
   if (!leads() || survey.applied != record().version() || local_.digest() == 0) return;
   Follower& each = follower(node);
   each.differences.clear();
+  each.unlike = summary(node, differences({survey.startup}, startup_, "the primary"),
+                        Difference::Weight::kExtra);
   bool final = each.report.has_value();
   const auto check = [&](const Name& name, bool both, bool equal) {
     const bool differs =

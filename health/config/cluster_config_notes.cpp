@@ -77,6 +77,7 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
     if (found == followers_.end()) continue;
     const Follower& each = found->second;
     if (each.report) std::ranges::copy(each.report->notes, std::back_inserter(notes));
+    if (!each.unlike.empty()) notes.push_back({Note::Kind::kSettings, each.unlike});
     const auto refusal = [](const Note& note) { return note.text.ends_with(kIfRefused); };
     const auto of_disk = [](const Name& name) { return may_weaken_persistence(name); };
     const char* remedy = "";
@@ -114,6 +115,11 @@ std::string ClusterConfig::describe_align(const LocalConfig::Values& values) con
       text += id + what + '\n';
     }
   }
+  for (const auto& [id, each] : followers_) {
+    if (find_peer(id) == nullptr || each.unlike.empty()) continue;
+    text += each.unlike + '\n';
+    if (last == kAligned) last = "members still differ in what only redis.conf can set";
+  }
   const std::size_t end = text.find('\n', kChangeBytesMax / 2);
   return end == std::string::npos ? text + last : text.substr(0, end) + "\nand so on\n" + last;
 }
@@ -126,7 +132,8 @@ bool ClusterConfig::members_differ() const {
     const auto found = followers_.find(peer.id);
     if (found == followers_.end()) return false;
     const Follower& each = found->second;
-    return !each.differences.empty() || (each.report && any_in(each.report->notes));
+    return !each.differences.empty() || !each.unlike.empty() ||
+           (each.report && any_in(each.report->notes));
   };
   return leads() && (any_in(own_notes()) || std::ranges::any_of(sight_.peers, differs));
 }

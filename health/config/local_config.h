@@ -95,7 +95,9 @@ class LocalConfig {
            std::function<void(const std::string& error, const Values&)> done);
   // Hashes of its users and shared settings, and their digest; 0 until all were read.
   const std::map<Name, std::uint64_t>& present() const { return present_; }
-  std::uint64_t digest() const { return surveyed_ ? digest_ | 1U : 0; }
+  std::uint64_t digest() const { return surveyed_ ? (digest_ ^ digest_also_) | 1U : 0; }
+  // The hash of what else members compare.
+  void digest_also(std::uint64_t hash) { digest_also_ = hash; }
   const std::string& version() const { return version_; }
   // Why users cannot be read; empty if they can.
   const std::string& why_no_users() const { return why_no_users_; }
@@ -169,7 +171,7 @@ class LocalConfig {
   std::string run_id_, version_;
   std::string why_no_users_;
   std::map<Name, std::uint64_t> present_;
-  std::uint64_t digest_ = 0;
+  std::uint64_t digest_ = 0, digest_also_ = 0;
   bool has_acl_file_ = false;
 
   bool files_checked_ = false;  // since the last batch of work

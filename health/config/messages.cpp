@@ -137,6 +137,11 @@ std::string encode(const Survey& survey) {
     write(out, name);
     out.number(hash);
   }
+  out.number(survey.startup.size());
+  for (const auto& [key, value] : survey.startup) {
+    out.text(key);
+    out.text(value);
+  }
   return out.take();
 }
 
@@ -146,6 +151,10 @@ std::optional<Survey> decode_survey(std::string_view bytes) {
   for (std::uint64_t count = in.number(); count > 0 && in.ok(); --count) {
     Name name = read_name(in);
     survey.present.emplace(std::move(name), in.number());
+  }
+  for (std::uint64_t count = in.at_end() ? 0 : in.number(); count > 0 && in.ok(); --count) {
+    std::string key(in.text(kKiB));
+    survey.startup.emplace(std::move(key), in.text(kKiB));
   }
   return if_read(in, std::move(survey));
 }

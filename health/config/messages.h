@@ -114,6 +114,7 @@ struct Survey {
   bool has_users = false;
   Stamp applied;
   std::map<Name, std::uint64_t> present;
+  std::map<std::string, std::string> startup = {};  // Startup::facts; an older release has none
 };
 
 // Whether these bytes are meant for decode_question(), and not for another part of the node.

@@ -319,14 +319,17 @@ bool has_default_password(const RedisConf& conf) {
 
 bool has_aof(const RedisConf& conf) { return lower_case(value_in(conf, "appendonly")) == "yes"; }
 
+std::string directive_text(const Directive& line) {
+  std::string text;
+  for (std::size_t i = 0; i < line.size(); ++i) {
+    append_word(text.append(i == 0 ? "" : " "), line[i], i == 1 && line[0] == "user");
+  }
+  return text;
+}
+
 std::string conf_text(const RedisConf& conf) {
   std::string text = "# Written by azimuth at each start, from redis.command and CONFIG REWRITE.\n";
-  for (const Directive& line : conf) {
-    for (std::size_t i = 0; i < line.size(); ++i) {
-      append_word(text, line[i], i == 1 && line[0] == "user");
-      text += i + 1 < line.size() ? ' ' : '\n';
-    }
-  }
+  for (const Directive& line : conf) text += directive_text(line) + '\n';
   return text;
 }
 

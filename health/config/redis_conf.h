@@ -69,6 +69,8 @@ std::string value_in(const RedisConf& conf, std::string_view name, std::string_v
 bool has_default_password(const RedisConf& conf);
 bool has_aof(const RedisConf& conf);
 
+// One line, without its end.
+std::string directive_text(const Directive& line);
 std::string conf_text(const RedisConf& conf);
 // Reads what conf_text() or CONFIG REWRITE has written. `file` is for the error.
 Result<RedisConf> parse_conf(std::string_view text, const std::string& file);

@@ -88,8 +88,8 @@ void Takeover::on_notice(const std::string& from, TakeoverNotice notice) {
 std::string Takeover::own_obstacle(const TakeoverTerms& terms) const {
   std::string why = why_unfit(node_, sight_.stage, sight_.why, terms);
   if (why.empty()) why = sight_.absent;
-  if (!why.empty() || terms.force || sight_.logins.empty()) return why;
-  return node_ + ": " + sight_.logins + "; --force takes over all the same";
+  if (!why.empty() || terms.force || sight_.unlike.empty()) return why;
+  return node_ + ": " + sight_.unlike + "; --force takes over all the same";
 }
 
 std::string Takeover::obstacle(const TakeoverTerms& terms) const {

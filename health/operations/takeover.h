@@ -35,7 +35,7 @@ enum class TakeoverStage : std::uint8_t {
 std::string_view to_string(TakeoverStage stage);
 
 struct TakeoverTerms {
-  bool force = false;           // in spite of direct clients, and of logins that would fail
+  bool force = false;           // in spite of direct clients, and of Sight::unlike
   bool without_source = false;  // the source is lost: the copies are taken as they are
   bool keep_source = false;     // the source is not fenced afterwards
 
@@ -67,7 +67,7 @@ class Takeover {
   struct Sight {
     TakeoverStage stage = TakeoverStage::kWaiting;  // up to kFollowing
     std::string why;                                // it does not follow
-    std::string logins;                             // why clients could not log in here afterwards
+    std::string unlike;  // why clients would fail here afterwards: at a login, or for a lack
     std::string replid;                             // of the local Redis, while it has a whole copy
     std::uint64_t offset = 0;
     std::vector<std::string> others;  // the other voting members

@@ -22,6 +22,8 @@ void add_new_node_options(Command& command, setup::Options& options) {
   command.number("--base-port", "PORT", "For clients (6380); +1000 nodes, +3000 admin",
                  options.base_port, 1, 65535 - 3000);
   command.text("--dir", "DIR", "Keep the settings and the data there", options.folder).not_empty();
+  command.flag("--force", "Go on though Redis lacks a module, databases or a rename",
+               options.force);
   command.flag("--no-start", "Only write the files", options.no_start);
   command.notes =
       "A Redis at 127.0.0.1:6379 is used if it has data, clients or a password. Otherwise azimuth\n"

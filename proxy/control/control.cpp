@@ -178,6 +178,9 @@ void Control::start_watch(const SocketAddress& redis) {
     hooks.on_direct_clients = [this](DirectClients found) {
       if (group_) group_->on_direct_clients(std::move(found));
     };
+    hooks.on_startup = [this](const std::vector<ParsedReply>& replies) {
+      if (group_) group_->config().set_startup(startup_in(replies));
+    };
   }
   watch_ = std::make_unique<RedisWatch>(&loop_, *watched, redis, std::move(hooks),
                                         process_.tls.target(watched->address));

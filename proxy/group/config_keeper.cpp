@@ -1,5 +1,6 @@
 #include "proxy/group/config_keeper.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "proxy/base/clock.h"
@@ -26,11 +27,18 @@ SealedDatagrams password_seal(const ClusterKeys& key) {
 
 config::Reply config_reply(const ParsedReply& reply) {
   config::Reply converted{reply.text, {}, reply.kind == ParsedReply::Kind::kError};
+  if (reply.kind == ParsedReply::Kind::kInteger) converted.text = std::to_string(reply.integer);
   for (const ParsedReply& each : reply.elements) converted.elements.push_back(config_reply(each));
   return converted;
 }
 
 }  // namespace
+
+config::Startup startup_in(const std::vector<ParsedReply>& replies) {
+  std::vector<config::Reply> converted(replies.size());
+  std::ranges::transform(replies, converted.begin(), config_reply);
+  return config::read_startup(converted);
+}
 
 ConfigKeeper::ConfigKeeper(uv_loop_t* loop, const Settings& settings, const StateFile& file,
                            KeyChange& keys, Messenger& messenger, MemberRedis& redis, Lease& lease,

@@ -27,6 +27,9 @@
 
 namespace azimuth {
 
+// From the replies to config::startup_questions().
+config::Startup startup_in(const std::vector<ParsedReply>& replies);
+
 class ConfigKeeper {
  public:
   using TakeAnswer = std::function<void(const std::string& bytes)>;
@@ -64,6 +67,9 @@ class ConfigKeeper {
   std::string set_login(const RedisSettings& redis);
   // The content of cluster.users_dir.
   void set_user_files(const config::Folder& folder);
+  // What the local Redis was started with.
+  void set_startup(config::Startup startup) { machine_->set_startup(std::move(startup)); }
+  const config::Startup& startup() const { return machine_->startup(); }
   // Once the cluster is dissolved, nothing is shared, and a change concerns the primary alone.
   void set_alone(bool alone);
   // Seals secrets for the disk, by the cluster key.

@@ -11,6 +11,8 @@
 namespace azimuth {
 namespace {
 
+using Weight = config::Difference::Weight;
+
 constexpr Duration kSourcePollEvery = milliseconds(200);
 constexpr Duration kFirstPrimaryWithin = seconds(10);
 constexpr Duration kSourceFencedWithin = seconds(2);
@@ -68,7 +70,8 @@ void Migration::close() {
 bool Migration::on_round(Instant now, const GroupState& state, const GroupView& view) {
   if (!watch_ || !redis_.started()) return false;
   const auto shown = [this] {
-    return std::tuple(report_, forwards(), abstains(), takeover_.holds(), watch_->address());
+    return std::tuple(report_, forwards(), abstains(), takeover_.holds(), watch_->address(),
+                      watch_->differences().size());
   };
   const auto before = shown();
   watch_cluster(state);
@@ -77,6 +80,7 @@ bool Migration::on_round(Instant now, const GroupState& state, const GroupView& 
     finish(now, view);
     return !watch_ || before != shown();
   }
+  if (now >= poll_at_) watch_->compare(config_.startup());
   if (!adopted_ && why_not_adopted(now).empty()) adopted_ = keep_mark();
   const Takeover::Sight seen = sight(now);
   synced_once_ = synced_once_ || seen.stage == TakeoverStage::kFollowing;
@@ -142,8 +146,7 @@ void Migration::steer_redis(bool copies) {
     control.set_replica_login(copies ? *settings_.source : control.settings());
   }
   if (!copies) return tunnel_.close();
-  const bool fit = why_not_copied(watch_->state(), control.pilot().facts().release).empty();
-  tunnel_.lead_to(fit ? watch_->address() : SocketAddress{},
+  tunnel_.lead_to(why_not_loaded().empty() ? watch_->address() : SocketAddress{},
                   tls_.target(settings_.source->address));
   const std::uint16_t port = tunnel_.open(tls_.tunnel);
   if (port != redis_.tunnel_port(kSourceEpoch)) redis_.on_tunnel_port(kSourceEpoch, port);
@@ -226,6 +229,12 @@ std::string Migration::why_no_ballot() const {
   return "more than " + std::to_string(kVotersMax) + " nodes vote: write voter = false at some";
 }
 
+std::string Migration::why_not_loaded() const {
+  const std::string why = why_not_copied(watch_->state(), redis_.control().pilot().facts().release);
+  return why.empty() ? config::summary(settings_.node.id, watch_->differences(), Weight::kFatal)
+                     : why;
+}
+
 Takeover::Sight Migration::sight(Instant now) const {
   Takeover::Sight seen;
   for (const NodeRecord* each : gossip_.nodes()) {
@@ -242,8 +251,10 @@ Takeover::Sight Migration::sight(Instant now) const {
                      (synced_once_ || local.link_up || !local.empty);
   if (whole) seen.replid = local.replid;
   seen.offset = local.offset;
-  seen.logins = watch_->why_logins_fail();
-  const std::string unfit = why_not_copied(source, local.release);
+  seen.unlike = watch_->why_logins_fail();
+  if (seen.unlike.empty())
+    seen.unlike = config::summary(settings_.node.id, watch_->differences(), Weight::kLack);
+  const std::string unfit = why_not_loaded();
   if (!watch_->trouble().empty()) {
     seen.why = about_source(" cannot be asked: " + watch_->trouble());
   } else if (!unfit.empty()) {
@@ -437,6 +448,13 @@ void Migration::route(Topology& topology) {
 void Migration::describe(NodeReport& report) const {
   if (!report_.stage.empty()) report.cluster->source = report_;
   if (abstains()) report.why = report_.text;
+  for (const config::Difference& each :
+       abstains() ? watch_->differences() : config::Differences()) {
+    config::Note note{config::Note::Kind::kSettings,
+                      config::summary(settings_.node.id, {each}, Weight::kExtra)};
+    if (note.text.empty()) note = {.text = "the Redis of " + settings_.node.id + ": " + each.text};
+    report.cluster->config.push_back(std::move(note));
+  }
   if (gateway_.empty()) return;
   const std::string way = "clients are served by the source, through " + gateway_;
   report.why = abstains() ? report.why + "; " + way : way;

@@ -72,6 +72,7 @@ class Migration {
   std::string why_not_begun(Instant now) const;
   std::string why_not_adopted(Instant now) const;
   std::string why_no_ballot() const;
+  std::string why_not_loaded() const;
   Takeover::Sight sight(Instant now) const;
   void steer_redis(bool copies);
   void on_end(std::uint64_t attempt, const ParsedReply& clients, bool again);

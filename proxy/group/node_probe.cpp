@@ -23,7 +23,7 @@ namespace azimuth {
 namespace {
 
 constexpr std::uint64_t kProbeAgainMs = 200;
-constexpr std::size_t kProbeRepliesBytesMax = 128 * kKiB;  // less than a stream's window
+constexpr std::size_t kProbeRepliesBytesMax = 4 * kMiB;
 
 // The UDP half of a probe: pulls the node's records page by page, then pings it for its clock. It
 // has a socket of its own, since a node may answer from another address than it is asked at.
@@ -227,7 +227,12 @@ void LinkProbe::on_bytes(std::string_view bytes) {
 }
 
 void LinkProbe::on_frame(const FrameView& frame) {
-  if (frame.type == FrameType::kData) replies_ += frame.bytes;
+  FrameWriter frames;
+  if (frame.type == FrameType::kData) {
+    replies_ += frame.bytes;
+    frames.put(FrameType::kWindow, 1, encode_number(frame.bytes.size()));
+    channel_->write(frames.bytes());
+  }
   if (frame.type == FrameType::kEnd || replies_.size() > kProbeRepliesBytesMax) socket_.close();
   if (frame.type != FrameType::kHello) return;
   const std::optional<HelloFrame> hello = decode_hello(frame.bytes);
@@ -240,7 +245,6 @@ void LinkProbe::on_frame(const FrameView& frame) {
   HelloFrame own = *hello;  // in the same zone, so that nothing is packed
   own.node = "doctor";
   own.packs = 0;
-  FrameWriter frames;
   frames.put(FrameType::kHello, 0, encode(own));
   frames.put(FrameType::kOpen, 1, encode(OpenFrame{StreamKind::kCommands, errand_.epoch, {}}));
   frames.put(FrameType::kData, 1, errand_.commands);

@@ -1,9 +1,11 @@
 #include "proxy/group/source_watch.h"
 
-#include <initializer_list>
+#include <algorithm>
 #include <set>
 #include <utility>
 
+#include "proxy/group/config_keeper.h"
+#include "session/info_fields.h"
 #include "session/own_command.h"
 
 namespace azimuth {
@@ -12,17 +14,28 @@ namespace {
 constexpr std::size_t kSourceReplyBytesMax = 64 * kMiB;  // CLIENT LIST
 constexpr std::size_t kSourceUsersMax = std::size_t{16} * 1024;
 constexpr std::size_t kUsersRefusalBytesMax = 160;
-constexpr std::string_view kSourceFenceName = "min-replicas-to-write";
-constexpr std::string_view kSourceFence = "999999";
+constexpr const char* kSourceFenceName = "min-replicas-to-write";
+constexpr const char* kSourceFence = "999999";
 
-std::string question_of(std::initializer_list<std::string_view> words) {
-  return own_request(std::span(words.begin(), words.size()));
+std::string question_of(const std::vector<std::string>& words) {
+  return own_request(std::vector<std::string_view>(words.begin(), words.end()));
 }
 
 ParsedReply parsed_reply(std::string_view bytes) {
   ReplyParser parser(kSourceUsersMax);
   parser.feed(bytes);
   return parser.next().value_or(ParsedReply{});
+}
+
+// The replies about the source's start are large, so they are asked for only when this changes.
+std::string sign_of_startup(std::string_view info) {
+  const InfoFields fields(info);
+  std::string sign;
+  for (const auto& [key, value] : fields.all()) {
+    if (key == "run_id" || key == "module") sign += value;
+  }
+  const auto used = fields.keyspace();
+  return sign + std::to_string(used.empty() ? 0 : used.rbegin()->first);
 }
 
 UserRules users_in(std::string_view reply) {
@@ -73,6 +86,10 @@ std::vector<std::string> SourceWatch::source_questions(bool thorough) {
     questions.push_back(question_of({"CONFIG", "GET", kSourceFenceName}));
     questions.push_back(question_of({"ACL", "LIST"}));
   }
+  if (thorough && std::exchange(wants_startup_, false)) {
+    for (const auto& command : config::startup_questions())
+      questions.push_back(question_of(command));
+  }
   if (asks_fence_) {
     questions.push_back(question_of({"CONFIG", "SET", kSourceFenceName, kSourceFence}));
   } else if (asked_for_ != 0) {
@@ -85,7 +102,16 @@ void SourceWatch::on_source(const PolledServer::Round& round) {
   trouble_.clear();
   address_ = source_.address();
   apply_info(state_, round.replies.front());
+  const bool has_startup = round.replies.size() > 4;  // more than any other round has
+  if (has_startup) {
+    std::vector<ParsedReply> replies(round.replies.size() - 3);
+    std::transform(round.replies.begin() + 3, round.replies.end(), replies.begin(), parsed_reply);
+    startup_ = startup_in(replies);
+  }
   if (round.thorough) {
+    const std::string sign = sign_of_startup(round.replies.front());
+    wants_startup_ = std::exchange(startup_sign_, sign) != sign && !has_startup;
+    if (wants_startup_) source_.look_closer();
     const std::vector<std::string> setting = flattened(parsed_reply(round.replies[1]), 2);
     fenced_ = setting.size() == 2 && setting[1] == kSourceFence;
     // A Redis that loads refuses the list, and has its users all the same.
@@ -99,6 +125,10 @@ void SourceWatch::on_source(const PolledServer::Round& round) {
                   std::exchange(listed_for_, asked_for_) == asked_for_);
   }
   hooks_.on_news();
+}
+
+void SourceWatch::compare(const config::Startup& local) {
+  if (address_.size != 0) differences_ = config::differences(local, startup_, "the source");
 }
 
 void SourceWatch::on_source_trouble(Contact contact, const std::string& why) {
@@ -135,7 +165,7 @@ std::vector<std::string> SourceWatch::local_questions() {
   std::vector questions{question_of({"INFO", "server"})};
   sent_ = local_state_.run_id.empty() ? copied_ : wanted_users();
   for (const auto& command : commands_for_users(copied_, sent_, local_state_.release())) {
-    questions.push_back(own_request(std::vector<std::string_view>(command.begin(), command.end())));
+    questions.push_back(question_of(command));
   }
   questions.push_back(question_of({"ACL", "LIST"}));
   return questions;

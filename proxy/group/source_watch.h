@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "conf/settings.h"
+#include "health/config/startup.h"
 #include "health/operations/source_survey.h"
 #include "health/redis/redis_state.h"
 #include "proxy/base/reply_parser.h"
@@ -43,6 +44,9 @@ class SourceWatch {
   // As of its last answer. The address has size 0 before the first.
   const RedisState& state() const { return state_; }
   const SocketAddress& address() const { return address_; }
+  // Compares the local Redis with what the source has last told of its start.
+  void compare(const config::Startup& local);
+  const config::Differences& differences() const { return differences_; }
   // It has the fence of a cluster's member, or of a source that was taken over from.
   bool fenced() const { return fenced_; }
   // The local ports of this process's connections to it.
@@ -74,6 +78,10 @@ class SourceWatch {
   std::string trouble_ = "it has not answered yet";
   RedisState state_, local_state_;
   SocketAddress address_;
+  config::Startup startup_;
+  config::Differences differences_;
+  std::string startup_sign_;
+  bool wants_startup_ = true;
   bool fenced_ = false;
   std::uint64_t asked_for_ = 0;  // what wants_end() said for the open round
   std::uint64_t listed_for_ = 0;

@@ -34,8 +34,9 @@ std::string settings_text(const Plan& plan) {
   if (plan.redis.address) {
     put("address", to_string(*plan.redis.address));
   } else {
-    raw("command", "[" + azimuth::quoted(plan.redis.program) + "]",
-        "azimuth runs it, and keeps its data below data_dir");
+    std::string words = azimuth::quoted(plan.redis.program);
+    for (const std::string& line : plan.redis.lines) words += ", " + azimuth::quoted("--" + line);
+    raw("command", "[" + words + "]", "azimuth runs it, and keeps its data below data_dir");
   }
   put("username", plan.redis.login.username);
   if (!plan.redis.login.password.empty()) put("password_file", plan.paths.password());

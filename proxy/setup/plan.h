@@ -8,6 +8,7 @@
 
 #include "conf/endpoint.h"
 #include "conf/url.h"
+#include "health/config/startup.h"
 #include "proxy/setup/token.h"
 
 namespace azimuth::setup {
@@ -27,12 +28,20 @@ struct RedisChoice {
   std::string program;
   Login login;
   bool closed = false;  // it serves nobody who has not logged in
+  std::vector<std::string> lines = {};  // of redis.conf, for `program`
+};
+
+// The Redis that this member's will copy.
+struct Model {
+  std::string name;  // "the primary"; empty: there is none
+  config::Startup startup;
 };
 
 struct Plan {
   Paths paths;
   std::string id, zone, region;
   RedisChoice redis;
+  Model model;
   Endpoint clients, peer, advertise, admin;
   std::string cluster;
   SecretKey key;

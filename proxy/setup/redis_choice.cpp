@@ -37,6 +37,7 @@ struct Found {
   bool closed = false;  // to those who have not logged in
   Login login;
   merge::Info info;
+  Findings rights;
 
   std::string name() const { return "the Redis at " + to_string(address); }
   bool is_replica() const { return info.text("role") != "master"; }
@@ -128,6 +129,7 @@ std::optional<Found> look_at_redis(const RedisOptions& options, Found found,
     why = error_of(redis, {"INFO", "server"});
     if (!why.empty()) throw merge::Failure("it refuses INFO: " + why);
     found.info = redis.info();
+    found.rights = rights_at(redis, to_string(found.address), found.login.username);
     return found;
   } catch (const merge::Failure& failure) {
     why = failure.what();
@@ -153,6 +155,10 @@ void check_fit(const Found& found) {
     why = " is a Sentinel or part of a Redis Cluster: name a plain one with --redis ADDR";
   }
   if (!why.empty()) throw Refusal(found.name() + why + std::string(kOrOwn));
+  for (const Finding& each : found.rights) {
+    if (each.level != Finding::Level::kProblem) continue;
+    throw Refusal(found.name() + " cannot be used: " + each.text + ": " + each.advice);
+  }
 }
 
 // The existing Redis to stand beside, if there is to be one.

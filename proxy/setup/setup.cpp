@@ -19,6 +19,7 @@
 #include "proxy/control/run.h"
 #include "proxy/group/membership.h"
 #include "proxy/setup/addresses.h"
+#include "proxy/setup/alike.h"
 #include "proxy/setup/home.h"
 #include "proxy/setup/launch.h"
 #include "proxy/setup/refusal.h"
@@ -144,7 +145,8 @@ bool is_in_cluster(const Paths& paths) {
 }
 
 // Waits until the node is a member, and returns its status; or says why it is none.
-Result<Json> await_member(const Plan& plan, Launch& node) {
+Result<Json> await_member(const Plan& plan, const Endpoint& redis, Launch& node) {
+  bool compared = plan.redis.address || plan.model.name.empty();
   std::string why = "it does not answer at " + to_string(plan.admin);
   if (node.is_service()) why += "; `journalctl -u azimuth` says why";
   Instant deadline = clock_now() + kPatience, next_word = clock_now() + kProgressEvery;
@@ -153,6 +155,7 @@ Result<Json> await_member(const Plan& plan, Launch& node) {
     if (node.wait()) return system_fault("the node has ended; its log is above");
     const Json status = fetch_status(plan.admin, 1000).value_or(Json());
     if (status.is_null()) continue;
+    compared = compared || warn_of_differences(plan, redis);
     const Json& source = member(member(status, "cluster"), "source");
     if (is_member(status, plan) || text_of(source, "stage") == "following") return status;
     why = text_of(status, member(status, "why").is_string() ? "why" : "not_ready_reason");
@@ -186,8 +189,11 @@ std::string how_to_connect(const Plan& plan, const Home& home) {
 }
 
 // Writes the files and runs the node. `done` gets the status, which is null with --no-start.
-int carry_out(const Options& options, const Home& home, const Plan& plan,
+int carry_out(const Options& options, const Home& home, Plan& plan,
               const std::function<void(const Json& status)>& done) {
+  if (!plan.model.name.empty())
+    make_alike(plan, options.force, !plan.redis.address && !options.no_start);
+  const Endpoint redis = complete(plan).redis->address;
   ::unsetenv("REDISCLI_AUTH");  // the node and its Redis inherit no secret
   ::unsetenv("AZIMUTH_TOKEN");
   Files files(home);
@@ -198,6 +204,8 @@ int carry_out(const Options& options, const Home& home, const Plan& plan,
   say(plan.redis.address ? "Using the Redis at " + to_string(*plan.redis.address) + "."
                          : "Azimuth runs its own " + plan.redis.program + ", with the data in " +
                                shown(plan.paths.data_dir) + ".");
+  if (!plan.redis.lines.empty())
+    say("To be like " + plan.model.name + ", it gets the lines in redis.command of " + file + ".");
   if (options.no_start) {
     files.keep();
     say("Wrote " + file + ". Start the node with:\n\n    " +
@@ -207,7 +215,7 @@ int carry_out(const Options& options, const Home& home, const Plan& plan,
   }
   Launch node(home);
   ::setenv(kAdminPasswordVariable, plan.admin_password.c_str(), 1);  // for await_member()
-  const Result<Json> status = await_member(plan, node);
+  const Result<Json> status = await_member(plan, redis, node);
   if (!status.ok() && !is_in_cluster(plan.paths)) {
     node.stop();
     if (is_in_cluster(plan.paths)) files.keep();  // at the last moment
@@ -261,7 +269,9 @@ int init(const Options& options) {
         "Redis has no password, so azimuth would serve only this machine's clients, and not the "
         "Sentinels' other ones: give Redis a password, or write the settings by hand");
   }
-  const Token token = must(token_of(complete(plan), plan.key));
+  const Settings settings = complete(plan);
+  const Token token = must(token_of(settings, plan.key));
+  if (plan.source) plan.model = source_model(*plan.source, settings);
   return carry_out(options, home, plan, [&](const Json& status) {
     if (plan.source) {
       say(plan.id + " copies from " + to_string(plan.source->addresses.front()) +
@@ -324,7 +334,7 @@ int join(const Options& options) {
   }
   plan.redis = choose_next_redis(options.redis, token, replids);
   if (!token.open) keep_clients_local(plan);
-  complete(plan);
+  plan.model = primary_model(survey, token, plan.redis.login, options.force);
   return carry_out(options, home, plan, [&](const Json& status) {
     if (status.is_null()) return;
     const Json& cluster = member(status, "cluster");

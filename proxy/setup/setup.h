@@ -21,6 +21,7 @@ struct Options {
       6380;  // of clients; nodes meet 1,000 above, the admin port is 3,000 above
   RedisOptions redis;
   bool no_start = false;
+  bool force = false;                  // although this machine's Redis lacks something
   std::string cluster = "main";        // init
   std::string sentinel;                // init: "NAME" or "NAME:PORT"
   std::string from;                    // init: a source's address or URL

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <string>
-#include <utility>
 
 #include "conf/quoted.h"
 #include "proxy/group/node_probe.h"
@@ -10,6 +9,16 @@
 
 namespace azimuth::setup {
 namespace {
+
+// Null if the node knows none.
+const NodeRecord* primary_in(const NodeAnswer& answer) {
+  const NodeRecord* primary = nullptr;
+  for (const NodeRecord& node : answer.records) {
+    const bool leads = node.leader == node.id && node.status <= NodeStatus::kSuspect;
+    if (leads && (primary == nullptr || node.epoch > primary->epoch)) primary = &node;
+  }
+  return primary;
+}
 
 // Why one cannot join through this node, and what to do; empty if one can.
 std::string obstacle_at(const NodeAnswer& answer, const Token& token) {
@@ -35,10 +44,9 @@ std::string obstacle_at(const NodeAnswer& answer, const Token& token) {
   if (std::ranges::any_of(answer.records, &NodeRecord::forwards)) {
     return "still copies from another Redis: run `azimuth takeover` there first";
   }
-  const bool led = std::ranges::any_of(answer.records, [](const NodeRecord& node) {
-    return node.leader == node.id && node.status <= NodeStatus::kSuspect;
-  });
-  return led ? "" : "knows no primary: `azimuth status` there says why. Join when there is one";
+  return primary_in(answer) != nullptr
+             ? ""
+             : "knows no primary: `azimuth status` there says why. Join when there is one";
 }
 
 bool may_answer_yet(const NodeAnswer& answer) {
@@ -53,11 +61,11 @@ Survey survey_cluster(const Token& token) {
   std::string why;
   // A node that takes the connection may only be busy, and gets a second, longer try.
   for (const Duration patience : {kProbePatience, seconds(10)}) {
-    std::vector<NodeAnswer> answers = probe_nodes(token.nodes, access, patience);
+    const std::vector<NodeAnswer> answers = probe_nodes(token.nodes, access, patience);
     why.clear();
     for (std::size_t i = 0; i < answers.size(); ++i) {
       const std::string obstacle = obstacle_at(answers[i], token);
-      if (obstacle.empty()) return {token.nodes[i], std::move(answers[i].records)};
+      if (obstacle.empty()) return {token.nodes[i], answers[i].records, *primary_in(answers[i])};
       why.append(why.empty() ? "" : "\n").append(to_string(token.nodes[i])).append(" " + obstacle);
     }
     if (std::ranges::none_of(answers, may_answer_yet)) break;

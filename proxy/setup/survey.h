@@ -12,6 +12,7 @@ namespace azimuth::setup {
 struct Survey {
   Endpoint answered;              // one of the token's nodes
   std::vector<NodeRecord> nodes;  // all that it knows, dead ones too
+  NodeRecord primary;
 };
 
 // Throws a Refusal unless a node answers by TCP and UDP, and its cluster has a primary.

@@ -17,14 +17,13 @@
 #include "proxy/control/redis/redis_listener.h"
 #include "proxy/control/reload/listener_secrets.h"
 #include "proxy/group/blocking_socket.h"
-#include "proxy/merge/redis.h"
 #include "session/info_fields.h"
 #include "session/own_login.h"
 
 namespace azimuth {
 namespace {
 
-constexpr std::array kComparedSettings = {"maxmemory", "maxmemory-policy", "databases"};
+constexpr std::array kComparedSettings = {"maxmemory", "maxmemory-policy"};
 
 merge::Reply reply_to(merge::Redis& redis, const merge::Command& command) {
   redis.send(command);
@@ -55,31 +54,6 @@ std::optional<std::string> refusal_for(merge::Redis& redis, const std::string& u
   const std::string queued = reply_to(redis, command).text.value_or("");
   if (reply_to(redis, {"DISCARD"}).error) throw merge::Failure("it refuses DISCARD");
   return queued.starts_with("NOPERM") || queued.starts_with("ERR unknown command") ? queued : "";
-}
-
-// The arguments are such that a command would do no harm if it ran after all.
-Findings rights_at(merge::Redis& redis, const std::string& address, const std::string& username) {
-  const std::string user = username.empty() ? "default" : username;
-  const std::vector<merge::Command> needed = {{"ROLE"},
-                                              {"CONFIG", "GET", "save"},
-                                              {"CONFIG", "SET", "azimuth-doctor", "no"},
-                                              {"REPLICAOF", "localhost", "no-port"},
-                                              {"REPLCONF"},
-                                              {"PSYNC", "?", "-1"}};
-  const std::vector<merge::Command> for_merges = {
-      {"GET", std::string(merge::kMarkerPrefix)}, {"EVAL", "", "0"}, {"TIME"}, {"SELECT", "0"}};
-  Findings findings;
-  for (const merge::Command& command : needed) {
-    const std::optional<std::string> error = refusal_for(redis, user, command);
-    if (!error) return {rights_finding(address, Rights::kUnknown)};
-    const std::string name = command[0] == "CONFIG" ? "CONFIG " + command[1] : command[0];
-    if (!error->empty()) findings.push_back(command_refused(explain_refusal(name, *error)));
-  }
-  if (!findings.empty()) return findings;
-  for (const merge::Command& command : for_merges) {
-    if (refusal_for(redis, user, command) != "") return {rights_finding(address, Rights::kNoMerge)};
-  }
-  return {rights_finding(address, Rights::kAll)};
 }
 
 void append_findings(Findings& all, const Findings& more) {
@@ -150,6 +124,31 @@ void excuse_own_redis(const RedisSettings& redis, RedisExam& exam) {
 }
 
 }  // namespace
+
+// The arguments are such that a command would do no harm if it ran after all.
+Findings rights_at(merge::Redis& redis, const std::string& address, const std::string& username) {
+  const std::string user = username.empty() ? "default" : username;
+  const std::vector<merge::Command> needed = {{"ROLE"},
+                                              {"CONFIG", "GET", "save"},
+                                              {"CONFIG", "SET", "azimuth-doctor", "no"},
+                                              {"REPLICAOF", "localhost", "no-port"},
+                                              {"REPLCONF"},
+                                              {"PSYNC", "?", "-1"}};
+  const std::vector<merge::Command> for_merges = {
+      {"GET", std::string(merge::kMarkerPrefix)}, {"EVAL", "", "0"}, {"TIME"}, {"SELECT", "0"}};
+  Findings findings;
+  for (const merge::Command& command : needed) {
+    const std::optional<std::string> error = refusal_for(redis, user, command);
+    if (!error) return {rights_finding(address, Rights::kUnknown)};
+    const std::string name = command[0] == "CONFIG" ? "CONFIG " + command[1] : command[0];
+    if (!error->empty()) findings.push_back(command_refused(explain_refusal(name, *error)));
+  }
+  if (!findings.empty()) return findings;
+  for (const merge::Command& command : for_merges) {
+    if (refusal_for(redis, user, command) != "") return {rights_finding(address, Rights::kNoMerge)};
+  }
+  return {rights_finding(address, Rights::kAll)};
+}
 
 bool can_be_run(const std::string& program) {
   if (program.find('/') != std::string::npos) return ::access(program.c_str(), X_OK) == 0;

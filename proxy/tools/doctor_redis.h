@@ -8,6 +8,7 @@
 #include "health/operations/findings.h"
 #include "proxy/control/run.h"
 #include "proxy/group/node_probe.h"
+#include "proxy/merge/redis.h"
 
 namespace azimuth {
 
@@ -20,6 +21,9 @@ struct RedisExam {
 
 // Tries the node's own Redis, or each server and Sentinel that [follow] or [shards] lists.
 RedisExam examine_redis(const RunOptions& options);
+
+// Whether a member's login may run what it needs there. Changes nothing; throws as `redis` does.
+Findings rights_at(merge::Redis& redis, const std::string& address, const std::string& username);
 
 // Logs in at the Redis of `primary` as this member's would, and compares their settings.
 Findings compare_with_primary(const RedisSettings& login, const RedisExam& own,

@@ -272,6 +272,12 @@ int run_takeover(const std::string& address, const TakeoverTerms& terms) {
   if (terms.without_source) target += "without_source=yes&";
   if (terms.keep_source) target += "keep_source=yes&";
   target.pop_back();
+  const Json before = status_before(address);
+  for (const char* const kind : {"differences", "limits"}) {
+    for (const std::string& each : texts_of(member(member(before, "cluster"), "config"), kind)) {
+      std::fprintf(stderr, "azimuth takeover: warning: %s\n", each.c_str());
+    }
+  }
   return run_wish("takeover", address, target, [](const Json& status) {
     print_primary(status);
     std::puts(text_of(member(member(status, "cluster"), "source"), "text").c_str());

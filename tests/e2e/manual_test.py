@@ -3,12 +3,14 @@
 In a ```console block, `$ command` runs on the machine a, and `b$ command` on b. The lines below it are its output:
 `...` stands for any text within a line, and a line of only `...` for any lines.
 """
-# load: 16 s, 20 % of a core
+# load: 25 s, 20 % of a core
 import contextlib
 import dataclasses
 import os
 import pathlib
 import re
+import shutil
+import subprocess
 import sys
 import textwrap
 from collections.abc import Iterator
@@ -16,12 +18,13 @@ from collections.abc import Iterator
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "faults"))
 
 import netns  # noqa: E402
-from harness import Late, Stage, only_azimuth, wait_until  # noqa: E402
+from harness import Late, Stage, directory, only_azimuth, wait_until  # noqa: E402
 from machines import ORDINARY_USER, Machine, Machines, Program  # noqa: E402
 
 MANUAL = pathlib.Path(__file__).resolve().parents[2] / "examples/manual"
 PATIENCE_SECONDS = 60
 PASSWORD = "s3cret"
+SEARCH_MODULE = "/usr/lib/redis/modules/redisearch.so"
 # These change nothing in the cluster, so they are repeated until the cluster has caught up with the page.
 ONLY_LOOKS = re.compile(r"(sudo )?azimuth (status|doctor|backup)\b|.*redis-cli .*\bGET\b")
 # A word in the pages' commands, and where the reader finds its value in an earlier output.
@@ -139,13 +142,23 @@ def reader_at(stage: Stage, names: str) -> Iterator[Reader]:
         yield Reader(machines, names)
 
 
-def start_redis(machine: Machine) -> None:
+def start_redis(machine: Machine, lines: str = "") -> None:
     """A Redis as its operator has set it up: with a file and a password."""
     (machine.root / "etc/redis").mkdir()
     (machine.root / "etc/redis/redis.conf").write_text(
-        f"requirepass {PASSWORD}\ndir /var/lib\nrepl-diskless-sync-delay 0\n")
+        f"requirepass {PASSWORD}\ndir /var/lib\nrepl-diskless-sync-delay 0\n{lines}")
     (machine.root / "run/home/password").write_text(PASSWORD + "\n")
     machine.start("redis-server", "/etc/redis/redis.conf").says("Ready to accept")
+
+
+def search_module() -> str:
+    """The file of the package redis-redisearch. If it cannot be had, the test fails."""
+    if os.path.exists(SEARCH_MODULE):
+        return SEARCH_MODULE
+    folder = os.path.join(directory(), "redisearch")
+    script = '. tests/debian_suite.sh; suite_unpack bookworm "$0" download redis-redisearch'
+    subprocess.run(["bash", "-c", script, folder], cwd=MANUAL.parents[1], check=True, timeout=300)
+    return folder + SEARCH_MODULE
 
 
 def holds_greeting(machine: Machine, port: int) -> None:
@@ -203,6 +216,38 @@ def a_live_redis_moves_in_and_leaves(stage: Stage) -> None:
             machine.run("systemctl", "disable", "--now", "azimuth.service")
         assert a.ask("SET", "after", 1, port=6379, password=PASSWORD) == "OK"
         wait_until(lambda: c.ask("GET", "after", port=6379, password=PASSWORD) == b"1", PATIENCE_SECONDS, "a replica")
+
+
+@only_azimuth
+def a_redis_with_a_module_moves_in_and_its_index_survives_a_switchover_and_a_kill(stage: Stage) -> None:
+    def add(machine: Machine, port: int, document: str) -> None:
+        with machine.client(port, PASSWORD) as client:
+            assert port == 6379 or client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
+            assert client.cmd("FT.ADD", "index", document, 1, "FIELDS", "text", "hello") == "OK"
+
+    def found_at(machine: Machine) -> set[bytes]:
+        return set(machine.ask("FT.SEARCH", "index", "hello", "NOCONTENT", password=PASSWORD)[1:])
+
+    module = search_module()
+    with reader_at(stage, "abcd") as reader:
+        a, b, c, d = reader.machines.values()
+        for machine in (a, b, c):
+            shutil.copy(module, machine.root / "run/redisearch.so")
+        start_redis(a, "loadmodule /run/redisearch.so\n")
+        assert a.ask("FT.CREATE", "index", "SCHEMA", "text", "TEXT", port=6379, password=PASSWORD) == "OK"
+        add(a, 6379, "before")
+        with d.client(6379, PASSWORD, a.address) as application:
+            assert application.cmd("SET", "greeting", "hello") == "OK"
+            reader.follow("moving.md", "From one Redis")
+        add(a, 6380, "moved")
+        reader.take(ALL_IN_SYNC)
+        a.run("azimuth", "switchover", "b")
+        assert found_at(b) == {b"before", b"moved"}
+        add(b, 6380, "switched")
+        reader.take(ALL_IN_SYNC)
+        b.power_off()
+        wait_until(lambda: c.ask("SET", "probe", 1, password=PASSWORD) == "OK", PATIENCE_SECONDS, "a new primary")
+        assert found_at(c) == {b"before", b"moved", b"switched"}
 
 
 @only_azimuth

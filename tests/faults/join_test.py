@@ -1,9 +1,11 @@
 """`azimuth init`, `join` and `token` on bare machines: the way to a cluster, and each refusal (I13)."""
-# load: 55 s, 15 % of a core
+# load: 65 s, 15 % of a core
 import pathlib
 import re
 import socket
 import stat
+import subprocess
+import urllib.request
 from typing import Any
 
 import netns
@@ -11,6 +13,7 @@ from harness import Stage, only_azimuth, wait_until
 from machines import ORDINARY_USER, SERVICE_USER, Machine, Machines, child_of
 
 TOKEN = r"azimuth join (azimuth1-\S+)\n"
+MODULE = "/run/tally.so"
 RUNS_HERE = "The node runs here"
 
 
@@ -25,6 +28,16 @@ def refuses(machine: Machine, *words: str, saying: str, code: int = 1, **named: 
     assert program.exit_code() == code and re.search(saying, program.output(), re.S), program.output()
     assert not re.search(r"azimuth1-\S{8}", program.output()), program.output()
     assert machine.files() == before
+
+
+def install_module(machine: Machine, version: int) -> None:
+    source = pathlib.Path(__file__).with_name("tally_module.c").read_text()
+    subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-o", machine.root / MODULE[1:], "-"], check=True, timeout=60,
+                   input=source.replace('"tally", 1, 1', f'"tally", {version}, 1'), text=True)
+
+
+def differences_at(machine: Machine) -> str:
+    return "\n".join(machine.status()["cluster"]["config"]["differences"])
 
 
 def alive_at(machine: Machine) -> set[str]:
@@ -215,6 +228,90 @@ def nodes_on_one_machine_listen_at_their_loopback_addresses(stage: Stage) -> Non
         a.start("azimuth", "join", token, "--name", "b", "--advertise", "127.0.0.3", "--dir", "/run/home/b",
                 "--base-port", "6400").says("-p 6400 -h 127.0.0.3")
         assert a.ask("PING", host="127.0.0.3", port=6400).startswith("NOAUTH")
+
+
+@only_azimuth
+def a_redis_that_azimuth_starts_is_made_like_the_primary(stage: Stage) -> None:
+    with Machines(stage) as machines:
+        a, b, c = machines.add("a"), machines.add("b"), machines.add("c")
+        install_module(a, 1)
+        a.redis("--databases", "32", "--rename-command", "FLUSHALL", "", "--loadmodule", MODULE, "two words",
+                "--repl-diskless-sync-delay", "0")
+        with a.client(6379) as client:
+            assert (client.cmd("SELECT", 20), client.cmd("SET", "k", "v")) == ("OK", "OK")
+        token = token_in(a.run("azimuth", "init"))
+        refuses(b, "join", token, saying=f"`loadmodule {MODULE} ARGUMENTS`.*no such file.*--force")
+        install_module(b, 2)
+        said = b.run("azimuth", "join", token)
+        assert said.count("Warning") == 1 and "tally in version 2, and the primary in version 1" in said, said
+        c.redis(port=7001)
+        refuses(c, "join", token, "--redis", "127.0.0.1:7001", "--force", saying="keys in database 20.*`databases 32`")
+
+        a.run("azimuth", "switchover", "b")
+        with b.client() as client:
+            assert "unknown command" in client.cmd("FLUSHALL")
+            assert "[b'two words']" in str(client.cmd("MODULE", "LIST"))
+            assert (client.cmd("GET", "k"), client.cmd("SELECT", 20), client.cmd("GET", "k")) == (None, "OK", b"v")
+
+
+@only_azimuth
+def a_redis_that_lacks_something_is_refused_and_later_differences_are_shown(stage: Stage) -> None:
+    with Machines(stage) as machines:
+        a, b, c = machines.add("a"), machines.add("b"), machines.add("c")
+        like_a = ("--databases", "32", "--rename-command", "FLUSHDB", "s3cret-name")
+        a.redis(*like_a, "--repl-diskless-sync-delay", "0")
+        token = token_in(a.run("azimuth", "init", "--redis", "127.0.0.1:6379"))
+        refuses(b, "join", token, saying="`rename-command FLUSHDB ITS-NEW-NAME`.*--redis ADDR")
+        for port, hidden, saying in ((7001, "CONFIG", "CONFIG.*rename-command"),
+                                     (7002, "REPLICAOF", "REPLICAOF.*rename-command"),
+                                     (7003, "DEL", "remove `rename-command DEL`")):
+            b.redis(*like_a, "--rename-command", hidden, "other", port=port)
+            refuses(b, "join", token, "--redis", f"127.0.0.1:{port}", saying=saying)
+            if hidden != "DEL":
+                refuses(b, "init", "--redis", f"127.0.0.1:{port}", "--force", saying=saying)
+        b.redis(*like_a, "--rename-command", "KEYS", "", "--enable-module-command", "yes")
+        assert "`rename-command KEYS`" in b.run("azimuth", "join", token, "--redis", "127.0.0.1:6379")
+
+        bare = c.redis()
+        refuses(c, "join", token, "--redis", "127.0.0.1:6379", saying="`databases 32`.*FLUSHDB.*--force")
+        assert "`databases 32`" in c.run("azimuth", "join", token, "--redis", "127.0.0.1:6379", "--force")
+        wait_until(lambda: "the Redis of c differs" in differences_at(b), what="the status names it")
+        with b.place.net.inside(), urllib.request.urlopen("http://127.0.0.1:9380/live/now", timeout=30) as page:
+            shown = [page.read().decode(), *(b.run("azimuth", word) for word in ("status", "doctor", "align"))]
+        for text in shown:
+            assert "`databases 32`" in text and "s3cret-name" not in text and "all members have" not in text, text
+
+        c.ask("SHUTDOWN", "NOSAVE", port=6379)
+        bare.exit_code()
+        c.redis(*like_a, "--min-replicas-to-write", "999999")
+        wait_until(lambda: "the Redis of c" not in differences_at(a), 60, "c is like the primary")
+        install_module(b, 1)
+        assert b.ask("MODULE", "LOAD", MODULE, port=6379) == "OK"
+        wait_until(lambda: "it has the module tally" in differences_at(a), what="a module that was loaded later")
+
+
+@only_azimuth
+def a_source_is_compared_by_init_and_by_the_takeover(stage: Stage) -> None:
+    with Machines(stage) as machines:
+        old, a, b = machines.add("old"), machines.add("a"), machines.add("b")
+        old.redis("--requirepass", "s3cret", "--databases", "32", "--rename-command", "CONFIG", "",
+                  "--rename-command", "KEYS", "", "--rename-command", "FLUSHDB", "other",
+                  "--repl-diskless-sync-delay", "0")
+        with old.client(6379, "s3cret") as client:
+            assert (client.cmd("SELECT", 20), client.cmd("SET", "k", "v")) == ("OK", "OK")
+        source = ("--from", f"redis://:s3cret@{old.address}")
+        b.redis("--requirepass", "s3cret")
+        refuses(b, "init", *source, "--redis", "127.0.0.1:6379", "--force", saying="keys in database 20",
+                REDISCLI_AUTH="s3cret")
+        refuses(a, "init", *source, saying="`rename-command FLUSHDB ITS-NEW-NAME`.*--force")
+        assert "the source does not tell its databases" in a.run("azimuth", "init", *source, "--force")
+        wait_until(lambda: "FLUSHDB" in a.status()["cluster"]["source"]["text"], 60, "the obstacle is named")
+        refused = a.start("azimuth", "takeover")
+        assert refused.exit_code() == 1 and re.search("FLUSHDB.*--force", refused.output()), refused.output()
+        wait_until(lambda: a.start("azimuth", "takeover", "--force").exit_code() == 0, 40, "a takeover")
+        with a.client(password="s3cret") as client:
+            assert "unknown command" in client.cmd("KEYS", "*")
+            assert (client.cmd("SELECT", 20), client.cmd("GET", "k")) == ("OK", b"v")
 
 
 @only_azimuth

@@ -41,7 +41,9 @@ config::Delta delta() {
   return record.whole();
 }
 
-config::Survey survey() { return {"7.0", true, {1, 2}, {{{Kind::kUser, "ann"}, 99}}}; }
+config::Survey survey() {
+  return {"7.0", true, {1, 2}, {{{Kind::kUser, "ann"}, 99}}, {{"databases", "32"}}};
+}
 
 config::Verdict verdict() { return {config::Verdict::Kind::kRefused, "why", "a1", 3, 4, "own"}; }
 
@@ -126,7 +128,7 @@ TEST_CASE("a question about users and its answers come back as they were sent") 
 
   const config::Survey seen = config::decode_survey(encode(survey())).value();
   CHECK((seen.version == "7.0" && seen.has_users && seen.applied == Stamp{1, 2}));
-  CHECK(seen.present == survey().present);
+  CHECK((seen.present == survey().present && seen.startup == survey().startup));
 
   const config::Verdict said = config::decode_verdict(encode(verdict())).value();
   CHECK((said.kind == verdict().kind && said.why == "why" && said.leader == "a1"));
@@ -147,7 +149,7 @@ TEST_CASE("every decoder of messages about users survives cut and altered bytes"
   try_bytes(encode(Datagram(notice())), config::decode_datagram, 1);
   try_bytes(encode(question()), config::decode_question, 3);
   try_bytes(encode(delta()), config::decode_delta);
-  try_bytes(encode(survey()), config::decode_survey);
+  try_bytes(encode(survey()), config::decode_survey, 14);
   try_bytes(encode(verdict()), config::decode_verdict, 1);
 }
 

@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <utility>
 
+#include "health/config/startup.h"
 #include "health/redis/server_release.h"
 #include "proxy/base/log.h"
 
@@ -163,7 +164,8 @@ void RedisWatch::on_connected() {
 void RedisWatch::on_lost(std::string_view reason, int error) {
   if (error == RedisClient::kUnreadable) {
     // Its list of commands, if it is that, would be so again.
-    if (!questions_.empty() && questions_.front() == Question::kCommands) questions_.pop_front();
+    const Question open = questions_.empty() ? Question::kProbe : questions_.front();
+    if (open == Question::kStartup || open == Question::kCommands) questions_.clear();
     return lost(reason);
   }
   machine_.on_lost(error == -ECONNREFUSED);
@@ -203,6 +205,7 @@ void RedisWatch::drop_connection() {
   client_.close();
   answered_ = false;
   questions_.clear();
+  startup_.clear();
 }
 
 // --- asking and answers ------------------------------------------------------------------------
@@ -219,10 +222,22 @@ void RedisWatch::on_reply(ParsedReply reply) {
   questions_.pop_front();
   if (question == Question::kProbe) on_probe_reply(reply);
   if (question == Question::kClients) on_clients_reply(reply);
-  if (question == Question::kUsage) usage_ = read_usage(reply.text);
+  if (question == Question::kUsage) on_usage_reply(reply.text);
+  if (question == Question::kStartup) return startup_.push_back(std::move(reply));
   if (question != Question::kCommands) return;
+  if (hooks_.on_startup) hooks_.on_startup(std::exchange(startup_, {}));
   on_commands_reply(std::exchange(reply, {}));
-  ::malloc_trim(0);  // a megabyte in small pieces, once a connection
+  ::malloc_trim(0);  // megabytes in small pieces, once a connection
+}
+
+// After MODULE LOAD or UNLOAD, the commands are asked for again.
+void RedisWatch::on_usage_reply(std::string_view info) {
+  usage_ = read_usage(info);
+  const size_t at = info.find("# Modules");
+  if (at == info.npos) return;
+  const std::string_view modules = info.substr(at, info.find("\r\n\r\n", at) - at);
+  if (!modules_.empty() && modules != modules_) commands_of_.clear();
+  modules_ = modules;
 }
 
 void RedisWatch::on_probe_reply(const ParsedReply& reply) {
@@ -249,11 +264,16 @@ void RedisWatch::judge_release() {
 
 // Once for each Redis, after its first round of answers; a nameless one after each connect.
 void RedisWatch::ask_commands() {
-  if (probe_.loading() || probe_.state().refusal == RedisRefusal::kNoAuth) return;
+  const RedisRefusal refusal = probe_.state().refusal;
+  if (probe_.loading() || refusal == RedisRefusal::kNoAuth || refusal == RedisRefusal::kBusy)
+    return;
   const std::string& run_id = probe_.state().run_id;
   const std::string name(run_id.empty() ? kNameless : run_id);
   if (name == commands_of_) return;
   commands_of_ = name;
+  if (hooks_.on_startup) {
+    for (auto& each : config::startup_questions()) send(std::move(each), Question::kStartup);
+  }
   send({"COMMAND"}, Question::kCommands);
 }
 

@@ -46,6 +46,8 @@ class RedisWatch {
     std::function<void(const SocketAddress&)> on_address;
     // Who is connected past azimuth. Without this hook Redis is not asked.
     std::function<void(DirectClients)> on_direct_clients;
+    // The replies to config::startup_questions(). Without this hook Redis is not asked.
+    std::function<void(const std::vector<ParsedReply>&)> on_startup = {};
   };
 
   // `address`: where Redis was found at start-up; none if it was not.
@@ -76,7 +78,7 @@ class RedisWatch {
 
  private:
   // What the next reply answers.
-  enum class Question : uint8_t { kProbe, kCommands, kUsage, kClients };
+  enum class Question : uint8_t { kProbe, kStartup, kCommands, kUsage, kClients };
 
   Instant now() const { return {static_cast<int64_t>(uv_now(loop_))}; }
   void on_timer();
@@ -89,6 +91,7 @@ class RedisWatch {
   void on_probe_reply(const ParsedReply& reply);
   void log_in();
   void on_commands_reply(const ParsedReply& reply);
+  void on_usage_reply(std::string_view info);
   void judge_release();
   void ask_commands();
   void ask_clients();
@@ -117,6 +120,8 @@ class RedisWatch {
   bool answered_ = false;
   std::deque<Question> questions_;
   std::string commands_of_;  // the run_id whose commands are known, or were asked for
+  std::string modules_;      // that section of INFO
+  std::vector<ParsedReply> startup_;
   Instant login_again_at_{};
   struct {
     Instant again_at{};

@@ -1,0 +1,197 @@
+#include "health/config/startup.h"
+
+#include <algorithm>
+
+#include "conf/letters.h"
+#include "conf/quoted.h"
+#include "health/base/numbers.h"
+#include "health/config/redis_conf.h"
+#include "router/command_table.h"
+#include "session/info_fields.h"
+
+namespace azimuth::config {
+namespace {
+
+using Weight = Difference::Weight;
+
+// The facts are "module NAME" with its version, "command NAME" with what follows it in a
+// rename-command, and these, if Redis tells them: a number, the server's version, and nothing.
+constexpr const char *kDatabases = "databases", *kModules = "modules",
+                     *kHidden = "disabled commands";
+constexpr const char *kDisabled = " \"\"", *kRenamed = " ITS-NEW-NAME";
+constexpr std::size_t kSummaryBytes = 120;  // one that is so long names no further difference
+// A managed source hides these, and a member needs them.
+constexpr std::string_view kNeverHidden[] = {"acl",   "config",   "hello",     "info",
+                                             "psync", "replconf", "replicaof", "role"};
+// A primary sends these to its replicas, though no flag says so.
+constexpr std::string_view kAlsoReplicated[] = {"exec",   "function", "multi", "ping",
+                                                "script", "select",   "xgroup"};
+
+const Reply& part_of(std::span<const Reply> replies, std::size_t index) {
+  static const Reply none;
+  return index < replies.size() ? replies[index] : none;
+}
+
+const Reply& field_of(const Reply& fields, std::string_view name) {
+  const auto found = std::ranges::find(fields.elements, name, &Reply::text);
+  return part_of(fields.elements, static_cast<std::size_t>(found - fields.elements.begin()) + 1);
+}
+
+std::string fact_of(const Startup& startup, const std::string& key) {
+  return startup.facts.contains(key) ? startup.facts.at(key) : "";
+}
+
+Difference of_databases(std::uint64_t own, const Startup& model, const std::string& name) {
+  const std::uint64_t used = model.databases_used;
+  const std::uint64_t wanted = std::max(leading_number(fact_of(model, kDatabases)), used);
+  const std::string line = "databases " + std::to_string(wanted);
+  const std::string has =
+      own < used ? "keys in database " + std::to_string(used - 1) : std::to_string(wanted);
+  return {own < used     ? Weight::kFatal
+          : own < wanted ? Weight::kLack
+                         : Weight::kExtra,
+          "it has " + std::to_string(own) + " databases, and " + name + " has " + has + " (add `" +
+              line + "`)",
+          line};
+}
+
+Difference of_missing_module(const std::string& module, const Startup& model) {
+  const std::string lacks = "it lacks the " + module + " (add `loadmodule ";
+  if (!model.modules.contains(module)) return {Weight::kLack, lacks + "FILE`)"};
+  const Directive& line = model.modules.at(module);
+  return {Weight::kLack, lacks + printable(line[1]) + (line.size() > 2 ? " ARGUMENTS`)" : "`)"),
+          directive_text(line), line[1]};
+}
+
+// Another version of a server may come with other modules.
+Difference of_version(const std::string& key, const Startup& own, const Startup& model,
+                      const std::string& name) {
+  const std::string has = fact_of(own, key), wanted = fact_of(model, key);
+  if (key == kModules) return {Weight::kRemark, "it is " + has + ", and " + name + " is " + wanted};
+  return {fact_of(own, kModules) == fact_of(model, kModules) ? Weight::kExtra : Weight::kRemark,
+          "it has the " + key + " in version " + has + ", and " + name +
+              (wanted.empty() ? " lacks it" : " in version " + wanted)};
+}
+
+Difference of_command(const std::string& command, const std::string& own, const std::string& model,
+                      const std::string& name) {
+  std::string line = "rename-command ";
+  for (const char c : command) line += is_letter(c) ? static_cast<char>(c - 'a' + 'A') : c;
+  if (own == model) return {Weight::kRemark, "see that its `" + line + "` is that of " + name};
+  if (!model.empty()) {
+    return {Weight::kLack, name + " hides a command (add `" + line + model + "`)",
+            model == kDisabled ? line + model : ""};
+  }
+  const CommandRow* const row = find_command(command);
+  const bool replicated = row == nullptr || (row->flags & (kWrite | kMayReplicate)) != 0 ||
+                          std::ranges::count(kAlsoReplicated, command) != 0;
+  return {replicated ? Weight::kLack : Weight::kExtra,
+          "it hides a command that " + name + " has (remove `" + line + "`)"};
+}
+
+}  // namespace
+
+// ACL CAT lists all commands of the server's version, each as fast or as slow. COMMAND lists those
+// that are not disabled, under their usual names. COMMAND INFO finds those that are not renamed.
+std::vector<std::vector<std::string>> startup_questions() {
+  std::vector<std::string> by_name = {"COMMAND", "INFO"};
+  for (const CommandRow& row : all_commands()) {
+    const bool whole = row.name.find('|') == row.name.npos;
+    if (whole && std::ranges::count(kNeverHidden, row.name) == 0) by_name.emplace_back(row.name);
+  }
+  return {{"HELLO", "2"},
+          {"CONFIG", "GET", kDatabases},
+          {"INFO", "keyspace"},
+          {"ACL", "CAT", "fast"},
+          {"ACL", "CAT", "slow"},
+          {"COMMAND"},
+          by_name};
+}
+
+Startup read_startup(std::span<const Reply> replies) {
+  Startup startup;
+  const Reply& hello = part_of(replies, 0);
+  if (const std::string& version = field_of(hello, "version").text; !version.empty()) {
+    const std::string server = field_of(hello, "server").text + " " + version;
+    startup.facts[kModules] = printable(server.substr(0, server.rfind('.')), kNameBytesMax);
+  }
+  for (const Reply& each : field_of(hello, "modules").elements) {
+    const std::string module = "module " + printable(field_of(each, "name").text, kNameBytesMax);
+    Directive line = {"loadmodule", field_of(each, "path").text};
+    // Redis gives a built-in module an empty path. Valkey's Lua is a module, too.
+    if (module == "module lua" || (line[1].empty() && each.elements.size() > 4)) continue;
+    startup.facts[module] = std::to_string(leading_number(field_of(each, "ver").text));
+    for (const Reply& word : field_of(each, "args").elements) line.push_back(word.text);
+    if (!line[1].empty()) startup.modules[module] = line;
+  }
+  if (const Value count = setting_of(part_of(replies, 1))) startup.facts[kDatabases] = *count;
+  for (const auto& each : InfoFields(part_of(replies, 2).text).keyspace()) {
+    startup.databases_used = static_cast<std::uint64_t>(each.first) + 1;
+  }
+  const std::vector<std::string> asked = startup_questions().back();
+  const std::vector<Reply>&listed = part_of(replies, 5).elements,
+        &found = part_of(replies, 6).elements;
+  if (listed.empty() || found.size() + 2 != asked.size()) return startup;
+  std::map<std::string, std::string> all;
+  for (const std::size_t index : {3U, 4U}) {
+    for (const Reply& each : part_of(replies, index).elements) all[each.text] = kDisabled;
+  }
+  if (!all.empty()) startup.facts[kHidden] = "";
+  for (const Reply& each : listed) all[part_of(each.elements, 0).text] = kRenamed;
+  for (std::size_t i = 0; i < found.size(); ++i) {
+    const std::string& name = asked[i + 2];
+    if (part_of(found[i].elements, 0).text == name) all[name].clear();
+    if (all.contains(name)) startup.facts["command " + name] = all[name];
+  }
+  return startup;
+}
+
+Startup without_file(Startup model) {
+  std::erase_if(model.facts, [](const auto& each) { return each.first.starts_with("module "); });
+  for (auto& [key, value] : model.facts) {
+    if (key.starts_with("command ")) value.clear();
+  }
+  model.facts[kDatabases] = "16";
+  return model;
+}
+
+Differences differences(const Startup& own, const Startup& model, const std::string& name) {
+  Differences all;
+  for (const char* const key : {kDatabases, kModules, kHidden}) {
+    const bool told = model.facts.contains(key);
+    if (told && own.facts.contains(key)) continue;
+    all.push_back({Weight::kRemark, (told ? "it" : name) + " does not tell its " + key});
+  }
+  const bool modules = own.facts.contains(kModules) && model.facts.contains(kModules);
+  for (const auto& [key, value] : model.facts) {
+    const bool lacks = modules && key.starts_with("module ") && !own.facts.contains(key);
+    if (lacks) all.push_back(of_missing_module(key, model));
+  }
+  for (const auto& [key, value] : own.facts) {
+    const std::string wanted = fact_of(model, key);
+    const bool differs = model.facts.contains(key) && value != wanted;
+    if (key == kDatabases && (differs || leading_number(value) < model.databases_used)) {
+      all.insert(all.begin(), of_databases(leading_number(value), model, name));
+    } else if (key.starts_with("command ") && (differs || wanted == kRenamed)) {
+      all.push_back(of_command(key.substr(key.find(' ') + 1), value, wanted, name));
+    } else if (modules && value != wanted && key.starts_with("module")) {
+      all.push_back(of_version(key, own, model, name));
+    }
+  }
+  std::ranges::stable_sort(all, std::greater(), &Difference::weight);
+  return all;
+}
+
+std::string summary(const std::string& node, const Differences& all, Weight least) {
+  std::string text;
+  for (const Difference& each : all) {
+    if (each.weight < least || text.ends_with("; and more")) break;
+    text += text.empty()                  ? each.text
+            : text.size() < kSummaryBytes ? "; " + each.text
+                                          : "; and more";
+  }
+  if (text.empty()) return text;
+  return "the Redis of " + node + " differs: " + text + ": run it with a changed redis.conf";
+}
+
+}  // namespace azimuth::config
