@@ -401,7 +401,7 @@ void RedisPilot::Machine::update_facts(Instant now) {
   }
   next.release = known.release();
   next.priority_zero = priority == 0;
-  next.needs = {static_cast<std::uint32_t>(databases.value_or(0)), copy_format(next.release),
+  next.needs = {static_cast<std::uint32_t>(databases.value_or(0)), least_copy_format(next.release),
                 module_bits(extras)};
   next.replid = known.replid;
   next.replid2 = known.replid2;
