@@ -265,7 +265,11 @@ std::string fullest(const Question& q, bool whole) {
   if (defective(Defect::kAnyDiskWins) && !whole && !unplaced.empty()) return unplaced.front();
   if (const auto* leader = appending_leader(q); leader != nullptr && !whole) {
     const auto has_more = [&](const std::string& voter) {
-      return voter != leader->first && outruns(holding_of(promise_of(q, voter)), leader->second);
+      const Promise& other = promise_of(q, voter);
+      // Memory that has all up to an orderly stop is safer than a file that may be unflushed.
+      if (leader->second.rested && is_whole(&other))
+        return other.position >= leader->second.reached;
+      return voter != leader->first && outruns(holding_of(other), leader->second);
     };
     if (std::ranges::none_of(there, has_more)) return leader->first;
   }

@@ -72,7 +72,7 @@ void AofTracker::note_reached(Instant now, const LocalRedis& redis, bool current
   if (!redis.master && !(same && *reached != marked)) {
     const bool ends = now >= linked_at_ + kFlushTime && at == marked;
     reached = !current ? StreamOffset{} : ends ? std::optional(at) : std::nullopt;
-  } else if (same ? now >= reached_at_ + kReachedEvery : current) {
+  } else if (same ? redis.fenced || now >= reached_at_ + kReachedEvery : current) {
     reached = at;
     reached_at_ = now;
   }

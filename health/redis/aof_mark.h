@@ -27,10 +27,11 @@ struct StreamOffset {
 struct AofMark {
   std::string replid;  // empty: nothing is known to be in the file yet
   std::uint64_t offset = 0;
-  // Where a primary was last seen while it appended, at most kReachedEvery ago. Another member's
-  // mark lies beyond this only if that member lived longer, or this disk was put back in time.
-  // A replica that has outlived its link by kFlushTime repeats its mark here: the file ends there.
-  // Without a replid: the file may lack a full copy. None: no such limit is known.
+  // Where a primary was last seen while it appended, at most kReachedEvery ago, or exactly once it
+  // is fenced. Another member's mark lies beyond this only if that member lived longer, or this
+  // disk was put back in time. A replica that has outlived its link by kFlushTime repeats its mark
+  // here: the file ends there. Without a replid: the file may lack a full copy. None: no such limit
+  // is known.
   std::optional<StreamOffset> reached = {};
   // All keys had been deleted when Redis was last seen. A rewritten file then looks like a lost
   // one, and either holds the same.

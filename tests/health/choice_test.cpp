@@ -116,6 +116,12 @@ TEST_CASE(
   CHECK(choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", leader}}).winner.empty());
   leader.rested = true;
   CHECK(choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", leader}}).winner == "c3");
+  // Memory that has all of that file is preferred to it.
+  for (const std::uint64_t end : {310, 311}) {
+    leader.reached = {5, end};
+    CHECK(choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", leader}}).winner ==
+          (end == 310 ? "b2" : "c3"));
+  }
   Promise copying = whole({5, 300});
   copying.intact = false;
   CHECK(choose_among({{"a1", copying}, {"b2", copying}, {"c3", leader}}).winner == "c3");
