@@ -201,8 +201,9 @@ std::string Checker::keeper_of(WriteId id, const Electorate& electorate,
   }
   const std::string& last = world_.node(last_leader_).setup().id;
   const RedisServer& server = world_.server(last_leader_);
-  const bool in_its_aof = server.disk().file() && server.disk().file()->has_content() &&
-                          holdings_.keeps(last_leader_, id);
+  const std::optional<AppendOnlyFile>& file = server.disk().file();
+  const bool in_its_aof = file && file->has_content() && holdings_.keeps(last_leader_, id) &&
+                          (file->data.present.any() || data.present.any());
   if (!in_its_aof || !electorate.has(last) || copies < copies_needed(electorate)) return {};
   return "the AOF of the last leader, " + last + ",";
 }

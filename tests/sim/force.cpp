@@ -85,8 +85,9 @@ bool files_are_in_doubt(const World& world, const Electorate& electorate) {
     const std::size_t i = world.index_of(voter);
     const std::optional<AppendOnlyFile>& file = world.server(i).disk().file();
     const std::optional<Snapshot>& snapshot = world.server(i).disk().snapshot;
-    const bool has_data =
-        world.server(i).has_aof() ? file && file->has_content() : snapshot.has_value();
+    const std::optional<AofMark>& mark = world.node(i).files().aof_mark;
+    const bool has_aof_data = file && (file->has_content() || (mark && mark->empty));
+    const bool has_data = world.server(i).has_aof() ? has_aof_data : snapshot.has_value();
     if (!has_data || world.checker.holdings().is_placed(i)) continue;
     ++files;
     of_last_leader = of_last_leader || i == world.checker.last_leader();
