@@ -423,7 +423,7 @@ inline constexpr std::size_t kGossipPacketBytesMax = 1200;
 inline constexpr std::size_t kGossipAddressBytesMax = 128;
 inline constexpr std::size_t kGossipReplidBytesMax = 40;
 inline constexpr std::size_t kGossipRecordBytesMax =
-    4 * kNameBytesMax + kGossipAddressBytesMax + kGossipReplidBytesMax + 91;
+    4 * kNameBytesMax + kGossipAddressBytesMax + kGossipReplidBytesMax + 108;
 
 // Nodes remembered, dead ones included; seeds; probes under way, of one's own and for others.
 inline constexpr std::size_t kGossipNodesMax = 8192;

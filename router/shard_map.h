@@ -19,6 +19,7 @@ struct ShardServer {
   std::string address;  // numeric "host:port" that `endpoint` resolves to; empty: unresolved
   std::string zone;     // empty: unknown
   bool online = true;   // the cluster does not count it as failed
+  bool diverged = false;  // a replica that has failed to apply a write (I15)
 
   friend bool operator==(const ShardServer&, const ShardServer&) = default;
 };

@@ -198,15 +198,13 @@ ShardServer ShardSurvey::server_of(const ShardView::Node& node) const {
   if (const Server* const server = find(node.endpoint)) {
     out.address = has_numeric_host(node.endpoint) ? to_string(node.endpoint) : server->reached;
     if (out.zone.empty()) out.zone = server->zone;
+    out.diverged = server->divergence.found();
   }
   for (const FollowedNode& seed : seeds_) {
     if (seed.zone.empty()) continue;
     if (seed.address == node.endpoint || find(seed.address)->own_id == node.id)
       out.zone = seed.zone;
   }
-  // Only replicas with a zone are read.
-  if (const Server* const server = find(node.endpoint); server && server->divergence.found())
-    out.zone.clear();
   return out;
 }
 

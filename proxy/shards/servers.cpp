@@ -51,7 +51,7 @@ void Servers::link_replicas(const Shard& shard) {
   Server& primary = servers_.at(shard.primary.id);
   std::vector<Server*> in_zone;
   for (const ShardServer& listed : shard.replicas) {
-    if (!listed.online) continue;
+    if (!listed.online || listed.diverged) continue;
     primary.replicas.push_back(&servers_.at(listed.id));
     if (!zone_.empty() && listed.zone == zone_) in_zone.push_back(primary.replicas.back());
   }
