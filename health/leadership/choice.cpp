@@ -126,6 +126,14 @@ bool led_last(const Question& q, const Promise& promise) {
   return promise.has_redis && promise.led == last_epoch(q);
 }
 
+// A power cut has left that file shorter than a snapshot of another voter.
+bool is_cut_short(const Question& q, const Promise& file) {
+  const auto has_more = [&](const Promise* other) {
+    return answers(other) && other->known && other->restarted && other->position > file.aof_end;
+  };
+  return file.aof_end != Position{} && !file.rested && !voters_where(q, has_more).empty();
+}
+
 // The last leader, if it has restarted from the AOF that it appended its writes to; or null. A
 // snapshot of Redis 6 has no position either, and counts likewise after an orderly stop.
 const Promises::value_type* appending_leader(const Question& q) {
@@ -133,7 +141,7 @@ const Promises::value_type* appending_leader(const Question& q) {
     const Promise& promise = entry.second;
     const bool appended = promise.marked ? promise.reached != Position{}
                                          : promise.rested && promise.copy_format == kRedis6Format;
-    return led_last(q, promise) && is_unplaced(&promise) &&
+    return led_last(q, promise) && is_unplaced(&promise) && !is_cut_short(q, promise) &&
            (appended || defective(Defect::kAnyLeaderAofWins));
   });
   return found == q.promises.end() ? nullptr : &*found;

@@ -179,9 +179,11 @@ void fields(Codec& codec, M& m) {
       inner.name(one.node, kNameBytesMax), inner(one.counted_to.epoch),
           inner(one.counted_to.offset);
     });
-    if (!codec.more(m.diverged_at != Position{} || m.keyless || m.priority_zero)) return;
-    codec(m.diverged_at.epoch), codec(m.diverged_at.offset), codec(m.keyless),
-        codec(m.priority_zero);
+    if (!codec.more(m.diverged_at != Position{} || m.aof_end != Position{} || m.keyless ||
+                    m.priority_zero))
+      return;
+    codec(m.diverged_at.epoch), codec(m.diverged_at.offset), codec(m.priority_zero);
+    codec(m.keyless), codec(m.aof_end.epoch), codec(m.aof_end.offset);
   } else if constexpr (kIs<M, Reject>) {
     codec(m.epoch), codec(m.promised), codec.name(m.promised_to, kNameBytesMax);
     codec.choice(m.reason, RejectReason::kNotReady);

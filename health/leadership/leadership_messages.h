@@ -159,6 +159,7 @@ struct Promise {
   Position diverged_at = {};
   bool keyless = false;        // if `marked`: all its keys have been deleted
   bool priority_zero = false;  // as in Grant
+  Position aof_end = {};  // if `marked`: where a primary's file ends, by its size; {}: not known
 
   friend bool operator==(const Promise&, const Promise&) = default;
 };

@@ -291,6 +291,12 @@ Promise Leadership::Machine::stated(bool shown) const {
     const AofMark& mark = *redis.aof_mark;
     promise.keyless = redis.empty;
     promise.appended = place(mark.replid, mark.offset);
+    if (mark.start) {
+      // What lies below the mark, or below zero, comes from a rewrite that nobody saw.
+      const std::uint64_t end = mark.start->offset + redis.aof_bytes;
+      const Position at_end = end <= INT64_MAX ? place(mark.start->replid, end) : Position{};
+      if (at_end >= promise.appended) promise.aof_end = at_end;
+    }
     if (mark.reached) {
       // An older release leaves `reached` as it was while the mark goes on.
       const Position reached = place(mark.reached->replid, mark.reached->offset);
@@ -324,7 +330,10 @@ Promise Leadership::Machine::stated(bool shown) const {
   if (!fits(promise)) promise.trouble = promise.trouble.substr(0, kReasonBesideElectorateBytesMax);
   if (!fits(promise)) promise.behind.clear();
   if (!fits(promise)) promise.committed.clear();
-  if (!fits(promise)) promise.diverged_at = {}, promise.keyless = promise.priority_zero = false;
+  if (!fits(promise)) {
+    promise.diverged_at = promise.aof_end = {};
+    promise.keyless = promise.priority_zero = false;
+  }
   return promise;
 }
 

@@ -26,14 +26,22 @@ std::string encode(const StreamOffset& at) {
 
 std::string encode(const AofMark& mark) { return encode(StreamOffset{mark.replid, mark.offset}); }
 
-std::optional<AofMark> decode_aof_mark(std::string_view text, std::string_view reached,
-                                       std::string_view empty) {
-  const std::optional<StreamOffset> at = decode_stream_offset(text);
-  if (!at) return std::nullopt;
-  return AofMark{at->replid, at->offset, decode_stream_offset(reached), empty == text};
+// `empty` repeats the mark, so it is void once an older release has moved that.
+std::string encode_size(const AofMark& mark) {
+  return (mark.start ? encode(*mark.start) : "\n") + (mark.empty ? encode(mark) : "");
 }
 
-void AofTracker::observe(Instant now, const LocalRedis& redis, AofState state) {
+std::optional<AofMark> decode_aof_mark(std::string_view text, std::string_view reached,
+                                       std::string_view size) {
+  const std::optional<StreamOffset> at = decode_stream_offset(text);
+  if (!at) return std::nullopt;
+  const std::string_view start = size.substr(0, size.find('\n') + 1);
+  return AofMark{at->replid, at->offset, decode_stream_offset(reached),
+                 size.substr(start.size()) == text, decode_stream_offset(start)};
+}
+
+void AofTracker::observe(Instant now, const LocalRedis& redis, AofState state,
+                         std::uint64_t start) {
   const bool current = (state == AofState::kCurrent || state == AofState::kBlank) && !redis.loading;
   if (latest_ && (!current || latest_->run_id != redis.run_id)) next_ = latest_ = std::nullopt;
   if (const StreamOffset at{redis.replid, redis.offset}; current && (!latest_ || latest_->at != at))
@@ -57,13 +65,14 @@ void AofTracker::observe(Instant now, const LocalRedis& redis, AofState state) {
   }
   // A blank file proves nothing: a new cluster has one, and so has a copy that broke off.
   mark_->empty = redis.empty && (was_empty || state == AofState::kCurrent);
-  if (in_group || !current) note_reached(now, redis, current);
+  if (in_group || !current) note_reached(now, redis, current, start);
   if (in_group && !next_) next_ = latest_;
 }
 
 // A primary takes no full copy, so its file goes on through a rewrite if it was whole before. That
 // holds for a demoted one too, which keeps its id until it has copied.
-void AofTracker::note_reached(Instant now, const LocalRedis& redis, bool current) {
+void AofTracker::note_reached(Instant now, const LocalRedis& redis, bool current,
+                              std::uint64_t start) {
   std::optional<StreamOffset>& reached = mark_->reached;
   const bool same = reached && reached->replid == redis.replid;
   const StreamOffset at{redis.replid, redis.offset};
@@ -72,10 +81,13 @@ void AofTracker::note_reached(Instant now, const LocalRedis& redis, bool current
   if (!redis.master && !(same && *reached != marked)) {
     const bool ends = now >= linked_at_ + kFlushTime && at == marked;
     reached = !current ? StreamOffset{} : ends ? std::optional(at) : std::nullopt;
+    mark_->start.reset();
   } else if (same ? redis.fenced || now >= reached_at_ + kReachedEvery : current) {
     reached = at;
     reached_at_ = now;
+    mark_->start = {redis.replid, start};
   }
+  if (!current) mark_->start.reset();
 }
 
 }  // namespace azimuth

@@ -36,16 +36,21 @@ struct AofMark {
   // All keys had been deleted when Redis was last seen. A rewritten file then looks like a lost
   // one, and either holds the same.
   bool empty = false;
+  // A primary's offset less the size of its file, modulo 2^64. Both grow alike, so after a restart
+  // the size tells where the file ends, but for pings and messages since and unless it was
+  // rewritten.
+  std::optional<StreamOffset> start = {};
 
   friend bool operator==(const AofMark&, const AofMark&) = default;
 };
 
-// One line of text each: the mark's offset, `reached`, and the offset again if `empty`. Truncated
-// or malformed text decodes to none.
+// The texts of three files: the mark's offset, `reached`, and what the file's size means (`start`
+// and `empty`). Truncated or malformed text decodes to none.
 std::string encode(const AofMark& mark);
 std::string encode(const StreamOffset& at);
+std::string encode_size(const AofMark& mark);
 std::optional<AofMark> decode_aof_mark(std::string_view text, std::string_view reached = {},
-                                       std::string_view empty = {});
+                                       std::string_view size = {});
 
 enum class AofState : std::uint8_t {
   kOff,
@@ -65,14 +70,14 @@ class AofTracker {
   // `saved` is the mark from before this process started.
   explicit AofTracker(std::optional<AofMark> saved = {}) : mark_(std::move(saved)) {}
 
-  // Call with each answer to INFO.
-  void observe(Instant now, const LocalRedis& redis, AofState state);
+  // Call with each answer to INFO. `start`: as in AofMark, from that very answer.
+  void observe(Instant now, const LocalRedis& redis, AofState state, std::uint64_t start = 0);
 
   // No mark: Redis has no AOF, or has not been seen in the group with it.
   const std::optional<AofMark>& mark() const { return mark_; }
 
  private:
-  void note_reached(Instant now, const LocalRedis& redis, bool current);
+  void note_reached(Instant now, const LocalRedis& redis, bool current, std::uint64_t start);
 
   struct Sample {
     StreamOffset at;

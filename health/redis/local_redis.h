@@ -88,6 +88,7 @@ struct LocalRedis {
   // It has a maxmemory, and evicts what is read least: reads elsewhere have to count here.
   bool counts_reads = false;
   std::optional<AofMark> aof_mark;  // how far its append-only file reaches at least
+  std::uint64_t aof_bytes = 0;      // that file's size, with what waits to be written
   bool aof_uncertain = false;       // AofState::kUncertain
   // The order that these facts show to be carried out, all of them measured after it was given:
   // kLead{epoch} only when promoted, its tap attached and the fence lifted; kFollow{epoch} only

@@ -415,7 +415,8 @@ void RedisPilot::Machine::update_facts(Instant now) {
   if (leads()) lead_done = true;
   judge_done(next);
   watch_divergence(now, next);
-  aof.observe(now, next, aof_state());
+  next.aof_bytes = extras.number("aof_current_size") + extras.number("aof_buffer_length");
+  aof.observe(now, next, aof_state(), extras.number("master_repl_offset") - next.aof_bytes);
   next.aof_mark = aof.mark();
   next.aof_uncertain = aof_state() == AofState::kUncertain;
   tell_persistence();

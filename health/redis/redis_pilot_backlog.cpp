@@ -76,7 +76,7 @@ RedisNumbers RedisPilot::numbers() const {
   numbers.backlog_held = m.extras.number("repl_backlog_histlen");
   numbers.write_bytes_per_s = m.writes.bytes_per_s();
   numbers.dataset_bytes = m.extras.number("used_memory_dataset");
-  numbers.aof_bytes = m.extras.number("aof_current_size") + m.extras.number("aof_buffer_length");
+  numbers.aof_bytes = m.facts.aof_bytes;
   numbers.aof_offset = m.extras.number("master_repl_offset");
   numbers.aof_base_bytes = m.facts.release.major > 6 ? m.extras.number("aof_base_size") : 0;
   numbers.expired = m.extras.number("expired_keys") != 0;

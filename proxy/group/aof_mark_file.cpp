@@ -11,14 +11,14 @@ namespace {
 
 constexpr const char* kAofMarkName = "aof.mark";
 constexpr const char* kAofReachedName = "aof.reached";
-constexpr const char* kAofEmptyName = "aof.empty";
+constexpr const char* kAofSizeName = "aof.size";
 
 }  // namespace
 
 AofMarkFile::AofMarkFile(const StateFile& directory)
     : directory_(directory),
       mark_(decode_aof_mark(directory.read(kAofMarkName), directory.read(kAofReachedName),
-                            directory.read(kAofEmptyName))) {}
+                            directory.read(kAofSizeName))) {}
 
 AofMarkFile::~AofMarkFile() {
   {
@@ -56,9 +56,9 @@ void AofMarkFile::write_changes() {
     if (!std::exchange(changed_, false)) return;
     const std::string text = mark_ ? encode(*mark_) : std::string();
     const std::string reached = mark_ && mark_->reached ? encode(*mark_->reached) : std::string();
-    const std::string empty = mark_ && mark_->empty ? text : std::string();
+    const std::string size = mark_ ? encode_size(*mark_) : std::string();
     lock.unlock();
-    (void)write(kAofEmptyName, empty);  // an outdated one does not match the mark for long
+    if (!write(kAofSizeName, size).ok()) (void)write(kAofSizeName, {});
     Outcome saved = write(kAofReachedName, reached);
     // An outdated limit would count against this member, and an empty file needs no room.
     if (!saved.ok()) (void)write(kAofReachedName, {});

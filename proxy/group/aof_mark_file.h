@@ -1,4 +1,4 @@
-// Keeps the AOF mark (health/redis/aof_mark.h) in data_dir/aof.mark, aof.reached and aof.empty.
+// Keeps the AOF mark (health/redis/aof_mark.h) in data_dir/aof.mark, aof.reached and aof.size.
 //
 // The mark changes every few seconds and no message depends on it, so a background thread writes
 // it: a slow disk must not delay leases. The thread starts with the first change. Owned by one

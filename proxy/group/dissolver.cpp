@@ -36,7 +36,7 @@ Result<dissolution::State> load_dissolution(const StateFile& file) {
   const bool handed_back = state->stage == dissolution::Stage::kDone;
   for (const char* name :
        {"group.state", "group.state.spare", "group.members", "group.members.spare",
-        "cluster.config", "aof.mark", "aof.reached", "aof.empty", "merge.reign", "merge.past",
+        "cluster.config", "aof.mark", "aof.reached", "aof.size", "merge.reign", "merge.past",
         "redis.applied", FoundSettings::kFileName, kLeaveStateName}) {
     std::error_code error;
     if (handed_back || name != std::string_view(FoundSettings::kFileName)) {

@@ -19,6 +19,8 @@ from cluster_config import command_line
 from harness import RedisServer, Skipped, Stage, held, needs, only_azimuth, wait_until
 from resp import RespError
 
+NOTES = (".mark", ".reached", ".size")  # what azimuth saves about an append-only file
+
 
 def rewrite(node: ClusterNode) -> None:
     with node.redis.connect() as client:
@@ -106,6 +108,29 @@ def i5_a_primary_whose_redis_did_not_save_at_the_stop_loses_to_append_only_files
         shut_down([c, b])
         a.end()
         a.redis.kill()
+        boot(cluster.nodes)
+        ledger.check(cluster.wait_whole())
+
+
+@only_azimuth
+@needs(redis=(7, 0))
+def i5_a_snapshot_beats_the_file_of_the_primary_if_that_has_lost_its_end(stage: Stage) -> None:
+    with Cluster(stage, start=False) as cluster:
+        start_with(cluster, AOF, OLD_RDB, OLD_RDB)
+        a, b, _ = cluster.nodes
+        ledger = Ledger()
+        ledger.write(cluster.lead_by(a.id))
+        wait_marked([a], a)
+        noted = {path: path.read_text() for path in pathlib.Path(a.data_dir).glob("aof.*") if path.suffix in NOTES}
+        flushed = {path: path.stat().st_size for path in pathlib.Path(a.redis.dir).glob("*/*.incr.aof")}
+        ledger.write(a)
+        cluster.wait_same_data()
+        save(b)
+        cut_power(cluster.nodes)
+        for path, size in flushed.items():
+            os.truncate(path, size)
+        for path, text in noted.items():
+            path.write_text(text)
         boot(cluster.nodes)
         ledger.check(cluster.wait_whole())
 

@@ -84,8 +84,8 @@ TEST_CASE_METHOD(Appending, "a blank file is a lost one, unless all keys had bee
   REQUIRE(mark.has_value() == was_emptied);
   if (!mark) return;
   CHECK(mark == AofMark{"r1", 100, {}, true});
-  CHECK(decode_aof_mark(encode(*mark), {}, encode(*mark)) == mark);
-  CHECK(decode_aof_mark(encode(*mark), {}, "50 r1\n") == AofMark{"r1", 100});
+  CHECK(decode_aof_mark(encode(*mark), {}, encode_size(*mark)) == mark);
+  CHECK(decode_aof_mark(encode(*mark), {}, "\n50 r1\n") == AofMark{"r1", 100});
 }
 
 TEST_CASE_METHOD(Appending, "a data set that never had a key, or has one again, is not emptied") {
@@ -113,6 +113,9 @@ TEST_CASE_METHOD(Appending, "a primary notes where it was last seen, if its file
   redis.replid = "r2";
   CHECK(after(2, AofState::kUncertain)->reached == StreamOffset{});
   CHECK(after(1)->reached == StreamOffset{"r2", 700});
+  const AofMark sized = *tracker.mark();
+  CHECK(sized.start == StreamOffset{"r2", 0});
+  CHECK(decode_aof_mark(encode(sized), encode(*sized.reached), encode_size(sized)) == sized);
   CHECK(after(2, AofState::kUncertain)->reached == StreamOffset{"r2", 900});
   const AofMark& mark = *tracker.mark();
   CHECK(decode_aof_mark(encode(mark), encode(*mark.reached)) == mark);

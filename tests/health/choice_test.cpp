@@ -73,6 +73,21 @@ TEST_CASE("I3: a diverged member that is passed over does not vouch for the winn
              Catch::Contains("waiting for a1"));
 }
 
+TEST_CASE("I5: a snapshot beats the last leader's AOF if that ends before it") {
+  Promise leader = dead(), snapshot = restarted({5, 500});
+  leader.alive = leader.marked = leader.restarted = snapshot.restarted = true;
+  leader.led = leader.accepted = 5;
+  leader.appended = {5, 310};
+  leader.reached = {5, 520};
+  const auto winner = [&](Position end) {
+    leader.aof_end = end;
+    return choose_among({{"a1", leader}, {"b2", snapshot}, {"c3", empty_one()}}).winner;
+  };
+  CHECK(winner({5, 499}) == "b2");
+  CHECK(winner({5, 500}) == "a1");
+  CHECK(winner({}) == "a1");
+}
+
 TEST_CASE("I3: the mark of a member that had fallen behind says nothing about the others' files") {
   const auto file = [](std::uint64_t mark) {
     Promise promise = dead();

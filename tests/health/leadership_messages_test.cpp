@@ -24,7 +24,7 @@ const std::map<std::size_t, std::set<std::size_t>> kAppended{
     {1, {12, 11, 7, 5, 4, 2, 1}},
     {4, {12, 10, 9, 8, 7, 6, 5, 2}},
     {5, {2, 1}},
-    {6, {4, 18, 24, 25, 26, 29, 30, 31, 32}},
+    {6, {6, 20, 26, 27, 28, 31, 32, 33, 34}},
     {8, {3, 2, 1}},
     {10, {1}},
     {15, {11, 10, 8, 7, 6}},
@@ -53,6 +53,7 @@ std::vector<GroupMessage> one_of_each() {
   promise.committed = {{1, 4, 9}};
   promise.behind = {{"b2", {2, 40}}};
   promise.diverged_at = {3, 66};
+  promise.aof_end = {2, 58};
   promise.electorate = largest_electorate();
   return {renew,
           Grant{3, 4, 5,  true,  false, 6,    true, true, false, 7,

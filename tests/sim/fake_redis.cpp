@@ -15,7 +15,8 @@ constexpr std::uint64_t kPingBytes = 14, kGetackBytes = 37;
 
 }  // namespace
 
-void DataSet::add(WriteId id, bool deletes) {
+void DataSet::add(WriteId id, bool deletes, std::uint64_t size) {
+  bytes += size;
   if (has.size() <= id) has.resize(id + 1, false);
   if (!has[id]) ++count;
   has[id] = true;
@@ -110,7 +111,7 @@ WriteResult FakeRedis::write(WriteId id, std::uint64_t bytes) {
   if (!master()) return WriteResult::kReadOnly;
   if (fenced()) return WriteResult::kFenced;
   const bool deletes = host_.writes_delete();
-  data_.add(id, deletes);
+  data_.add(id, deletes, bytes);
   // Without a backlog the offset stands still.
   if (has_backlog_) append({0, bytes, id, false, 0, false, deletes});
   return WriteResult::kDone;

@@ -41,8 +41,9 @@ struct DataSet {
   std::bitset<kKeys> present;
   std::uint32_t count = 0;
   std::uint64_t digest = 0;
+  std::uint64_t bytes = 0;  // of all writes, as an AOF has them
 
-  void add(WriteId id, bool deletes);
+  void add(WriteId id, bool deletes, std::uint64_t size);
   void erase(WriteId id) { values[key_of(id)] = 0; }
   bool holds(WriteId id) const { return id < has.size() && has[id]; }
   bool empty() const { return count == 0; }

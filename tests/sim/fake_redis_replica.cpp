@@ -123,7 +123,9 @@ void FakeRedis::apply(const StreamItem& item) {
                     " reached a replica at " + std::to_string(offset_));
     return;
   }
-  if (item.write != 0) item.erases ? data_.erase(item.write) : data_.add(item.write, item.deletes);
+  if (item.write != 0)
+    item.erases ? data_.erase(item.write)
+                : data_.add(item.write, item.deletes, item.end - item.begin);
   if (data_.digest != item.digest) {
     host_.on_broken("a replica's data differ from its primary's at offset " +
                     std::to_string(item.end));

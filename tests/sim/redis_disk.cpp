@@ -4,7 +4,7 @@ namespace azimuth::sim {
 
 namespace {
 
-constexpr std::uint64_t kEmptyBaseBytes = 89, kBaseKeyBytes = 200, kAppendedBytes = 60;
+constexpr std::uint64_t kEmptyBaseBytes = 89, kBaseKeyBytes = 200;
 
 }  // namespace
 
@@ -20,7 +20,8 @@ void RedisDisk::flush(const DataSet& memory) {
 }
 
 void RedisDisk::end_rewrite(const DataSet& memory) {
-  written_ = flushed_ = {memory, memory.count, static_cast<std::uint32_t>(memory.present.count())};
+  written_ = flushed_ = {memory, memory.count, static_cast<std::uint32_t>(memory.present.count()),
+                         memory.bytes};
   appends_ = true;
   rewrites_ = false;
 }
@@ -38,8 +39,8 @@ void RedisDisk::on_start() {
 
 std::string RedisDisk::info(const DataSet& memory) const {
   const std::uint64_t base = kEmptyBaseBytes + (written_ ? written_->base_keys * kBaseKeyBytes : 0);
-  const std::uint32_t writes = appends_ ? memory.count : written_ ? written_->data.count : 0;
-  const std::uint64_t appended = (writes - (written_ ? written_->base_writes : 0)) * kAppendedBytes;
+  const std::uint64_t bytes = appends_ ? memory.bytes : written_ ? written_->data.bytes : 0;
+  const std::uint64_t appended = bytes - (written_ ? written_->base_bytes : 0);
   return "aof_rewrite_in_progress:" + std::string(rewrites_ ? "1" : "0") +
          "\r\naof_current_size:" + std::to_string(base + appended) +
          "\r\naof_base_size:" + std::to_string(base) + "\r\n";

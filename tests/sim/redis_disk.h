@@ -16,6 +16,7 @@ struct AppendOnlyFile {
   DataSet data;
   // What the last rewrite put at its beginning.
   std::uint32_t base_writes = 0, base_keys = 0;
+  std::uint64_t base_bytes = 0;
 
   // Otherwise INFO cannot tell it from the file that Redis makes where it finds none.
   bool has_content() const { return base_keys > 0 || data.count > base_writes; }
