@@ -153,6 +153,12 @@ bool has_rested_aof(const Question& q) {
   return leader != nullptr && leader->second.rested;
 }
 
+// It is that leader, or is known to hold all that it had when it stopped.
+bool has_all_until_stop(const Question& q, const Promise& promise) {
+  if (promise.rested && led_last(q, promise)) return true;
+  return has_rested_aof(q) && holds(promise) >= appending_leader(q)->second.reached;
+}
+
 // Whether `other` is known to hold more than the AOF of that leader, which has all but what a power
 // cut kept it from flushing. A mark proves more only beyond where the leader was last seen.
 bool outruns(const Holding& other, const Promise& leader) {
@@ -275,8 +281,7 @@ std::string fullest(const Question& q, bool whole) {
     const auto has_more = [&](const std::string& voter) {
       const Promise& other = promise_of(q, voter);
       // Memory that has all up to an orderly stop is safer than a file that may be unflushed.
-      if (leader->second.rested && is_whole(&other))
-        return other.position >= leader->second.reached;
+      if (is_whole(&other) && has_all_until_stop(q, other)) return true;
       return voter != leader->first && outruns(holding_of(other), leader->second);
     };
     if (std::ranges::none_of(there, has_more)) return leader->first;
@@ -326,7 +331,7 @@ std::string cannot_lead(const Question& q, const std::string& best) {
 // has lost what it once acknowledged.
 std::string held_by_files(const Question& q, const std::string& best, const Names& uncertain) {
   const Promise& its = promise_of(q, best);
-  if (led_last(q, its) && (its.rested || is_unplaced(&its))) return {};
+  if (has_all_until_stop(q, its) || (led_last(q, its) && is_unplaced(&its))) return {};
   if (holds(its) == Position{}) return {};  // nothing is known of any, so the epochs have decided
   const auto* leader = appending_leader(q);
   const Position seen = leader != nullptr ? leader->second.reached : Position{};
@@ -368,7 +373,7 @@ Names others_with_more(const Question& q, const std::string& best) {
 // I5: the members without a vote would be made copies of `best`.
 std::string held_by_others(const Question& q, const std::string& best) {
   const Promise& its = promise_of(q, best);
-  const bool rested = its.rested && led_last(q, its) && has_data(its);
+  const bool rested = has_all_until_stop(q, its) && has_data(its);
   const Names holders = others_with_more(q, best);
   Names unknown;
   for (const auto& [node, other] : q.others) {

@@ -205,6 +205,9 @@ void Leadership::Machine::ballot_progress(Instant now) {
       event("elect_force", "given in advance: " + why);
       return announce(now, choice.without_absent);
     }
+    // Who has promised a rival is not away and may hold most, so this ballot gives no new advice.
+    const bool has_advice = why.find(kForceCommand) != std::string::npos;
+    if (has_rival()) return fail_ballot(now, has_advice ? why : without_force(choice.why));
     return fail_ballot(now, choice.why);
   }
   send_prepares(now);

@@ -162,10 +162,10 @@ bool Leadership::Machine::has_better_successor(Instant now) const {
   });
 }
 
-// A primary with replica-priority 0 hands over, unless an operator has put it there or is at work.
+// A primary with replica-priority 0 hands over, unless an operator's procedure is under way.
 void Leadership::Machine::give_way(Instant now) {
   if (!redis.priority_zero || !is_free_to_move(now) || now < lead->gives_way_at) return;
-  if (placement.is_pinned() || is_pledged() || !voters_outside().empty()) return;
+  if (is_pledged() || !voters_outside().empty()) return;
   if (!has_better_successor(now) || !begin_hand_over(now, {}).ok()) return;
   lead->gives_way_at = now + Duration{times.patience.ms << lead->gave_way};
   lead->gave_way = std::min(lead->gave_way + 1, kGiveWayDoublingsMax);

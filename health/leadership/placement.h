@@ -49,7 +49,6 @@ class Placement {
 
   // An operator has made this node the primary, or has confirmed it: it stays until release().
   void pin() { pinned_ = true; }
-  bool is_pinned() const { return pinned_; }
   void release() { pinned_ = false; }
   // Why the primary is not where it is wanted, for people. Empty if it is.
   const std::string& why() const { return why_; }

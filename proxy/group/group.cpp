@@ -169,8 +169,10 @@ void Group::share_facts(Instant now) {
     LocalRedis facts = redis_.current_facts();
     facts.refuses_users = config_.standing().reluctant;
     if (!facts.disk_trouble.empty() && !may_leave_bad_disk(now)) facts.disk_trouble.clear();
-    // Clients that have not moved to azimuth yet could not follow the primary.
-    if (facts.master && !redis_.bypass().found().clients.empty()) facts.priority_zero = false;
+    // While an application moves in, its clients could not follow the first primary to another.
+    if (facts.master && leadership_.state().forks.size() <= 1 &&
+        !redis_.bypass().found().clients.empty())
+      facts.priority_zero = false;
     const MemberRedis::Changes changed = redis_.refresh_facts(facts);
     if (changed.release) hooks_.on_release(facts.release);
     if (changed.followed_epoch) topology_stale_ = true;

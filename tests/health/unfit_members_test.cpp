@@ -70,13 +70,6 @@ TEST_CASE_METHOD(Three, "a primary that must go hands over to priority 0 if ther
   CHECK(world.run_until([&] { return world.leader() == "b2"; }));
 }
 
-TEST_CASE_METHOD(Three, "a primary with priority 0 stays where an operator has confirmed it") {
-  REQUIRE(world.switch_over("a1", "a1").ok());
-  world.node("a1").redis.priority_zero = true;
-  world.run(20'000);
-  CHECK(world.leader() == "a1");
-}
-
 TEST_CASE_METHOD(Three, "I15: a member that failed a write loses to one that has it") {
   world.node("b2").redis.diverged = true;
   world.run(300);
