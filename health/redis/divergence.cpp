@@ -10,11 +10,13 @@
 namespace azimuth {
 namespace {
 
-// Of commands with a dot in their name, as those of modules have.
+// Of commands with a dot in their name, as those of modules have. And of CLUSTER SETSLOT, which
+// Valkey replicates, and which fails at a replica that does not know the new node yet.
 std::uint64_t failed_module_calls(const InfoFields& info) {
   std::uint64_t sum = 0;
   for (const auto& [key, value] : info.all()) {
-    if (key.starts_with("cmdstat_") && key.find('.') != std::string_view::npos)
+    const bool is_modules = key.starts_with("cmdstat_") && key.find('.') != std::string_view::npos;
+    if (is_modules || key == "cmdstat_cluster|setslot")
       sum += leading_number(named_part(value, "failed_calls", ','));
   }
   return sum;
@@ -65,10 +67,11 @@ void Divergence::observe(const InfoFields& info, bool leads) {
     found_ = false;
     copying_run_id_.reset();
   }
+  const std::uint64_t counted = errors_;
   const bool restarted = std::exchange(run_id_, run_id) != run_id;
   // What it has counted before it is first seen may come from its AOF, or from before a copy.
   if (restarted) errors_ = errors;
-  has_modules_ = replica && info.has("module");
+  has_modules_ = replica && (info.has("module") || info.number("cluster_enabled") != 0);
   if (!has_modules_ || info.has("cmdstat_info")) {
     const std::uint64_t module_errors = failed_module_calls(info);
     // RESETSTAT sets both to 0. Modules pass on commands that have failed at the primary, too.
@@ -82,7 +85,7 @@ void Divergence::observe(const InfoFields& info, bool leads) {
     backlog_first_ = first;
     backlog_size_ = info.number("repl_backlog_size");
   }
-  if (!restarted && found_ == was_found) return;
+  if (!restarted && found_ == was_found && (found_ || errors_ == counted)) return;
   saved_ = (found_ ? "diverged " : "whole ") + std::to_string(errors_) + " " +
            std::to_string(module_errors_) + " " + run_id + "\n";
 }

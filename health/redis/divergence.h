@@ -30,7 +30,7 @@ class Divergence {
   // `leads`: it is the primary, so its data are right by definition.
   void observe(const InfoFields& info, bool leads);
   bool found() const { return found_; }
-  // Changes only with found() and with the server's process.
+  // Changes with found(), with the server's process, and with errors that are no evidence.
   const std::string& to_save() const { return saved_; }
 
  private:
@@ -39,7 +39,7 @@ class Divergence {
   std::string saved_, run_id_;
   std::uint64_t errors_ = 0, module_errors_ = 0;
   bool found_ = false;
-  bool has_modules_ = false;                   // and is a replica
+  bool has_modules_ = false;                   // or a cluster's slots, and is a replica
   std::optional<std::string> copying_run_id_;  // the process that was seen to load a copy
   std::string replid_;
   std::uint64_t backlog_first_ = 0, backlog_size_ = 0;

@@ -1,6 +1,7 @@
 """I15: a replica that fails to apply a write is not read until it has taken a full copy, and gets none
 that it cannot load."""
 # load: 20 s, 25 % of a core
+# checks: release --server valkey-9
 import contextlib
 import json
 import subprocess

@@ -49,10 +49,22 @@ TEST_CASE("I15: only errors that a replica adds count") {
   CHECK_FALSE(w.after({{"role", "slave"}}));
   SECTION("RESETSTAT is none") { CHECK_FALSE(w.after_errors(0)); }
   SECTION("one behind RESETSTAT is") { CHECK(w.after_errors(1)); }
+  SECTION("one that it counted as a primary is none after a restart of azimuth") {
+    w.divergence = Divergence(w.divergence.to_save());
+    CHECK_FALSE(w.after({}));
+  }
   SECTION("so is one while nobody watched") {
     w.divergence = Divergence(w.divergence.to_save());
     CHECK(w.after_errors(5));
   }
+}
+
+TEST_CASE("I15: a slot's move to a node that a replica does not know yet is no evidence") {
+  Watched w;
+  CHECK_FALSE(w.after({{"cluster_enabled", "1"}, {"cmdstat_info", "calls=1"}}));
+  w.lines["cmdstat_cluster|setslot"] = "calls=1,failed_calls=1";
+  CHECK_FALSE(w.after_errors(1));
+  CHECK(w.after_errors(2));
 }
 
 TEST_CASE("I15: a module's own error is no evidence, and a missing command is") {
