@@ -128,7 +128,7 @@ azimuth_install() {
     trap 'rm -f "$log"; [ -z "$own_policy" ] || $sudo rm -f "$policy"' EXIT
     trap 'exit 130' INT
     trap 'exit 143' TERM HUP
-    services=$(printf '%s\n' "$@" | grep -x -e redis-server -e haproxy || true)
+    services=$(printf '%s\n' "$@" | grep -x -e redis-server -e redis-redisearch -e haproxy || true)
     if [ -n "$services" ] && [ ! -e "$policy" ]; then
       own_policy=yes
       printf '#!/bin/sh\nexit 101\n' | $sudo sh -c "cat >$policy && chmod 755 $policy" || exit 1

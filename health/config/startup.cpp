@@ -78,13 +78,17 @@ Difference of_command(const std::string& command, const std::string& own, const 
   std::string line = "rename-command ";
   for (const char c : command) line += is_letter(c) ? static_cast<char>(c - 'a' + 'A') : c;
   if (own == model) return {Weight::kRemark, "see that its `" + line + "` is that of " + name};
-  if (!model.empty()) {
-    return {Weight::kLack, name + " hides a command (add `" + line + model + "`)",
-            model == kDisabled ? line + model : ""};
-  }
   const CommandRow* const row = find_command(command);
   const bool replicated = row == nullptr || (row->flags & (kWrite | kMayReplicate)) != 0 ||
                           std::ranges::count(kAlsoReplicated, command) != 0;
+  if (!model.empty()) {
+    // Azimuth needs these two. A managed source renames others, and tells nobody the new names.
+    const bool needed = command == "client" || command == "shutdown";
+    const bool lacks = !needed && (model == kDisabled || (replicated && command != "migrate"));
+    return {lacks ? Weight::kLack : Weight::kExtra,
+            name + " hides a command (add `" + line + model + "`)",
+            lacks && model == kDisabled ? line + model : ""};
+  }
   return {replicated ? Weight::kLack : Weight::kExtra,
           "it hides a command that " + name + " has (remove `" + line + "`)"};
 }

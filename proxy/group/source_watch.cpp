@@ -133,6 +133,7 @@ void SourceWatch::compare(const config::Startup& local) {
 
 void SourceWatch::on_source_trouble(Contact contact, const std::string& why) {
   trouble_ = why;
+  startup_sign_.clear();  // the answer to that question may be lost
   const RedisRefusal refusal = refusal_of(why);
   if (refusal == RedisRefusal::kNoPerm) {
     trouble_ += ": source.username needs +info +psync +replconf +ping +client +acl +config";

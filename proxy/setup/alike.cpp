@@ -1,5 +1,6 @@
 #include "proxy/setup/alike.h"
 
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <cstdio>
@@ -55,6 +56,13 @@ void warn_of(const config::Differences& all) {
   }
 }
 
+// Another machine names the module's file, so it must be one that no other user has put there.
+bool is_trusted(const std::string& path) {
+  struct stat file {};
+  return path.starts_with('/') && ::stat(path.c_str(), &file) == 0 &&
+         (file.st_mode & S_IWOTH) == 0 && (file.st_uid == 0 || file.st_uid == ::geteuid());
+}
+
 }  // namespace
 
 Model source_model(const Url& source, const Settings& settings) {
@@ -88,14 +96,17 @@ void make_alike(Plan& plan, bool force, bool warns_later) {
   config::Differences left;
   std::string lacks;
   for (const config::Difference& each : config::differences(own, model, plan.model.name)) {
-    const bool no_file = !each.file.empty() && ::access(each.file.c_str(), R_OK) != 0;
+    const bool no_file = !each.file.empty() && !is_trusted(each.file);
     if (!redis.address && !each.line.empty() && !no_file) {
       redis.lines.push_back(each.line);
+      if (!each.file.empty())
+        std::fprintf(stderr, "Redis will load %s.\n", printable(each.file).c_str());
       continue;
     }
     left.push_back(each);
     if (each.weight < (force ? Weight::kFatal : Weight::kLack)) continue;
-    lacks += "\n  " + each.text + (no_file ? "; this machine has no such file" : "");
+    lacks += "\n  " + each.text +
+             (no_file ? "; this machine has no such file, or others may write it" : "");
   }
   if (lacks.empty()) return warn_of(warns_later ? config::Differences() : left);
   throw Refusal(
