@@ -50,16 +50,17 @@ class Observer {
 
 const Way& choose_source(const Surroundings& around, bool from_primary) {
   if (!around.why_no_backup.empty()) throw Failure(around.why_no_backup);
-  if (!around.primary) throw Failure("there is no primary; azimuth status says why");
   if (around.replica && !from_primary) return *around.replica;
+  if (!around.primary) throw Failure("there is no primary; azimuth status says why");
   if (from_primary || around.single) return *around.primary;
   throw Failure("no replica is in sync. --from-primary takes the backup from " +
                 around.primary->name + ", which then forks");
 }
 
-// Until the replica has every write that the primary has acknowledged. False: INFO is not allowed.
+// Until the replica has every write that the primary has acknowledged. False: INFO does not tell.
 bool await_primary(const Job& job, const Way& source, Observer& replica) {
-  const merge::Info primary = Observer(job, *job.around.primary).info();
+  if (!job.around.primary) return false;
+  const merge::Info primary = Observer(job, *job.around.primary).info_or_empty();
   for (const Instant deadline = clock_now() + kCatchUpWithin;; job.pause()) {
     const merge::Info info = replica.info();
     if (primary.all().empty() || info.all().empty()) return false;
@@ -129,7 +130,9 @@ std::string send_backup(const Job& job, bool from_primary) {
   });
   const char* const role = is_replica ? "the replica " : job.around.single ? "" : "the primary ";
   return size_text(bytes) + " from " + role + source.name +
-         (caught_up ? "" : " (it may lack the latest writes, since the login lacks +info)");
+         (caught_up ? ""
+                    : " (it may lack the latest writes: the primary does not answer, or the login "
+                      "lacks +info)");
 }
 
 }  // namespace azimuth::backup

@@ -5,6 +5,7 @@
 # full: release --server redis-8.0
 # full: release --server valkey-9
 # full: release --megabytes 1024 --only little_memory
+import contextlib
 import argparse
 import os
 import pty
@@ -78,7 +79,8 @@ def overlap_a_snapshot(stage: Stage, node: Node | ClusterNode, source: RedisServ
                                       env={**os.environ, "REDISCLI_AUTH": "pw"})
             wait_until(lambda: b"Waiting for end of BGSAVE" in source.log()[seen:], what="the backup has joined it")
         finally:
-            os.kill(child, signal.SIGCONT)
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(child, signal.SIGCONT)
         data, said = backup.communicate(timeout=60)
         assert b"acknowledged" in data and backup.returncode == 0, said
 
@@ -107,7 +109,7 @@ def it_never_hides_that_the_replica_may_be_behind(stage: Stage) -> None:
         done = azimuth(stage, sidecar, *backup, env=login)
         assert done.returncode == 0 and b"may lack" not in done.stderr, done
         at_redis(primary, "ACL SETUSER copier off")  # so only the replica answers
-        fails(azimuth(stage, sidecar, *backup, env=login), "WRONGPASS")
+        succeeds(azimuth(stage, sidecar, *backup, env=login), "may lack the latest writes")
 
 
 @only_azimuth
