@@ -153,7 +153,7 @@ void Leadership::Machine::settle(Instant now) {
   if (stays_out != told_stays_out && !stays_out.empty()) event("stays_out", stays_out);
   told_stays_out = stays_out;
   std::vector<std::string> older;
-  if (leading(now) && lead->ready) older = too_old_for(settings.node);
+  if (lead) older = leading(now) && lead->ready ? too_old_for(settings.node) : too_old;
   if (older != too_old && !older.empty()) event("too_old", why_too_old(older, settings.node));
   too_old = std::move(older);
   GroupView seen = present_view(now);
