@@ -85,7 +85,7 @@ void Divergence::observe(const InfoFields& info, bool leads) {
     backlog_first_ = first;
     backlog_size_ = info.number("repl_backlog_size");
   }
-  if (!restarted && found_ == was_found && (found_ || errors_ == counted)) return;
+  if (!restarted && found_ == was_found && (replica || errors_ == counted)) return;
   saved_ = (found_ ? "diverged " : "whole ") + std::to_string(errors_) + " " +
            std::to_string(module_errors_) + " " + run_id + "\n";
 }

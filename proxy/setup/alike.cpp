@@ -5,6 +5,7 @@
 
 #include <cstdio>
 
+#include "conf/quoted.h"
 #include "proxy/group/blocking_socket.h"
 #include "proxy/group/config_keeper.h"
 #include "proxy/group/node_probe.h"

@@ -5,8 +5,8 @@
 # full: release --server redis-8.0
 # full: release --server valkey-9
 # full: release --megabytes 1024 --only little_memory
-import contextlib
 import argparse
+import contextlib
 import os
 import pty
 import re

@@ -104,6 +104,10 @@ TEST_CASE("one difference in a Redis's start has its weight, and its line if tha
     line = "rename-command KEYS \"\"";
   }
   SECTION("a renamed command") { model.renamed = {"flushall"}; }
+  SECTION("a renamed read, as a managed source has") {
+    model.renamed = {"keys"};
+    weight = Weight::kExtra;
+  }
   SECTION("a write that only it hides") { own.disabled = {"del"}; }
   SECTION("a read that only it hides") {
     own.renamed = {"keys"};
