@@ -166,13 +166,7 @@ void Group::share_facts(Instant now) {
     if (const NodeRecord* leader = gossip_.find(published_.leader)) {
       redis_.control().pilot().on_primary(leader->replid, leader->offset, leader->needs);
     }
-    LocalRedis facts = redis_.current_facts();
-    facts.refuses_users = config_.standing().reluctant;
-    if (!facts.disk_trouble.empty() && !may_leave_bad_disk(now)) facts.disk_trouble.clear();
-    // While an application moves in, its clients could not follow the first primary to another.
-    if (facts.master && leadership_.state().forks.size() <= 1 &&
-        !redis_.bypass().found().clients.empty())
-      facts.priority_zero = false;
+    const LocalRedis facts = facts_to_share(now);
     const MemberRedis::Changes changed = redis_.refresh_facts(facts);
     if (changed.release) hooks_.on_release(facts.release);
     if (changed.followed_epoch) topology_stale_ = true;

@@ -227,6 +227,7 @@ class Group {
   // group_mail.cpp
   void start_redis(const TlsContexts& tls);
   void on_envelope(Instant now, std::string_view from, const Envelope& envelope);
+  LocalRedis facts_to_share(Instant now);
   bool may_leave_bad_disk(Instant now);
   // Returns true if a turn should follow.
   bool on_message(Instant now, std::string_view from, const Envelope& envelope);

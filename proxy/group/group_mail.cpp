@@ -123,6 +123,17 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
   turns_.run();
 }
 
+// The pilot's facts, less the reasons to hand over that must wait.
+LocalRedis Group::facts_to_share(Instant now) {
+  LocalRedis facts = redis_.current_facts();
+  facts.refuses_users = config_.standing().reluctant;
+  if (!facts.disk_trouble.empty() && !may_leave_bad_disk(now)) facts.disk_trouble.clear();
+  // While an application moves in, its clients could not follow the first primary to another.
+  const bool is_first_primary = facts.master && leadership_.state().forks.size() <= 1;
+  if (is_first_primary && !redis_.bypass().found().clients.empty()) facts.priority_zero = false;
+  return facts;
+}
+
 // A primary whose disk fails gives up its role, and without a primary most reads stop as well. So
 // it first has each voter try its disk. One that cannot save does not answer (on_message()).
 bool Group::may_leave_bad_disk(Instant now) {
