@@ -397,7 +397,8 @@ std::string held_by_others(const Question& q, const std::string& best) {
            (without.empty() ? "" : without + ", ") + force_advice(unknown.front()) +
            " goes on from there";
   }
-  if (q.awaited.empty() || rested) return {};
+  // A snapshot may be from long before the stop, if Redis did not save then.
+  if (q.awaited.empty() || (rested && !(its.known && its.restarted))) return {};
   return lost + listed(q.awaited) +
          ", without a vote, may hold more, and is waited for up to a minute: " +
          force_advice(best) + " goes on without";

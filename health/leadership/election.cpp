@@ -172,7 +172,11 @@ void Leadership::Machine::ballot_progress(Instant now) {
     return fail_ballot(now, ballot->forced + " was taken out of the cluster");
   std::vector<std::string> unheard = others_to_hear(now);
   const bool any_unheard = !unheard.empty();
-  if (now >= awaits_since + kAwaitNonVoters) unheard.clear();
+  // After an orderly stop a loss is unlikely, so only those that run are given the time to answer.
+  const bool rested = std::ranges::any_of(ballot->promises, [&](const auto& entry) {
+    return entry.second.rested && entry.second.known && entry.second.led >= state.accepted;
+  });
+  if (now >= awaits_since + (rested ? times.patience : kAwaitNonVoters)) unheard.clear();
   const Choice choice =
       choose({electorate, ballot->promises, state.forks, ballot->preferred, ballot->forced,
               ballot->bootstrap, ballot->others, witnesses_of(electorate), place_ranks(electorate),

@@ -88,6 +88,18 @@ TEST_CASE("I5: a snapshot beats the last leader's AOF if that ends before it") {
   CHECK(winner({}) == "a1");
 }
 
+TEST_CASE("I5: the snapshot of a leader that stopped in order waits for a member without a vote") {
+  const Electorate alone{1, 1, {"a1"}};
+  Promise leader = restarted({5, 310});
+  leader.restarted = leader.rested = true;
+  leader.led = leader.accepted = 5;
+  const Promises promises{{"a1", leader}};
+  Question question{alone, promises, kForks, {}, {}, false};
+  CHECK(choose(question).winner == "a1");
+  question.awaited = {"d4"};
+  CHECK(choose(question).winner.empty());
+}
+
 TEST_CASE("I3: the mark of a member that had fallen behind says nothing about the others' files") {
   const auto file = [](std::uint64_t mark) {
     Promise promise = dead();
