@@ -197,7 +197,7 @@ std::string Checker::keeper_of(WriteId id, const Electorate& electorate,
     const bool both_empty = redis != nullptr && redis->data().present.none() && data.present.none();
     const bool reads = readers_.contains(machine) && !electorate.removes(node) && !both_empty;
     if ((electorate.has(node) || reads) && holdings_.is_known_to_keep(machine, id)) return node;
-    if (electorate.has(node) && holdings_.keeps(machine, id)) ++copies;
+    if (electorate.has(node) && !both_empty && holdings_.keeps(machine, id)) ++copies;
   }
   const std::string& last = world_.node(last_leader_).setup().id;
   const RedisServer& server = world_.server(last_leader_);
