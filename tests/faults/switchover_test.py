@@ -731,7 +731,7 @@ def a_member_with_priority_zero_votes_and_gives_way(stage):
             assert "replica-priority 0" in str(client.cmd("AZIMUTH", "SWITCHOVER", b.id))
         primary.kill(redis=True)
         other = c if primary is a else a
-        wait_until(lambda: cluster.agreed([b, other]) is other, 30, f"{other.id} leads")
+        wait_until(lambda: cluster.wait_primary(but=primary, among=[b, other]) is other, 30, f"{other.id} leads")
         with other.client() as client:
             assert client.cmd("GET", "key") == b"value"
 
