@@ -75,7 +75,9 @@ RedisNumbers RedisPilot::numbers() const {
   numbers.backlog_first = m.extras.number("repl_backlog_first_byte_offset");
   numbers.backlog_held = m.extras.number("repl_backlog_histlen");
   numbers.write_bytes_per_s = m.writes.bytes_per_s();
-  numbers.dataset_bytes = m.extras.number("used_memory_dataset");
+  // The first wraps around where Redis overestimates its overhead.
+  numbers.dataset_bytes =
+      std::min(m.extras.number("used_memory_dataset"), m.extras.number("used_memory"));
   numbers.aof_bytes = m.facts.aof_bytes;
   numbers.aof_offset = m.extras.number("master_repl_offset");
   numbers.aof_base_bytes = m.facts.release.major > 6 ? m.extras.number("aof_base_size") : 0;

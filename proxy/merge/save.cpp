@@ -128,7 +128,10 @@ class Saver {
   Touches list_all_keys() {
     std::uint64_t total = 0;
     for (const auto& [db, keys] : info_.keyspace()) total += keys;
-    if (total > kComparedKeysMax || info_.number("used_memory_dataset") > kComparedBytesMax) {
+    // Redis subtracts an estimate of its overhead, which wraps around for a small data set.
+    const std::uint64_t bytes =
+        std::min(info_.number("used_memory_dataset"), info_.number("used_memory"));
+    if (total > kComparedKeysMax || bytes > kComparedBytesMax) {
       throw LastingFailure(
           "the local Redis no longer has its unreplicated writes in the backlog, and too much data "
           "to compare");
