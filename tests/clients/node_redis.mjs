@@ -98,6 +98,8 @@ for (const RESP of [2, 3]) {
       const pool = await createClientPool({ socket, RESP }, { minimum: 2, maximum: 5 }).connect();
       note('pool', (await Promise.all([...Array(50).keys()].map((n) => pool.echo('p' + n)))).length);
       note('pool blocks', await Promise.all([pool.blPop('pq', 0), redis.rPush('pq', 'x')]));
+      // The pool has grown, and a client that is destroyed during its TLS handshake keeps its socket, and with it the process.
+      await until(() => pool.clientsInUse === 0, 'the pool is idle');
       pool.destroy();
     },
     async streams() {
