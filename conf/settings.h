@@ -157,6 +157,10 @@ struct PeerSettings {
 struct AdminSettings {
   Endpoint address;
   std::string password = {};  // empty: there is no login
+  // Without a password: an operation needs proof of the cluster key, unless Redis is open.
+  bool protect_operations = false;
+  // What a request to a loopback address may name as its Host, beside loopback. Empty: anything.
+  std::vector<std::string> hosts = {};
 
   friend bool operator==(const AdminSettings&, const AdminSettings&) = default;
 };
