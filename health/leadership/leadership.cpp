@@ -466,8 +466,6 @@ void Leadership::on_peer(Instant now, std::string_view node, const PeerFacts& fa
     }
     known = facts;
     m.see(facts.epoch);
-    if (facts.alive && (facts.member ? facts.has_state : facts.wants_vote))
-      m.remember(node, facts.member);
   }
   m.settle(now);
 }

@@ -21,6 +21,10 @@ void Leadership::Machine::memory_progress(Instant now) {
     dirty |= in_group();
   }
   forget([&](const std::string& node) { return state.electorate.removes(node); });
+  for (const auto& [node, known] : peers) {
+    const PeerFacts& its = known.facts;
+    if (its.alive && (its.member ? its.has_state : its.wants_vote)) remember(node, its.member);
+  }
   if (!leading(now) || in_split()) return;
   if (lead->ready) watch_behind(now);
   // Not sooner than it must, so that a failover does not wait for this save.

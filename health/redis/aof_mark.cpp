@@ -18,6 +18,11 @@ std::optional<StreamOffset> decode_stream_offset(std::string_view text) {
   return at;
 }
 
+// A primary's file of that size would end below its mark, so it is not the one that was last seen.
+bool has_shrunk(const AofMark& mark, std::uint64_t bytes) {
+  return mark.start && static_cast<std::int64_t>(mark.start->offset + bytes - mark.offset) < 0;
+}
+
 }  // namespace
 
 std::string encode(const StreamOffset& at) {
@@ -54,8 +59,9 @@ void AofTracker::observe(Instant now, const LocalRedis& redis, AofState state,
   const bool in_group =
       redis.done == OrderKind::kFollow || redis.done == OrderKind::kLead || is_marked;
   const bool was_empty = mark_ && mark_->empty;
-  const bool file_is_lost = state == AofState::kBlank && redis.empty && !in_group && !was_empty;
-  if (state == AofState::kOff || file_is_lost) return mark_.reset();
+  const bool may_be_rewritten = was_empty && !has_shrunk(*mark_, redis.aof_bytes);
+  const bool is_blank = state == AofState::kBlank && redis.empty && !in_group;
+  if (state == AofState::kOff || (is_blank && !may_be_rewritten)) return mark_.reset();
   if (!mark_ && in_group) mark_.emplace();
   if (!mark_) return;
   if (next_ && redis.asked.at >= next_->taken + kFlushTime) {

@@ -34,7 +34,7 @@ struct AofMark {
   // is known.
   std::optional<StreamOffset> reached = {};
   // All keys had been deleted when Redis was last seen. A rewritten file then looks like a lost
-  // one, and either holds the same.
+  // one, and either holds the same, unless it has shrunk since.
   bool empty = false;
   // A primary's offset less the size of its file, modulo 2^64. Both grow alike, so after a restart
   // the size tells where the file ends, but for pings and messages since and unless it was

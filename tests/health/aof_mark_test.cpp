@@ -88,6 +88,16 @@ TEST_CASE_METHOD(Appending, "a blank file is a lost one, unless all keys had bee
   CHECK(decode_aof_mark(encode(*mark), {}, "\n50 r1\n") == AofMark{"r1", 100});
 }
 
+TEST_CASE_METHOD(Appending, "a primary's blank file is a lost one if it was last seen longer") {
+  const std::uint64_t last_seen = GENERATE(88U, 5000U);
+  tracker = AofTracker(AofMark{"r1", 700, {{"r1", 900}}, true, {{"r1", 900 - last_seen}}});
+  redis.empty = redis.master = true;
+  redis.replid = "second";
+  redis.done = OrderKind::kFence;
+  redis.aof_bytes = 88;
+  CHECK(after(1, AofState::kBlank).has_value() == (last_seen == 88));
+}
+
 TEST_CASE_METHOD(Appending, "a data set that never had a key, or has one again, is not emptied") {
   redis.empty = true;
   CHECK(after(3, AofState::kBlank) == AofMark{"r1", 100});
