@@ -270,7 +270,7 @@ class Run {
     joined_ = healed_ = true;
     faults_.heal();
     if (plan_.changes_members || plan_.trouble == Trouble::kStaged) world_.members.let_all_in();
-    if (!wait_whole()) {
+    if (!wait_whole() && !restart_sidecars_of_a_lost_era()) {
       if (!going()) return;
       // With the last voters' disks the group itself is gone: it has to be founded anew.
       if (plan_.changes_members && world_.checker.majority_forgot()) return;
@@ -306,6 +306,23 @@ class Run {
       if (redis == nullptr || redis->data().digest != digest) return false;
     }
     return true;
+  }
+
+  // A sidecar that has followed the survivors never returns to voters that were given up. If every
+  // survivor has lost its disk since, an operator restarts it, as its status says.
+  bool restart_sidecars_of_a_lost_era() {
+    const auto leader = world_.leader();
+    if (!leader || !going()) return false;
+    const std::uint64_t era = era_of(world_.node(*leader).view().epoch);
+    std::vector<std::size_t> ahead;
+    for (std::size_t i = 0; i < world_.size(); ++i) {
+      const Node& node = world_.node(i);
+      if (!node.running() || era_of(node.view().epoch) <= era) continue;
+      if (node.setup().member || node.setup().votes) return false;
+      ahead.push_back(i);
+    }
+    for (const std::size_t sidecar : ahead) faults_.crash_machine(sidecar, 0, false);
+    return !ahead.empty() && wait_whole();
   }
 
   bool force() {
