@@ -73,6 +73,8 @@ class Backend {
   bool dials_source() const { return topology_->source && topology_->local >= 0; }
   // There are epochs and positions, as opposed to a single Redis.
   bool clustered() const { return topology_->epoch != 0; }
+  // There may be: a node that has just started knows of no epoch yet.
+  bool may_be_clustered() const { return clustered() || topology_->vacant(); }
   // This node's Redis is the primary, and the lease holds at this moment (I2).
   bool leads() const { return target_.kind == TargetKind::kNear && lease_.holds(target_.epoch); }
   // The primary is reached by a link to another region.
@@ -95,10 +97,8 @@ class Backend {
   // role_for() in a session without special state.
   Role plain_role(const CommandRow& row) const { return plain_roles_[row.id]; }
   // A `strong` session sees only what every later primary has. A single Redis has no later one.
-  // A node that has just started knows of no epoch yet.
   bool is_strong(const Client& client) const {
-    return client.session.consistency == Consistency::kStrong &&
-           (clustered() || topology_->vacant());
+    return client.session.consistency == Consistency::kStrong && may_be_clustered();
   }
   bool wants_quorum(const Client& client) const {
     return client.session.durability == Durability::kQuorum || is_strong(client);

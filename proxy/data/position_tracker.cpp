@@ -36,6 +36,7 @@ void PositionTracker::take_tag(std::string_view role, bool handing_over) {
   std::optional<BatchTag> tag = tags_.take();
   if (!tag) return;
   if (!left_behind_) tag->epoch = backend_.target().epoch;
+  if (tag->epoch == 0) return tag->lose();  // the first primary is a source, which has no positions
   if (const auto offset = primary_offset(role)) return backend_.floors().on_tag(*tag, *offset);
   tag->lose();
   // Redis was demoted, or became busy, just behind a write. Reads alone do not count: a primary

@@ -92,14 +92,14 @@ void Upstream::send(const Entry& entry, const BlockRef& block, std::string_view 
   queued.plain = entry.kind == EntryKind::kReply && entry.topic == Topic::kNone && !entry.silent &&
                  !entry.bound && !queued.quorum;
   quorum_.on_queued(queued);
-  if (clustered && may_ask) note_sent(queued);
+  if (may_ask && backend_.may_be_clustered()) note_sent(queued);
   mark_dirty();
 }
 
 void Upstream::end_run(const BlockRef& block, std::string_view bytes, bool writes) {
   queue_.end_run(block, bytes);
   quorum_.on_queued(queue_.back());
-  if (backend_.clustered()) {
+  if (backend_.may_be_clustered()) {
     Entry run = queue_.back();
     run.write = writes;
     note_sent(run);
