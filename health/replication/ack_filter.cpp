@@ -9,6 +9,13 @@ namespace {
 
 constexpr std::string_view kNothing = "*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$1\r\n0\r\n";
 
+// PSYNC's further argument, FAILOVER, would promote the server.
+bool is_of_replica(const RequestFrame& frame) {
+  const auto is = [&](std::string_view name) { return same_word(frame.args[0], name); };
+  return is("replconf") || is("ping") || is("auth") || is("sync") ||
+         (is("psync") && frame.argc == 3);
+}
+
 }  // namespace
 
 bool AckFilter::feed(std::string_view bytes, bool counts, std::string& out) {
@@ -21,6 +28,7 @@ bool AckFilter::feed(std::string_view bytes, bool counts, std::string& out) {
     const FrameStatus status = frame_request(at, end, kAuthenticatedLimits, frame, error);
     if (status == FrameStatus::kError) return false;
     if (status == FrameStatus::kNeedMore) break;
+    if (status == FrameStatus::kComplete && !is_of_replica(frame)) return false;
     const bool is_ack = status == FrameStatus::kComplete && frame.stored >= 3 &&
                         same_word(frame.args[0], "replconf") && same_word(frame.args[1], "ack");
     out += is_ack && !counts ? kNothing : std::string_view(at, frame.size);

@@ -53,6 +53,7 @@ void SourceTunnel::close() {
 void SourceTunnel::cut() {
   replica_.close();
   source_.close();
+  requests_ = {};
   asks_sync_ = false;
 }
 
@@ -65,8 +66,10 @@ void SourceTunnel::on_accept(int fd) {
 
 // REDIS: a replica sends PSYNC in one piece, once all that it has asked before is answered.
 void SourceTunnel::from_replica(std::string_view bytes) {
-  asks_sync_ = asks_sync_ || bytes.find("PSYNC") != std::string_view::npos;
-  source_.send(bytes);
+  std::string passed;
+  if (!requests_.feed(bytes, true, passed)) return cut();
+  asks_sync_ = asks_sync_ || passed.find("PSYNC") != std::string::npos;
+  source_.send(passed);
   replica_.pause(source_.has_unsent());
 }
 

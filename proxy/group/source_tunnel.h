@@ -13,6 +13,7 @@
 #include <string>
 #include <string_view>
 
+#include "health/replication/ack_filter.h"
 #include "proxy/group/redis_socket.h"
 #include "proxy/net/acceptor.h"
 
@@ -44,6 +45,7 @@ class SourceTunnel {
   SocketAddress address_;
   TlsTarget tls_;
   RedisSocket replica_, source_;
+  AckFilter requests_;
   bool asks_sync_ = false;  // PSYNC has been sent, and not answered
   std::string refusal_;
 };

@@ -50,6 +50,15 @@ TEST_CASE("all but acknowledgements passes as it is, in order") {
   CHECK(passed(filter, handshake + kAck + "\n", false) == handshake + kVeiled + "\n");
 }
 
+TEST_CASE("I9: no other command passes to the primary") {
+  for (const std::string& other : {request({"DEBUG", "SLEEP", "0"}), std::string("set k v\r\n"),
+                                   request({"PSYNC", "id", "1", "FAILOVER"})}) {
+    std::string out;
+    CHECK_FALSE(AckFilter().feed(other, true, out));
+    CHECK(out.empty());
+  }
+}
+
 TEST_CASE("I8: no replica sends such a thing, and no more of it is kept") {
   std::string out;
   AckFilter filter;
