@@ -78,7 +78,6 @@ MonitorFilter::Piece MonitorFilter::next(std::string_view bytes) noexcept {
     if (!own) return {0, true};
     begun_ = true;
     shown_ = !*own;
-    if (!accepted_ && bytes.front() != '>') accepted_ = bytes.starts_with("+O");
   }
   bool done = false;
   const std::size_t size = cursor_.feed(bytes.data(), bytes.size(), done);

@@ -4,7 +4,6 @@
 #pragma once
 
 #include <cstddef>
-#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -35,8 +34,6 @@ class MonitorFilter {
   // The first of `bytes`, all of one kind. Size 0: too few have come to tell, and they are to come
   // again with the next.
   Piece next(std::string_view bytes) noexcept;
-  // Whether Redis has accepted the MONITOR; nothing until its reply has begun.
-  std::optional<bool> accepted() const noexcept { return accepted_; }
   // No reply is under way, so another one may be put in.
   bool between_replies() const noexcept { return !begun_; }
 
@@ -44,7 +41,6 @@ class MonitorFilter {
   ReplyCursor cursor_;
   bool begun_ = false;  // a line, or a reply to something else, which is `shown_`
   bool shown_ = true;
-  std::optional<bool> accepted_;
 };
 
 }  // namespace azimuth

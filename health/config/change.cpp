@@ -11,16 +11,13 @@ namespace azimuth::config {
 namespace {
 
 // What the pilot sets (health/redis/redis_pilot.cpp), under all its names.
-constexpr std::string_view kManaged[] = {"min-replicas-*",     "min-slaves-*",
-                                         "masterauth",         "masteruser",
-                                         "primaryauth",        "primaryuser",
-                                         "replica-announce-*", "slave-announce-*",
-                                         "replica-read-only",  "slave-read-only",
-                                         "*-ignore-maxmemory", "repl-backlog-*",
-                                         "repl-diskless-sync", "repl-diskless-sync-delay",
-                                         "repl-rdb-channel",   "dual-channel-replication-enabled",
-                                         "rdb-del-sync-files", "shutdown-timeout",
-                                         "tls-replication"};
+constexpr std::string_view kManaged[] = {
+    "min-replicas-*",           "min-slaves-*",      "replica-announce-*",
+    "slave-announce-*",         "replica-read-only", "slave-read-only",
+    "*-ignore-maxmemory",       "repl-backlog-*",    "repl-diskless-sync",
+    "repl-diskless-sync-delay", "repl-rdb-channel",  "dual-channel-replication-enabled",
+    "rdb-del-sync-files",       "shutdown-timeout",  "tls-replication"};
+constexpr std::string_view kLogin[] = {"masterauth", "masteruser", "primaryauth", "primaryuser"};
 // Where azimuth finds its Redis.
 constexpr std::string_view kAddresses[] = {"port", "tls-port", "bind"};
 // What describes one machine.
@@ -40,7 +37,6 @@ constexpr std::string_view kOfMachine[] = {"dir",
                                            "replica-priority",
                                            "slave-priority",
                                            "socket-mark-id",
-                                           "protected-mode",
                                            "oom-score-adj*",
                                            "proc-title-template"};
 // What describes a member's place in replication. `requirepass` is shared as a user.
@@ -76,6 +72,10 @@ constexpr Needed kNeeded[] = {
 
 bool is_among(std::span<const std::string_view> patterns, std::string_view name) {
   return std::ranges::any_of(patterns, [&](auto each) { return matches_pattern(each, name); });
+}
+
+bool is_managed(std::string_view name) {
+  return is_among(kManaged, name) || is_among(kLogin, name);
 }
 
 // Of a setting with two names, the one that every version knows.
@@ -123,7 +123,7 @@ struct Access {
   }
 
   void apply(const std::string& rule, const PasswordHash& hash) {
-    const std::string word = lower_case(rule), rest = rule.substr(1);
+    const std::string word = lower_case(until_nul(rule)), rest = rule.substr(1);
     if (word == "reset") *this = {};
     if (word == "on" || word == "off") on = word == "on";
     if (word == "nopass" || word == "resetpass") hashes.clear();
@@ -156,6 +156,8 @@ struct Access {
   }
 };
 
+std::string no_hash(std::string_view) { return {}; }
+
 Access access_of(const std::string& user, const PasswordHash& hash) {
   Access access;
   access.apply(split(user, '\n'), hash);
@@ -179,7 +181,7 @@ bool is_machine_setting(std::string_view word) {
 }
 
 bool is_shared_setting(std::string_view name) {
-  return !is_among(kManaged, name) && !is_machine_setting(name) && !is_among(kLocal, name);
+  return !is_managed(name) && !is_machine_setting(name) && !is_among(kLocal, name);
 }
 
 bool is_compared_setting(std::string_view name) { return is_among(kCompared, name); }
@@ -199,7 +201,7 @@ std::string why_managed(std::span<const std::string_view> args) {
     if (name == "repl-backlog-size") {
       return name + " is managed by azimuth. Set cluster.backlog_bytes_min instead";
     }
-    if (is_among(kManaged, name)) {
+    if (is_managed(name)) {
       return name + " is managed by azimuth, which controls replication and blocks writes by it";
     }
   }
@@ -224,6 +226,27 @@ std::optional<Change> change_of(std::string_view command, std::span<const std::s
   change.all_users = command == "acl|load";
   if (change.names.empty() && !change.all_users) return std::nullopt;
   return change;
+}
+
+bool defeats_protection(std::string_view command, std::span<const std::string_view> args,
+                        Protection now) {
+  Access user{now.on, now.nopass, {}, {}};
+  const Change change = change_of(command, args).value_or(Change());
+  if (std::ranges::count(change.names, Name{Kind::kUser, "default"}) != 0) {
+    user.apply(change.rules, no_hash);
+  }
+  std::optional<bool> mode;
+  for (std::size_t i = 2; command == "config|set" && i + 1 < args.size(); i += 2) {
+    if (setting_name(args[i]) == "protected-mode") mode = same_word(until_nul(args[i + 1]), "yes");
+  }
+  return user.on && user.nopass && mode.value_or(now.mode && !now.open());
+}
+
+// Redis ignores case except behind a backslash, so a class or an escape may match anything.
+bool may_name_login(std::string_view pattern) {
+  const std::string lower = lower_case(until_nul(pattern));
+  return lower.find_first_of("[\\") != lower.npos ||
+         std::ranges::any_of(kLogin, [&](auto name) { return matches_pattern(lower, name); });
 }
 
 void write(WireWriter& out, const Change& change) {
@@ -264,6 +287,11 @@ std::optional<std::string> password_for(const std::string& user,
                                         const std::vector<std::string>& known,
                                         const PasswordHash& hash) {
   return access_of(user, hash).password(known, hash);
+}
+
+bool is_open(const Value& user) {
+  const Access access = access_of(user.value_or(""), no_hash);
+  return access.on && access.nopass;
 }
 
 std::string why_locked_out(const std::string& user, const std::vector<std::string>& rules,

@@ -38,6 +38,20 @@ std::optional<Change> change_of(std::string_view command, std::span<const std::s
 // Why this CONFIG SET is refused in a cluster; empty if it is not.
 std::string why_managed(std::span<const std::string_view> args);
 
+// What Redis's protected mode goes by.
+struct Protection {
+  bool mode = true;                // protected-mode yes
+  bool on = true, nopass = false;  // of the user `default`
+
+  bool open() const { return on && nopass; }
+};
+// Whether the command, given as for change_of(), leaves everybody a way in under protected-mode
+// yes. A server that is like that `now` may stay so, unless the command asks for that mode.
+bool defeats_protection(std::string_view command, std::span<const std::string_view> args,
+                        Protection now);
+// Whether CONFIG GET with this pattern may name a part of the login for replication.
+bool may_name_login(std::string_view pattern);
+
 void write(WireWriter& out, const Change& change);
 Change read_change(WireReader& in);
 
@@ -61,6 +75,8 @@ std::vector<std::string> passwords_in(const std::vector<std::string>& rules);
 std::optional<std::string> password_for(const std::string& user,
                                         const std::vector<std::string>& known,
                                         const PasswordHash& hash);
+// Whether anybody can log in as `user`.
+bool is_open(const Value& user);
 // How `rules` would lock out whoever logs in as `user` with one of `known`; empty if they do not.
 std::string why_locked_out(const std::string& user, const std::vector<std::string>& rules,
                            const std::vector<std::string>& known, const PasswordHash& hash);

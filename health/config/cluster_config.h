@@ -269,6 +269,7 @@ class ClusterConfig {
   Stamp ordered_;   // the last change of a user or setting
   Stamp needed_;    // the same among those that are saved; a member needs it to answer reads
   Value own_user_;  // before the last change that was prepared
+  Value protected_user_;  // `default` before the last ACL LOAD, if that must not open it
   std::map<std::string, Follower> followers_;
   std::map<std::uint64_t, Job> jobs_;
   std::map<Name, Flux> in_flux_;

@@ -165,6 +165,12 @@ Verdict ClusterConfig::judge(const Change& change, const LocalConfig::Values& va
     return {Verdict::Kind::kRefused,
             "16 MiB of users and settings were set through azimuth already"};
   }
+  if (change.all_users) {
+    const auto mode = values.find({Kind::kSetting, "protected-mode"});
+    const auto user = values.find({Kind::kUser, "default"});
+    const bool protects = mode != values.end() && mode->second == "yes" && user != values.end();
+    protected_user_ = protects && !is_open(user->second) ? user->second : std::nullopt;
+  }
   if (const auto own = values.find(local_.own_user()); own != values.end() && own->second) {
     own_user_ = own->second;
     const std::vector<std::string> known = known_passwords(change);
@@ -204,7 +210,15 @@ void ClusterConfig::capture(Job& job, const LocalConfig::Values& values) {
   for (const auto& [name, value] : values) {
     if (change.align && may_weaken_persistence(name, value)) continue;
     if (is_user(name) ? !local_.why_no_users().empty() : !value) continue;
-    name == local_.own_user() ? capture_own_user(job, value) : order(name, value, true);
+    if (change.all_users && protected_user_ && name == Name{Kind::kUser, "default"} &&
+        is_open(value)) {
+      job.verdict = {Verdict::Kind::kRefused,
+                     "the file was loaded except for default, which needs a password under "
+                     "protected-mode yes. Mend the file before Redis restarts"};
+      order(name, protected_user_, false);
+    } else {
+      name == local_.own_user() ? capture_own_user(job, value) : order(name, value, true);
+    }
     if (is_user(name) && name.text == "default" && sight_.has_outsiders) {
       job.opens_or_shuts = true;
     }

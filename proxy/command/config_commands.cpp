@@ -13,6 +13,7 @@
 #include "proxy/command/permission.h"
 #include "proxy/command/spread_change.h"
 #include "session/reply_writer.h"
+#include "session/words.h"
 
 namespace azimuth {
 
@@ -230,7 +231,100 @@ bool is_too_large(const config::Change& change) {
   return out.size() > config::kChangeBytesMax;
 }
 
+// Whether other machines may reach this node or, in a cluster, another member.
+bool is_public(Worker& worker) {
+  const auto listens = [](const ListenSettings& each) { return !is_loopback(each.address); };
+  const auto is_elsewhere = [](const Member& each) {
+    const auto peer = parse_endpoint(each.peer);
+    return peer && !is_loopback(*peer);
+  };
+  return std::ranges::any_of(worker.settings().listen, listens) ||
+         (worker.settings().cluster &&
+          std::ranges::any_of(worker.backend().topology().members, is_elsewhere));
+}
+
+// Asks the primary as the client's user, outside its transaction.
+void ask_beside(Worker& worker, Client& client, const CommandRow& row, std::string_view bytes,
+                Continuation then) {
+  Upstream& reads = worker.backend().pool().shared(*client.identity, Role::kReads);
+  inquire(worker, client, reads, row, bytes, then);
+}
+
+void keep_heard(Worker& worker, Client& client, const std::string& reply) {
+  client.extra().heard.push_back(reply);
+  worker.clients().resume(client);  // the command is dispatched again
+}
+
+void finish_get(Worker& worker, Client& client, const std::string& reply) {
+  std::string shown = reply;
+  ReplyReader reader(reply);
+  ReplyElement name;
+  for (reader.next(name); reader.next(name);) {
+    const std::string_view value = reader.rest();
+    if (!reader.skip() || !config::may_name_login(name.text)) continue;
+    shown.replace(shown.size() - value.size(), value.size() - reader.rest().size(), "$0\r\n\r\n");
+  }
+  answer(worker, client, shown);
+}
+
+// EXEC's reply passes unread, so the other settings in `reply` are queued by their names.
+void queue_get(Worker&, Client& client, const std::string& reply) {
+  if (client.dedicated == nullptr) return;
+  if (reply.starts_with('-') && !reply.starts_with("-NOPERM")) return void(poison(client));
+  std::vector<std::string_view> words = {"CONFIG", "GET"};
+  ReplyReader reader(reply);
+  ReplyElement name;
+  for (reader.next(name); reader.next(name) && reader.skip();) {
+    if (!config::may_name_login(name.text)) words.push_back(name.text);
+  }
+  if (words.size() == 2) words.emplace_back("");
+  ++client.session.multi_commands;
+  client.dedicated->forward(client, entry_for(client, &command_row(CommandId::kConfigGet)), {},
+                            encode_request(words));
+}
+
 }  // namespace
+
+Step get_settings(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
+  const std::vector<std::string_view> args = all_args(request);
+  if (std::none_of(args.begin() + 2, args.end(), config::may_name_login)) {
+    return forward_plain(worker, client, request, &row);
+  }
+  if (!drained_or_wait(client)) return Step::kWait;
+  if (!client.session.in_multi) return ask_redis(worker, client, &row, request.bytes, finish_get);
+  ask_beside(worker, client, row, request.bytes, queue_get);
+  return Step::kDone;
+}
+
+std::optional<Step> keep_protected(Worker& worker, Client& client, const Request& request,
+                                   const CommandRow& row) {
+  const std::vector<std::string_view> args = all_args(request);
+  const auto defeats = [&](config::Protection now) {
+    return config::defeats_protection(row.name, args, now);
+  };
+  const bool may =
+      defeats({}) || defeats({.nopass = true}) || defeats({.on = false, .nopass = true});
+  if (!may || !is_public(worker)) return std::nullopt;
+  if (!drained_or_wait(client)) return Step::kWait;
+  if (const size_t heard = client.extra().heard.size(); heard < 2) {
+    const std::vector<std::string_view> questions[] = {{"CONFIG", "GET", "protected-mode"},
+                                                       {"ACL", "GETUSER", "default"}};
+    ask_beside(worker, client, command_row(CommandId::kConfigGet), encode_request(questions[heard]),
+               keep_heard);
+    return Step::kWait;
+  }
+  // What the user may not ask counts as closed.
+  const std::vector<std::string> heard = std::exchange(client.extra().heard, {});
+  const std::string flags = heard[1].substr(0, heard[1].find("\npasswords\r"));
+  if (!defeats(
+          {!heard[0].ends_with("\nno\r\n"), flags.find("\noff\r") == flags.npos,
+           flags.find("\nnopass\r") != flags.npos || worker.backend().login().open() == true})) {
+    return std::nullopt;
+  }
+  return refuse_change(worker, client, request, row,
+                       "behind azimuth, protected-mode yes keeps nobody out, so default needs a "
+                       "password. To let everybody in, first send CONFIG SET protected-mode no");
+}
 
 bool joins_batch_or_wait(Client& client, const CommandRow* row) {
   if (row != nullptr && changes_users(*row)) return true;
@@ -266,6 +360,11 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
   }
   std::shared_ptr<PreparedChange> prepared = std::move(client.extra().prepared);
   if (!prepared || prepared->request != request.bytes) {
+    // The leader then keeps the password of `default`, if the mode is on and the file has none.
+    if (change->all_users && is_public(worker)) {
+      change->names = {{config::Kind::kUser, "default"},
+                       {config::Kind::kSetting, "protected-mode"}};
+    }
     return prepare(worker, client, request, std::move(*change));
   }
   const ChangeVerdict& verdict = prepared->verdict;

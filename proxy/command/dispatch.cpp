@@ -124,23 +124,23 @@ Step subscribe(Worker& worker, Client& client, const Request& request, const Com
   return Step::kDone;
 }
 
-// From this request on, replies on the client's own connection pass unparsed (see pass_on).
-Step opaque(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
-  if (!own_connection(worker, client) || !drained_or_wait(client)) return Step::kWait;
-  if (row.handling == Handling::kMonitor && !worker.monitors().add_or_wait(client))
+void finish_monitor(Worker& worker, Client& client, const std::string& reply) {
+  client.session.monitoring = reply == kOkReply && client.dedicated != nullptr;
+  client.session.monitoring ? client.dedicated->begin_monitor() : worker.monitors().remove(client);
+  answer(worker, client, reply);
+}
+
+Step monitor(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
+  if (client.session.monitoring) return Step::kDone;  // Redis does not answer a second one
+  if (!own_connection(worker, client) || !drained_or_wait(client) ||
+      !worker.monitors().add_or_wait(client)) {
     return Step::kWait;
-  // The EXEC will pass unread, so it cannot tell the session of a lost write (I4).
-  if (client.session.in_multi && worker.backend().floors().take_notice(client)) {
-    worker.backend().losses().end(client);
-    return Step::kDone;
   }
   worker.record_command(&row, CommandRoute::kDedicated);
-  client.opaque = true;
-  // The result of an AUTH queued in MULTI will pass unparsed, too.
-  if (client.extra_ && !client.extra_->login_in_multi.empty()) client.nameless = true;
-  client.session.monitoring = row.handling == Handling::kMonitor;
-  client.dedicated->make_opaque(client.session.monitoring);
-  client.dedicated->send_more(request.block, request.bytes);
+  client.session.monitoring = true;
+  client.dedicated->taint();
+  client.dedicated->prove_in_step();
+  await_reply(client, *client.dedicated, entry_for(client, &row), request.bytes, finish_monitor);
   return Step::kDone;
 }
 
@@ -299,16 +299,20 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
       return blocking(worker, client, request, row);
     case Handling::kSubscribe:
     case Handling::kUnsubscribe:
-      // Inside MULTI the confirmations come within EXEC's reply, which is then invalid RESP.
-      return in_multi ? opaque(worker, client, request, row)
-                      : subscribe(worker, client, request, row);
+      if (!in_multi) return subscribe(worker, client, request, row);
+      if (!drained_or_wait(client)) return Step::kWait;  // MULTI may yet be refused
+      client.extra().subscribes = true;
+      break;
     case Handling::kSync:
       if (!sync_allowed(worker, client)) return refuse(worker, client, row);
       [[fallthrough]];
     case Handling::kMonitor:
-      if (!in_multi) return opaque(worker, client, request, row);
-      // Redis refuses these inside MULTI. Wait to learn whether it has accepted the MULTI.
-      if (!drained_or_wait(client)) return Step::kWait;
+      if (!in_multi) {
+        return row.handling == Handling::kSync ? forward_opaque(worker, client, request, row)
+                                               : monitor(worker, client, request, row);
+      }
+      if (!drained_or_wait(client)) return Step::kWait;  // MULTI may yet be refused
+      client.dedicated->distrust();                      // Redis 6.0 runs even these
       break;
     case Handling::kScriptLoad:
     case Handling::kScriptFlush:
@@ -320,6 +324,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
         return refuse_as(worker, client, row.name,
                          " is refused: it would reach only one server; send it to each directly");
       }
+      if (const auto step = keep_protected(worker, client, request, row)) return *step;
       if (const auto step = change_cluster(worker, client, request, row)) return *step;
       if (in_multi) {
         if (!drained_or_wait(client)) return Step::kWait;  // MULTI may yet be refused
@@ -359,38 +364,22 @@ Step refuse_name(Worker& worker, Client& client, const Request& request) {
   return refuse_with(worker, client, unknown_command(request.args()));
 }
 
-bool may_log_in(const Client& client, const Request& request, const CommandRow* row) {
-  if (row == nullptr) return is_unnamed(client, request.args()[0]);
-  return row->handling == Handling::kAuth || row->handling == Handling::kHello ||
-         row->handling == Handling::kReset;
-}
-
-// Forwards a request of an opaque client (MONITOR, SYNC) as it is, even RESET and QUIT. A forbidden
-// command disconnects the client.
+// Azimuth cannot read the replies of an opaque client, nor put an error among them. So that client
+// may only use its stream, and send what needs no look. Any other request disconnects it.
 Step pass_on(Worker& worker, Client& client, const Request& request, const CommandRow* row) {
-  // An unknown name may be a forbidden command, renamed.
-  if (row == nullptr && !find_real_name(worker, client, request.args(), row)) return Step::kWait;
-  const bool replicates = row != nullptr && row->handling == Handling::kSync;
-  const bool refused = hides_a_name(request.args(), row) ||
-                       (row != nullptr && row->handling == Handling::kRefused) ||
-                       !kept_by(worker, client, row, request).empty();
-  // MONITOR's filter cannot begin among unparsed replies, and azimuth's own questions would show
-  // the secret names of renamed commands.
-  const bool unfiltered =
-      row != nullptr && row->handling == Handling::kMonitor && !client.session.monitoring;
-  if (refused || unfiltered || (replicates && !sync_allowed(worker, client))) {
-    // Replies are not parsed, so an error could not be inserted at the right place.
+  const Handling handling = row != nullptr ? row->handling : Handling::kRefused;
+  const bool passes =
+      handling == Handling::kSubscribe || handling == Handling::kUnsubscribe ||
+      handling == Handling::kPing || handling == Handling::kEcho || handling == Handling::kQuit ||
+      (handling == Handling::kSync && sync_allowed(worker, client)) ||
+      (row != nullptr && is_plain(*row, request.args()) && !worker.backend().wants_quorum(client));
+  if (!passes) {
     worker.metrics().count_error(ErrorKind::kRefused);
     worker.clients().cut(client, CutReason::kProtocol);
-  } else if (!room_or_wait(client, *client.dedicated)) {
-    return Step::kWait;
-  } else {
-    // RESET ends a MONITOR, and a command without a name may be RESET.
-    if (row != nullptr ? row->handling == Handling::kReset : is_unnamed(client, request.args()[0]))
-      worker.monitors().remove(client);
-    client.nameless = client.nameless || may_log_in(client, request, row);
-    client.dedicated->send_more(request.block, request.bytes);
+    return Step::kDone;
   }
+  if (!room_or_wait(client, *client.dedicated)) return Step::kWait;
+  client.dedicated->send_more(request.block, request.bytes);
   return Step::kDone;
 }
 
@@ -401,6 +390,10 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
   client.last_command = row != nullptr ? row->id : kExtraCommandId;
   if (client.opaque) [[unlikely]]
     return pass_on(worker, client, request, row);
+  if (client.dedicated != nullptr && client.dedicated->amid_line()) [[unlikely]] {
+    client.wait = Wait::kDrain;  // no answer of azimuth's may come inside a line of MONITOR
+    return Step::kWait;
+  }
   if (client.corked && !joins_batch_or_wait(client, row)) [[unlikely]]
     return Step::kWait;
   if (!client.session.authenticated) [[unlikely]] {
@@ -434,6 +427,8 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
     if (may_forge(*row, request.args())) return forward_single_use(worker, client, request, *row);
     if (const std::optional<Step> step = keep_local(worker, client, request, row)) return *step;
   }
+  if (row != nullptr && is(*row, CommandId::kConfigGet) && worker.settings().cluster) [[unlikely]]
+    return get_settings(worker, client, request, *row);
   if (row != nullptr && is_script(*row)) row = &routed_as(worker, *row, request.args());
   if (row != nullptr && (row->handling == Handling::kForward || row->handling == Handling::kPing))
       [[likely]] {

@@ -18,11 +18,6 @@ bool may_begin_run(Backend& backend, Client& client, const Upstream& upstream) {
   return upstream.role() != Role::kDedicated || !backend.wants_quorum(client);
 }
 
-bool is_plain(const CommandRow& row, const RequestFrame& frame) {
-  return row.handling == Handling::kForward && !row.has_subcommands &&
-         !(has_flag(row, kNoScript) && needs_look(row, {frame.args.data(), frame.stored}));
-}
-
 }  // namespace
 
 const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, const BlockRef& block,
@@ -51,7 +46,7 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
     const FrameStatus status = frame_request(p, end, kAuthenticatedLimits, frame, error);
     if (status != FrameStatus::kComplete || frame.rewritten) break;
     const CommandRow* const row = find_command(frame.args[0]);
-    if (row == nullptr || !is_plain(*row, frame)) break;
+    if (row == nullptr || !is_plain(*row, {frame.args.data(), frame.stored})) break;
     const bool reads = backend.plain_role(*row) == Role::kReads;
     if (reads ? no_reads : traits.reads_only()) break;
     const bool anywhere = row->place == Place::kAnywhere;

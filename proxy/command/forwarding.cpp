@@ -193,6 +193,15 @@ Step forward_single_use(Worker& worker, Client& client, const Request& request,
   return forward_dedicated(worker, client, request, row);
 }
 
+Step forward_opaque(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
+  if (!own_connection(worker, client) || !drained_or_wait(client)) return Step::kWait;
+  worker.record_command(&row, CommandRoute::kDedicated);
+  client.opaque = true;
+  client.dedicated->make_opaque();
+  client.dedicated->send_more(request.block, request.bytes);
+  return Step::kDone;
+}
+
 Step forward_plain(Worker& worker, Client& client, const Request& request, const CommandRow* row,
                    EntryKind kind, Topic topic) {
   if (const std::optional<Step> told = tell_of_loss(worker, client, request, row)) [[unlikely]]
@@ -330,6 +339,7 @@ bool may_stream(const CommandRow* row) {
   if (row == nullptr) return true;
   switch (row->handling) {
     case Handling::kForward:
+      return !is(*row, CommandId::kConfigGet);
     case Handling::kPing:
     case Handling::kEcho:
     case Handling::kEval:
@@ -360,10 +370,7 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
     return (row != nullptr && row->has_subcommands && args.size() < 2) || hides_a_name(args, row);
   };
   if (name_unclear()) return StreamDecision::kGather;
-  if (client.opaque) {  // pass_on() can only check whole requests
-    const bool passes = row != nullptr && may_stream(row) && !is_local_only(*row);
-    return passes ? StreamDecision::kStream : StreamDecision::kGather;
-  }
+  if (client.opaque) return StreamDecision::kGather;  // pass_on() checks whole requests
   if (worker.backend().login().lets(client) != true || !may_stream(row))
     return StreamDecision::kGather;
   if (may_be_told(worker, client) && worker.backend().floors().owes_notice(client)) {

@@ -68,6 +68,8 @@ Step forward_dedicated(Worker& worker, Client& client, const Request& request,
 // On a connection of the client's own that is closed afterwards.
 Step forward_single_use(Worker& worker, Client& client, const Request& request,
                         const CommandRow& row);
+// From this request on, replies on the client's own connection pass unread.
+Step forward_opaque(Worker& worker, Client& client, const Request& request, const CommandRow& row);
 
 // --- asking Redis
 // Sends `bytes`, and makes the client wait until `then` has read the reply.

@@ -9,6 +9,7 @@
 #include <string_view>
 
 #include "proxy/command/forwarding.h"
+#include "proxy/command/permission.h"
 
 namespace azimuth {
 
@@ -16,6 +17,11 @@ namespace azimuth {
 // Redis's own errors, as whole replies (server.c, commandCheckExistence and commandCheckArity).
 std::string unknown_command(std::span<const std::string_view> args);
 std::string wrong_arity(const CommandRow& row);
+// No check concerns this command by its name or its arguments.
+inline bool is_plain(const CommandRow& row, std::span<const std::string_view> args) {
+  return row.handling == Handling::kForward && !row.has_subcommands && !has_flag(row, kAdmin) &&
+         !(has_flag(row, kNoScript) && needs_look(row, args));
+}
 
 // --- login.cpp
 Step handle_auth(Worker& worker, Client& client, const Request& request);
@@ -58,6 +64,12 @@ void perform_azimuth(Worker& worker, Client& client, std::span<const std::string
 // A command with Handling::kAclChange. Nothing: it concerns the primary's Redis alone.
 std::optional<Step> change_cluster(Worker& worker, Client& client, const Request& request,
                                    const CommandRow& row);
+// Refuses a change that Redis's protected mode would answer by shutting out other machines, which
+// it cannot do behind azimuth. Nothing: the command may go on.
+std::optional<Step> keep_protected(Worker& worker, Client& client, const Request& request,
+                                   const CommandRow& row);
+// CONFIG GET in a cluster, without the login that azimuth has given to Redis for replication.
+Step get_settings(Worker& worker, Client& client, const Request& request, const CommandRow& row);
 // For a corked client, which has pipelined changes of users: any other command must meet their
 // effect, and waits. True: it may go on.
 bool joins_batch_or_wait(Client& client, const CommandRow* row);

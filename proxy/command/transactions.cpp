@@ -6,12 +6,14 @@
 
 namespace azimuth {
 
+constexpr std::string_view kPoisonRequest = "*1\r\n$6\r\nclient\r\n";
+
 // For commands that would act on Redis's connections instead of azimuth's clients, or suppress
 // replies. Redis gets a malformed command instead, and the client gets azimuth's error.
 Step poison(Client& client, uint16_t command) {
   Entry entry = entry_on_behalf(client, Topic::kPoison);
   entry.command = command;
-  client.dedicated->forward(client, entry, {}, "*1\r\n$6\r\nclient\r\n");
+  client.dedicated->forward(client, entry, {}, kPoisonRequest);
   return Step::kDone;
 }
 
@@ -66,13 +68,25 @@ Step exec_transaction(Worker& worker, Client& client, const Request& request,
                       const CommandRow& row) {
   Entry entry = entry_for(client, &row, EntryKind::kNotify, Topic::kExec);
   Losses& losses = worker.backend().losses();
-  if (losses.is_notice_due(entry) && !drained_or_wait(client)) return Step::kWait;
+  const bool subscribes = client.extra_ && client.extra_->subscribes;
+  if ((subscribes || losses.is_notice_due(entry)) && !drained_or_wait(client)) return Step::kWait;
   if (const LostState lost = take_lost(client); lost != LostState::kNothing) {
     entry.abort_exec(abort_topic(lost));
   }
   std::string unused;
   losses.give_notice(entry, unused);
   if (client.dedicated == nullptr) return Step::kDone;  // it is told by being disconnected
+  if (subscribes && entry.topic == Topic::kExec) {
+    // The confirmations come within EXEC's reply, which is then invalid RESP. It passes unread, so
+    // it cannot wait for a quorum (I3).
+    if (client.session.multi_writes && worker.backend().wants_quorum(client)) {
+      client.dedicated->send(own_entry(), {}, kPoisonRequest);
+    }
+    if (!client.extra_->login_in_multi.empty()) client.nameless = true;
+    forward_opaque(worker, client, request, row);
+    client.session.in_multi = client.session.watching = false;
+    return Step::kDone;
+  }
   client.session.in_multi = client.session.watching = false;
   ++client.ending;
   if (entry.topic == Topic::kExec) {
@@ -103,6 +117,7 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
         session.in_multi = true;
         session.multi_commands = 0;
         session.multi_writes = false;
+        if (client.extra_) client.extra_->subscribes = false;
       } else {
         session.watching = true;
         client.dedicated->set_watched(true);

@@ -100,6 +100,7 @@ struct ClientExtra {
   uint64_t select_changes = 0;  // LoginRule::changes() when that SELECT was sent
   // Answers that are kept until the same request is dispatched again.
   std::optional<bool> same_for_all;  // Redis does not reserve the command for its own machine
+  std::vector<std::string> heard;    // about protected mode
   bool script_tried = false;         // the EVALSHA's script was loaded, or could not be
   std::shared_ptr<PreparedChange> prepared;  // what the leader says of an ACL or CONFIG command
   std::shared_ptr<UserBatch> batch;          // pipelined changes of users that are not spread yet
@@ -110,6 +111,7 @@ struct ClientExtra {
   std::string login_in_multi;   // its last AUTH or HELLO AUTH
   bool ask_after_exec = false;  // it may change the protocol or the name
   bool ask_name = false;        // it may change the name
+  bool subscribes = false;      // it has a SUBSCRIBE or one of its kin
   bool changes_users = false;   // it, or an earlier one, may change who can log in
   LostState lost = LostState::kNothing;
 
@@ -163,7 +165,7 @@ struct Client {
   bool dirty : 1 = false;
   bool resuming : 1 = false;
   // Its own connection.
-  bool opaque : 1 = false;          // MONITOR, SYNC: replies pass unread
+  bool opaque : 1 = false;          // SYNC, a transaction that subscribes: replies pass unread
   bool keep_dedicated : 1 = false;  // has state that azimuth does not track
   bool no_multi : 1 = false;        // Redis has refused the last MULTI
   bool nameless : 1 = false;        // may be logged in as another user than `identity` says

@@ -159,7 +159,8 @@ void Clients::note_received(Client& client, size_t bytes) {
 
 // A client may only have finished sending (printf | nc), so it still gets the replies it is owed.
 void Clients::on_eof(Client& client) {
-  const bool unfinished = client.wait == Wait::kBlocked || client.opaque || client.stream;
+  const bool unfinished =
+      client.wait == Wait::kBlocked || client.opaque || client.session.monitoring || client.stream;
   if (!client.is_owed() || unfinished || client.eof) return cut(client, CutReason::kClosed);
   client.eof = client.hung_up = true;
   set_reading(client, false);

@@ -96,7 +96,8 @@ void DedicatedUpstream::recover(bool was_ready) {
   if (!was_ready && !awaiting_id_.empty()) return on_given_up();       // only a REDIRECT wanted it
   Client* const client = owner();
   if (client == nullptr) return close();
-  if (client->opaque) return worker_.clients().cut(*client, CutReason::kUpstream);
+  if (client->opaque || client->session.monitoring)
+    return worker_.clients().cut(*client, CutReason::kUpstream);
   if (client->pinned() && backend_.refusals().holds(owner_)) {
     // Refused transactions that are complete will be sent again on another connection.
     if (client->refused->due_ms != 0 && !client->holds_state()) return close();

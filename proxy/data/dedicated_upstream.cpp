@@ -148,9 +148,10 @@ void DedicatedUpstream::wear_name() {
   send(own_entry(), {}, own_request(hello));
 }
 
-void DedicatedUpstream::make_opaque(bool monitors) {
-  opaque_ = tainted_ = true;
-  if (monitors) monitor_.emplace();
+// Lines come even inside EXEC's reply, and a script's reply may look like one.
+void DedicatedUpstream::begin_monitor() {
+  monitor_.emplace();
+  distrust();
 }
 
 void DedicatedUpstream::send_preamble(const Entry& entry, std::string_view request) {
@@ -199,17 +200,21 @@ void DedicatedUpstream::flush() {
 // --- replies -----------------------------------------------------------------------------------
 
 const char* DedicatedUpstream::consume_next(const BlockRef& block, const char* p, const char* end) {
-  // A message that is half read ends first: its payload could pass for MONITOR's +OK (I9).
-  if (opaque_ && queue_.empty() && intake_.frame() == ReplyIntake::Frame::kNone) {
-    return consume_opaque(block, p, end);
+  if (intake_.frame() == ReplyIntake::Frame::kNone) {
+    // A line begins with the time. The filter puts a lone '+' back.
+    const bool line = *p == '+' && (p + 1 == end || (p[1] >= '0' && p[1] <= '9'));
+    if ((opaque_ && queue_.empty()) || (monitor_ && (line || amid_line()))) {
+      return consume_opaque(block, p, end);
+    }
   }
-  return subscribed_ ? consume_frame(block, p, end, true) : Upstream::consume_next(block, p, end);
+  return subscribed_ || monitor_ ? consume_frame(block, p, end, subscribed_)
+                                 : Upstream::consume_next(block, p, end);
 }
 
 const char* DedicatedUpstream::consume_opaque(const BlockRef& block, const char* p,
                                               const char* end) {
   // Reads that replicas have answered meanwhile come first.
-  if (monitor_ && monitor_->between_replies()) worker_.monitors().deliver();
+  if (monitor_ && !amid_line()) worker_.monitors().deliver();
   const std::string_view bytes(p, static_cast<size_t>(end - p));
   const MonitorFilter::Piece piece =
       monitor_ ? monitor_->next(bytes) : MonitorFilter::Piece{bytes.size(), true};
@@ -219,6 +224,8 @@ const char* DedicatedUpstream::consume_opaque(const BlockRef& block, const char*
   }
   Client* const client = owner();
   if (client != nullptr && piece.shown) worker_.clients().deliver(*client, block, {p, piece.size});
+  const bool waits = client != nullptr && client->wait == Wait::kDrain && !client->owed.any();
+  if (waits && !amid_line()) worker_.clients().resume(*client);
   return p + piece.size;
 }
 

@@ -50,11 +50,14 @@ class DedicatedUpstream final : public Upstream {
   // SUBSCRIBE is about to be sent: frames may be messages from now on.
   void begin_pubsub() { subscribed_ = tainted_ = true; }
   bool subscribed() const { return subscribed_; }
-  // After the outstanding replies, everything from Redis goes to the owner unread. With `monitors`,
-  // azimuth's own commands are filtered out.
-  void make_opaque(bool monitors);
-  // Null unless the owner has sent MONITOR.
-  const MonitorFilter* monitor() const { return monitor_ ? &*monitor_ : nullptr; }
+  // After the outstanding replies, everything from Redis goes to the owner unread.
+  void make_opaque() { opaque_ = tainted_ = true; }
+  // Redis has accepted MONITOR: its lines go to the owner, except for azimuth's own commands.
+  void begin_monitor();
+  bool monitors() const { return monitor_.has_value(); }
+  // The owner has got a part of such a line; or of that, a reply or a push.
+  bool amid_line() const { return monitor_ && !monitor_->between_replies(); }
+  bool amid_frame() const { return amid_line() || intake_.frame() != ReplyIntake::Frame::kNone; }
   // A command is blocked at a former primary, which will end it when it is demoted.
   bool parked() const { return parked_since_ms_ != 0; }
   // Calls `tell` with Redis's id for the connection once it is ready, or with "" if it closes

@@ -27,19 +27,16 @@ void log_incomplete(std::string_view node, std::string_view reason) {
 
 Monitors::Shown show_on_own_connection(Worker& worker, Client& client, std::string_view lines) {
   using Shown = Monitors::Shown;
-  if (!client.opaque) {
+  if (client.dedicated == nullptr || !client.dedicated->monitors()) {
     return client.wait != Wait::kNone || client.resuming ? Shown::kLater : Shown::kEnded;
   }
-  const MonitorFilter* const stream =
-      client.dedicated != nullptr ? client.dedicated->monitor() : nullptr;
-  if (stream == nullptr || stream->accepted() == false) return Shown::kEnded;
   if (client.close_after_flush) return Shown::kEnded;
   // A connection that is not read does not show that Redis has closed it for a deleted user.
   if (client.dedicated->paused()) {
     if (!lines.empty()) log_incomplete(worker.settings().node.id, "a monitor reads too slowly");
     return Shown::kYes;
   }
-  if (!stream->accepted().has_value() || !stream->between_replies()) return Shown::kLater;
+  if (client.dedicated->amid_frame()) return Shown::kLater;
   if (!lines.empty()) worker.clients().reply(client, lines);
   return Shown::kYes;
 }
@@ -49,11 +46,7 @@ Monitors::Shown show_on_own_connection(Worker& worker, Client& client, std::stri
 // --- monitors ----------------------------------------------------------------------------------
 
 bool Monitors::add_or_wait(Client& client) {
-  // On a distrusted connection the client could forge Redis's +OK.
-  if (!worker_.backend().clustered() || client.dedicated->distrusted()) {
-    remove(client);
-    return true;
-  }
+  if (!worker_.backend().clustered()) return true;
   const auto is_it = [&client](const Monitor& each) { return each.client == client.self; };
   if (std::any_of(monitors_.begin(), monitors_.end(), is_it)) return true;
   add(client, show_on_own_connection);

@@ -63,6 +63,22 @@ TEST_CASE("CONFIG SET requirepass is a change of the default user") {
         "nopass");
 }
 
+TEST_CASE("protected mode forbids the step that lets everybody in, and the claim that it does not") {
+  const auto defeats = [](const std::string& line, config::Protection now) {
+    const Words words = config::split(line, ' ');
+    const std::vector<std::string_view> args(words.begin(), words.end());
+    return config::defeats_protection(words[0] + '|' + words[1], args, now);
+  };
+  CHECK(defeats("acl setuser default nopass", {}));
+  CHECK(defeats("acl setuser default on", {.on = false, .nopass = true}));
+  CHECK(defeats("config set protected-mode YES", {.mode = false, .nopass = true}));
+  CHECK_FALSE(defeats("acl setuser default nopass", {.mode = false}));
+  CHECK_FALSE(defeats("acl setuser default nopass", {.nopass = true}));
+  CHECK_FALSE(defeats("acl setuser default off nopass", {}));
+  CHECK_FALSE(defeats("acl setuser ann on nopass", {}));
+  CHECK_FALSE(defeats("config set protected-mode yes requirepass x", {.nopass = true}));
+}
+
 TEST_CASE("a setting of one machine is neither shared nor refused") {
   for (const char* name : {"dir", "dbfilename", "logfile", "tls-cert-file", "tls-key-file-pass",
                            "unixsocket", "repl-timeout", "replica-priority", "server_cpulist"}) {

@@ -19,20 +19,4 @@ TEST_CASE("a monitor's line is Redis's, whatever bytes the command has") {
   CHECK(line == "+1.000000 [0 unix:/run/a.sock] \"GET\"\r\n");
 }
 
-TEST_CASE("only the first reply says whether MONITOR was accepted") {
-  MonitorFilter denied, accepted;
-  denied.next("-NOPERM no\r\n");
-  denied.next("+OK\r\n");
-  CHECK(denied.accepted() == false);
-
-  accepted.next(">1\r\n+push\r\n");
-  CHECK(accepted.next("+").size == 0);
-  CHECK_FALSE(accepted.accepted().has_value());
-  accepted.next("+O");
-  CHECK(accepted.accepted() == true);
-  CHECK_FALSE(accepted.between_replies());
-  accepted.next("K\r\n");
-  CHECK(accepted.between_replies());
-}
-
 }  // namespace azimuth::monitor_line_test
