@@ -28,7 +28,8 @@ void ClusterConfig::set_user_files(const Folder& folder) {
   if (sending_) (*files_)[sending_->user];
   unsent_.clear();
   files_wait_.clear();
-  for (const auto& [user, files] : *files_) {
+  for (auto& [user, files] : *files_) {
+    if (folder.empty()) files.fault = printable(user) + ": the folder is empty";  // a lost volume?
     files.fault.empty() ? void(unsent_.insert(user)) : refuse_files(user, files.fault);
   }
 }
@@ -53,17 +54,20 @@ void ClusterConfig::follow_files(Instant now) {
     FilesChange change{store_.memory.get(files_of(user)).filed, files.digest};
     // The open request may yet take the cluster away from these files.
     if (sending_ && sending_->request.files->to != change.to) return;
-    const bool applied = is_current(record().find(files_of(user)), change.to);
+    const Item* const history = record().find(files_of(user));
+    const bool applied = is_current(history, change.to);
     // A rollback to a time without these files may have left the user open since.
     const Item* const recorded = record().find({Kind::kUser, user});
-    const bool reopened = applied && !files.passwords.empty() && recorded != nullptr &&
-                          recorded->value && password_for(*recorded->value, {}, settings_.hash);
+    const bool open =
+        recorded != nullptr ? is_open(recorded->value) : user_.empty() && password_.empty();
+    const bool reopened = applied && !files.passwords.empty() && recorded != nullptr && open;
     if (reopened) change.from = change.to;
     if (!reopened && (change.from == change.to || applied)) {
       remember_files(user, change.to);
       unsent_.erase(user);
-    } else if (change.from == 0 && files.passwords.empty() && user_.empty() && !password_.empty()) {
-      refuse_files(user, "default.rules: default.password is missing, and default has a password");
+    } else if (user == "default" && files.passwords.empty() && !open &&
+               !(files.opens && history != nullptr)) {
+      refuse_files(user, "default.password: it is missing, and default has a password");
     } else {
       const bool may_send = !sight_.view.leader.empty() && !sight_.view.removed;
       if (may_send && !sending_ && now >= files_at_) send_files(now, user, change);

@@ -26,18 +26,22 @@ std::string add_password(FiledUser& user, const std::string& bytes, const Passwo
   return {};
 }
 
-std::string add_rules(FiledUser& user, const std::string& bytes) {
+std::string add_rules(FiledUser& user, const std::string& bytes, bool may_open) {
   std::string text = utf8_text(bytes);
   std::ranges::replace_if(
       text, [](char c) { return c == '\n' || c == '\r' || c == '\t'; }, ' ');
-  user.rules = {"reset", "on"};
   for (const std::string& rule : split(text, ' ')) {
     if (std::ranges::any_of(rule, is_unprintable)) return "it has a control character";
     const std::string word = lower_case(rule);
+    if (word == "nopass" && may_open) {
+      user.opens = true;
+      continue;
+    }
     if (word.find_first_of("><#!") == 0 || word == "nopass" || word == "resetpass" ||
         word == "reset") {
       return "it has a comment or a rule for passwords: write only rights into it";
     }
+    if (user.rules.empty()) user.rules = {"reset", "on"};
     user.rules.push_back(rule);
   }
   return {};
@@ -55,7 +59,7 @@ FiledUser user_in(const std::string& name, std::map<std::string, std::string> fi
   const auto is_given = [&](const char* kind) { return !trimmed(utf8_text(files[kind])).empty(); };
   const bool is_default = name == "default";
   if (is_given("rules")) {
-    check("rules", add_rules(user, files["rules"]));
+    check("rules", add_rules(user, files["rules"], is_default && !files.contains("password")));
   } else if (!is_default) {
     check("rules", "it is missing or empty: write the user's rights into it, such as ~* +@read");
   }
@@ -68,7 +72,7 @@ FiledUser user_in(const std::string& name, std::map<std::string, std::string> fi
   if (is_given("previous-password")) {
     check("previous-password", add_password(user, files["previous-password"], hash));
   }
-  std::string text = name;
+  std::string text = user.opens ? name + "\nopens" : name;
   for (const std::string& rule : user.rules) text += '\n' + rule;
   // Empty optional files alone do not take away a password that was set in another way.
   if (text != "default\nnopass") user.digest = hash_of(hash(text));

@@ -23,6 +23,7 @@ struct FiledUser {
   std::string fault;  // names a file and its cause. Unless it is empty, the rest does not count
   std::vector<std::string> passwords;  // the current one first; none only for `default`
   std::vector<std::string> rules;      // for ACL SETUSER, with hashes for passwords
+  bool opens = false;                  // default.rules says `nopass`
   std::uint64_t digest = 0;            // of name and rules; 0 stands for a user without files
 };
 

@@ -236,9 +236,26 @@ def a_password_is_added_and_taken_away_by_rolling_restarts(stage: Stage) -> None
             pods.roll(with_password(FIRST))
             pods.wait_passwords(FIRST)
             wait_until(lambda: all(refused(ask(node, "GET k"), "NOAUTH") for node in pods.nodes), 40, "NOAUTH")
-            pods.roll(APP_FILES)
+            pods.roll({**APP_FILES, "default.rules": "nopass"})
             pods.wait_passwords()
             wait_alike(pods)
+
+
+@only_azimuth
+def missing_files_open_nothing_and_an_empty_folder_deletes_nobody(stage: Stage) -> None:
+    with Pods(stage, {**with_password(FIRST), "old.password": "old", "old.rules": "+ping"}) as pods:
+        pods.wait_passwords("old", user="old")
+        node = replica_of(pods)
+        mount(pods.folder(node), {})
+        wait_reported(node, "limits", "old: the folder is empty")
+        pods.wait_passwords("old", user="old")
+        for name, rules in (("mark", ""), ("other", "~* +@all")):  # `default` is sent before that user
+            files = {**APP_FILES, f"{name}.password": "mark", f"{name}.rules": "+ping"}
+            mount(pods.folder(node), files | {"default.rules": rules} if rules else files)
+            pods.wait_passwords("mark", user=name)
+            wait_reported(node, "limits", "default.password: it is missing")
+            pods.wait_passwords(FIRST)
+            wait_until(lambda: b"old" not in at_redis(node, "ACL", "USERS"), 40, "a deleted user is gone")
 
 
 @only_azimuth

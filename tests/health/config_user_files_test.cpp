@@ -56,6 +56,14 @@ TEST_CASE("a faulty or misnamed file never leaves the default user open") {
   CHECK(!user("default", {{"default.password", "x"}, {"default.rules", "NOPASS"}}).fault.empty());
 }
 
+TEST_CASE("only the default user's rules may say nopass, and that alone leaves its rights") {
+  const config::FiledUser open = user("default", {{"default.rules", "NoPass\n"}});
+  CHECK((open.opens && open.fault.empty() && open.digest != 0));
+  CHECK(open.rules == Words{"nopass"});
+  CHECK_FALSE(user("default", {{"default.rules", "+get"}}).opens);
+  CHECK_FALSE(user("ann", {{"ann.rules", "nopass +get"}}).fault.empty());
+}
+
 TEST_CASE("Redis's error for a user's rules shows a rule, and no other word") {
   CHECK(config::rules_error("ERR Error in ACL SETUSER modifier '+gte': Unknown") ==
         "\"+gte\": Unknown");

@@ -41,6 +41,9 @@ data:
 
     [limits]
     drain_timeout_ms = 10000
+  {{- if and $plan.connected (not $plan.logins) }}
+  open.rules: nopass                    # only this removes a password that the cluster has
+  {{- end }}
   {{- range $login := $plan.logins }}
   {{- with .permissions }}
   {{ $login.rulesKey }}: {{ toJson . }}

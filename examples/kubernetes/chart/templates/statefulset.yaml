@@ -203,7 +203,10 @@ spec:
         {{- end }}
         - name: users
           projected:
-            sources: {{- if not $plan.logins }} []{{ end }}
+            sources: {{- if not (or $plan.logins $plan.connected) }} []{{ end }}
+              {{- if and $plan.connected (not $plan.logins) }}
+              - configMap: {name: {{ $name }}-cluster, items: [{key: open.rules, path: default.rules}], optional: true}
+              {{- end }}
               {{- range $plan.logins }}
               - secret:
                   name: {{ quote .secret }}
