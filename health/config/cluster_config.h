@@ -101,6 +101,10 @@ class ClusterConfig {
   // --- what the node goes by
   // The local Redis may be promoted in the present epoch.
   bool may_lead() const;
+  // The local Redis has all users of this node's record, which may lack the latest changes.
+  bool has_recorded_users() const {
+    return !sight_.run_id.empty() && applied_run_id_ == sight_.run_id && !local_.lacks_users();
+  }
   // While there is a primary, the local Redis may answer reads as a replica before this instant.
   Instant reads_until() const;
   // The longest lease of this node or any member. A permission to read lasts two of the reader's.

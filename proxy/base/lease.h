@@ -57,6 +57,8 @@ class Lease {
   // While there is a primary, the local Redis may answer reads as a replica before this uv_now():
   // until then no change of users is answered without it (I12).
   std::atomic<std::uint64_t> reads_until_ms{UINT64_MAX};
+  // The local redis-server that has all users which the cluster has given this node (I12).
+  std::atomic<std::uint64_t> users_process{kAnyProcess};
 
  private:
   std::atomic<std::uint64_t> process_{kNoProcess};

@@ -47,7 +47,7 @@ Step ask_login(Worker& worker, Client& client, std::string_view bytes, Continuat
 
 // Sends AUTH or HELLO on the client's own connection, whose user must change as well.
 Step ask_own(Client& client, const Request& request, Continuation then) {
-  client.dedicated->taint();
+  client.dedicated->begin_login();
   client.dedicated->wear_name();
   client.dedicated->prove_in_step();
   await_reply(client, *client.dedicated, entry_on_behalf(client), request.bytes, then,
@@ -83,6 +83,9 @@ void finish_server_info(Worker& worker, Client& client, const std::string& reply
     if (!failed) {
       if (hello.protocol) client.session.protocol = static_cast<uint8_t>(*hello.protocol);
       client.dedicated->set_protocol(client.session.protocol);
+      // The user may not be allowed the CLIENT GETNAME that follows.
+      if (const HelloStep* const named = hello.set_name()) client.session.set_name(named->name);
+      client.dedicated->on_named(client.session.name());
       worker.backend().pool().renew_identity(client);
     }
     if (login != nullptr) {

@@ -40,11 +40,26 @@ std::string not_permitted(std::string_view reply) {
                     ". Whoever reaches the admin listener may");
 }
 
+// Whether the primary's node carries out this AZIMUTH command. ELECT and REGION LOST are for a
+// cluster that has no primary.
+bool is_for_primary(std::span<const std::string_view> args) {
+  return same_word(args[1], "switchover") || same_word(args[1], "member") ||
+         (same_word(args[1], "region") && !same_word(args[2], "lost"));
+}
+
 void finish_permission(Worker& worker, Client& client, const std::string& reply) {
   const std::vector<std::string> owned = take_deferred(client);
   const std::vector<std::string_view> args = views(owned);
   const bool about_azimuth = same_word(args[0], "azimuth");
   if (says_yes(args, reply)) {
+    // This node's own Redis has said so, which counts only for what this node does by itself.
+    if (about_azimuth && worker.backend().topology().vacant() && is_for_primary(args)) {
+      client.extra().deferred = encode_request(args);
+      return inquire(worker, client, worker.backend().pool().shared(*client.identity, Role::kReads),
+                     command_row(CommandId::kAzimuth),
+                     encode_request(question_for(args, has_failover(worker)).words),
+                     finish_permission);
+    }
     return about_azimuth ? perform_azimuth(worker, client, args, reply)
                          : perform_client(worker, client, args);
   }

@@ -35,6 +35,7 @@ Backend::Backend(Worker& worker, std::shared_ptr<const Topology> topology,
 bool Backend::sparing() const { return worker_.process().link && !worker_.settings().redis; }
 
 void Backend::start() {
+  judge_.on_vacant();
   login_.start();
   if (sparing()) return;
   pool_.shared(pool_.default_identity(), Role::kReads).connect();
@@ -49,6 +50,7 @@ void Backend::close() {
 }
 
 void Backend::on_tick(uint64_t now_ms) {
+  judge_.on_tick();
   listener_logins_.on_tick(now_ms);
   ReplicaLoginUpstream::take_stranded(*this);
   pool_.on_tick(now_ms);
@@ -78,6 +80,7 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   distant_ = is_distant(target_, *topology_, worker_.settings().node);
   worker_.peers().set_topology(*topology_, before, target_);
   if (!target_.same_place(before)) {
+    if (target_.kind == TargetKind::kNone) judge_.on_vacant();
     login_.doubt();
     away_since_ms_ = 0;  // the new primary gets the full hold timeout
     logged_losses_.clear();

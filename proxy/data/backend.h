@@ -17,6 +17,7 @@
 #include "proxy/base/event_loop.h"
 #include "proxy/base/lease.h"
 #include "proxy/data/floors.h"
+#include "proxy/data/judge.h"
 #include "proxy/data/listener_logins.h"
 #include "proxy/data/login_rule.h"
 #include "proxy/data/loss.h"
@@ -50,6 +51,7 @@ class Backend {
   // --- its parts
   Worker& worker() { return worker_; }
   Pool& pool() { return pool_; }
+  Judge& judge() { return judge_; }
   LoginRule& login() { return login_; }
   ListenerLogins& listener_logins() { return listener_logins_; }
   Replica& replica() { return replica_; }
@@ -149,6 +151,7 @@ class Backend {
 
   ListenerLogins listener_logins_{worker_};
   Pool pool_{*this};
+  Judge judge_{*this};
   LoginRule login_{*this};
   Replica replica_{*this};
   Floors floors_{*this};

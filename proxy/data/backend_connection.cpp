@@ -47,10 +47,15 @@ bool BackendConnection::may_use_redis() {
 
 // --- dialing ------------------------------------------------------------------------------------
 
-// Without a primary, connections that need no lease go to this node's own Redis.
+// Without a primary, connections that need no lease go to this node's own Redis, if that may judge.
 bool BackendConnection::has_destination() const {
   return backend_.target().kind != TargetKind::kNone ||
-         (!traits_.leased && worker_.settings().redis && !followed_);
+         (!traits_.leased && backend_.judge().own_redis());
+}
+
+bool BackendConnection::asks_own_redis() const {
+  return io_.stream() == nullptr && role_ != Role::kReplica &&
+         (traits_.at_replica || backend_.target().kind == TargetKind::kNone);
 }
 
 void BackendConnection::dial_primary() {
@@ -95,7 +100,9 @@ std::optional<Handshake> BackendConnection::make_handshake() {
   const bool near_primary =
       io_.stream() == nullptr && !traits_.at_replica && backend_.target().kind == TargetKind::kNear;
   std::optional<RedisProof> proof;
-  if (near_primary && (backend_.topology().provable || !worker_.process().lease.any_process())) {
+  const Lease& lease = worker_.process().lease;
+  if (near_primary ? backend_.topology().provable || !lease.any_process()
+                   : asks_own_redis() && lease.users_process != Lease::kAnyProcess) {
     proof.emplace(worker_.settings().redis->username, worker_.settings().redis->password,
                   followed_ ? RedisProof::Subject::kReplid : RedisProof::Subject::kRunId);
   }
@@ -110,7 +117,8 @@ void BackendConnection::greet(Handshake handshake, uint64_t first_place) {
   shake_hands(std::move(handshake));
 }
 
-// Only the redis-server that was promoted will do, not another one that listens in its place.
+// Only the redis-server that was promoted, or was given the users, will do: not another one that
+// listens in its place.
 void BackendConnection::check_proof(const RedisProof& proof) {
   if (proof.state() == RedisProof::State::kRefused) {
     if (is_login_error(proof.why()) && !connector_.down()) {
@@ -119,7 +127,9 @@ void BackendConnection::check_proof(const RedisProof& proof) {
     const std::string why = blame_own_login(proof.why());
     lost(why, false);
     connector_.set_refusal(error_line("-" + why));
-  } else if (!shows_primary(backend_, proof)) {
+  } else if (asks_own_redis() && proof.process() != worker_.process().lease.users_process) {
+    lost("it has restarted, and lacks the cluster's users", true);
+  } else if (!asks_own_redis() && !shows_primary(backend_, proof)) {
     lost("it is another redis-server than the one that leads", false);
   } else if (const std::string& rest = connector_.handshake().after_proof(); !rest.empty()) {
     send_handshake(rest);

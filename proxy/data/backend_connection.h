@@ -85,6 +85,8 @@ class BackendConnection : public ServerConnection, protected StreamUser {
  private:
   void on_stream_open() final;
   void on_stream_writable() final;
+  // It leads to this node's Redis, which judges in the primary's place.
+  bool asks_own_redis() const;
   void check_proof(const RedisProof& proof) final;
   void await_secret(const std::string& why) final;
 

@@ -7,7 +7,12 @@
 namespace azimuth {
 
 void ChangeUpstream::run(std::string_view request, Then then) {
-  thens_.push_back(std::move(then));
+  thens_.emplace_back([then = std::move(then)](auto failure, auto) { then(failure); });
+  send(own_entry(Topic::kAwaited, worker_.now_us()), {}, request);
+}
+
+void ChangeUpstream::ask(std::string_view request, std::function<void(std::string_view)> then) {
+  thens_.emplace_back([then = std::move(then)](auto, auto reply) { then(reply); });
   send(own_entry(Topic::kAwaited, worker_.now_us()), {}, request);
 }
 
@@ -18,13 +23,13 @@ void ChangeUpstream::on_greeting(Greeting greeting, const std::string& reply) {
 }
 
 void ChangeUpstream::take_answer(const Entry&, const std::string& text) {
-  const Then then = std::move(thens_.front());
+  const auto then = std::move(thens_.front());
   thens_.pop_front();
-  then(text.starts_with('-') ? error_text(text) : std::string_view());
+  then(text.starts_with('-') ? error_text(text) : std::string_view(), text);
 }
 
 void ChangeUpstream::lost(std::string_view why, bool) {
-  for (const Then& then : std::exchange(thens_, {})) then(why);
+  for (const auto& then : std::exchange(thens_, {})) then(why, {});
   close();
 }
 

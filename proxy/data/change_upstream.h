@@ -1,6 +1,6 @@
-// A user's connection to one followed server, on which changes of users and settings are repeated.
-// It stays open between them, because a change may end the password that it has logged in with.
-// It never connects again. Owned by one worker.
+// A user's connection to one followed server, on which changes of users and settings are repeated,
+// and rights are read. It stays open between them, because a change may end the password that it
+// has logged in with. It never connects again. Owned by one worker.
 #pragma once
 
 #include <cstdint>
@@ -25,6 +25,8 @@ class ChangeUpstream final : public Upstream {
   // or with an empty text if the request has succeeded.
   using Then = std::function<void(std::string_view failure)>;
   void run(std::string_view request, Then then);
+  // The same for a request whose reply matters. That is empty after a loss.
+  void ask(std::string_view request, std::function<void(std::string_view reply)> then);
 
   void on_tick(uint64_t now_ms) override;
 
@@ -35,7 +37,7 @@ class ChangeUpstream final : public Upstream {
   void lost(std::string_view why, bool planned) override;
 
   const Member server_;
-  std::deque<Then> thens_;
+  std::deque<std::function<void(std::string_view failure, std::string_view reply)>> thens_;
 };
 
 }  // namespace azimuth

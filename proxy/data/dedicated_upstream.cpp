@@ -256,6 +256,8 @@ void DedicatedUpstream::finish_reply() {
 
 void DedicatedUpstream::pass_on(const Reply& reply) {
   transaction_.clear();
+  if (reply.entry.topic == Topic::kSessionChange && std::exchange(one_at_a_time_, false))
+    mark_dirty();
   Client* const client = worker_.client(reply.entry.client);
   const bool blocking = reply.entry.topic == Topic::kBlocking;
   if (blocking && reply.entry.answered()) {

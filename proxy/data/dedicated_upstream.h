@@ -40,6 +40,9 @@ class DedicatedUpstream final : public Upstream {
   // --- state in Redis
   // Gives the connection its owner's name, which Redis shows in SLOWLOG and the like.
   void wear_name();
+  // The owner's login is about to be queued. It leaves when all in front of it is answered, and
+  // nothing follows before its own reply, for the reason that role.h gives at Role::kAuth.
+  void begin_login() { one_at_a_time_ = tainted_ = true; }
   // The owner has changed name or protocol on this very connection.
   void on_named(std::string_view name) { name_ = name; }
   void set_protocol(uint8_t protocol) { protocol_ = protocol; }

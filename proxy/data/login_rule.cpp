@@ -94,6 +94,7 @@ void LoginRule::ask() {
 void LoginRule::heard(bool open) {
   asking_ = false;
   on_back();
+  backend_.judge().on_primary_heard();
   adopt(open, changes_at_question_);
 }
 
@@ -148,11 +149,13 @@ void LoginRule::on_answered() {
 void LoginRule::on_tick(uint64_t now_ms) {
   if (worker_.draining()) return;
   // A sidecar asks only when a client arrives. But after a long outage it reports not ready and may
-  // get no new clients, so then it probes by itself.
+  // get no new clients, so then it probes by itself. In a region that is cut off, its questions
+  // show whether the primary can still judge.
   const auto away_ms = static_cast<uint64_t>(worker_.metrics().upstream_away_ms.get());
   const bool again = now_ms - asked_ms_ >= kAskEveryMs;
+  const bool probes = given_up_ || backend_.topology().region_cut_off;
   const bool due = backend_.sparing()
-                       ? away_ms > worker_.settings().hold.timeout_ms || (given_up_ && again)
+                       ? away_ms > worker_.settings().hold.timeout_ms || (probes && again)
                        : heard_ms_ == 0 || again;
   // Asking reconnects. On a long line a client's question there would never get its answer.
   const bool in_use = due && backend_.target().kind == TargetKind::kFar &&

@@ -1,5 +1,5 @@
 // A connection that carries nothing but logins and questions about rights. It needs no lease.
-// Without a primary it leads to this node's own Redis, which should have the same users.
+// Without a primary it leads to this node's own Redis, once that may judge (judge.h).
 //
 // The one without an identity judges every client's AUTH. One with an identity asks on behalf of
 // that user, and sleeps between questions. The handshake of the default user's shows whether

@@ -107,6 +107,23 @@ void Pool::on_request_refused(Client& client) {
   worker_.clients().close_when_flushed(client);
 }
 
+void Pool::log_in_anew() {
+  if (backend_.target().kind == TargetKind::kNone) return;  // all connections to it have ended
+  for_each([](Upstream& each) {
+    const bool has_login = each.ready() || each.connector().state() == Connector::State::kHandshake;
+    if (!has_login || each.traits().at_replica || each.identity() == nullptr) return;
+    if (each.traits().shared) return each.retire();
+    if (each.role() == Role::kDedicated)
+      return is_lent(each) ? static_cast<DedicatedUpstream&>(each).taint() : each.close();
+    // The default user's handshake must be able to end: it shows that the primary can judge.
+    if (each.ready() || each.identity()->logged_in) static_cast<LoginUpstream&>(each).reconnect();
+  });
+  // The refusal of this connection ends the clients that read only at the replica.
+  for (const auto& each : identities_) {
+    if (each->clients != 0) shared(*each, Role::kReads);
+  }
+}
+
 std::optional<bool> Pool::still_accepts(Identity& identity, uint64_t since_ms) {
   if (identity.judged_ms >= since_ms) return identity.accepted;
   if (known(&identity) == nullptr) return false;

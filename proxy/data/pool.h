@@ -56,6 +56,9 @@ class Pool {
   // One of them was for this client's request. The client gets the replies that it is owed, and is
   // then disconnected, so that its library logs in again.
   void on_request_refused(Client& client);
+  // A client was let in by users that may be outdated. No later request uses a login that the
+  // primary has accepted earlier, so the primary judges that client, too.
+  void log_in_anew();
   // Whether the primary has accepted the login at or after `since_ms` of the worker's clock.
   // Nothing: it is being asked, so call again later.
   std::optional<bool> still_accepts(Identity& identity, uint64_t since_ms);

@@ -143,7 +143,7 @@ ReplicaSight Replica::sight(const Client& client, uint8_t seat, const Scope::Sig
   sight.reachable = there(seat) && upstream != nullptr && upstream->ready() &&
                     !upstream->retired() && !sight.denied;
   if (places_[seat].near && now >= worker_.process().lease.reads_until_ms) [[unlikely]]
-    sight.reachable = sight.reachable && backend_.topology().vacant();
+    sight.reachable = sight.reachable && backend_.judge().own_redis();
   // A read must be retained, to be repeated at the primary if the replica fails.
   sight.too_long = bytes > kReplicaReadBytesMax;
   if (!sight.too_long && sight.reachable) sight.reachable = upstream->can_retain(bytes);

@@ -1,7 +1,5 @@
 #include "proxy/data/replica_login_upstream.h"
 
-#include <algorithm>
-
 #include "proxy/data/replies.h"
 #include "proxy/data/worker.h"
 
@@ -13,56 +11,6 @@ constexpr uint64_t kLoginSilenceMsMax = 200;
 // How long the primary is asked after a connection has failed. A Redis that has restarted with
 // older users is noticed meanwhile.
 constexpr uint64_t kLoginPauseMs = 1000;
-
-// The primary of this region is near, and has the last word. A cluster of one region waits for the
-// next primary, unless it has a listener that reads without one.
-bool is_worth_asking(const Backend& backend, const Settings& settings) {
-  const Topology& topology = backend.topology();
-  if (!topology.cut_off()) return backend.distant();
-  const auto is_far = [&](const Member& each) { return each.region != settings.node.region; };
-  const auto reads_alone = [](const ListenSettings& each) {
-    return needs_no_primary(each.consistency);
-  };
-  return std::ranges::any_of(topology.members, is_far) ||
-         std::ranges::any_of(settings.listen, reads_alone);
-}
-
-// Whether more is missing than a primary: every other region, or half of the members. In a mere
-// failover another node's replica may lack a change of users that has been answered (I12).
-bool is_left_alone(const Topology& topology, const std::string& region) {
-  size_t alive = 0, far = 0, far_alive = 0;
-  for (const Member& each : topology.members) {
-    if (each.alive) ++alive;
-    if (each.region != region) ++far;
-    if (each.region != region && each.alive) ++far_alive;
-  }
-  return topology.region_cut_off || (far != 0 && far_alive == 0) ||
-         alive * 2 <= topology.members.size();
-}
-
-// The replica that may judge users now; null if there is none.
-const Replica::Place* judging_replica(Backend& backend) {
-  const Topology& topology = backend.topology();
-  if (topology.followed) return nullptr;  // nobody spreads its users
-  Worker& worker = backend.worker();
-  if (!is_worth_asking(backend, worker.settings())) return nullptr;
-  for (uint8_t seat = 0; seat < kReplicasReadMax; ++seat) {
-    if (!backend.replica().there(seat)) continue;
-    const Replica::Place& place = backend.replica().place(seat);
-    if (topology.cut_off()) {
-      if (place.near || is_left_alone(topology, worker.settings().node.region)) return &place;
-      continue;
-    }
-    // Another node's relay checks its own permission. A member does not ask there, since a change
-    // of the default user waits only for what sidecars remember of it.
-    const bool permitted =
-        place.near ? worker.now_ms() < worker.process().lease.reads_until_ms : topology.local < 0;
-    const auto member = static_cast<size_t>(place.member);
-    const bool alike = member < topology.members.size() && topology.members[member].users_alike;
-    if (permitted && alike) return &place;
-  }
-  return nullptr;
-}
 
 // PING fails where the session's reads would.
 bool ping_stays_near(Backend& backend, const Client& client) {
@@ -117,11 +65,14 @@ bool is_said_everywhere(std::string_view error) {
 }  // namespace
 
 ReplicaLoginUpstream* ReplicaLoginUpstream::find(Backend& backend, Identity& identity, Role role) {
-  const Replica::Place* const place = judging_replica(backend);
+  const Replica::Place* const place = backend.judge().replica();
   if (place == nullptr) return nullptr;
   auto& upstream = static_cast<ReplicaLoginUpstream&>(backend.pool().shared(identity, role));
   const uint64_t now_ms = backend.worker().now_ms();
-  if (backend.topology().cut_off()) upstream.connector_.retry_at(0);
+  const bool cut_off = backend.topology().cut_off();
+  if (cut_off) upstream.connector_.retry_at(0);
+  const bool owes = upstream.outstanding() != 0 || upstream.connector_.opening();
+  upstream.outdated_ = cut_off || (upstream.outdated_ && owes);
   if (upstream.connector_.idle())
     return upstream.connector_.may_retry(now_ms) ? &upstream : nullptr;
   if (upstream.place_ != *place) upstream.reconnect();
@@ -144,7 +95,7 @@ Upstream& ReplicaLoginUpstream::for_session(Backend& backend, Identity& identity
 }
 
 void ReplicaLoginUpstream::take_stranded(Backend& backend) {
-  if (!backend.topology().cut_off() || judging_replica(backend) == nullptr) return;
+  if (!backend.topology().cut_off() || backend.judge().replica() == nullptr) return;
   backend.login().ask_replica();
   backend.pool().for_each([&](Upstream& from) {
     const bool logins = from.identity() == nullptr;
@@ -164,7 +115,7 @@ void ReplicaLoginUpstream::take_stranded(Backend& backend) {
 // --- the connection ----------------------------------------------------------------------------
 
 void ReplicaLoginUpstream::dial() {
-  const Replica::Place* const place = judging_replica(backend_);
+  const Replica::Place* const place = backend_.judge().replica();
   if (place == nullptr) return lost("no replica may judge users", true);
   place_ = *place;
   changes_ = LoginRule::changes();
@@ -177,6 +128,7 @@ void ReplicaLoginUpstream::on_greeting(Greeting greeting, const std::string& rep
   const bool accepted = greeting == Greeting::kAccepted;
   if (judges_logins() && (accepted || greeting == Greeting::kNeedsLogin)) {
     become_ready();
+    if (accepted && outdated_) backend_.pool().log_in_anew();
     return backend_.login().heard_replica(accepted, changes_);
   }
   if (accepted) return become_ready();
@@ -185,6 +137,11 @@ void ReplicaLoginUpstream::on_greeting(Greeting greeting, const std::string& rep
   fail_greeting(greeting, reply);
   connector_.on_refused();
   answer_all(Canned::kHandshake);
+}
+
+void ReplicaLoginUpstream::pass_on(const Reply& reply) {
+  if (judges_logins() && outdated_ && !reply.text.starts_with('-')) backend_.pool().log_in_anew();
+  SharedUpstream::pass_on(reply);
 }
 
 void ReplicaLoginUpstream::on_tick(uint64_t now_ms) {

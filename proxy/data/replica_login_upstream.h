@@ -1,8 +1,8 @@
 // Logins, and what libraries send when they connect, answered by the replica that this node reads.
 //
-// Invariants (I9, I12): a replica is asked only while its users are known to be the cluster's, or
-// while this node is cut off. Whatever it refuses or leaves unanswered is asked of the primary;
-// while cut off, its refusal is the answer. No data is read here. Owned by one worker.
+// Invariants (I9, I12): a replica is asked only while it may judge (judge.h). Whatever it refuses
+// or leaves unanswered is asked of the primary; while cut off, its refusal is the answer. No data
+// is read here. Owned by one worker.
 #pragma once
 
 #include <cstdint>
@@ -35,6 +35,7 @@ class ReplicaLoginUpstream final : public SharedUpstream {
   static void take_stranded(Backend& backend);
 
   using Upstream::reconnect;
+  void pass_on(const Reply& reply) override;
   void on_tick(uint64_t now_ms) override;
 
  private:
@@ -47,6 +48,7 @@ class ReplicaLoginUpstream final : public SharedUpstream {
 
   Replica::Place place_;  // that was dialed
   uint64_t changes_ = 0;  // LoginRule::changes() then
+  bool outdated_ = false;  // what it owes may have been asked while the node was cut off
 };
 
 }  // namespace azimuth

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "proxy/base/log.h"
+#include "proxy/data/change_upstream.h"
 #include "proxy/data/worker.h"
 #include "proxy/peer/proof_note.h"
 #include "router/transient.h"
@@ -34,10 +35,36 @@ void ReplicaUpstream::dial() {
 
 // A replica has its own ACL. A user whom it refuses reads at the primary.
 void ReplicaUpstream::on_greeting(Greeting greeting, const std::string& reply) {
-  greeting == Greeting::kAccepted ? become_ready() : lost(error_text(reply), false);
+  if (greeting == Greeting::kAccepted) return queue_.followed() ? compare_rights() : begin_reads();
+  lost(error_text(reply), false);
   denied_ = greeting == Greeting::kWrongPassword || greeting == Greeting::kNeedsLogin;
-  if (!ready()) return;
-  failed_ = false;
+}
+
+// The handshake lasts until the result has come.
+void ReplicaUpstream::compare_rights() {
+  const Topology& topology = backend_.topology();
+  if (topology.vacant() || place_.member < 0) return lost("another one is read", true);
+  const auto at = [&](int member) -> Judge::Ask {
+    return [&, member](std::string_view request, Judge::OnReply on_reply) {
+      Pool& pool = backend_.pool();
+      pool.for_changes(pool.own_identity(), topology.members[static_cast<size_t>(member)])
+          .ask(request, std::move(on_reply));
+    };
+  };
+  const auto then = [this](bool alike) {
+    if (closed()) return;
+    if (alike) return begin_reads();
+    lost("it may give this user other rights", true);
+    denied_ = true;
+    connector_.retry_at(worker_.now_ms() + Judge::kCompareAgainMs);
+  };
+  comparison_ = backend_.judge().compare_rights(identity_->user, at(topology.primary),
+                                                at(place_.member), then);
+}
+
+void ReplicaUpstream::begin_reads() {
+  become_ready();
+  denied_ = failed_ = false;
   wanted_since_ms_ = 0;
   if (!backend_.distant() || backend_.topology().cut_off()) return backend_.replica().on_news();
   // A gate goes ahead alone. If the user may not ask ROLE, a read behind it would cross the ocean.
@@ -276,6 +303,7 @@ void ReplicaUpstream::lost(std::string_view why, bool planned) {
   if (was_ready) log_info("replica_given_up", {{"reason", why}, {"outstanding", queue_.size()}});
   disconnect();
   connector_.back_off(worker_.now_ms(), worker_.random());
+  comparison_.reset();
   gates_.clear();
   doubt();
   denied_ = state_owed_ = load_denied_ = false;

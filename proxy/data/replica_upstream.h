@@ -37,7 +37,8 @@ class ReplicaUpstream final : public SharedUpstream {
   bool vouched() const { return !queue_.has_stand_in() || vouched_series_ != 0; }
   // What the last stamp has shown this very process to have applied.
   std::optional<uint64_t> stamped_offset() const { return stamped_offset_; }
-  // The replica refuses the user's login, or nobody may ask it for its position.
+  // The replica refuses the user's login or has other rights, or nobody may ask it for its
+  // position.
   bool denied() const { return denied_; }
   // Only a read of which a copy is kept may come here.
   bool can_retain(size_t bytes) const { return queue_.has_room_for_copy(bytes); }
@@ -60,6 +61,8 @@ class ReplicaUpstream final : public SharedUpstream {
   void judge_error(const std::string& error) override;
   void lost(std::string_view why, bool planned) override;
 
+  void compare_rights();
+  void begin_reads();
   // Returns what the replica has applied, if it follows the epoch's primary.
   std::optional<uint64_t> check_gate(std::string_view role);
   bool needs_gate();
@@ -75,6 +78,7 @@ class ReplicaUpstream final : public SharedUpstream {
   // The replica that was dialed. Its answers are judged by this even if the seat has changed hands.
   Replica::Place place_;
   ReadGates gates_{queue_};
+  std::shared_ptr<void> comparison_;  // of a followed replica's rights (judge.h)
   bool denied_ = false;
   bool failed_ = false;           // the last connection, or the attempt at one
   uint64_t wanted_since_ms_ = 0;  // by a read, while there is no connection; else 0

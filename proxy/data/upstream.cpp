@@ -223,7 +223,7 @@ void Upstream::flush() {
   if (quorum_.due() && !ask_quorum()) return;
   if (hand_over_.held()) hand_over_.find_fence(unfinished().any());
   uint64_t limit = std::min(queue_.fence(), quorum_.send_limit());
-  if (traits_.one_at_a_time && !queue_.empty()) limit = std::min(limit, queue_.place_of(1));
+  if (one_at_a_time_ && !queue_.empty()) limit = std::min(limit, queue_.place_of(1));
   while (queue_.unsent_bytes() != 0 && queue_.sent() < limit && may_use_redis()) {
     hand_over_.on_sending();
     iovec pieces[kIovecsMax];

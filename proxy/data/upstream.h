@@ -215,6 +215,7 @@ class Upstream : public BackendConnection {
   // Unsent writes of a closed client must not run. True: that is settled, by ending the connection.
   virtual bool abandon_whole() { return false; }
 
+  bool one_at_a_time_ = traits_.one_at_a_time;
   uint64_t heard_ms_ = 0;    // when Redis last sent something
   uint64_t read_by_ms_ = 0;  // at a replica: whatever it has answered ran before this
 

@@ -272,7 +272,7 @@ void Upstream::note_served(const Entry& entry) {
 
 void Upstream::after_replies() {
   deliver_canned();
-  if (hand_over_.held() || traits_.one_at_a_time) mark_dirty();
+  if (hand_over_.held() || one_at_a_time_) mark_dirty();
   check_room();
 }
 

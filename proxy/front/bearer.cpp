@@ -51,7 +51,9 @@ bool Bearers::admit(Client& client, const std::string& token, Attempt& attempt,
   Verdict verdict = attempt.answer == kOkReply ? Verdict::kAccepted : Verdict::kRefused;
   if (attempt.answer.empty()) {
     const bool yields = attempt.suspect || !for_budget_.empty();
-    verdict = logins_.check(token, now_ms, LoginRule::changes(), yields);
+    if (attempt.since == 0 && !worker_.backend().judge().hears_of_changes())
+      attempt.since = logins_.next_question();
+    verdict = logins_.check(token, now_ms, LoginRule::changes(), yields, attempt.since);
   }
   switch (verdict) {
     case Verdict::kAsk:
@@ -85,7 +87,7 @@ bool Bearers::admit(Client& client, const std::string& token, Attempt& attempt,
         log_in(worker_, client, login.user, login.password);
   }
   attempt.answer.clear();
-  attempt.queued_ms = 0;
+  attempt.queued_ms = attempt.since = 0;
   return !failure;
 }
 

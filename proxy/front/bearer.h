@@ -21,6 +21,7 @@ class Bearers {
     bool asking = false;   // the client's next reply is for on_answer()
     bool suspect = false;  // its last token was wrong
     uint64_t queued_ms = 0;
+    uint64_t since = 0;  // the first question whose answer counts for this request; 0: any
     std::string answer;  // Redis's, until admit() takes it
   };
 

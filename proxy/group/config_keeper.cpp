@@ -8,6 +8,7 @@
 #include "proxy/base/random.h"
 #include "proxy/base/script_name.h"
 #include "proxy/group/topology_of.h"
+#include "proxy/redis/redis_proof.h"
 
 namespace azimuth {
 namespace {
@@ -174,6 +175,7 @@ void ConfigKeeper::set_user_files(const config::Folder& folder) {
 void ConfigKeeper::set_alone(bool alone) {
   alone_ = alone;
   if (!alone) return turns_.run();
+  lease_.users_process = Lease::kAnyProcess;
   disconnect();
   for (const auto& [id, take] : std::exchange(requests_, {})) {
     take({config::Verdict::Kind::kUncertain, "the cluster was dissolved"});
@@ -204,6 +206,11 @@ void ConfigKeeper::publish(Instant now) {
                           : left_ms == 0  ? 0
                                           : uv_now(turns_.loop()) + left_ms;
   if (machine_->password() != password_) hooks_.on_password(password_ = machine_->password());
+  // A proof logs out by RESET (redis/redis_proof.h).
+  const bool provable = password_.empty() || has_reset(redis_.reported_facts().release);
+  lease_.users_process = !connected_ || !machine_->has_recorded_users() ? Lease::kNoProcess
+                         : provable                                     ? process_of(sight_.run_id)
+                                                                        : Lease::kAnyProcess;
   // A Redis that has restarted with an older password has refused the pilot until now.
   const bool worked = std::exchange(login_works_, machine_->login_works());
   if (login_works_ && !worked) redis_.control().on_login_works();

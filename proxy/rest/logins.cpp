@@ -24,13 +24,14 @@ bool Logins::SameSecret::operator()(const std::string& a, const std::string& b) 
 }
 
 Logins::Verdict Logins::check(const std::string& token, uint64_t now_ms, uint64_t changes,
-                              bool yields) {
+                              bool yields, uint64_t since) {
   // Redis would close the connection that checks everybody's logins.
   if (token.size() > kUnauthBulkBytesMax) return Verdict::kRefused;
   const auto found = known_.find(token);
   const Known known = found != known_.end() ? found->second : Known();
   const uint64_t age_ms = known.changes == changes ? now_ms - known.answered_ms : kValidMs;
-  if (known.answer == Answer::kYes && age_ms < (known.asking ? kValidMs : kRenewMs)) {
+  if (known.answer == Answer::kYes && known.question >= since &&
+      age_ms < (known.asking ? kValidMs : kRenewMs)) {
     return Verdict::kAccepted;
   }
   if (known.asking) return Verdict::kAsked;
@@ -41,6 +42,7 @@ Logins::Verdict Logins::check(const std::string& token, uint64_t now_ms, uint64_
   Known& asked = known_[token];
   asked.asking = true;
   asked.changes_asked = changes;
+  asked.question_asked = ++questions_;
   return Verdict::kAsk;
 }
 
@@ -58,6 +60,7 @@ void Logins::answered(const std::string& token, Answer answer, uint64_t now_ms) 
   known.answer = answer;
   known.answered_ms = now_ms;
   known.changes = known.changes_asked;
+  known.question = known.question_asked;
 }
 
 void Logins::forget_unused(uint64_t now_ms) {

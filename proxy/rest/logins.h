@@ -36,7 +36,10 @@ class Logins {
 
   // `changes` counts changes of users (LoginRule::changes). A caller that `yields` leaves
   // half of the budget to others.
-  Verdict check(const std::string& token, uint64_t now_ms, uint64_t changes, bool yields);
+  // With a `since` from next_question(), only a yes to that question or a later one counts.
+  Verdict check(const std::string& token, uint64_t now_ms, uint64_t changes, bool yields,
+                uint64_t since = 0);
+  uint64_t next_question() const { return questions_ + 1; }
   void answered(const std::string& token, Answer answer, uint64_t now_ms);
   // Drops tokens that have not been used for a while.
   void forget_unused(uint64_t now_ms);
@@ -48,6 +51,7 @@ class Logins {
     uint64_t answered_ms = 0;
     uint64_t changes = 0;        // when the answered question was asked
     uint64_t changes_asked = 0;  // when the open one was
+    uint64_t question = 0, question_asked = 0;  // their numbers
   };
   // Takes the same time wherever two tokens differ.
   struct SameSecret {
@@ -57,6 +61,7 @@ class Logins {
   bool spend(uint64_t now_ms, bool yields);
 
   std::unordered_map<std::string, Known, std::hash<std::string>, SameSecret> known_;
+  uint64_t questions_ = 0;
   uint64_t spent_until_ms_ = 0;  // when the budget is whole again
 };
 

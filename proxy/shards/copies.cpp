@@ -156,12 +156,29 @@ void Copies::on_primary(std::string_view info, uint64_t asked_ns, bool as_user) 
   tell_waiting();
 }
 
+void Copies::compare_rights(ShardConnection& connection) {
+  Worker& worker = shards_.worker();
+  ShardConnection::Replica& replica = *connection.replica;
+  if (worker.now_ms() < replica.compare_at_ms) return;
+  replica.compare_at_ms = worker.now_ms() + Judge::kCompareAgainMs;
+  const auto at = [&](Server& server) -> Judge::Ask {
+    return [&](std::string_view request, Judge::OnReply on_reply) {
+      ShardConnection* const own =
+          shards_.connections().shared(Account::own(worker), server, Via::kQuestions);
+      if (own != nullptr) own->say(request, std::move(on_reply));
+    };
+  };
+  replica.comparison =
+      worker.backend().judge().compare_rights(account_.user, at(primary_), at(connection.server()),
+                                              [&replica](bool alike) { replica.readable = alike; });
+}
+
 void Copies::ask_replica(ShardConnection& connection) {
   connection.replica->asking = true;
   const bool as_user = !account_.lacks_info;
   if (!connection.replica->readable) {
     const auto on_reply = [this, &connection, as_user](std::string_view reply) {
-      connection.replica->readable = reply.starts_with('+');
+      if (reply.starts_with('+')) compare_rights(connection);
       connection.replica->denied = reply.starts_with("-NOPERM");
       if (connection.replica->denied) note_denied(account_, "give this user +readonly");
       if (!as_user)

@@ -58,6 +58,7 @@ class Copies {
   Account& asker();
   std::shared_ptr<Copies> shared();
   void on_primary(std::string_view info, uint64_t asked_ns, bool as_user);
+  void compare_rights(ShardConnection& connection);
   void ask_replica(ShardConnection& connection);
   void ask_replica_as_azimuth(ShardConnection& connection);
   void on_replica(ShardConnection& connection, std::string_view info, bool as_user);

@@ -278,6 +278,7 @@ void ShardConnection::on_tick(uint64_t now_ms) {
   if (closed()) return;
   drop_abandoned();
   renew_login(now_ms);
+  if (replica && !server_.online) replica->readable = false;  // it misses changes of users
   if (via_ == Via::kReplica && is_late(now_ms) && has_calls()) {
     account_->at(server_).failed_ms = now_ms;
     return close();

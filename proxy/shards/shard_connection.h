@@ -86,7 +86,9 @@ class ShardConnection final : public ServerConnection {
     const Server* primary = nullptr;  // with which it is compared
     uint64_t since_ns = 0;            // when that began
     Proof proof;
-    bool readable = false;  // READONLY is in force
+    std::shared_ptr<void> comparison;  // of the user's rights (data/judge.h)
+    uint64_t compare_at_ms = 0;
+    bool readable = false;  // READONLY is in force, and the rights are the primary's
     bool denied = false;    // the last READONLY or INFO was refused
     bool asking = false;
   };

@@ -74,6 +74,18 @@ def a_change_over_rest(stage: Stage) -> None:
 
 
 @only_azimuth
+def a_password_that_is_taken_away_is_gone_over_rest(stage: Stage) -> None:
+    with reused(stage) as (cluster, primary, _):
+        for node in cluster.nodes:
+            change(primary, "ACL SETUSER bearer on >bearer ~* +@all")
+            rest = Rest(node.rest_port, "bearer:bearer")
+            assert rest.post("/", ["SET", "borne", "1"])[0] == 200
+            change(primary, "ACL SETUSER bearer <bearer")
+            held(rest.post("/", ["SET", "borne", "2"])[0] == 401, f"I12: {node.id} takes a removed password")
+            rest.close()
+
+
+@only_azimuth
 def a_right_that_is_taken_away_is_gone_for_local_reads(stage: Stage) -> None:
     with reused(stage) as (cluster, _, replicas):
         takings = ("SETUSER clerk resetkeys ~public:*", "SETUSER clerk -get", "SETUSER clerk -@read", "DELUSER clerk")

@@ -9,7 +9,8 @@ from typing import Any
 import harness
 from cluster import Cluster
 from followed import Follower, Sentinel, ask, group, info, replicate
-from harness import needs, only_azimuth, wait_until
+from harness import held, needs, only_azimuth, wait_until
+from reading import reads_next_door
 from redis_cluster import RedisCluster
 from resp import Closed, RespError, encode
 from rest import Single
@@ -200,6 +201,25 @@ def changes_reach_all_followed_servers(stage: Any) -> None:
     expect(admin.cmd("CONFIG", "SET", "hz", 13), "OK")
     expect_error(admin.cmd("ACL", "DELUSER", "app"), "UNCERTAIN azimuth", far.endpoint, "down")
     expect(at_all([primary, near], "ACL", "GETUSER", "app"), [None, None])
+
+
+@only_azimuth
+def a_followed_replica_that_returns_with_older_users_is_not_read(stage: Any) -> None:
+    servers = primary, near = group(stage, 2, "--user", "app", "on", ">app", "~*", "+@all")
+    node = Follower(stage, servers, near=[near])
+    node.wait_primary(primary)
+    admin, app = node.session(), node.session("app", "app")
+    reads_next_door(app, reason="read-region")
+    expect([admin.cmd("ACL", "SETUSER", "app", "resetkeys", "~public"), admin.cmd("SET", "k", "private")], ["OK", "OK"])
+    near.kill()
+    near.restart()
+    replicate(primary, near)
+    wait_until(lambda: held(app.cmd("GET", "k") != b"private", "I9: it has read a key that the primary denies")
+               or "rights_differ" in node.log(), what="the difference is logged")
+    reads_next_door(admin, reason="read-region")
+    expect_error(app.cmd("GET", "k"), "NOPERM")
+    expect(admin.cmd("ACL", "SETUSER", "app", "resetkeys", "~public"), "OK")
+    reads_next_door(app, "public", "read-region")
 
 
 @only_azimuth

@@ -2,7 +2,7 @@
 """Who can do or learn at azimuth what Redis would refuse? Nobody, also while nobody knows."""
 # load: 30 s, 15 % of a core
 # checks: dev
-# checks: release --server redis-8.0 --only changed_password
+# checks: release --server redis-8.0 --only changed_password own_connection
 import contextlib
 import json
 import socket
@@ -487,6 +487,22 @@ def a_changed_password_is_told_at_the_primary(stage):
             assert boss.cmd("ACL", "SETUSER", "app", "resetpass", ">other") == "OK"
             reply = client.cmd("SELECT", 5)  # needs a new connection
             assert refused(reply, "WRONGPASS"), reply
+
+
+@only_azimuth
+@needs(redis=(7, 0))
+def a_login_on_a_clients_own_connection(stage):
+    """Azimuth names that connection first, and a newer server would not answer a failed login behind that."""
+    front = stage.azimuth(stage.redis())
+    with front.connect() as boss:
+        user(boss, "app", "+@all", "-client|getname")
+        for login in (["HELLO", "2", "AUTH", "app", "wrong"], ["AUTH", "app", "wrong"]):
+            with front.connect() as client:
+                assert client.pipeline(["CLIENT", "SETNAME", "first"], ["SELECT", "1"]) == ["OK", "OK"]
+                assert refused(client.cmd(*login), "WRONGPASS")
+                assert client.pipeline(["ECHO", "next"], ["ACL", "WHOAMI"]) == [b"next", b"default"]
+                assert b"proto" in client.cmd("HELLO", "2", "AUTH", "app", "app", "SETNAME", "second")
+                assert [row["name"] for row in listing(boss) if row["user"] == "app"][-1] == "second"
 
 
 @only_azimuth

@@ -298,6 +298,23 @@ def i4_azimuth_asks_for_a_user_who_may_not(stage):
 
 
 @only_azimuth
+def i9_a_replica_with_other_rights_is_not_read(stage):
+    site = beside_replicas(stage)
+    key = site.keys[0]
+    login, shard = add_user(site, "revoked"), site.cluster.shard_of(key)
+    fill(site.connect(), [key], "private")
+    shard.wait_in_sync()
+    shard.primary.do("ACL", "SETUSER", "revoked", "resetkeys")
+    client = site.connect(*login)
+    expect(client.cmd("AZIMUTH", "CONSISTENCY", "eventual"), "OK")
+    wait_until(lambda: harness.held(client.cmd("GET", key) != b"private", "it has read a key that the primary denies")
+               or b"rights_differ" in site.front.log(), what="the difference is logged")
+    expect_error(client.cmd("GET", key), "NOPERM")
+    add_user(site, "revoked")
+    wait_for_local_reads(site, client, [key])
+
+
+@only_azimuth
 def without_the_rights_for_proofs_reads_go_to_primaries(stage):
     cluster = RedisCluster.shared(replicas=1)
     cluster.everywhere("ACL", "SETUSER", "watcher", "reset", "on", ">own", "+@all")

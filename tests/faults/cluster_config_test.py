@@ -4,6 +4,7 @@ import os
 import pathlib
 import signal
 import sys
+import time
 from typing import Any
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
@@ -11,11 +12,11 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import harness  # noqa: E402
 from cluster import Cluster, ClusterNode  # noqa: E402
 from cluster_config import (FENCE_LINE, SALARY, Reused, ask, change, cluster_with_files, direct,  # noqa: E402
-                            local_reader, never_reads_the_salary, reads_locally, refused, restart_all, restart_redis,
-                            setting_at, setting_everywhere, switch_over, user_everywhere, users_at, wait_alike,
-                            wait_reported, wait_serving)
+                            local_reader, logged_in, never_reads_the_salary, reads_locally, refused, restart_all,
+                            restart_redis, setting_at, setting_everywhere, switch_over, user_everywhere, users_at,
+                            wait_alike, wait_reported, wait_serving)
 from harness import Stage, freeze, held, only_azimuth, wait_until  # noqa: E402
-from load import DISCONNECTED, Loop, Loops, reply_or_disconnect  # noqa: E402
+from load import DISCONNECTED, Loop, Loops, ask_anew, reply_or_disconnect  # noqa: E402
 from reading import replicas_of  # noqa: E402
 
 FILED_USERS = "user founder on >founder ~* +@all\nuser veteran on >veteran ~* +@all\n"
@@ -81,6 +82,35 @@ def a_member_that_was_away_gets_the_change_before_it_reads(stage: Stage) -> None
         never_reads_the_salary(away, ["absent", "absent"], until=lambda: reads_locally(away))
         assert "~*" not in user_everywhere(cluster.members(), "absent")
         assert setting_everywhere(cluster.members(), "timeout") == "600"
+
+
+@only_azimuth
+def a_member_that_returns_judges_nobody_by_older_users(stage: Stage) -> None:
+    """It finds no primary at first. After two seconds it counts as cut off, and goes by its own record."""
+    with reused(stage) as (cluster, primary, (away, other)):
+        for name in ("stayer", "leaver"):
+            change(primary, f"ACL SETUSER {name} on >{name} +@all")
+        away.kill(redis=True)
+        change(primary, "ACL SETUSER leaver off")
+        for node in (primary, other):
+            freeze(node.process)
+        away.redis.restart()
+        began = time.monotonic()
+        away.start()
+        with away.client(timeout=40) as leaver:
+            leaver.send("AUTH", "leaver", "leaver")
+            held(leaver.silent(0.5) or time.monotonic() > began + 1.9, "I12: it has not looked for the primary")
+        wait_until(lambda: ask_anew(away, "AUTH", "leaver", "leaver") == "OK", what="it counts as cut off")
+        away.redis.kill()
+        away.redis.restart()
+        wait_until(lambda: held(not refused(reply := ask_anew(away, "AUTH", "stayer", "stayer"), "WRONGPASS"),
+                                "a right password is refused") or reply == "OK", what="its Redis has the users again")
+        with logged_in(away.client(timeout=40), ["leaver", "leaver"]) as leaver:
+            leaver.send("AZIMUTH", "MEMBER", "REMOVE", other.id)
+            for node in (primary, other):
+                node.process.send_signal(signal.SIGCONT)
+            held(reply_or_disconnect(leaver) != "OK", "I12: a disabled user has removed a member")
+        wait_serving(cluster)
 
 
 @only_azimuth

@@ -3,8 +3,10 @@
 import re
 
 import regions
-from harness import Stage, only_azimuth, wait_until
-from netns import PlacedNode
+from harness import Stage, held, only_azimuth, wait_until
+from holding import refused
+from load import ask_anew, reply_or_disconnect
+from netns import PlacedCluster, PlacedNode
 from regions import Regions
 from resp import RespError
 
@@ -81,6 +83,39 @@ def the_primary_answers_what_the_replica_refuses_or_leaves_unanswered(stage: Sta
             wait_until(answered_nearby, 60, "a connection to the replica")
             assert direct.cmd("CLIENT", "PAUSE", "1000") == "OK"
             assert client.cmd("SELECT", "0") == "OK"
+
+
+@only_azimuth
+def a_login_at_a_replica_that_is_cut_off_does_not_count_at_the_primary(stage: Stage) -> None:
+    """The client node still reaches the primary, and has connections on which the users have logged in earlier."""
+    with PlacedCluster(stage, members=1, zones=[("eu-1", "eu")]) as cluster:
+        primary = cluster.wait_primary()
+        replica, node = cluster.add("r1", voter=False, bootstrap=2), cluster.add("s1", member=False)
+        for each in (replica, node):
+            each.place.zone = "ap-1", "ap"
+            each.start()
+        assert ask_anew(primary, "ACL", "SETUSER", "app", "on", ">app", "~*", "+@all") == "OK"
+        wait_until(lambda: node.get("/readyz")[0] == 200, 60, "the client node is ready")
+        wait_until(lambda: is_answered_by(replica, node, "AUTH", "app", "app"), 60, "logins stay in ap")
+
+        def intrude() -> bool:
+            """Whether the replica has accepted the login."""
+            with node.client(timeout=40) as client:
+                if reply_or_disconnect(client, "AUTH", "app", "app") != "OK":
+                    return False
+                assert direct.cmd("CONFIG", "SET", "maxclients", "1000") == "OK"
+                held(reply_or_disconnect(client, "INCR", "intruder") != 1, "I12: a disabled user has written")
+                return True
+
+        with primary.redis.connect() as direct, node.client() as earlier:
+            assert earlier.pipeline(["AUTH", "app", "app"], ["INCR", "n"]) == ["OK", 1]
+            cluster.cut(replica, primary)
+            cluster.cut(primary, replica)
+            assert ask_anew(primary, "ACL", "SETUSER", "app", "off") == "OK"
+            wait_until(lambda: refused(ask_anew(node, "AUTH", "app", "app"), "WRONGPASS"), what="the primary judges")
+            assert direct.cmd("CONFIG", "SET", "maxclients", "1") == "OK"  # the node can no longer ask it
+            wait_until(intrude, 30, "the replica judges")
+            assert direct.cmd("GET", "intruder") is None
 
 
 if __name__ == "__main__":

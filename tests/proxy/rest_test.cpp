@@ -187,6 +187,19 @@ TEST_CASE("REST: Redis's yes to a token lasts a second, or until users change") 
   CHECK(logins.check("t", 6000, 1, false) == kAsk);
 }
 
+TEST_CASE("REST: where changes go unheard, requests share only a question that is asked after them") {
+  using enum Logins::Verdict;
+  Logins logins;
+  const uint64_t first = logins.next_question();
+  CHECK(logins.check("t", 5000, 0, false, first) == kAsk);
+  const uint64_t later = logins.next_question();
+  CHECK(logins.check("t", 5000, 0, false, later) == kAsked);
+  logins.answered("t", Logins::Answer::kYes, 5000);
+  CHECK(logins.check("t", 5000, 0, false, later) == kAsk);
+  logins.answered("t", Logins::Answer::kYes, 5000);
+  CHECK(logins.check("t", 5000, 0, false, later) == kAccepted);
+}
+
 TEST_CASE("REST: 10,000 guesses a second cost 100 logins, and accepted tokens go on") {
   Logins logins;
   logins.answered("good", Logins::Answer::kYes, 0);

@@ -126,6 +126,8 @@ std::string RedisSession::run(const Words& words) {
   // A `quorum` write falls back on WAIT if its primary has just been demoted.
   if (name == "WAIT" && !redis().master()) return resp::error(kWaitAtReplica);
   if (name == "INFO") return text(redis().execute(words)->text);
+  if (words == Words{"ACL", "GETUSER", "default"})
+    return resp::array_head(2) + resp::bulk("commands") + resp::bulk("+@all");
 
   const Sharding* const sharding = simulation_.server(machine_).sharding;
   if (sharding == nullptr) return unknown(words);

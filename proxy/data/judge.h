@@ -1,0 +1,64 @@
+// Decides which Redis may judge a login or a right now (I9, I12). nearby.md has the reasons.
+//
+//   - The primary always may.
+//   - A replica may while its users are known to be the primary's.
+//   - A node that is cut off goes by a replica that has the users which the cluster last gave it.
+//     A login that is judged there reaches the primary only on a connection that logs in later.
+//
+// While none may, the client waits as for a primary. Owned by one worker.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "proxy/data/replica.h"
+
+namespace azimuth {
+
+class Judge {
+ public:
+  explicit Judge(Backend& backend) : backend_(backend) {}
+
+  // The replica that judges in the primary's place; null if none does.
+  const Replica::Place* replica() const;
+  // There is no primary, and this node's own Redis may judge. A connection still has to prove that
+  // it has reached Lease::users_process.
+  bool own_redis() const;
+  // The primary cannot be asked, so the users of replica() may be outdated.
+  bool cut_off() const;
+  // Every change of users through the cluster, or through this node, raises LoginRule::changes()
+  // before it is answered. Otherwise an earlier verdict says nothing about a later login.
+  bool hears_of_changes() const;
+
+  // The node has lost its primary, or has started without one.
+  void on_vacant();
+  // The primary has answered a new connection.
+  void on_primary_heard();
+  void on_tick();
+
+  // --- replicas of servers that azimuth does not control, which may return with older users
+  // A replica whose rights differ is compared again after so long.
+  static constexpr uint64_t kCompareAgainMs = 1000;
+  // Asks one server with azimuth's own login. The reply comes in a later turn, empty after a loss.
+  using OnReply = std::function<void(std::string_view reply)>;
+  using Ask = std::function<void(std::string_view request, OnReply on_reply)>;
+  // Tells `then` whether the replica gives `user` the primary's rights, unless the result has been
+  // dropped. That holds for the user's connections to the replica that were ready before this call.
+  [[nodiscard]] std::shared_ptr<void> compare_rights(const std::string& user, const Ask& primary,
+                                                     const Ask& replica,
+                                                     std::function<void(bool alike)> then);
+
+ private:
+  bool are_alike(const std::string& user, std::string_view one, std::string_view other);
+
+  Backend& backend_;
+  uint64_t current_ms_ = 0;        // when this node's Redis last led, was permitted, or judged
+  uint64_t own_from_ms_ = 0;       // in this vacancy it judges nothing before
+  uint64_t primary_heard_ms_ = 0;  // while the region is cut off; 0: it has not been
+  uint64_t logged_ms_ = 0;         // the last warning of a comparison
+};
+
+}  // namespace azimuth
