@@ -33,8 +33,13 @@ Position base_of(const std::vector<Fork>& forks, Position position) {
 const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& redis) {
   const std::vector<Fork>& kept = state.split.kept;
   if (kept.empty()) return state.forks;
+  // A Redis that has restarted from its AOF has an id that neither table knows.
+  const bool is_listed = epoch_of(kept, redis.replid) + epoch_of(state.forks, redis.replid) != 0;
+  const StreamOffset own = is_listed || !redis.aof_mark
+                               ? StreamOffset{redis.replid, redis.offset}
+                               : StreamOffset{redis.aof_mark->replid, redis.aof_mark->offset};
   const auto base_in = [&](const std::vector<Fork>& forks) -> std::optional<Position> {
-    const std::optional<Position> at = position_of(forks, redis.replid, redis.offset, {}, -1);
+    const std::optional<Position> at = position_of(forks, own.replid, own.offset, {}, -1);
     return at ? std::optional(base_of(forks, *at)) : std::nullopt;
   };
   // A lineage may span several epochs. If both tables have it, one may not know of the later ones.
