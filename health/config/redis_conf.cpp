@@ -11,6 +11,7 @@
 #include "health/config/change.h"
 #include "health/config/stand_in.h"
 #include "session/inline_words.h"
+#include "session/words.h"
 
 namespace azimuth {
 namespace {
@@ -240,8 +241,17 @@ RedisConf planned_conf(const RedisConf& users, const RedisPlan& plan) {
   } else {
     conf.push_back({"bind", address.host == "localhost" ? "127.0.0.1" : address.host});
   }
-  if (!plan.redis.password.empty()) conf.push_back({"requirepass", plan.redis.password});
-  if (takes_password(users, plan.redis)) {
+  // CONFIG GET shows `requirepass`, so it gets no password that is only another user's.
+  const auto closes = [](const std::string& rule) {
+    return rule == "off" || rule.find_first_of(">#") == 0;
+  };
+  const bool takes = takes_password(users, plan.redis);
+  const auto own = std::ranges::find_if(users, is_default_user);
+  const bool needless = !takes && own != users.end() && std::ranges::any_of(*own, closes);
+  if (!plan.redis.password.empty() && !needless) {
+    conf.push_back({"requirepass", plan.redis.password});
+  }
+  if (takes) {
     set_default_password(conf, DefaultUser::password_rules(plan.redis.password));
   }
   conf.push_back(plan.member ? Directive{kFenceDirective, kFenceReplicas}
@@ -298,7 +308,7 @@ RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
 
 std::string why_supervised(std::span<const std::string_view> args) {
   for (std::size_t i = 2; i + 1 < args.size(); i += 2) {
-    const std::string name = lower_case(args[i]);
+    const std::string name = lower_case(until_nul(args[i]));
     if (is_azimuths({name}, false)) return name + " is set by azimuth, which runs this Redis";
   }
   return {};

@@ -104,6 +104,8 @@ TEST_CASE("redis.conf: a line for the default user does not undo redis.password"
   plan.redis.username = "azimuth";
   CHECK(has(planned_conf({open}, plan), closed));
   CHECK(has(planned_conf({own}, plan), own));
+  CHECK_FALSE(has(planned_conf({own}, plan), {"requirepass", "pw"}));  // CONFIG GET would show it
+  CHECK(has(planned_conf({}, plan), {"requirepass", "pw"}));
 }
 
 TEST_CASE("redis.conf: a new password leaves the default user's rewritten rights") {
