@@ -227,6 +227,9 @@ class Checker {
       say("redis", "command",
           "command runs one Redis here, and [follow] or [shards] names servers that somebody else "
           "runs: write one of them");
+    } else if (redis.command.front().find(" --") != std::string::npos) {
+      // Messages name the program, and must not show its options.
+      say("redis", "command", "write each word of command in quotes of its own");
     } else if (redis.address != Endpoint{} && !is_loopback(redis.address)) {
       say("redis", "address",
           "a Redis that azimuth runs is reached from this machine alone: write no address, or one "

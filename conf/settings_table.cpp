@@ -561,6 +561,18 @@ constexpr SettingRow kRows[] = {
             "switchover button.",
      .sample = "\"secret\"",
      .text = TextRule::kSecret},
+    {.section = "admin",
+     .key = "protect_operations",
+     .field = field<&Settings::admin, &AdminSettings::protect_operations>,
+     .doc = "Without a password: a switchover or another operation needs the cluster key, unless "
+            "Redis has no password either. Azimuth's commands read it from cluster.key_file."},
+    {.section = "admin",
+     .key = "hosts",
+     .field = field<&Settings::admin, &AdminSettings::hosts>,
+     .doc = "With a loopback address: the names that a request may have as its Host, beside "
+            "loopback addresses. Add that of a reverse proxy. Unset: any.",
+     .sample = "[\"localhost\", \"status.example.com\"]",
+     .text = TextRule::kDomain},
 
     // [sentinel]
     {.section = "sentinel",

@@ -31,6 +31,8 @@ constexpr std::uint64_t kMaxmemoryPercent = 60;
 // A Redis that evicts takes writes while it is full, so a save can copy all its pages.
 constexpr std::uint64_t kEvictingMaxmemoryPercent = 40;
 constexpr int kIncludeDepthMax = 8;
+// Only under this head, of earlier releases, may a line that begins with `user "` be azimuth's.
+constexpr std::string_view kEarlierHead = "# Written by azimuth at each start,";
 
 bool is_azimuths(const Directive& line, bool member) {
   const auto matches = [&](std::string_view each) { return matches_pattern(each, line[0]); };
@@ -87,8 +89,7 @@ void set_default_password(RedisConf& conf, const Directive& password) {
 // Where redis.password is another user's, the default user keeps passwords of its own.
 bool takes_password(const RedisConf& users, const RedisSettings& redis) {
   return !redis.password.empty() &&
-         (redis.username.empty() || redis.username == "default" ||
-          std::ranges::count(DefaultUser::in(users).rules, "nopass") != 0);
+         (redis.username.empty() || redis.username == "default" || !has_default_password(users));
 }
 
 Outcome check_renames(const RedisConf& conf) {
@@ -102,18 +103,27 @@ Outcome check_renames(const RedisConf& conf) {
   return Done{};
 }
 
-// Redis writes users without quotes, even if a rule holds one. conf_text() quotes a user's name.
+// Redis writes users without quotes, even if a name or a rule holds one. So conf_text() begins its
+// own lines with USER. Redis 6.0 writes `requirepass` without quotes, too.
 Result<RedisConf> parse_lines(std::string_view text, const std::string& file, bool by_redis) {
   RedisConf conf;
   InlineArgs words;
+  const bool is_earlier = text.starts_with(kEarlierHead);
   for (std::size_t number = 1; !text.empty(); ++number) {
     std::string_view line = take_until(text, '\n');
     while (!line.empty() && is_blank(line.front())) line.remove_prefix(1);
     while (!line.empty() && is_blank(line.back())) line.remove_suffix(1);
     if (line.empty() || line.front() == '#') continue;
-    if (by_redis && line.starts_with("user ") && !line.starts_with("user \"")) {
-      conf.push_back(config::split(line, ' '));
-    } else if (line.find('\0') == line.npos && split_inline(line, words) && !words.args.empty()) {
+    const bool splits =
+        line.find('\0') == line.npos && split_inline(line, words) && !words.args.empty();
+    const bool is_quoted = is_earlier && splits && line.starts_with("user \"");
+    if (by_redis && line.starts_with("user ") && !is_quoted) {
+      Directive& user = conf.emplace_back(config::split(line, ' '));
+      if (line.starts_with("user  on ") || line.starts_with("user  off "))
+        user.emplace(user.begin() + 1);
+    } else if (by_redis && line.starts_with("requirepass ") && (!splits || words.args.size() > 2)) {
+      conf.push_back({"requirepass", std::string(line.substr(line.find(' ') + 1))});
+    } else if (splits) {
       conf.emplace_back(words.args.begin(), words.args.end())[0] = lower_case(words.args[0]);
     } else {
       return system_fault(azimuth::printable(file) + ":" + std::to_string(number) +
@@ -134,7 +144,10 @@ Outcome flatten(const RedisConf& conf, const ReadFiles& read, int depth, RedisCo
     if (line[1].empty()) continue;
     if (depth > kIncludeDepthMax)
       return system_fault(azimuth::printable(line[1]) + " includes itself");
-    const Result<std::string> text = read(line[1]);
+    // Redis changes its directory as soon as it reads `dir`.
+    const bool in_dir = !line[1].starts_with('/') && !value_in(out, "dir").empty();
+    Result<std::string> text = in_dir ? read(value_in(out, "dir") + "/" + line[1]) : std::string();
+    if (!text.ok() || text->empty()) text = read(line[1]);
     if (!text.ok()) return text.error();
     const Result<RedisConf> inner = parse_lines(*text, line[1], line[0] == "aclfile");
     if (!inner.ok()) return inner.error();
@@ -147,11 +160,11 @@ bool names_server(std::string_view word) {
   return word.ends_with("-server") && !word.starts_with('-');
 }
 
-void append_word(std::string& text, std::string_view word, bool always_quoted) {
+void append_word(std::string& text, std::string_view word) {
   const auto plain = [](char c) {
     return c > ' ' && c < 127 && c != '"' && c != '\'' && c != '\\';
   };
-  if (!always_quoted && !word.empty() && std::ranges::all_of(word, plain)) {
+  if (!word.empty() && std::ranges::all_of(word, plain)) {
     text += word;
     return;
   }
@@ -203,14 +216,19 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
   RedisCommand command{{words.begin(), ++next}, {}};
   RedisConf given;
   if (next != words.end() && !next->starts_with('-')) given.push_back({"include", *next++});
-  const auto first = next;
+  const auto first_option = static_cast<std::ptrdiff_t>(given.size());
+  bool has_input = false;
   for (; next != words.end(); ++next) {
-    if (next->starts_with("--")) {
+    const bool in_option = std::ssize(given) > first_option;
+    // Redis takes a first or last `-` for its input. An entry point may have added options since.
+    if (*next == "-" && (!in_option || given.back().size() > 1 || next + 1 == words.end())) {
+      has_input = true;
+    } else if (next->starts_with("--")) {
       const Result<RedisConf> line = parse_lines(next->substr(2), "redis.command", false);
       if (!line.ok()) return line.error();
       if (line->size() != 1) return system_fault("redis.command has a `--` without a name");
       given.push_back(line->front());
-    } else if (next == first) {
+    } else if (!in_option) {
       return system_fault("redis.command[" + std::to_string(next - words.begin()) +
                           "] is no option: write the server, then perhaps its file, then options "
                           "such as \"--maxmemory\", \"1gb\"");
@@ -218,8 +236,13 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
       given.back().push_back(*next);
     }
   }
+  if (has_input) given.insert(given.begin() + first_option, {"include", "/dev/stdin"});
   for (Directive& line : given) {
     if (line == Directive{"save"}) line.emplace_back();
+    // Redis never sees these lines, so it cannot refuse a file that was named behind one.
+    if (line.size() > 2 && line[0] != "bind" && line[0] != "user" && is_azimuths(line, false)) {
+      return system_fault("--" + line[0] + " takes one value: name the server's file first");
+    }
   }
   if (Outcome done = flatten(given, read, 0, command.conf); !done.ok()) return done.error();
   if (Outcome done = check_renames(command.conf); !done.ok()) return done.error();
@@ -270,9 +293,23 @@ std::vector<std::string> ignored_directives(const RedisConf& users, const RedisP
   return {names.begin(), names.end()};
 }
 
+RedisConf users_as_planned(const RedisConf& planned, const RedisConf& conf, RedisConf described) {
+  std::map<std::string, RedisConf> wanted = by_subject(planned), started = by_subject(conf);
+  std::erase_if(described, [&](const Directive& line) {
+    const std::string user = subject_of(line);
+    return line[0] != "user" || (wanted[user].empty() && !is_default_user(line)) ||
+           wanted[user] != started[user];
+  });
+  return described;
+}
+
 RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
-                            const RedisConf& left) {
+                            const RedisConf& left, const RedisConf& unchanged) {
   if (before.empty() || left.empty()) return planned;
+  std::map<std::string, RedisConf> as_given = by_subject(unchanged), found = by_subject(left);
+  // This setting changes what a user's line means.
+  if (value_in(left, "acl-pubsub-default") != value_in(before, "acl-pubsub-default")) as_given = {};
+  std::erase_if(as_given, [&](const auto& user) { return found[user.first] != user.second; });
   const bool member = value_in(planned, kFenceDirective) == kFenceReplicas ||
                       value_in(before, kFenceDirective) == kFenceReplicas;
   const std::map<std::string, RedisConf> now = by_subject(planned), then = by_subject(before);
@@ -281,6 +318,7 @@ RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
   const bool user_edited = user.rules != user_then.rules || (new_password && user.password.empty());
   const auto is_kept = [&](const Directive& line) {
     if (line[0] == "dir" || is_azimuths(line, member)) return false;
+    if (as_given.contains(subject_of(line))) return false;
     if (is_default_user(line)) return !user_edited;
     if (line[0] == "requirepass" && user_edited) return false;
     const auto a = now.find(subject_of(line)), b = then.find(subject_of(line));
@@ -306,10 +344,56 @@ RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
   return conf;
 }
 
+// Redis names a rule for an unknown command. Of any other fault, only the line's number is right.
+std::vector<DroppedRule> drop_refused_rule(RedisConf& conf, const RedisConf& planned,
+                                           std::string_view log) {
+  const auto says = [&](const std::string& text) { return log.find(text) != log.npos; };
+  const bool malformed = says("Error in user declaration");
+  std::vector<DroppedRule> dropped;
+  Directive* faulty = nullptr;
+  for (Directive& line : conf) {
+    if (line[0] != "user" || line.size() < 2 || std::ranges::count(planned, line) != 0) continue;
+    if (says("at line " + std::to_string(&line - conf.data() + 2) + ">")) faulty = &line;
+    for (auto rule = line.begin() + 2, end = rule; rule != line.end(); rule = end) {
+      for (++end;
+           !malformed && rule->starts_with('(') && !end[-1].ends_with(')') && end != line.end();)
+        ++end;
+      const std::string text = joined(std::span(rule, end), " ");
+      const bool idle = text == "alldbs" || text == "-post" || text == "-host:" ||
+                        ((rule[-1] == "~*" || rule[-1] == "(~*") && text.find_first_of("~%") == 0);
+      if (malformed ? !idle : !says("ACL rule '" + text + "'")) continue;
+      const bool closes = !idle && text.starts_with('-');
+      line.erase(rule, end);
+      if (closes) line.emplace_back("off");
+      dropped.push_back({line[1], text, closes});
+      break;
+    }
+  }
+  if (!malformed || !dropped.empty() || faulty == nullptr || faulty->size() <= 3) return dropped;
+  *faulty = {"user", (*faulty)[1], "off"};
+  return {{(*faulty)[1], "all", true}};
+}
+
+std::string why_no_text(std::span<const std::string_view> args) {
+  bool in_selector = false;  // where Redis itself parts the rules at spaces
+  for (const std::string_view rule : args.subspan(3)) {
+    in_selector = in_selector || rule.starts_with('(');
+    const bool has_blank =
+        rule.find_first_of(in_selector ? "\t\n\v\f\r" : " \t\n\v\f\r") != rule.npos;
+    if (has_blank && (in_selector || rule.starts_with('+')) && rule.find('|') != rule.npos) {
+      return "a rule holds white space, and would become several in Redis's file";
+    }
+    in_selector = in_selector && !rule.ends_with(')');
+  }
+  return {};
+}
+
 std::string why_supervised(std::span<const std::string_view> args) {
   for (std::size_t i = 2; i + 1 < args.size(); i += 2) {
     const std::string name = lower_case(until_nul(args[i]));
-    if (is_azimuths({name}, false)) return name + " is set by azimuth, which runs this Redis";
+    if (is_azimuths({name}, false) || name.starts_with("tls-auth-clients")) {
+      return name + " is set by azimuth, which runs this Redis";
+    }
   }
   return {};
 }
@@ -323,8 +407,8 @@ std::string value_in(const RedisConf& conf, std::string_view name, std::string_v
 
 bool has_default_password(const RedisConf& conf) {
   const DefaultUser user = DefaultUser::in(conf);
-  return std::ranges::count(user.rules, "nopass") + std::ranges::count(user.password, "nopass") ==
-         0;
+  const auto opens = [](const std::string& rule) { return equal_ignoring_case(rule, "nopass"); };
+  return std::ranges::none_of(user.rules, opens) && std::ranges::none_of(user.password, opens);
 }
 
 bool has_aof(const RedisConf& conf) { return lower_case(value_in(conf, "appendonly")) == "yes"; }
@@ -332,13 +416,14 @@ bool has_aof(const RedisConf& conf) { return lower_case(value_in(conf, "appendon
 std::string directive_text(const Directive& line) {
   std::string text;
   for (std::size_t i = 0; i < line.size(); ++i) {
-    append_word(text.append(i == 0 ? "" : " "), line[i], i == 1 && line[0] == "user");
+    append_word(text.append(i == 0 ? "" : " "), i == 0 && line[0] == "user" ? "USER" : line[i]);
   }
   return text;
 }
 
 std::string conf_text(const RedisConf& conf) {
-  std::string text = "# Written by azimuth at each start, from redis.command and CONFIG REWRITE.\n";
+  std::string text =
+      "# Azimuth writes this at each start, from redis.command and CONFIG REWRITE.\n";
   for (const Directive& line : conf) text += directive_text(line) + '\n';
   return text;
 }

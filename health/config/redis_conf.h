@@ -4,8 +4,9 @@
 //
 // Invariants: all of it goes into one flat file, so no password is on a command line and the user's
 // files are never written. What CONFIG REWRITE has put into that file is kept at the next start,
-// except for `replicaof` and for directives that the user has edited since. Pure. Source: config.c
-// of Redis 6.0 to 8.
+// except for `replicaof`, for directives that the user has edited since, and for Redis's
+// description of a user that no client has changed. Pure. Source: config.c and acl.c of Redis 6.0
+// to 8.
 #pragma once
 
 #include <cstdint>
@@ -31,7 +32,7 @@ struct RedisCommand {
   std::vector<std::string> program;  // the server, after any wrapper such as numactl
   RedisConf conf;                    // its file with includes and aclfile, then its arguments
 };
-// Returns the text of a file, or of all files that match a pattern.
+// Returns the text of a file, or of all files that match a pattern. A `-` is read as /dev/stdin.
 using ReadFiles = std::function<Result<std::string>(const std::string& pattern)>;
 // `words` is not empty. An error names the file and line, or the argument, and quotes no value.
 // To rename CONFIG or INFO is an error.
@@ -54,11 +55,25 @@ RedisConf planned_conf(const RedisConf& users, const RedisPlan& plan);
 // The names of the user's directives that planned_conf() leaves out, each once.
 std::vector<std::string> ignored_directives(const RedisConf& users, const RedisPlan& plan);
 
-// What to start with. `before` is planned_conf() at the last start, and `left` is the file as that
-// Redis left it; both are empty at the first start.
+// Of the users that a Redis has `described` after its start with `conf`, those that are as planned.
+RedisConf users_as_planned(const RedisConf& planned, const RedisConf& conf, RedisConf described);
+// What to start with. `before` is planned_conf() at the last start, `unchanged` is
+// users_as_planned() then, and `left` is the file as that Redis left it. All are empty at first.
 RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
-                            const RedisConf& left);
+                            const RedisConf& left, const RedisConf& unchanged = {});
 
+struct DroppedRule {
+  std::string user, rule;
+  bool closes = false;  // the rule may have denied something, so the user is switched off
+};
+// Removes from the kept users of `conf` the rule that ended a start of Redis, by that start's
+// `log`. Redis refuses some descriptions of another version's, and a few of its own.
+std::vector<DroppedRule> drop_refused_rule(RedisConf& conf, const RedisConf& planned,
+                                           std::string_view log);
+
+// Why this ACL SETUSER, given as the whole command, is refused; empty if it is not. Up to 7.0,
+// Redis takes `+select|0 +@all` for one rule, and writes it into its file as it is.
+std::string why_no_text(std::span<const std::string_view> args);
 // Why this CONFIG SET, given as the whole command, is refused outside a cluster; empty if it is
 // not.
 std::string why_supervised(std::span<const std::string_view> args);

@@ -34,6 +34,13 @@ std::vector<std::string> bound_hosts(const RedisConf& conf, const std::string& o
 }
 
 Result<ListenerKeys> tls_keys_of(const RedisConf& conf) {
+  for (const std::string name : {"tls-auth-clients-user", "tls-ciphers", "tls-ciphersuites"}) {
+    if (const std::string value = lower_case(value_in(conf, name));
+        !value.empty() && value != "off") {
+      return system_fault(name + ": azimuth's listeners choose their own ciphers, and take no " +
+                          "certificate for a login. Remove it if you can do without");
+    }
+  }
   if (lower_case(value_in(conf, "tls-protocols", "TLSv1.2")).find("tlsv1.2") == std::string::npos) {
     return system_fault("tls-protocols: azimuth's listeners take TLSv1.2 and TLSv1.3, not fewer");
   }
@@ -70,6 +77,11 @@ Result<std::vector<ListenerKeys>> ports_of(const RedisConf& conf,
     }
   }
   if (const std::string path = value_in(conf, "unixsocket"); !path.empty()) {
+    if (!value_in(conf, "unixsocketgroup").empty()) {
+      return system_fault(
+          "unixsocketgroup: the socket gets azimuth's group. Remove it, and put the socket into a "
+          "folder that has the wanted group and the setgid bit");
+    }
     const std::string mode = value_in(conf, "unixsocketperm", "700");
     ports.push_back({{"unixsocket", "address", azimuth::quoted("unix:" + path)},
                      {"unixsocketperm", "unix_mode", "0o" + (mode == "0" ? "700" : mode)}});

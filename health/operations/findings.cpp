@@ -367,11 +367,40 @@ Finding not_ready(const std::string& reason) {
                     "run azimuth doctor at the other nodes, too");
 }
 
-Finding admin_port_open(const std::string& address, bool local) {
+Findings admin_findings(const Settings& settings) {
+  const AdminSettings& admin = *settings.admin;
+  const std::string address = to_string(admin.address);
   const std::string text = "the admin listener at " + address + " has no admin.password, so ";
-  if (local) return fine("admin_open", address, text + "all users of this machine are operators");
-  return as_warning(problem_of("admin_open", address, text + "whoever reaches it is an operator",
-                               "set admin.password on every node, unless a firewall guards it"));
+  const std::string who =
+      is_loopback(admin.address) ? "any user of this machine" : "whoever reaches it";
+  Findings all;
+  if (settings.cluster && !admin.protect_operations) {
+    all.push_back(
+        as_warning(problem_of("admin_open", address, text + who + " is an operator",
+                              "add `protect_operations = true` under [admin] on every node")));
+  } else {
+    all.push_back(fine("admin_open", address, text + who + " can read the status"));
+  }
+  if (admin.address.kind == Endpoint::Kind::kTcp && is_loopback(admin.address) &&
+      admin.hosts.empty()) {
+    all.push_back(as_warning(problem_of(
+        "admin_hosts", address, "a web page in a browser on this machine can read " + address,
+        R"(add `hosts = ["localhost"]` under [admin], with the name of any reverse proxy)")));
+  }
+  return all;
+}
+
+// A pod's listener is in its arguments, which `azimuth doctor` does not see.
+Finding redis_open(const std::string& address, const Settings& settings) {
+  const std::string text = "Redis at " + address + " has no password, so ";
+  const auto is_local = [](const ListenSettings& each) { return is_loopback(each.address); };
+  const bool is_pod = settings.cluster && !settings.cluster->stateful_set.empty();
+  if (!is_pod && std::ranges::all_of(settings.listen, is_local)) {
+    return fine("no_password", address, text + "any user of this machine can use it");
+  }
+  return as_warning(
+      problem_of("no_password", address, text + "whoever reaches this node can use it",
+                 "give the user default a password, unless a firewall guards the port"));
 }
 
 Finding settings_unknown() {

@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "conf/settings.h"
 #include "health/operations/node_answer.h"
 #include "health/redis/redis_state.h"
 
@@ -97,7 +98,9 @@ Finding running_finding(const std::string& id, bool runs);
 // For a node of which no other finding says why it is not ready.
 Finding not_ready(const std::string& reason);
 Finding settings_unknown();
-// For an admin listener without a password. `local`: only this machine reaches `address`.
-Finding admin_port_open(const std::string& address, bool local);
+// For an admin listener without a password. Requires `settings.admin`.
+Findings admin_findings(const Settings& settings);
+// For a Redis that serves clients without a login. A warning if other machines reach a listener.
+Finding redis_open(const std::string& address, const Settings& settings);
 
 }  // namespace azimuth

@@ -15,6 +15,7 @@
 #include "conf/settings_table.h"
 #include "conf/url.h"
 #include "health/config/change.h"
+#include "proxy/control/admin/admin_login.h"
 #include "proxy/control/reload/places.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/peer/cluster_key.h"
@@ -82,6 +83,20 @@ Option& add_config_option(Command& command, std::string help, std::string& into)
   return command.text("--config,-c", "FILE", std::move(help), into);
 }
 
+// From the first settings that have a cluster key: the named or usual ones, or those that `azimuth
+// init` writes for an ordinary user.
+void find_operations_password(const std::string& named) {
+  const char* const home = std::getenv("HOME");
+  for (const std::string& file :
+       {named.empty() ? usual_settings_file() : named,
+        home != nullptr ? home + std::string("/.azimuth/azimuth.toml") : ""}) {
+    const auto cluster = unchecked_settings({file, {}, {}}).cluster;
+    const Result<KeyList> keys = read_cluster_key(cluster ? cluster->key_file : "");
+    if (keys.ok())
+      ::setenv(kOperationsPasswordVariable, operations_password(keys->front()).c_str(), 0);
+  }
+}
+
 }  // namespace
 
 std::vector<std::string> overrides_in_environment() {
@@ -89,6 +104,10 @@ std::vector<std::string> overrides_in_environment() {
   std::vector<std::string> lines;
   for (const std::string& line : config::split(value != nullptr ? value : "", '\n')) {
     if (!trimmed(line).empty()) lines.emplace_back(trimmed(line));
+  }
+  // Not a line of kOverridesVariable, where an earlier release's image would refuse it.
+  if (const char* const protect = std::getenv("AZIMUTH_PROTECT_OPERATIONS")) {
+    lines.insert(lines.begin(), std::string("admin.protect_operations=") + protect);
   }
   return lines;
 }
@@ -175,6 +194,7 @@ Option& add_node_options(Command& command, NodeArguments& arguments) {
 }
 
 std::string node_address(const Command& command, const NodeArguments& arguments) {
+  find_operations_password(arguments.config_file);
   const bool is_named = !arguments.config_file.empty();
   if (!is_named && !arguments.address.empty()) return arguments.address;
   const std::string file = is_named ? arguments.config_file : usual_settings_file();

@@ -340,11 +340,11 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
   worker.backend().changes().expect(client.self, worker.now_ms(), nullptr);
   if (followed) return change_followed(worker, client, request, row);
   const std::vector<std::string_view> args = all_args(request);
+  std::string why = is(row, CommandId::kAclSetuser) ? why_no_text(args) : "";
   if (is(row, CommandId::kConfigSet)) {
-    const std::string why =
-        worker.settings().cluster ? config::why_managed(args) : why_supervised(args);
-    if (!why.empty()) return refuse_change(worker, client, request, row, why);
+    why = worker.settings().cluster ? config::why_managed(args) : why_supervised(args);
   }
+  if (!why.empty()) return refuse_change(worker, client, request, row, why);
   std::optional<config::Change> change = config::change_of(row.name, args);
   if (!change) return std::nullopt;
   if (is_too_large(*change)) {

@@ -97,8 +97,9 @@ Outcome Control::open() {
   if (!settings_->admin) return Done{};
   admin_ = std::make_unique<AdminServer>(
       &loop_, [this](std::string_view path) { return admin_response(path); }, HttpLimits{},
-      [this](std::string_view path, std::string_view query) { return admin_action(path, query); });
-  admin_->set_password(settings_->admin->password);
+      [this](std::string_view path, std::string_view query) { return admin_action(path, query); },
+      [this](std::string_view authorization) { return may_operate(authorization); });
+  admin_->set_settings(*settings_->admin);
   admin_->transfers().surroundings = [this] { return surroundings(); };
   Outcome opened = admin_->listen(settings_->admin->address);
   if (opened.ok()) log_info("admin_open", {{"addr", to_string(admin_->bound())}});
@@ -337,7 +338,7 @@ std::pair<size_t, size_t> Control::put_in_force(const Settings& wanted) {
   if (group_) group_->set_preference(*settings_->cluster);
   if (group_) group_->migration().set_settings(*settings_);
   if (group_) group_->set_merge_keys(settings_->merge.keys);
-  if (admin_) admin_->set_password(settings_->admin->password);
+  if (admin_) admin_->set_settings(*settings_->admin);
   for (const SettingChange& change : changed) {
     log_info("setting_changed",
              {{"key", change.key}, {"before", change.before}, {"after", change.after}});

@@ -157,6 +157,7 @@ class Control {
 
   // control_status.cpp
   AdminResponse admin_response(std::string_view path);
+  bool may_operate(std::string_view authorization);
   NodeReport node_status();
   NodeReport status_without_secrets();
   void refresh_board();

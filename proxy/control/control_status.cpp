@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "proxy/base/clock.h"
+#include "proxy/control/admin/admin_login.h"
 #include "proxy/control/control.h"
 #include "proxy/data/login_rule.h"
 #include "proxy/data/worker.h"
@@ -68,6 +69,18 @@ AdminResponse Control::admin_response(std::string_view path) {
   board_.refresh_facts(kFactsAgeMsMax);
   const std::vector<const WorkerMetrics*> workers = metrics();
   return admin_page(path, {[this] { return node_status(); }, workers});
+}
+
+// A member that is in sync has the cluster's users. If it needs no login, neither does anybody.
+bool Control::may_operate(std::string_view authorization) {
+  if (!group_) return true;  // each operation is refused then
+  const auto is_proved = [&](const ClusterKeys& keys) {
+    return proves_password(authorization, operations_password(keys));
+  };
+  const std::optional<RedisSettings>& redis = settings_->redis;
+  return std::ranges::any_of(group_->messenger().ring().keys(), is_proved) ||
+         (redis && redis->username.empty() && redis->password.empty() &&
+          admin_response("/readyz/synced").status == 200);
 }
 
 NodeReport Control::node_status() {

@@ -55,6 +55,8 @@ std::string settings_text(const Plan& plan) {
   table("[admin]");
   put("address", to_string(plan.admin), "the status page, and `azimuth status`");
   put("password", plan.admin_password);
+  raw("protect_operations", "true", "a switchover and its like need the cluster key");
+  raw("hosts", "[\"localhost\"]", "add the name of a reverse proxy");
   table("[peer]");
   put("address", to_string(plan.peer), "other nodes, by TCP and UDP");
   put("advertise", to_string(plan.advertise), "where they reach this machine");

@@ -275,8 +275,9 @@ int init(const Options& options) {
   return carry_out(options, home, plan, [&](const Json& status) {
     if (plan.source) {
       say(plan.id + " copies from " + to_string(plan.source->addresses.front()) +
-          " and forwards its clients there. Point the applications at it, and then run:\n\n"
-          "    azimuth takeover\n\nMore members can join after that.");
+          " and forwards its clients there. Point the applications at it, and then run:\n\n    " +
+          (home.is_system ? "sudo " : "") +
+          "azimuth takeover\n\nMore members can join after that.");
     } else if (!status.is_null()) {
       say(plan.id + " is the primary of the new cluster " + plan.cluster + ".");
     }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <iterator>
 #include <map>
 #include <set>
 #include <utility>
@@ -241,7 +242,7 @@ int run_doctor(const RunOptions* options, const std::string& admin, bool as_json
     const RedisExam redis = examine_redis(*options);
     all = redis.findings;
     if (const auto& own = options->settings.admin; own && own->password.empty()) {
-      all.push_back(admin_port_open(to_string(own->address), is_loopback(own->address)));
+      std::ranges::move(admin_findings(options->settings), std::back_inserter(all));
     }
     if (options->settings.cluster) {
       const std::vector<std::string> removed = texts_of(member(status, "cluster"), "removed");

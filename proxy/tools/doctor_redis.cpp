@@ -64,6 +64,7 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
                 RedisExam& exam) {
   const RedisSettings& login = *settings.redis;
   const bool member = settings.cluster.has_value();
+  const bool is_open = !reply_to(redis, {"DBSIZE"}).error;
   const merge::Reply greeted = try_login(redis, login.username, login.password);
   const merge::Reply info = greeted.error ? greeted : reply_to(redis, {"INFO"});
   const std::string text = info.text.value_or("");
@@ -84,6 +85,7 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
   if (const auto save = setting_at(redis, "save")) sight.saves = !save->empty();
   exam.release = sight.state.release();
   append_findings(exam.findings, redis_findings(sight));
+  if (is_open) exam.findings.push_back(redis_open(address, settings));
   if (!member) return;
   append_findings(exam.findings, rights_at(redis, address, login.username));
   for (const char* const name : kComparedSettings) {

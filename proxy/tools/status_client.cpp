@@ -38,7 +38,11 @@ Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method
   std::string request(method);
   request.append(" ").append(target).append(" HTTP/1.1\r\nHost: ");
   request.append(endpoint.kind == Endpoint::Kind::kTcp ? to_string(endpoint) : "localhost");
-  if (const char* const password = std::getenv(kAdminPasswordVariable)) {
+  const char* password = std::getenv(kAdminPasswordVariable);
+  if (password == nullptr && method == "POST" && kept == nullptr) {
+    password = std::getenv(kOperationsPasswordVariable);
+  }
+  if (password != nullptr) {
     request.append("\r\nAuthorization: ").append(basic_authorization(password));
   }
   request.append("\r\nContent-Length: 0\r\nConnection: close\r\n\r\n");
@@ -132,7 +136,12 @@ int run_wish(const char* command, const std::string& address, const std::string&
     *refusal = why;
     return 1;
   };
-  const auto asked = http_request(node->endpoint, "POST", target, kTimeoutMs);
+  auto asked = http_request(node->endpoint, "POST", target, kTimeoutMs);
+  // The node has no admin.password, or has not read it yet, and wants the key instead.
+  if (asked.ok() && asked->status == 403 && std::getenv(kAdminPasswordVariable) != nullptr) {
+    ::unsetenv(kAdminPasswordVariable);
+    asked = http_request(node->endpoint, "POST", target, kTimeoutMs);
+  }
   if (!asked.ok()) return node->no_answer(asked.error().message);
   if (asked->status == 401) return node->no(why_unauthorized());
   std::string body = asked->body;

@@ -16,6 +16,8 @@ namespace azimuth {
 
 inline constexpr std::uint16_t kUsualAdminPort = 9380;
 inline constexpr const char* kAdminPasswordVariable = "AZIMUTH_ADMIN_PASSWORD";
+// Carries operations_password() within the process. It is sent with operations only.
+inline constexpr const char* kOperationsPasswordVariable = "AZIMUTH_OPERATIONS_PASSWORD";
 
 // Parses the value of --addr.
 Result<Endpoint> admin_endpoint(const std::string& address);

@@ -69,7 +69,9 @@ TEST_CASE("tables that come and go need a restart") {
 
   const Changes removed = change({"admin.address=127.0.0.1:9380"}, {});
   CHECK(removed == Changes{{"admin.address", "\"127.0.0.1:9380\"", "", true},
-                           {"admin.password", "\"\"", "", true}});
+                           {"admin.password", "\"\"", "", true},
+                           {"admin.protect_operations", "false", "", true},
+                           {"admin.hosts", "[]", "", true}});
 }
 
 }  // namespace

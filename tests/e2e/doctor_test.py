@@ -57,6 +57,23 @@ def persistence_memory_and_login_of_one_redis(stage: Stage) -> None:
 
 
 @only_azimuth
+def what_is_open_is_named_with_the_line_that_closes_it(stage: Stage) -> None:
+    def advice(*lines: str) -> dict[str, str]:
+        found = doctor(stage, node.file, *(f"--set={line}" for line in lines))
+        return {each["name"]: each["advice"] for each in found if each["level"] == "warning"}
+
+    with Cluster(stage, members=1) as cluster:
+        node = cluster.wait_whole()
+        found = advice("listen.0.address=0.0.0.0:6380")
+        assert "protect_operations = true" in found["admin_open"] and 'hosts = ["localhost"]' in found["admin_hosts"]
+        assert "no_password" in found
+        at_redis(node.redis, "CONFIG", "SET", "requirepass", "secret")
+        assert not {"admin_open", "admin_hosts", "no_password"} & advice(
+            "listen.0.address=0.0.0.0:6380", "redis.password=secret", "admin.protect_operations=true",
+            'admin.hosts=["localhost"]').keys()
+
+
+@only_azimuth
 def a_redis_that_the_node_will_start_is_not_missed(stage: Stage) -> None:
     data = os.path.join(harness.directory(), "never-made")
     for program, level, said in (("sh", "ok", "will start sh itself"), ("no-such-server", "problem", "there is no")):

@@ -154,6 +154,44 @@ def users_and_settings_outlive_redis_and_azimuth(stage: Stage) -> None:
 
 
 @only_azimuth
+def users_and_settings_stay_text(stage: Stage) -> None:
+    node, login = Alone(stage).start(), ('a "b',)
+    for name in ('"bob', '"shop"', "it's", ""):
+        assert node.ask("ACL", "SETUSER", name, "on", ">p", "+ping") == "OK"
+    for rule in ("+select|0\nlogfile planted", "+select|0 +@all", "(+select|0\nlogfile\tplanted)"):
+        assert node.ask("ACL", "SETUSER", "it's", rule).startswith("ERR")
+    assert node.ask("CONFIG", "SET", "requirepass", *login) == "OK"
+    users = node.ask("ACL", "USERS", login=login)
+    for _ in range(2):
+        kill_redis(node.data)
+        eventually(lambda: node.ask("ACL", "USERS", login=login), users)
+        assert node.ask("PING", login=('"bob', "p")) == "PONG"
+    node.stop()
+
+
+@only_azimuth
+def users_and_settings_of_another_version_neither_stop_the_start_nor_open_a_user(stage: Stage) -> None:
+    for logfile in ("", "redis.log"):
+        node = Alone(stage, "redis-server", "--logfile", logfile, *(
+            f"--user {name} on >p ~* +@all" for name in ("given", "granted", "denied", "odd", "deleted"))).start()
+        for name in ("granted", "denied", "odd"):
+            assert node.ask("ACL", "SETUSER", name, "-set") == "OK"
+        assert node.ask("ACL", "DELUSER", "deleted") == 1
+        node.stop()
+        conf = pathlib.Path(node.data, "redis/redis.conf")
+        for name, rules in (("granted", "+former -host: alldbs"), ("denied", "-former"), ("odd", "newer")):
+            conf.write_text(re.sub(f"(?m)^user {name} .*", rf"\g<0> {rules}", conf.read_text()))
+        node.start()
+        assert " given on >p ~* +@all\n" in conf.read_text()
+        assert node.ask("GET", "a", login=("granted", "p")) is None
+        assert node.ask("SET", "a", 1, login=("granted", "p")).startswith("NOPERM")
+        for name in ("denied", "odd", "deleted"):
+            assert node.ask("PING", login=(name, "p")).startswith("WRONGPASS")
+        assert "event=redis_rule_dropped user=denied rule=-former" in node.log()
+        node.stop()
+
+
+@only_azimuth
 def the_users_file_wins_where_that_is_safe(stage: Stage) -> None:
     node, port = Alone(stage), free_port()
     (node.dir / "users.acl").write_text("user app on >app-pass ~* +@all\n")
@@ -271,7 +309,7 @@ def a_command_that_cannot_work_is_refused_with_the_cause(stage: Stage) -> None:
     node, foreign = Alone(stage), stage.redis()
     (node.dir / "broken.conf").write_text('timeout 0\nrequirepass "hush\n')
     for command, cause in ((["no-such-server"], "cannot start no-such-server: No such file"),
-                           (["redis-server --timeout 5"], "each word"),
+                           (["redis-server redis.conf"], "each word"),
                            (["false"], "false ended with exit code 1 at its start"),
                            (["redis-server", "--maxmemry", "hush"], "Its last lines:\n(.*\n)*.* >>> 'maxmemry "),
                            (["redis-server", "--requirepass", "hush", "#", "prod"], ">>> 'requirepass "),
@@ -280,6 +318,8 @@ def a_command_that_cannot_work_is_refused_with_the_cause(stage: Stage) -> None:
         node.write(*command)
         said = node.refusal()
         assert re.search(cause, said) and "hush" not in said, said
+    node.write("redis-server --requirepass hush")
+    assert "each word" in node.refusal(2) and "hush" not in node.log()
     node.write(keys=f'address = "{foreign.endpoint}"')
     assert "another server listens" in node.refusal()
     node.write(keys='address = "0.0.0.0:6379"')

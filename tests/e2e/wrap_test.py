@@ -1,8 +1,9 @@
 """`azimuth wrap`: a redis-server's command line means behind azimuth what it means by itself."""
-# load: 5 s, 50 % of a core
+# load: 8 s, 50 % of a core
 import contextlib
 import os
 import pathlib
+import signal
 import subprocess
 import tempfile
 from typing import Any, Iterator
@@ -26,8 +27,10 @@ class Folder:
         self.wrap = [os.path.abspath(stage.binary), "wrap", "--config", str(self.settings), "--"]
 
     @contextlib.contextmanager
-    def running(self, *options: str, wrapped: bool = True) -> Iterator[Any]:
+    def running(self, *options: str, wrapped: bool = True, stdin: str = "") -> Iterator[Any]:
         words = [*(self.wrap if wrapped else []), "redis-server", *options]
+        if stdin:
+            words = ["bash", "-c", 'exec "${@:2}" < <(echo "$1")', "bash", stdin, *words]
         with open(self.path / "log", "wb") as log:
             process = spawn(words, log, stdout=log, cwd=self.path)
         started = "event=started" if wrapped else "eady to accept"
@@ -84,6 +87,27 @@ def the_servers_ports_become_listeners(stage: Stage) -> None:
 
 
 @only_azimuth
+def a_configuration_from_a_pipe_holds_also_when_redis_restarts(stage: Stage) -> None:
+    for options in ("/dev/stdin --port {}", "- --port {}", "--port {} -", "--port {} - --hz 20"):
+        folder = Folder(stage)
+        with folder.running(*options.format(folder.port).split(), stdin="bind 127.0.0.1\nrequirepass s3cret"):
+            assert folder.ask("GET", "a").startswith("NOAUTH")
+            os.kill(int((folder.path / "azimuth/redis/redis.pid").read_text()), signal.SIGKILL)
+            wait_until(lambda: folder.log().count("eady to accept") == 2 and folder.ready().returncode == 0)
+            assert folder.ask("GET", "a", password="s3cret") is None
+            assert folder.ask("GET", "a").startswith("NOAUTH")
+
+
+@only_azimuth
+def azimuths_own_settings_may_come_from_a_pipe(stage: Stage) -> None:
+    folder = Folder(stage)
+    folder.wrap[3] = "/dev/stdin"
+    with folder.running("--bind", "127.0.0.1", "--port", str(folder.port),
+                        stdin=folder.settings.read_text() + '[redis]\npassword = "s3cret"'):
+        assert folder.ask("GET", "a").startswith("NOAUTH")
+
+
+@only_azimuth
 def a_replica_announces_the_port_that_clients_use(stage: Stage) -> None:
     folder, primary = Folder(stage), stage.redis("--repl-diskless-sync-delay", "0")
     with folder.running("--bind", "127.0.0.1", "--port", str(folder.port),
@@ -94,7 +118,7 @@ def a_replica_announces_the_port_that_clients_use(stage: Stage) -> None:
 @only_azimuth
 def protected_mode_keeps_a_server_without_a_password_on_loopback(stage: Stage) -> None:
     folder = Folder(stage)
-    for options in ("", "--bind * --protected-mode yes", "--requirepass x --user default on nopass"):
+    for options in ("", "--bind * --protected-mode yes", "--requirepass x --user default on NoPass"):
         with folder.running("--port", str(folder.port), *options.split()):
             assert f"azimuth ready listen=127.0.0.1:{folder.port} " in folder.log()
             assert "event=protected_mode" in folder.log()
@@ -106,6 +130,10 @@ def what_cannot_work_is_refused_with_the_reason(stage: Stage) -> None:
     for options, reason in (("--cluster-enabled yes", "cluster://"), ("--sentinel", "sentinel://"),
                             ("--port 0", "give a port"), ("--port many", "bind and port"),
                             ("--tls-port 1 --tls-protocols TLSv1.3", "not fewer"),
+                            ("--tls-port 1 --tls-auth-clients-user CN", "tls-auth-clients-user:"),
+                            ("--tls-port 1 --tls-ciphers HIGH", "tls-ciphers:"),
+                            ("--unixsocket s --unixsocketgroup users", "unixsocketgroup:"),
+                            ("--port 1 redis.conf", "file first"),
                             ("--tls-port 1", "tls-port needs"), ("none.conf", "cannot read none.conf"),
                             (f"--port {folder.port} --requirpass s3cret", "requirpass ...")):
         done = subprocess.run([*folder.wrap, "redis-server", *options.split(), "--requirepass", "s3cret"],

@@ -30,6 +30,13 @@ def refuses(machine: Machine, *words: str, saying: str, code: int = 1, **named: 
     assert machine.files() == before
 
 
+def http_status(machine: Machine, method: str, target: str, host: str = "127.0.0.1:9380") -> int:
+    """At the admin port, without any secret."""
+    with machine.client(9380) as client:
+        client.sock.sendall(f"{method} {target} HTTP/1.1\r\nHost: {host}\r\nContent-Length: 0\r\n\r\n".encode())
+        return int(client.sock.makefile("rb").readline().split()[1])
+
+
 def install_module(machine: Machine, version: int) -> None:
     source = pathlib.Path(__file__).with_name("tally_module.c").read_text()
     subprocess.run(["cc", "-shared", "-fPIC", "-xc", "-o", machine.root / MODULE[1:], "-"], check=True, timeout=60,
@@ -91,6 +98,15 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
             assert machine.settings.read_text() == settings
 
         wait_until(lambda: all(len(each.status()["cluster"]["voters"]) == 3 for each in (b, c)), what="three vote")
+        for machine in (a, b):
+            assert http_status(machine, "POST", "/member?remove=c") == 403
+            assert http_status(machine, "GET", "/metrics") == http_status(machine, "GET", "/healthz", "a.test") == 200
+            assert http_status(machine, "GET", "/status", "a.test") == 403
+        a.settings.write_text(a.settings.read_text().replace('["localhost"', '["localhost", "a.test"'))
+        a.reload()
+        assert http_status(a, "GET", "/status", "A.test:443") == 200
+        b.start("azimuth", "align", user=ORDINARY_USER).says("needs the cluster key")
+        b.run("azimuth", "align", "--addr", "127.0.0.1:9380")
         a.power_off()
         writes(b, password)
         assert c.ask("GET", "k", password=password) == b"v"
@@ -174,6 +190,12 @@ def an_ordinary_user_gets_a_node_in_the_foreground_and_no_open_port_without_a_pa
         assert pathlib.Path(f"/proc/{child_of(joiner)}").stat().st_uid == SERVICE_USER
         assert b.ask("GET", "k") == b"v"
         assert b.ask("PING", host=a.address) is None and a.ask("PING", host=b.address) is None
+        assert http_status(b, "POST", "/align") == 202
+        assert a.ask("CONFIG", "SET", "requirepass", "s3cret") == "OK"
+        wait_until(lambda: http_status(b, "POST", "/align") == 403, what="operations need the key")
+        a.run("azimuth", "align", user=ORDINARY_USER)
+        assert a.ask("CONFIG", "SET", "protected-mode", "no", password="s3cret") == "OK"
+        assert a.ask("CONFIG", "SET", "requirepass", "", password="s3cret") == "OK"
         assert second.interrupt() == 0, second.output()
         assert first.interrupt() == 0, first.output()
         assert b.ask("PING") is None

@@ -56,6 +56,27 @@ TEST_CASE("redis.conf: any bytes stay one value") {
   CHECK(*parse_conf(conf_text(conf), "file") == conf);
 }
 
+TEST_CASE("redis.conf: a user's name in quotes is azimuth's only in a file of an earlier release") {
+  const std::string lines = "user \"a\" on\nuser \"b on\n";
+  CHECK(*parse_conf(conf_text({}) + lines, "file") ==
+        RedisConf{{"user", "\"a\"", "on"}, {"user", "\"b", "on"}});
+  CHECK(*parse_conf("# Written by azimuth at each start, from\n" + lines, "file") ==
+        RedisConf{{"user", "a", "on"}, {"user", "\"b", "on"}});
+}
+
+TEST_CASE("redis.conf: a user's own line returns while Redis describes that user as at its start") {
+  const Directive own = {"user", "u", "+@read"}, described = {"user", "u", "+get"};
+  const RedisConf planned = planned_conf({own}, plan_of(false));
+  const RedisConf unchanged = users_as_planned(planned, planned, {described});
+  CHECK(has(with_kept_changes(planned, planned, {described}, unchanged), own));
+  for (const RedisConf& left : {RedisConf{{"user", "u", "off"}}, RedisConf{{"hz", "20"}},
+                                RedisConf{described, {"acl-pubsub-default", "allchannels"}}}) {
+    const RedisConf kept = with_kept_changes(planned, planned, left, unchanged);
+    CHECK_FALSE(has(kept, own));
+    CHECK(users_as_planned(planned, kept, {described}).empty());
+  }
+}
+
 TEST_CASE("redis.conf: only a member's replication is azimuth's") {
   const RedisConf users = {{"min-replicas-to-write", "0"}, {"replicaof", "a", "1"}, {"port", "0"}};
   const RedisConf member = planned_conf(users, plan_of(true));

@@ -97,6 +97,7 @@ def a_password_is_added_by_a_rolling_update(stage: Any) -> None:
         release.install(auth={"enabled": False})
         release.upgrade(auth=None)
         assert release.secret() is None
+        assert "auth.enabled=false" in release.refusal("upgrade", service={"type": "NodePort"})
         assert "auth.enabled=true" in release.refusal("upgrade", auth={"users": {"a": {"permissions": "+get"}}})
         # Without a password, Redis accepts any for the user default. So clients can be given theirs first.
         with release.writers("a password is added", "chosen", user="default"):
@@ -104,6 +105,12 @@ def a_password_is_added_by_a_rolling_update(stage: Any) -> None:
         assert admits(release, "chosen") == {True} and admits(release, "other") == {False}
         release.upgrade(auth=None)
         assert release.secret() == "chosen" and admits(release, "other") == {False}
+        assert "needs the cluster key" in release.ns.kubectl(
+            "exec", "orders-0", "--container=azimuth", "--", "env", "AZIMUTH_CONFIG=/dev/null", "azimuth", "align",
+            check=False)
+        release.azimuth("align")
+        release.upgrade(auth={"enabled": False})
+        wait_patiently(lambda: admits(release, "other") == {True}, "the password is gone")
 
 
 @test

@@ -23,7 +23,7 @@ ENVIRONMENT = {"PATH": f"{CLIENTS}/bin:{os.environ['PATH']}", "HOME": harness.di
 SCHEMA = Schema(provided_by("tools.sh") / "usr/lib/python3/dist-packages/kubernetes/client/models")
 CUSTOM_KINDS = ("Certificate", "ServiceMonitor")  # the schema does not have them
 
-FORMER_VALUES = {  # all that chart 0.1.0 had
+FORMER_VALUES: dict[str, Any] = {  # all that chart 0.1.0 had
     "replicas": "5", "image": "example.com/azimuth:1", "keySecret": "key", "zone": "a", "region": "r",
     "zoneSpread": "DoNotSchedule", "monitoringNamespace": "watch", "settings": ["merge.keys=a:*,b:*"],
     "resources": {"limits": {"memory": "100M"}},
@@ -35,9 +35,9 @@ def helm_template(values: object, *options: str) -> subprocess.CompletedProcess[
                           input=json.dumps(values), capture_output=True, text=True, timeout=120, env=ENVIRONMENT)
 
 
-def render(values: object, *options: str) -> dict[str, Any]:
-    """The objects by "KIND/NAME", checked against the API's schema."""
-    done = helm_template(values, *options)
+def render(values: dict[str, Any], *options: str) -> dict[str, Any]:
+    """The objects by "KIND/NAME", checked against the API's schema. Without `auth`, there is no password."""
+    done = helm_template({"auth": {"enabled": False}, **values}, *options)
     assert done.returncode == 0 and not done.stderr, done.stderr
     objects = [each for each in yaml.safe_load_all(done.stdout) if each]
     faults = [fault for each in objects if each["kind"] not in CUSTOM_KINDS for fault in SCHEMA.faults(each)]
@@ -151,6 +151,16 @@ def every_option_at_once_is_valid(stage: Any) -> None:
     selector = objects["ServiceMonitor/jobs"]["spec"]["selector"]["matchLabels"]
     assert [name for name, each in objects.items()
             if selector.items() <= each["metadata"]["labels"].items()] == ["Service/jobs-nodes"]
+
+
+@test
+def a_password_lacks_only_if_a_value_says_so_and_guards_the_admin_port(stage: Any) -> None:
+    for values in ({}, {"service": {"type": "LoadBalancer"}}, {"global": {"redis": {"password": "a"}}}):
+        assert "auth.enabled=false" in helm_template(values).stderr
+    assert "nopass" not in json.dumps(render({"service": {"type": "NodePort"}}))
+    closed = render({"auth": {"existingSecret": "s"}})
+    check_settings(stage, closed)
+    assert {"name": "AZIMUTH_PROTECT_OPERATIONS", "value": "true"} in containers(closed)[1]["env"]
 
 
 @test

@@ -27,7 +27,7 @@ storage: ""                             # azimuth's volume. Empty: enough for a 
 storageClass: ""                        # of both volumes. Empty: the default class
 
 auth:
-  enabled:                              # empty: true at an install, and unchanged by an upgrade
+  enabled:                              # empty: true at an install, unchanged by an upgrade, and `helm template` needs a password
   password: ""                          # empty: generated once, into the Secret NAME-auth
   existingSecret: ""
   existingSecretPasswordKey: ""         # empty: password
@@ -49,7 +49,7 @@ tls:
 
 ipv6: false                             # true where a pod's first address is one of IPv6
 service:
-  type: ClusterIP
+  type: ClusterIP                       # LoadBalancer and NodePort need a password, or auth.enabled=false
   port: 6379
   annotations: {}
 

@@ -4,10 +4,12 @@
 #include <openssl/sha.h>
 #include <strings.h>
 
+#include <algorithm>
 #include <array>
 #include <optional>
 
 #include "conf/plain_text.h"
+#include "conf/text.h"
 #include "proxy/base/base64.h"
 
 namespace azimuth {
@@ -45,6 +47,18 @@ bool proves_password(std::string_view authorization, std::string_view password) 
   return offered && SHA256(octets_of(*offered), offered->size(), theirs.data()) != nullptr &&
          SHA256(octets_of(password), password.size(), ours.data()) != nullptr &&
          CRYPTO_memcmp(theirs.data(), ours.data(), ours.size()) == 0;
+}
+
+std::string operations_password(const ClusterKeys& keys) {
+  return to_hex(derive_key(keys.root, "azimuth admin operations v1").view());
+}
+
+bool is_known_host(const AdminSettings& admin, std::string_view host) {
+  const auto is_named = [&](const std::string& name) {
+    return equal_ignoring_case(name, host.substr(0, host.find(':')));
+  };
+  return admin.hosts.empty() || !is_loopback(admin.address) || host.empty() ||
+         names_loopback(host) || std::ranges::any_of(admin.hosts, is_named);
 }
 
 bool is_local_request(std::string_view peer, std::string_view host) {

@@ -14,9 +14,8 @@ namespace azimuth {
 
 namespace {
 
-bool may_enter(const HttpRequest& request, std::string_view password) {
-  const bool is_probe = request.path == "/healthz" || request.path.starts_with("/readyz");
-  return password.empty() || is_probe || proves_password(request.authorization, password);
+bool is_probe(const HttpRequest& request) {
+  return request.path == "/healthz" || request.path.starts_with("/readyz");
 }
 
 HttpResponse ask_for_password() {
@@ -62,9 +61,14 @@ HttpResponse begin_transfer(AdminServer::Transfers& transfers, const HttpRequest
 }
 
 HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Action& action,
-                    AdminServer::Transfers& transfers, const HttpRequest& request,
-                    std::string_view password) {
-  if (!may_enter(request, password)) {
+                    const AdminServer::MayOperate& may_operate, AdminServer::Transfers& transfers,
+                    const HttpRequest& request, const AdminSettings& settings) {
+  const std::string& password = settings.password;
+  if (!is_probe(request) && !is_known_host(settings, request.host)) {
+    return {.status = 403, .body = "This Host is not in admin.hosts.\n"};
+  }
+  if (!is_probe(request) && !password.empty() &&
+      !proves_password(request.authorization, password)) {
     // A browser tries without a password first.
     if (!request.authorization.empty()) log_warning("admin_login_failed", {{"addr", request.peer}});
     return ask_for_password();
@@ -72,6 +76,14 @@ HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Acti
   if (request.method == rest::Method::kPost && request.path == "/transfer" &&
       transfers.surroundings && !request.from_page) {
     return begin_transfer(transfers, request, !password.empty());
+  }
+  if (request.method == rest::Method::kPost && settings.protect_operations && password.empty() &&
+      !may_operate(request.authorization)) {
+    log_warning("admin_login_failed", {{"addr", request.peer}});
+    return {.status = 403,
+            .body =
+                "this needs the cluster key (admin.protect_operations): run azimuth's command on a "
+                "node of the cluster, with sudo or with --config FILE\n"};
   }
   if (request.method != rest::Method::kGet && request.method != rest::Method::kHead) {
     return perform(action, request, !password.empty());
@@ -110,13 +122,14 @@ AdminResponse readiness_page(const NodeReport& node, bool needs_copy) {
 
 }  // namespace
 
-AdminServer::AdminServer(uv_loop_t* loop, Handler handler, HttpLimits limits, Action action)
+AdminServer::AdminServer(uv_loop_t* loop, Handler handler, HttpLimits limits, Action action,
+                         MayOperate may_operate)
     : server_(
           loop,
-          [this, handler = std::move(handler),
-           action = std::move(action)](const HttpRequest& request) {
+          [this, handler = std::move(handler), action = std::move(action),
+           may_operate = std::move(may_operate)](const HttpRequest& request) {
             asked_locally_ = is_local_request(request.peer, request.host);
-            return answer(handler, action, transfers_, request, password_);
+            return answer(handler, action, may_operate, transfers_, request, settings_);
           },
           limits) {}
 

@@ -2,9 +2,9 @@
 // node to do, by POST.
 //
 // Invariants: with a password, only /healthz and /readyz answer without it. Without one, who
-// reaches the address is an operator. Nothing is done for a web page, except a switchover that the
-// status page asks for with the password. Data passes only with the password, or on this machine.
-// Owned by the thread of its loop.
+// reaches the address is an operator, unless admin.protect_operations is set. Nothing is done for a
+// web page, except a switchover that the status page asks for with the password. Data passes only
+// with the password, or on this machine. Owned by the thread of its loop.
 #pragma once
 
 #include <functional>
@@ -12,6 +12,7 @@
 #include <string>
 #include <string_view>
 
+#include "conf/settings.h"
 #include "proxy/backup/jobs.h"
 #include "proxy/control/admin/http_server.h"
 #include "proxy/control/admin/status.h"
@@ -34,12 +35,16 @@ class AdminServer {
     backup::Jobs jobs;
   };
 
-  AdminServer(uv_loop_t* loop, Handler handler, HttpLimits limits = {}, Action action = {});
+  // Under admin.protect_operations: whether a POST with this Authorization header gets its Action.
+  using MayOperate = std::function<bool(std::string_view authorization)>;
+
+  AdminServer(uv_loop_t* loop, Handler handler, HttpLimits limits = {}, Action action = {},
+              MayOperate may_operate = {});
 
   Transfers& transfers() { return transfers_; }
-  // Applies from the next request on. Empty: there is no login.
-  void set_password(std::string_view password) { password_ = password; }
-  bool has_password() const { return !password_.empty(); }
+  // Applies from the next request on.
+  void set_settings(const AdminSettings& settings) { settings_ = settings; }
+  bool has_password() const { return !settings_.password.empty(); }
   // Inside a Handler: the request was made on this machine (admin_login.h).
   bool asked_locally() const { return asked_locally_; }
 
@@ -52,7 +57,7 @@ class AdminServer {
   }
 
  private:
-  std::string password_;
+  AdminSettings settings_;
   bool asked_locally_ = false;
   Transfers transfers_;
   HttpServer server_;

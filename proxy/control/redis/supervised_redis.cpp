@@ -5,6 +5,7 @@
 #include <sys/file.h>
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
@@ -13,6 +14,7 @@
 #include <utility>
 
 #include "conf/quoted.h"
+#include "conf/text.h"
 #include "health/redis/parked.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
@@ -22,6 +24,7 @@
 #include "proxy/control/system/brief_question.h"
 #include "proxy/control/system/memory_limit.h"
 #include "proxy/group/membership.h"
+#include "proxy/net/files.h"
 #include "session/own_command.h"
 
 namespace azimuth {
@@ -29,6 +32,7 @@ namespace {
 
 constexpr const char* kRedisConfName = "redis.conf";
 constexpr const char* kPlannedConfName = "planned.conf";
+constexpr const char* kUnchangedConfName = "unchanged.conf";
 constexpr const char* kAofOffName = "aof.off";
 constexpr const char* kLastSaveName = "last.save";
 constexpr const char* kRedisLockName = "/redis.pid";
@@ -89,6 +93,10 @@ int redis_lock_holder(const std::string& directory) {
     }
   }
   return 0;
+}
+
+std::string log_file(const RedisConf& conf) {
+  return data_directory(conf) / value_in(conf, "logfile");
 }
 
 // Redis quotes a directive that it refuses, as ">>> 'name values'". A value may be a password.
@@ -171,7 +179,9 @@ Outcome SupervisedRedis::write_conf() {
   if (!left.ok()) return left.error();
   plan_.memory_bytes = memory_limit_bytes();
   const RedisConf planned = planned_conf(command_.conf, plan_);
-  conf_ = with_kept_changes(planned, *before, *left);
+  conf_ = with_kept_changes(planned, *before, *left, load(kUnchangedConfName).value_or({}));
+  // A member would take any other users than the rewritten ones for an edit of its file.
+  awaits_users_ = !plan_.member;
   parked_ = plan_.member && has_last_save();
   AofUse last = before->empty() ? AofUse::kUnknown : AofUse::kOn;
   if (aof_off_ || (!left->empty() && !has_aof(*left))) last = AofUse::kOff;
@@ -180,7 +190,8 @@ Outcome SupervisedRedis::write_conf() {
   awaits_aof_ = *snapshot;
   // Unchanged files are not written, so they need no room on the disk. Outside a cluster they
   // change with each start of azimuth, which makes a new password for its login.
-  Outcome written = conf_ == *left ? Done{} : files_->replace(kRedisConfName, conf_text(conf_));
+  Outcome written = has_conf() ? Done{} : files_->replace(kRedisConfName, conf_text(conf_));
+  if (written.ok()) ::unlink((plan_.directory + "/" + kUnchangedConfName).c_str());
   if (written.ok() && planned != *before) {
     written = files_->replace(kPlannedConfName, conf_text(planned));
   }
@@ -188,6 +199,40 @@ Outcome SupervisedRedis::write_conf() {
   // Until a parked Redis has loaded the snapshot, its AOF is as good as before.
   if (!parked_) note_aof(has_aof(conf_) && !awaits_aof_ ? AofUse::kOn : AofUse::kOff);
   return Done{};
+}
+
+bool SupervisedRedis::has_conf() const {
+  return files_->load_bytes(kRedisConfName, kRedisConfBytesMax).value_or("") == conf_text(conf_);
+}
+
+void SupervisedRedis::note_change(const std::vector<config::Name>& names) {
+  for (const config::Name& name : names) {
+    const auto has = [&](const Directive& line) { return line.size() > 1 && line[1] == name.text; };
+    if (name.text == "default" || std::ranges::any_of(command_.conf, has))
+      changed_.insert(name.text);
+  }
+}
+
+// The framing of the reply reads as directives, none of which is a user.
+void SupervisedRedis::on_users(std::string_view list) {
+  RedisConf users = users_as_planned(planned_conf(command_.conf, plan_), conf_,
+                                     parse_conf(list, "").value_or({}));
+  std::erase_if(users, [&](const Directive& user) { return changed_.contains(user[1]); });
+  awaits_users_ = false;
+  (void)files_->replace(kUnchangedConfName, conf_text(users));  // without it, all count as changed
+}
+
+// True: the next start goes without a rule that Redis has just refused.
+bool SupervisedRedis::drop_refused_rules() {
+  if (!has_conf()) return false;  // it has run, and rewritten the file
+  std::string log = joined(last_lines_, "");
+  const OwnedFd file(::open(log_file(conf_).c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+  if (::lseek(file.fd, logged_, SEEK_SET) >= 0) read_up_to(file.fd, kRedisLogPipeBytes, log);
+  const auto dropped = drop_refused_rule(conf_, planned_conf(command_.conf, plan_), log);
+  for (const auto& [user, rule, closes] : dropped) {
+    log_warning("redis_rule_dropped", {{"user", user}, {"rule", rule}, {"switched_off", closes}});
+  }
+  return !dropped.empty() && files_->replace(kRedisConfName, conf_text(conf_)).ok();
 }
 
 bool SupervisedRedis::has_last_save() const {
@@ -230,6 +275,8 @@ Outcome SupervisedRedis::spawn() {
   if (awaits_aof_) words.insert(words.end(), {"--appendonly", "no"});
   if (parked_) words.insert(words.end(), kParkedOption.begin(), kParkedOption.end());
   last_lines_.clear();
+  struct stat log {};
+  logged_ = ::stat(log_file(conf_).c_str(), &log) == 0 ? log.st_size : 0;
   Outcome started = child_.start(words, {SIGTERM, log_writer_->fd, log_writer_->fd, lock.fd});
   if (started.ok()) {
     if (::ftruncate(lock.fd, 0) == 0) ::dprintf(lock.fd, "%d\n", child_.pid());
@@ -277,7 +324,7 @@ Result<bool> SupervisedRedis::start() {
     const std::optional<std::string> reply = ask_briefly(plan_.redis.address, "PING\r\n", "\n");
     const std::optional<Child::End> end = child_.take_end();
     pass_log_on();
-    if (end && drop_last_save(*end)) {
+    if (end && (drop_refused_rules() || drop_last_save(*end))) {
       if (Outcome spawned = spawn(); !spawned.ok()) return spawned.error();
       continue;
     }
@@ -318,7 +365,7 @@ void SupervisedRedis::turn() {
 void SupervisedRedis::on_end(const Child::End& end) {
   // A child that it had forked to save would hold the files, perhaps for minutes.
   if (end.signal != 0 && end.signal != SIGTERM && files_in_use()) child_.signal(SIGKILL);
-  drop_last_save(end);
+  if (end.exit_code != 1 || !drop_refused_rules()) drop_last_save(end);
   if (clock_now() - started_at_ >= kRedisSteadyAfter) backoff_.reset();
   const Duration delay = backoff_.next(static_cast<std::uint64_t>(clock_now().ms));
   start_at_ = clock_now() + delay;

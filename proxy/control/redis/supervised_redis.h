@@ -11,10 +11,12 @@
 #include <deque>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 
 #include "conf/settings.h"
 #include "health/base/backoff.h"
+#include "health/config/record.h"
 #include "health/config/redis_conf.h"
 #include "proxy/control/redis/redis_data.h"
 #include "proxy/control/system/child.h"
@@ -56,6 +58,11 @@ class SupervisedRedis {
   void on_aof_started() { awaits_aof_ = false; }
   // Remembers for the next start, by the file aof.off, whether the AOF misses writes.
   void note_aof(AofUse use);
+  // Outside a cluster, on_users() is to get the reply to ACL LIST once after each start.
+  // note_change() gets what a client is about to change, which that reply may show already.
+  bool awaits_users() const { return awaits_users_; }
+  void on_users(std::string_view list);
+  void note_change(const std::vector<config::Name>& names);
 
  private:
   SupervisedRedis() = default;
@@ -71,14 +78,18 @@ class SupervisedRedis {
   void on_end(const Child::End& end);
   bool has_last_save() const;
   bool drop_last_save(const Child::End& end) const;
+  bool has_conf() const;
+  bool drop_refused_rules();
   bool takes_save_request() const;
 
   RedisPlan plan_;
   RedisCommand command_;
-  RedisConf conf_;  // of the last start
+  RedisConf conf_;                 // of the last start
+  std::int64_t logged_ = 0;        // bytes in Redis's logfile before that start
+  std::set<std::string> changed_;  // of the users in `command_`, and default
   std::unique_ptr<StateFile> files_;
   Child child_;
-  bool awaits_aof_ = false;
+  bool awaits_aof_ = false, awaits_users_ = false;
   bool aof_off_ = false;
   bool parked_ = false;  // at the last start
   LastSave last_save_ = LastSave::kNone;

@@ -16,6 +16,7 @@ namespace {
 
 constexpr std::uint64_t kSupervisionTurnMs = 50;
 constexpr std::uint32_t kLastLookWaitMs = 1000;
+constexpr std::size_t kUserListBytesMax = 128 * kMiB;  // more than redis.conf may hold
 constexpr Duration kLookAtAofEvery = milliseconds(250);
 constexpr Duration kStartAofEvery = seconds(5);
 
@@ -25,7 +26,7 @@ Supervision::Supervision(uv_loop_t* loop, SupervisedRedis& redis, const RedisSet
     : loop_(loop),
       redis_(redis),
       access_{login.username, login.password, [](const Endpoint&) { return TlsTarget{}; },
-              seconds(10)},
+              seconds(10), kUserListBytesMax},
       pid_(redis.pid()) {
   // A parked Redis says this to PING if it serves no stale data.
   access_.is_answer = [](std::string_view error) { return error.starts_with("-MASTERDOWN"); };
@@ -63,6 +64,7 @@ void Supervision::request(const config::Request& request, Duration within, std::
   using Kind = config::Verdict::Kind;
   const std::string own(kSupervisorUser);
   const std::vector<config::Name>& names = request.change.names;
+  redis_.note_change(names);
   if (request.step == config::Request::Step::kPrepare) {
     if (std::ranges::count(names, config::Name{config::Kind::kUser, own}) != 0) {
       return take({Kind::kRefused, own + " is the user that azimuth logs in as"});
@@ -113,6 +115,7 @@ std::vector<std::string> Supervision::questions() {
                                        own_request(Words{"INFO", "persistence"})};
   aof_asked_ = loaded_ && redis_.awaits_aof() && clock_now() >= start_aof_at_;
   if (aof_asked_) requests.push_back(own_request(Words{"CONFIG", "SET", "appendonly", "yes"}));
+  if (redis_.awaits_users()) requests.push_back(own_request(Words{"ACL", "LIST"}));
   if (password_) requests.push_back(own_request(Words{"CONFIG", "SET", "requirepass", *password_}));
   // Before the AOF is on, a rewrite would switch it off for good.
   if (waiting_.empty() || redis_.awaits_aof()) return requests;
@@ -128,6 +131,7 @@ void Supervision::on_round(const PolledServer::Round& round) {
   const std::string fault(failed == round.replies.end() ? "" : error_text(*failed));
   if (!fault.empty()) log_error("redis_not_configured", {{"reason", fault}});
   redis_.note_aof(aof_use(round.replies[1]));
+  if (redis_.awaits_users()) redis_.on_users(round.replies[aof_asked_ ? 3 : 2]);
   if (aof_asked_) {
     start_aof_at_ = clock_now() + kStartAofEvery;
     if (round.replies[2].starts_with('+')) redis_.on_aof_started();

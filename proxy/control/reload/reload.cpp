@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <map>
 #include <type_traits>
 #include <variant>
 
@@ -65,9 +66,15 @@ Settings without_restart(const Settings& running, const Settings& wanted) {
 }
 
 Result<std::string> read_settings_file(const std::string& path) {
-  const OwnedFd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  static std::map<std::string, std::string> streams;
+  if (const auto known = streams.find(path); known != streams.end()) return known->second;
+  const bool is_input = "/dev/stdin" == path;  // another user's pipe cannot be opened anew
+  const OwnedFd file(is_input ? ::dup(STDIN_FILENO) : ::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   std::string text;
-  if (file.fd >= 0 && read_up_to(file.fd, kSettingsBytesMax + 1, text)) return text;
+  if (file.fd >= 0 && read_up_to(file.fd, kSettingsBytesMax + 1, text)) {
+    if (is_input || ::lseek(file.fd, 0, SEEK_CUR) < 0) streams[path] = text;
+    return text;
+  }
   const std::string why = std::strerror(errno);
   return system_fault("cannot read " + printable(path) + ": " + why);
 }

@@ -14,6 +14,7 @@ namespace azimuth {
 Settings without_restart(const Settings& running, const Settings& wanted);
 
 // The file as parse_settings wants it: of one that is too long, one byte more than may be.
+// A pipe or /dev/stdin is read once, and gives the same text ever after. On the main thread only.
 Result<std::string> read_settings_file(const std::string& path);
 
 // What stands for the node's name where the file has none.

@@ -137,6 +137,9 @@ imagePullSecrets:
 - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
 - {name: ZONE, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}}
 - {name: REGION, valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/region']"}}}
+{{- if (include "azimuth.plan" . | fromYaml).protected }}
+- {name: AZIMUTH_PROTECT_OPERATIONS, value: "true"}
+{{- end }}
 {{- end }}
 
 {{/* The spec of a volume claim. Argument: {size, class}. */}}

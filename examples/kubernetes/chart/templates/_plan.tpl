@@ -37,7 +37,8 @@ keySecret: {{ .Values.keySecret | default (dir ($former.key | default (print $na
 {{- $auth = mergeOverwrite $auth (dict "existingSecret" (dir .) "existingSecretPasswordKey" (base .)) }}
 {{- end }}
 logins:
-{{- if kindIs "bool" $auth.enabled | ternary $auth.enabled $wanted }}
+{{- $closed := kindIs "bool" $auth.enabled | ternary $auth.enabled $wanted }}
+{{- if $closed }}
   {{- $users := $auth.users | default dict }}
   {{- range $user := prepend (keys $users | sortAlpha) "default" }}
   {{- $login := get $users $user | default $auth }}
@@ -52,6 +53,9 @@ logins:
     rulesKey: {{ $user }}-{{ list $login.existingSecret $login.existingSecretPasswordKey | compact | join "/" | sha256sum | trunc 8 }}.rules
   {{- end }}
 {{- end }}
+
+{{- /* Whether operations at the admin port need the cluster key. An upgrade does not begin that. */}}
+protected: {{ $connected | ternary (or $new (hasKey $noted "azimuth/protected")) (and (not (empty $closed)) .Release.IsInstall) }}
 
 {{- /*
 Memory. Redis itself takes up to 32 MiB. Of the rest, the data gets 45 %, a fork may copy as much again, and 10 % are for what a

@@ -14,6 +14,9 @@ metadata:
     azimuth/password: {{ (first .).secret }}/{{ (first .).key }}
     {{- end }}
     azimuth/maxmemory-percent: "{{ $plan.maxmemoryPercent }}"
+    {{- if $plan.protected }}
+    azimuth/protected: "true"
+    {{- end }}
     {{- if $plan.sized }}
     azimuth/sized: "true"
     {{- end }}
