@@ -75,7 +75,7 @@ constexpr std::array<Row, 61> kRows = {{
     {Defect::kReadBeforeTag, "read_before_tag", "following", 1},
     {Defect::kTagIgnored, "tag_ignored", "reads_next_door", 1},
     {Defect::kLossNotTold, "loss_not_told", "following", 1},
-    {Defect::kFarReadUntagged, "far_read_untagged", "cluster", 10},
+    {Defect::kFarReadUntagged, "far_read_untagged", "reads_alternate", 7},
     {Defect::kLostLinkRepeats, "lost_link_repeats", "cluster", 1},
     {Defect::kHalfReplyKept, "half_reply_kept", "single", 1},
     {Defect::kUncertainAsUnsent, "uncertain_as_unsent", "single", 11},

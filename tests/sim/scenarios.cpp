@@ -340,6 +340,13 @@ void reads_next_door(Stage& stage) {
   if (stage.cast()) stage.pass(seconds_of(3));
 }
 
+// Sessions read in quick succession: at the primary while their replica is behind, and then there.
+void reads_alternate(Stage& stage) {
+  stage.world.traffic.think_max = ms(5);
+  stage.world.traffic.moving = 0.1;
+  if (stage.cast()) stage.pass(seconds_of(6));
+}
+
 // One after the other falls behind for a while, and sessions come to it from where they have read
 // more.
 void sessions_move_to_one_that_lags(Stage& stage) {
@@ -413,6 +420,7 @@ const std::vector<Scenario>& scenarios() {
       {"one_copies_and_leader_dies", 3, append_only_and_slow_copies, one_copies_and_leader_dies},
       {"restart_without_the_witness", 3, append_only_and_a_witness, restart_without_the_witness},
       {"reads_next_door", 3, far_and_uneven, reads_next_door},
+      {"reads_alternate", 3, far_and_uneven, reads_alternate},
       {"sessions_move_to_one_that_lags", 3, near, sessions_move_to_one_that_lags},
       {"replicas_restart", 3, near_without_disks, replicas_restart},
       {"one_of_the_direct_dies", 5, one_and_many, one_of_the_direct_dies},
