@@ -214,9 +214,14 @@ std::optional<Change> change_of(std::string_view command, std::span<const std::s
     change = change_of_settings(args);
   } else if (command == "acl|setuser") {
     change = {{{Kind::kUser, std::string(args[2])}}, rules_that_matter(args.subspan(3))};
+    for (const std::string_view rule : args.subspan(3)) {
+      if (rule.find_first_of("<>") != 0) change.given[std::string(args[2])].emplace_back(rule);
+    }
   } else if (command == "acl|deluser") {
-    for (const auto user : args.subspan(2))
+    for (const auto user : args.subspan(2)) {
       change.names.push_back({Kind::kUser, std::string(user)});
+      change.given[std::string(user)] = {"reset"};
+    }
     change.rules = {"off"};
   } else if (command == "acl|save") {
     change.names = {{Kind::kCommand, std::string(kAclSave)}};

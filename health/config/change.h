@@ -3,6 +3,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 #include <optional>
 #include <span>
 #include <string>
@@ -30,6 +31,9 @@ struct Change {
   bool requirepass = false;  // the rules stand for CONFIG SET requirepass
   bool all_users = false;    // ACL LOAD
   bool align = false;        // whatever differs between the members
+  // By user: the arguments of its commands in their order, without passwords. A deletion is
+  // `reset`. write() leaves them out.
+  std::map<std::string, std::vector<std::string>> given = {};
 };
 
 // `command` is the real name in lower case, such as "acl|setuser"; `args` is the whole command.

@@ -11,6 +11,7 @@ namespace azimuth::config {
 namespace {
 
 constexpr Duration kRetryAfter = milliseconds(50);
+constexpr Duration kDeleteRetryAfter = milliseconds(200);
 constexpr Duration kSaveRetryAfter = seconds(1);
 constexpr std::size_t kPasswordsMax = 8;
 
@@ -137,7 +138,7 @@ bool ClusterConfig::may_lead() const {
 
 Instant ClusterConfig::reads_until() const {
   if (defective(Defect::kReadsWithOldUsers)) return kNever;
-  if (applied_run_id_ != sight_.run_id || local_.lacks_users()) return {};
+  if (applied_run_id_ != sight_.run_id || local_.has_wrong_users()) return {};
   const bool unshared = !sight_.view.leader.empty() && !shared();
   return unshared ? kNever : reads_until_;
 }
@@ -211,14 +212,17 @@ std::string ClusterConfig::answer(Instant now, std::string_view bytes) {
   }
   if (question->epoch != sight_.view.epoch) return {};
   if (question->kind == Question::Kind::kSurvey) {
-    if (local_.digest() == 0) return {};
-    return encode(Survey{local_.version(), local_.why_no_users().empty(), applied_,
-                         local_.present(), startup_.facts});
+    return local_.digest() == 0 ? std::string() : encode(survey());
   }
   // A leader that restarts must not give a stamp that others have seen to another change.
   if (!follows() && (!gathered_ || store_.saved() != record().version())) return {};
   const bool whole = question->kind == Question::Kind::kWhole;
   return encode(whole ? record().whole() : record().since(question->since));
+}
+
+Survey ClusterConfig::survey() const {
+  return {local_.version(), local_.why_no_users().empty(), applied_, local_.present(),
+          startup_.facts,   local_.filed_users()};
 }
 
 void ClusterConfig::on_answer(Instant now, std::uint64_t number, std::string_view bytes) {
@@ -229,9 +233,12 @@ void ClusterConfig::on_answer(Instant now, std::uint64_t number, std::string_vie
   if (asked.kind == Question::Kind::kRequest)
     return on_verdict(now, asked.id, decode_verdict(bytes));
   if (asked.kind == Question::Kind::kSurvey) {
-    if (const std::optional<Survey> survey = decode_survey(bytes))
-      compare(now, asked.node, *survey);
-    return;
+    const std::optional<Survey> its = decode_survey(bytes);
+    if (!its || !leads()) return;
+    compare(now, asked.node, *its);
+    if (now >= forget_at_) return;
+    follower(asked.node).rid_of = gone_in(*its);
+    return forget(now);
   }
   fetching_ = false;
   const std::optional<Delta> delta = decode_delta(bytes);
@@ -241,7 +248,33 @@ void ClusterConfig::on_answer(Instant now, std::uint64_t number, std::string_vie
     if (!delta) follower(asked.node).report.reset();
     if (gathered_ || !delta || delta->version <= record().version()) return;
   }
-  if (delta) take_delta(*delta);
+  if (!delta) return;
+  if (!delete_forgotten(*delta)) return take_delta(*delta);
+  fetch_at_ = now + kDeleteRetryAfter;
+}
+
+// A member with an old disk, or one that the leader did not know of, may have users whose deletion
+// the cluster has forgotten. Returns true until Redis is rid of them. The old record must stay so
+// long, since nothing else names them.
+bool ClusterConfig::delete_forgotten(const Delta& delta) {
+  if (!delta.whole || !settings_.has_redis) return false;
+  const auto name_of = &std::pair<Name, Item>::first;
+  const auto mark = std::ranges::find(delta.items, Name{Kind::kForgotten, {}}, name_of);
+  if (mark == delta.items.end()) return false;
+  const Item* const known = record().find(mark->first);
+  if (known != nullptr && known->ordered >= mark->second.ordered) return false;
+  const bool ready = local_.settled(sight_.run_id) && local_.digest() != 0 && !local_.is_reading();
+  bool waits = false;
+  for (const auto& [name, item] : record().items()) {
+    if (name.kind != Kind::kUser || name.text == "default" || name == local_.own_user()) continue;
+    if (std::ranges::binary_search(delta.items, name, {}, name_of)) continue;
+    const Memory::Entry entry = store_.memory.get(name);
+    const bool gone = !item.value && entry.applied == item.ordered && entry.filed == 0;
+    if (gone || (ready && !local_.present().contains(name))) continue;
+    if (ready) local_.run({"ACL", "DELUSER", name.text}, name, [](const auto&, const auto&) {});
+    waits = true;
+  }
+  return waits;
 }
 
 void ClusterConfig::take_delta(const Delta& delta) {

@@ -101,9 +101,10 @@ class ClusterConfig {
   // --- what the node goes by
   // The local Redis may be promoted in the present epoch.
   bool may_lead() const;
-  // The local Redis has all users of this node's record, which may lack the latest changes.
+  // The local Redis has, or has closed, each user of this record, which may lack the latest
+  // changes.
   bool has_recorded_users() const {
-    return !sight_.run_id.empty() && applied_run_id_ == sight_.run_id && !local_.lacks_users();
+    return !sight_.run_id.empty() && applied_run_id_ == sight_.run_id && !local_.has_wrong_users();
   }
   // While there is a primary, the local Redis may answer reads as a replica before this instant.
   Instant reads_until() const;
@@ -113,7 +114,11 @@ class ClusterConfig {
   bool users_alike() const {
     const bool of_this_redis = applied_run_id_ == sight_.run_id && answered_report_ > restarted_;
     return follows() && notice_ && notice_->users_alike && of_this_redis &&
-           local_.why_no_users().empty();
+           local_.why_no_users().empty() && !local_.lacks_users();
+  }
+  // The local Redis process was given the whole record, and the leader's if there is one.
+  bool caught_up() const {
+    return applied_run_id_ == sight_.run_id && (!follows() || caught_up_run_id_ == sight_.run_id);
   }
   // The local Redis lacks some of the cluster's users, so others should rather be elected.
   bool reluctant() const { return local_.lacks_users(); }
@@ -137,6 +142,7 @@ class ClusterConfig {
     Instant compare_at{};
     std::set<Name> differences;
     std::string unlike;  // summary() of how its Redis was started otherwise
+    std::optional<std::set<Name>> rid_of;  // by its last survey: deleted users that it has nowhere
   };
   // A request that this node works on as the leader.
   struct Job {
@@ -183,6 +189,7 @@ class ClusterConfig {
   std::uint64_t ask(const std::string& node, Question question);
   void fetch(Instant now, const std::string& node, Stamp version);
   void take_delta(const Delta& delta);
+  bool delete_forgotten(const Delta& delta);
   void on_notice(Instant now, const Notice& notice);
   void report(Instant now);
   void save(Instant now, const Disk& disk);
@@ -195,11 +202,16 @@ class ClusterConfig {
   void on_report(Instant now, const std::string& from, Report report);
   void send_notice(Instant now, const std::string& to, std::uint64_t asked_ms, bool may_read);
   void gather(Instant now);
+  bool is_revision(const Name& name, const Value& value) const;
   void follow_drift();
   void lead(Instant now);
   bool may_still_read(Instant now, const Follower& each) const;
   bool has_spread(Instant now, const Job& job);
   void compare(Instant now, const std::string& node, const Survey& survey);
+  Survey survey() const;
+  std::set<Name> gone_in(const Survey& survey) const;
+  void ask_to_forget(Instant now);
+  void forget(Instant now);
 
   // cluster_config_requests.cpp
   void advance_requests(Instant now);
@@ -269,6 +281,7 @@ class ClusterConfig {
   // As the leader.
   Instant leading_since_{};
   bool gathered_ = false;
+  Instant forget_at_{};  // of the next try
   Stamp announced_;
   Stamp ordered_;   // the last change of a user or setting
   Stamp needed_;    // the same among those that are saved; a member needs it to answer reads

@@ -11,6 +11,8 @@ namespace {
 constexpr Duration kNoticeAgainAfter = milliseconds(50);
 constexpr Duration kCompareInterval = seconds(2);
 constexpr Duration kGatherMin = seconds(1);
+constexpr std::size_t kForgetBytesMin = 64 * kKiB;
+constexpr Duration kForgetAgainAfter = milliseconds(500), kForgetRetryAfter = seconds(10);
 
 }  // namespace
 
@@ -81,22 +83,87 @@ void ClusterConfig::gather(Instant now) {
   ordered_ = needed_ = record().version();
 }
 
+bool ClusterConfig::is_revision(const Name& name, const Value& value) const {
+  const Item* const item = record().find(name);
+  if (item == nullptr || !local_.drift().contains(name) || in_flux_.contains(name)) return false;
+  if (name.kind == Kind::kUser && !local_.why_no_users().empty()) return false;
+  return name != local_.own_user() || why_locked_out_by(item->value, value).empty();
+}
+
 // A Redis that restarts or joins must not get back what an operator has since taken away directly.
 void ClusterConfig::follow_drift() {
-  if (!local_.settled(sight_.run_id) || defective(Defect::kDriftIgnored)) return;
-  for (const auto& [name, value] : std::map(local_.drift())) {
-    const Item* const item = record().find(name);
-    if (item == nullptr || in_flux_.contains(name)) continue;
-    if (name == local_.own_user() && !why_locked_out_by(item->value, value).empty()) continue;
-    store_.record.put(name, {value, item->ordered, record().next_stamp(sight_.view.epoch)});
-    local_.adopt(name);
+  if (!local_.settled(sight_.run_id) || local_.is_reading()) return;
+  std::set<Name> names;
+  for (const auto& [name, value] : local_.drift()) {
+    if (is_revision(name, value)) names.insert(name);
   }
+  if (names.empty() || defective(Defect::kDriftIgnored)) return;
+  local_.read(std::move(names), [this](const LocalConfig::Values& values) {
+    if (!leads() || !gathered_ || !local_.settled(sight_.run_id)) return;
+    for (const auto& [name, value] : values) {
+      if (!is_revision(name, value)) continue;
+      const Stamp ordered = record().find(name)->ordered;
+      store_.record.put(name, {value, ordered, record().next_stamp(sight_.view.epoch)});
+      local_.adopt(name);
+    }
+  });
+}
+
+// The deleted users that cannot come back at this member. Those of users_dir can, by a late copy.
+std::set<Name> ClusterConfig::gone_in(const Survey& survey) const {
+  std::set<Name> names;
+  if (!survey.has_users || !survey.filed) return names;
+  for (const auto& [name, item] : record().items()) {
+    if (name.kind == Kind::kUser && !item.value && item.revised <= survey.applied &&
+        !survey.present.contains(name) && !survey.filed->contains(name) &&
+        record().find({Kind::kUserFiles, name.text}) == nullptr) {
+      names.insert(name);
+    }
+  }
+  return names;
+}
+
+// To forget, every member has to fetch the whole record. So deleted users are gathered first.
+void ClusterConfig::ask_to_forget(Instant now) {
+  const std::size_t bytes = record().bytes();
+  const std::size_t least = bytes > kRecordBytesMax ? 1 : std::max(kForgetBytesMin, bytes / 8);
+  if (!gathered_ || now < forget_at_ || record().deleted_bytes() < least) return;
+  forget_at_ = now + kForgetRetryAfter;
+  for (auto& each : followers_) each.second.rid_of.reset();
+  for (const Sight::Peer& peer : sight_.peers) {
+    if (peer.member && peer.shares) ask(peer.id, {Question::Kind::kSurvey});
+  }
+  forget(now);
+}
+
+void ClusterConfig::forget(Instant now) {
+  std::set<std::string> members(sight_.view.electorate.voters.begin(),
+                                sight_.view.electorate.voters.end());
+  for (const Sight::Peer& peer : sight_.peers) {
+    peer.member ? void(members.insert(peer.id)) : void(members.erase(peer.id));
+  }
+  members.erase(settings_.node);
+  const auto has_answered = [&](const std::string& id) { return follower(id).rid_of.has_value(); };
+  if (!gathered_ || local_.digest() == 0 || !std::ranges::all_of(members, has_answered)) return;
+  std::set<Name> names = gone_in(survey());
+  for (const std::string& id : members) {
+    const std::set<Name> its = std::exchange(follower(id).rid_of, {}).value_or(std::set<Name>());
+    std::erase_if(names, [&](const Name& name) { return !its.contains(name); });
+  }
+  if (names.empty()) return;
+  order({Kind::kForgotten, {}}, "", true);
+  store_.record.erase_if([&](const Name& name, const Item&) { return names.contains(name); });
+  store_.rewrite();
+  for (const Name& name : names) local_.on_item(name);
+  out_.events.push_back({"users_forgotten", std::to_string(names.size()) + " deleted users"});
+  forget_at_ = now + kForgetAgainAfter;
 }
 
 void ClusterConfig::lead(Instant now) {
   std::erase_if(jobs_, [&](const auto& each) { return each.second.expires <= now; });
   std::erase_if(in_flux_, [&](const auto& each) { return each.second.until <= now; });
   if (store_.saved() >= ordered_) needed_ = ordered_;
+  ask_to_forget(now);
   const bool news = gathered_ && announced_ != record().version();
   if (news) announced_ = record().version();
   for (const Sight::Peer& peer : sight_.peers) {

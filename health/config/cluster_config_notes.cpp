@@ -27,11 +27,16 @@ std::string listed(const std::set<Name>& names, Kind kind) {
   return (count == 1 ? "the user " : "the users ") + text;
 }
 
-Note note_of_refusal(const std::string& node, const Name& name, const std::string& error) {
+Note note_of_refusal(const std::string& node, const LocalConfig& local, const Name& name,
+                     const std::string& error) {
   const std::string refuses = "the Redis of " + node + " refuses ";
   const std::string what = listed({name}, name.kind), why = " (" + printable(error) + ")";
   if (name.kind == Kind::kUser) {
-    return {Note::Kind::kUsers, refuses + what + why + ", and answers no reads" + kIfRefused};
+    std::set<Name> all;
+    for (const auto& each : local.refused()) all.insert(each.first);
+    const char* result =
+        local.has_wrong_users() ? ", and answers no reads" : ", and keeps each closed";
+    return {Note::Kind::kUsers, refuses + listed(all, Kind::kUser) + why + result + kIfRefused};
   }
   const char* remedy = name.kind == Kind::kSetting ? kIfRefused : ": run it again when mended";
   if (name.kind != Kind::kScript) return {Note::Kind::kSettings, refuses + what + why + remedy};
@@ -56,7 +61,7 @@ std::vector<Note> ClusterConfig::own_notes() const {
   for (const Kind kind : {Kind::kUser, Kind::kSetting, Kind::kScript, Kind::kCommand}) {
     const auto first = local_.refused().lower_bound({kind, {}});
     if (first == local_.refused().end() || first->first.kind != kind) continue;
-    notes.push_back(note_of_refusal(node, first->first, first->second));
+    notes.push_back(note_of_refusal(node, local_, first->first, first->second));
   }
   if (!local_.doubted().empty()) {
     notes.push_back({Note::Kind::kUsers, node + " answers no reads: its files differ in " +

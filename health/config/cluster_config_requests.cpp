@@ -159,9 +159,13 @@ Verdict ClusterConfig::judge(const Change& change, const LocalConfig::Values& va
   if (only_users && !local_.why_no_users().empty()) {
     return {Verdict::Kind::kAlone, local_.why_no_users()};
   }
-  const bool adds = std::ranges::any_of(
-      change.names, [&](const Name& name) { return is_user(name) && !record().find(name); });
-  if (adds && record().bytes() > kRecordBytesMax) {
+  // A full record takes changes of users that exist. Up to half as much again, it also takes the
+  // deletion of one that only another member may have.
+  const bool adds = !values.empty() && std::ranges::all_of(values, [&](const auto& each) {
+    return is_user(each.first) && !each.second && !record().find(each.first);
+  });
+  const bool closes = change.rules == Rules{"off"};
+  if (adds && record().bytes() > kRecordBytesMax + (closes ? kRecordBytesMax / 2 : 0)) {
     return {Verdict::Kind::kRefused,
             "16 MiB of users and settings were set through azimuth already"};
   }

@@ -2,6 +2,7 @@
 #include "health/config/local_config.h"
 
 #include <algorithm>
+#include <memory>
 #include <utility>
 
 #include "health/redis/redis_state.h"
@@ -16,6 +17,8 @@ constexpr Duration kBusyPause = milliseconds(100);
 constexpr std::int64_t kSurveyPauseFactor = 9;
 // Redis 7.0 takes up to a millisecond to describe a user.
 constexpr std::size_t kApplyBatchMax = 20;
+// Of users that it need not describe, so many more fit into a batch.
+constexpr std::size_t kUndescribedFactor = 10;
 constexpr std::size_t kErrorBytesMax = 160;
 
 // An error that says nothing about the command.
@@ -32,9 +35,7 @@ Command command_for(const Name& name, const Value& value, std::string_view versi
   switch (name.kind) {
     case Kind::kUser: {
       if (!value) return {"ACL", "DELUSER", name.text};
-      Command command = split(*value, '\n');
-      // Redis 6.0 has no rules for channels, and allows all.
-      if (version == "6.0" && std::erase(command, "&*") != 0) std::erase(command, "resetchannels");
+      Command command = rules_for(*value, version);
       command.insert(command.begin(), {"ACL", "SETUSER", name.text, "reset"});
       return command;
     }
@@ -49,6 +50,7 @@ Command command_for(const Name& name, const Value& value, std::string_view versi
       break;
     case Kind::kPassword:
     case Kind::kUserFiles:
+    case Kind::kForgotten:
       break;
   }
   return {};
@@ -89,6 +91,7 @@ void LocalConfig::on_disconnected() {
   commands_.clear();
   handlers_.clear();
   readings_.clear();
+  described_.clear();
   run_id_.clear();
   password_.reset();
 }
@@ -134,6 +137,7 @@ void LocalConfig::advance(Instant now) {
   if (run_id_.empty()) return identify();
   const bool must_survey = !surveyed_ || !to_refile_.empty();
   if (!must_survey) take_missed();
+  if (due_.empty()) described_.clear();
   const bool applies =
       std::ranges::any_of(due_, [&](auto& each) { return may_apply(each.second); });
   const bool work = !must_survey && (applies || !readings_.empty());
@@ -203,6 +207,7 @@ void LocalConfig::on_item(const Name& name) {
   const Item* const item = record_.find(name);
   Memory::Entry entry = memory_.get(name);
   refused_.erase(name);
+  if (item == nullptr || item->ordered == entry.applied) left_open_.erase(name);
   if (item == nullptr) {
     entry = {.applied = {}, .filed = entry.filed};
     drift_.erase(name);
@@ -210,7 +215,7 @@ void LocalConfig::on_item(const Name& name) {
     if (entry.applied != Stamp{}) restored_.erase(name);
     due_.emplace(item->ordered, name);
     drift_.erase(name);
-  } else if (surveyed_ && present_hash(name) == hash_of(item->value)) {
+  } else if (surveyed_ && present_hash(name) == compared_hash(name, item->value)) {
     entry.doubted = false;
   }
   memory_.set(name, entry);
@@ -251,8 +256,7 @@ bool LocalConfig::unsaved(const Name& name) const {
 }
 
 bool LocalConfig::may_apply(const Name& name) const {
-  const bool early =
-      name.kind == Kind::kUser || name.kind == Kind::kPassword || name.kind == Kind::kUserFiles;
+  const bool early = name.kind == Kind::kUser || name.kind >= Kind::kPassword;
   return allowed_ >= (early ? Allowed::kUsers : Allowed::kAll);
 }
 
@@ -274,33 +278,62 @@ void LocalConfig::apply_again(const Name& name) {
 
 // In the order of their stamps. A command goes alone, since it may write a file.
 void LocalConfig::apply_some() {
-  std::size_t count = 0;
-  for (auto each = due_.begin(); each != due_.end() && count < kApplyBatchMax;) {
+  constexpr std::size_t kCostMax = kApplyBatchMax * kUndescribedFactor;
+  std::size_t cost = 0;
+  for (auto each = due_.begin(); each != due_.end() && cost < kCostMax;) {
     const auto& [ordered, name] = *each;
     const Item* const item = record_.find(name);
     if (item == nullptr || item->ordered != ordered ||
-        command_for(name, item->value, version_).empty()) {
+        (name.kind != Kind::kUser && command_for(name, item->value, version_).empty())) {
       each = due_.erase(each);
       continue;
     }
     ++each;
     if (!may_apply(name)) continue;
-    if (name.kind == Kind::kCommand && count != 0) return;
-    apply(name, *item);
-    count += name.kind == Kind::kCommand ? kApplyBatchMax : 1;
+    if (name.kind == Kind::kCommand && cost != 0) return;
+    cost += apply(name, *item) ? 1 : kUndescribedFactor;
+    if (name.kind == Kind::kCommand) return;
   }
 }
 
-void LocalConfig::apply(const Name& name, const Item& item) {
-  if (name.kind == Kind::kUser || name.kind == Kind::kSetting) ++applied_count_;
+// Reads back what it applies, in the same batch, so that no other change comes between. Returns
+// true if a user of the same shape was read back instead. The next survey then reads this one.
+bool LocalConfig::apply(const Name& name, const Item& item) {
+  const bool is_read = name.kind == Kind::kUser || name.kind == Kind::kSetting;
+  if (is_read) ++applied_count_;
   Command command = command_for(name, item.value, version_);
   if (name == own_user()) held_ = password_ && holds_passwords_();
   if (name == own_user() && held_ && password_) {
     command.insert(command.end(), {"resetpass", password_->empty() ? "nopass" : '>' + *password_});
   }
-  send(std::move(command), [this, name, ordered = item.ordered](const Reply& reply) {
-    on_applied(name, ordered, reply);
+  const Value rules = name.kind == Kind::kUser && name != own_user() ? item.value : std::nullopt;
+  const auto alike = rules ? described_.find(shape_of(*rules)) : described_.end();
+  const Value known =
+      rules && alike != described_.end() ? Value(with_given(*rules, alike->second)) : std::nullopt;
+  if (!is_read || known) {
+    send(std::move(command), [this, name, known, ordered = item.ordered](const Reply& reply) {
+      if (known && !reply.error) note(name, known);
+      on_applied(name, ordered, reply);
+    });
+    return known.has_value();
+  }
+  const auto result = std::make_shared<Reply>();
+  send(std::move(command), [result](const Reply& reply) { *result = reply; });
+  ask_value(name, [this, name, rules, result, ordered = item.ordered](const Value& value) {
+    if (!result->error) ++known_changes_;
+    if (!result->error && rules && why_no_users_.empty()) *result = check_applied(*rules, value);
+    on_applied(name, ordered, *result);
   });
+  return false;
+}
+
+Reply LocalConfig::check_applied(const std::string& rules, const Value& description) {
+  if (!description || !reads_back(rules, *description, version_)) {
+    return {"it reads back with other rights", {}, true};
+  }
+  Given given = given_in(*description);
+  if (with_given(rules, given) == description) described_[shape_of(rules)] = std::move(given);
+  return {};
 }
 
 void LocalConfig::on_applied(const Name& name, Stamp ordered, const Reply& reply) {
@@ -324,14 +357,13 @@ void LocalConfig::on_applied(const Name& name, Stamp ordered, const Reply& reply
     // It stays due until an older form of the user can do no more harm.
     const bool shut = name.kind == Kind::kUser && name != own_user();
     send(shut ? Command{"ACL", "SETUSER", name.text, "reset"} : Command{"PING"},
-         [this, name, ordered](const Reply&) {
+         [this, name, ordered, shut](const Reply& closed) {
            due_.erase({ordered, name});
+           left_open_.erase(name);
+           if (name.kind == Kind::kUser && (!shut || closed.error)) left_open_.insert(name);
          });
-  } else if (name.kind == Kind::kScript) {
-    finish();
   } else {
-    ++known_changes_;
-    ask_value(name, [finish](const Value&) { finish(); });
+    finish();
   }
 }
 
@@ -375,16 +407,27 @@ void LocalConfig::read(const Change& change, bool has_run,
   }
   const bool before_load = change.all_users && !has_run;
   readings_.push_back(
-      {std::move(names), all_users, std::move(first),
+      {{names.begin(), names.end()},
+       all_users,
+       std::move(first),
        [this, before_load, done = std::move(done)](const std::string&, const Values& values) {
          if (before_load) remember_users(present_, memory_);
          done(values);
-       }});
+       },
+       change.given,
+       has_run || before_load ? Form::kGiven : Form::kDescribed});
+}
+
+void LocalConfig::read(std::set<Name> names, std::function<void(const Values&)> done) {
+  const auto take = [done = std::move(done)](const auto&, const Values& values) { done(values); };
+  readings_.push_back({std::move(names), false, {}, take, {}, Form::kTried});
 }
 
 void LocalConfig::run(Command command, const Name& name,
                       std::function<void(const std::string& error, const Values&)> done) {
-  readings_.push_back({{name}, false, std::move(command), std::move(done)});
+  const Rules arguments(command.begin() + 3, command.end());
+  readings_.push_back(
+      {{name}, false, std::move(command), std::move(done), {{name.text, arguments}}});
 }
 
 void LocalConfig::read_some() {
@@ -397,26 +440,32 @@ void LocalConfig::read_some() {
   }
   if (std::exchange(reading.all_users, false)) {
     for (const auto& each : present_) {
-      if (each.first.kind == Kind::kUser) reading.names.push_back(each.first);
+      if (each.first.kind == Kind::kUser) reading.names.insert(each.first);
     }
   }
   std::erase_if(reading.names, [&](const Name& name) {
     return name.kind != Kind::kSetting && (name.kind != Kind::kUser || !why_no_users_.empty());
   });
-  const std::size_t count = std::min(reading.names.size(), kApplyBatchMax);
-  for (std::size_t i = 1; i <= count; ++i) {
-    const Name& name = reading.names[reading.names.size() - i];
-    ask_value(name, [&reading, name](const Value& value) {
+  if (reading.names.empty()) return send({"PING"}, [this](const Reply&) { end_reading(); });
+  auto each = reading.names.begin();
+  for (std::size_t i = 0; i < kApplyBatchMax && each != reading.names.end(); ++i, ++each) {
+    const auto take = [this, &reading, name = *each](const Value& value) {
       reading.values[name] = value;
-      reading.names.pop_back();
+      reading.names.erase(name);
+      if (reading.names.empty()) end_reading();
+    };
+    ask_value(*each, [this, &reading, take, name = *each](const Value& value) {
+      if (!value || name.kind != Kind::kUser || reading.form == Form::kDescribed)
+        return take(value);
+      find_rules(name, *value, reading, take);
     });
   }
-  if (count != reading.names.size()) return;
-  send({"PING"}, [this](const Reply&) {
-    const Reading done = std::move(readings_.front());
-    readings_.pop_front();
-    done.done(done.error, done.values);
-  });
+}
+
+void LocalConfig::end_reading() {
+  const Reading done = std::move(readings_.front());
+  readings_.pop_front();
+  done.done(done.error, done.values);
 }
 
 }  // namespace azimuth::config

@@ -21,10 +21,14 @@
 #include "health/config/memory.h"
 #include "health/config/record.h"
 #include "health/config/redis_replies.h"
+#include "health/config/user_rules.h"
 
 namespace azimuth::config {
 
 using Command = std::vector<std::string>;
+
+// The user on which the leader tries rules. It exists for a moment, and cannot log in.
+inline constexpr const char* kTrialUser = "azimuth-trial";
 
 // A line for the log.
 struct Event {
@@ -74,6 +78,8 @@ class LocalConfig {
   bool settled(std::string_view run_id) const;
   // Some of its users are not the cluster's, or may not be.
   bool lacks_users() const;
+  // The same, and these users are not closed.
+  bool has_wrong_users() const { return !doubted_.empty() || !left_open_.empty(); }
   // Items that Redis has refused, with its errors.
   const std::map<Name, std::string>& refused() const { return refused_; }
   // Users that Redis has restarted with, which are neither what it had nor the cluster's.
@@ -89,13 +95,19 @@ class LocalConfig {
   // has deleted; before it, azimuth's own.
   using Values = std::map<Name, Value>;
   void read(const Change& change, bool has_run, std::function<void(const Values&)> done);
-  // Runs `command`, which changes `name`, and reads that in the same way. `error` is Redis's, or
-  // empty.
+  // Reads these after a direct change. Users are in Redis's words, so that other members can tell
+  // whether they have the same.
+  void read(std::set<Name> names, std::function<void(const Values&)> done);
+  bool is_reading() const { return !readings_.empty(); }
+  // Runs `command`, an ACL SETUSER or DELUSER of `name`, and reads that in the same way. `error` is
+  // Redis's, or empty.
   void run(Command command, const Name& name,
            std::function<void(const std::string& error, const Values&)> done);
   // Hashes of its users and shared settings, and their digest; 0 until all were read.
   const std::map<Name, std::uint64_t>& present() const { return present_; }
   std::uint64_t digest() const { return surveyed_ ? (digest_ ^ digest_also_) | 1U : 0; }
+  // The users that Redis lacks, and that its files may have.
+  std::set<Name> filed_users() const;
   // The hash of what else members compare.
   void digest_also(std::uint64_t hash) { digest_also_ = hash; }
   const std::string& version() const { return version_; }
@@ -110,13 +122,23 @@ class LocalConfig {
  private:
   static constexpr Duration kCheckInterval = milliseconds(500);  // of Redis's count of changes
   using Handler = std::function<void(const Reply&)>;
+  // Of a user that is read: its description, that after a trial, or with the given rules.
+  enum class Form : std::uint8_t { kDescribed, kTried, kGiven };
   struct Reading {
-    std::vector<Name> names;
+    std::set<Name> names;  // that are not read yet
     bool all_users = false;
     Command first;  // to run before anything is read
     std::function<void(const std::string& error, const Values&)> done;
+    std::map<std::string, Rules> given = {};  // Change::given
+    Form form = Form::kGiven;
     Values values = {};
     std::string error = {};  // of `first`
+  };
+
+  // Arguments that have not explained a user yet, since a later change of it had run already.
+  struct Unexplained {
+    Given before;
+    Rules arguments;
   };
 
   // local_config.cpp
@@ -128,10 +150,18 @@ class LocalConfig {
   void take_missed();
   void apply_again(const Name& name);
   void apply_some();
-  void apply(const Name& name, const Item& item);
+  bool apply(const Name& name, const Item& item);
+  Reply check_applied(const std::string& rules, const Value& description);
   void on_applied(const Name& name, Stamp ordered, const Reply& reply);
   void refuse(const Name& name, const Reply& reply);
   void read_some();
+  void end_reading();
+
+  // local_config_rules.cpp
+  void find_rules(const Name& name, const std::string& description, Reading& reading,
+                  const std::function<void(const Value&)>& take);
+  void try_rules(const std::string& description, Rules candidates,
+                 const std::function<void(const std::string&)>& take);
 
   // local_config_survey.cpp
   void ask_value(const Name& name, std::function<void(const Value&)> take = {});
@@ -147,6 +177,7 @@ class LocalConfig {
   void judge_restart(const Name& name, const Item& item);
   void refile(Kind kind, bool restarted);
   std::uint64_t present_hash(const Name& name) const;
+  static std::uint64_t compared_hash(const Name& name, const Value& value);
 
   const Record& record_;
   Memory& memory_;
@@ -192,6 +223,10 @@ class LocalConfig {
   std::set<std::pair<Stamp, Name>> due_;  // may hold stamps that have been replaced
   std::uint64_t applied_count_ = 0;
   std::map<Name, std::string> refused_;
+  std::set<Name> left_open_;  // refused users that Redis may still have in an older form
+  // By shape_of(), while many users are due: how Redis has described the commands of the first.
+  std::map<std::string, Given> described_;
+  std::map<Name, Unexplained> unexplained_;
   std::set<Name> doubted_;
   std::map<Name, Value> drift_;
   std::deque<Reading> readings_;

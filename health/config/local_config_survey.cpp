@@ -31,6 +31,19 @@ std::uint64_t LocalConfig::present_hash(const Name& name) const {
   return found == present_.end() ? 0 : found->second;
 }
 
+std::uint64_t LocalConfig::compared_hash(const Name& name, const Value& value) {
+  return hash_of(name.kind == Kind::kUser && value ? in_older_words(*value) : value);
+}
+
+std::set<Name> LocalConfig::filed_users() const {
+  std::set<Name> names;
+  for (const auto& [name, entry] : memory_.entries()) {
+    if (name.kind == Kind::kUser && entry.filed != 0 && !present_.contains(name))
+      names.insert(name);
+  }
+  return names;
+}
+
 // If the right was taken away meanwhile, `take` gets nothing and why_no_users() says so.
 void LocalConfig::ask_value(const Name& name, std::function<void(const Value&)> take) {
   const bool user = name.kind == Kind::kUser;
@@ -44,7 +57,7 @@ void LocalConfig::ask_value(const Name& name, std::function<void(const Value&)> 
 }
 
 void LocalConfig::note(const Name& name, const Value& value) {
-  const std::uint64_t before = present_hash(name), hash = hash_of(value);
+  const std::uint64_t before = present_hash(name), hash = compared_hash(name, value);
   digest_ ^= digest_part(name, before) ^ digest_part(name, hash);
   if (value) {
     present_[name] = hash;
@@ -60,7 +73,9 @@ void LocalConfig::note(const Name& name, const Value& value) {
   } else {
     drift_[name] = value;
   }
-  const bool agrees = hash == hash_of(item->value) && run_id_ == memory_.run_id();
+  const bool as_ordered = hash == entry.seen && item->revised == item->ordered;
+  const bool agrees =
+      (as_ordered || hash == compared_hash(name, item->value)) && run_id_ == memory_.run_id();
   if (!entry.doubted || !(agrees || (surveyed_ && hash != before))) return;
   entry.doubted = false;
   memory_.set(name, entry);
@@ -129,6 +144,7 @@ void LocalConfig::on_user_names(const Reply& reply) {
     return;
   }
   for (const Reply& each : reply.elements) unread_users_.push_back(each.text);
+  std::erase(unread_users_, kTrialUser);
   std::ranges::sort(unread_users_);
   std::vector<Name> gone;
   const auto check = [&](const Name& name) {
@@ -194,7 +210,8 @@ void LocalConfig::judge_restart(const Name& name, const Item& item) {
     const bool has_it = hash == entry.seen && item.revised == item.ordered;
     if ((hash == entry.filed || entry.filed == Memory::kUnknown) && !entry.kept) {
       if (!has_it && !defective(Defect::kConfigNotRestored)) entry.applied = {};
-    } else if (hash != entry.filed && hash != entry.seen && hash != hash_of(item.value)) {
+    } else if (hash != entry.filed && hash != entry.seen &&
+               hash != compared_hash(name, item.value)) {
       entry.doubted = name.kind == Kind::kUser;
       events_.push_back({"config_kept",
                          described(name) + " was changed in Redis's files, and stays as they say",

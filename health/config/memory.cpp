@@ -31,6 +31,7 @@ void Memory::set(const Name& name, const Entry& entry) {
 
 void Memory::write(WireWriter& out, bool whole) {
   if (whole) {
+    changed_names_.clear();
     for (const auto& each : entries_) changed_names_.insert(each.first);
   }
   out.text(run_id_);

@@ -101,6 +101,15 @@ std::string encode(const Question& question) {
   out.boolean(question.request.files.has_value());
   if (question.request.files) out.number(question.request.files->from);
   if (question.request.files) out.number(question.request.files->to);
+  // Without these the leader goes by Redis's description.
+  WireWriter given;
+  for (const auto& [user, rules] : question.request.change.given) {
+    for (const std::string& rule : rules) {
+      given.text(user);
+      given.text(rule);
+    }
+  }
+  out.text(out.size() + given.size() <= kChangeBytesMax ? given.bytes() : std::string());
   return out.take();
 }
 
@@ -113,6 +122,10 @@ std::optional<Question> decode_question(std::string_view bytes) {
                     in.number(),
                     {read_choice(in, Request::Step::kCommit), read_change(in), {}, in.number()}};
   if (!in.at_end() && in.boolean()) question.request.files = FilesChange{in.number(), in.number()};
+  for (WireReader given(in.at_end() ? "" : in.text(kChangeBytesMax)); !given.at_end();) {
+    auto& rules = question.request.change.given[std::string(given.text(kChangeBytesMax))];
+    rules.emplace_back(given.text(kChangeBytesMax));
+  }
   return if_read(in, std::move(question));
 }
 
@@ -142,6 +155,9 @@ std::string encode(const Survey& survey) {
     out.text(key);
     out.text(value);
   }
+  if (!survey.filed) return out.take();
+  out.number(survey.filed->size());
+  for (const Name& name : *survey.filed) write(out, name);
   return out.take();
 }
 
@@ -156,6 +172,10 @@ std::optional<Survey> decode_survey(std::string_view bytes) {
     std::string key(in.text(kKiB));
     survey.startup.emplace(std::move(key), in.text(kKiB));
   }
+  if (in.at_end()) return if_read(in, std::move(survey));
+  std::set<Name>& filed = survey.filed.emplace();
+  for (std::uint64_t count = in.number(); count > 0 && in.ok(); --count)
+    filed.insert(read_name(in));
   return if_read(in, std::move(survey));
 }
 

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <variant>
@@ -115,6 +116,8 @@ struct Survey {
   Stamp applied;
   std::map<Name, std::uint64_t> present;
   std::map<std::string, std::string> startup = {};  // Startup::facts; an older release has none
+  // The users that Redis lacks and may restart with. An older release does not say.
+  std::optional<std::set<Name>> filed = {};
 };
 
 // Whether these bytes are meant for decode_question(), and not for another part of the node.

@@ -44,6 +44,9 @@ void Record::count(const Name& name, const Item& item, bool added) {
       name.text.size() + (item.value ? item.value->size() : 0) + kItemOverheadBytes;
   std::size_t& total = name.kind == Kind::kScript ? script_bytes_ : bytes_;
   total = added ? total + bytes : total - bytes;
+  if (name.kind == Kind::kUser && !item.value) {
+    deleted_bytes_ = added ? deleted_bytes_ + bytes : deleted_bytes_ - bytes;
+  }
   digest_ ^= digest_of(name, item);
   if (added) {
     by_revision_[item.revised] = name;

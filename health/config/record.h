@@ -26,12 +26,13 @@ inline constexpr std::size_t kScriptsBytesMax = 4 * kMiB;
 
 // Stored and sent as a number: add at the end only.
 enum class Kind : std::uint8_t {
-  kUser,       // value: its ACL rules, one a line
+  kUser,       // value: its ACL rules, one a line (user_rules.h)
   kSetting,    // value: as CONFIG GET gives it
   kScript,     // named by its SHA1; value: its text
   kCommand,    // what each member runs once, such as "ACL SAVE"
   kPassword,   // of azimuth's own user; it has no name
   kUserFiles,  // named as a user; value: the digests of its last files (user_files.h)
+  kForgotten,  // it has no name; ordered whenever deleted users are dropped from the record
 };
 
 struct Name {
@@ -79,6 +80,8 @@ class Record {
   // Covers names and stamps, and so gives away no value.
   std::uint64_t digest() const { return digest_; }
   std::size_t bytes() const { return bytes_; }
+  // The part of bytes() that deleted users take.
+  std::size_t deleted_bytes() const { return deleted_bytes_; }
   std::size_t script_bytes() const { return script_bytes_; }
 
   // The stamp for the next change by the leader of `epoch`.
@@ -99,7 +102,7 @@ class Record {
   std::map<Stamp, Name> by_revision_;
   Stamp version_;
   std::uint64_t digest_ = 0;
-  std::size_t bytes_ = 0, script_bytes_ = 0;
+  std::size_t bytes_ = 0, deleted_bytes_ = 0, script_bytes_ = 0;
 };
 
 // The encoding on disk and between nodes. A reader fails where the bytes do not fit.

@@ -5,12 +5,21 @@
 #include "conf/text.h"
 #include "health/base/numbers.h"
 #include "health/config/change.h"
+#include "health/config/user_rules.h"
 #include "session/info_fields.h"
 
 namespace azimuth::config {
 namespace {
 
-using Rules = std::vector<std::string>;
+std::string flattened_text(const Reply& field) {
+  return field.text + '[' + joined(field.elements, ",", flattened_text) + ']';
+}
+
+// Descriptions differ if the field does.
+std::string not_understood(const std::string& name, const Reply& field) {
+  return std::string(kNotUnderstood) + (is_plain(name) ? name : "") + ':' +
+         std::to_string(hash_of(flattened_text(field)) % 1'000'000'000);
+}
 
 // Redis 6 lists bare patterns, and later versions give rules. Neither has spaces in a pattern.
 void add_patterns(Rules& rules, const Reply& field, char sign) {
@@ -28,6 +37,22 @@ void sort_commands(Rules& rules) {
   std::stable_sort(first, rules.end(), [](std::string_view a, std::string_view b) {
     return a.substr(1) < b.substr(1);
   });
+}
+
+void add_commands(Rules& rules, const Reply& field) {
+  for (const std::string& word : split(field.text, ' ')) {
+    const bool known = word.find_first_of("+-") == 0 && is_plain(word);
+    rules.push_back(known ? word : not_understood("commands", {word}));
+  }
+  sort_commands(rules);
+}
+
+// Redis takes no pattern after `~*`, although it describes `%R~* %W~*` so.
+void add_keys(Rules& rules, const Reply& field) {
+  const auto first = std::ssize(rules);
+  add_patterns(rules, field, '~');
+  if (std::ssize(rules) > first + 1)
+    std::replace(rules.begin() + first, rules.end(), std::string("~*"), std::string("%RW~*"));
 }
 
 // Of a user or of one of its selectors.
@@ -48,12 +73,24 @@ Rules rules_of(const Reply& fields) {
       std::sort(rules.end() - std::ssize(field.elements), rules.end());
     } else if (name == "selectors") {
       for (const Reply& each : field.elements) {
-        rules.push_back('(' + joined(rules_of(each), " ") + ')');
+        rules.push_back(selector_of(rules_of(each)));
       }
+    } else if (name == "commands") {
+      add_commands(rules, field);
+    } else if (name == "keys") {
+      add_keys(rules, field);
+    } else if (name == "channels") {
+      rules.emplace_back("resetchannels");  // against acl-pubsub-default
+      add_patterns(rules, field, '&');
+    } else if (name == "databases" && field.elements.empty()) {
+      std::ranges::copy(split(field.text.empty() ? "resetdbs" : field.text, ' '),
+                        std::back_inserter(rules));
+    } else if (name == "roles" && field.text.empty()) {
+      if (!field.elements.empty())
+        rules.push_back("role=" +
+                        joined(field.elements, ",", [](const Reply& each) { return each.text; }));
     } else {
-      if (name == "channels") rules.emplace_back("resetchannels");  // against acl-pubsub-default
-      add_patterns(rules, field, name == "channels" ? '&' : '~');
-      if (name == "commands") sort_commands(rules);
+      rules.push_back(not_understood(name, field));
     }
   }
   return rules;

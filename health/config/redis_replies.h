@@ -18,7 +18,8 @@ struct Reply {
 };
 
 // The reply to ACL GETUSER as rules that make the same user after `reset`, one a line. Passwords
-// are hashes. Nothing if there is no such user.
+// are hashes. A field that azimuth does not know gives a rule of kNotUnderstood. Nothing if there
+// is no such user.
 Value user_of(const Reply& reply);
 // The reply to CONFIG GET of one setting.
 Value setting_of(const Reply& reply);

@@ -8,6 +8,7 @@
 
 #include "health/config/messages.h"
 #include "health/config/redis_conf.h"
+#include "health/config/user_rules.h"
 #include "proxy/command/ask_all.h"
 #include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
@@ -27,7 +28,7 @@ struct PreparedChange {
 struct UserBatch {
   ClientRef client;
   config::Verdict prepared;
-  std::vector<config::Name> names = {};  // changed at the primary, and not committed yet
+  config::Change change = {};  // made at the primary, and not committed yet
   size_t names_bytes = 0;
   size_t commands = 0;
   bool running = false, committing = false;
@@ -154,18 +155,23 @@ bool fits_batch(const UserBatch& batch, const CommandRow& row, const config::Cha
          batch.names_bytes + bytes <= config::kChangeBytesMax / 2;
 }
 
+void add_to_batch(config::Change& batch, const config::Change& change) {
+  std::ranges::copy(change.names, std::back_inserter(batch.names));
+  for (const auto& [user, rules] : change.given) {
+    std::ranges::copy(rules, std::back_inserter(batch.given[user]));
+  }
+}
+
 // Commits what has gathered during the last commit, or ends the batch. Its replies say OK already,
 // so if a commit fails the client is disconnected without them, as after any uncertain write.
 void advance_batch(Worker& worker, const std::shared_ptr<UserBatch>& batch) {
   if (batch->committing) return;
-  if (!batch->names.empty()) {
+  if (!batch->change.names.empty()) {
     batch->committing = true;
     batch->names_bytes = 0;
     const ChangeVerdict& prepared = batch->prepared;
     return ask_leader(worker,
-                      {ConfigStep::kCommit,
-                       {std::exchange(batch->names, {})},
-                       prepared.leader,
+                      {ConfigStep::kCommit, std::exchange(batch->change, {}), prepared.leader,
                        prepared.generation},
                       patience(worker), [batch](Worker& home, const ChangeVerdict& verdict) {
                         batch->committing = false;
@@ -192,7 +198,7 @@ Step run_in_batch(Worker& worker, Client& client, const Request& request, const 
                 batch->running = false;
                 Client* const asking = worker.client(batch->client);
                 if (!reply.starts_with('-')) {
-                  batch->names.insert(batch->names.end(), change.names.begin(), change.names.end());
+                  add_to_batch(batch->change, change);
                   batch->names_bytes += bytes;
                   const bool moved = worker.backend().topology().epoch != batch->prepared.epoch;
                   if (moved && asking != nullptr)
@@ -350,6 +356,11 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
   if (is_too_large(*change)) {
     return refuse_change(worker, client, request, row,
                          "one command may name up to 60 KiB of users and rules");
+  }
+  const auto is_odd = [](const auto& each) { return config::Given().then(each.second).odd; };
+  if (worker.settings().cluster && std::ranges::any_of(change->given, is_odd)) {
+    return refuse_change(worker, client, request, row,
+                         "a rule for a command cannot have blanks or quotes");
   }
   if (const std::shared_ptr<UserBatch>& batch = client.extra().batch) {
     if (fits_batch(*batch, row, *change, request.bytes.size())) {

@@ -215,8 +215,9 @@ void ConfigKeeper::publish(Instant now) {
   const bool worked = std::exchange(login_works_, machine_->login_works());
   if (login_works_ && !worked) redis_.control().on_login_works();
   const bool replica = settings_.has_redis && sight_.view.leader != settings_.node;
-  const Standing standing{machine_->may_lead(), replica && now >= until, machine_->reluctant(),
-                          machine_->members_differ(), machine_->users_alike()};
+  const Standing standing{machine_->may_lead(),    replica && now >= until,
+                          machine_->reluctant(),   machine_->members_differ(),
+                          machine_->users_alike(), machine_->caught_up()};
   if (std::exchange(standing_, standing) != standing) hooks_.on_news();
 }
 

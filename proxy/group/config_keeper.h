@@ -79,6 +79,7 @@ class ConfigKeeper {
     bool may_lead = false;  // the local Redis has the cluster's users and settings
     bool outdated = false;  // as a replica it must not answer reads
     bool reluctant = false, members_differ = false, users_alike = false;
+    bool caught_up = false;  // the local Redis was given all that the cluster has
     friend bool operator==(const Standing&, const Standing&) = default;
   };
   const Standing& standing() const { return standing_; }

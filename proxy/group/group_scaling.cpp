@@ -39,6 +39,7 @@ bool Group::is_only_pod() const {
 std::string Group::why_not_counted() const {
   const GroupState& state = leadership_.state();
   if (state.electorate.version == 0 || published_.leading || has_left()) return {};
+  if (!config_.standing().caught_up) return "its Redis does not have the cluster's users yet";
   const bool awaits_vote = !is_voter() && state.electorate.voters.size() < kVotersMax;
   if (gossip_.self().wants_vote && (state.forgetful || awaits_vote)) return "it does not vote yet";
   return stateful_set_ ? stateful_set_->machine().why_budget_is_held() : "";

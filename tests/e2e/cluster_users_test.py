@@ -123,6 +123,24 @@ def every_member_gets_the_whole_user(stage: Stage) -> None:
 
 
 @only_azimuth
+def a_rule_with_a_blank_gives_no_member_more(stage: Stage) -> None:
+    with reused(stage) as (cluster, primary, replicas):
+        rules = ["on", ">blank", "~*", "+get", "+select|0 +@all"]
+        assert refused(ask(replicas[0], ["ACL", "SETUSER", "blank", *rules]), "ERR azimuth: ")
+        assert not user_everywhere(cluster.members(), "blank")
+        if server_has((7, 2)):
+            return  # it crashes when it describes such a user
+        direct(primary, ["ACL", "SETUSER", "blank", *rules])
+        change(primary, "ACL SETUSER blank on")
+        for node in replicas:
+            assert "off" in users_at(node)["blank"] and "+@all" not in users_at(node)["blank"]
+            wait_reported(primary, "differences", f"{node.id} refuses the user blank")
+            wait_until(lambda: reads_locally(node), what="local reads of other users")
+        change(primary, "ACL DELUSER blank")
+        wait_alike(cluster)
+
+
+@only_azimuth
 def what_redis_refuses_changes_nothing(stage: Stage) -> None:
     with reused(stage) as (cluster, _, replicas), stage.redis() as redis, redis.connect() as plain:
         before = users_at(replicas[0]), setting_everywhere(cluster.members(), "maxmemory")
@@ -349,8 +367,9 @@ def many_users(stage: Stage) -> None:
         assert {name.encode() for name in names} <= set(expected[0])
         assert all(sample(node) == expected for node in replicas)
         restart_redis(cluster, replicas[1])
-        wait_serving(cluster)
+        wait_until(lambda: replicas[1].get("/readyz/synced")[0] == 200, 40, "synced")
         assert sample(replicas[1]) == expected
+        wait_serving(cluster)
         for first in range(0, len(names), 1000):
             change(replicas[1], ["ACL", "DELUSER", *names[first:first + 1000]])
         assert not any(set(names) & set(users_at(node)) for node in cluster.members())
@@ -402,6 +421,26 @@ def a_member_whose_redis_is_too_old_for_a_rule(stage: Stage) -> None:
         change(old, "ACL SETUSER modern +@all")
         assert {"on", "~public:*"} <= set(users_at(old)["modern"])
         wait_alike(cluster)
+
+
+@only_azimuth
+def an_upgraded_redis_gets_the_rules_as_they_were_given(stage: Stage) -> None:
+    if server_has((7, 2)):
+        raise harness.Skipped("this server describes rules as they were given")
+    with Cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        one, upgraded = replicas_of(cluster, primary)
+        steps = ("on >app ~* +@read", "+@write +@connection", "-@dangerous", "-get", "+get")
+        with one.client() as client:
+            served(one, client, *(f"ACL SETUSER piped {each}".split() for each in steps))
+        for each in steps:
+            change(one, f"ACL SETUSER single {each}")
+        upgraded.redis.program = os.path.join(server_folder("redis-8.0"), "redis-server")
+        upgraded.redis.kill()
+        upgraded.redis.restart()
+        for name in ("piped", "single"):
+            user = wait_until(lambda: direct(upgraded, f"ACL GETUSER {name}"), 40, name)
+            assert user[user.index(b"commands") + 1] == b"-@all +@read +@write +@connection -@dangerous +get", user
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:

@@ -225,13 +225,13 @@ def a_direct_change_at_each_redis_is_not_undone(stage: Stage) -> None:
 def an_edited_file_wins(stage: Stage) -> None:
     with reused(stage) as (cluster, primary, (one, other)):
         for name in ("removed", "edited"):
-            change(primary, f"ACL SETUSER {name} on >{name} ~* +@all")
+            change(primary, f"ACL SETUSER {name} on >{name} ~* +@all -set -get")
         change(primary, "ACL SAVE")
         change(primary, "ACL SETUSER unsaved on")
         change(primary, "CONFIG SET maxmemory-samples 7")
         for node in cluster.members():
             drop_lines(node.redis.acl, "user removed ")
-            drop_lines(node.redis.acl, "user edited ", "user edited on >edited ~public:* +@all\n")
+            drop_lines(node.redis.acl, "user edited ", "user edited on >edited ~public:* +@all -set -get\n")
             drop_lines(node.redis.conf, "maxmemory-samples", "maxmemory-samples 9\n")
 
         def check(node: ClusterNode) -> None:
@@ -274,6 +274,30 @@ def acl_load_gives_every_member_the_primarys_file(stage: Stage) -> None:
         assert refused(ask(one, "ACL LOAD"), "ERR")
         assert "~loaded:*" in user_everywhere(cluster.members(), "loaded")
         change(one, "ACL SAVE")
+
+
+@only_azimuth
+def a_deleted_user_is_forgotten_and_does_not_return(stage: Stage) -> None:
+    with cluster_with_files(stage, FILED_USERS) as cluster:
+        primary = cluster.wait_whole()
+        stale, other = replicas_of(cluster, primary)
+        records = {node: pathlib.Path(node.data_dir, "cluster.config") for node in cluster.members()}
+        change(primary, "ACL SETUSER leaver on >leaver ~* +@all")
+        wait_until(lambda: b"leaver" in records[stale].read_bytes(), what="the user on the disk")
+        old_disk = records[stale].read_bytes()
+        change(primary, "ACL DELUSER leaver founder")  # the files still have the founder
+        for letter in "abc":  # enough to be worth forgetting
+            change(primary, ["ACL", "DELUSER", letter * 30_000])
+        wait_until(lambda: not any(b"leaver" in each.read_bytes() for each in records.values()), 30, "forgotten")
+
+        restart_redis(cluster, other)
+        stale.kill(redis=True)
+        records[stale].write_bytes(old_disk)
+        stale.redis.restart()
+        stale.start()
+        wait_serving(cluster)
+        for node in cluster.members():
+            held(set(users_at(node)) == {"default", "veteran"}, f"I12: {node.id} has {set(users_at(node))}")
 
 
 @only_azimuth

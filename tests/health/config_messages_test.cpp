@@ -25,7 +25,8 @@ config::Notice notice() {
 }
 
 config::Question question() {
-  const config::Change change{{{Kind::kUser, "ann"}}, {"on", ">pw"}, "return 1", true, true, false};
+  config::Change change{{{Kind::kUser, "ann"}}, {"on", ">pw"}, "return 1", true, true, false};
+  change.given = {{"ann", {"on", "+get"}}};
   return {config::Question::Kind::kRequest,
           3,
           {4, 5},
@@ -42,7 +43,12 @@ config::Delta delta() {
 }
 
 config::Survey survey() {
-  return {"7.0", true, {1, 2}, {{{Kind::kUser, "ann"}, 99}}, {{"databases", "32"}}};
+  return {"7.0",
+          true,
+          {1, 2},
+          {{{Kind::kUser, "ann"}, 99}},
+          {{"databases", "32"}},
+          std::set<config::Name>{{Kind::kUser, "bob"}}};
 }
 
 config::Verdict verdict() { return {config::Verdict::Kind::kRefused, "why", "a1", 3, 4, "own"}; }
@@ -52,11 +58,12 @@ bool same(const Note& one, const Note& other) {
 }
 
 // No prefix is taken for the message, appended fields are skipped, and whatever is read from
-// altered bytes can be written and read again. An older release lacks the last `added_bytes`.
+// altered bytes can be written and read again. Older releases lack the last `added_bytes`.
 template <class Decode>
-void try_bytes(const std::string& bytes, Decode decode, std::size_t added_bytes = 0) {
+void try_bytes(const std::string& bytes, Decode decode,
+               const std::set<std::size_t>& added_bytes = {}) {
   for (std::size_t size = 0; size < bytes.size(); ++size) {
-    CHECK(decode(bytes.substr(0, size)).has_value() == (size + added_bytes == bytes.size()));
+    CHECK(decode(bytes.substr(0, size)).has_value() == added_bytes.contains(bytes.size() - size));
   }
   const auto longer = decode(bytes + "\x05later");
   REQUIRE(longer.has_value());
@@ -118,6 +125,7 @@ TEST_CASE("a question about users and its answers come back as they were sent") 
   const config::Change& change = asked.request.change;
   CHECK(change.names == question().request.change.names);
   CHECK(change.rules == question().request.change.rules);
+  CHECK(change.given == question().request.change.given);
   CHECK((change.script == "return 1" && change.requirepass && change.all_users && !change.align));
 
   config::Record record;
@@ -129,6 +137,7 @@ TEST_CASE("a question about users and its answers come back as they were sent") 
   const config::Survey seen = config::decode_survey(encode(survey())).value();
   CHECK((seen.version == "7.0" && seen.has_users && seen.applied == Stamp{1, 2}));
   CHECK((seen.present == survey().present && seen.startup == survey().startup));
+  CHECK(seen.filed == survey().filed);
 
   const config::Verdict said = config::decode_verdict(encode(verdict())).value();
   CHECK((said.kind == verdict().kind && said.why == "why" && said.leader == "a1"));
@@ -145,12 +154,12 @@ TEST_CASE("a question with an empty rule is refused") {
 }
 
 TEST_CASE("every decoder of messages about users survives cut and altered bytes") {
-  try_bytes(encode(Datagram(report())), config::decode_datagram, 2);
-  try_bytes(encode(Datagram(notice())), config::decode_datagram, 1);
-  try_bytes(encode(question()), config::decode_question, 3);
+  try_bytes(encode(Datagram(report())), config::decode_datagram, {2});
+  try_bytes(encode(Datagram(notice())), config::decode_datagram, {1});
+  try_bytes(encode(question()), config::decode_question, {17, 20});
   try_bytes(encode(delta()), config::decode_delta);
-  try_bytes(encode(survey()), config::decode_survey, 14);
-  try_bytes(encode(verdict()), config::decode_verdict, 1);
+  try_bytes(encode(survey()), config::decode_survey, {6, 20});
+  try_bytes(encode(verdict()), config::decode_verdict, {1});
 }
 
 }  // namespace azimuth::config_messages_test

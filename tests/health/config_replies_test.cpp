@@ -73,6 +73,25 @@ TEST_CASE("each selector of Redis 7 is one rule") {
         "(-@all +set ~x resetchannels),(-@all +del %W~y resetchannels &c)");
 }
 
+TEST_CASE("a description that Redis would read as another user is put in other words") {
+  CHECK(rules_of({{"keys", text("~* %W~app:*")}}) == "%RW~*,%W~app:*");
+  CHECK(rules_of({{"databases", text("")}, {"roles", texts({"a", "b"})}}) == "resetdbs,role=a,b");
+  CHECK(rules_of({{"databases", text("db=1")}, {"roles", {}}}) == "db=1");
+  CHECK(rules_of({{"selectors", {{}, {texts({"keys", "~it's"})}}}}) == "(\"~it's\")");
+}
+
+TEST_CASE("what azimuth does not understand in a description gives a rule that Redis refuses") {
+  for (const Reply& field : {text(""), text("~*"), texts({"*"})}) {
+    CHECK(rules_of({{"quota", field}}).starts_with("azimuth-cannot-copy:quota:"));
+  }
+  CHECK(rules_of({{"quota", text("1")}}) != rules_of({{"quota", text("2")}}));
+  for (const char* commands : {"+select|0 allkeys", "+select|0\n+set"}) {
+    const std::string rules = rules_of({{"commands", text(commands)}});
+    CHECK(rules.find("azimuth-cannot-copy:commands:") != rules.npos);
+    CHECK((rules.find("allkeys") == rules.npos && rules.find("+set") == rules.npos));
+  }
+}
+
 TEST_CASE("the order in which a user got its passwords makes no difference") {
   CHECK(rules_of({{"flags", texts({"on"})}, {"passwords", texts({"ca", "3e"})}}) == "on,#3e,#ca");
 }
