@@ -32,6 +32,7 @@ services:
       args: {SERVER: "redis:8.8"}
     environment:
       AZIMUTH_PASSWORD:
+      AZIMUTH_PROTECT_OPERATIONS: "true"  # with a password, a switchover and its like need the cluster key
       AZIMUTH_SET: |
         node.id=a
         node.zone=a
@@ -42,6 +43,7 @@ services:
     <<: *node
     environment:
       AZIMUTH_PASSWORD:
+      AZIMUTH_PROTECT_OPERATIONS: "true"
       AZIMUTH_SET: |
         node.id=b
         node.zone=b
@@ -52,6 +54,7 @@ services:
     <<: *node
     environment:
       AZIMUTH_PASSWORD:
+      AZIMUTH_PROTECT_OPERATIONS: "true"
       AZIMUTH_SET: |
         node.id=c
         node.zone=c

@@ -2,7 +2,6 @@
 # Prints the chart as plain manifests. Its arguments are Helm's, such as --set auth.existingSecret=orders-auth.
 #   examples/kubernetes/generate.sh > examples/kubernetes/overlays/members/statefulset.yaml
 set -eu
-[ $# != 0 ] || set -- --set auth.enabled=false
 manifests=$(helm template orders "$(dirname "$0")/chart" --kube-version 1.31.0 "$@")
 echo "# Generated from the chart by examples/kubernetes/generate.sh: do not edit."
 printf '%s\n' "$manifests" | grep -v -e '^# Source: ' -e '^$'

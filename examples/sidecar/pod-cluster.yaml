@@ -55,6 +55,7 @@ spec:
         - name: POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
         - {name: PEER, value: "peer.address=$(POD_IP):7380"}
+        - {name: AZIMUTH_PROTECT_OPERATIONS, value: "true"}
         - name: POD_NAME
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         - name: ZONE

@@ -309,6 +309,9 @@ RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
   std::map<std::string, RedisConf> as_given = by_subject(unchanged), found = by_subject(left);
   // This setting changes what a user's line means.
   if (value_in(left, "acl-pubsub-default") != value_in(before, "acl-pubsub-default")) as_given = {};
+  // With another `requirepass`, only the rewritten line says what `default` is.
+  if (value_in(left, "requirepass") != value_in(before, "requirepass"))
+    as_given.erase("user default");
   std::erase_if(as_given, [&](const auto& user) { return found[user.first] != user.second; });
   const bool member = value_in(planned, kFenceDirective) == kFenceReplicas ||
                       value_in(before, kFenceDirective) == kFenceReplicas;

@@ -342,7 +342,10 @@ int join(const Options& options) {
     say(plan.id + " is a member of the cluster " + plan.cluster + ", in sync with the primary " +
         text_of(status, "primary") + ". Voters: " + names_of(cluster, "voters") + ".");
     if (member(cluster, "voters").size() < 3) say("It takes three to survive the loss of one.");
-    if (token.configured) say("To give its Redis the primary's users and settings: azimuth align");
+    if (token.configured) {
+      say(std::string("To give its Redis the primary's users and settings: ") +
+          (home.is_system ? "sudo " : "") + "azimuth align");
+    }
   });
 }
 

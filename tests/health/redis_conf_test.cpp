@@ -77,6 +77,15 @@ TEST_CASE("redis.conf: a user's own line returns while Redis describes that user
   }
 }
 
+TEST_CASE("redis.conf: a requirepass that ACL SETUSER has overruled does not return") {
+  const Directive described = {"user", "default", "on", "#2d71", "~*", "+@all"};
+  const RedisConf planned = planned_conf({{"requirepass", "x"}}, plan_of(false));
+  const RedisConf unchanged = users_as_planned(planned, planned, {described});
+  const std::string overruled = GENERATE("", "y");
+  CHECK(has(with_kept_changes(planned, planned, {{"requirepass", overruled}, described}, unchanged),
+            described));
+}
+
 TEST_CASE("redis.conf: only a member's replication is azimuth's") {
   const RedisConf users = {{"min-replicas-to-write", "0"}, {"replicaof", "a", "1"}, {"port", "0"}};
   const RedisConf member = planned_conf(users, plan_of(true));

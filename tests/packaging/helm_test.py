@@ -35,9 +35,9 @@ def helm_template(values: object, *options: str) -> subprocess.CompletedProcess[
                           input=json.dumps(values), capture_output=True, text=True, timeout=120, env=ENVIRONMENT)
 
 
-def render(values: dict[str, Any], *options: str) -> dict[str, Any]:
-    """The objects by "KIND/NAME", checked against the API's schema. Without `auth`, there is no password."""
-    done = helm_template({"auth": {"enabled": False}, **values}, *options)
+def render(values: object, *options: str) -> dict[str, Any]:
+    """The objects by "KIND/NAME", checked against the API's schema."""
+    done = helm_template(values, *options)
     assert done.returncode == 0 and not done.stderr, done.stderr
     objects = [each for each in yaml.safe_load_all(done.stdout) if each]
     faults = [fault for each in objects if each["kind"] not in CUSTOM_KINDS for fault in SCHEMA.faults(each)]
@@ -154,13 +154,14 @@ def every_option_at_once_is_valid(stage: Any) -> None:
 
 
 @test
-def a_password_lacks_only_if_a_value_says_so_and_guards_the_admin_port(stage: Any) -> None:
-    for values in ({}, {"service": {"type": "LoadBalancer"}}, {"global": {"redis": {"password": "a"}}}):
-        assert "auth.enabled=false" in helm_template(values).stderr
-    assert "nopass" not in json.dumps(render({"service": {"type": "NodePort"}}))
-    closed = render({"auth": {"existingSecret": "s"}})
+def manifests_remove_no_password_and_expose_no_open_redis_by_accident(stage: Any) -> None:
+    for kind in ("LoadBalancer", "NodePort"):
+        assert "auth.enabled=false" in helm_template({"service": {"type": kind}}).stderr
+        assert "nopass" not in json.dumps(render({"service": {"type": kind}, "auth": {"enabled": False}}))
+    assert "nopass" not in json.dumps(render({}))
+    closed = render({"auth": {"existingSecret": "s"}, "service": {"type": "LoadBalancer"}})
     check_settings(stage, closed)
-    assert {"name": "AZIMUTH_PROTECT_OPERATIONS", "value": "true"} in containers(closed)[1]["env"]
+    assert "AZIMUTH_PROTECT_OPERATIONS" not in json.dumps(closed), "manifests may be an upgrade"
 
 
 @test

@@ -27,7 +27,7 @@ storage: ""                             # azimuth's volume. Empty: enough for a 
 storageClass: ""                        # of both volumes. Empty: the default class
 
 auth:
-  enabled:                              # empty: true at an install, unchanged by an upgrade, and `helm template` needs a password
+  enabled:                              # empty: true at an install, and unchanged by an upgrade
   password: ""                          # empty: generated once, into the Secret NAME-auth
   existingSecret: ""
   existingSecretPasswordKey: ""         # empty: password

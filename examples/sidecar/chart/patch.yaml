@@ -12,6 +12,7 @@ spec:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - {name: PEER, value: "peer.address=$(POD_IP):7380"}    # IPv6: [$(POD_IP)]:7380
+            - {name: AZIMUTH_PROTECT_OPERATIONS, value: "true"}     # or the application could remove members
       volumes:
         - name: azimuth-secret
           secret: {secretName: orders-cluster-key, optional: false}

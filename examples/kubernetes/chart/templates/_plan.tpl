@@ -37,8 +37,7 @@ keySecret: {{ .Values.keySecret | default (dir ($former.key | default (print $na
 {{- $auth = mergeOverwrite $auth (dict "existingSecret" (dir .) "existingSecretPasswordKey" (base .)) }}
 {{- end }}
 logins:
-{{- $closed := kindIs "bool" $auth.enabled | ternary $auth.enabled $wanted }}
-{{- if $closed }}
+{{- if kindIs "bool" $auth.enabled | ternary $auth.enabled $wanted }}
   {{- $users := $auth.users | default dict }}
   {{- range $user := prepend (keys $users | sortAlpha) "default" }}
   {{- $login := get $users $user | default $auth }}
@@ -54,8 +53,8 @@ logins:
   {{- end }}
 {{- end }}
 
-{{- /* Whether operations at the admin port need the cluster key. An upgrade does not begin that. */}}
-protected: {{ $connected | ternary (or $new (hasKey $noted "azimuth/protected")) (and (not (empty $closed)) .Release.IsInstall) }}
+{{- /* Whether operations at the admin port need the cluster key. Only an install begins that: `helm template` may be an upgrade. */}}
+protected: {{ or $new (hasKey $noted "azimuth/protected") }}
 
 {{- /*
 Memory. Redis itself takes up to 32 MiB. Of the rest, the data gets 45 %, a fork may copy as much again, and 10 % are for what a

@@ -103,10 +103,7 @@
 {{- end }}
 
 {{- if not (or $plan.logins (kindIs "bool" (.Values.auth).enabled)) }}
-{{- if not $plan.connected }}
-{{- fail "`helm template` cannot generate a password, or see whether the release has one: give auth.existingSecret or auth.password, or set auth.enabled=false" }}
-{{- end }}
 {{- if has (.Values.service).type (list "LoadBalancer" "NodePort") }}
-{{- fail (printf "service.type is %s, and Redis has no password: set auth.enabled=true, or auth.enabled=false to leave it open" .Values.service.type) }}
+{{- fail (printf "service.type is %s, and Redis has no password: give auth.existingSecret or auth.password, or set auth.enabled=false to leave it open" .Values.service.type) }}
 {{- end }}
 {{- end }}
