@@ -104,7 +104,7 @@ class ClusterConfig {
   // The local Redis has, or has closed, each user of this record, which may lack the latest
   // changes.
   bool has_recorded_users() const {
-    return !sight_.run_id.empty() && applied_run_id_ == sight_.run_id && !local_.has_wrong_users();
+    return !sight_.run_id.empty() && local_.has_users(sight_.run_id);
   }
   // While there is a primary, the local Redis may answer reads as a replica before this instant.
   Instant reads_until() const;

@@ -76,6 +76,8 @@ class LocalConfig {
   void allow(Allowed allowed) { allowed_ = allowed; }
   // Nothing is left to apply to the Redis process with this run id.
   bool settled(std::string_view run_id) const;
+  // No user is left to apply there, and none is wrong. Other items may wait for an election.
+  bool has_users(std::string_view run_id) const;
   // Some of its users are not the cluster's, or may not be.
   bool lacks_users() const;
   // The same, and these users are not closed.

@@ -90,6 +90,7 @@ def a_member_that_returns_judges_nobody_by_older_users(stage: Stage) -> None:
     with reused(stage) as (cluster, primary, (away, other)):
         for name in ("stayer", "leaver"):
             change(primary, f"ACL SETUSER {name} on >{name} +@all")
+        change(primary, "CONFIG SET timeout 700")  # which Redis gets back only after an election
         away.kill(redis=True)
         change(primary, "ACL SETUSER leaver off")
         for node in (primary, other):
