@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "conf/plain_text.h"
 #include "conf/quoted.h"
 #include "health/config/cluster_config.h"
 
@@ -12,8 +13,43 @@ namespace {
 constexpr Duration kFilesRequestTimeout = seconds(10);
 constexpr Duration kFilesRetryAfter = milliseconds(500);
 constexpr std::size_t kFilesNotesMax = 20;
+constexpr const char* kPasswordStays =
+    "default.password: it is missing, and default needs a password";
+constexpr const char* kFolderIsEmpty = "users_dir is empty, so its users stay as they are";
+// Under this name, which no user can have, the record has passwords_digest() of default's files.
+constexpr const char* kFiledPasswords = "default passwords";
 
 Name files_of(const std::string& user) { return {Kind::kUserFiles, user}; }
+
+bool is_nopass(const Value& user) { return is_open(user.value_or("") + "\non"); }
+
+std::string passwords_digest(const Value& user, const PasswordHash& hash) {
+  std::set<std::string> rules;
+  for (const std::string& rule : split(user.value_or(""), '\n')) rules.insert(rule);
+  std::string text = kFiledPasswords;
+  for (const std::string& rule : rules) text += rule.starts_with('#') ? rule : "";
+  return std::to_string(hash_of(hash(text)));
+}
+
+// Whether these rules from files would open `default`, which is now `user`, and must not.
+bool takes_password(const std::vector<std::string>& rules, const Value& user, const Record& record,
+                    const PasswordHash& hash) {
+  std::string after = "on";
+  for (const std::string& rule : rules) after += '\n' + rule;
+  if (!is_open(after) || is_nopass(user)) return false;
+  const Item* const history = record.find(files_of("default"));
+  if (std::ranges::count(rules, "nopass") < 2 || history == nullptr) return true;
+  const Item* const filed = record.find(files_of(kFiledPasswords));
+  const bool by_older_leader = filed == nullptr || filed->ordered < history->ordered;
+  return by_older_leader ? is_current(history, 0) : filed->value != passwords_digest(user, hash);
+}
+
+// A second `nopass` tells the leader that default.rules has that word.
+std::vector<std::string> rules_to_send(const std::string& user, const FiledUser& files) {
+  std::vector<std::string> rules = files.rules;
+  if (files.opens || (user == "default" && rules.empty())) rules.emplace_back("nopass");
+  return rules;
+}
 
 }  // namespace
 
@@ -25,11 +61,14 @@ void ClusterConfig::set_user_files(const Folder& folder) {
   for (const auto& each : store_.memory.entries()) {
     if (each.first.kind == Kind::kUserFiles && each.second.filed != 0) (*files_)[each.first.text];
   }
-  if (sending_) (*files_)[sending_->user];
+  if (folder.empty() && !files_->empty()) {  // it may be a lost volume
+    out_.events.push_back({"user_files_refused", kFolderIsEmpty, true});
+    files_->clear();
+  }
+  if (sending_ && !folder.empty()) (*files_)[sending_->user];
   unsent_.clear();
   files_wait_.clear();
-  for (auto& [user, files] : *files_) {
-    if (folder.empty()) files.fault = printable(user) + ": the folder is empty";  // a lost volume?
+  for (const auto& [user, files] : *files_) {
     files.fault.empty() ? void(unsent_.insert(user)) : refuse_files(user, files.fault);
   }
 }
@@ -47,6 +86,13 @@ void ClusterConfig::remember_files(const std::string& user, std::uint64_t digest
 }
 
 void ClusterConfig::follow_files(Instant now) {
+  if (files_ && files_->contains("default") && files_->at("default").fault == kPasswordStays) {
+    const Item* const recorded = record().find({Kind::kUser, "default"});
+    if (recorded != nullptr && is_nopass(recorded->value) && now >= files_at_) {
+      files_->at("default").fault.clear();
+      unsent_.insert("default");
+    }
+  }
   while (!unsent_.empty()) {
     // `default` goes first, since it decides whether the cluster is open.
     const std::string user = unsent_.contains("default") ? "default" : *unsent_.begin();
@@ -58,28 +104,34 @@ void ClusterConfig::follow_files(Instant now) {
     const bool applied = is_current(history, change.to);
     // A rollback to a time without these files may have left the user open since.
     const Item* const recorded = record().find({Kind::kUser, user});
-    const bool open =
-        recorded != nullptr ? is_open(recorded->value) : user_.empty() && password_.empty();
-    const bool reopened = applied && !files.passwords.empty() && recorded != nullptr && open;
+    const bool reopened =
+        applied && !files.passwords.empty() && recorded != nullptr && is_nopass(recorded->value);
     if (reopened) change.from = change.to;
     if (!reopened && (change.from == change.to || applied)) {
       remember_files(user, change.to);
       unsent_.erase(user);
-    } else if (user == "default" && files.passwords.empty() && !open &&
-               !(files.opens && history != nullptr)) {
-      refuse_files(user, "default.password: it is missing, and default has a password");
-    } else {
-      const bool may_send = !sight_.view.leader.empty() && !sight_.view.removed;
-      if (may_send && !sending_ && now >= files_at_) send_files(now, user, change);
-      return;
+      continue;
     }
+    // The leader decides by its Redis. One of an older release does not, so the record is asked
+    // too.
+    if (user == "default" && files.passwords.empty() && shared() && !leads()) {
+      if (!notice_ || !notice_->ready || notice_->digest != record().digest()) return;
+      const Value guess = user_.empty() && !password_.empty() ? "on" : "nopass";
+      if (takes_password(rules_to_send(user, files), recorded != nullptr ? recorded->value : guess,
+                         record(), settings_.hash)) {
+        refuse_files(user, kPasswordStays);
+        continue;
+      }
+    }
+    const bool may_send = !sight_.view.leader.empty() && !sight_.view.removed;
+    if (may_send && !sending_ && now >= files_at_) send_files(now, user, change);
+    return;
   }
 }
 
 void ClusterConfig::send_files(Instant now, const std::string& user, FilesChange change) {
   const FiledUser& files = files_->at(user);
-  std::vector<std::string> rules = files.rules;
-  if (change.to == 0 && user == "default") rules = {"nopass"};
+  std::vector<std::string> rules = rules_to_send(user, files);
   // The members learn azimuth's own password from the plain text, of which the last counts.
   if (user == local_.own_user().text) {
     for (auto each = files.passwords.rbegin(); each != files.passwords.rend(); ++each) {
@@ -117,9 +169,11 @@ void ClusterConfig::on_files_verdict(Instant now, Verdict verdict) {
   } else if (verdict.kind != Verdict::Kind::kRefused) {
     files_wait_ = verdict.why;
     files_at_ = now + kFilesRetryAfter;
-  } else if (files_->at(user).digest == digest) {
+  } else if (files_->contains(user) && files_->at(user).digest == digest) {
     const char* const file = digest == 0 ? ".password has gone: " : ".rules: ";
-    refuse_files(user, printable(user) + file + verdict.why);
+    const bool stays = verdict.why == kPasswordStays;
+    if (stays) files_at_ = now + kFilesRetryAfter;
+    refuse_files(user, stays ? verdict.why : printable(user) + file + verdict.why);
   }
   follow_files(now);
 }
@@ -154,6 +208,15 @@ void ClusterConfig::add_files_notes(std::vector<Note>& notes) const {
   const auto add = [&](const std::string& text) {
     if (++count <= kFilesNotesMax) notes.push_back({Note::Kind::kLimit, "users_dir" + text});
   };
+  const auto is_left = [this](const auto& each) {
+    const auto& [name, item] = each;
+    const Item* const history =
+        name.kind == Kind::kUser ? record().find(files_of(name.text)) : nullptr;
+    return history != nullptr && !is_current(history, 0) && item.value && !is_nopass(item.value);
+  };
+  if (files_->empty() && std::ranges::any_of(record().items(), is_left)) {
+    notes.push_back({Note::Kind::kLimit, kFolderIsEmpty});
+  }
   if (!files_wait_.empty() && !unsent_.empty()) add(" is not applied yet: " + files_wait_);
   for (const auto& [user, files] : *files_) {
     const Item* const history = record().find(files_of(user));
@@ -178,19 +241,35 @@ void ClusterConfig::commit_files(std::uint64_t id, Job& job) {
   const std::string user = change.names[0].text;
   Command command = {"ACL", change.rules.empty() ? "DELUSER" : "SETUSER", user};
   command.insert(command.end(), change.rules.begin(), change.rules.end());
-  local_.run(
-      std::move(command), change.names[0],
-      [this, id, user, files](const std::string& error, const LocalConfig::Values& values) {
-        const auto found = jobs_.find(id);
-        if (found == jobs_.end() || found->second.stamp != Stamp{}) return;
-        if (!error.empty()) {
-          found->second.verdict = {Verdict::Kind::kRefused, "Redis refuses " + rules_error(error)};
-          return;
-        }
-        order(files_of(user), history_with(record().find(files_of(user)), files.to), true);
-        capture(found->second, values);
-        out_.events.push_back({"user_files_applied", printable(user)});
-      });
+  const auto open_job = [this, id] {
+    const auto found = jobs_.find(id);
+    return found != jobs_.end() && found->second.stamp == Stamp{} ? &found->second : nullptr;
+  };
+  const Name name = change.names[0];
+  const auto on_run = [=, this](const std::string& error, const LocalConfig::Values& values) {
+    Job* const open = open_job();
+    if (open == nullptr) return;
+    if (!error.empty()) {
+      open->verdict = {Verdict::Kind::kRefused, "Redis refuses " + rules_error(error)};
+      return;
+    }
+    order(files_of(user), history_with(record().find(files_of(user)), files.to), true);
+    if (user == "default" && values.contains(name)) {
+      order(files_of(kFiledPasswords), passwords_digest(values.at(name), settings_.hash), true);
+    }
+    capture(*open, values);
+    out_.events.push_back({"user_files_applied", printable(user)});
+  };
+  if (user != "default") return local_.run(std::move(command), name, on_run);
+  local_.read(change, false, [=, this, rules = change.rules](const LocalConfig::Values& values) {
+    Job* const open = open_job();
+    if (open == nullptr) return;
+    const Value now = values.contains(name) ? values.at(name) : Value();
+    if (!takes_password(rules, now, record(), settings_.hash)) {
+      return local_.run(command, name, on_run);
+    }
+    open->verdict = {Verdict::Kind::kRefused, kPasswordStays};
+  });
 }
 
 }  // namespace azimuth::config

@@ -9,6 +9,7 @@ Each Redis starts with `--requirepass` from the Secret as it is then. `--previou
 import argparse
 import contextlib
 import os
+import shutil
 import sys
 from collections.abc import Iterator, Sequence
 from typing import Any
@@ -247,7 +248,7 @@ def missing_files_open_nothing_and_an_empty_folder_deletes_nobody(stage: Stage) 
         pods.wait_passwords("old", user="old")
         node = replica_of(pods)
         mount(pods.folder(node), {})
-        wait_reported(node, "limits", "old: the folder is empty")
+        wait_reported(node, "limits", "users_dir is empty")
         pods.wait_passwords("old", user="old")
         for name, rules in (("mark", ""), ("other", "~* +@all")):  # `default` is sent before that user
             files = {**APP_FILES, f"{name}.password": "mark", f"{name}.rules": "+ping"}
@@ -256,6 +257,39 @@ def missing_files_open_nothing_and_an_empty_folder_deletes_nobody(stage: Stage) 
             wait_reported(node, "limits", "default.password: it is missing")
             pods.wait_passwords(FIRST)
             wait_until(lambda: b"old" not in at_redis(node, "ACL", "USERS"), 40, "a deleted user is gone")
+        change(node, "ACL SETUSER default nopass", APP)
+        wait_until(lambda: "users_dir" not in command_line(node, "status").stdout, 40, "no fault is left")
+
+
+@only_azimuth
+def files_take_no_password_that_was_set_by_hand(stage: Stage) -> None:
+    with Pods(stage, with_password(FIRST)) as pods:
+        pods.wait_passwords(APP[1], user=APP[0])
+        change(pods.wait_whole(), f"CONFIG SET requirepass {THIRD}", APP)
+        pods.wait_passwords(THIRD)
+        pods.secret = {**APP_FILES, "default.rules": "nopass"}
+        for node in (replica_of(pods), pods.wait_whole()):
+            pods.deliver(node)
+            wait_reported(node, "limits", "default.password: it is missing")
+        node = replica_of(pods)
+        node.end()
+        shutil.rmtree(os.path.join(node.dir, "data"))
+        pods.start_pod(node)
+        wait_reported(node, "limits", "default.password: it is missing")
+        pods.wait_passwords(THIRD)
+
+
+@only_azimuth
+def default_is_switched_off_and_on_without_a_password(stage: Stage) -> None:
+    with Cluster(stage, members=1, redis=("--user", APP[0], "on", f">{APP[1]}", "~*", "+@all"), start=False) as cluster:
+        node = cluster.nodes[0]
+        folder = os.path.join(node.dir, "users")
+        os.makedirs(folder)
+        node.more_text, node.redis_text = f'users_dir = "{folder}"', f'username = "{APP[0]}"\npassword = "{APP[1]}"'
+        node.start()
+        for rules, flag in (("off", b"off"), ("~* +get", b"on")):
+            mount(folder, {"default.rules": rules})
+            wait_until(lambda: flag in at_redis(node, "ACL", "GETUSER", "default")[1], 40, rules)
 
 
 @only_azimuth

@@ -44,7 +44,7 @@ data:
 
     [limits]
     drain_timeout_ms = 10000
-  {{- if and $plan.connected (not $plan.logins) }}
+  {{- if and $plan.connected (not $plan.logins) (kindIs "bool" (.Values.auth).enabled) }}
   open.rules: nopass                    # only this removes a password that the cluster has
   {{- end }}
   {{- range $login := $plan.logins }}
