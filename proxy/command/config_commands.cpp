@@ -249,13 +249,6 @@ bool is_public(Worker& worker) {
           std::ranges::any_of(worker.backend().topology().members, is_elsewhere));
 }
 
-// Asks the primary as the client's user, outside its transaction.
-void ask_beside(Worker& worker, Client& client, const CommandRow& row, std::string_view bytes,
-                Continuation then) {
-  Upstream& reads = worker.backend().pool().shared(*client.identity, Role::kReads);
-  inquire(worker, client, reads, row, bytes, then);
-}
-
 void keep_heard(Worker& worker, Client& client, const std::string& reply) {
   client.extra().heard.push_back(reply);
   worker.clients().resume(client);  // the command is dispatched again
@@ -298,7 +291,8 @@ Step get_settings(Worker& worker, Client& client, const Request& request, const 
   }
   if (!drained_or_wait(client)) return Step::kWait;
   if (!client.session.in_multi) return ask_redis(worker, client, &row, request.bytes, finish_get);
-  ask_beside(worker, client, row, request.bytes, queue_get);
+  Upstream& reads = worker.backend().pool().shared(*client.identity, Role::kReads);
+  inquire(worker, client, reads, row, request.bytes, queue_get);  // outside the transaction
   return Step::kDone;
 }
 
@@ -312,24 +306,36 @@ std::optional<Step> keep_protected(Worker& worker, Client& client, const Request
       defeats({}) || defeats({.nopass = true}) || defeats({.on = false, .nopass = true});
   if (!may || !is_public(worker)) return std::nullopt;
   if (!drained_or_wait(client)) return Step::kWait;
-  if (const size_t heard = client.extra().heard.size(); heard < 2) {
+  // Each question has two places: for azimuth's own login and, if that fails, the client's.
+  std::vector<std::string>& so_far = client.extra().heard;
+  if (so_far.size() % 2 == 1 && !so_far.back().starts_with('-')) so_far.push_back(so_far.back());
+  if (const size_t next = so_far.size(); next < 4) {
     const std::vector<std::string_view> questions[] = {{"CONFIG", "GET", "protected-mode"},
                                                        {"ACL", "GETUSER", "default"}};
-    ask_beside(worker, client, command_row(CommandId::kConfigGet), encode_request(questions[heard]),
-               keep_heard);
+    auto& pool = worker.backend().pool();
+    Identity& who = next % 2 == 0 ? pool.own_identity() : *client.identity;
+    inquire(worker, client, pool.shared(who, Role::kAuth), command_row(CommandId::kConfigGet),
+            encode_request(questions[next / 2]), keep_heard);
     return Step::kWait;
   }
-  // What the user may not ask counts as closed.
-  const std::vector<std::string> heard = std::exchange(client.extra().heard, {});
-  const std::string flags = heard[1].substr(0, heard[1].find("\npasswords\r"));
-  if (!defeats(
-          {!heard[0].ends_with("\nno\r\n"), flags.find("\noff\r") == flags.npos,
-           flags.find("\nnopass\r") != flags.npos || worker.backend().login().open() == true})) {
-    return std::nullopt;
-  }
-  return refuse_change(worker, client, request, row,
-                       "behind azimuth, protected-mode yes keeps nobody out, so default needs a "
-                       "password. To let everybody in, first send CONFIG SET protected-mode no");
+  const std::vector<std::string> heard = std::exchange(so_far, {});
+  const std::string flags = heard[3].substr(0, heard[3].find("\npasswords\r"));
+  const bool in_multi = client.session.in_multi, hidden = heard[3].starts_with('-');
+  const std::optional<bool> open = worker.backend().login().open();
+  const config::Protection now{!heard[1].ends_with("\nno\r\n"), flags.find("\noff\r") == flags.npos,
+                               hidden ? open == true : flags.find("\nnopass\r") != flags.npos};
+  // By EXEC, the transaction's other commands may have changed the user.
+  const bool may_defeat = defeats({now.mode}) || defeats({now.mode, false, true}) ||
+                          ((in_multi || !open) && defeats({now.mode, true, true}));
+  if (!((in_multi || hidden) && !now.open() ? may_defeat : defeats(now))) return std::nullopt;
+  const bool guessed = hidden || heard[1].starts_with('-');
+  return refuse_change(
+      worker, client, request, row,
+      std::string("behind azimuth, protected-mode yes keeps nobody out, so default needs a "
+                  "password. To let everybody in, first send CONFIG SET protected-mode no") +
+          (guessed ? ". Redis refuses CONFIG GET or ACL GETUSER to azimuth and to you, so azimuth "
+                     "assumes the worst. If that is wrong, send the command directly to Redis"
+                   : ""));
 }
 
 bool joins_batch_or_wait(Client& client, const CommandRow* row) {

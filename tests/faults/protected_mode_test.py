@@ -37,6 +37,35 @@ def one_server_keeps_its_password(stage: Stage) -> None:
 
 
 @only_azimuth
+def neither_a_transaction_nor_missing_rights_hide_what_opens_default(stage: Stage) -> None:
+    shut, opened = ["ACL", "SETUSER", "default", "off", "nopass"], ["ACL", "SETUSER", "default", "on"]
+    with contextlib.closing(netns.Namespace()) as machine, machine.inside():
+        port = free_port()
+        redis = stage.redis("--requirepass", "root", "--user", "narrow", "on", ">narrow", "+acl|setuser",
+                            "+multi", "+exec")
+        stage.azimuth(redis, listen=f"0.0.0.0:{port}")
+        with Client(("127.0.0.1", port)) as client, redis.connect() as boss:
+            assert boss.cmd("AUTH", "root") == "OK"
+            assert client.cmd("AUTH", "narrow", "narrow") == "OK"
+            assert refused(client.pipeline(["MULTI"], shut, opened, ["EXEC"])[3], "EXECABORT")
+            assert boss.cmd(*shut) == "OK"
+            assert "protected-mode" in client.cmd(*opened)
+
+
+@only_azimuth
+def a_user_without_config_may_open_an_unprotected_server(stage: Stage) -> None:
+    with contextlib.closing(netns.Namespace()) as machine, machine.inside():
+        port = free_port()
+        redis = stage.redis("--protected-mode", "no", "--user", "own", "on", ">own", "+@all",
+                            "--user", "narrow", "on", ">narrow", "+acl")
+        stage.azimuth(redis, listen=f"0.0.0.0:{port}", settings=['redis.username="own"', 'redis.password="own"'])
+        with Client(("127.0.0.1", port)) as client:
+            assert client.cmd("AUTH", "narrow", "narrow") == "OK"
+            assert client.cmd("ACL", "SETUSER", "default", ">root") == "OK"
+            assert client.cmd(*REMOVALS[1]) == "OK"
+
+
+@only_azimuth
 def a_cluster_keeps_its_password_at_every_primary(stage: Stage) -> None:
     with PlacedCluster(stage) as cluster:
         for node in cluster.nodes:
