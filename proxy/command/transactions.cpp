@@ -68,21 +68,21 @@ Step exec_transaction(Worker& worker, Client& client, const Request& request,
                       const CommandRow& row) {
   Entry entry = entry_for(client, &row, EntryKind::kNotify, Topic::kExec);
   Losses& losses = worker.backend().losses();
-  const bool subscribes = client.extra_ && client.extra_->subscribes;
-  if ((subscribes || losses.is_notice_due(entry)) && !drained_or_wait(client)) return Step::kWait;
+  const bool mixed = client.session.monitoring || (client.extra_ && client.extra_->subscribes);
+  if ((mixed || losses.is_notice_due(entry)) && !drained_or_wait(client)) return Step::kWait;
   if (const LostState lost = take_lost(client); lost != LostState::kNothing) {
     entry.abort_exec(abort_topic(lost));
   }
   std::string unused;
   losses.give_notice(entry, unused);
   if (client.dedicated == nullptr) return Step::kDone;  // it is told by being disconnected
-  if (subscribes && entry.topic == Topic::kExec) {
-    // The confirmations come within EXEC's reply, which is then invalid RESP. It passes unread, so
-    // it cannot wait for a quorum (I3).
+  if (mixed && entry.topic == Topic::kExec) {
+    // Confirmations or MONITOR's lines come within EXEC's reply, which is then invalid RESP. It
+    // passes unread, so it cannot wait for a quorum (I3).
     if (client.session.multi_writes && worker.backend().wants_quorum(client)) {
       client.dedicated->send(own_entry(), {}, kPoisonRequest);
     }
-    if (!client.extra_->login_in_multi.empty()) client.nameless = true;
+    if (!client.extra().login_in_multi.empty()) client.nameless = true;
     forward_opaque(worker, client, request, row);
     client.session.in_multi = client.session.watching = false;
     return Step::kDone;

@@ -67,6 +67,14 @@ def reset_is_not_answered_inside_a_line_of_monitor(stage: Stage) -> None:
 
 
 @only_azimuth
+def a_monitor_gets_the_replies_of_its_transaction(stage: Stage) -> None:
+    with stage.azimuth(stage.redis()).connect() as watcher:
+        assert watcher.cmd("MONITOR") == "OK"
+        watcher.send_raw(b"MULTI\r\nPING\r\nPING\r\nEXEC\r\nPING\r\nQUIT\r\n")
+        assert watcher.read_to_end().count(b"+PONG\r\n") == 3
+
+
+@only_azimuth
 def a_transaction_that_subscribes_is_followed_only_by_what_needs_no_check(stage: Stage) -> None:
     transaction = [["MULTI"], ["SET", "state", "new"], ["SUBSCRIBE", "news"], ["EXEC"]]
     with reused(stage) as (cluster, primary, replicas):
