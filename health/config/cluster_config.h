@@ -102,7 +102,7 @@ class ClusterConfig {
   // The local Redis may be promoted in the present epoch.
   bool may_lead() const;
   // The local Redis has, or has closed, each user of this record, which may lack the latest
-  // changes.
+  // changes. An edit of its files counts as the operator's word.
   bool has_recorded_users() const {
     return !sight_.run_id.empty() && local_.has_users(sight_.run_id);
   }

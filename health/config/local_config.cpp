@@ -249,7 +249,7 @@ bool LocalConfig::settled(std::string_view run_id) const {
 bool LocalConfig::has_users(std::string_view run_id) const {
   if (record_.items().empty()) return true;
   const auto is_user = [](const Name& name) { return name.kind == Kind::kUser; };
-  return memory_.run_id() == run_id && !has_wrong_users() &&
+  return memory_.run_id() == run_id && !has_stray_users() &&
          std::ranges::none_of(due_, is_user, &std::pair<Stamp, Name>::second) &&
          std::ranges::none_of(missed_, is_user);
 }

@@ -76,12 +76,16 @@ class LocalConfig {
   void allow(Allowed allowed) { allowed_ = allowed; }
   // Nothing is left to apply to the Redis process with this run id.
   bool settled(std::string_view run_id) const;
-  // No user is left to apply there, and none is wrong. Other items may wait for an election.
+  // No user is left to apply there, and none is stray. Other items may wait for an election.
   bool has_users(std::string_view run_id) const;
   // Some of its users are not the cluster's, or may not be.
   bool lacks_users() const;
   // The same, and these users are not closed.
   bool has_wrong_users() const { return !doubted_.empty() || !left_open_.empty(); }
+  // The same without users that were edited in its files, except the one that may need no login.
+  bool has_stray_users() const {
+    return doubted_.contains({Kind::kUser, "default"}) || !left_open_.empty();
+  }
   // Items that Redis has refused, with its errors.
   const std::map<Name, std::string>& refused() const { return refused_; }
   // Users that Redis has restarted with, which are neither what it had nor the cluster's.

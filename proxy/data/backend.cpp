@@ -70,7 +70,9 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
     // position on one connection, while its next request is on another (I4).
     pool_.for_each([](Upstream& each) { each.on_primary_leaves(); });
   }
+  const bool was_heard = !topology_->region_cut_off;
   topology_ = std::move(topology);
+  if (was_heard) judge_.on_primary_heard();  // by the region's members, until now
   redis_address_ = dials_source() ? target_of(*topology_).address : redis_address;
   hand_over_ = hand_over;
   if (ShardPath* const shards = worker_.shards()) shards->set_topology(*topology_);

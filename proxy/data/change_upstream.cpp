@@ -19,7 +19,12 @@ void ChangeUpstream::ask(std::string_view request, std::function<void(std::strin
 void ChangeUpstream::dial() { dial_server(peer_address(server_.peer), server_.redis); }
 
 void ChangeUpstream::on_greeting(Greeting greeting, const std::string& reply) {
-  greeting == Greeting::kAccepted ? become_ready() : lost(error_text(reply), false);
+  if (greeting == Greeting::kAccepted) return become_ready();
+  // A refused login is the answer to each request.
+  if (greeting == Greeting::kWrongPassword || greeting == Greeting::kNeedsLogin) {
+    for (const auto& then : std::exchange(thens_, {})) then(error_text(reply), reply);
+  }
+  lost(error_text(reply), false);
 }
 
 void ChangeUpstream::take_answer(const Entry&, const std::string& text) {

@@ -8,7 +8,9 @@
 #include "health/following/follower.h"
 #include "proxy/base/log.h"
 #include "proxy/data/worker.h"
+#include "proxy/redis/rights.h"
 #include "session/own_command.h"
+#include "session/reply_writer.h"
 
 namespace azimuth {
 namespace {
@@ -46,11 +48,7 @@ bool is_left_alone(const Topology& topology, const std::string& region) {
          alive * 2 <= topology.members.size();
 }
 
-// A reply to ACL GETUSER without the flags and passwords, which concern only the login.
-std::string_view rights_in(std::string_view reply) {
-  const size_t at = reply.find("\r\ncommands\r\n");
-  return at == std::string_view::npos ? reply : reply.substr(at);
-}
+bool may_read(Worker& worker) { return worker.now_ms() < worker.process().lease.reads_until_ms; }
 
 }  // namespace
 
@@ -69,8 +67,7 @@ const Replica::Place* Judge::replica() const {
     }
     // Another node's relay checks its own permission. A member does not ask there, since a change
     // of the default user waits only for what sidecars remember of it.
-    const bool permitted =
-        place.near ? worker.now_ms() < worker.process().lease.reads_until_ms : topology.local < 0;
+    const bool permitted = place.near ? may_read(worker) : topology.local < 0;
     const auto member = static_cast<size_t>(place.member);
     const bool alike = member < topology.members.size() && topology.members[member].users_alike;
     if (permitted && alike) return &place;
@@ -91,7 +88,10 @@ bool Judge::cut_off() const {
   return backend_.topology().vacant() || (backend_.topology().region_cut_off && !heard);
 }
 
-bool Judge::hears_of_changes() const { return !backend_.sparing(); }
+// The leader waits for a member only while that has permission to read.
+bool Judge::hears_of_changes() const {
+  return !backend_.sparing() && (may_read(backend_.worker()) || backend_.leads());
+}
 
 void Judge::on_vacant() {
   const uint64_t now_ms = backend_.worker().now_ms();
@@ -105,8 +105,7 @@ void Judge::on_primary_heard() {
 
 void Judge::on_tick() {
   Worker& worker = backend_.worker();
-  const bool permitted = worker.now_ms() < worker.process().lease.reads_until_ms;
-  if (backend_.topology().vacant() ? own_redis() : permitted || backend_.leads())
+  if (backend_.topology().vacant() ? own_redis() : may_read(worker) || backend_.leads())
     current_ms_ = worker.now_ms();
 }
 
@@ -129,17 +128,25 @@ std::shared_ptr<void> Judge::compare_rights(const std::string& user, const Ask& 
 bool Judge::are_alike(const std::string& user, std::string_view one, std::string_view other) {
   if (lacks_command(one) && lacks_command(other)) return true;
   const bool denied = one.starts_with("-NOPERM") && other.starts_with("-NOPERM");
-  if (!denied && (one.empty() || other.empty() || one[0] == '-' || other[0] == '-')) return false;
-  if (!denied && rights_in(one) == rights_in(other)) return true;
+  if (one.empty() || other.empty()) return false;
+  if (allow_same_reads(one, other)) return true;
   const uint64_t now_ms = backend_.worker().now_ms();
   if (logged_ms_ != 0 && now_ms - logged_ms_ < kComparisonLoggedEveryMs) return denied;
   logged_ms_ = now_ms;
-  log_warning(denied ? "rights_not_compared" : "rights_differ",
-              {{"user", user},
-               {"effect", denied ? "a replica with older users serves what the primary denies"
-                                 : "its reads go to the primary"},
-               {"advice", denied ? "give azimuth's own login +acl|getuser"
-                                 : "give each replica the primary's users"}});
+  const std::string_view effect = denied
+                                      ? "a replica with older users serves what the primary denies"
+                                      : "its reads go to the primary";
+  if (const std::string_view error = one.starts_with('-') ? one : other; error.starts_with('-')) {
+    log_warning("rights_not_compared",
+                {{"user", user},
+                 {"error", error_text(error)},
+                 {"effect", effect},
+                 {"advice", "give azimuth's own login +acl|getuser at each server"}});
+  } else {
+    log_warning(
+        "rights_differ",
+        {{"user", user}, {"effect", effect}, {"advice", "give each replica the primary's users"}});
+  }
   return denied;
 }
 

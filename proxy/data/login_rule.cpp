@@ -162,8 +162,10 @@ void LoginRule::on_tick(uint64_t now_ms) {
                       asker().outstanding() != 0 && !asker().is_stuck(kStuckMsMax);
   if (due && !in_use) ask();
   // Replace a login connection that has stopped answering.
-  LoginUpstream& judge = backend_.pool().login_judge();
-  if (judge.is_stuck(kStuckMsMax)) judge.reconnect();
+  backend_.pool().for_each([](Upstream& each) {
+    if (each.identity() == nullptr && each.is_stuck(kStuckMsMax))
+      static_cast<LoginUpstream&>(each).reconnect();
+  });
 }
 
 }  // namespace azimuth

@@ -12,6 +12,7 @@ namespace {
 // Replies from a distant primary come in waves, so that many dedicated connections are idle for a
 // moment. Those beyond the limit are kept for this long.
 constexpr uint32_t kSurplusIdleMsMax = 2'000;
+constexpr size_t kLoginConnectionsMax = 32;
 
 bool is_lent(Upstream& upstream) {
   return upstream.role() == Role::kDedicated &&
@@ -170,7 +171,17 @@ Upstream& Pool::bulk(const Upstream& shared) {
 LoginUpstream& Pool::login_judge() {
   if (login_judge_ == nullptr)
     login_judge_ = &static_cast<LoginUpstream&>(make(nullptr, Role::kAuth));
-  return *login_judge_;
+  if (!backend_.distant() || login_judge_->outstanding() == 0) return *login_judge_;
+  // Each judges one login in a round trip, so a distant primary gets several.
+  Upstream* shortest = login_judge_;
+  size_t count = 0;
+  for (const auto& each : open_) {
+    if (each->identity() != nullptr) continue;
+    ++count;
+    if (each->outstanding() < shortest->outstanding()) shortest = each.get();
+  }
+  const bool grows = shortest->outstanding() != 0 && count < kLoginConnectionsMax;
+  return static_cast<LoginUpstream&>(grows ? make(nullptr, Role::kAuth) : *shortest);
 }
 
 ChangeUpstream& Pool::for_changes(Identity& identity, const Member& server) {

@@ -9,6 +9,7 @@
 #include "proxy/base/script_name.h"
 #include "proxy/group/topology_of.h"
 #include "proxy/redis/redis_proof.h"
+#include "proxy/redis/rights.h"
 
 namespace azimuth {
 namespace {
@@ -24,13 +25,6 @@ constexpr Duration kConfigConnectTimeout = seconds(2);
 SealedDatagrams password_seal(const ClusterKeys& key) {
   return {derive_key(key.root, "azimuth redis password v1"), kConfigName,
           random_bytes(SealedDatagrams::kRandomBytes)};
-}
-
-config::Reply config_reply(const ParsedReply& reply) {
-  config::Reply converted{reply.text, {}, reply.kind == ParsedReply::Kind::kError};
-  if (reply.kind == ParsedReply::Kind::kInteger) converted.text = std::to_string(reply.integer);
-  for (const ParsedReply& each : reply.elements) converted.elements.push_back(config_reply(each));
-  return converted;
 }
 
 }  // namespace

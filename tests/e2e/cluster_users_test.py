@@ -75,14 +75,22 @@ def a_change_over_rest(stage: Stage) -> None:
 
 @only_azimuth
 def a_password_that_is_taken_away_is_gone_over_rest(stage: Stage) -> None:
-    with reused(stage) as (cluster, primary, _):
-        for node in cluster.nodes:
-            change(primary, "ACL SETUSER bearer on >bearer ~* +@all")
-            rest = Rest(node.rest_port, "bearer:bearer")
-            assert rest.post("/", ["SET", "borne", "1"])[0] == 200
-            change(primary, "ACL SETUSER bearer <bearer")
-            held(rest.post("/", ["SET", "borne", "2"])[0] == 401, f"I12: {node.id} takes a removed password")
-            rest.close()
+    def check(node: ClusterNode) -> None:
+        change(primary, "ACL SETUSER bearer on >bearer ~* +@all")
+        rest = Rest(node.rest_port, "bearer:bearer")
+        assert rest.post("/", ["SET", "borne", "1"])[0] == 200
+        change(primary, "ACL SETUSER bearer <bearer")
+        held(rest.post("/", ["SET", "borne", "2"])[0] == 401, f"I12: {node.id} takes a removed password")
+        rest.close()
+
+    with reused(stage) as (cluster, primary, (down, _)):
+        for each in cluster.nodes:
+            check(each)
+        down.redis.kill()
+        check(down)  # its first change outlasts the permission to read
+        check(down)
+        down.redis.restart()
+        wait_serving(cluster)
 
 
 @only_azimuth

@@ -205,7 +205,8 @@ def changes_reach_all_followed_servers(stage: Any) -> None:
 
 @only_azimuth
 def a_followed_replica_that_returns_with_older_users_is_not_read(stage: Any) -> None:
-    servers = primary, near = group(stage, 2, "--user", "app", "on", ">app", "~*", "+@all")
+    servers = primary, near = group(stage, 2, "--user", "app", "on", ">app", "~*", "+@all",
+                                    "-flushall", "-flushdb", "-keys", "-debug", "-shutdown", "-save", "-sort")
     node = Follower(stage, servers, near=[near])
     node.wait_primary(primary)
     admin, app = node.session(), node.session("app", "app")
@@ -220,6 +221,17 @@ def a_followed_replica_that_returns_with_older_users_is_not_read(stage: Any) -> 
     expect_error(app.cmd("GET", "k"), "NOPERM")
     expect(admin.cmd("ACL", "SETUSER", "app", "resetkeys", "~public"), "OK")
     reads_next_door(app, "public", "read-region")
+
+
+@only_azimuth
+def a_replica_that_does_not_show_its_users_is_logged(stage: Any) -> None:
+    servers = primary, near = group(stage, 2)
+    expect(ask(near, "ACL", "SETUSER", "default", "-acl"), "OK")
+    node = Follower(stage, servers, near=[near])
+    node.wait_primary(primary)
+    client = node.session()
+    wait_until(lambda: client.cmd("GET", "k") is None and "rights_not_compared" in node.log(), what="a warning")
+    assert "NOPERM" in node.log()
 
 
 @only_azimuth

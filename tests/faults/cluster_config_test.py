@@ -259,6 +259,21 @@ def an_edited_file_wins(stage: Stage) -> None:
 
 
 @only_azimuth
+def an_edited_user_does_not_shut_a_member_that_is_cut_off(stage: Stage) -> None:
+    with cluster_with_files(stage, FILED_USERS) as cluster:
+        primary = wait_serving(cluster)
+        one, other = replicas_of(cluster, primary)
+        change(primary, "ACL SETUSER veteran -set")
+        drop_lines(one.redis.acl, "user veteran ", "user veteran on >edited +ping\n")
+        restart_redis(cluster, one)
+        wait_reported(primary, "differences", one.id, "veteran")
+        for node in (primary, other):
+            node.kill()
+        wait_until(lambda: one.get("/readyz")[0] == 503, 30, "it has no primary")
+        wait_until(lambda: ask_anew(one, "AUTH", "founder", "founder") == "OK", 30, "its own Redis judges")
+
+
+@only_azimuth
 def acl_load_gives_every_member_the_primarys_file(stage: Stage) -> None:
     with reused(stage) as (cluster, primary, (one, _)):
         change(one, "ACL SAVE")

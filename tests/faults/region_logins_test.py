@@ -1,5 +1,6 @@
 """Logins, and what libraries send first, are answered in the region (I9, I12), also while it is cut off."""
 # load: 20 s, 30 % of a core
+import contextlib
 import re
 
 import regions
@@ -83,6 +84,19 @@ def the_primary_answers_what_the_replica_refuses_or_leaves_unanswered(stage: Sta
             wait_until(answered_nearby, 60, "a connection to the replica")
             assert direct.cmd("CLIENT", "PAUSE", "1000") == "OK"
             assert client.cmd("SELECT", "0") == "OK"
+
+
+@only_azimuth
+def logins_at_a_distant_primary_travel_side_by_side(stage: Stage) -> None:
+    with Regions(stage, voters=["eu1"], sidecars=["ap1s"]) as cluster, contextlib.ExitStack() as stack:
+        cluster.set_user("app", "on >pw ~* +@all")
+        cluster.shape("ap", 100)
+        clients = [stack.enter_context(cluster["ap1s"].client(timeout=40)) for _ in range(24)]
+        for index, client in enumerate(clients):
+            client.send("AUTH", "app", "wrong" if index % 3 == 0 else "pw")
+        assert [reply_or_disconnect(each) == "OK" for each in clients] == [False, True, True] * 8
+        with cluster["eu1"].redis.connect(timeout=20) as direct:
+            assert direct.cmd("CLIENT", "LIST").count(b"cmd=auth") > 8
 
 
 @only_azimuth
