@@ -197,7 +197,9 @@ void LocalConfig::log_in(std::size_t index) {
 
 std::optional<std::string> LocalConfig::password() const {
   const Item* const own = record_.find(own_user());
-  const bool due = own != nullptr && due_.contains({own->ordered, own_user()});
+  // A Redis is given no user before the group has adopted it, which needs this password.
+  const bool due =
+      own != nullptr && may_apply(own_user()) && due_.contains({own->ordered, own_user()});
   return surveyed_ && !due && !login_due_ ? password_ : std::nullopt;
 }
 

@@ -2,7 +2,7 @@
 
 Each Redis starts with `--requirepass` from the Secret as it is then. `--previous` is an earlier release's binary.
 """
-# load: 40 s, 45 % of a core
+# load: 55 s, 40 % of a core
 # checks: dev --only twice faulty opened says_so
 # checks: release --server valkey-9 --only come_change stopped rolling echo
 # full: release --server redis-8.8
@@ -78,12 +78,14 @@ class Pods(Cluster):
         node.redis.options = ["--min-replicas-to-write", "999999", *(["--requirepass", password] if password else [])]
         node.redis.restart()
 
-    def start_pod(self, node: ClusterNode, binary: str | None = None) -> None:
-        """`binary`: of a release without the setting."""
+    def start_pod(self, node: ClusterNode, binary: str | None = None, frozen: bool = False) -> None:
+        """`binary`: of a release without the setting. `frozen`: its Redis does not answer yet."""
         if node.runs():
             node.end()
         self.deliver(node)
         self.restart_redis(node)
+        if frozen:
+            node.redis.freeze()
         node.binary = binary or self.stage.binary
         node.more_text = "" if binary else f'users_dir = "{self.folder(node)}"'
         has_password = "default.password" in self.secret
@@ -311,6 +313,18 @@ def a_secret_made_by_echo_works_and_an_empty_member_joins(stage: Stage) -> None:
         pods.wait_passwords(SECOND, SECOND + "\n")
         pods.restart_redis(replica_of(pods), FIRST + "\n")
         pods.wait_passwords(SECOND, SECOND + "\n")
+
+
+@only_azimuth
+def a_new_member_joins_although_its_redis_answers_late(stage: Stage) -> None:
+    with Pods(stage, with_password(FIRST + "\n")) as pods:
+        pods.wait_passwords(FIRST, FIRST + "\n")
+        node = pods.add("d1")
+        pods.start_pod(node, frozen=True)
+        wait_until(lambda: node.events("follows"), 40, "it knows the primary")
+        change(pods.nodes[0], "ACL SETUSER meanwhile", APP)
+        node.redis.thaw()
+        pods.wait_passwords(FIRST, FIRST + "\n")
 
 
 @only_azimuth
