@@ -11,7 +11,6 @@ namespace azimuth::config {
 namespace {
 
 constexpr Duration kRetryAfter = milliseconds(50);
-constexpr Duration kDeleteRetryAfter = milliseconds(200);
 constexpr Duration kSaveRetryAfter = seconds(1);
 constexpr std::size_t kPasswordsMax = 8;
 
@@ -248,33 +247,7 @@ void ClusterConfig::on_answer(Instant now, std::uint64_t number, std::string_vie
     if (!delta) follower(asked.node).report.reset();
     if (gathered_ || !delta || delta->version <= record().version()) return;
   }
-  if (!delta) return;
-  if (!delete_forgotten(*delta)) return take_delta(*delta);
-  fetch_at_ = now + kDeleteRetryAfter;
-}
-
-// A member with an old disk, or one that the leader did not know of, may have users whose deletion
-// the cluster has forgotten. Returns true until Redis is rid of them. The old record must stay so
-// long, since nothing else names them.
-bool ClusterConfig::delete_forgotten(const Delta& delta) {
-  if (!delta.whole || !settings_.has_redis) return false;
-  const auto name_of = &std::pair<Name, Item>::first;
-  const auto mark = std::ranges::find(delta.items, Name{Kind::kForgotten, {}}, name_of);
-  if (mark == delta.items.end()) return false;
-  const Item* const known = record().find(mark->first);
-  if (known != nullptr && known->ordered >= mark->second.ordered) return false;
-  const bool ready = local_.settled(sight_.run_id) && local_.digest() != 0 && !local_.is_reading();
-  bool waits = false;
-  for (const auto& [name, item] : record().items()) {
-    if (name.kind != Kind::kUser || name.text == "default" || name == local_.own_user()) continue;
-    if (std::ranges::binary_search(delta.items, name, {}, name_of)) continue;
-    const Memory::Entry entry = store_.memory.get(name);
-    const bool gone = !item.value && entry.applied == item.ordered && entry.filed == 0;
-    if (gone || (ready && !local_.present().contains(name))) continue;
-    if (ready) local_.run({"ACL", "DELUSER", name.text}, name, [](const auto&, const auto&) {});
-    waits = true;
-  }
-  return waits;
+  if (delta) take_delta(*delta);
 }
 
 void ClusterConfig::take_delta(const Delta& delta) {

@@ -189,7 +189,6 @@ class ClusterConfig {
   std::uint64_t ask(const std::string& node, Question question);
   void fetch(Instant now, const std::string& node, Stamp version);
   void take_delta(const Delta& delta);
-  bool delete_forgotten(const Delta& delta);
   void on_notice(Instant now, const Notice& notice);
   void report(Instant now);
   void save(Instant now, const Disk& disk);

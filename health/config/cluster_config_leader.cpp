@@ -4,6 +4,7 @@
 
 #include "conf/defects.h"
 #include "health/config/cluster_config.h"
+#include "health/config/forgotten.h"
 
 namespace azimuth::config {
 namespace {
@@ -151,7 +152,11 @@ void ClusterConfig::forget(Instant now) {
     std::erase_if(names, [&](const Name& name) { return !its.contains(name); });
   }
   if (names.empty()) return;
-  order({Kind::kForgotten, {}}, "", true);
+  const Item* const before = record().find({Kind::kForgotten, {}});
+  order({Kind::kForgotten, {}},
+        with_forgotten(before != nullptr ? before->value.value_or("") : "", names,
+                       record().next_stamp(sight_.view.epoch)),
+        local_.settled(sight_.run_id));
   store_.record.erase_if([&](const Name& name, const Item&) { return names.contains(name); });
   store_.rewrite();
   for (const Name& name : names) local_.on_item(name);

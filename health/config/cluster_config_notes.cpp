@@ -108,6 +108,8 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
 // `values` are the primary's. Only those of the compared settings are known to be no secrets.
 std::string ClusterConfig::describe_align(const LocalConfig::Values& values) const {
   std::string text, last(kAligned);
+  if (!local_.refused().empty() && local_.refused().begin()->first.kind == Kind::kUser)
+    last = "members still differ in the users that the primary's Redis refuses";
   for (const auto& [name, value] : values) {
     const bool kept = may_weaken_persistence(name, value);
     std::string what = kept ? ": kept its own " : value ? ": changed " : ": deleted ";

@@ -2,6 +2,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "conf/letters.h"
+#include "conf/quoted.h"
 #include "conf/split_epoch.h"
 #include "health/config/cluster_config.h"
 
@@ -20,6 +22,21 @@ constexpr std::size_t kOfferedMax = 4;
 constexpr Duration kLoginRuleExpires = milliseconds(1100);
 
 bool is_user(const Name& name) { return name.kind == Kind::kUser; }
+
+// Empty unless the change builds on a user that the primary's Redis has refused. What that Redis
+// has in its place must not reach the other members.
+std::string why_closed(const LocalConfig& local, const Change& change, const Name& name) {
+  const auto refusal = local.refused().find(name);
+  if (!is_user(name) || refusal == local.refused().end() || change.all_users) return {};
+  const auto given = change.given.find(name.text);
+  const bool has_given = given != change.given.end();
+  if (!has_given && change.rules == Rules{"off"}) return {};  // an older node's ACL DELUSER
+  for (const std::string& rule : has_given ? given->second : change.rules) {
+    if (lower_case(rule) == "reset") return {};
+  }
+  return "the primary's Redis refuses the user " + printable(name.text) + " (" +
+         printable(refusal->second) + "). Give all its rules after reset, or delete it";
+}
 
 }  // namespace
 
@@ -130,6 +147,8 @@ void ClusterConfig::begin_job(Instant now, std::uint64_t id, Request request) {
     for (const auto& each : followers_) {
       std::ranges::copy(each.second.differences, std::back_inserter(change.names));
     }
+    std::erase_if(change.names,
+                  [&](const Name& name) { return !why_closed(local_, change, name).empty(); });
   }
   const bool prepares = request.step == Step::kPrepare;
   if (prepares) {
@@ -158,6 +177,10 @@ Verdict ClusterConfig::judge(const Change& change, const LocalConfig::Values& va
       change.names, [](const Name& name) { return is_user(name) || name.text == kAclSave; });
   if (only_users && !local_.why_no_users().empty()) {
     return {Verdict::Kind::kAlone, local_.why_no_users()};
+  }
+  for (const auto& each : values) {
+    const std::string why = why_closed(local_, change, each.first);
+    if (!why.empty() && local_.why_no_users().empty()) return {Verdict::Kind::kRefused, why};
   }
   // A full record takes changes of users that exist. Up to half as much again, it also takes the
   // deletion of one that only another member may have.
@@ -214,8 +237,11 @@ void ClusterConfig::capture(Job& job, const LocalConfig::Values& values) {
   for (const auto& [name, value] : values) {
     if (change.align && may_weaken_persistence(name, value)) continue;
     if (is_user(name) ? !local_.why_no_users().empty() : !value) continue;
-    if (change.all_users && protected_user_ && name == Name{Kind::kUser, "default"} &&
-        is_open(value)) {
+    if (const std::string why = why_closed(local_, change, name); value && !why.empty()) {
+      job.verdict = {Verdict::Kind::kRefused, why};  // in a pipeline, so it was not prepared
+      local_.on_item(name);
+    } else if (change.all_users && protected_user_ && name == Name{Kind::kUser, "default"} &&
+               is_open(value)) {
       job.verdict = {Verdict::Kind::kRefused,
                      "the file was loaded except for default, which needs a password under "
                      "protected-mode yes. Mend the file before Redis restarts"};

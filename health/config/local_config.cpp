@@ -5,6 +5,8 @@
 #include <memory>
 #include <utility>
 
+#include "conf/quoted.h"
+#include "health/config/forgotten.h"
 #include "health/redis/redis_state.h"
 #include "session/info_fields.h"
 #include "session/own_login.h"
@@ -28,6 +30,10 @@ bool passes(const Reply& reply) {
   return refusal == RedisRefusal::kLoading || refusal == RedisRefusal::kBusy ||
          reply.text.starts_with("NOAUTH") ||
          reply.text.starts_with("ERR Only CONFIG GET is allowed during loading");
+}
+
+bool is_of_users(const Name& name) {
+  return name.kind == Kind::kUser || name.kind == Kind::kForgotten;
 }
 
 // Empty for an item that is not applied.
@@ -250,14 +256,13 @@ bool LocalConfig::settled(std::string_view run_id) const {
 
 bool LocalConfig::has_users(std::string_view run_id) const {
   if (record_.items().empty()) return true;
-  const auto is_user = [](const Name& name) { return name.kind == Kind::kUser; };
   return memory_.run_id() == run_id && !has_stray_users() &&
-         std::ranges::none_of(due_, is_user, &std::pair<Stamp, Name>::second) &&
-         std::ranges::none_of(missed_, is_user);
+         std::ranges::none_of(due_, is_of_users, &std::pair<Stamp, Name>::second) &&
+         std::ranges::none_of(missed_, is_of_users);
 }
 
 bool LocalConfig::lacks_users() const {
-  return !doubted_.empty() || (!refused_.empty() && refused_.begin()->first.kind == Kind::kUser);
+  return has_wrong_users() || (!refused_.empty() && refused_.begin()->first.kind == Kind::kUser);
 }
 
 bool LocalConfig::unsaved(const Name& name) const {
@@ -294,12 +299,13 @@ void LocalConfig::apply_some() {
     const auto& [ordered, name] = *each;
     const Item* const item = record_.find(name);
     if (item == nullptr || item->ordered != ordered ||
-        (name.kind != Kind::kUser && command_for(name, item->value, version_).empty())) {
+        (!is_of_users(name) && command_for(name, item->value, version_).empty())) {
       each = due_.erase(each);
       continue;
     }
     ++each;
     if (!may_apply(name)) continue;
+    if (name.kind == Kind::kForgotten) return delete_forgotten(name, *item);
     if (name.kind == Kind::kCommand && cost != 0) return;
     cost += apply(name, *item) ? 1 : kUndescribedFactor;
     if (name.kind == Kind::kCommand) return;
@@ -337,6 +343,25 @@ bool LocalConfig::apply(const Name& name, const Item& item) {
   return false;
 }
 
+// Redis may have them from its files, or from before the member has joined.
+void LocalConfig::delete_forgotten(const Name& list, const Item& item) {
+  Command users;
+  for (const auto& [name, hash] : present_) {
+    if (name.kind == Kind::kUser && name != own_user() && !record_.find(name))
+      users.push_back(name.text);
+  }
+  users = forgotten_among(item.value.value_or(""), users, memory_.get(list).applied);
+  Command command = users.empty() ? Command{"PING"} : Command{"ACL", "DELUSER"};
+  command.insert(command.end(), users.begin(), users.end());
+  send(std::move(command), [this, list, users, ordered = item.ordered](const Reply& reply) {
+    for (const std::string& user : reply.error ? Command() : users) {
+      note({Kind::kUser, user}, std::nullopt);
+      events_.push_back({"user_deleted_again", printable(user), true});
+    }
+    on_applied(list, ordered, reply);
+  });
+}
+
 Reply LocalConfig::check_applied(const std::string& rules, const Value& description) {
   if (!description || !reads_back(rules, *description, version_)) {
     return {"it reads back with other rights", {}, true};
@@ -370,7 +395,7 @@ void LocalConfig::on_applied(const Name& name, Stamp ordered, const Reply& reply
          [this, name, ordered, shut](const Reply& closed) {
            due_.erase({ordered, name});
            left_open_.erase(name);
-           if (name.kind == Kind::kUser && (!shut || closed.error)) left_open_.insert(name);
+           if (is_of_users(name) && (!shut || closed.error)) left_open_.insert(name);
          });
   } else {
     finish();

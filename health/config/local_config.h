@@ -157,6 +157,7 @@ class LocalConfig {
   void apply_again(const Name& name);
   void apply_some();
   bool apply(const Name& name, const Item& item);
+  void delete_forgotten(const Name& list, const Item& item);
   Reply check_applied(const std::string& rules, const Value& description);
   void on_applied(const Name& name, Stamp ordered, const Reply& reply);
   void refuse(const Name& name, const Reply& reply);
@@ -180,6 +181,7 @@ class LocalConfig {
   void finish_survey(Instant now);
   void begin_process();
   bool hides_file(const Name& name) const;
+  bool shows_edit(const Name& name, const Item& item) const;
   void judge_restart(const Name& name, const Item& item);
   void refile(Kind kind, bool restarted);
   std::uint64_t present_hash(const Name& name) const;

@@ -186,6 +186,16 @@ bool LocalConfig::hides_file(const Name& name) const {
   return parked_ && name == Name{Kind::kSetting, "appendonly"};
 }
 
+// Whether a saved user is gone after an upgrade, or differs in what all versions describe alike.
+// The files of Redis 6.0 do not say that it allows all channels.
+bool LocalConfig::shows_edit(const Name& name, const Item& item) const {
+  const auto found = drift_.find(name);
+  if (name.kind != Kind::kUser || !item.value || found == drift_.end()) return false;
+  const std::string has = found->second.value_or("");
+  return !reads_back(*item.value, has, version_) &&
+         (memory_.version() != "6.0" || !reads_back(*item.value, has + "\n&*", version_));
+}
+
 void LocalConfig::judge_restart(const Name& name, const Item& item) {
   Memory::Entry entry = memory_.get(name);
   const std::uint64_t hash = present_hash(name);
@@ -200,10 +210,13 @@ void LocalConfig::judge_restart(const Name& name, const Item& item) {
   const bool has_files =
       name.kind == Kind::kUser &&
       ((history != nullptr && !is_current(history, 0)) || memory_.get(files).filed != 0);
-  if (name.kind == Kind::kScript || unknown || has_files || (upgraded && unsaved) ||
-      hides_file(name)) {
+  const bool edited = upgraded && shows_edit(name, item);
+  // A file has the older version's description of a user, which means something else now.
+  const bool outdated = upgraded && (unsaved || (name.kind == Kind::kUser && !edited));
+  if (name.kind == Kind::kScript || name.kind == Kind::kForgotten || unknown || has_files ||
+      outdated || hides_file(name)) {
     entry.applied = {};
-  } else if (upgraded && entry.applied == item.ordered) {
+  } else if (upgraded && !edited && entry.applied == item.ordered) {
     entry.seen = hash;
     drift_.erase(name);
   } else if (read && entry.applied == item.ordered) {

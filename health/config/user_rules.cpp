@@ -159,6 +159,8 @@ std::string in_older_words(std::string_view user) {
 
 std::string shape_of(std::string_view user) {
   return joined(split(user, '\n'), "\n", [](const std::string& rule) {
+    if (rule.starts_with('(') && !has_quote(rule))
+      return '(' + shape_of(joined(rules_in_selector(rule), "\n")) + ')';
     if (rule.starts_with('%')) return rule.substr(0, rule.find('~'));
     return rule.find_first_of("#~&") == 0 ? rule.substr(0, 1) : rule;
   });

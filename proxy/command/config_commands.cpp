@@ -6,6 +6,7 @@
 #include <memory>
 #include <utility>
 
+#include "health/config/local_config.h"
 #include "health/config/messages.h"
 #include "health/config/redis_conf.h"
 #include "health/config/user_rules.h"
@@ -367,6 +368,10 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
   if (worker.settings().cluster && std::ranges::any_of(change->given, is_odd)) {
     return refuse_change(worker, client, request, row,
                          "a rule for a command cannot have blanks or quotes");
+  }
+  if (worker.settings().cluster && is(row, CommandId::kAclSetuser) &&
+      args[2] == config::kTrialUser) {
+    return refuse_change(worker, client, request, row, "this name is reserved");
   }
   if (const std::shared_ptr<UserBatch>& batch = client.extra().batch) {
     if (fits_batch(*batch, row, *change, request.bytes.size())) {

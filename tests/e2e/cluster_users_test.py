@@ -4,16 +4,18 @@
 # checks: tsan --only any_node two_operators
 # full: release --users 10000 --only many_users
 import argparse
+import contextlib
 import hashlib
 import json
 import os
+import pathlib
 import time
 from typing import Any
 
 import harness
 from cluster import Cluster, ClusterNode
-from cluster_config import (RIGHTS_TO_LEAD, SALARY, Reused, ask, assert_secret, change, command_line, direct,
-                            local_reader, logged_in, reads_locally, refused, reported, restart_redis, served,
+from cluster_config import (RIGHTS_TO_LEAD, SALARY, Reused, ask, ask_served, assert_secret, change, command_line,
+                            direct, local_reader, logged_in, reads_locally, refused, reported, restart_redis, served,
                             setting_at, setting_everywhere, sha256, switch_over, user_everywhere, users_at, users_in,
                             wait_alike, wait_reported, wait_serving)
 from harness import Stage, free_port, held, only_azimuth, server_folder, server_has, wait_until
@@ -136,6 +138,7 @@ def a_rule_with_a_blank_gives_no_member_more(stage: Stage) -> None:
         rules = ["on", ">blank", "~*", "+get", "+select|0 +@all"]
         assert refused(ask(replicas[0], ["ACL", "SETUSER", "blank", *rules]), "ERR azimuth: ")
         assert not user_everywhere(cluster.members(), "blank")
+        assert refused(ask(replicas[0], "ACL SETUSER azimuth-trial >reserved"), "ERR azimuth: ")
         if server_has((7, 2)):
             return  # it crashes when it describes such a user
         direct(primary, ["ACL", "SETUSER", "blank", *rules])
@@ -429,6 +432,23 @@ def a_member_whose_redis_is_too_old_for_a_rule(stage: Stage) -> None:
         change(old, "ACL SETUSER modern +@all")
         assert {"on", "~public:*"} <= set(users_at(old)["modern"])
         wait_alike(cluster)
+
+        # A primary does not hand on a closed user.
+        change(old, "ACL SETUSER modern -hexpire")
+        for node in (cluster.by_id("c1"), new):
+            node.redis.kill()
+            pathlib.Path(node.redis.dir, "dump.rdb").unlink(missing_ok=True)
+        for node in replicas_of(cluster, old):
+            node.redis.program = old.redis.program
+            node.redis.restart()
+        wait_until(lambda: cluster.wait_whole() is old, 40, "the only member with data leads")
+        assert "still differ" in command_line(old, "align").stdout
+        with old.client(timeout=40) as client, contextlib.suppress(Closed, ConnectionError):
+            client.pipeline(*(["ACL", "SETUSER", name, "on"] for name in ("first", "modern", "last")))
+        wait_until(lambda: "off" in users_at(old)["modern"], what="closed again")
+        assert refused(ask_served(new, "ACL SETUSER modern >another"), "ERR azimuth: the primary's Redis refuses")
+        change(new, "ACL SETUSER modern reset on >another +get")
+        assert "on" in user_everywhere(cluster.members(), "modern")
 
 
 @only_azimuth

@@ -309,11 +309,15 @@ def a_deleted_user_is_forgotten_and_does_not_return(stage: Stage) -> None:
         restart_redis(cluster, other)
         stale.kill(redis=True)
         records[stale].write_bytes(old_disk)
+        stale.redis.acl.write_text(FILED_USERS + "user leaver on >leaver ~* +@all\n")
         stale.redis.restart()
         stale.start()
         wait_serving(cluster)
         for node in cluster.members():
             held(set(users_at(node)) == {"default", "veteran"}, f"I12: {node.id} has {set(users_at(node))}")
+        restart_redis(cluster, stale)
+        wait_serving(cluster)
+        held("leaver" not in users_at(stale), "I12: the user is back after the second restart")
 
 
 @only_azimuth

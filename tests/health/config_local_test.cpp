@@ -1,6 +1,7 @@
-// What the leader reads at its Redis after an ACL LOAD.
+// What the leader reads at its Redis after an ACL LOAD, and what Redis has after a restart.
 #include <memory>
 
+#include "health/config/forgotten.h"
 #include "health/config/local_config.h"
 #include "tests/catch.h"
 
@@ -32,6 +33,8 @@ class Primary {
  public:
   Users file = {{"default", "on"}, {"changed", "on"}, {"dropped", "on"}};
   Users users = file;
+  std::string version = "7.0.15";
+  std::vector<std::string> set_users;  // by ACL SETUSER
 
   Primary() { restart_azimuth(); }
 
@@ -62,8 +65,24 @@ class Primary {
     memory_.read(in);
     local_ = std::make_unique<LocalConfig>(record_, memory_, events_,
                                            [](const config::Name&) { return false; });
+    local_->allow(LocalConfig::Allowed::kAll);
     local_->on_connected();
   }
+
+  void order(const config::Name& name, const std::string& value) {
+    const config::Stamp stamp = record_.next_stamp(1);
+    record_.put(name, {value, stamp, stamp});
+    local_->on_item(name);
+    work();
+  }
+
+  void forget(const std::string& user) {
+    forgotten_ =
+        config::with_forgotten(forgotten_, {{config::Kind::kUser, user}}, record_.next_stamp(1));
+    order({config::Kind::kForgotten, {}}, forgotten_);
+  }
+
+  bool has_users() const { return local_->has_users(run_id_); }
 
   // Lets a survey become due, and answers until nothing is asked.
   void work() {
@@ -87,18 +106,23 @@ class Primary {
   }
 
  private:
-  Reply answer(const Command& command) const {
+  Reply answer(const Command& command) {
     Reply reply;
     if (command == Command{"CONFIG", "GET", "aclfile"}) {
       reply = pair_reply("aclfile", text_reply("users.acl"));
     } else if (command[0] == "INFO") {
-      reply.text = "redis_version:7.0.15\r\nrun_id:" + run_id_ +
+      reply.text = "redis_version:" + version + "\r\nrun_id:" + run_id_ +
                    "\r\ncmdstat_acl|load:calls=" + std::to_string(loads_) + ",failed_calls=0\r\n";
     } else if (command == Command{"ACL", "USERS"}) {
       for (const auto& each : users) reply.elements.push_back(text_reply(each.first));
     } else if (command[0] == "ACL" && command[1] == "GETUSER" && users.contains(command[2])) {
       reply.elements = {text_reply(users.at(command[2]))};
       reply = pair_reply("flags", reply);
+    } else if (command[0] == "ACL" && command[1] == "DELUSER") {
+      for (std::size_t i = 2; i < command.size(); ++i) users.erase(command[i]);
+    } else if (command[0] == "ACL" && command[1] == "SETUSER") {
+      users[command[2]] = command.back();
+      set_users.push_back(command[2]);
     }
     return reply;
   }
@@ -108,7 +132,7 @@ class Primary {
   std::vector<config::Event> events_;
   std::unique_ptr<LocalConfig> local_;
   Instant now_{};
-  std::string run_id_ = "run";
+  std::string run_id_ = "run", forgotten_;
   int loads_ = 0;
 };
 
@@ -155,6 +179,54 @@ TEST_CASE("the result of ACL LOAD has a dropped user that only the old file had"
   primary.work();
   CHECK(primary.read(true) ==
         Results{{"default", "on"}, {"changed", "on"}, {"dropped", std::nullopt}});
+}
+
+TEST_CASE("a forgotten user is deleted at each start, and the other users of the file stay") {
+  Primary member;
+  member.forget("dropped");
+  member.forget("another");
+  for (int start = 0; start < 3; ++start) {
+    CHECK(member.users == Users{{"default", "on"}, {"changed", "on"}});
+    CHECK(member.has_users());
+    member.restart_azimuth();
+    member.restart_redis();
+    member.work();
+  }
+}
+
+TEST_CASE("a forgotten name can be used again") {
+  Primary member;
+  member.forget("dropped");
+  SECTION("directly, while Redis runs") { member.users["dropped"] = "off"; }
+  SECTION("through azimuth") {
+    member.order({config::Kind::kUser, "dropped"}, "off");
+    member.restart_redis();
+  }
+  member.work();
+  member.forget("another");
+  CHECK(member.users["dropped"] == "off");
+}
+
+TEST_CASE("a full list of forgotten users loses the oldest") {
+  std::string list = config::with_forgotten({}, {{config::Kind::kUser, "old"}}, {1, 1});
+  list.resize(config::kForgottenBytesMax);
+  list = config::with_forgotten(list, {{config::Kind::kUser, "new"}}, {1, 2});
+  CHECK(list.size() == config::kForgottenBytesMax);
+  CHECK(config::forgotten_among(list, {"old", "new"}, {}) == Command{"new"});
+}
+
+TEST_CASE("an upgraded Redis gets a saved user again, unless its file was edited") {
+  Primary member;
+  member.order({config::Kind::kUser, "changed"}, "on");
+  member.order({config::Kind::kUser, "dropped"}, "on");
+  member.set_users.clear();
+  member.version = "8.8.0";
+  SECTION("the user is disabled there") { member.file["dropped"] = "off"; }
+  SECTION("the user is removed there") { member.file.erase("dropped"); }
+  member.restart_redis();
+  member.work();
+  CHECK(member.set_users == Command{"changed"});
+  CHECK(member.users == member.file);
 }
 
 }  // namespace azimuth::config_local_test

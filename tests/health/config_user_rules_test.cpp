@@ -102,4 +102,12 @@ TEST_CASE("a user reads back only with the same passwords, keys, channels and da
   CHECK_FALSE(reads_as("on,#3e,-@all,+get,~*,resetchannels,db=1,(+@all ~*)"));
 }
 
+TEST_CASE("users have one shape if only their patterns differ, also in selectors") {
+  const auto shape = [](const std::string& user) { return config::shape_of(lines(user)); };
+  CHECK(shape("~a,(+@write ~a %R~b &c)") == shape("~x,(+@write ~x %R~y &z)"));
+  CHECK(shape("(+@write ~a)") != shape("(+@read ~a)"));
+  CHECK(shape("(+@write %R~a)") != shape("(+@write %W~a)"));
+  CHECK(shape("(+get ~a),~b") != shape("(+get ~a ~b)"));
+}
+
 }  // namespace azimuth::config_user_rules_test
