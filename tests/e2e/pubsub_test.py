@@ -271,14 +271,17 @@ def a_monitor_sees_what_clients_send(site):
     """Libraries read the first line behind MONITOR's OK as its answer, and people read the others."""
     watcher = site.connect()
     assert watcher.cmd("MONITOR") == "OK"
+    seen = []
+
+    def watch(client, *command):  # one at a time, since the lines of different shards have no order
+        client.cmd(*command)
+        seen.append(re.search(r'\] "(\w+)"', str(watcher.read())).group(1))
+
     for _ in range(5):
         with site.connect() as other:
-            other.cmd("SET", "k", "v")
-            other.cmd("ROLE")
-    site.admin.cmd("ECHO", "over")
-    seen = []
-    while not seen or seen[-1] != "ECHO":
-        seen.append(re.search(r'\] "(\w+)"', str(watcher.read())).group(1))
+            watch(other, "SET", "k", "v")
+            watch(other, "ROLE")
+    watch(site.admin, "ECHO", "over")
     assert seen == ["SET", "ROLE"] * 5 + ["ECHO"], seen
 
 

@@ -343,6 +343,7 @@ def i3_what_a_lost_primary_alone_had_is_never_confirmed(stage):
     expect(waiter.cmd("INCR", key), 1)
     writer.send("INCR", key)
     wait_until(lambda: shard.primary.do("GET", key) == b"2", what="the write has run")
+    expect(session(site).cmd("INCRBY", key, 0), 2)  # so azimuth has the write's reply, too
     shard.primary.kill()
     replica.thaw()
     site.cluster.fail_over(1, "takeover")
