@@ -62,7 +62,7 @@ void ReplyCursor::finish_length() noexcept {
   const std::uint64_t children = element_ == '%' || element_ == '|' ? 2 * length : length;
   if (outstanding_ + children > kReplyElementsMax) return;
   outstanding_ += children;
-  const bool counts = element_ == '>' ? own_ : element_ != '|';
+  const bool counts = element_ == '>' ? own_ || counts_pushes_ : element_ != '|';
   if (counts) end_element();
   state_ = State::kElement;
 }

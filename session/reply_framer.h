@@ -7,8 +7,7 @@
 //
 // A push inside an aggregate is none of its elements: when a transaction publishes to its own
 // client, Redis 7.0 writes the message into EXEC's array, in front of PUBLISH's reply. (What
-// confirms a SUBSCRIBE stands there as an element, but never comes here: such a connection's
-// replies pass unread.)
+// confirms an UNSUBSCRIBE stands there as an element: see count_pushes().)
 //
 // Lines (+ - : , # _ ( ) end at "\r\n" and may be of any length: a script may answer with a long
 // status. Lengths ($ = ! * % ~ > |) are strict integers, -1 with '$' and '*' alone. The two bytes
@@ -56,6 +55,9 @@ class ReplyCursor {
   // Goes on behind `n` of those, which nobody has read. True: they end the reply.
   bool skip_body(std::uint64_t n) noexcept;
 
+  // Until reset(), a push inside the reply is one of its elements.
+  void count_pushes() noexcept { counts_pushes_ = true; }
+
   void reset() noexcept { *this = ReplyCursor(); }
 
  private:
@@ -83,6 +85,7 @@ class ReplyCursor {
   bool settled_ = false;   // type_ is the reply's own, not an attribute's
   bool own_ = false;       // the element begun last is the reply itself or its attribute
   bool carriage_ = false;  // the line's last byte so far was '\r'
+  bool counts_pushes_ = false;
 };
 
 static_assert(sizeof(ReplyCursor) <= 32);

@@ -301,7 +301,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
     case Handling::kUnsubscribe:
       if (!in_multi) return subscribe(worker, client, request, row);
       if (!drained_or_wait(client)) return Step::kWait;  // MULTI may yet be refused
-      client.extra().subscribes = true;
+      note_queued_pubsub(client, request, row);
       break;
     case Handling::kSync:
       if (!sync_allowed(worker, client)) return refuse(worker, client, row);
@@ -364,16 +364,38 @@ Step refuse_name(Worker& worker, Client& client, const Request& request) {
   return refuse_with(worker, client, unknown_command(request.args()));
 }
 
-// Azimuth cannot read the replies of an opaque client, nor put an error among them. So that client
-// may only use its stream, and send what needs no look. Any other request disconnects it.
+// No check concerns the request, and azimuth need not read its reply.
+bool needs_no_look(Worker& worker, const Client& client, const Request& request,
+                   const CommandRow& row) {
+  switch (row.handling) {
+    case Handling::kSubscribe:
+    case Handling::kUnsubscribe:
+    case Handling::kPing:
+    case Handling::kEcho:
+    case Handling::kQuit:
+      return true;
+    case Handling::kSync:
+      return sync_allowed(worker, client);
+    case Handling::kSelect:
+    case Handling::kMulti:
+    case Handling::kExec:
+    case Handling::kDiscard:
+    case Handling::kWatch:
+    case Handling::kUnwatch:
+    case Handling::kBlocking:
+    case Handling::kBlockingIfAsked:
+    case Handling::kEval:
+    case Handling::kEvalsha:
+      return !worker.backend().wants_quorum(client);
+    default:
+      return is_plain(row, request.args()) && !worker.backend().wants_quorum(client);
+  }
+}
+
+// Azimuth cannot read the replies of an opaque client, nor put an error among them. So any request
+// that needs a look disconnects that client.
 Step pass_on(Worker& worker, Client& client, const Request& request, const CommandRow* row) {
-  const Handling handling = row != nullptr ? row->handling : Handling::kRefused;
-  const bool passes =
-      handling == Handling::kSubscribe || handling == Handling::kUnsubscribe ||
-      handling == Handling::kPing || handling == Handling::kEcho || handling == Handling::kQuit ||
-      (handling == Handling::kSync && sync_allowed(worker, client)) ||
-      (row != nullptr && is_plain(*row, request.args()) && !worker.backend().wants_quorum(client));
-  if (!passes) {
+  if (row == nullptr || !needs_no_look(worker, client, request, *row)) {
     worker.metrics().count_error(ErrorKind::kRefused);
     worker.clients().cut(client, CutReason::kProtocol);
     return Step::kDone;

@@ -36,6 +36,8 @@ std::string with_client_id(const std::string& reply, std::string_view key, uint6
 
 // --- transactions.cpp
 // MULTI, EXEC, DISCARD, WATCH and UNWATCH.
+// SUBSCRIBE, or one of its kin, is about to be queued inside MULTI.
+void note_queued_pubsub(Client& client, const Request& request, const CommandRow& row);
 Step handle_transaction(Worker& worker, Client& client, const Request& request,
                         const CommandRow& row);
 // Inside MULTI: a command that azimuth would answer itself outside.

@@ -69,7 +69,9 @@ Step exec_transaction(Worker& worker, Client& client, const Request& request,
   Entry entry = entry_for(client, &row, EntryKind::kNotify, Topic::kExec);
   Losses& losses = worker.backend().losses();
   const bool mixed = client.session.monitoring || (client.extra_ && client.extra_->subscribes);
-  if ((mixed || losses.is_notice_due(entry)) && !drained_or_wait(client)) return Step::kWait;
+  const bool confirms = client.extra_ && client.extra_->unsubscribes;
+  if ((mixed || confirms || losses.is_notice_due(entry)) && !drained_or_wait(client))
+    return Step::kWait;
   if (const LostState lost = take_lost(client); lost != LostState::kNothing) {
     entry.abort_exec(abort_topic(lost));
   }
@@ -90,6 +92,7 @@ Step exec_transaction(Worker& worker, Client& client, const Request& request,
   client.session.in_multi = client.session.watching = false;
   ++client.ending;
   if (entry.topic == Topic::kExec) {
+    if (confirms) client.dedicated->expect_confirmations();
     forward_dedicated(worker, client, request, row, EntryKind::kNotify, Topic::kExec);
   } else {
     client.dedicated->forward(client, entry, {}, kDiscardRequest);
@@ -102,6 +105,13 @@ Step exec_transaction(Worker& worker, Client& client, const Request& request,
 }
 
 }  // namespace
+
+void note_queued_pubsub(Client& client, const Request& request, const CommandRow& row) {
+  const bool gets_pushes = client.session.subscribed || client.session.tracking;
+  const bool idle =
+      row.handling == Handling::kUnsubscribe && request.args().size() <= 2 && !gets_pushes;
+  (idle ? client.extra().unsubscribes : client.extra().subscribes) = true;
+}
 
 Step handle_transaction(Worker& worker, Client& client, const Request& request,
                         const CommandRow& row) {
@@ -117,7 +127,7 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
         session.in_multi = true;
         session.multi_commands = 0;
         session.multi_writes = false;
-        if (client.extra_) client.extra_->subscribes = false;
+        if (client.extra_) client.extra_->subscribes = client.extra_->unsubscribes = false;
       } else {
         session.watching = true;
         client.dedicated->set_watched(true);

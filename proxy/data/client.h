@@ -111,7 +111,8 @@ struct ClientExtra {
   std::string login_in_multi;   // its last AUTH or HELLO AUTH
   bool ask_after_exec = false;  // it may change the protocol or the name
   bool ask_name = false;        // it may change the name
-  bool subscribes = false;      // it has a SUBSCRIBE or one of its kin
+  bool subscribes = false;      // it has a SUBSCRIBE or one of its kin, other than the following
+  bool unsubscribes = false;    // it has an UNSUBSCRIBE that has one confirmation and no effect
   bool changes_users = false;   // it, or an earlier one, may change who can log in
   LostState lost = LostState::kNothing;
 

@@ -236,6 +236,8 @@ void DedicatedUpstream::begin_reply(char type) {
     finish_subscribe();
   }
   const bool blocking = !queue_.empty() && queue_.front().topic == Topic::kBlocking;
+  const bool execs = !queue_.empty() && queue_.front().topic == Topic::kExec;
+  if (execs && std::exchange(confirmations_due_, false)) intake_.count_pushes();
   plan_front(type, blocking && !wait_.trusted());
 }
 

@@ -53,6 +53,8 @@ class DedicatedUpstream final : public Upstream {
   // SUBSCRIBE is about to be sent: frames may be messages from now on.
   void begin_pubsub() { subscribed_ = tainted_ = true; }
   bool subscribed() const { return subscribed_; }
+  // The next EXEC's reply has confirmations as elements, which RESP3 writes as pushes.
+  void expect_confirmations() { confirmations_due_ = tainted_ = true; }
   // After the outstanding replies, everything from Redis goes to the owner unread.
   void make_opaque() { opaque_ = tainted_ = true; }
   // Redis has accepted MONITOR: its lines go to the owner, except for azimuth's own commands.
@@ -130,6 +132,7 @@ class DedicatedUpstream final : public Upstream {
   bool watched_ = false;
   bool subscribed_ = false;
   bool opaque_ = false;
+  bool confirmations_due_ = false;
   bool wrote_untagged_ = false;     // the owner has sent a write that no ROLE follows
   bool reported_quiet_ = false;     // to the far node that is handing over
   uint32_t own_confirmations_ = 0;  // still to come for subscriptions that azimuth has restored

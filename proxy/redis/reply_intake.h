@@ -46,6 +46,8 @@ class ReplyIntake {
     current_.plan = plan;
   }
   void begin_push(Frame frame);
+  // For the current frame: see ReplyCursor.
+  void count_pushes() { cursor_.count_pushes(); }
   // Takes the bytes that belong to the current frame. Nothing: they are not RESP.
   std::optional<Piece> feed(const char* p, const char* end);
   // Accounts for `bytes` (at most body_left()) that were spliced. True: they end the frame.

@@ -79,14 +79,20 @@ def a_transaction_that_subscribes_is_followed_only_by_what_needs_no_check(stage:
     transaction = [["MULTI"], ["SET", "state", "new"], ["SUBSCRIBE", "news"], ["EXEC"]]
     with reused(stage) as (cluster, primary, replicas):
         change(primary, "ACL SETUSER stayer on")
-        for command in ("ACL DELUSER stayer", "CONFIG GET masterauth", "AUTH default any", "MULTI"):
+        for command in ("ACL DELUSER stayer", "CONFIG GET masterauth", "AUTH default any", "WAIT 1 0"):
             with replicas[0].client() as client:
                 assert served(replicas[0], client, *transaction)[3] == ["OK", [b"subscribe", b"news", 1]]
                 assert change(primary, "PUBLISH news hello") >= 1 and client.read() == [b"message", b"news", b"hello"]
                 assert client.cmd("UNSUBSCRIBE")[2] == 0 and client.cmd("GET", "state") == b"new"
+                assert client.pipeline(["MULTI"], ["EVAL", "return 7", 0], ["EXEC"])[2] == [7]
                 client.send(*command.split())
                 assert client.read_to_end() == b"", command
         assert user_everywhere(cluster.members(), "stayer")
+        for protocol in (2, 3):  # this one changes no subscription
+            with replicas[0].client() as client:
+                client.cmd("HELLO", protocol)
+                client.sock.sendall(b"MULTI\r\nUNSUBSCRIBE\r\nEXEC\r\nCLIENT SETNAME on\r\nCLIENT GETNAME\r\nQUIT\r\n")
+                assert client.read_to_end().endswith(b":0\r\n+OK\r\n$2\r\non\r\n+OK\r\n")
         with replicas[0].client() as client:  # its reply could not wait for a quorum (I3)
             assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
             assert refused(client.pipeline(*transaction)[3], "EXECABORT")

@@ -154,7 +154,7 @@ def a_login_behind_a_refused_discard_is_listed(stage):
 def no_monitor_sees_azimuths_own_questions(stage):
     """They hold the secret names of renamed commands, and cannot be filtered out of replies that pass unread."""
     with stage.azimuth(stage.redis()).connect() as client:
-        assert client.pipeline(["MULTI"], ["UNSUBSCRIBE"], ["EXEC"])[2] == [[b"unsubscribe", None, 0]]
+        assert client.pipeline(["MULTI"], ["SUBSCRIBE", "x"], ["UNSUBSCRIBE"], ["EXEC"])[3][1][2] == 0
         client.send("MONITOR")
         assert client.read_to_end() == b""
 
@@ -375,7 +375,7 @@ def what_redis_keeps_for_its_own_machine(stage):
             assert far.cmd("CONFIG", "SET", "hz", "10") == "OK"
             assert ("own machine" in str(far.cmd("MODULE", "LOAD", "/nowhere"))) is (setting == "local")
             # Where its replies pass unread, azimuth has no words; and a large request is looked at, too.
-            assert far.pipeline(["MULTI"], ["UNSUBSCRIBE"], ["EXEC"])[2] == [[b"unsubscribe", None, 0]]
+            assert far.pipeline(["MULTI"], ["SUBSCRIBE", "x"], ["UNSUBSCRIBE"], ["EXEC"])[3][1][2] == 0
             far.send("MODULE", "LOAD", "/nowhere", "x" * 600_000)
             assert far.read_to_end() == b""
 
