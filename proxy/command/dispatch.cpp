@@ -386,7 +386,7 @@ bool needs_no_look(Worker& worker, const Client& client, const Request& request,
     case Handling::kBlockingIfAsked:
     case Handling::kEval:
     case Handling::kEvalsha:
-      return !worker.backend().wants_quorum(client);
+      return !needs_look(row, request.args()) && !worker.backend().wants_quorum(client);
     default:
       return is_plain(row, request.args()) && !worker.backend().wants_quorum(client);
   }
