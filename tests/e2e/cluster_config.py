@@ -45,7 +45,7 @@ def ask(node: ClusterNode, command: str | Sequence[str], login: Login = ()) -> A
     return play(node.client(timeout=40), command, login)
 
 
-def served(node: ClusterNode, client: Client, *commands: Sequence[str]) -> list[Any]:
+def served(node: ClusterNode, client: Client, *commands: Sequence[str | bytes]) -> list[Any]:
     """The replies. If azimuth gives up on a command, that is only late after the hold time or a lost lease."""
     try:
         replies = within_hold(client, *commands)
