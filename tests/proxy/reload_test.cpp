@@ -59,7 +59,9 @@ TEST_CASE("a reload takes what needs no restart and leaves the rest") {
   CHECK(applied.log.level == LogLevel::kDebug);
   CHECK(applied.slowlog.threshold_us == 5);
   CHECK_FALSE(applied.admin);
-  CHECK(keys(diff(applied, wanted)) == std::vector<std::string>{"admin.address", "admin.password"});
+  CHECK(keys(diff(applied, wanted)) == std::vector<std::string>{"admin.address", "admin.password",
+                                                                "admin.protect_operations",
+                                                                "admin.hosts"});
 }
 
 TEST_CASE("the hold times of a node without a cluster are in force after a reload") {
