@@ -50,10 +50,15 @@ enum class SessionScope : std::uint8_t {
   kUser,
   kClientName,
   kNode,
+  kNodeReads,  // reads as with kNode, but each connection is told of its own losses only
 };
 
-inline constexpr std::array<std::string_view, 5> kSessionScopeNames = {
-    "by-role", "connection", "user", "client-name", "node"};
+inline constexpr std::array<std::string_view, 6> kSessionScopeNames = {
+    "by-role", "connection", "user", "client-name", "node", "node-reads"};
+
+constexpr bool spans_node(SessionScope scope) noexcept {
+  return scope == SessionScope::kNode || scope == SessionScope::kNodeReads;
+}
 
 // Whether what a session has seen bounds its next read from below, wherever that goes.
 constexpr bool minds_floor(Consistency level) noexcept {

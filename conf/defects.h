@@ -60,6 +60,9 @@ enum class Defect : std::uint8_t {
   kDriftIgnored,           // the record keeps a right that an operator has taken away directly
   kReadBeforeTag,          // a read goes to a replica before the last write's position is known
   kTagIgnored,             // a write's position does not raise the floor
+  kFloorNotShared,         // by default, a connection's write does not raise the others' floor
+  kBystanderTold,          // a connection that only had to reach a floor is told that it is lost
+  kNodeFloorIgnored,       // the offset that the primary's node announces does not route reads
   kLossNotTold,            // a session is not told that a failover has lost its write
   kFarReadUntagged,        // what a session reads at another node's primary gets no position
   kLostLinkRepeats,        // what a lost link had not confirmed is sent again

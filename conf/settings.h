@@ -102,7 +102,7 @@ struct ListenSettings {
   std::uint32_t staleness_ms = 1000;  // of bounded-staleness
   Durability durability = Durability::kAsync;
   OnLoss on_loss = OnLoss::kDisconnect;
-  SessionScope session_scope = SessionScope::kByRole;  // see session_scope()
+  SessionScope session_scope = SessionScope::kNodeReads;  // see session_scope()
   std::optional<bool> allow_sync;                      // see allows_sync()
   bool cluster_mode = false;                           // it poses as a Redis Cluster of one node
   std::uint32_t unix_mode = 0660;

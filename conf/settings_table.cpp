@@ -358,11 +358,12 @@ constexpr SettingRow kRows[] = {
     {.section = "listen",
      .key = "session_scope",
      .field = field<&Settings::listen, &ListenSettings::session_scope>,
-     .doc = "Whose writes and reads a session's reads must not fall behind, in a cluster: those of "
-            "one connection, of all connections of its user, of its client-name (CLIENT SETNAME), "
-            "or of the whole node, so that an application sees its own writes whichever connection "
-            "of its pool it draws. A session changes it with AZIMUTH SESSION. by-role: connection "
-            "for a member, node for a sidecar and with [follow] or [shards]."},
+     .doc =
+         "Which connections read each other's writes: all of this node (node-reads, node), those "
+         "of a user or of a client-name (CLIENT SETNAME), or each connection alone. With "
+         "node-reads, each connection is told if a failover loses its own write; with node, "
+         "user and client-name, one connection is told for all. by-role: connection for a "
+         "member, node for others. A connection changes it with AZIMUTH SESSION."},
     {.section = "listen",
      .key = "cluster_mode",
      .field = field<&Settings::listen, &ListenSettings::cluster_mode>,

@@ -55,21 +55,23 @@ bool Scope::carry(const std::vector<EpochStart>& starts) {
   const std::lock_guard<std::mutex> lock(mutex_);
   const Position before = floor_.floor();
   if (!floor_.carry(starts)) return false;
+  lost_ = before;
   for (auto& [user, report] : reports_) {
     report.lost = report.owed ? Position{} : before;
     report.told = std::max(report.told, before);
   }
-  return true;
+  return !reports_.empty();
 }
 
 void Scope::recover(const MergedTails& tails, const std::vector<EpochStart>& starts) {
   const std::lock_guard<std::mutex> lock(mutex_);
   // A worker with an older topology leaves it to those that know the floor's epoch.
   if (starts.empty() || starts.back().epoch != floor_.floor().epoch) return;
+  if (azimuth::recover(lost_, tails, starts) != nullptr) floor_.raise(std::exchange(lost_, {}));
   for (auto& [user, report] : reports_) {
     const MergedTail* const tail = azimuth::recover(report.lost, tails, starts);
     if (tail == nullptr) continue;
-    floor_.raise(std::exchange(report.lost, {}));
+    report.lost = {};
     if (std::exchange(report.owed, false) && !tail->superseded.bits.empty())
       report.superseded = true;
   }
@@ -111,7 +113,7 @@ bool Scope::loses(std::string_view user, Position floor) {
 std::shared_ptr<Scope> Scopes::of(SessionScope kind, std::string_view user,
                                   std::string_view client_name) {
   std::shared_ptr<Scope> scope = find(kind, user, client_name);
-  if (scope != nullptr) scope->enter(user);
+  if (scope != nullptr && kind != SessionScope::kNodeReads) scope->enter(user);
   return scope;
 }
 
@@ -128,6 +130,7 @@ std::shared_ptr<Scope> Scopes::find(SessionScope kind, std::string_view user,
       if (client_name.size() > kScopeNameBytesMax) return node_;
       break;
     case SessionScope::kNode:
+    case SessionScope::kNodeReads:
       return node_;
   }
   const std::string_view own = kind == SessionScope::kUser ? user : client_name;

@@ -26,7 +26,6 @@
 #include "conf/consistency.h"
 #include "conf/limits.h"
 #include "conf/position.h"
-#include "proxy/base/invalidation_times.h"
 #include "session/merged_tail.h"
 #include "session/scope.h"
 
@@ -62,7 +61,7 @@ class Scope {
   void raise(Position position);
 
   // Moves the floor into the current epoch. Returns true if a failover lost data that the scope had
-  // seen, and that loss has not been reported yet.
+  // seen, that loss has not been reported yet, and a user has entered who is to hear of it.
   bool carry(const std::vector<EpochStart>& starts);
   // Withdraws pending reports if what was lost has been merged. Some of it may have been
   // superseded, though, and that is reported in their place.
@@ -96,6 +95,7 @@ class Scope {
   const std::string name_;
   mutable std::mutex mutex_;
   ScopeFloor floor_;
+  Position lost_;  // the last floor that was lost
   std::uint64_t last_replica_ = 0;
   std::uint64_t last_replica_offset_ = 0;
   // By user. Those beyond kScopesMax share the one without a name.
@@ -117,15 +117,13 @@ class Scopes {
   explicit Scopes(std::size_t capacity = kScopesMax) : capacity_(capacity) {}
 
   // Finds or creates a connection's scope. Returns null if the session is just that connection,
-  // which includes scope `client-name` for a client without a name.
+  // which includes scope `client-name` for a client without a name. `node-reads` gets the node's
+  // scope, but does not enter it for reports.
   std::shared_ptr<Scope> of(SessionScope kind, std::string_view user, std::string_view client_name);
   // Moves every scope into the current epoch, and calls `lost` for each one with a new loss.
   void carry(const std::vector<EpochStart>& starts, const std::function<void(Scope&)>& lost);
   void recover(const MergedTails& tails, const std::vector<EpochStart>& starts);
   std::size_t size() const;
-
-  // Invalidations by user. They bind all of a user's connections, whatever their session scope.
-  InvalidationTimes invalidations;
 
  private:
   std::shared_ptr<Scope> find(SessionScope kind, std::string_view user,

@@ -58,7 +58,7 @@ std::string consistency_of(const Session& session) {
 std::string set_scope(Worker& worker, Client& client, std::string_view wanted) {
   const auto scope = parse_session_scope(lower_case(wanted));
   if (!scope || *scope == SessionScope::kByRole) {
-    return unknown_error("session scope: write connection, user, client-name or node");
+    return unknown_error("session scope: write connection, user, client-name, node or node-reads");
   }
   client.session.scope = *scope;
   worker.backend().floors().enter_scope(client);

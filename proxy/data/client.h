@@ -133,6 +133,7 @@ struct Client {
   const char* span = nullptr;  // replies in the worker's receive block, to be sent this turn
   size_t unread = 0;           // bytes of `output` that OutputBufferLimit has counted
   uint64_t id = 0;
+  uint64_t awaited = 0;  // the offset that the present read must reach, if it has `waited`
   ClientRef self;
   [[no_unique_address]] OwedReplies owed;  // the next member lies in its padding
   uint32_t span_size = 0;
@@ -143,7 +144,7 @@ struct Client {
   uint32_t batch = 0;        // the last BatchTag that it was part of
   uint32_t sightings = 0;    // Replica::generation() when its floor last covered all it had seen
   Session session;
-  std::shared_ptr<Scope> scope;  // the session that it shares with other connections, if any
+  std::shared_ptr<Scope> scope;  // the floor that it shares with other connections, if any
   uint16_t last_command = UINT16_MAX;
   uint8_t listener = 0;    // index into Settings::listen
   uint8_t seat = kNoSeat;  // of the replica that it has read at since the primary last answered it
@@ -173,6 +174,7 @@ struct Client {
   bool undecided : 1 = false;       // it is not known yet whether AUTH is needed (login_rule.h)
   // Its floor (floors.h).
   bool tagged : 1 = true;       // covers all that the client has done at the primary
+  bool joint : 1 = false;       // `scope` shares the notices of losses too, not only a floor
   bool unplaced : 1 = false;    // an outstanding reply will get no position
   bool lost_floor : 1 = false;  // a failover lost it, and the client has not been told
   bool superseded : 1 = false;  // a merge brought it back, but perhaps not all of its writes

@@ -9,19 +9,6 @@
 #include "session/pubsub.h"
 
 namespace azimuth {
-namespace {
-
-// Tracking without BCAST reports only keys that were read on this very connection. RESP2 clients
-// hear of changes on a channel, by REDIRECT.
-bool hears_of_all_changes(const Client& client) {
-  const Session& session = client.session;
-  if (session.tracking && session.extra_) return session.extra_->tracking.bcast;
-  return session.subscribed && client.extra_ &&
-         client.extra_->subscriptions.names(PubsubFamily::kChannel)
-             .contains("__redis__:invalidate");
-}
-
-}  // namespace
 
 DedicatedUpstream::DedicatedUpstream(Backend& backend, Identity& identity)
     : Upstream(backend, &identity, Role::kDedicated), idle_since_ms_(worker_.now_ms()) {}
@@ -70,6 +57,7 @@ void DedicatedUpstream::dial() {
 void DedicatedUpstream::on_greeting(Greeting greeting, const std::string& reply) {
   Upstream::on_greeting(greeting, reply);
   if (ready()) {
+    if (subscribed_) positions_.want_message_stamps();
     for (TellId& tell : std::exchange(awaiting_id_, {})) when_ready(std::move(tell));
   } else if (greeting != Greeting::kUnavailable) {
     on_given_up();
@@ -134,6 +122,7 @@ void DedicatedUpstream::note_sent(const Entry& entry) {
   // A RESP2 subscriber cannot ask ROLE, yet a write may follow its UNSUBSCRIBE.
   const bool cannot_ask = subscribed_ && protocol_ == 2;
   wrote_untagged_ |= entry.changes_data() && (cannot_ask || distrusted());
+  if (entry.topic == Topic::kSubscribe || (subscribed_ && entry.is(CommandId::kPing))) return;
   if (!cannot_ask) return Upstream::note_sent(entry);
   if (Client* const client = worker_.client(entry.client)) backend_.floors().on_untaggable(*client);
 }
@@ -223,6 +212,7 @@ const char* DedicatedUpstream::consume_opaque(const BlockRef& block, const char*
     return end;
   }
   Client* const client = owner();
+  if (client != nullptr && opaque_) worker_.process().floor.raise_to_time(monotonic_next_ms());
   if (client != nullptr && piece.shown) worker_.clients().deliver(*client, block, {p, piece.size});
   const bool waits = client != nullptr && client->wait == Wait::kDrain && !client->owed.any();
   if (waits && !amid_line()) worker_.clients().resume(*client);
@@ -292,21 +282,35 @@ void DedicatedUpstream::take_answer(const Entry& question, const std::string& te
   }
 }
 
-// An invalidation is recorded before it leaves, so that the read it causes finds the change.
-void DedicatedUpstream::flush_replies() {
-  const Client* const client = owner();
-  if (client != nullptr && hears_of_all_changes(*client)) {
-    worker_.process().scopes.invalidations.record(client->identity->user, monotonic_next_ms());
-  }
-  Upstream::flush_replies();
+// --- pub/sub -----------------------------------------------------------------------------------
+
+void DedicatedUpstream::begin_pubsub() {
+  subscribed_ = tainted_ = true;
+  if (ready()) positions_.want_message_stamps();
 }
 
-// --- pub/sub -----------------------------------------------------------------------------------
+// The owner may read on another connection what a push tells of. Tracking without BCAST reports
+// only keys that were read on this very connection. An invalidation has no stamp, since it is no
+// message.
+void DedicatedUpstream::raise_floor(const Client& client) {
+  const Session& session = client.session;
+  if (session.tracking && session.extra_ && session.extra_->tracking.bcast) {
+    worker_.process().floor.raise_to_time(monotonic_next_ms());
+  } else if (subscribed_) {
+    positions_.on_messages();
+  }
+}
+
+void DedicatedUpstream::flush_replies() {
+  floor_raised_ = false;
+  Upstream::flush_replies();
+}
 
 void DedicatedUpstream::on_push(const BlockRef& block, std::string_view bytes, bool last) {
   const bool confirms = intake_.frame() == ReplyIntake::Frame::kConfirmation;
   const bool restored = confirms && own_confirmations_ != 0;
   Client* const client = restored ? nullptr : owner();
+  if (client != nullptr && !confirms && !std::exchange(floor_raised_, true)) raise_floor(*client);
   if (client != nullptr) worker_.clients().deliver(*client, block, bytes);
   if (!last) return;
   const std::string frame = intake_.finish().text;

@@ -51,7 +51,7 @@ class DedicatedUpstream final : public Upstream {
   void set_watched(bool watched) { watched_ = watched; }
   TransactionLog& transaction() { return transaction_; }
   // SUBSCRIBE is about to be sent: frames may be messages from now on.
-  void begin_pubsub() { subscribed_ = tainted_ = true; }
+  void begin_pubsub();
   bool subscribed() const { return subscribed_; }
   // The next EXEC's reply has confirmations as elements, which RESP3 writes as pushes.
   void expect_confirmations() { confirmations_due_ = tainted_ = true; }
@@ -109,6 +109,7 @@ class DedicatedUpstream final : public Upstream {
   bool wanted() const override { return turn_ == Turn::kMakes; }
   void renew_login() override;
   const char* consume_opaque(const BlockRef& block, const char* p, const char* end);
+  void raise_floor(const Client& client);
   void finish_subscribe();
   void end_pubsub(size_t from_index);
   void pass_on_count(const std::optional<Reply>& reply);
@@ -133,6 +134,7 @@ class DedicatedUpstream final : public Upstream {
   bool subscribed_ = false;
   bool opaque_ = false;
   bool confirmations_due_ = false;
+  bool floor_raised_ = false;       // for the pushes that were received last
   bool wrote_untagged_ = false;     // the owner has sent a write that no ROLE follows
   bool reported_quiet_ = false;     // to the far node that is handing over
   uint32_t own_confirmations_ = 0;  // still to come for subscriptions that azimuth has restored

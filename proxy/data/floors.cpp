@@ -16,6 +16,17 @@ bool exports_reads(const Client& client) {
   return client.stateless && minds_floor(client.session.consistency);
 }
 
+// The client's joint session, if the client may be told of that session's losses. Else null.
+Scope* told_session(const Client& client) {
+  return client.joint && !client.stateless ? client.scope.get() : nullptr;
+}
+
+void reach(SessionView& view, Position floor) {
+  if (floor == Position{}) return;
+  if (view.floor != Position{} && view.floor.epoch != floor.epoch) view.untagged = true;
+  view.floor = std::max(view.floor, floor);
+}
+
 }  // namespace
 
 Floors::Floors(Backend& backend) : worker_(backend.worker()), backend_(backend) {}
@@ -28,14 +39,14 @@ void Floors::on_sent(PositionTags& tags, const Entry& entry) {
       entry.changes_data() ||
       (backend_.target().kind == TargetKind::kFar && !defective(Defect::kFarReadUntagged)) ||
       backend_.topology().followed;
-  if (!needs_tag && scoped_clients_ == 0 && !any_stateless_) return;
+  if (!needs_tag && joint_clients_ == 0 && !any_stateless_) return;
   Client* const client = worker_.client(entry.client);
   if (client == nullptr) return;
   if (!needs_tag && !exports_reads(*client)) {
-    if (client->scope != nullptr) client->unplaced = true;
+    if (client->joint) client->unplaced = true;
     return;
   }
-  if (client->scope != nullptr) tags.add_scope(client->scope, client->scope->last());
+  if (client->scope != nullptr) tags.add_scope(client->scope, true);
   join_batch(tags.open(), *client);
 }
 
@@ -46,17 +57,18 @@ void Floors::join_batch(BatchTag& tag, Client& client) {
   tag.clients.push_back(client.self);
 }
 
-// A session of one connection needs no position here: it keeps reading at the same replica. In a
-// followed group it gets one all the same, because a replica that is further behind may be
-// promoted.
+// A read needs no position if the next one comes to the same replica: a session of one connection
+// keeps its seat, and a node that reads its own replica reads no other. In a followed group it gets
+// one all the same, because a replica that is further behind may be promoted.
 void Floors::on_sent_to_replica(PositionTags& tags, const Entry& entry) {
-  const bool followed = backend_.topology().followed;
-  if (scoped_clients_ == 0 && !any_stateless_ && !followed) return;
+  const bool own = backend_.replica().next_door();
+  if (own && joint_clients_ == 0 && !any_stateless_) return;
   Client* const client = worker_.client(entry.client);
   if (client == nullptr || !minds_floor(client->session.consistency)) return;
-  if (client->scope != nullptr) tags.add_scope(client->scope, 0);
+  const bool shared = client->joint || (client->scope != nullptr && !own);
+  if (shared) tags.add_scope(client->scope, false);
   if (exports_reads(*client)) return join_batch(tags.open(), *client);
-  if (!followed) return;
+  if (!backend_.topology().followed && (!shared || client->joint)) return;
   std::vector<ClientRef>& readers = tags.open().clients;
   if (readers.empty() || readers.back() != client->self) readers.push_back(client->self);
 }
@@ -111,7 +123,7 @@ void Floors::on_tag_lost(const BatchTag& tag) {
 }
 
 void Floors::tag_again(const BatchTag& tag, PositionTags& tags) {
-  for (const ScopePart& part : tag.parts) tags.add_scope(part.scope, part.scope->last());
+  for (const ScopePart& part : tag.parts) tags.add_scope(part.scope, true);
   for (const ClientRef ref : tag.clients) {
     Client* const client = worker_.client(ref);
     if (client != nullptr && client->batch == tag.batch) join_batch(tags.open(), *client);
@@ -154,29 +166,24 @@ SessionView Floors::view_of(const Client& client, const Scope::Sight& shared) co
   view.floor = client.session.floor;
   view.untagged =
       !client.tagged || !shared.whole || client.sightings != backend_.replica().generation();
-  if (shared.floor != Position{}) {
-    const bool comparable = view.floor == Position{} || view.floor.epoch == shared.floor.epoch;
-    view.untagged = view.untagged || !comparable;
-    view.floor = std::max(view.floor, shared.floor);
-  }
-  if (!minds_floor(view.consistency) || client.waited) return view;
-  const uint64_t sent_ms = worker_.process().scopes.invalidations.last(client.identity->user);
-  if (sent_ms != 0) reach_invalidations(view, sent_ms);
+  if (!minds_floor(view.consistency)) return view;
+  if (!defective(Defect::kFloorNotShared)) reach(view, shared.floor);
+  client.waited ? reach(view, {backend_.topology().epoch, client.awaited}) : reach_node_floor(view);
   return view;
 }
 
-// Raises the view to what the primary had written when its user last got an invalidation.
-void Floors::reach_invalidations(SessionView& view, uint64_t sent_ms) const {
-  const uint64_t now_ms = worker_.now_ms();  // of the turn's start, so it may lie before sent_ms
+// A floor of an earlier epoch is dropped: a replica that is current has what survived of it.
+void Floors::reach_node_floor(SessionView& view) const {
+  const NodeFloor& node = worker_.process().floor;
   const uint64_t epoch = backend_.topology().epoch;
-  std::optional<uint64_t> offset;
-  if (sent_ms <= now_ms)
-    offset = backend_.replica().freshness().needed(epoch, now_ms, now_ms - sent_ms);
-  if (!offset || (view.floor != Position{} && view.floor.epoch != epoch)) {
-    view.untagged = true;
-  } else {
-    view.floor = std::max(view.floor, Position{epoch, *offset});
-  }
+  const Position floor = node.get();
+  if (floor.epoch >= epoch && !defective(Defect::kNodeFloorIgnored)) reach(view, floor);
+  const uint64_t time_ms = node.time_ms();
+  // A replica that is current has all that is older than the bound of its lag.
+  if (time_ms == 0 || time_ms + worker_.settings().reads.lag_ms_max < worker_.now_ms()) return;
+  const std::optional<uint64_t> offset = backend_.replica().freshness().needed(epoch, time_ms, 0);
+  if (offset) return reach(view, {epoch, *offset});
+  view.untagged = true;
 }
 
 // --- failovers ---------------------------------------------------------------------------------
@@ -189,12 +196,10 @@ void Floors::carry(Client& client) {
   const Position before = floor;
   if (azimuth::carry(floor, topology.starts) != FloorFate::kLost) return;
   if (recover(client, before) || defective(Defect::kLossNotTold)) return;
-  // A scope's user is told once. But unrelated applications may share a follower's default scope,
-  // so there each connection is told, as the failover itself would have cut each.
-  if (client.scope != nullptr && !topology.followed &&
-      !client.scope->loses(client.identity->user, before)) {
+  // A joint session's user is told once. In a followed group each connection is told, as the
+  // failover itself would have cut each.
+  if (client.joint && !topology.followed && !client.scope->loses(client.identity->user, before))
     return;
-  }
   worker_.metrics().floors_lost.add();
   const std::string offset = before.offset != kUnplaced ? std::to_string(before.offset) : "unknown";
   log_warning("floor_lost", {{"client", client.id},
@@ -209,14 +214,14 @@ void Floors::carry(Client& client) {
 bool Floors::owes_notice(Client& client) {
   if (!backend_.clustered()) return false;
   carry(client);
-  return client.lost_floor || (client.scope != nullptr && !client.stateless &&
-                               client.scope->owes_word(client.identity->user));
+  Scope* const session = told_session(client);
+  return client.lost_floor || (session != nullptr && session->owes_word(client.identity->user));
 }
 
 bool Floors::take_notice(Client& client) {
   if (!owes_notice(client)) return false;
   // A connection on another worker may have claimed the scope's notice just now.
-  const bool of_scope = client.scope != nullptr && client.scope->take_word(client.identity->user);
+  const bool of_scope = client.joint && client.scope->take_word(client.identity->user);
   if (!client.lost_floor && !of_scope) return false;
   client.lost_floor = client.waited = false;
   return true;
@@ -246,15 +251,16 @@ bool Floors::recover(Client& client, Position lost) {
   client.session.floor = floor;
   const bool is_told = !client.stateless && !tail->superseded.bits.empty() &&
                        worker_.settings().reads.on_lost_write != OnLostWrite::kContinue;
-  if (is_told && (client.scope == nullptr || client.scope->loses(client.identity->user, lost))) {
+  if (is_told && (!client.joint || client.scope->loses(client.identity->user, lost))) {
     client.superseded = true;
   }
   return true;
 }
 
 bool Floors::was_merged(const Client& client) {
-  return client.superseded || (client.scope != nullptr && !client.stateless &&
-                               client.scope->maybe_superseded(client.identity->user));
+  Scope* const session = told_session(client);
+  return client.superseded ||
+         (session != nullptr && session->maybe_superseded(client.identity->user));
 }
 
 bool Floors::names_superseded(std::span<const std::string_view> args) const {
@@ -268,7 +274,7 @@ bool Floors::names_superseded(std::span<const std::string_view> args) const {
 
 void Floors::stop_watching(Client& client) {
   client.superseded = client.waited = false;
-  if (client.scope != nullptr) client.scope->forget_superseded(client.identity->user);
+  if (client.joint) client.scope->forget_superseded(client.identity->user);
 }
 
 // --- sessions of several connections -----------------------------------------------------------
@@ -281,16 +287,19 @@ void Floors::enter_scope(Client& client) {
   if (replicated && (session.authenticated || backend_.login().seemed_open())) {
     scope = worker_.process().scopes.of(session.scope, client.identity->user, session.name());
   }
-  if (scope == client.scope) return;
+  const bool joint = scope != nullptr && session.scope != SessionScope::kNodeReads;
+  if (scope == client.scope && joint == client.joint) return;
   // The client may now read at another replica, which may lack what it has seen at this one.
   if (client.seat != kNoSeat && backend_.replica().several()) client.sightings = 0;
   leave_scope(client);
-  scoped_clients_ += scope != nullptr;
+  joint_clients_ += joint;
+  client.joint = joint;
   client.scope = std::move(scope);
 }
 
 void Floors::leave_scope(Client& client) {
-  scoped_clients_ -= client.scope != nullptr;
+  joint_clients_ -= client.joint;
+  client.joint = false;
   client.scope.reset();
 }
 

@@ -46,6 +46,8 @@ class Floors {
   // --- reads
   // What the client's read must reach for the sake of its session's other connections.
   static Scope::Sight shared_sight(const Client& client);
+  // The view's floor is the highest of the client's own, `shared` and the node's
+  // (base/node_floor.h).
   SessionView view_of(const Client& client, const Scope::Sight& shared) const;
 
   // --- failovers
@@ -82,12 +84,12 @@ class Floors {
   static bool was_merged(const Client& client);
   bool recover(Client& client, Position lost);
   void join_batch(BatchTag& tag, Client& client);
-  void reach_invalidations(SessionView& view, uint64_t sent_ms) const;
+  void reach_node_floor(SessionView& view) const;
 
   Worker& worker_;
   Backend& backend_;
   uint32_t batches_ = 0;
-  uint32_t scoped_clients_ = 0;
+  uint32_t joint_clients_ = 0;  // see Client::joint
   bool any_stateless_ = false;
   bool any_superseded_ = false;
 };

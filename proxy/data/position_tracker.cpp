@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/data/worker.h"
 #include "session/replication_info.h"
@@ -94,11 +95,33 @@ void PositionTracker::choose_question() {
 
 void PositionTracker::want_stamps() {
   choose_question();
-  if (!queue_.has_stand_in() || stamps_.wanted()) return;
+  if (queue_.has_stand_in()) begin_stamps();
+}
+
+void PositionTracker::begin_stamps() {
+  if (stamps_.wanted()) return;
   stamps_.want(queue_.sent());
   if (io_.stream() != nullptr) return io_.stream()->note(kStampsWantedNote);
   asker_ = backend_.worker().peers().asker(io_.server.address, io_.server.endpoint);
   stamps_.begin();
+}
+
+// Stamps delay messages a little, so a node that reads no replica does without.
+void PositionTracker::want_message_stamps() {
+  if (!backend_.replica().there() || !stamps_.want_for_messages()) return;
+  begin_stamps();
+  io_.stream() != nullptr ? io_.stream()->note(kMessageStampsWantedNote)
+                          : stamps_.begin_for_messages();
+}
+
+void PositionTracker::on_messages() {
+  NodeFloor& floor = backend_.worker().process().floor;
+  const std::string_view stamp = stamps_.of_message();
+  const std::optional<uint64_t> offset = primary_offset(stamp);
+  if (offset && names_history(stamp) && !left_behind_)
+    return floor.raise({backend_.target().epoch, *offset});
+  floor.raise_to_time(monotonic_next_ms());
+  want_message_stamps();
 }
 
 void PositionTracker::end_stamps() {
@@ -110,7 +133,7 @@ bool PositionTracker::count_and_keep(std::string_view bytes) {
   const PositionStamps::Intake intake = stamps_.take(bytes);
   if (intake == PositionStamps::Intake::kPass) return false;
   io_.await_stamp(stamps_.kept_bytes() > kUnstampedBytesMax);
-  if (intake == PositionStamps::Intake::kKeptAsk && asker_) asker_->ask(*this, stamps_.hellos());
+  if (intake == PositionStamps::Intake::kKeptAsk && asker_) asker_->ask(*this, stamps_.frames());
   return true;
 }
 
@@ -119,9 +142,10 @@ bool PositionTracker::takes_note(std::string_view note) {
     on_stamp(std::move(*stamp));
     return true;
   }
-  const bool begins = note == kStampsFollowNote && stamps_.wanted();
-  if (begins) stamps_.begin();
-  return begins;
+  if (!stamps_.wanted() || (note != kStampsFollowNote && note != kMessageStampsFollowNote))
+    return false;
+  note == kStampsFollowNote ? stamps_.begin() : stamps_.begin_for_messages();
+  return true;
 }
 
 void PositionTracker::on_stamp(Stamp stamp) {
@@ -149,7 +173,7 @@ PositionTracker::Verdict PositionTracker::stamp(std::string& reply) {
     want_stamps();
     return Verdict::kAskAgain;
   }
-  if (!HelloCount::is_hello(reply)) return Verdict::kStamped;
+  if (!FrameCount::is_hello(reply)) return Verdict::kStamped;
   // A service's address may lead two connections to different servers. HELLO tells this one's role.
   const bool at_replica = reply.find("$7\r\nreplica\r\n") != std::string::npos;
   if (at_replica != of_replica) {
@@ -161,11 +185,13 @@ PositionTracker::Verdict PositionTracker::stamp(std::string& reply) {
   if (answer.verdict == Verdict::kAskAgain) want_stamps();
   if (answer.verdict == Verdict::kDenied) note_denied(reply);
   if (answer.verdict != Verdict::kStamped || of_replica) return answer.verdict;
-  const std::string_view replid = info_value(reply, "master_replid");
-  if (queue_.followed() && replid != backend_.topology().lineage.replid()) {
-    reply = "-TRYAGAIN azimuth: the primary has moved\r\n";
-  }
+  if (!names_history(reply)) reply = "-TRYAGAIN azimuth: the primary has moved\r\n";
   return primary_offset(reply) ? Verdict::kStamped : Verdict::kMissing;
+}
+
+bool PositionTracker::names_history(std::string_view stamp) const {
+  return !queue_.followed() ||
+         info_value(stamp, "master_replid") == backend_.topology().lineage.replid();
 }
 
 // The user's own right is tried again after a while, since it may have been granted.

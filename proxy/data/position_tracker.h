@@ -55,7 +55,11 @@ class PositionTracker final : private StampListener {
   void choose_question();
   // The same on an open socket or stream, which then gets stamps until end_stamps().
   void want_stamps();
+  // The same for a subscriber's messages.
+  void want_message_stamps();
   void end_stamps();
+  // Messages that were received in one piece are about to leave: raises the node's floor to them.
+  void on_messages();
   // True: these bytes from Redis wait here for a stamp.
   bool keeps(std::string_view bytes) { return stamps_.begun() && count_and_keep(bytes); }
   // True: this note of a far node was about stamps.
@@ -70,6 +74,9 @@ class PositionTracker final : private StampListener {
   // Only azimuth's own hand-over waits until the successor has everything.
   bool loses_nothing(bool handing_over) const { return handing_over && !queue_.followed(); }
   void report_unplaced(bool held_back);
+  void begin_stamps();
+  // Followed servers may answer one address with different histories.
+  bool names_history(std::string_view stamp) const;
   bool count_and_keep(std::string_view bytes);
   void on_stamp(Stamp stamp) override;
   void note_denied(std::string_view why);

@@ -18,6 +18,7 @@
 #include "proxy/base/directory.h"
 #include "proxy/base/lease.h"
 #include "proxy/base/load_samples.h"
+#include "proxy/base/node_floor.h"
 #include "proxy/base/ping_board.h"
 #include "proxy/base/read_log.h"
 #include "proxy/base/scopes.h"
@@ -47,6 +48,7 @@ struct Process {
   DirectoryBoard directory;
   PingBoard pings;
   Scopes scopes;
+  NodeFloor floor;
   ShardCounts shard_counts;
   LoadSamples load_samples;
   ReadLog read_log;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <random>
 
+#include "conf/defects.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/data/worker.h"
@@ -224,10 +225,9 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
     if (!goes_to_replica(pick) && !in_flight && wait_for_replica(client, pick)) return nullptr;
   }
   if (client.extra_) client.extra_->stranded_ms = 0;
-  // Adopt the scope's floor as of the read's arrival, so that a wait has a fixed goal.
-  if (!view.untagged) client.session.floor = view.floor;
-  if (reason == Reason::kBehindFloor && !in_flight && !client.waited &&
-      worker_.settings().reads.wait_ms != 0) {
+  if (defective(Defect::kBystanderTold) && !view.untagged) client.session.floor = view.floor;
+  if (in_flight && !goes_to_replica(pick)) return nullptr;  // it comes again after those replies
+  if (reason == Reason::kBehindFloor && !client.waited && worker_.settings().reads.wait_ms != 0) {
     wait(client, row, view, shared);
     return nullptr;
   }
@@ -265,8 +265,8 @@ void Replica::require(Client& client, const Pick& pick, const Position& floor) {
 bool Replica::complete_floor(Client& client) {
   if (!client.tagged || !there() || !minds_floor(client.session.consistency)) return false;
   bool covered = false;
-  if (client.scope != nullptr && client.session.scope == SessionScope::kNode &&
-      !client.scope->sight().whole && client.scope->last() == 1) {
+  if (client.scope != nullptr && spans_node(client.session.scope) && !client.scope->sight().whole &&
+      client.scope->last() == 1) {
     const std::optional<uint64_t> offset = freshness_.needed(epoch_, started_ms_, 0);
     if (offset) client.scope->place({epoch_, *offset}, 0, 1);
     covered = offset.has_value();

@@ -84,6 +84,8 @@ class Replica {
   const Place& place(std::uint8_t seat) const { return places_[seat]; }
   bool there(std::uint8_t seat) const { return places_[seat].member >= 0; }
   bool there() const;
+  // The replica in use is this node's own.
+  bool next_door() const { return places_[0].near || places_[1].near; }
   // Two replicas are in use, so one may lack what a client has seen at the other.
   bool several() const { return there(0) && there(1); }
   std::uint32_t generation() const { return generation_; }

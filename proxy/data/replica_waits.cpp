@@ -46,6 +46,7 @@ void Replica::wait(Client& client, const CommandRow& row, const SessionView& vie
                    const Scope::Sight& shared) {
   const uint8_t bound = client.scope != nullptr ? kNoSeat : client.seat;
   client.waited = true;
+  client.awaited = view.floor.offset;  // shared floors may rise meanwhile, but not its goal
   client.wait = Wait::kApplied;
   waiters_.push_back(
       {client.self, view.floor, worker_.now_ms() + worker_.settings().reads.wait_ms, bound});
@@ -89,10 +90,8 @@ void Replica::on_applied() {
     worker_.clients().resume(*waiting);
     return true;
   });
-  const bool near =
-      std::any_of(places_.begin(), places_.end(), [](const Place& each) { return each.near; });
   for (const Waiter& each : waiters_) {
-    if (!near || each.floor.epoch != epoch_) continue;
+    if (!next_door() || each.floor.epoch != epoch_) continue;
     worker_.process().applied.want(worker_.index(), each.floor.offset);
   }
 }

@@ -24,11 +24,11 @@ PositionAsker::PositionAsker(uv_loop_t* loop, const SocketAddress& address,
       syncs_(syncs),
       access_(std::move(access)) {}
 
-void PositionAsker::ask(StampListener& listener, uint64_t hellos) {
+void PositionAsker::ask(StampListener& listener, uint64_t frames) {
   if (waiting_.empty() || waiting_.back().listener != &listener) {
-    waiting_.push_back({&listener, hellos});
+    waiting_.push_back({&listener, frames});
   }
-  waiting_.back().hellos = hellos;
+  waiting_.back().frames = frames;
   go_on();
   tell();
 }
@@ -146,7 +146,7 @@ void PositionAsker::fail(std::string_view why, bool denied) {
 
 void PositionAsker::answer(std::vector<Asking>& all, uint64_t series, const std::string& text) {
   for (const Asking& each : all) {
-    answered_.emplace_back(each.listener, Stamp{each.hellos, series, text});
+    answered_.emplace_back(each.listener, Stamp{each.frames, series, text});
   }
   all.clear();
 }

@@ -50,8 +50,8 @@ class PositionAsker {
   // What Stamp::series would be at this moment.
   uint64_t series() const { return dials_ + syncs_.load(); }
 
-  // `hellos` comes back in the stamp. If the server is not reached, the stamp holds an error.
-  void ask(StampListener& listener, uint64_t hellos);
+  // `frames` comes back in the stamp. If the server is not reached, the stamp holds an error.
+  void ask(StampListener& listener, uint64_t frames);
   void forget(StampListener& listener);
   void on_tick();
   // Final. Nobody is told.
@@ -60,7 +60,7 @@ class PositionAsker {
  private:
   struct Asking {
     StampListener* listener;
-    uint64_t hellos;
+    uint64_t frames;
   };
 
   static void on_poll(void* owner, int status, int events);

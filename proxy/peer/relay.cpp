@@ -57,6 +57,10 @@ class Relays::Relay final : public Pipe, private StampListener {
       const std::string proofs = owner_.hooks_.answer_proofs(payload);
       if (!proofs.empty()) return stream()->note(proofs);
     }
+    if (payload == kMessageStampsWantedNote && asker_) {
+      frames_.count_messages();
+      return stream()->note(kMessageStampsFollowNote);
+    }
     if (payload != kStampsWantedNote || sync_ || asker_ || !owner_.hooks_.find_asker) return;
     asker_ = owner_.hooks_.find_asker(redis_);
     stream()->note(kStampsFollowNote);
@@ -157,7 +161,7 @@ class Relays::Relay final : public Pipe, private StampListener {
     if (sync_) sync_->on_primary(uv_now(owner_.loop_), bytes);
   }
   void on_passed(std::string_view bytes) override {
-    if (asker_ && hellos_.feed(bytes)) asker_->ask(*this, hellos_.count());
+    if (asker_ && frames_.feed(bytes)) asker_->ask(*this, frames_.count());
   }
   void on_stamp(Stamp stamp) override { stream()->note(encode(stamp)); }
   void open() {
@@ -186,7 +190,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   std::unique_ptr<RedisProof> proof_;
   // Of a stream that wants stamps.
   std::shared_ptr<PositionAsker> asker_;
-  HelloCount hellos_;
+  FrameCount frames_;
   // Of a tunnel.
   std::unique_ptr<RelaySync> sync_;
   AckFilter acks_;

@@ -25,35 +25,43 @@ std::optional<uint64_t> take_number(std::string_view& text) {
   return static_cast<uint64_t>(*number);
 }
 
-}  // namespace
-
-bool HelloCount::feed(std::string_view bytes) {
-  const uint64_t before = count_;
-  while (matched_ != 0 && !bytes.empty()) {
-    if (bytes.front() != kField[matched_]) {
-      matched_ = 0;
+// How often `word` ends in `bytes`. `matched`: how much of it the bytes in front end with.
+uint64_t count_word(std::string_view word, std::string_view bytes, size_t& matched) {
+  uint64_t count = 0;
+  while (matched != 0 && !bytes.empty()) {
+    if (bytes.front() != word[matched]) {
+      matched = 0;
       break;
     }
     bytes.remove_prefix(1);
-    matched_ = (matched_ + 1) % kField.size();
-    count_ += matched_ == 0;
+    matched = (matched + 1) % word.size();
+    count += matched == 0;
   }
-  if (bytes.empty()) return count_ != before;
-  while (const void* found = ::memmem(bytes.data(), bytes.size(), kField.data(), kField.size())) {
-    ++count_;
+  if (bytes.empty()) return count;
+  while (const void* found = ::memmem(bytes.data(), bytes.size(), word.data(), word.size())) {
+    ++count;
     bytes.remove_prefix(static_cast<size_t>(static_cast<const char*>(found) - bytes.data()) +
-                        kField.size());
+                        word.size());
   }
-  bytes.remove_prefix(bytes.size() - std::min(bytes.size(), kField.size()));
-  const size_t start = bytes.rfind(kField.front());
-  if (start != std::string_view::npos && kField.starts_with(bytes.substr(start))) {
-    matched_ = bytes.size() - start;
+  bytes.remove_prefix(bytes.size() - std::min(bytes.size(), word.size()));
+  const size_t start = bytes.rfind(word.front());
+  if (start != std::string_view::npos && word.starts_with(bytes.substr(start))) {
+    matched = bytes.size() - start;
   }
-  return count_ != before;
+  return count;
+}
+
+}  // namespace
+
+bool FrameCount::feed(std::string_view bytes) {
+  const uint64_t found = count_word(kHello, bytes, of_hello_) +
+                         (counts_messages_ ? count_word(kMessage, bytes, of_message_) : 0);
+  count_ += found;
+  return found != 0;
 }
 
 std::string encode(const Stamp& stamp) {
-  std::string note = std::string(kStampNote) + std::to_string(stamp.hellos) + ' ' +
+  std::string note = std::string(kStampNote) + std::to_string(stamp.frames) + ' ' +
                      std::to_string(stamp.series) + ' ';
   return note.append(stamp.text, 0, kLinkControlFrameBytesMax - note.size());
 }
@@ -61,10 +69,10 @@ std::string encode(const Stamp& stamp) {
 std::optional<Stamp> decode_stamp(std::string_view note) {
   if (!note.starts_with(kStampNote)) return std::nullopt;
   note.remove_prefix(kStampNote.size());
-  const std::optional<uint64_t> hellos = take_number(note);
+  const std::optional<uint64_t> frames = take_number(note);
   const std::optional<uint64_t> series = take_number(note);
-  if (!hellos || !series || note.empty()) return std::nullopt;
-  return Stamp{*hellos, *series, std::string(note)};
+  if (!frames || !series || note.empty()) return std::nullopt;
+  return Stamp{*frames, *series, std::string(note)};
 }
 
 void PositionStamps::want(uint64_t sent) {
@@ -72,12 +80,17 @@ void PositionStamps::want(uint64_t sent) {
   valid_from_ = sent;
 }
 
+void PositionStamps::begin_for_messages() {
+  frames_.count_messages();
+  messages_from_ = std::min(messages_from_, frames_.count());
+}
+
 PositionStamps::Intake PositionStamps::count_and_keep(std::string_view bytes) {
-  const bool found = hellos_.feed(bytes);
+  const bool found = frames_.feed(bytes);
   if (!found && kept_.empty()) return Intake::kPass;
   BlockRef copy(Block::make(static_cast<uint32_t>(bytes.size())));
   bytes.copy(copy->data(), bytes.size());
-  kept_.push_back({std::move(copy), hellos_.count()});
+  kept_.push_back({std::move(copy), frames_.count()});
   kept_bytes_ += bytes.size();
   return found ? Intake::kKeptAsk : Intake::kKept;
 }
@@ -88,9 +101,9 @@ void PositionStamps::on_stamp(Stamp stamp, uint64_t sent) {
 }
 
 BlockRef PositionStamps::release(bool anyway) {
-  if (kept_.empty() || (!anyway && kept_.front().hellos > latest_.hellos)) return {};
+  if (kept_.empty() || (!anyway && kept_.front().frames > latest_.frames)) return {};
   BlockRef bytes = std::move(kept_.front().bytes);
-  released_hellos_ = kept_.front().hellos;
+  released_frames_ = kept_.front().frames;
   kept_bytes_ -= bytes->capacity;
   kept_.pop_front();
   return bytes;
@@ -98,12 +111,18 @@ BlockRef PositionStamps::release(bool anyway) {
 
 PositionStamps::Answer PositionStamps::answer(uint64_t place) const {
   const std::string_view text = latest_.text.empty() ? kNoStamp : std::string_view(latest_.text);
-  if (released_hellos_ > latest_.hellos) return {Verdict::kMissing, kNoStamp};
+  if (released_frames_ > latest_.frames) return {Verdict::kMissing, kNoStamp};
   if (!wanted_ || place < valid_from_) return {Verdict::kAskAgain, text};
   // The far node would have confirmed in front of this reply.
   if (!begun_) return {Verdict::kDenied, kOldNode};
   if (text.starts_with("-NOPERM")) return {Verdict::kDenied, text};
   return {text.starts_with('-') ? Verdict::kMissing : Verdict::kStamped, text};
+}
+
+// A message whose head had passed before the counting began has no stamp of its own.
+std::string_view PositionStamps::of_message() const {
+  const bool stamped = messages_from_ < released_frames_ && released_frames_ <= latest_.frames;
+  return stamped ? std::string_view(latest_.text) : std::string_view();
 }
 
 }  // namespace azimuth

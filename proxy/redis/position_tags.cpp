@@ -11,10 +11,11 @@ void BatchTag::lose() {
   }
 }
 
-void PositionTags::add_scope(const std::shared_ptr<Scope>& scope, uint64_t asked) {
+void PositionTags::add_scope(const std::shared_ptr<Scope>& scope, bool at_primary) {
   std::vector<ScopePart>& parts = open().parts;
   const auto same = [&](const ScopePart& each) { return each.scope == scope; };
-  if (std::none_of(parts.begin(), parts.end(), same)) parts.push_back({scope, asked});
+  if (std::any_of(parts.begin(), parts.end(), same)) return;
+  parts.push_back({scope, at_primary ? scope->last() : 0});
 }
 
 void PositionTags::ask(uint64_t epoch, uint64_t now_ms, uint32_t now_us) {

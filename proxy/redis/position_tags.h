@@ -45,8 +45,9 @@ class PositionTags {
     due_ = true;
     return open_;
   }
-  // `asked`: see ScopeFloor::place.
-  void add_scope(const std::shared_ptr<Scope>& scope, uint64_t asked);
+  // The primary's answer covers all that the scope has shown by now, and a replica's only the
+  // batch.
+  void add_scope(const std::shared_ptr<Scope>& scope, bool at_primary);
   bool due() const { return due_; }
   // Ends the batch and queues its ROLE.
   void ask(uint64_t epoch, uint64_t now_ms, uint32_t now_us);

@@ -37,9 +37,8 @@ bool ReadRouter::allows(const ClientContext& context, const CommandRow& row) {
 
 // A read that has waited need not see what was shown after it came.
 uint64_t ReadRouter::floor_of(const ClientContext& context, uint16_t slot) const {
-  const InvalidationTimes& invalidations = shards_.worker().process().scopes.invalidations;
-  const uint64_t floor_ns = std::max(
-      floors_->last(slot).ns, invalidations.last(context.pipeline.account().user) * kNsPerMs);
+  const uint64_t floor_ns =
+      std::max(floors_->last(slot).ns, shards_.worker().process().floor.time_ms() * kNsPerMs);
   return context.read_came_ns != 0 ? std::min(floor_ns, context.read_came_ns) : floor_ns;
 }
 

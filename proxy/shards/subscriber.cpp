@@ -3,6 +3,7 @@
 #include <iterator>
 #include <utility>
 
+#include "proxy/base/clock.h"
 #include "proxy/command/handlers.h"
 #include "proxy/shards/shards.h"
 #include "session/reply_writer.h"
@@ -97,6 +98,9 @@ std::optional<Step> Subscriber::intercept(const Command& command) {
 void Subscriber::on_message(const Interest& interest, std::string_view frame) {
   const bool as_array = frame.starts_with('>') && context_.client.session.protocol == 2;
   const std::string_view type = as_array ? "*" : frame.substr(0, 1);
+  // It may tell of a write at any shard.
+  if (interest.kind != Interest::Kind::kMonitor)
+    context_.shards.worker().process().floor.raise_to_time(monotonic_next_ms());
   if (confirmed_.contains(interest)) {
     context_.inbox->add(type);
     context_.inbox->add(frame.substr(1));

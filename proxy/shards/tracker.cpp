@@ -257,8 +257,7 @@ void Tracker::invalidate(std::string_view frame) {
   if (!state_.on || broken_) return;
   // The client may read the key again on another connection, which must avoid older replicas.
   if (state_.bcast || state_.redirect != 0) {
-    context_.shards.worker().process().scopes.invalidations.record(context_.pipeline.account().user,
-                                                                   monotonic_next_ms());
+    context_.shards.worker().process().floor.raise_to_time(monotonic_next_ms());
   }
   if (state_.redirect == 0) {
     if (context_.client.session.protocol == 3) context_.inbox->add(frame);

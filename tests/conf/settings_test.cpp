@@ -68,7 +68,7 @@ hold_bytes_max = 1_000_000
   CHECK(settings.listen[1].consistency == Consistency::kCausal);
   CHECK(settings.listen[1].allow_sync == false);
   CHECK(session_scope(settings, settings.listen[0]) == SessionScope::kClientName);
-  CHECK(session_scope(settings, settings.listen[1]) == SessionScope::kConnection);
+  CHECK(session_scope(settings, settings.listen[1]) == SessionScope::kNodeReads);
   REQUIRE(settings.peer);
   CHECK(settings.peer->advertise == tcp_endpoint("10.0.1.5", 7380));
   CHECK(settings.admin->address == tcp_endpoint("127.0.0.1", 9380));
@@ -398,9 +398,13 @@ TEST_CASE("unset switches follow from what the node is") {
   CHECK_FALSE(votes(parsed(sidecar, seeded)));
   CHECK(votes(parsed(sidecar + "voter = true\n", seeded)));
 
-  CHECK(session_scope(member, member.listen[0]) == SessionScope::kConnection);
   const Settings beside = parsed(sidecar, seeded);
-  CHECK(session_scope(beside, beside.listen[0]) == SessionScope::kNode);
+  CHECK(session_scope(member, member.listen[0]) == SessionScope::kNodeReads);
+  CHECK(session_scope(beside, beside.listen[0]) == SessionScope::kNodeReads);
+  ListenSettings by_role;
+  by_role.session_scope = SessionScope::kByRole;
+  CHECK(session_scope(member, by_role) == SessionScope::kConnection);
+  CHECK(session_scope(beside, by_role) == SessionScope::kNode);
 }
 
 TEST_CASE("all mistakes are told at once, in the order of the text") {

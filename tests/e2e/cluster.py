@@ -28,7 +28,7 @@ class ClusterNode:
         self.cluster = cluster
         self.name = name
         self.id = node_id or name
-        self.region = "r1"
+        self.region = f"r-{name}" if cluster.regions else "r1"
         self.member = member
         self.voter = voter
         self.bootstrap = bootstrap
@@ -153,8 +153,10 @@ class ClusterNode:
 
 class Cluster:
     def __init__(self, stage, members=3, witnesses=0, sidecars=0, workers=1, text="", redis=(), start=True,
-                 name="orders", listen="", unix=False, errors=False):
-        """`errors`: `on_loss = "error"`, for tests of the errors that replace a disconnect."""
+                 name="orders", listen="", unix=False, errors=False, regions=False):
+        """`errors`: `on_loss = "error"`, for tests of the errors that replace a disconnect. `regions`: each node
+        is in a region of its own, where it reads a replica that lags unless its own clients have seen more."""
+        self.regions = regions
         self.stage = stage
         self.name = name
         self.workers = workers

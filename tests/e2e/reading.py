@@ -1,4 +1,5 @@
 """What tests of reads at replicas have in common: where a read goes, and how a write gets lost."""
+import contextlib
 import os
 import signal
 
@@ -28,6 +29,17 @@ def reads(node):
 
 def replicas_of(cluster, primary):
     return [node for node in cluster.members() if node is not primary]
+
+
+@contextlib.contextmanager
+def lagging(*servers):
+    """These servers answer reads, and apply no write."""
+    with contextlib.ExitStack() as stack:
+        for server in servers:
+            direct = stack.enter_context(server.connect())
+            assert direct.cmd("CLIENT", "PAUSE", 60_000, "WRITE") == "OK"
+            stack.callback(direct.cmd, "CLIENT", "UNPAUSE")
+        yield
 
 
 def reads_next_door(client, key="k", reason="read-local"):

@@ -144,7 +144,7 @@ def i4_who_does_not_read_at_a_replica_harms_nobody(stage):
 @only_azimuth
 def i4_a_write_behind_an_unsubscribe_is_seen(stage):
     """In RESP2 it stands where its position cannot be asked for."""
-    with Cluster(stage) as cluster:
+    with Cluster(stage, regions=True) as cluster:
         near = replicas_of(cluster, cluster.wait_whole())[0]
         with near.client() as client, near.redis.connect() as direct:
             client.cmd("SET", "k", "old")
@@ -161,7 +161,7 @@ def i4_a_write_behind_an_unsubscribe_is_seen(stage):
 
 @only_azimuth
 def i4_a_token_takes_the_floor_to_another_node(stage):
-    with Cluster(stage) as cluster:
+    with Cluster(stage, regions=True) as cluster:
         primary = cluster.wait_whole()
         one, two = replicas_of(cluster, primary)
         with one.client() as writer, two.client() as reader:

@@ -10,9 +10,9 @@ import time
 import harness
 from cluster import Cluster
 from harness import in_time, only_azimuth, wait_until
-from reading import is_told_of_loss, lose_a_write, reads, reads_next_door, reads_the_past, replicas_of, route
+from reading import is_told_of_loss, lagging, lose_a_write, reads, reads_next_door, reads_the_past, replicas_of, route
 
-# A replica that applies nothing is read all the same by whoever has not seen more.
+# A replica that applies nothing is read all the same by whoever has not seen more, unless it is in the primary's region.
 LAGGING = "[reads]\nwait_ms = 0\nlag_ms_max = 60000\n"
 
 
@@ -47,17 +47,6 @@ def stutter(node):
         thread.join()
 
 
-@contextlib.contextmanager
-def lagging(node):
-    """Its Redis applies nothing."""
-    with node.redis.connect() as direct:
-        assert direct.cmd("CLIENT", "PAUSE", "60000", "WRITE") == "OK"
-        try:
-            yield
-        finally:
-            assert direct.cmd("CLIENT", "UNPAUSE") == "OK"
-
-
 def stale_reads(clients, rounds, enough=None):
     """Writes on one connection, reads on another one at once. How many reads did not show it."""
     stale = 0
@@ -72,7 +61,7 @@ def stale_reads(clients, rounds, enough=None):
 
 @only_azimuth
 def i4_a_pool_reads_its_own_writes_whichever_connection_it_draws(stage):
-    with Cluster(stage, workers=2, listen='session_scope = "node"', text="[reads]\nwait_ms = 1\n") as cluster:
+    with Cluster(stage, workers=2, text="[reads]\nwait_ms = 1\n", regions=True) as cluster:
         near = replicas_of(cluster, cluster.wait_whole())[0]
         with pool(near, 8) as clients:
             clients[0].cmd("SET", "k", "0")
@@ -154,7 +143,7 @@ def i4_a_pool_s_reads_never_go_back(stage):
         try:
             with pool(sidecar, 8) as clients:
                 clients[0].cmd("SET", "n", "0")
-                assert clients[0].cmd("AZIMUTH", "SESSION") == b"node"
+                assert clients[0].cmd("AZIMUTH", "SESSION") == b"node-reads"
                 read_at = cluster.by_id([reads_next_door(client, "n", "read-region") for client in clients][-1])
                 with stutter(read_at):
                     assert look(clients, 2000) == 0
@@ -184,14 +173,14 @@ def i4_a_pool_s_reads_never_go_back(stage):
 @only_azimuth
 def i4_what_is_shown_before_its_position_came_is_seen_by_the_others(stage):
     """The position of a batch stands behind all its replies: a long one, of which only the first reply is read."""
-    with Cluster(stage, workers=2, listen='session_scope = "node"', text=LAGGING) as cluster:
+    with Cluster(stage, workers=2, text=LAGGING, regions=True) as cluster:
         near = replicas_of(cluster, cluster.wait_whole())[0]
         with pool(near, 1) as (writer,), pool(near, 4) as others:
             writer.cmd("SET", "large", "x" * 60000)
             writer.cmd("SET", "k", "before")
             for client in others:
                 reads_next_door(client)
-            with lagging(near):
+            with lagging(near.redis):
                 for i in range(20):
                     writer.send("SET", "k", str(i))
                     for _ in range(100):
@@ -243,7 +232,7 @@ def i4_workers_that_read_at_two_replicas_show_no_session_the_past(stage):
             wait_until(apart, what="two workers at two replicas")
             ahead = next(client for client in clients if places[client] == one.id)
             behind = next(client for client in clients if places[client] == two.id)
-            with lagging(two):
+            with lagging(two.redis):
                 somebody.cmd("SET", "n", "1")
                 wait_until(lambda: ahead.cmd("GET", "n") == b"1", what="replicated")
                 assert behind.cmd("GET", "n") == b"1"
@@ -251,7 +240,7 @@ def i4_workers_that_read_at_two_replicas_show_no_session_the_past(stage):
 
 @only_azimuth
 def i4_a_user_s_connections_are_one_session_and_a_client_name_s(stage):
-    with Cluster(stage, text=LAGGING) as cluster:
+    with Cluster(stage, text=LAGGING, regions=True) as cluster:
         primary = cluster.wait_whole()
         near = replicas_of(cluster, primary)[0]
         for node in cluster.nodes:
@@ -271,7 +260,7 @@ def i4_a_user_s_connections_are_one_session_and_a_client_name_s(stage):
             ann.cmd("SET", "k", "old")
             for client in clients:
                 reads_next_door(client)
-            with lagging(near):
+            with lagging(near.redis):
                 assert ann.cmd("SET", "k", "new") == "OK"
                 wait_until(lambda: route(ann_too, "GET", "k") == (primary.id, "behind-floor"), what="behind the floor")
                 assert ann_too.cmd("GET", "k") == b"new"
@@ -290,7 +279,7 @@ def i4_a_user_s_connections_are_one_session_and_a_client_name_s(stage):
 
 @only_azimuth
 def i4_who_leaves_a_session_takes_along_what_it_has_seen(stage):
-    with Cluster(stage, text=LAGGING) as cluster:
+    with Cluster(stage, text=LAGGING, regions=True) as cluster:
         near = replicas_of(cluster, cluster.wait_whole())[0]
         with pool(near, 4, "AZIMUTH", "SESSION", "client-name") as clients:
             mover, left, other, alone = clients
@@ -299,7 +288,7 @@ def i4_who_leaves_a_session_takes_along_what_it_has_seen(stage):
             mover.cmd("SET", "k", "old")
             for client in clients:
                 reads_next_door(client)
-            with lagging(near):
+            with lagging(near.redis):
                 assert left.cmd("SET", "k", "new") == "OK"
                 token = left.cmd("AZIMUTH", "TOKEN").decode()
                 assert mover.cmd("GET", "k") == b"new"
@@ -318,13 +307,13 @@ def i4_who_leaves_a_session_takes_along_what_it_has_seen(stage):
 
 @only_azimuth
 def whose_session_it_is_goes_by_the_role_the_setting_and_the_session(stage):
-    with Cluster(stage, members=2, sidecars=1) as cluster:
+    with Cluster(stage, members=2, sidecars=1, listen='session_scope = "by-role"') as cluster:
         cluster.wait_whole()
         member, sidecar = cluster.nodes[0], cluster.nodes[-1]
         with member.client() as client, sidecar.client() as beside:
             assert client.cmd("AZIMUTH", "SESSION") == b"connection"
             assert beside.cmd("AZIMUTH", "SESSION") == b"node"
-            for wanted in ("connection", "user", "client-name", "node"):
+            for wanted in ("connection", "user", "client-name", "node-reads", "node"):
                 assert client.cmd("AZIMUTH", "SESSION", wanted) == "OK"
                 assert client.cmd("AZIMUTH", "SESSION") == wanted.encode()
             for bad in (["by-role"], ["nonsense"], [""], ["node", "node"]):
@@ -414,7 +403,7 @@ def a_level_that_minds_no_write_asks_for_none(stage):
             other.cmd("SET", "k", "v")
             reads_next_door(other)
             reads_next_door(prefix)
-            with lagging(near):
+            with lagging(near.redis):
                 for number in range(20):
                     assert prefix.cmd("SET", "n", number) == "OK"
                     prefix.cmd("GET", "n")

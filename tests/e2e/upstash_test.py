@@ -29,7 +29,7 @@ def play(stage, scenario, ports, token=TOKEN, **given):
 
 
 def rest_cluster(stage, listen=""):
-    cluster = Cluster(stage, text=LAGGING, redis=USER, workers=2, start=False)
+    cluster = Cluster(stage, text=LAGGING, redis=USER, workers=2, regions=True, start=False)
     for node in cluster.nodes:
         node.rest_port = free_port()
         node.more_text = f'[[listen]]\naddress = "127.0.0.1:{node.rest_port}"\nprotocol = "rest"\n{listen}'

@@ -7,7 +7,6 @@ Under load: faults/consistency_test.py. `--previous` is the binary of a release 
 # full: release --server valkey-9
 import argparse
 import contextlib
-from typing import Iterator
 
 import harness
 from between import NOTE, BetweenAll
@@ -15,7 +14,7 @@ from cluster import Cluster, ClusterNode
 from followed import Follower, ask, group, wait_in_sync
 from harness import Stage, free_port, held, only_azimuth, wait_until
 from holding import wait_reply, within_hold
-from reading import USUAL_USERS, is_told_of_loss, lose_a_write, reads, reads_next_door, replicas_of, route
+from reading import USUAL_USERS, is_told_of_loss, lagging, lose_a_write, reads, reads_next_door, replicas_of, route
 from resp import Client
 from rest import Rest
 
@@ -26,18 +25,6 @@ def log_in(node: ClusterNode, user: str = "app", protocol: int = 2) -> Client:
     client = node.client(timeout=30)
     assert not isinstance(client.cmd("HELLO", protocol, "AUTH", user, "secret"), str)
     return client
-
-
-@contextlib.contextmanager
-def lagging(*servers: harness.RedisServer) -> Iterator[None]:
-    """They answer reads, and apply nothing."""
-    for each in servers:
-        assert ask(each, "CLIENT", "PAUSE", 60000, "WRITE") == "OK"
-    try:
-        yield
-    finally:
-        for each in servers:
-            ask(each, "CLIENT", "UNPAUSE")
 
 
 def calls(server: harness.RedisServer, command: str, field: str = "calls") -> int:
@@ -74,7 +61,7 @@ def i4_they_read_their_own_writes_at_replicas(stage: Stage) -> None:
 
 @only_azimuth
 def i4_their_tokens_take_the_floor_to_another_node(stage: Stage) -> None:
-    with Cluster(stage, redis=USUAL_USERS, start=False) as cluster:
+    with Cluster(stage, redis=USUAL_USERS, regions=True, start=False) as cluster:
         ports = {node.id: free_port() for node in cluster.nodes}
         for node in cluster.nodes:
             node.more_text = f'[[listen]]\naddress = "127.0.0.1:{ports[node.id]}"\nprotocol = "rest"'

@@ -22,16 +22,43 @@ std::string released(PositionStamps& stamps, bool anyway = false) {
   return all;
 }
 
-TEST_CASE("HelloCount counts alike wherever the bytes are cut") {
+TEST_CASE("FrameCount counts alike wherever the bytes are cut") {
   const std::string bytes = "$5\r\npro$5\r\nproto\r\n$5\r\nproto\r\n$$5\r\nproto\r\n$5\r\nproto\r";
   for (size_t first = 0; first <= bytes.size(); ++first) {
     for (size_t second = first; second <= bytes.size(); ++second) {
-      HelloCount hellos;
-      hellos.feed(bytes.substr(0, first));
-      hellos.feed(bytes.substr(first, second - first));
-      hellos.feed(bytes.substr(second));
-      REQUIRE(hellos.count() == 3);
+      FrameCount frames;
+      frames.feed(bytes.substr(0, first));
+      frames.feed(bytes.substr(first, second - first));
+      frames.feed(bytes.substr(second));
+      REQUIRE(frames.count() == 3);
     }
+  }
+}
+
+TEST_CASE("I4: a message has a stamp only if that was asked for after the message had come") {
+  const std::string head = "*4\r\n$8\r\npmessage\r\n", tail = "$1\r\n*\r\n$1\r\nc\r\n$1\r\nm\r\n";
+  PositionStamps stamps;
+  stamps.want(0);
+  stamps.begin();
+  CHECK(stamps.take(kHelloReply) == Intake::kKeptAsk);
+  stamps.on_stamp({1, 7, kAt70}, 0);
+  CHECK(released(stamps) == kHelloReply);
+  CHECK(stamps.take(head) == Intake::kPass);
+  stamps.begin_for_messages();
+  CHECK(stamps.take(tail) == Intake::kPass);
+  CHECK(stamps.of_message().empty());
+
+  CHECK(stamps.take(head.substr(0, 12)) == Intake::kPass);
+  CHECK(stamps.take(head.substr(12) + tail) == Intake::kKeptAsk);
+  CHECK(released(stamps).empty());
+  SECTION("the stamp comes") {
+    stamps.on_stamp({2, 7, kAt70}, 0);
+    CHECK(released(stamps) == head.substr(12) + tail);
+    CHECK(stamps.of_message() == kAt70);
+  }
+  SECTION("the connection ends first") {
+    CHECK(released(stamps, true) == head.substr(12) + tail);
+    CHECK(stamps.of_message().empty());
   }
 }
 
@@ -84,7 +111,7 @@ TEST_CASE("a stamp fits into a NOTE, and other notes are no stamps") {
   const std::string note = encode(Stamp{3, 9, kAt70 + std::string(5000, 'x')});
   CHECK(note.size() == kLinkControlFrameBytesMax);
   const Stamp stamp = decode_stamp(note).value_or(Stamp());
-  CHECK(stamp.hellos == 3);
+  CHECK(stamp.frames == 3);
   CHECK(stamp.series == 9);
   CHECK(primary_offset(stamp.text) == 70);
   for (const char* bad :

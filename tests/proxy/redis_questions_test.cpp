@@ -283,13 +283,13 @@ struct Tagged : Queued {
   void queue_batch(uint32_t number) {
     push(a_write(), "set;");
     tags.open().batch = number;
-    tags.add_scope(scope, scope->last());
+    tags.add_scope(scope, true);
     tags.ask(number + 10, 0, 0);
   }
 };
 
 TEST_CASE_METHOD(Tagged, "PositionTags puts one ROLE behind each batch, and keeps their order") {
-  tags.add_scope(scope, 0);  // a second client of the same scope
+  tags.add_scope(scope, false);  // a second client of the same scope
   CHECK(tags.due());
   queue_batch(1);
   queue_batch(2);

@@ -6,6 +6,7 @@
 #include <thread>
 #include <vector>
 
+#include "proxy/base/node_floor.h"
 #include "tests/catch.h"
 
 namespace azimuth::scopes_test {
@@ -27,17 +28,26 @@ TEST_CASE("a session scope is a connection's own, its user's, its client name's 
   CHECK(ann->name() == "user ann");
 }
 
-TEST_CASE("when a user was told of a change is remembered for as long as a replica may lag") {
-  InvalidationTimes invalidations;
-  CHECK(invalidations.last("ann") == 0);
-  invalidations.record("ann", 1000);
-  invalidations.record("bob", 2000);
-  invalidations.record("ann", 3000);
-  CHECK(invalidations.last("ann") == 3000);
-  CHECK(invalidations.last("bob") == 2000);
-  CHECK(invalidations.last("eve") == 0);
-  invalidations.record("bob", 70'000);
-  CHECK(invalidations.last("ann") == 0);
+TEST_CASE("I4: the node's floor never falls within an epoch, and a new epoch replaces it") {
+  NodeFloor floor;
+  floor.raise({1, 500});
+  floor.raise({1, 400});
+  CHECK(floor.get() == Position{1, 500});
+  floor.raise({2, 300});
+  floor.raise({1, 600});
+  CHECK(floor.get() == Position{2, 300});
+  floor.raise_to_time(2000);
+  floor.raise_to_time(1000);
+  CHECK(floor.time_ms() == 2000);
+}
+
+TEST_CASE("node-reads shares the node's floor, and none of its reports") {
+  Scopes scopes;
+  const auto scope = scopes.of(SessionScope::kNodeReads, "ann", "");
+  scope->place({1, 500}, 0, scope->last());
+  scopes.carry({{1, 0}, {2, 400}}, [](Scope&) { FAIL("nobody is there to be told"); });
+  CHECK(scope->sight().floor == Position{2, 400});
+  CHECK(scopes.of(SessionScope::kNode, "bob", "") == scope);
 }
 
 TEST_CASE("I8: so many are remembered; who is in use is not forgotten, and never becomes two") {

@@ -1,0 +1,147 @@
+"""What an unchanged application may rely on (I4): its pool reads its writes, and a message is not newer than the
+read behind it. Members are in regions of their own where the primary's announcements would hide a fault."""
+# load: 25 s, 30 % of a core
+# checks: tsan --only i4_a_read_behind_a_message
+import contextlib
+
+import harness
+from cluster import Cluster
+from followed import Follower, ask, group, wait_in_sync
+from harness import Stage, free_port, held, needs, only_azimuth, wait_until
+from reading import is_told_of_loss, lagging, lose_a_write, reads_next_door, replicas_of, route
+from redis_cluster import RedisCluster
+from resp import Client
+from rest import Rest
+from sharded import Sharded
+
+EVENTS = ("--notify-keyspace-events", "K$")
+USER = ("--user", "app", "on", ">secret", "~*", "&*", "+@all", "-@dangerous")
+
+
+def alone(client: Client) -> Client:
+    """It shares no floor with the node's other connections."""
+    assert client.cmd("AZIMUTH", "SESSION", "connection") == "OK"
+    return client
+
+
+def subscribe(client: Client, *command: str) -> Client:
+    client.send(*command)
+    assert client.read()[0] == command[0].lower().encode()
+    return client
+
+
+@only_azimuth
+@needs((6, 2))
+def i4_all_connections_to_a_node_read_each_others_writes(stage: Stage) -> None:
+    with Cluster(stage, workers=2, redis=USER, regions=True, start=False) as cluster:
+        ports = {node.id: free_port() for node in cluster.nodes}
+        for node in cluster.nodes:
+            node.more_text = f'[[listen]]\naddress = "127.0.0.1:{ports[node.id]}"\nprotocol = "rest"'
+            node.start()
+        near = replicas_of(cluster, cluster.wait_whole())[0]
+        with near.client() as one, near.client() as app, contextlib.closing(Rest(ports[near.id], "app:secret")) as rest:
+            assert app.cmd("AUTH", "app", "secret") == "OK"
+            writes = (lambda value: one.cmd("SET", "k", value), lambda value: app.cmd("SET", "k", value),
+                      lambda value: rest.get(f"/set/k/{value}"))
+            gets = (lambda: one.cmd("GET", "k").decode(), lambda: app.cmd("GET", "k").decode(),
+                    lambda: rest.get("/get/k")[1]["result"])
+            for writer, write in enumerate(writes):
+                for reader, get in enumerate(gets):
+                    reads_next_door(one)
+                    reads_next_door(app)
+                    with lagging(near.redis):
+                        write(f"{writer}-{reader}")
+                        held(get() == f"{writer}-{reader}", f"reader {reader} misses the write of {writer}")
+
+
+@only_azimuth
+@needs((6, 2))
+def a_read_does_not_wait_for_another_clients_write_under_way(stage: Stage) -> None:
+    with Cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        near = replicas_of(cluster, primary)[0]
+        with near.client() as writer, near.client() as reader:
+            assert writer.cmd("SET", "k", "old") == "OK"
+            with lagging(primary.redis):
+                writer.send("SET", "k", "new")
+                wait_until(lambda: b"blocked_clients:1" in ask(primary.redis, "INFO", "clients"), what="the write waits")
+                reads_next_door(reader)
+                assert reader.cmd("GET", "k") == b"old"
+            assert writer.read() == "OK"
+            held(reader.cmd("GET", "k") == b"new", "an old value")
+
+
+@only_azimuth
+def i4_each_writer_is_told_of_its_loss_and_no_bystander(stage: Stage) -> None:
+    with Cluster(stage, workers=2, sidecars=1) as cluster, contextlib.ExitStack() as stack:
+        primary = cluster.wait_whole()
+        nodes = (replicas_of(cluster, primary)[0], cluster.by_id("s1"))
+        writers, bystanders = ([stack.enter_context(node.client(timeout=30)) for node in nodes * 2] for _ in range(2))
+        for client in bystanders:
+            assert client.cmd("GET", "k") is None
+        lose_a_write(cluster, writers[0], primary, repeated_by=writers[1:])
+        held(not any(is_told_of_loss(client) for client in bystanders), "a bystander was told")
+        held(all(is_told_of_loss(client) for client in writers), "a writer was not told")
+
+
+@only_azimuth
+@needs((6, 2))
+def i4_a_read_behind_a_message_sees_what_was_written_before_it(stage: Stage) -> None:
+    with Cluster(stage, workers=2, redis=(*EVENTS, *USER), regions=True) as cluster:
+        primary = cluster.wait_whole()
+        near = replicas_of(cluster, primary)[0]
+        with primary.client() as writer, alone(near.client()) as reader:
+            for protocol, command in ((2, ("SUBSCRIBE", "changed")), (3, ("SUBSCRIBE", "changed")),
+                                      (2, ("PSUBSCRIBE", "__keyspace@0__:*"))):
+                reads_next_door(reader)
+                with near.client() as subscriber:
+                    subscriber.cmd("HELLO", protocol, "AUTH", "app", "secret")
+                    subscribe(subscriber, *command)
+                    for value in (b"%d-%d" % (protocol, each) for each in range(2)):
+                        reads_next_door(reader)
+                        with lagging(near.redis):
+                            writer.pipeline(["SET", "k", value], ["PUBLISH", "changed", "k"])
+                            subscriber.read()
+                            reason = route(reader, "GET", "k")[1]
+                            held(reader.cmd("GET", "k") == value, f"an old value after {command}")
+                    # The message has brought its position along, so a read need not ask the primary for it.
+                    harness.in_time(reason == "behind-floor", reason)
+
+
+@only_azimuth
+@needs((6, 2))
+def i4_the_same_in_a_followed_group(stage: Stage) -> None:
+    primary, near = group(stage, 2, *EVENTS)
+    node = Follower(stage, (primary, near), near=[near])
+    node.wait_primary(primary)
+    reader = node.session()
+    reads_next_door(reader, reason="read-region")
+    with subscribe(node.client(), "SUBSCRIBE", "__keyspace@0__:k") as subscriber:
+        for value in (b"1", b"2"):
+            wait_in_sync(primary, near)
+            reads_next_door(reader, reason="read-region")
+            with lagging(near):
+                assert ask(primary, "SET", "k", value) == "OK"
+                subscriber.read()
+                held(reader.cmd("GET", "k") == value, "an old value")
+
+
+@only_azimuth
+@needs((6, 2))
+def i4_the_same_over_shards(stage: Stage) -> None:
+    cluster = RedisCluster.shared(replicas=1)
+    site = Sharded(stage, cluster, near=[shard.replicas[0] for shard in cluster.shards])
+    reader, subscriber = site.connect(), subscribe(site.connect(), "SUBSCRIBE", "changed")
+    for key in site.keys:
+        shard = cluster.shard_of(key)
+        shard.wait_in_sync()
+        reads_next_door(reader, key, "read-region")
+        with lagging(shard.replicas[0]):
+            shard.primary.do("SET", key, "new")
+            shard.primary.do("PUBLISH", "changed", key)
+            subscriber.read()
+            held(reader.cmd("GET", key) == b"new", "an old value")
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
