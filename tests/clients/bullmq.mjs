@@ -8,7 +8,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Queue, Worker } from "bullmq";
 import { Redis } from "ioredis";
 
-const { REDIS_URL, GATE_FILE, DONE_FILE, QUEUE_TAG, QUEUES = "test", LOCK_MS = 3000 } = process.env;
+const { REDIS_URL, GATE_FILE, DONE_FILE, QUEUE_TAG, LIBRARY_DEFAULTS, QUEUES = "test", LOCK_MS = 3000 } = process.env;
 const prefix = `${QUEUE_TAG}bull`;
 const [part, count] = process.argv.slice(2);
 const names = QUEUES.split(" ");
@@ -45,9 +45,9 @@ async function note({ data: { number = -1 } }) {
 const connection = new Redis(REDIS_URL, { maxRetriesPerRequest: null });
 if (part === "work") {
   // What a lost connection has left behind is found again soon.
-  const stalled = { lockDuration: Number(LOCK_MS), stalledInterval: 1000, maxStalledCount: 100 };
+  const tuned = { concurrency: 4, lockDuration: Number(LOCK_MS), stalledInterval: 1000, maxStalledCount: 100 };
   for (const name of names) {
-    const worker = new Worker(name, note, { connection, prefix, concurrency: 4, ...stalled });
+    const worker = new Worker(name, note, { connection, prefix, ...(LIBRARY_DEFAULTS ? {} : tuned) });
     worker.once("ready", () => console.error("worker ready"));
     worker.on("stalled", (id) => connection.hget(`${prefix}:${name}:${id}`, "data").then(recordRepeat, console.error));
     worker.on("error", (error) => console.error(String(error)));

@@ -63,11 +63,12 @@ class PatchedChannel(RecordingChannel):
 transport.Transport.Channel = PatchedChannel if "PATCH_KOMBU" in os.environ else RecordingChannel
 
 app = Celery("celery_tasks", broker=os.environ["REDIS_URL"])
-app.conf.broker_transport_options = {"visibility_timeout": int(os.environ.get("VISIBILITY_S", 5))}
+if "LIBRARY_DEFAULTS" not in os.environ:
+    app.conf.broker_transport_options = {"visibility_timeout": int(os.environ.get("VISIBILITY_S", 5))}
+    app.conf.broker_connection_max_retries = None
+    app.conf.worker_prefetch_multiplier = 1
 if tag := os.environ.get("QUEUE_TAG"):  # kombu 5.2 omits the prefix when it watches `unacked_key`
     app.conf.broker_transport_options.update(global_keyprefix=tag, unacked_key=f"{tag}unacked")
-app.conf.broker_connection_max_retries = None
-app.conf.worker_prefetch_multiplier = 1
 note = app.task(name="note")(queue_tasks.note)
 
 

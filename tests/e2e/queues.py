@@ -1,4 +1,4 @@
-"""Real job queues: BullMQ, Celery, Laravel, RQ and Sidekiq, each with two workers. Their code is in tests/clients.
+"""Real job queues with two workers each: bee-queue, BullMQ, Celery, Laravel, RQ, Sidekiq. Their code: tests/clients.
 
 Jobs are numbered from 0. A job waits until GATE_FILE is longer than its number, so that a test can have all queues at
 work in the same moment, however fast each is. Then it appends its number to DONE_FILE, so that what was done is known
@@ -43,15 +43,20 @@ class JobQueue:
         self.gate_file, self.done_file, self.log_file = files / "gate", files / "done", files / "log"
         for file in (self.gate_file, self.done_file, self.log_file):
             file.touch()
-        self.url = f"redis://{address[0]}:{address[1]}/{self.database}"
+        self.url = self.url_at(address)
         self.environment = dict(os.environ, REDIS_URL=self.url, GATE_FILE=self.gate_file, DONE_FILE=self.done_file,
                                 QUEUE_TAG=tag, PYTHONPATH=CLIENTS, PYTHONDONTWRITEBYTECODE="1", TMPDIR=str(files))
         self.workers = []
         self.restarts = 0
 
-    def add(self):
+    def url_at(self, address):
+        return f"redis://{address[0]}:{address[1]}/{self.database}"
+
+    def add(self, address=None):
+        """`address`: of another node than the workers'."""
+        elsewhere = {"REDIS_URL": self.url_at(address)} if address else {}
         done = subprocess.run([*self.producer(), str(self.jobs)], capture_output=True, text=True, timeout=600,
-                              cwd=self.folder, env=self.environment)
+                              cwd=self.folder, env=self.environment | elsewhere)
         assert done.returncode == 0, f"{self.name} adds no jobs:\n{done.stdout[-1500:]}\n{done.stderr[-2500:]}"
 
     def start_workers(self, count=WORKERS):
@@ -144,6 +149,31 @@ class JobQueue:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(worker.pid, signal.SIGKILL)
             worker.wait(20)
+
+
+class BeeQueue(JobQueue):
+    """A worker pops a job's number on one connection, and loads the job on another. If it finds none, it goes on
+    without a word, and the number stays in `active`."""
+
+    database = 5
+
+    def producer(self):
+        return ["node", "bee_queue.mjs", "add"]
+
+    def worker(self):
+        return ["node", "bee_queue.mjs", "work"]
+
+    def waiting(self):
+        active = self.ask("LLEN", "bq:test:active")
+        held(active <= len(self.workers), f"{self.name} has skipped jobs: {len(self.done())} of {self.jobs} are done")
+        return active + self.ask("LLEN", "bq:test:waiting")
+
+    def failed(self):
+        return self.ask("SCARD", "bq:test:failed")
+
+    def finish(self, losses):
+        self._wait(lambda: self.waiting() == 0, "no job is left")
+        super().finish(losses)
 
 
 class BullMq(JobQueue):

@@ -1,0 +1,139 @@
+#!/usr/bin/python3
+"""Real applications with their libraries' defaults and azimuth's miss no job and no session, though the replicas stall.
+
+With --all, more queues take part, and web servers at different nodes share sessions. That holds only while no node
+stalls for tens of milliseconds, so it needs a quiet machine.
+"""
+# load: 10 s, 50 % of a core
+# full: release --all --count 300
+import argparse
+import os
+import subprocess
+import time
+from collections.abc import Callable
+
+import node_modules
+from cluster import Cluster, ClusterNode
+from harness import Stage, held, in_time, needs, only_azimuth, only_plain, wait_until
+from load import Loops, Repeater
+from queues import BeeQueue, BullMq, Celery, JobQueue, Sidekiq
+from reading import replicas_of, route
+from resp import Client
+
+OTHER_BYTES_A_SECOND, OTHER_VALUE_BYTES = 2_000_000, 20_000
+STALL_MS, STALL_EVERY_S = 150, 0.3
+BETWEEN_NODES_MS = 50
+
+
+def other_writes(primary: ClusterNode) -> Repeater:
+    began = time.monotonic()
+
+    def write(client: Client) -> bool:
+        if writer.done * OTHER_VALUE_BYTES > (time.monotonic() - began) * OTHER_BYTES_A_SECOND:
+            time.sleep(0.005)
+            return False
+        assert client.cmd("SET", f"other:{writer.done % 100}", os.urandom(OTHER_VALUE_BYTES)) == "OK"
+        return True
+    writer = Repeater("other writes", primary.client, write)
+    return writer
+
+
+def stall(replica: Client) -> None:
+    """The replica applies nothing for a while, and still answers reads."""
+    assert replica.cmd("CLIENT", "PAUSE", STALL_MS, "WRITE") == "OK"
+
+
+def wait_read_at_a_replica(node: ClusterNode) -> None:
+    with node.client() as client:
+        wait_until(lambda: client.cmd("GET", "k") is None and route(client, "GET", "k")[1].startswith("read-"),
+                   40, f"a replica answers at {node.id}")
+
+
+def on_a_busy_cluster(stage: Stage, play: Callable[..., None]) -> None:
+    """Calls `play` with the primary's node, the two other members, and with --all a client node."""
+    with Cluster(stage, sidecars=int(stage.options.all)) as cluster:
+        primary = cluster.wait_whole()
+        epoch = primary.status()["epoch"]
+        others = [node for node in cluster.nodes if node is not primary]
+        for node in others:
+            wait_read_at_a_replica(node)
+        stalls = [Repeater(f"stalls of {node.id}", node.redis.connect, stall, STALL_EVERY_S)
+                  for node in replicas_of(cluster, primary)]
+        try:
+            with Loops([other_writes(primary), *stalls]) as loops:
+                loops.progress(1)
+                play(primary, *others)
+                loops.stop()
+            return
+        except Exception as error:
+            trouble = error
+        # A machine that stalls for a second loses its primary, and that may cost a job.
+        cluster.check_lease()
+        in_time(cluster.agreed() == (epoch, primary.id), f"the primary was lost, and then: {trouble!r}")
+        raise trouble
+
+
+def address_of(node: ClusterNode) -> tuple[str, int]:
+    return "127.0.0.1", node.listen_port
+
+
+def work_off(queue: JobQueue, producer: ClusterNode, first_database: int) -> None:
+    queue.database += first_database
+    queue.environment.update(LIBRARY_DEFAULTS="1", REDIS_URL=queue.url_at(queue.address))
+    try:
+        queue.allow(queue.jobs)
+        queue.start_workers()
+        queue.wait_for_workers()
+        queue.add(address_of(producer))
+        queue.finish(losses=0)
+        queue.check_runs(losses=0)
+    finally:
+        queue.end()
+
+
+@only_azimuth
+@only_plain
+@needs(redis=(6, 2))
+def no_job_is_missed(stage: Stage) -> None:
+    """A producer at another node needs no pause, because a worker learns of a job by a write of its own."""
+    count, modules = stage.options.count, node_modules.modules_directory(stage.options)
+
+    def play(primary: ClusterNode, member: ClusterNode, *_: ClusterNode) -> None:
+        workers = address_of(member)
+        for producer, first_database in ((member, 0), (primary, 8)):  # a killed worker may pop once more
+            queues: list[JobQueue] = [BeeQueue(workers, count, modules)]
+            if stage.options.all:
+                queues += [BullMq(workers, count, modules), Celery(workers, count), Sidekiq(workers, count)]
+            for queue in queues:
+                work_off(queue, producer, first_database)
+    on_a_busy_cluster(stage, play)
+
+
+@only_azimuth
+@only_plain
+@needs(redis=(6, 2))
+def no_session_is_missed(stage: Stage) -> None:
+    def unknown_users(login: ClusterNode, page: ClusterNode) -> int:
+        numbers = stage.options.count, 0 if login is page else BETWEEN_NODES_MS, login.listen_port, page.listen_port
+        done = subprocess.run(["node", "express_session.mjs", *map(str, numbers)], capture_output=True, text=True,
+                              cwd=node_modules.modules_directory(stage.options), timeout=300)
+        assert done.returncode == 0, done.stderr[-3000:]
+        return len(done.stdout.split())
+
+    def play(primary: ClusterNode, member: ClusterNode, other: ClusterNode, *sidecars: ClusterNode) -> None:
+        ways = [(member, member)]
+        if stage.options.all:
+            ways += [(primary, member), (other, member), (member, sidecars[0])]
+        missed = {f"{login.id} to {page.id}": unknown_users(login, page) for login, page in ways}
+        held(not any(missed.values()), f"sessions missed, of {stage.options.count}: {missed}; {primary.id} leads")
+    on_a_busy_cluster(stage, play)
+
+
+def more_options(parser: argparse.ArgumentParser) -> None:
+    node_modules.add_options(parser)
+    parser.add_argument("--count", type=int, default=60, help="of jobs in each queue, and of logins")
+    parser.add_argument("--all", action="store_true", help="also BullMQ, Celery, Sidekiq, and sessions across nodes")
+
+
+if __name__ == "__main__":
+    node_modules.run(__doc__, more_options)
