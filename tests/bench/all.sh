@@ -70,6 +70,7 @@ step shards 100 shards.py --rounds 5 --seconds 0.4 "$@"
 step zones 65 zones.py
 step failover 100 failover.py --only elsewhere sentinel --rounds 15 --sentinel-rounds 3
 step reads 30 reads.py --seconds 3
+step pools 110 pools.py
 step compression 50 compression.py --rates 1,8 --seconds 6
 step kubernetes 430 kubernetes.py --rounds 2
 step following 85 ../faults/sentinel_test.py --only no_stale_read --compare --rounds 3
