@@ -134,6 +134,7 @@ def i4_the_same_over_shards(stage: Stage) -> None:
     reader, subscriber = site.connect(), subscribe(site.connect(), "SUBSCRIBE", "changed")
     for key in site.keys:
         shard = cluster.shard_of(key)
+        shard.primary.do("SET", key, "old")
         shard.wait_in_sync()
         reads_next_door(reader, key, "read-region")
         with lagging(shard.replicas[0]):
