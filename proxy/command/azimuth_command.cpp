@@ -81,11 +81,12 @@ std::string take_token(Worker& worker, Client& client, Position token) {
   worker.backend().floors().carry(client);
   const Position before = std::exchange(floor, *position);
   worker.backend().floors().carry(client);
-  if (client.scope != nullptr && !topology.followed) {
+  if (client.scope != nullptr && !topology.followed && floor.offset != kUnplaced) {
     client.scope->raise(floor);  // the token alone: the connection's floor may have no position yet
   } else if (client.scope != nullptr && client.scope->sight().floor < floor) {
     // Followers share no key, so anybody can make their tokens, which must not raise a floor that
-    // other clients share. The scope's next read goes to the primary instead.
+    // other clients share. Nor must a token without an offset, which no replica would ever reach.
+    // The scope's next read goes to the primary instead.
     client.scope->show_unplaced();
   }
   floor = with_token(before, floor);

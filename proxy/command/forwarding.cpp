@@ -55,6 +55,10 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   if (client.owed.any()) {
     Upstream* current = client.owed.upstream();
     if (current == client.dedicated) return follow(*current);
+    if (reads && current->role() == role && worker.backend().replica().takes_back(client, *row)) {
+      client.wait = Wait::kDrain;
+      return nullptr;
+    }
     // A request may follow a write or a script on its connection; only a read may follow a read.
     // With `quorum`, a read does not follow a write, because its reply would be withheld, too.
     if (!current->retired() &&

@@ -142,6 +142,7 @@ struct Client {
   uint32_t active_s = 0;
   uint32_t paced_bytes = 0;  // of writes that may go now, because their delay is over
   uint32_t batch = 0;        // the last BatchTag that it was part of
+  uint32_t chosen_ms = 0;    // when a replica was last considered for its reads; it wraps
   uint32_t sightings = 0;    // Replica::generation() when its floor last covered all it had seen
   Session session;
   std::shared_ptr<Scope> scope;  // the floor that it shares with other connections, if any

@@ -4,7 +4,6 @@
 
 #include <utility>
 
-#include "proxy/base/clock.h"
 #include "proxy/data/worker.h"
 #include "session/pubsub.h"
 
@@ -212,7 +211,7 @@ const char* DedicatedUpstream::consume_opaque(const BlockRef& block, const char*
     return end;
   }
   Client* const client = owner();
-  if (client != nullptr && opaque_) worker_.process().floor.raise_to_time(monotonic_next_ms());
+  if (opaque_ && opaque_frames_.feed({p, piece.size})) positions_.on_messages();
   if (client != nullptr && piece.shown) worker_.clients().deliver(*client, block, {p, piece.size});
   const bool waits = client != nullptr && client->wait == Wait::kDrain && !client->owed.any();
   if (waits && !amid_line()) worker_.clients().resume(*client);
@@ -290,15 +289,10 @@ void DedicatedUpstream::begin_pubsub() {
 }
 
 // The owner may read on another connection what a push tells of. Tracking without BCAST reports
-// only keys that were read on this very connection. An invalidation has no stamp, since it is no
-// message.
-void DedicatedUpstream::raise_floor(const Client& client) {
-  const Session& session = client.session;
-  if (session.tracking && session.extra_ && session.extra_->tracking.bcast) {
-    worker_.process().floor.raise_to_time(monotonic_next_ms());
-  } else if (subscribed_) {
-    positions_.on_messages();
-  }
+// only keys that were read on this very connection.
+void DedicatedUpstream::raise_floor(const Session& session) {
+  const bool own_keys = session.tracking && session.extra_ && !session.extra_->tracking.bcast;
+  if ((subscribed_ || !own_keys) && !std::exchange(floor_raised_, true)) positions_.on_messages();
 }
 
 void DedicatedUpstream::flush_replies() {
@@ -310,7 +304,7 @@ void DedicatedUpstream::on_push(const BlockRef& block, std::string_view bytes, b
   const bool confirms = intake_.frame() == ReplyIntake::Frame::kConfirmation;
   const bool restored = confirms && own_confirmations_ != 0;
   Client* const client = restored ? nullptr : owner();
-  if (client != nullptr && !confirms && !std::exchange(floor_raised_, true)) raise_floor(*client);
+  if (client != nullptr && !confirms) raise_floor(client->session);
   if (client != nullptr) worker_.clients().deliver(*client, block, bytes);
   if (!last) return;
   const std::string frame = intake_.finish().text;

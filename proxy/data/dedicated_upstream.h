@@ -56,7 +56,10 @@ class DedicatedUpstream final : public Upstream {
   // The next EXEC's reply has confirmations as elements, which RESP3 writes as pushes.
   void expect_confirmations() { confirmations_due_ = tainted_ = true; }
   // After the outstanding replies, everything from Redis goes to the owner unread.
-  void make_opaque() { opaque_ = tainted_ = true; }
+  void make_opaque() {
+    opaque_ = tainted_ = true;
+    opaque_frames_.count_messages();
+  }
   // Redis has accepted MONITOR: its lines go to the owner, except for azimuth's own commands.
   void begin_monitor();
   bool monitors() const { return monitor_.has_value(); }
@@ -109,7 +112,7 @@ class DedicatedUpstream final : public Upstream {
   bool wanted() const override { return turn_ == Turn::kMakes; }
   void renew_login() override;
   const char* consume_opaque(const BlockRef& block, const char* p, const char* end);
-  void raise_floor(const Client& client);
+  void raise_floor(const Session& session);
   void finish_subscribe();
   void end_pubsub(size_t from_index);
   void pass_on_count(const std::optional<Reply>& reply);
@@ -143,6 +146,7 @@ class DedicatedUpstream final : public Upstream {
   std::string name_;
   std::string secret_word_;  // of prove_in_step()
   std::optional<MonitorFilter> monitor_;
+  FrameCount opaque_frames_;  // finds the messages among bytes that pass unread
   TransactionLog transaction_;
   ClientWait wait_{queue_};
   std::vector<TellId> awaiting_id_;

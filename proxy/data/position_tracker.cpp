@@ -9,12 +9,6 @@
 #include "session/role_reply.h"
 
 namespace azimuth {
-namespace {
-
-// Redis is not read while so many bytes wait for a stamp (I8).
-constexpr size_t kUnstampedBytesMax = 256 * kKiB;
-
-}  // namespace
 
 // --- tags --------------------------------------------------------------------------------------
 
@@ -132,8 +126,8 @@ void PositionTracker::end_stamps() {
 bool PositionTracker::count_and_keep(std::string_view bytes) {
   const PositionStamps::Intake intake = stamps_.take(bytes);
   if (intake == PositionStamps::Intake::kPass) return false;
-  io_.await_stamp(stamps_.kept_bytes() > kUnstampedBytesMax);
   if (intake == PositionStamps::Intake::kKeptAsk && asker_) asker_->ask(*this, stamps_.frames());
+  if (stamps_.full()) release(false);
   return true;
 }
 
@@ -158,7 +152,7 @@ bool PositionTracker::release(bool anyway) {
     receive_(block, {block->data(), block->capacity});
     if (!stamps_.wanted()) return false;
   }
-  io_.await_stamp(stamps_.kept_bytes() > kUnstampedBytesMax);
+  io_.await_stamp(stamps_.full());
   return true;
 }
 

@@ -15,6 +15,8 @@ namespace {
 // The timer's period, and how long it keeps running after the last read.
 constexpr uint64_t kTendMs = 5;
 constexpr uint64_t kIdleAfterMs = 2000;
+// How long reads follow each other to the primary before a replica is considered again.
+constexpr uint32_t kDetourMs = 20;
 // How long a remote replica is avoided after it failed to answer.
 constexpr uint64_t kAvoidMs = 1000;
 // A primary that has owed a reply for this long is busy, and is sent no TOUCH.
@@ -206,6 +208,7 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   const bool in_flight = client.owed.any();
   // Replies are outstanding elsewhere (I7), perhaps on a connection retired for a slow reader.
   if (in_flight && current != connection(client, seat_of(*current))) return nullptr;
+  client.chosen_ms = static_cast<uint32_t>(worker_.now_ms());
   Scope::Sight shared = Floors::shared_sight(client);
   SessionView view = backend_.floors().view_of(client, shared);
   if (view.untagged && !in_flight && complete_floor(client)) [[unlikely]] {
@@ -242,6 +245,17 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   if (!client.owed.allows(&upstream)) return nullptr;  // a retired connection still owes it replies
   require(client, pick, view.floor);
   return &upstream;
+}
+
+bool Replica::takes_back(Client& client, const CommandRow& row) {
+  const auto now_ms = static_cast<uint32_t>(worker_.now_ms());
+  if (now_ms - client.chosen_ms < kDetourMs || !may_take(client, row, 0)) return false;
+  client.chosen_ms = now_ms;
+  note_reader(client);
+  const Scope::Sight shared = Floors::shared_sight(client);
+  SessionView view = backend_.floors().view_of(client, shared);
+  view.untagged = false;  // the missing positions come with the replies
+  return goes_to_replica(pick(client, &row, view, shared));
 }
 
 void Replica::require(Client& client, const Pick& pick, const Position& floor) {

@@ -93,6 +93,9 @@ class Replica {
   // Returns the connection for a read of `bytes`, and counts the reason. Null: the read goes to the
   // primary, or the client now waits briefly (Wait::kApplied) for a replica to reach its floor.
   Upstream* choose(Client& client, const CommandRow& row, std::size_t bytes);
+  // Reads follow those that the primary still owes the client, so a connection that is never idle
+  // would stay there. True, at most every few milliseconds: a replica could answer this one.
+  bool takes_back(Client& client, const CommandRow& row);
   // Whether a request of at least `bytes` is worth gathering, because a replica may answer it.
   bool may_take(const Client& client, const CommandRow& row, std::uint64_t bytes) const;
   // While the node is cut off: the connection that would now take a read which waits for the

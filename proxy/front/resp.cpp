@@ -115,6 +115,7 @@ const char* RespFront::dispatch_all(Client& client, const BlockRef& block, const
         const Step step =
             frame_.rewritten ? dispatch_rewritten(client, p) : dispatch(worker_, client, request);
         if (step == Step::kWait) return p;
+        client.waited = false;
         worker_.clients().add_to(client, Total::kCommands, 1);
         worker_.sampler().on_request(client, frame_, p);
         if (worker_.audit().concerns(client.last_command)) [[unlikely]]

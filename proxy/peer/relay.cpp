@@ -11,6 +11,8 @@ namespace azimuth {
 namespace {
 
 constexpr std::uint64_t kFullToldEveryMs = 60'000;
+// Of a reply to ROLE: up to the offset, which is all that a message's stamp needs.
+constexpr std::size_t kRoleHeadBytes = 40;
 
 }  // namespace
 
@@ -163,7 +165,10 @@ class Relays::Relay final : public Pipe, private StampListener {
   void on_passed(std::string_view bytes) override {
     if (asker_ && frames_.feed(bytes)) asker_->ask(*this, frames_.count());
   }
-  void on_stamp(Stamp stamp) override { stream()->note(encode(stamp)); }
+  void on_stamp(Stamp stamp) override {
+    if (frames_.hellos() == 0) stamp.text.resize(std::min(stamp.text.size(), kRoleHeadBytes));
+    stream()->note(encode(stamp));
+  }
   void open() {
     if (stream() != nullptr) stream()->opened();
   }

@@ -54,10 +54,13 @@ uint64_t count_word(std::string_view word, std::string_view bytes, size_t& match
 }  // namespace
 
 bool FrameCount::feed(std::string_view bytes) {
-  const uint64_t found = count_word(kHello, bytes, of_hello_) +
-                         (counts_messages_ ? count_word(kMessage, bytes, of_message_) : 0);
-  count_ += found;
-  return found != 0;
+  const uint64_t before = count();
+  hellos_ += count_word(kHello, bytes, of_hello_);
+  if (counts_messages_) {
+    messages_ += count_word(kMessage, bytes, of_message_);
+    messages_ += count_word(kInvalidation, bytes, of_invalidation_);
+  }
+  return count() != before;
 }
 
 std::string encode(const Stamp& stamp) {
@@ -86,11 +89,12 @@ void PositionStamps::begin_for_messages() {
 }
 
 PositionStamps::Intake PositionStamps::count_and_keep(std::string_view bytes) {
+  const uint64_t hellos = frames_.hellos();
   const bool found = frames_.feed(bytes);
   if (!found && kept_.empty()) return Intake::kPass;
   BlockRef copy(Block::make(static_cast<uint32_t>(bytes.size())));
   bytes.copy(copy->data(), bytes.size());
-  kept_.push_back({std::move(copy), frames_.count()});
+  kept_.push_back({std::move(copy), frames_.count(), frames_.hellos() != hellos});
   kept_bytes_ += bytes.size();
   return found ? Intake::kKeptAsk : Intake::kKept;
 }
@@ -101,7 +105,9 @@ void PositionStamps::on_stamp(Stamp stamp, uint64_t sent) {
 }
 
 BlockRef PositionStamps::release(bool anyway) {
-  if (kept_.empty() || (!anyway && kept_.front().frames > latest_.frames)) return {};
+  if (kept_.empty()) return {};
+  const bool overflows = full() && !kept_.front().hello;
+  if (!anyway && !overflows && kept_.front().frames > latest_.frames) return {};
   BlockRef bytes = std::move(kept_.front().bytes);
   released_frames_ = kept_.front().frames;
   kept_bytes_ -= bytes->capacity;

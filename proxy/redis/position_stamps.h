@@ -5,8 +5,8 @@
 // (peer/position_asker.h). That answer is a stamp. The bytes wait for their stamp, and it then
 // stands in for the reply to HELLO, so the rest of the connection sees no difference.
 //
-// A subscriber's messages wait for a stamp in the same way. It lies beyond all that was written
-// before them.
+// Pub/sub messages and invalidations, both called messages here, wait for a stamp in the same way.
+// It lies beyond all that was written before them.
 //
 // Invariants:
 //   - A stamp stands in only for a HELLO whose reply had arrived before the stamp was asked for. So
@@ -38,16 +38,19 @@ class FrameCount {
   void count_messages() { counts_messages_ = true; }
   // Returns true if `bytes` have raised the count.
   bool feed(std::string_view bytes);
-  uint64_t count() const { return count_; }
+  uint64_t count() const { return hellos_ + messages_; }
+  uint64_t hellos() const { return hellos_; }
 
  private:
   // The first character of each occurs only at its start.
   static constexpr std::string_view kHello = "$5\r\nproto\r\n";
   static constexpr std::string_view kMessage = "message\r\n";  // also of pmessage and smessage
+  static constexpr std::string_view kInvalidation = "validate\r\n";
 
-  uint64_t count_ = 0;
+  uint64_t hellos_ = 0, messages_ = 0;
   bool counts_messages_ = false;
-  size_t of_hello_ = 0, of_message_ = 0;  // bytes of each that the stream ends with
+  size_t of_hello_ = 0, of_message_ = 0,
+         of_invalidation_ = 0;  // bytes of each that the stream ends with
 };
 
 struct Stamp {
@@ -81,6 +84,7 @@ class PositionStamps {
   // The same for messages, in addition. True for the first call.
   bool want_for_messages() { return !std::exchange(wanted_for_messages_, true); }
   void begin_for_messages();
+  bool wanted_for_messages() const { return wanted_for_messages_; }
 
   // --- bytes from Redis
   enum class Intake : uint8_t {
@@ -90,6 +94,8 @@ class PositionStamps {
   };
   Intake take(std::string_view bytes) { return begun_ ? count_and_keep(bytes) : Intake::kPass; }
   uint64_t frames() const { return frames_.count(); }
+  // So much is kept that Redis should not be read (I8). Messages then go on without their stamp.
+  bool full() const { return kept_bytes_ > kKeptBytesMax; }
   size_t kept_bytes() const { return kept_bytes_; }
   void on_stamp(Stamp stamp, uint64_t sent);
   // The oldest kept bytes, which fill their block, if they have their stamp or `anyway`; else null.
@@ -113,9 +119,12 @@ class PositionStamps {
   std::string_view of_message() const;
 
  private:
+  static constexpr size_t kKeptBytesMax = size_t{256} * 1024;
+
   struct Kept {
     BlockRef bytes;
     uint64_t frames;  // the count behind them
+    bool hello;       // one of them is a reply to HELLO
   };
   Intake count_and_keep(std::string_view bytes);
 

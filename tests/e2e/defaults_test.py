@@ -110,6 +110,25 @@ def i4_a_read_behind_a_message_sees_what_was_written_before_it(stage: Stage) -> 
 
 @only_azimuth
 @needs((6, 2))
+def i4_the_same_behind_an_invalidation(stage: Stage) -> None:
+    """The client that hears it has had an ordinary message before, whose position is too old."""
+    with Cluster(stage, regions=True) as cluster:
+        primary = cluster.wait_whole()
+        near = replicas_of(cluster, primary)[0]
+        with primary.client() as writer, alone(near.client()) as reader, near.client() as cache, near.client() as other:
+            reads_next_door(reader)
+            cache_id = cache.cmd("HELLO", 3)[b"id"]
+            assert other.cmd("CLIENT", "TRACKING", "on", "BCAST", "REDIRECT", cache_id) == "OK"
+            subscribe(cache, "SUBSCRIBE", "news")
+            assert writer.cmd("PUBLISH", "news", "m") == 1 and cache.read()[0] == b"message"
+            reads_next_door(reader)
+            with lagging(near.redis):
+                assert writer.cmd("SET", "k", "new") == "OK" and cache.read()[0] == b"invalidate"
+                held(reader.cmd("GET", "k") == b"new", "an old value")
+
+
+@only_azimuth
+@needs((6, 2))
 def i4_the_same_in_a_followed_group(stage: Stage) -> None:
     primary, near = group(stage, 2, *EVENTS)
     node = Follower(stage, (primary, near), near=[near])

@@ -56,6 +56,13 @@ TEST_CASE("I4: a message has a stamp only if that was asked for after the messag
     CHECK(released(stamps) == head.substr(12) + tail);
     CHECK(stamps.of_message() == kAt70);
   }
+  SECTION("too much follows: it goes on, but a reply to HELLO waits") {
+    stamps.take(kHelloReply);
+    stamps.take(std::string(300'000, 'x'));
+    CHECK(released(stamps) == head.substr(12) + tail);
+    CHECK(stamps.of_message().empty());
+    CHECK(stamps.full());
+  }
   SECTION("the connection ends first") {
     CHECK(released(stamps, true) == head.substr(12) + tail);
     CHECK(stamps.of_message().empty());
