@@ -68,6 +68,13 @@ void Control::make_group(Membership membership) {
       worker.post([=](Worker& each) { each.backend().replica().on_proof(asked, position); });
     });
   };
+  hooks.on_announced = [this](Position position) {
+    process_.floor.raise(position);
+    if (process_.applied.of(position.epoch) >= position.offset) return;
+    for_each_live_worker([=](Worker& worker) {
+      worker.post([=](Worker& each) { each.peers().pass_on_floor(position); });
+    });
+  };
   hooks.on_elsewhere = [this](const std::set<std::string>& nodes) {
     syncs_->on_elsewhere(clock_now(), nodes);
   };

@@ -112,6 +112,10 @@ void Peers::prepare_for_successor() {
   }
 }
 
+void Peers::pass_on_floor(Position floor) {
+  if (relays_) relays_->raise_floor(floor, worker_.process().applied.of(floor.epoch));
+}
+
 void Peers::on_tick() {
   if (relays_) relays_->on_tick();
   if (tunnel_) tunnel_->accept_again();

@@ -46,6 +46,8 @@ class Peers {
   // The primary hands over: begins the links to voters in other regions, which take several long
   // round trips to make.
   void prepare_for_successor();
+  // The local replica lacks an offset that the primary's node has announced.
+  void pass_on_floor(Position floor);
   void on_tick();
   void close();
 

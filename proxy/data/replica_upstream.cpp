@@ -95,6 +95,8 @@ void ReplicaUpstream::ask_state() {
 }
 
 void ReplicaUpstream::on_stream_note(std::string_view note) {
+  if (const std::optional<Position> floor = decode_floor(note))
+    return worker_.process().floor.raise(*floor);
   const std::optional<PassedProofs> passed = decode_proofs(note, worker_.now_ms());
   if (!passed) return Upstream::on_stream_note(note);
   if (passed->applied.epoch != place_.epoch || retired()) return;

@@ -95,6 +95,7 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       copies_(lease.safe, [this](const std::string& node,
                                  const GroupMessage& message) { messenger_.send(node, message); }),
       proofs_(published_, lease, applied, redis_, messenger_, hooks_.on_proof),
+      announcer_(published_, announcer_hooks()),
       merges_(loop, settings, membership_, hooks_.pipe_to_primary),
       config_(loop, settings, *membership_.file, keys_, messenger_, redis_, lease,
               [this] {
@@ -478,6 +479,7 @@ bool Group::left() const { return !redis_.started() || redis_.control().pilot().
 void Group::close() {
   if (turns_.closing()) return;
   turns_.close();
+  announcer_timer_.close();
   participation_.leave();
   lease_.drop();
   wishes_.end("the node stops");

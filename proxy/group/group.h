@@ -29,6 +29,7 @@
 #include "proxy/base/applied.h"
 #include "proxy/base/directory.h"
 #include "proxy/base/lease.h"
+#include "proxy/group/announcer.h"
 #include "proxy/group/config_keeper.h"
 #include "proxy/group/copies.h"
 #include "proxy/group/dissolver.h"
@@ -78,6 +79,8 @@ class Group {
     Merges::PipeToPrimary pipe_to_primary = {};
     ConfigKeeper::Hooks config = {};
     Proofs::Take on_proof = [](Instant, Position) {};
+    // The primary's node has announced its offset (announcer.h).
+    std::function<void(Position)> on_announced = [](Position) {};
     // A node has answered a ping, or has died.
     std::function<void(const std::string& node, const PingRecord&)> on_pinged = {};
   };
@@ -225,6 +228,7 @@ class Group {
   void describe_leaving(NodeReport& report) const;
 
   // group_mail.cpp
+  Announcer::Hooks announcer_hooks();
   void start_redis(const TlsContexts& tls);
   void on_envelope(Instant now, std::string_view from, const Envelope& envelope);
   LocalRedis facts_to_share(Instant now);
@@ -263,6 +267,8 @@ class Group {
   MemberWishes member_wishes_;
   Copies copies_;
   Proofs proofs_;
+  Announcer announcer_;
+  Timer announcer_timer_;
   Merges merges_;
   ConfigKeeper config_;
   Dissolver dissolver_;

@@ -10,7 +10,14 @@ namespace azimuth {
 
 // --- the local Redis -----------------------------------------------------------------------------
 
+Announcer::Hooks Group::announcer_hooks() {
+  return {[this](const std::string& node, const auto& message) { messenger_.send(node, message); },
+          [this] { announcer_timer_.start(Announcer::kTickMs); }, hooks_.on_announced};
+}
+
 void Group::start_redis(const TlsContexts& tls) {
+  announcer_timer_.open(turns_.loop(),
+                        [this] { announcer_.on_tick(*topology_, lease_.holds(published_.epoch)); });
   RedisControl::Hooks hooks;
   // A busy primary's offset grows thousands of times a second, and only a hand-over waits for it
   // in a turn. A `quorum` write learns of it through on_applied().
@@ -36,7 +43,10 @@ void Group::start_redis(const TlsContexts& tls) {
 void Group::on_applied(std::string_view replid, std::uint64_t offset) {
   if (has_left()) return;
   merges_.on_written(offset);
-  if (published_.leading) return copies_.on_written(offset);
+  if (published_.leading) {
+    announcer_.on_written(replid, offset);
+    return copies_.on_written(offset);
+  }
   if (!is_readable(redis_.control().pilot().facts(), published_)) return;
   const Position applied{published_.epoch, offset};
   applied_.set(applied);
@@ -173,6 +183,7 @@ bool Group::on_message(Instant now, std::string_view from, const Envelope& envel
   const bool tries_disk = probe != nullptr && probe->released == 0 && sender == state.leader;
   if (tries_disk && !membership_.file->can_save()) return false;
   if (copies_.on_message(now, sender, *message)) return false;
+  if (announcer_.on_message(sender, *message)) return false;
   if (proofs_.on_message(now, sender, *message)) return false;
   share_facts(now);  // so that a reply carries Redis's latest offset
   leadership_.on_message(now, envelope.sender, *message, random());

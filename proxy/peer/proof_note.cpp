@@ -9,6 +9,7 @@ namespace {
 
 constexpr std::string_view kProofQuestion = "proofs? ";
 constexpr std::string_view kProofAnswer = "proofs: ";
+constexpr std::string_view kFloorNote = "floor: ";
 
 }  // namespace
 
@@ -49,6 +50,20 @@ std::optional<PassedProofs> decode_proofs(std::string_view note, std::uint64_t n
     each->offset = in.number();
   }
   return in.ok() ? std::optional(passed) : std::nullopt;
+}
+
+std::string floor_note(Position floor) {
+  WireWriter out;
+  out.raw(kFloorNote);
+  for (const std::uint64_t each : {floor.epoch, floor.offset}) out.number(each);
+  return out.take();
+}
+
+std::optional<Position> decode_floor(std::string_view note) {
+  if (!note.starts_with(kFloorNote)) return std::nullopt;
+  WireReader in(note.substr(kFloorNote.size()));
+  const Position floor{in.number(), in.number()};
+  return in.ok() ? std::optional(floor) : std::nullopt;
 }
 
 }  // namespace azimuth

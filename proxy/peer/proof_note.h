@@ -30,4 +30,10 @@ struct PassedProofs {
 // Nothing if `note` is no answer to a question up to `now_ms`.
 std::optional<PassedProofs> decode_proofs(std::string_view note, std::uint64_t now_ms);
 
+// Unasked: the primary's node has announced `floor`, and the member's replica lacked it. Older
+// releases pass over this, too.
+std::string floor_note(Position floor);
+// Nothing if `note` is no such note.
+std::optional<Position> decode_floor(std::string_view note);
+
 }  // namespace azimuth

@@ -5,6 +5,7 @@
 
 #include "health/replication/ack_filter.h"
 #include "proxy/base/log.h"
+#include "proxy/peer/proof_note.h"
 #include "proxy/redis/redis_proof.h"
 
 namespace azimuth {
@@ -57,6 +58,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   void on_stream_note(std::string_view payload) override {
     if (kind == StreamKind::kReads && owner_.hooks_.answer_proofs) {
       const std::string proofs = owner_.hooks_.answer_proofs(payload);
+      before_answer();
       if (!proofs.empty()) return stream()->note(proofs);
     }
     if (payload == kMessageStampsWantedNote && asker_) {
@@ -102,6 +104,12 @@ class Relays::Relay final : public Pipe, private StampListener {
     ask(sync_->sign_of_life());
   }
 
+  // While the replica lacks what the reader was told, the reader must ask before it reads here, and
+  // hears the rest with the answer. So a thousand idle readers cost nothing while a replica stalls.
+  void on_floor(std::uint64_t applied) {
+    if (std::exchange(answered_, false) || told_floor_ <= applied) tell_floor();
+  }
+
   const StreamKind kind;
   const std::uint64_t epoch;
   const std::string node;
@@ -110,6 +118,16 @@ class Relays::Relay final : public Pipe, private StampListener {
   bool parked = false;
 
  private:
+  void tell_floor() {
+    const Position floor = owner_.reads_.floor;
+    if (kind != StreamKind::kReads || floor.epoch != epoch || floor.offset <= told_floor_) return;
+    told_floor_ = floor.offset;
+    if (stream() != nullptr) stream()->note(floor_note(floor));
+  }
+  void before_answer() {
+    answered_ = true;
+    tell_floor();
+  }
   // A replica may read on while the lease is being renewed: what it gets is of its own epoch.
   bool may_write() override {
     if (kind == StreamKind::kReads) {
@@ -160,6 +178,7 @@ class Relays::Relay final : public Pipe, private StampListener {
     }
   }
   void on_socket_bytes(std::string_view bytes) override {
+    before_answer();
     if (sync_) sync_->on_primary(uv_now(owner_.loop_), bytes);
   }
   void on_passed(std::string_view bytes) override {
@@ -167,9 +186,11 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
   void on_stamp(Stamp stamp) override {
     if (frames_.hellos() == 0) stamp.text.resize(std::min(stamp.text.size(), kRoleHeadBytes));
+    before_answer();
     stream()->note(encode(stamp));
   }
   void open() {
+    before_answer();
     if (stream() != nullptr) stream()->opened();
   }
   // What the replica sends, to Redis.
@@ -193,6 +214,9 @@ class Relays::Relay final : public Pipe, private StampListener {
   const SocketAddress redis_;
   bool is_far_ = false;  // as of the last hold()
   std::unique_ptr<RedisProof> proof_;
+  // Of a stream of reads.
+  std::uint64_t told_floor_ = 0;
+  bool answered_ = false;  // since the last on_floor()
   // Of a stream that wants stamps.
   std::shared_ptr<PositionAsker> asker_;
   FrameCount frames_;
@@ -257,6 +281,11 @@ void Relays::set_fed_epoch(std::uint64_t epoch) {
   end([before](const Relay& relay) {
     return relay.kind == StreamKind::kTunnel && relay.epoch == before;
   });
+}
+
+void Relays::raise_floor(Position floor, std::uint64_t applied) {
+  reads_.floor = std::max(reads_.floor, floor);
+  for (const auto& relay : relays_) relay->on_floor(applied);
 }
 
 void Relays::on_tick() {

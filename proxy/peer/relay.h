@@ -29,6 +29,7 @@
 #include <utility>
 #include <vector>
 
+#include "conf/position.h"
 #include "proxy/base/lease.h"
 #include "proxy/base/owned_list.h"
 #include "proxy/net/socket.h"
@@ -60,6 +61,9 @@ class Relays final : public StreamHost {
   // Answers a note on a stream of reads (proof_note.h); empty: with nothing.
   using AnswerNote = std::function<std::string(std::string_view note)>;
   void set_proofs(AnswerNote answer) { hooks_.answer_proofs = std::move(answer); }
+  // Tells the streams of reads of an announced offset that the local replica lacks (proof_note.h).
+  // `applied`: its offset in that epoch.
+  void raise_floor(Position floor, std::uint64_t applied);
   // The epoch that this node leads or led last: tunnels of no other are let in. 0: none.
   void set_tunnel_epoch(std::uint64_t epoch) { tunnel_epoch_ = epoch; }
   // The epoch that the local Redis follows, and may hand on; 0: none. A tunnel is let in only while
@@ -128,6 +132,7 @@ class Relays final : public StreamHost {
   struct {
     std::uint64_t epoch = 0;
     bool detached = false, vacant = false;
+    Position floor;  // see raise_floor()
     // Others never hear of an epoch whose winner was not promoted.
     bool serves(std::uint64_t asked) const {
       return asked == epoch || (asked < epoch && detached && vacant);

@@ -1,0 +1,94 @@
+"""The primary's node announces its offset, so other nodes read a write although their replica lacks it."""
+# load: 7 s, 35 % of a core
+import contextlib
+import time
+
+import harness
+from cluster import Cluster, ClusterNode
+from harness import Stage, in_time, only_azimuth, wait_until
+from reading import is_told_of_loss, reads_next_door, replicas_of, route
+from resp import Client
+
+# Only a floor keeps a read from a replica that applies nothing.
+PATIENT = "[reads]\nlag_ms_max = 60000\n"
+
+
+def readers_at(stack: contextlib.ExitStack, nodes: list[ClusterNode]) -> list[Client]:
+    """A client of each node, whose reads go to a replica."""
+    readers = [stack.enter_context(node.client(timeout=20)) for node in nodes]
+    for node, reader in zip(nodes, readers):
+        reads_next_door(reader, reason="read-local" if node.member else "read-region")
+    return readers
+
+
+def hold(stack: contextlib.ExitStack, nodes: list[ClusterNode]) -> list[Client]:
+    """Their Redis servers apply no more writes. Returns a connection to each."""
+    held = [stack.enter_context(node.redis.connect()) for node in nodes]
+    for each in held:
+        assert each.cmd("CLIENT", "PAUSE", "60000", "WRITE") == "OK"
+        stack.callback(each.cmd, "CLIENT", "UNPAUSE")
+    return held
+
+
+def write_until_announced(writer: Client, value: bytes, readers: list[Client]) -> None:
+    """It writes again and again, because a datagram may be lost."""
+    def announced() -> bool:
+        assert writer.cmd("SET", "k", value) == "OK"
+        return all(route(reader, "GET", "k")[1] == "behind-floor" for reader in readers)
+    wait_until(announced, what="the announced offset at every node")
+
+
+@only_azimuth
+def members_sidecars_and_witnesses_read_what_their_replica_lacks(stage: Stage) -> None:
+    with Cluster(stage, witnesses=1, sidecars=1, workers=2, text=PATIENT) as cluster, contextlib.ExitStack() as stack:
+        primary = cluster.wait_whole()
+        writer = stack.enter_context(primary.client(timeout=20))
+        assert writer.cmd("SET", "k", "old") == "OK"
+        cluster.wait_same_data()
+        others = [node for node in cluster.nodes if node is not primary]
+        readers = readers_at(stack, others)
+        with contextlib.ExitStack() as held:
+            hold(held, replicas_of(cluster, primary))
+            write_until_announced(writer, b"new", readers)
+            assert [reader.cmd("GET", "k") for reader in readers] == [b"new"] * len(readers)
+        readers_at(stack, others)
+
+
+@only_azimuth
+def a_floor_that_a_failover_loses_is_dropped_and_nobody_is_told(stage: Stage) -> None:
+    with Cluster(stage, sidecars=1, text=PATIENT) as cluster, contextlib.ExitStack() as stack:
+        primary = cluster.wait_whole()
+        writer = stack.enter_context(primary.client(timeout=20))
+        assert writer.cmd("SET", "k", "kept") == "OK"
+        cluster.wait_same_data()
+        others = [node for node in cluster.nodes if node is not primary]
+        readers = readers_at(stack, others)
+        with contextlib.ExitStack() as held:
+            replicas = hold(held, replicas_of(cluster, primary))
+            write_until_announced(writer, b"lost" * 1000, readers)
+            primary.kill(redis=True)
+            for each in replicas:
+                each.cmd("CLIENT", "KILL", "TYPE", "master")  # drops what it has received and not applied
+        successor = cluster.wait_primary(but=primary)
+        for node, reader in zip(others, readers):
+            assert not is_told_of_loss(reader), node.id
+            if node is not successor:
+                reads_next_door(reader, reason="read-local" if node.member else "read-region")
+
+
+@only_azimuth
+def announcements_end_with_the_writes(stage: Stage) -> None:
+    """They would add 280 datagrams a second to about 30."""
+    with Cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        cluster.write(primary, "k", "v")
+        cluster.wait_same_data()
+        began = time.monotonic()
+        before = primary.status()["cluster"]["datagrams"]["sent"]
+        time.sleep(1)
+        sent = primary.status()["cluster"]["datagrams"]["sent"] - before
+        in_time(sent < 140 * (time.monotonic() - began), f"an idle primary has sent {sent} datagrams")
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
