@@ -70,6 +70,11 @@ void Follower::on_info(const Endpoint& address, const Info& info, Instant now) {
     if (!is_replid(server.state.replid2)) server.state.replid2.clear();
     if (!was_primary) server.promoted_at = now;
     if (!run_id.empty() && run_id != server.state.run_id) server.promoted_at.reset();
+    if (info.thorough) {  // CONFIG RESETSTAT clears the count, so a 0 proves nothing later
+      server.never_replicated = (server.never_replicated || run_id != server.state.run_id) &&
+                                info_value(info.reply, "total_net_repl_input_bytes") == "0";
+    }
+    if (server.state.role == RedisRole::kReplica) server.never_replicated = false;
     if (info.thorough && server.zone.empty()) {
       server.zone = info_value(info.reply, "availability_zone").substr(0, kFollowedTextBytesMax);
     }

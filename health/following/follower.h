@@ -43,6 +43,9 @@ struct FollowedServer {
   std::vector<std::uint64_t> acknowledged = {};  // by its online replicas
   // When it was first seen as a primary; nothing if that was by a restart.
   std::optional<Instant> promoted_at = {};
+  // This process is known never to have been a replica. So it was not promoted, though from Redis 7
+  // on it names the history of the snapshot that it has loaded as its `master_replid2`.
+  bool never_replicated = false;
 
   // One process may have several addresses: a name and a number, or a service's primary endpoint.
   bool is_same_process(const FollowedServer& other) const {

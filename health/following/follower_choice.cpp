@@ -5,7 +5,8 @@ namespace azimuth {
 namespace {
 
 bool forks_from(const FollowedServer& later, const FollowedServer& earlier) {
-  return !later.state.replid2.empty() && later.state.replid2 == earlier.state.replid;
+  return !later.never_replicated && !later.state.replid2.empty() &&
+         later.state.replid2 == earlier.state.replid;
 }
 
 bool long_refusing(const FollowedServer& server, Instant now) {
@@ -122,7 +123,9 @@ bool Follower::continues(const FollowedServer& server) const {
   return !state.run_id.empty() && state.replid2.empty() && !lineage_.knows(state.replid);
 }
 
+// A promoted replica, or the last primary after a restart from its snapshot.
 bool Follower::succeeds(const FollowedServer& server) const {
+  if (server.never_replicated && server.address != last_.address) return false;
   return lineage_.knows(server.state.replid2) && !lineage_.knows(server.state.replid);
 }
 

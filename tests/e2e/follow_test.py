@@ -2,7 +2,7 @@
 # load: 30 s, 25 % of a core
 # checks: dev
 # checks: tsan --only clients_keep_their_state sessions_and_tokens a_managed_service an_address_moves
-# checks: release --server valkey-9 --only zone a_wait_that
+# checks: release --server valkey-9 --only zone a_wait_that its_snapshot
 import re
 import subprocess
 import types
@@ -271,6 +271,27 @@ def a_first_replica_loses_nothing_and_a_restart_everything(stage):
     a.kill()
     a.restart()
     assert str(client.cmd("GET", "k")).startswith(LOST)
+
+
+@only_azimuth
+def a_replica_that_restarts_from_its_snapshot_as_a_primary_is_not_followed(stage):
+    servers = a, b, _ = group(stage)
+    node = Follower(stage, servers)
+    client = node.session()
+    write(client, "k", "old")
+    wait_in_sync(a, b)
+    assert ask(b, "SAVE") == "OK"
+    write(client, "k", "new")
+    b.kill()
+    wait_until(lambda: not node.status()["members"][1]["alive"], what="it is missed")
+    b.restart()
+    for each in (node, Follower(stage, servers)):
+        wait_until(lambda: each.status()["members"][1]["alive"], what="it is seen")
+        assert wait_until(lambda: each.status()["primary"], what="a primary") == a.endpoint
+    assert client.cmd("APPEND", "k", "er") == 5 and ask(a, "GET", "k") == b"newer"
+    replicate(*servers)
+    promote(b)
+    node.wait_primary(b)
 
 
 @only_azimuth

@@ -31,6 +31,7 @@ struct ModelGroup {
     std::string run_id, replid, replid2, trouble = "away";
     size_t fork = 0, offset = 0;
     int source = kNobody;
+    bool has_replicated = false;
   };
   struct Sentinel {
     bool up = true;
@@ -69,11 +70,17 @@ struct ModelGroup {
     server.fork = server.offset;
     server.source = kNobody;
   }
+  void restart_from_snapshot(int at) {
+    promote(at);
+    servers[at].run_id = std::to_string(++serial);
+    servers[at].has_replicated = false;
+  }
   void replicate(int at, int source) {
     const Server before = std::exchange(servers[at], servers[source]);
     servers[at].run_id = before.run_id;
     servers[at].contact = before.contact;
     servers[at].source = source;
+    servers[at].has_replicated = true;
   }
   void gather_at(int primary) {
     for (const int other : {1, 2}) replicate((primary + other) % 3, primary);
@@ -94,6 +101,7 @@ struct ModelGroup {
     };
     line("role:", server.source == kNobody ? "master" : "slave");
     line("run_id:", server.run_id);
+    line("total_net_repl_input_bytes:", server.has_replicated ? "1" : "0");
     line("master_link_status:", linked(server) ? "up" : "down");
     line("master_replid:", server.replid);
     line("master_replid2:", server.replid2);
@@ -279,6 +287,35 @@ TEST_CASE("follower: with a list of nodes") {
     group.replicate(1, 0);
     CHECK(group.look() == 0);
   }
+  SECTION("a primary that restarts from its snapshot goes on") {
+    group.restart_from_snapshot(0);
+    CHECK(group.look() == 0);
+  }
+  SECTION("a replica that restarts from its snapshot was not promoted") {
+    group.restart_from_snapshot(1);
+    CHECK(group.look(seconds(60)) == 0);
+
+    SECTION("it leads when the others follow it") {
+      group.replicate(2, 1);
+      CHECK(group.look() == 1);
+    }
+    SECTION("it does not get ahead of a promotion") {
+      group.servers[0].contact = Contact::kDown;
+      CHECK(group.look() == kNobody);
+      group.promote(2);
+      CHECK(group.look() == 2);
+    }
+    SECTION("it can be promoted between two looks") {
+      group.replicate(1, 0);
+      group.promote(1);
+      CHECK(group.look() == 1);
+    }
+  }
+  SECTION("CONFIG RESETSTAT hides no promotion") {
+    group.promote(1);
+    group.servers[1].has_replicated = false;
+    CHECK(group.look() == 1);
+  }
   SECTION("two failovers between two looks") {
     group.servers[0].contact = GENERATE(Contact::kAnswers, Contact::kSilent);
     group.promote(1);
@@ -328,6 +365,7 @@ TEST_CASE("follower: I4, no loss goes unnoticed, and a group at rest is found") 
       if (event == 5) group.sentinels[other] = {below(4) != 0, at, step};
       if (event == 6) group.sentinels[at].flags = "master,failover_in_progress";
       if (event == 7 && leads) group.write(at);
+      if (event == 8) group.restart_from_snapshot(at);
       if (event > 15 && leads) group.replicate(other, at);
       group.now = group.now + milliseconds(below(1000));
       group.poll_sentinel(below(3));
