@@ -108,7 +108,7 @@ class Dev {
         print_log_end(*zone);
         return fail("azimuth of " + zone->name + " " + end->text());
       }
-      zone->redis_port = any_free_port().value_or(zone->redis_port);
+      zone->redis_port = any_free_port(ports_of(zones_)).value_or(zone->redis_port);
       const Outcome written = write_settings(zones_, directory_, keeps_data());
       if (!(written.ok() ? start_azimuth(*zone) : fail(written.error().message))) return false;
     }

@@ -5,11 +5,13 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <csignal>
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
+#include <list>
 
 #include "proxy/net/owned_fd.h"
 #include "proxy/net/socket.h"
@@ -22,11 +24,10 @@ Error errno_error(const std::string& what, int code) {
   return system_fault(what + ": " + std::strerror(code));
 }
 
-// The port that a listener on loopback gets; nothing if `port` is taken.
-std::optional<uint16_t> try_port(uint16_t port) {
+// Negative if `port` is taken.
+int listen_on_loopback(uint16_t port) {
   const auto address = numeric_address(tcp_endpoint("127.0.0.1", port));
-  const OwnedFd socket(listen_on(address.value_or(SocketAddress()), 0, false));
-  return socket.fd < 0 ? std::nullopt : std::optional(local_address(socket.fd).port());
+  return listen_on(address.value_or(SocketAddress()), 0, false);
 }
 
 void remove_directory(const std::string& path) {
@@ -58,9 +59,16 @@ void remove_directory(const std::string& path) {
 
 }  // namespace
 
-bool port_is_free(uint16_t port) { return try_port(port).has_value(); }
+bool port_is_free(uint16_t port) { return OwnedFd(listen_on_loopback(port)).fd >= 0; }
 
-std::optional<uint16_t> any_free_port() { return try_port(0); }
+std::optional<uint16_t> any_free_port(const std::vector<uint16_t>& planned) {
+  std::list<OwnedFd> tried;  // they stay open, so that the kernel offers another one
+  while (tried.emplace_back(listen_on_loopback(0)).fd >= 0) {
+    const uint16_t port = local_address(tried.back().fd).port();
+    if (std::ranges::find(planned, port) == planned.end()) return port;
+  }
+  return std::nullopt;
+}
 
 Outcome TemporaryDirectory::make() {
   const char* base = std::getenv("TMPDIR");

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "conf/result.h"
 
@@ -13,7 +14,8 @@ namespace azimuth {
 // Whether nobody listens on that port of 127.0.0.1. (Binding with SO_REUSEPORT, as the listeners of
 // azimuth do, would not tell.)
 bool port_is_free(uint16_t port);
-std::optional<uint16_t> any_free_port();
+// One that nobody listens on, and that is not among `planned`.
+std::optional<uint16_t> any_free_port(const std::vector<uint16_t>& planned);
 
 // A new directory of our own, removed with all it holds when this ends; also when this process dies
 // by SIGKILL. Make it before there are threads: it forks.

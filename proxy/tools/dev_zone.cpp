@@ -44,13 +44,10 @@ std::string state_directory(const std::string& zone_directory) {
   return zone_directory + "/azimuth";
 }
 
-// The port that far above the clients' one, or any.
-std::optional<uint16_t> port_beside(uint16_t listen_port, unsigned distance) {
-  const unsigned wanted = listen_port + distance;
-  if (wanted <= 65535 && port_is_free(static_cast<uint16_t>(wanted))) {
-    return static_cast<uint16_t>(wanted);
-  }
-  return any_free_port();
+// The port that far above the clients' one; 0 if that cannot be had.
+uint16_t port_beside(uint16_t listen_port, unsigned distance) {
+  const auto wanted = static_cast<uint16_t>(listen_port + distance);
+  return listen_port + distance <= 65535 && port_is_free(wanted) ? wanted : 0;
 }
 
 // A file that only this user reads.
@@ -137,15 +134,9 @@ Result<DevZones> plan_zones(unsigned count, uint16_t base_port, const std::strin
       return system_fault("something listens on port " + std::to_string(zone->listen_port) +
                           " already; choose another one: azimuth dev --base-port PORT");
     }
-    const auto admin = port_beside(zone->listen_port, kAdminPortDistance);
-    const auto peer = port_beside(zone->listen_port, kPeerPortDistance);
-    const auto http = port_beside(zone->listen_port, kRestPortDistance);
-    const auto redis = any_free_port();
-    if (!admin || !peer || !http || !redis) return system_fault("no port is free");
-    zone->redis_port = *redis;
-    zone->rest_port = *http;
-    zone->admin_port = *admin;
-    zone->peer_port = *peer;
+    zone->admin_port = port_beside(zone->listen_port, kAdminPortDistance);
+    zone->peer_port = port_beside(zone->listen_port, kPeerPortDistance);
+    zone->rest_port = port_beside(zone->listen_port, kRestPortDistance);
     std::error_code failed;
     std::filesystem::create_directories(zone->directory, failed);
     if (failed) return system_fault("cannot make " + zone->directory + ": " + failed.message());
@@ -155,7 +146,23 @@ Result<DevZones> plan_zones(unsigned count, uint16_t base_port, const std::strin
     zone->rest_password = *password;
     zones.push_back(std::move(zone));
   }
+  for (const auto& zone : zones) {
+    for (uint16_t* port :
+         {&zone->admin_port, &zone->peer_port, &zone->rest_port, &zone->redis_port}) {
+      if (*port == 0) *port = any_free_port(ports_of(zones)).value_or(0);
+      if (*port == 0) return system_fault("no port is free");
+    }
+  }
   return zones;
+}
+
+std::vector<uint16_t> ports_of(const DevZones& zones) {
+  std::vector<uint16_t> ports;
+  for (const auto& zone : zones) {
+    ports.insert(ports.end(), {zone->listen_port, zone->admin_port, zone->peer_port,
+                               zone->rest_port, zone->redis_port});
+  }
+  return ports;
 }
 
 Outcome write_settings(const DevZones& zones, const std::string& directory, bool keeps_data) {

@@ -36,6 +36,8 @@ using DevZones = std::vector<std::unique_ptr<DevZone>>;
 unsigned zones_kept_in(const std::string& directory);
 // Chooses ports and makes directories. The error says which of the options cannot be had.
 Result<DevZones> plan_zones(unsigned count, uint16_t base_port, const std::string& directory);
+// All that these zones have been given; 0 for one that is not chosen yet.
+std::vector<uint16_t> ports_of(const DevZones& zones);
 // What the nodes need on the disk: their settings files, and a cluster's key.
 Outcome write_settings(const DevZones& zones, const std::string& directory, bool keeps_data);
 

@@ -1,4 +1,5 @@
 """`azimuth dev`: it serves, tells of deaths, and leaves no process and no file behind, however it ends."""
+import contextlib
 import json
 import os
 import pathlib
@@ -6,13 +7,17 @@ import re
 import signal
 import socket
 import subprocess
+import sys
 import tempfile
 
-import harness
-from harness import children, free_ports, only_azimuth, running, spawn, wait_until
-from node import get_page
-from resp import Client
-from rest import Rest
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "faults"))
+
+import harness  # noqa: E402
+import netns  # noqa: E402
+from harness import children, free_ports, only_azimuth, running, spawn, wait_until  # noqa: E402
+from node import get_page  # noqa: E402
+from resp import Client  # noqa: E402
+from rest import Rest  # noqa: E402
 
 
 def descendants(pid: int) -> list[int]:
@@ -241,6 +246,19 @@ def three_zones_are_a_cluster_that_survives_kills(stage):
     dev.children = descendants(dev.process.pid)
     assert dev.end(signal.SIGINT) == 0, dev.log()
     dev.assert_nothing_left()
+
+
+@only_azimuth
+def no_two_zones_get_the_same_port(stage):
+    """The kernel has few to choose from here. Without a redis-server, only the settings are written."""
+    if reason := netns.available():
+        raise harness.Skipped(f"no network namespaces here: {reason}")
+    place = pathlib.Path(tempfile.mkdtemp(prefix="dev-data-", dir=harness.directory()))
+    with contextlib.closing(netns.Namespace()) as machine, machine.inside():
+        pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range").write_text("40000 40007")
+        assert Dev(stage, "--zones", "5", "--dir", place, wait=False, environment={"PATH": "/nonexistent"}).end() == 1
+    ports = re.findall(r'address = "127.0.0.1:(\d+)', "".join(map(pathlib.Path.read_text, place.glob("*/*.toml"))))
+    assert len(set(ports)) == 25, ports
 
 
 @only_azimuth
