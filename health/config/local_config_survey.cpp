@@ -100,6 +100,8 @@ void LocalConfig::check_files() {
   send({"INFO", "commandstats"}, [this](const Reply& reply) {
     files_checked_ = true;
     changes_ = changes_of(reply.text);
+    // A client's command was counted twice, or has not run. That must not cancel a direct change.
+    if (known_changes_ > changes_) known_changes_ = 0;
     const Memory::Saves before = memory_.saves(), saves = saves_of(reply.text, has_acl_file_);
     // A count that falls is CONFIG RESETSTAT's doing.
     if (saves.users > before.users) to_refile_.insert(Kind::kUser);

@@ -35,6 +35,7 @@ class Primary {
   Users users = file;
   std::string version = "7.0.15";
   std::vector<std::string> set_users;  // by ACL SETUSER
+  int direct_changes = 0;
 
   Primary() { restart_azimuth(); }
 
@@ -85,8 +86,8 @@ class Primary {
   bool has_users() const { return local_->has_users(run_id_); }
 
   // Lets a survey become due, and answers until nothing is asked.
-  void work() {
-    now_ = now_ + seconds(3);
+  void work(Duration after = seconds(3)) {
+    now_ = now_ + after;
     for (auto batch = local_->take_commands(now_); !batch.empty();
          batch = local_->take_commands(now_)) {
       for (const Command& command : batch) local_->on_reply(now_, answer(command));
@@ -105,6 +106,18 @@ class Primary {
     return results;
   }
 
+  // The leader's reading after a client's CONFIG SET, which Redis does not count.
+  void read_setting() {
+    config::Change change;
+    change.names = {{config::Kind::kSetting, "hz"}};
+    local_->read(change, true, [](const LocalConfig::Values&) {});
+    work({});
+  }
+
+  bool has_seen(const std::string& user) const {
+    return local_->present().contains({config::Kind::kUser, user});
+  }
+
  private:
   Reply answer(const Command& command) {
     Reply reply;
@@ -112,7 +125,8 @@ class Primary {
       reply = pair_reply("aclfile", text_reply("users.acl"));
     } else if (command[0] == "INFO") {
       reply.text = "redis_version:" + version + "\r\nrun_id:" + run_id_ +
-                   "\r\ncmdstat_acl|load:calls=" + std::to_string(loads_) + ",failed_calls=0\r\n";
+                   "\r\ncmdstat_acl|load:calls=" + std::to_string(loads_) + ",failed_calls=0" +
+                   "\r\ncmdstat_acl|setuser:calls=" + std::to_string(direct_changes) + "\r\n";
     } else if (command == Command{"ACL", "USERS"}) {
       for (const auto& each : users) reply.elements.push_back(text_reply(each.first));
     } else if (command[0] == "ACL" && command[1] == "GETUSER" && users.contains(command[2])) {
@@ -179,6 +193,16 @@ TEST_CASE("the result of ACL LOAD has a dropped user that only the old file had"
   primary.work();
   CHECK(primary.read(true) ==
         Results{{"default", "on"}, {"changed", "on"}, {"dropped", std::nullopt}});
+}
+
+TEST_CASE("a client's change that Redis has not counted hides no direct change") {
+  Primary primary;
+  primary.work();
+  primary.read_setting();
+  primary.users["direct"] = "on";
+  ++primary.direct_changes;
+  primary.work();
+  CHECK(primary.has_seen("direct"));
 }
 
 TEST_CASE("a forgotten user is deleted at each start, and the other users of the file stay") {
