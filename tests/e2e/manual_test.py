@@ -241,7 +241,7 @@ def a_redis_with_a_module_moves_in_and_its_index_survives_a_switchover_and_a_kil
             reader.follow("moving.md", "From one Redis")
         add(a, 6380, "moved")
         reader.take(ALL_IN_SYNC)
-        a.run("azimuth", "switchover", "b")
+        a.switch_over("b")
         assert found_at(b) == {b"before", b"moved"}
         add(b, 6380, "switched")
         reader.take(ALL_IN_SYNC)

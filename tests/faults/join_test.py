@@ -269,7 +269,7 @@ def a_redis_that_azimuth_starts_is_made_like_the_primary(stage: Stage) -> None:
         c.redis(port=7001)
         refuses(c, "join", token, "--redis", "127.0.0.1:7001", "--force", saying="keys in database 20.*`databases 32`")
 
-        a.run("azimuth", "switchover", "b")
+        a.switch_over("b")
         with b.client() as client:
             assert "unknown command" in client.cmd("FLUSHALL")
             assert "[b'two words']" in str(client.cmd("MODULE", "LIST"))

@@ -14,6 +14,7 @@ from typing import Any
 import netns
 import harness
 import sanitizer
+from cluster import PASSING
 from harness import wait_until
 from resp import Client, Closed
 
@@ -138,10 +139,20 @@ class Machine:
         return path.read_text(errors="replace") if path.exists() else ""
 
     def reload(self) -> str:
-        """Returns the log once the node has read its settings again, for the first time."""
+        """Returns the log once the node has read its settings again."""
+        before = self.journal().count("event=reloaded")
         self.run("systemctl", "reload", "azimuth.service")
-        wait_until(lambda: "event=reloaded" in self.journal(), what="the reload")
+        wait_until(lambda: self.journal().count("event=reloaded") > before, what="the reload")
         return self.journal()
+
+    def switch_over(self, to: str) -> None:
+        """Asks again as long as it is refused for what passes."""
+        def done() -> bool:
+            program = self.start("azimuth", "switchover", to)
+            moved = program.exit_code() == 0
+            assert moved or any(each in program.output() for each in PASSING), program.output() + self.journal()
+            return moved
+        wait_until(done, 60, "switched over")
 
     def files(self) -> dict[pathlib.Path, tuple[int, int, str]]:
         """What is where a node keeps its files: owner, mode and content."""
