@@ -291,7 +291,14 @@ class Cluster:
         return {node.id: int(node.redis_info("sync_full")) for node in self.members()}
 
     def assert_no_full_sync(self, before):
-        assert self.full_syncs() == before, (self.full_syncs(), before)
+        """Late, if a member has stood still for a whole epoch: Redis remembers only one earlier history."""
+        now = self.full_syncs()
+        if now != before:
+            self.check_lease()
+            epochs = sum(len(node.events("leads")) for node in self.members())
+            for node in self.members():
+                in_time(len(node.events("leads") + node.events("sync_started")) >= epochs, f"{node.id} missed an epoch")
+        assert now == before, (now, before, [node.events("sync_started") for node in self.members()])
 
     def stop(self):
         for node in self.nodes:
