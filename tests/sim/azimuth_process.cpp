@@ -9,12 +9,12 @@
 
 namespace azimuth::sim {
 
-Settings draw_settings(Random& random, std::size_t machine) {
+Settings draw_settings(Simulation& simulation, std::size_t machine) {
   Settings settings;
-  settings.node.workers = random.chance(0.3) ? 2 : 1;
+  settings.node.workers = simulation.random.chance(0.3) ? 2 : 1;
   ListenSettings& listener = settings.listen.emplace_back();
   listener.address = tcp_endpoint(ip_of_machine(machine), kClientPort);
-  listener.session_scope = SessionScope::kConnection;
+  if (!simulation.shares_floors) listener.session_scope = SessionScope::kConnection;
   settings.limits.client_output_bytes_max = settings.limits.pipeline_bytes_max = 4 * kMiB;
   settings.limits.buffered_bytes_max = kBufferedBytesMax;
   return settings;
@@ -131,6 +131,13 @@ void AzimuthProcess::set_topology(std::shared_ptr<const Topology> topology) {
       each.backend().set_topology(fresh, redis, hand_over);
     });
   }
+}
+
+void AzimuthProcess::on_announced(Position position) {
+  shared_.floor.raise(position);
+  if (shared_.applied.of(position.epoch) >= position.offset) return;
+  for (const std::unique_ptr<Worker>& worker : shared_.workers)
+    worker->post([position](Worker& each) { each.peers().pass_on_floor(position); });
 }
 
 bool AzimuthProcess::quiet() const {

@@ -17,7 +17,7 @@
 namespace azimuth::sim {
 
 // One or two workers, a client port, and limits so low that a few megabytes reach them.
-Settings draw_settings(Random& random, std::size_t machine);
+Settings draw_settings(Simulation& simulation, std::size_t machine);
 
 class AzimuthProcess {
  public:
@@ -31,6 +31,8 @@ class AzimuthProcess {
   // What its threads share.
   azimuth::Process& shared() { return shared_; }
   void set_topology(std::shared_ptr<const Topology> topology);
+  // As proxy/control does with an offset that the primary's node has announced.
+  void on_announced(Position position);
   // A hand-over is under way, and no worker has anything in flight.
   bool quiet() const;
 

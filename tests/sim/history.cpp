@@ -89,12 +89,36 @@ void History::on_acked(std::size_t session, WriteId id) {
   known.owed[key_of(id)] = known.read[key_of(id)] = id;
 }
 
+void History::on_acked_at(std::size_t machine, WriteId id) {
+  version(id).acked_by = machine;
+  version(id).acked_at = world_.scheduler.now();
+}
+
+bool History::of_other_side(std::size_t machine, WriteId id) {
+  return world_.has_sides() && version(id).epoch != world_.epoch_at(machine);
+}
+
+void History::check_node_reads(std::size_t machine, std::size_t key, WriteId value, Time invoked) {
+  for (auto each = truth_[key].rbegin(); each != truth_[key].rend(); ++each) {
+    const WriteId id = each->second;
+    if (id == value) return;
+    const Version& made = version(id);
+    if (made.acked_by != machine || made.acked_at >= invoked || of_other_side(machine, id))
+      continue;
+    if (at_least(value, id)) return;
+    return world_.fail(machine, "I4",
+                       "a read shows " + std::to_string(value) + " at key " + std::to_string(key) +
+                           ", though its node had acknowledged " + std::to_string(id));
+  }
+}
+
 void History::on_read(std::size_t machine, std::size_t index, std::size_t key, WriteId value,
                       Time invoked) {
   ++checked_;
   Session& session = sessions_[index];
   settle(session);
   if (session.told_epoch != 0 || given_up_) return;
+  if (world_.shares_floors) check_node_reads(machine, key, value, invoked);
   if (const WriteId wanted = missing(machine, value, session.known, key)) {
     world_.fail(machine, "I4",
                 "session " + std::to_string(index) + " reads " + std::to_string(value) +
@@ -123,10 +147,8 @@ void History::on_bounded_read(std::size_t machine, std::size_t key, WriteId valu
   if (given_up_) return;
   const auto& versions = truth_[key];
   auto due = versions.rbegin();
-  const auto of_other_side = [&](WriteId id) {
-    return world_.has_sides() && version(id).epoch != world_.epoch_at(machine);
-  };
-  while (due != versions.rend() && (due->first > invoked - bound || of_other_side(due->second)))
+  while (due != versions.rend() &&
+         (due->first > invoked - bound || of_other_side(machine, due->second)))
     ++due;
   if (due == versions.rend() || at_least(value, due->second)) return;
   world_.fail(machine, "I4",

@@ -8,7 +8,9 @@
 //   - read-your-writes and monotonic reads: a read shows what the session has read or written of
 //     that key, or something newer;
 //   - monotonic writes and writes-follow-reads: where a write of its is executed, all that it had
-//     read and written of any key when it sent it is there.
+//     read and written of any key when it sent it is there;
+//   - with the default scope, a read shows each write that its node had acknowledged to any session
+//     before it was sent, unless a failover has lost that.
 // Of one that reads with a bound of milliseconds: at least what the primary had so long before it
 // asked. A `strong` read is checked both ways, with a bound of 0.
 //
@@ -52,6 +54,8 @@ class History {
   std::size_t add_session();
   void on_send(std::size_t session, WriteId id);
   void on_acked(std::size_t session, WriteId id);
+  // A client of `machine`, whatever its level, has got that write's reply.
+  void on_acked_at(std::size_t machine, WriteId id);
   // `invoked`: when it was asked.
   void on_read(std::size_t machine, std::size_t session, std::size_t key, WriteId value,
                Time invoked);
@@ -83,6 +87,8 @@ class History {
     std::uint32_t depth = 0;  // 0: not executed
     std::uint64_t epoch = 0;
     bool forgiven = false;
+    std::optional<std::size_t> acked_by;  // the machine
+    Time acked_at = 0;
     std::map<std::size_t, Served> served;  // by server: the last read that it answered with this
   };
   struct Known {    // by key: this, or something newer
@@ -101,6 +107,8 @@ class History {
   bool cut_back(Values& known, std::uint64_t epoch);
   // The version that `value` is not at least as new as; 0: none.
   WriteId missing(std::size_t machine, WriteId value, Known& known, std::size_t key);
+  void check_node_reads(std::size_t machine, std::size_t key, WriteId value, Time invoked);
+  bool of_other_side(std::size_t machine, WriteId id);
   void settle(Session& session);
 
   Simulation& world_;

@@ -413,6 +413,7 @@ void Node::on_group_message(const std::string& from, const std::string& bytes) {
     const auto message = decode_group_message(bytes);
     if (!message) return world_.fail(index_, "codec", message.error().message);
     process_->gossip.on_heard(now(), from);
+    if (process_->announcer.on_message(from, message.value())) return;
     if (process_->copies.on_message(now(), from, message.value())) return look_at_safe();
     process_->leadership.on_message(now(), from, message.value(), world_.random.next());
   });

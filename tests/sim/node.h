@@ -20,6 +20,7 @@
 #include "health/gossip/gossip.h"
 #include "health/leadership/leadership.h"
 #include "health/redis/redis_pilot.h"
+#include "proxy/group/announcer.h"
 #include "tests/sim/node_clock.h"
 #include "tests/sim/redis_server.h"
 #include "tests/sim/standstill.h"
@@ -142,6 +143,7 @@ class Node {
 
   Settings worker_settings();
   void connect_workers();
+  Announcer::Hooks announcer_hooks();
   void publish_lease();
   void later(Time delay, std::function<void()> happen);
   void turn(std::uint64_t generation, const std::function<void()>& happen);

@@ -143,6 +143,7 @@ void Node::on_tap_bytes(std::uint64_t offset) {
     // Only what follows this epoch's primary has an offset that says something in this epoch.
     const GroupView& seen = view();
     if (seen.leading) {
+      process_->announcer.on_written(process_->tap_replid, offset);
       process_->copies.on_written(offset);
       return look_at_safe();
     }

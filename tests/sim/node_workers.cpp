@@ -4,7 +4,7 @@
 namespace azimuth::sim {
 
 Settings Node::worker_settings() {
-  Settings settings = draw_settings(world_.random, index_);
+  Settings settings = draw_settings(world_, index_);
   settings.node.id = setup_.id;
   settings.node.zone = setup_.zone;
   settings.node.region = setup_.region;
@@ -30,6 +30,15 @@ void Node::connect_workers() {
       if (view().leading) process_->copies.await();
     });
   };
+}
+
+Announcer::Hooks Node::announcer_hooks() {
+  const auto on_tick = [this] {
+    process_->announcer.on_tick(*process_->topology, lease_holds(view().epoch));
+  };
+  return {[this](const std::string& to, const GroupMessage& message) { send(to, message); },
+          [this, on_tick] { work_later(ms(Announcer::kTickMs), on_tick); },
+          [this](Position position) { process_->workers.on_announced(position); }};
 }
 
 void Node::work_later(Time delay, std::function<void()> happen) {

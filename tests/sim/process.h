@@ -42,7 +42,8 @@ struct Node::Process {
         copies(workers.shared().lease.safe,
                [&node](const std::string& to, const GroupMessage& message) {
                  node.send(to, message);
-               }) {}
+               }),
+        announcer(published, node.announcer_hooks()) {}
 
   Gossip gossip;
   Leadership leadership;
@@ -84,6 +85,7 @@ struct Node::Process {
 
   // What the worker is told.
   GroupView published;
+  Announcer announcer;
   // Of a sidecar: what it knows by gossip alone.
   GroupView heard;
   std::vector<Fork> history;

@@ -151,6 +151,7 @@ class Run {
     const std::uint64_t elections = world_.checker.elections();
     switch (plan_.trouble) {
       case Trouble::kCalm:
+        world_.calm_since = now();
         join_late();
         pass(plan_.trouble_for);
         break;

@@ -57,6 +57,16 @@ void far_and_uneven(Plan& plan, Random& random) {
   plan.weather.jitter = ms(20);
 }
 
+// The last is a sidecar in a zone of its own.
+void near_with_many_sessions(Plan& plan, Random& random) {
+  near(plan, random);
+  plan.sessions = 12;
+  for (MachinePlan& machine : plan.machines) machine.node.bootstrap_expect = 3;
+  NodeSetup& sidecar = plan.machines.back().node;
+  sidecar.member = sidecar.votes = false;
+  sidecar.zone = "apart";
+}
+
 void near_without_disks(Plan& plan, Random& random) {
   near(plan, random);
   for (MachinePlan& machine : plan.machines) machine.redis.persistence = Persistence::kNone;
@@ -361,6 +371,37 @@ void sessions_move_to_one_that_lags(Stage& stage) {
   }
 }
 
+// Replicas fall behind and catch up. Every other time the sessions only read, so that nothing but
+// the announced offset keeps them from those replicas.
+void replicas_are_slow(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = stage.cast();
+  if (!cast) return;
+  world.calm_since = stage.now();
+  for (int round = 0; round < 12 && stage.going(); ++round) {
+    world.traffic.writing = round % 2 == 1;
+    for (const std::size_t each : cast->others) {
+      if (world.random.chance(0.7)) world.delay_stream(each, world.random.between(ms(10), ms(400)));
+    }
+    stage.pass(world.random.between(ms(100), ms(500)));
+  }
+}
+
+// The leader dies with writes that it has acknowledged and announced. Sessions that were quiet
+// meanwhile go on to read, and must be told of nothing.
+void announced_writes_are_lost(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stage.world.kept_until = stage.now() - ms(20);
+  for (const std::size_t each : cast->others) stage.world.delay_stream(each, seconds_of(5));
+  stage.pass(ms(60));
+  stage.faults.crash_machine(cast->leader, seconds_of(4), false);
+  stage.world.traffic.writing = false;
+  stage.other_leads(cast->leader);
+  stage.pass(seconds_of(1));
+  stage.world.traffic.writing = true;
+}
+
 // A supervisor starts them again at once: empty, and nobody's replicas.
 void replicas_restart(Stage& stage) {
   for (int round = 0; round < 10 && stage.going(); ++round) {
@@ -422,6 +463,8 @@ const std::vector<Scenario>& scenarios() {
       {"reads_next_door", 3, far_and_uneven, reads_next_door},
       {"reads_alternate", 3, far_and_uneven, reads_alternate},
       {"sessions_move_to_one_that_lags", 3, near, sessions_move_to_one_that_lags},
+      {"replicas_are_slow", 4, near_with_many_sessions, replicas_are_slow},
+      {"announced_writes_are_lost", 4, near_with_many_sessions, announced_writes_are_lost},
       {"replicas_restart", 3, near_without_disks, replicas_restart},
       {"one_of_the_direct_dies", 5, one_and_many, one_of_the_direct_dies},
       {"head_is_cut_off", 4, two_and_two, head_is_cut_off},

@@ -29,7 +29,10 @@ extern "C" EventLog* __wrap__ZN7azimuth9event_logEv() {
 }
 
 Simulation::Simulation(std::uint64_t seed, std::size_t machines, bool verbose)
-    : random(seed * 2), network(scheduler, random, machines), verbose_(verbose) {
+    : random(seed * 2),
+      network(scheduler, random, machines),
+      shares_floors(seed % 4 != 3),
+      verbose_(verbose) {
   under_way = this;
   set_log_level(verbose ? LogLevel::kDebug : LogLevel::kError);
 }

@@ -41,6 +41,10 @@ class Simulation {
   Tcp tcp{scheduler, random, network};
   History history{*this};
   Ledger ledger{*this};
+  // The listeners have the default session scope. Else each connection is a session of its own.
+  const bool shares_floors;
+  // Set by a scenario: no failover will lose what was written before this time.
+  Time kept_until = 0;
   bool deleting = false;  // each write deletes its key, so that the data set becomes empty
 
   RedisServer& server(std::size_t machine) { return *servers_[machine]; }
@@ -79,6 +83,11 @@ class Simulation {
   virtual std::uint64_t writable_epoch(std::size_t machine) const = 0;
   // Several primaries may take writes at once, each for its side of a split.
   virtual bool has_sides() const { return false; }
+  // How old a write must be for a `causal` read at this machine, sent at `asked`, to show it
+  // wherever it was made. Nothing: that is not promised.
+  virtual std::optional<Time> follows_within(std::size_t /*machine*/, Time /*asked*/) const {
+    return std::nullopt;
+  }
   // `before`: what the write found.
   virtual void on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
                            const Values& before) = 0;

@@ -141,7 +141,7 @@ Time Tunnel::blocked(Hop hop) {
     case kUpFar:
       return until(world_.server(far_).resumes());
     case kDownNear:
-      return until(world_.server(near_).resumes());
+      return until(std::max(delayed_until_, world_.server(near_).resumes()));
     case kHops:
       break;
   }

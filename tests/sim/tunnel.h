@@ -35,6 +35,8 @@ class Tunnel : public std::enable_shared_from_this<Tunnel> {
   // The near node ends it: now, and its Redis reads what it was sent before it sees the end.
   void cut_near();
   void cut_far();
+  // The near Redis applies nothing until then, and answers reads.
+  void delay(Time until) { delayed_until_ = until; }
   // One of the processes has gone.
   void on_redis_gone(std::size_t machine);
   void on_node_gone(std::size_t machine, bool machine_too);
@@ -82,7 +84,7 @@ class Tunnel : public std::enable_shared_from_this<Tunnel> {
   bool attached_ = false;  // the far node has connected to its Redis
   int waited_ = 0;
   bool near_closed_ = false, far_closed_ = true;
-  Time silent_since_ = 0;
+  Time silent_since_ = 0, delayed_until_ = 0;
   std::unique_ptr<SyncGate> gate_;
   AckFilter acks_;
   std::array<Queue, kHops> queues_;

@@ -112,6 +112,21 @@ void World::cut_tunnels(std::size_t near) {
   }
 }
 
+void World::delay_stream(std::size_t near, Time how_long) {
+  trace(near, "its replica is slow");
+  for (const auto& tunnel : tunnels_) {
+    if (tunnel->near() == near) tunnel->delay(scheduler.now() + how_long);
+  }
+}
+
+std::optional<Time> World::follows_within(std::size_t machine, Time asked) const {
+  if (!calm_since || asked < *calm_since) return std::nullopt;
+  const std::optional<std::size_t> primary = leader();
+  if (!primary || node(*primary).setup().region != node(machine).setup().region)
+    return std::nullopt;
+  return ms(20) + 2 * (network.weather.delay + network.weather.jitter);
+}
+
 void World::on_redis_gone(std::size_t machine) {
   for (const auto& tunnel : std::vector(tunnels_)) tunnel->on_redis_gone(machine);
   nodes_[machine]->on_redis_gone();

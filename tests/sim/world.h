@@ -41,6 +41,8 @@ class World final : public Simulation {
   UserChecker user_checker{*this};
   Traffic traffic;
   std::deque<Session> sessions;
+  // While no packet is lost and no node stalls: since when.
+  std::optional<Time> calm_since;
 
   std::size_t size() const { return nodes_.size(); }
   Node& node(std::size_t index) { return *nodes_[index]; }
@@ -68,6 +70,8 @@ class World final : public Simulation {
 
   std::shared_ptr<Wire> dial_primary(std::size_t machine, std::uint16_t port) override;
   void cut_tunnels(std::size_t near);
+  // That replica applies nothing of its present stream for so long.
+  void delay_stream(std::size_t near, Time how_long);
   void on_redis_gone(std::size_t machine) override;
   void on_node_gone(std::size_t machine, bool machine_too);
   void on_tap_bytes(std::size_t machine, std::uint64_t offset) override;
@@ -89,6 +93,7 @@ class World final : public Simulation {
   std::uint64_t epoch_at(std::size_t machine) const override { return node(machine).view().epoch; }
   std::uint64_t writable_epoch(std::size_t machine) const override;
   bool has_sides() const override { return plan.has_sides(); }
+  std::optional<Time> follows_within(std::size_t machine, Time asked) const override;
   void fail(std::size_t machine, std::string_view kind, std::string_view what) override;
   // What each node knows and holds, into the trace.
   void trace_state();

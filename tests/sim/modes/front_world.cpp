@@ -36,7 +36,7 @@ FrontWorld::FrontWorld(Mode its_mode, std::uint64_t seed, bool verbose)
 }
 
 void FrontWorld::start_proxy(std::size_t machine) {
-  Settings settings = draw_settings(random, machine);
+  Settings settings = draw_settings(*this, machine);
   settings.node.id = name_of(machine);
   settings.node.zone = "near";
   std::vector<FollowedNode> nodes;

@@ -46,6 +46,7 @@ void ReplyJudge::on_reply(const Request& request, const resp::Value& reply) {
   if (simulation_.verbose()) simulation_.say(machine_, line());
   if (!fits(request, reply))
     simulation_.fail(machine_, "I7", "no reply to this request: " + line());
+  if (!reply.is_error() || !unanswered_.empty()) active_at_ = simulation_.scheduler.now();
   if (request.kind == Request::Kind::kQueued) return;
   for (const Step& step : request.steps) std::erase(unanswered_, step.write);
 }
@@ -85,12 +86,19 @@ bool ReplyJudge::take_error(const Request& request, std::string_view error) {
   if (request.kind == Request::Kind::kGiveToken && error.starts_with("ERR azimuth:")) return true;
   if (std::ranges::none_of(kRefusals, [&](auto each) { return error.starts_with(each); }))
     return false;
-  if (error.find("lost in a failover") != std::string_view::npos)
-    simulation_.history.on_told(promises_.session, simulation_.epoch_at(machine_));
+  if (error.find("lost in a failover") != std::string_view::npos) take_notice();
   for (const Step& step : request.steps) {
     if (step.write != 0) simulation_.ledger.on_refused(machine_, step.write);
   }
   return true;
+}
+
+void ReplyJudge::take_notice() {
+  simulation_.history.on_told(promises_.session, simulation_.epoch_at(machine_));
+  if (active_at_ >= simulation_.kept_until || !unanswered_.empty()) return;
+  simulation_.fail(machine_, "I4",
+                   "session " + std::to_string(promises_.session) +
+                       " is told of a loss, and has written and read nothing that can be lost");
 }
 
 bool ReplyJudge::take_step(const Request& request, const Step& step, const resp::Value& reply) {
@@ -104,6 +112,8 @@ bool ReplyJudge::take_step(const Request& request, const Step& step, const resp:
   const std::uint32_t bound_ms = promises_.bound_ms;
   if (bound_ms == 0) {
     simulation_.history.on_read(machine_, promises_.session, step.key, *value, request.asked);
+    if (const std::optional<Time> within = simulation_.follows_within(machine_, request.asked))
+      simulation_.history.on_bounded_read(machine_, step.key, *value, request.asked, *within);
   } else {
     simulation_.history.on_bounded_read(machine_, step.key, *value, request.asked,
                                         ms(bound_ms) + slack_of(bound_ms));
@@ -118,6 +128,7 @@ bool ReplyJudge::take_step(const Request& request, const Step& step, const resp:
 
 void ReplyJudge::take_ack(const Step& step) {
   simulation_.ledger.on_acked(machine_, step.write, promises_.quorum);
+  simulation_.history.on_acked_at(machine_, step.write);
   if (promises_.bound_ms == 0) simulation_.history.on_acked(promises_.session, step.write);
   const WriteId before =
       std::exchange(last_acked_[promises_.order_by_key ? step.key : 0], step.write);

@@ -34,12 +34,14 @@ class ReplyJudge {
   bool take_error(const Request& request, std::string_view error);
   bool take_step(const Request& request, const Step& step, const resp::Value& reply);
   void take_ack(const Step& step);
+  void take_notice();
 
   Simulation& simulation_;
   const std::size_t machine_;
   const Promises promises_;
   std::vector<WriteId> unanswered_;
   Values last_acked_{};
+  Time active_at_ = 0;  // when it last got a reply that is no error, or had a write under way
 };
 
 }  // namespace azimuth::sim
