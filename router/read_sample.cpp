@@ -5,7 +5,6 @@
 
 #include "router/slots.h"
 #include "session/own_command.h"
-#include "session/reply_writer.h"
 #include "session/request_framer.h"
 
 namespace azimuth {
@@ -17,18 +16,22 @@ constexpr std::uint32_t kPeriodMsMin = 50;
 // A long key takes longer to read and to compare.
 constexpr std::uint32_t kBytesOfOneKey = 64;
 
+std::uint64_t cost_of_key(std::string_view key) { return 1 + key.size() / kBytesOfOneKey; }
+
 }  // namespace
 
 std::string ReadSample::Touch::command() const {
-  return "*" + std::to_string(keys + 1) + "\r\n$5\r\n" + own_name("touch") + "\r\n" + words;
+  std::vector<std::string_view> words = {"TOUCH"};
+  words.insert(words.end(), keys.begin(), keys.end());
+  return own_request(words);
 }
 
 void ReadSample::set_share(std::uint32_t keys_per_s) {
-  if (std::exchange(share_, keys_per_s) == keys_per_s) return;
-  touches_.clear();
-  due_ms_ = seen_ = left_ = 0;
-  skip_ = UINT32_MAX;
+  if (share_ == keys_per_s) return;
+  *this = ReadSample(state_);
+  share_ = keys_per_s;
   if (share_ == 0) return;
+  skip_ = 0;
   period_ms_ = std::max(kPeriodMsMin, 1000 * (kTouchKeys + kTouchCost) / share_);
   room_ = static_cast<std::uint32_t>(std::uint64_t{share_} * period_ms_ / 1000);
 }
@@ -40,51 +43,50 @@ std::uint32_t ReadSample::next_number() {
 }
 
 // Between 0 and twice the mean: what is read in a regular order is drawn from everywhere.
-std::uint32_t ReadSample::next_skip() { return next_number() % (2 * every_ - 1); }
+std::uint64_t ReadSample::next_skip() { return next_number() % (2 * every_ - 1); }
 
 void ReadSample::add(const void* reader, std::string_view request) {
-  skip_ = next_skip();
-  ++drawn_;
-  std::vector<std::string_view> args;
+  std::vector<std::string_view> args, keys;
   collect_args(request.data(), request.data() + request.size(), args);
   const CommandRow* const row = args.empty() ? nullptr : find_command(args[0]);
-  if (row == nullptr) return;
-  std::vector<std::string_view> keys;
-  find_keys(*row, args, keys);
-  // From anywhere on: where there is no room for all, the last ones are not always left out.
-  const std::size_t first = keys.empty() ? 0 : next_number() % keys.size();
-  for (std::size_t i = 0; i < keys.size(); ++i) {
-    if (add_key(reader, keys[(first + i) % keys.size()])) continue;
-    skip_ = UINT32_MAX;  // until the next period
-    return;
+  if (row != nullptr) find_keys(*row, args, keys);
+  const std::uint64_t drawn_from = every_;  // halving concerns the rest of this request, too
+  for (const std::string_view key : keys) {
+    if (next_number() % every_ >= drawn_from || kTouchCost + cost_of_key(key) > room_) continue;
+    waiting_.push_back({reader, std::string(key)});
+    std::swap(waiting_.back(), waiting_[next_number() % waiting_.size()]);
+    cost_ += cost_of_key(key);
+    if (cost_ <= std::max(share_, room_)) continue;
+    every_ *= 2;
+    std::erase_if(waiting_, [this](const Key&) { return next_number() > UINT32_MAX / 2; });
+    cost_ = 0;
+    for (const Key& kept : waiting_) cost_ += cost_of_key(kept.name);
   }
-}
-
-bool ReadSample::add_key(const void* reader, std::string_view key) {
-  auto touch = std::find_if(touches_.begin(), touches_.end(),
-                            [&](const Touch& each) { return each.reader == reader; });
-  std::uint32_t cost = 1 + static_cast<std::uint32_t>(key.size()) / kBytesOfOneKey;
-  if (touch == touches_.end()) cost += kTouchCost;
-  cost_ += cost;
-  if (cost > left_) return false;
-  left_ -= cost;
-  if (touch == touches_.end()) touch = touches_.insert(touch, Touch{reader, 0, {}});
-  ++touch->keys;
-  append_bulk(touch->words, key);
-  return true;
+  skip_ = next_skip();
 }
 
 std::vector<ReadSample::Touch> ReadSample::take(std::uint64_t now_ms) {
   if (share_ == 0 || now_ms < due_ms_) return {};
   due_ms_ = now_ms + period_ms_;
-  // As many reads are expected in the next period, at the same cost each.
-  const std::uint64_t each = drawn_ == 0 ? 1 : std::max<std::uint64_t>(cost_ / drawn_, 1);
-  every_ =
-      static_cast<std::uint32_t>(std::clamp<std::uint64_t>(seen_ * each / room_ + 1, 1, 1 << 20));
-  seen_ = drawn_ = cost_ = 0;
-  left_ = room_;
+  std::vector<Touch> touches;
+  std::uint64_t left = room_;
+  while (!waiting_.empty() && kTouchCost + cost_of_key(waiting_.front().name) <= left) {
+    Touch& touch = touches.emplace_back(Touch{waiting_.front().reader, {}});
+    left -= kTouchCost;
+    std::erase_if(waiting_, [&](const Key& key) {
+      if (key.reader != touch.reader || cost_of_key(key.name) > left) return false;
+      left -= cost_of_key(key.name);
+      cost_ -= cost_of_key(key.name);
+      touch.keys.push_back(key.name);
+      return true;
+    });
+  }
+  const std::uint64_t seen = std::exchange(seen_, 0);
+  if (!waiting_.empty()) return touches;
+  // There is room for more: twice as many, or as many as the last period's reads would allow.
+  every_ = std::min(every_ / 2, seen / room_) + 1;
   skip_ = next_skip();
-  return std::exchange(touches_, {});
+  return touches;
 }
 
 }  // namespace azimuth

@@ -3,21 +3,19 @@
 // would look unused to it, and go everywhere.
 //
 // Requests are drawn at random, and what is drawn names all of its keys: so each key is counted as
-// often as it is read, divided by the same number. The keys of a while make one TOUCH for each user
-// and database.
+// often as it is read, divided by the same number. Drawn keys wait in random order. Each period
+// takes some, as one TOUCH for each user and database. When over a second's share waits, a random
+// half is dropped and half as many are drawn, so a burst's last read has the chance of its first.
 //
 // Invariant: what is taken costs the primary's Redis no more than this node's share of
-// kCountedReadsMax, however many reads there are, and holds no more than a few kilobytes. Pure;
+// kCountedReadsMax, however many reads there are. What waits takes less than a megabyte. Pure;
 // owned by one worker.
 #pragma once
 
 #include <cstdint>
-#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
-
-#include "router/command_table.h"
 
 namespace azimuth {
 
@@ -30,7 +28,7 @@ class ReadSample {
  public:
   explicit ReadSample(std::uint64_t seed) : state_(seed) {}
 
-  // Of kCountedReadsMax; 0: nothing is counted.
+  // In keys a second; 0: nothing is counted.
   void set_share(std::uint32_t keys_per_s);
   bool counts() const { return share_ != 0; }
 
@@ -43,21 +41,23 @@ class ReadSample {
     }
     return true;
   }
-  // `reader`: on whose behalf.
+  // `reader`: on whose behalf. A key that alone costs more than a period's share is left out.
   void add(const void* reader, std::string_view request);
 
   struct Touch {
     const void* reader;
-    std::uint32_t keys = 0;
-    std::string words;
+    std::vector<std::string> keys;
     std::string command() const;
   };
-  // What was drawn, when it is time for it.
+  // A period's share of what was drawn, when it is time for it.
   std::vector<Touch> take(std::uint64_t now_ms);
 
  private:
-  bool add_key(const void* reader, std::string_view key);
-  std::uint32_t next_skip();
+  struct Key {
+    const void* reader;
+    std::string name;
+  };
+  std::uint64_t next_skip();
   std::uint32_t next_number();
 
   std::uint64_t state_;  // of next_number()
@@ -65,13 +65,11 @@ class ReadSample {
   std::uint32_t period_ms_ = 0;
   std::uint32_t room_ = 0;  // of a period, in keys
   std::uint64_t due_ms_ = 0;
-  std::uint32_t left_ = 0;   // of the room
-  std::uint32_t every_ = 1;  // one read in so many is drawn
-  std::uint32_t skip_ = UINT32_MAX;
-  std::uint64_t seen_ = 0;   // reads in this period
-  std::uint64_t drawn_ = 0;  // ... of which so many were drawn
-  std::uint64_t cost_ = 0;   // ... and have cost so much
-  std::vector<Touch> touches_;
+  std::uint64_t every_ = 1;  // one read in so many is drawn
+  std::uint64_t skip_ = UINT64_MAX;
+  std::uint64_t seen_ = 0;  // reads in this period
+  std::vector<Key> waiting_;
+  std::uint64_t cost_ = 0;  // of those
 };
 
 }  // namespace azimuth

@@ -32,7 +32,7 @@ Step run_at_slot(const Command& command, uint16_t slot) {
     return Step::kWait;
   }
   Call& call = pipeline.make(command.row, slot, command.request.bytes);
-  if (replica_may_answer) read_router.route(command.context, call, command.keys[0]);
+  if (replica_may_answer) read_router.route(command.context, call);
   if (command.row.handling != Handling::kForward) note_script(command, call.scripts);
   if (command.keys.size() > 1) pipeline.fences().fence(call);
   count_shared(command);
@@ -137,7 +137,7 @@ Step split_by_key(const Command& command, Join join) {
     for (const std::string_view arg : command.args.subspan(i, step)) append_bulk(call.request, arg);
     call.last = i + step == command.args.size();
     call.join = join;
-    if (replica_may_answer) read_router.route(command.context, call, command.args[i]);
+    if (replica_may_answer) read_router.route(command.context, call);
     pipeline.send(call);
   }
   count_shared(command);

@@ -10,8 +10,9 @@
 namespace azimuth::shards {
 namespace {
 
-// By all workers, to each primary: 200 commands a second, a thousandth of its time.
-constexpr uint32_t kTouchesPerTickMax = 20;
+// By all workers, to each primary: a thousandth of its time. Keys of two slots cannot share a
+// TOUCH, but a pipeline with one for each key costs about as much as ReadSample reckons.
+constexpr uint32_t kCountedReadsOfShard = 1000;
 
 // A replica that was lost or silent is not read for so long.
 constexpr uint64_t kReplicaRestMs = 1000;
@@ -115,7 +116,7 @@ bool ReadRouter::proved_or_wait(ClientContext& context, std::span<const std::str
   return false;
 }
 
-void ReadRouter::route(ClientContext& context, Call& call, std::string_view key) {
+void ReadRouter::route(ClientContext& context, Call& call) {
   call.replica_may_answer = true;
   Server* const primary = shards_.servers().owner(call.slot);
   const Verdict verdict = judge(context, call.slot);
@@ -123,7 +124,7 @@ void ReadRouter::route(ClientContext& context, Call& call, std::string_view key)
     shards_.copies().of(context.pipeline.account(), *primary).want_soon(verdict.needs_ns);
   }
   if (verdict.passes()) {
-    count_at_primary(context, *primary, key);
+    if (primary->sample.draws()) primary->sample.add(context.client.identity, call.request);
   } else if (verdict.connection != nullptr &&
              context.pipeline.fences().reads_at_replica(call.slot)) {
     context.pipeline.fences().spoil(call.slot);  // it must not overtake those reads
@@ -136,32 +137,29 @@ void ReadRouter::route(ClientContext& context, Call& call, std::string_view key)
 
 // --- the primary evicts ------------------------------------------------------------------------
 
-// Keys that are only read at a replica would look unused to the primary's LRU and LFU. So a random
-// sample of those reads goes there as TOUCH.
-void ReadRouter::count_at_primary(ClientContext& context, Server& primary, std::string_view key) {
-  Server::Sample& sample = primary.sample;
-  Account& account = context.pipeline.account();
+void ReadRouter::count_at_primary(Server& primary, const ReadSample::Touch& touch) {
   Worker& worker = shards_.worker();
-  ++sample.reads;
-  if (sample.left == 0 || worker.random() % sample.every != 0) return;
+  auto* const reader = worker.backend().pool().known(static_cast<const Identity*>(touch.reader));
+  if (reader == nullptr || !primary.has_slots) return;
+  Account& account = *Account::of(*reader);
   if (worker.now_ms() < account.touch_denied_until_ms) return;
   ShardConnection* const connection =
       shards_.connections().shared(account, primary, Via::kQuestions);
   if (connection == nullptr || connection->is_late(worker.now_ms())) return;
-  --sample.left;
   const auto on_reply = [&account, &worker](std::string_view reply) {
     if (!reply.starts_with("-NOPERM")) return;
     note_touch_denied(account.user, account.touch_denied_until_ms, worker.now_ms());
   };
-  connection->say(own_request(std::array<std::string_view, 2>{"TOUCH", key}), on_reply);
+  for (const std::string& key : touch.keys)
+    connection->say(own_request(std::array<std::string_view, 2>{"TOUCH", key}), on_reply);
 }
 
 void ReadRouter::on_tick() {
   if (!on()) return;
-  const uint32_t share =
-      std::max(kTouchesPerTickMax / shards_.worker().settings().node.workers, 1U);
+  const Worker& worker = shards_.worker();
   for (auto& [id, server] : shards_.servers().all()) {
-    server.sample = {.every = server.sample.reads / share + 1, .left = share};
+    server.sample.set_share(kCountedReadsOfShard / worker.settings().node.workers);
+    for (const auto& touch : server.sample.take(worker.now_ms())) count_at_primary(server, touch);
   }
 }
 

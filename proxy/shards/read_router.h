@@ -13,6 +13,7 @@
 #include "proxy/data/shard_path.h"
 #include "proxy/shards/call.h"
 #include "proxy/shards/slot_floors.h"
+#include "router/read_sample.h"
 #include "router/route.h"
 
 namespace azimuth::shards {
@@ -43,7 +44,7 @@ class ReadRouter {
   // False: the client waits for a proof that is about to come.
   bool proved_or_wait(ClientContext& context, std::span<const std::string_view> keys);
   // Addresses the call to the replica, or leaves it for the primary.
-  void route(ClientContext& context, Call& call, std::string_view key);
+  void route(ClientContext& context, Call& call);
   // What route() would choose now.
   ShardPath::ReadRoute foresee(ClientContext& context, uint16_t slot);
 
@@ -74,7 +75,7 @@ class ReadRouter {
   static bool allows(const ClientContext& context, const CommandRow& row);
   Verdict judge(ClientContext& context, uint16_t slot);
   uint64_t floor_of(const ClientContext& context, uint16_t slot) const;
-  void count_at_primary(ClientContext& context, Server& primary, std::string_view key);
+  void count_at_primary(Server& primary, const ReadSample::Touch& touch);
 
   Shards& shards_;
   const std::shared_ptr<SlotFloors> floors_;

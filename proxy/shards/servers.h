@@ -8,11 +8,13 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <random>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "proxy/base/shard_counts.h"
+#include "router/read_sample.h"
 #include "router/shard_map.h"
 #include "router/slots.h"
 #include "router/transient.h"
@@ -33,13 +35,7 @@ struct Server : ShardServer {
   uint64_t lost_ms = 0;            // since when it has slots and cannot serve (lost_shards.h); or 0
   Outage refusing;
   ShardCounts::Counts counts;  // since the last tick
-
-  // Of a primary: the reads at its replica in this tick, and how many of them it is told of.
-  struct Sample {
-    uint32_t reads = 0;
-    uint32_t every = 1;
-    uint32_t left = 0;
-  } sample;
+  ReadSample sample{std::random_device()()};  // of a primary: the reads at its replica
 
   bool unreachable() const { return retry_at_ms != 0; }
   // Connections that were made up to this time may lead nowhere. A server that serves slots again

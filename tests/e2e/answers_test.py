@@ -10,9 +10,10 @@ import time
 import harness
 from cluster import Cluster
 from comparing import Side, same
+from followed import info
 from harness import Broken, only_azimuth, wait_until
 from random_commands import LUA, RandomCommands
-from reading import reads, reads_next_door, replicas_of, route
+from reading import reads, reads_next_door, replicas_of, route, whole_pipeline_counts
 from resp import encode, parse
 
 LIBRARY = "#!lua name=l\nredis.register_function('f', function() return 1 end)"
@@ -237,6 +238,7 @@ def what_is_read_next_door_is_in_use_to_the_primary(stage):
             before = direct.cmd("OBJECT", "FREQ", "k0")
             reads_next_door(client, "k0")
             wait_until(lambda: read() and direct.cmd("OBJECT", "FREQ", "k0") > before + 3, what="often used keys")
+            whole_pipeline_counts(client, "k0", lambda section: info(primary.redis, section))
             # Who may not do what that takes is told.
             for node in cluster.nodes:
                 with node.redis.connect() as each:

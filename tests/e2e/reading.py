@@ -2,10 +2,11 @@
 import contextlib
 import os
 import signal
+from collections.abc import Callable
 
 from harness import Late, wait_until
 from holding import HOLD_MS
-from resp import Closed
+from resp import Client, Closed
 
 # Options of redis-server: an application's usual rights, which include neither ROLE nor INFO.
 USUAL_USERS = ("--user app on >secret ~* +@all -@dangerous", "--user narrow on >secret ~* +@read +@write +@connection")
@@ -49,6 +50,21 @@ def reads_next_door(client, key="k", reason="read-local"):
         node, told = route(client, "GET", key)
         return node if told == reason else None
     return wait_until(local, what="local reads")
+
+
+def whole_pipeline_counts(client: Client, key: str, primary_info: Callable[[str], dict[str, str]]) -> None:
+    """The primary counts each read of one pipeline that a replica has answered. A primary that seems busy is not
+    told, so it may take another."""
+    def hits() -> int:
+        return int(primary_info("stats")["keyspace_hits"])
+
+    def counted() -> bool:
+        goal, asked = hits() + 200, primary_info("commandstats").get("cmdstat_get")
+        assert None not in client.pipeline(*[["GET", key]] * 200)
+        with contextlib.suppress(Late):
+            return wait_until(lambda: hits() >= goal, 3) and primary_info("commandstats").get("cmdstat_get") == asked
+        return False
+    wait_until(counted, what="all reads count at the primary")
 
 
 def reads_the_past(client, key="k", value=b"old"):

@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import harness
 from harness import only_azimuth, wait_until
-from reading import route
+from reading import route, whole_pipeline_counts
 from redis_cluster import RedisCluster, slot_of
 from sharded import MIB, Sharded, add_user, expect, expect_error
 
@@ -277,6 +277,7 @@ def keys_that_are_read_at_a_replica_count_at_the_primary(stage):
     fill(client, [key], "v")
     before = primary.calls("touch")
     wait_until(lambda: client.cmd("GET", key) and primary.calls("touch") > before, what="the primary is told")
+    whole_pipeline_counts(client, key, primary.info)
 
 
 @only_azimuth

@@ -1,5 +1,9 @@
 #include "router/read_sample.h"
 
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
 #include <map>
 #include <string>
 #include <string_view>
@@ -41,13 +45,17 @@ TEST_CASE("the keys that a read names") {
 
 // What readers ask, and how often each key comes to the primary.
 struct Reading {
-  ReadSample sample{7};
+  explicit Reading(std::uint64_t seed = 7) : sample(seed) {}
+
+  ReadSample sample;
   std::uint64_t now_ms = 1000;
-  std::uint64_t commands = 0, cost = 0;
+  std::uint64_t commands = 0, cost = 0, drawn = 0;
   std::map<std::string, int> counted;
 
   void read(const Words& args, const void* reader = nullptr) {
-    if (sample.draws()) sample.add(reader, encode_request(args));
+    if (!sample.draws()) return;
+    ++drawn;
+    sample.add(reader, encode_request(args));
   }
   void pass_time(std::uint64_t ms) {
     now_ms += ms;
@@ -55,10 +63,10 @@ struct Reading {
       const std::string command = each.command();
       std::vector<std::string_view> args;
       collect_args(command.data(), command.data() + command.size(), args);
-      REQUIRE(args.size() == each.keys + 1);
+      REQUIRE(args.size() == each.keys.size() + 1);
       REQUIRE(args[0] == "toucH");
       ++commands;
-      cost += kTouchCost + each.keys;
+      cost += kTouchCost + each.keys.size();
       for (std::size_t i = 1; i < args.size(); ++i) ++counted[std::string(args[i])];
     }
   }
@@ -109,6 +117,79 @@ TEST_CASE(
   CHECK(reading.cost >= kSeconds * share / 4);
   CHECK(reading.counted["hot"] > 4 * reading.counted["warm"]);
   if (share > 100) CHECK(reading.counted["warm"] > 5 * reading.counted["cold"]);
+}
+
+TEST_CASE("a burst that fits a second's share is counted whole") {
+  const std::uint32_t share = GENERATE(500U, 4000U);
+  Reading reading;
+  reading.sample.set_share(share);
+  for (int burst = 1; burst <= 3; ++burst) {
+    for (std::uint32_t i = 0; i < share; ++i) reading.read({"GET", std::to_string(i)});
+    for (int tick = 0; tick < 500; ++tick) reading.pass_time(5);
+    REQUIRE(reading.counted.size() == share);
+    CHECK(std::ranges::all_of(reading.counted,
+                              [&](const auto& each) { return each.second == burst; }));
+  }
+}
+
+TEST_CASE("all parts of a pipeline are counted alike, within the share") {
+  struct Load {
+    const char* name;
+    std::size_t reads, reads_per_tick;  // of a pipeline; a tick is 5 ms
+    std::size_t every_ms;
+    int spread_percent = 15;  // between the parts that are counted most and least
+    bool mget = false;
+  };
+  // The start of a long burst also gets the periods that pass before its end has come.
+  const Load load =
+      GENERATE(Load{"a page", 400, 400, 500}, Load{"rare bursts", 20'000, 20'000, 5000},
+               Load{"bursts over several periods", 12'000, 100, 3000, 75},
+               Load{"in step with the periods", 520, 10, 260}, Load{"steady", 40, 40, 5},
+               Load{"one large request", 4000, 4000, 4000, 15, true});
+  const std::uint64_t seed = GENERATE(1U, 2U);
+  CAPTURE(load.name, seed);
+  constexpr std::size_t kShare = 500, kSeconds = 100;
+  const std::array<std::string_view, 4> parts = {"first", "second", "third", "last"};
+  Reading reading(seed);
+  reading.sample.set_share(kShare);
+  for (std::size_t ms = 0; ms < kSeconds * 1000; ms += 5) {
+    const std::size_t from = ms % load.every_ms / 5 * load.reads_per_tick;
+    Words words = {"MGET"};
+    for (std::size_t i = from; i < std::min(from + load.reads_per_tick, load.reads); ++i) {
+      const std::string_view key = parts.at(i * parts.size() / load.reads);
+      load.mget ? words.push_back(key) : reading.read({"GET", key});
+    }
+    if (words.size() > 1) reading.read(words);
+    reading.pass_time(5);
+  }
+  const auto [least, most] =
+      std::ranges::minmax({reading.counted["first"], reading.counted["second"],
+                           reading.counted["third"], reading.counted["last"]});
+  CAPTURE(reading.counted);
+  CHECK(least >= 1000);
+  CHECK(100 * (most - least) <= load.spread_percent * least);
+  CHECK(reading.cost <= (kSeconds + 1) * kShare);
+  CHECK(reading.drawn <= 2 * kSeconds * kShare);  // each costs this node time
+}
+
+TEST_CASE("a user who reads little is counted beside one who reads much") {
+  Reading reading;
+  reading.sample.set_share(4000);
+  const int much = 1, little = 2;
+  for (int tick = 0; tick < 20'000; ++tick) {
+    for (int i = 0; i < 100; ++i) reading.read({"GET", "much"}, &much);
+    reading.read({"GET", "little"}, &little);
+    reading.pass_time(5);
+  }
+  CHECK(reading.counted["little"] * 200 > reading.counted["much"]);
+}
+
+TEST_CASE("a key that is too long for a period holds no other back") {
+  Reading reading;
+  reading.sample.set_share(500);
+  reading.read({"MGET", std::string(10'000, 'k'), "a"});
+  reading.pass_time(1);
+  CHECK(reading.counted == std::map<std::string, int>{{"a", 1}});
 }
 
 }  // namespace
