@@ -8,6 +8,7 @@ namespace azimuth {
 namespace {
 
 constexpr std::string_view kNothing = "*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$1\r\n0\r\n";
+constexpr std::string_view kNoWriteYet = "*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$1\r\n1\r\n";
 
 // PSYNC's further argument, FAILOVER, would promote the server.
 bool is_of_replica(const RequestFrame& frame) {
@@ -31,7 +32,8 @@ bool AckFilter::feed(std::string_view bytes, bool counts, std::string& out) {
     if (status == FrameStatus::kComplete && !is_of_replica(frame)) return false;
     const bool is_ack = status == FrameStatus::kComplete && frame.stored >= 3 &&
                         same_word(frame.args[0], "replconf") && same_word(frame.args[1], "ack");
-    out += is_ack && !counts ? kNothing : std::string_view(at, frame.size);
+    const bool passes = !is_ack || (counts && frame.args[2] != "0");
+    out += passes ? std::string_view(at, frame.size) : counts ? kNoWriteYet : kNothing;
     at += frame.size;
   }
   held_.erase(0, static_cast<std::size_t>(at - held_.data()));

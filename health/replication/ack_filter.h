@@ -1,7 +1,8 @@
 // Passes a replica's acknowledgements on to the primary's Redis: unchanged if its copy counts for
 // `quorum` writes, otherwise with offset 0. So WAIT counts only copies that every later election
 // must find one of, and not those of anybody else who replicates. To the primary, a replica whose
-// offset is hidden is as alive as any other.
+// offset is hidden is as alive as any other. One that counts and is at offset 0 acknowledges 1,
+// where no write ends: so INFO shows which replicas count, even before the first write.
 //
 // Redis keeps the highest offset that a replica has acknowledged. So an offset that was let
 // through once continues to count, for everything written up to it, until the connection ends.

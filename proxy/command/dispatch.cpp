@@ -211,8 +211,8 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   return Step::kDone;
 }
 
-// INFO gets a section about azimuth. In a cluster, INFO and ROLE of the primary also list entries
-// that are not real replicas, so their replies are rewritten (session/replica_list.h).
+// INFO gets a section about azimuth. In a cluster, INFO and ROLE of the primary also list replicas
+// that WAIT does not count, so their replies are rewritten (session/replica_list.h).
 Step info(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   const bool role = is(row, CommandId::kRole);
   if (!role && !is(row, CommandId::kInfo)) return handle_cluster(worker, client, request, row);

@@ -164,6 +164,7 @@ struct Client {
   bool closing : 1 = false;
   bool corked : 1 = false;      // its replies stay queued until Clients::uncork()
   bool translated : 1 = false;  // its front rewrites the replies
+  bool wrote : 1 = false;       // it has sent a command that may write
   // Membership in the lists of Clients.
   bool dirty : 1 = false;
   bool resuming : 1 = false;

@@ -146,7 +146,7 @@ void DedicatedUpstream::send_preamble(const Entry& entry, std::string_view reque
   const bool waits = entry.is(CommandId::kWait) || entry.is(CommandId::kWaitaof);
   if (!waits || entry.topic != Topic::kBlocking) return Upstream::send_preamble(entry, request);
   wait_.prepare(args_of(request), protocol_, worker_.now_ms(),
-                backend_.clustered() && !queue_.followed());
+                backend_.clustered() && !queue_.followed(), owner()->wrote);
 }
 
 // Redis echoes the name of an unknown command, whatever the user's rights are.

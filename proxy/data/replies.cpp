@@ -1,5 +1,6 @@
 #include "proxy/data/replies.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "proxy/data/canned.h"
@@ -92,12 +93,30 @@ void adopt_state(Worker& worker, Client& client, Topic topic, std::string_view t
   }
 }
 
-// INFO without the taps among its replicas, and with `section` at its end.
-std::string rewrite_info(const std::string& reply, const std::string& section, int protocol,
-                         EmulatedMode mode) {
+// Over shards, WAIT returns the lowest count. A former voter keeps the last offset that counted.
+CountedReplicas counted_replicas(Worker& worker) {
+  const Topology& topology = worker.backend().topology();
+  CountedReplicas counted;
+  if (topology.shards) {
+    for (const Shard& shard : topology.shards->shards) {
+      const auto copies = std::ranges::count_if(
+          shard.replicas, [](const ShardServer& each) { return each.online && !each.diverged; });
+      if (!shard.slots.empty()) counted.most = std::min(counted.most, copies);
+    }
+  } else if (worker.backend().clustered() && !topology.followed) {
+    counted.filtered = true;
+    if (!topology.source)
+      counted.most = std::ranges::count_if(topology.members, &Member::votes) - 1;
+  }
+  return counted;
+}
+
+// INFO with the replicas that count, and with `section` at its end.
+std::string rewrite_info(Worker& worker, const std::string& reply, const std::string& section,
+                         int protocol, EmulatedMode mode) {
   ReplyElement element;
   if (!ReplyReader(reply).next(element) || element.is_error()) return reply;
-  std::string text = emulated_info(info_without_taps(element.text), mode);
+  std::string text = emulated_info(info_of_counted(element.text, counted_replicas(worker)), mode);
   if (!text.empty() && !section.empty()) text += "\r\n";
   std::string out;
   append_verbatim(out, protocol, "txt", text + section);
@@ -126,10 +145,10 @@ void read_reply(Worker& worker, Client& client, const Entry& entry, const std::s
   const EmulatedMode mode = emulated_mode_of(worker.settings(), client.listener);
   switch (entry.topic) {
     case Topic::kInfo:
-      return reply(rewrite_info(text, worker.process().info_section(), protocol, mode));
+      return reply(rewrite_info(worker, text, worker.process().info_section(), protocol, mode));
     case Topic::kReplicas:
-      return reply(entry.is(CommandId::kRole) ? role_without_taps(text)
-                                              : rewrite_info(text, {}, protocol, mode));
+      return reply(entry.is(CommandId::kRole) ? role_of_counted(text, counted_replicas(worker))
+                                              : rewrite_info(worker, text, {}, protocol, mode));
     case Topic::kPoison:
       return reply(entry.row() == nullptr
                        ? "-ERR azimuth: this command is not allowed inside a transaction\r\n"

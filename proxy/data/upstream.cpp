@@ -61,6 +61,7 @@ void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::
   client.owed.add(this);
   entry.start_us = worker_.now_us();
   entry.pinned = client.pinned();
+  if (entry.write) client.wrote = true;
   if (backend_.wants_quorum(client) && !traits_.at_replica) {
     entry.strong = backend_.is_strong(client) && reads_data(client, entry);
     entry.quorum = entry.topic == Topic::kExec || ((entry.write || entry.strong) && !entry.bound);

@@ -22,8 +22,13 @@ constexpr uint64_t kPollMs = 20;
 }  // namespace
 
 void ClientWait::prepare(std::span<const std::string_view> args, int protocol, uint64_t now_ms,
-                         bool tapped) {
-  wait_ = {.tapped = tapped};
+                         bool tapped, bool wrote) {
+  wait_ = {.probe = is_wait_probe(args), .tapped = tapped};
+  if (wait_.probe && !wrote) wait_.offset = tapped ? 1 : 0;  // all that count have its writes
+  if (wait_.offset && args.size() == 4) {  // only Redis knows of its disk, and a mark is not on it
+    wait_.trusted = !tapped;
+    return;
+  }
   wait_.aof = args.size() == 4;
   wait_.replicas = parse_integer(args[args.size() - 2]).value_or(0);
   const int64_t timeout_ms = parse_integer(args.back()).value_or(0);
@@ -47,15 +52,16 @@ void ClientWait::on_version(std::string_view hello) {
 }
 
 void ClientWait::on_mark(std::string_view answer) {
-  wait_.trusted = wait_.trusted || answer.starts_with(':');
+  wait_.trusted = !wait_.offset && (wait_.trusted || answer.starts_with(':'));
 }
 
 std::optional<Reply> ClientWait::on_untrusted(const Reply& reply) {
   const bool error = reply.text.starts_with('-');
   if (error || wait_.aof) {
-    wait_ = {};
-    return Reply{reply.entry, error ? reply.text : std::string(kNoMark), {}};
+    const std::string_view own = std::exchange(wait_, {}).probe ? kOnNoDiskReply : kNoMark;
+    return Reply{reply.entry, error ? reply.text : std::string(own), {}};
   }
+  wait_.head = reply.text.substr(0, reply.text.rfind(':'));
   wait_.counted = reply.entry;
   ask(Topic::kCopies, queue_.position_question());
   return std::nullopt;
@@ -69,7 +75,8 @@ std::optional<Reply> ClientWait::on_copies(std::string_view role, uint64_t now_m
   if (!wait_.offset) wait_.offset = counts_tap ? 1 : offset;  // the WAIT below moves the offset
   const int64_t copies = offset ? copies_at(role, *wait_.offset) : 0;  // 0: ROLE is forbidden, too
   if (!offset || copies >= wait_.replicas || now_ms >= wait_.until_ms) {
-    return Reply{*std::exchange(wait_, {}).counted, ":" + std::to_string(copies) + "\r\n", {}};
+    const State done = std::exchange(wait_, {});
+    return Reply{*done.counted, done.head + ":" + std::to_string(copies) + "\r\n", {}};
   }
   // A WAIT for more replicas than exist makes all of them acknowledge, and paces the polling.
   const std::string pause_ms = std::to_string(std::min(kPollMs, wait_.until_ms - now_ms));

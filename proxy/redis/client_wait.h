@@ -4,25 +4,35 @@
 // Up to Redis 7.0, any command in front makes WAIT cover the whole stream. In later servers only a
 // command that replicates does. SPUBLISH replicates and changes no data, so it goes in front. If
 // the user may not publish, azimuth polls ROLE and counts the replicas itself. It does the same
-// at offset 0 in its own cluster, where Redis would count the tap and the non-voters. Pure.
+// at offset 0 in its own cluster, where Redis would count the tap and the non-voters, and for the
+// probe of a client that has not written, to which Redis would name all of its replicas. Pure.
 #pragma once
 
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 
 #include "proxy/redis/request_queue.h"
 
 namespace azimuth {
 
+// Of the words of a WAIT or WAITAOF: it asks for no copy, so it returns at once.
+inline bool is_wait_probe(std::span<const std::string_view> args) {
+  return args[1] == "0" && args[args.size() - 2] == "0";
+}
+// The reply to such a WAITAOF, if azimuth cannot tell which disks have the client's writes.
+inline constexpr std::string_view kOnNoDiskReply = "*2\r\n:0\r\n:0\r\n";
+
 class ClientWait {
  public:
   explicit ClientWait(RequestQueue& queue) : queue_(queue) {}
 
   // Queues what must stand in front of the WAIT or WAITAOF whose words are `args`. `tapped`: this
-  // Redis has replicas that acknowledge offset 0 so as not to count.
-  void prepare(std::span<const std::string_view> args, int protocol, uint64_t now_ms, bool tapped);
+  // Redis has replicas that acknowledge offset 0 so as not to count. `wrote`: the client has.
+  void prepare(std::span<const std::string_view> args, int protocol, uint64_t now_ms, bool tapped,
+               bool wrote);
   // The answers to that.
   void on_version(std::string_view hello);
   void on_mark(std::string_view answer);
@@ -42,10 +52,12 @@ class ClientWait {
     int64_t replicas = 0;
     uint64_t until_ms = UINT64_MAX;
     bool aof = false;
+    bool probe = false;
     bool trusted = true;
     bool tapped = false;
     std::optional<Entry> counted = {};    // the client's request, while azimuth counts
     std::optional<uint64_t> offset = {};  // that the replicas must reach
+    std::string head = {};                // of the reply, in front of the count
   };
 
   void ask(Topic topic, std::string_view bytes) { queue_.push(own_entry(topic), {}, bytes, false); }

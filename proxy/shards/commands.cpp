@@ -5,6 +5,7 @@
 
 #include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
+#include "proxy/redis/client_wait.h"
 #include "proxy/shards/shards.h"
 #include "session/reply_writer.h"
 #include "session/words.h"
@@ -190,7 +191,8 @@ std::optional<Step> run_command(const Command& command) {
   if (context.transaction) {
     if (const std::optional<Step> step = context.transaction->take(command)) return step;
   }
-  if (handling == Handling::kWait) return context.copy_count.begin(command);
+  const bool probes = is(command.row, CommandId::kWaitaof) && is_wait_probe(command.args);
+  if (handling == Handling::kWait || probes) return context.copy_count.begin(command);
   // Whatever a token stands for has happened by now.
   if (handling == Handling::kAzimuth && command.args.size() == 3 &&
       same_word(command.args[1], "token")) {

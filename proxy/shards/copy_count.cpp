@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "proxy/redis/client_wait.h"
 #include "proxy/shards/shards.h"
 #include "session/strict_integer.h"
 
@@ -19,17 +20,19 @@ constexpr std::string_view kWrittenShardLost =
 Step CopyCount::begin(const Command& command) {
   if (!alone_or_wait(context_)) return Step::kWait;
   const std::optional<int64_t> copies = parse_integer(command.args[1]);
-  const auto timeout_ms = static_cast<uint64_t>(parse_integer(command.args[2]).value_or(0));
+  const auto timeout_ms = static_cast<uint64_t>(parse_integer(command.args.back()).value_or(0));
   const Question question{static_cast<size_t>(std::max<int64_t>(copies.value_or(0), 0)),
                           timeout_ms != 0 ? command.worker.now_ms() + timeout_ms : UINT64_MAX};
   context_.client.wait = Wait::kBlocked;
   command.worker.record_command(&command.row, CommandRoute::kLocal);
-  const std::vector<std::string_view> words = {command.args[0], copies ? "0" : command.args[1],
-                                               command.args[2]};
+  std::vector<std::string_view> words(command.args.begin(), command.args.end());
+  if (copies) words[1] = "0";
+  const bool as_it_is = written_.empty() && is_wait_probe(command.args);
   Call& call = context_.pipeline.make(command.row, Call::kNoSlot, encode_request(words));
   call.writes = false;
-  call.then = [this, question](const Call&, std::string_view reply) {
-    if (reply.starts_with('-')) return context_.pipeline.finish(reply);
+  call.then = [this, question, as_it_is](const Call& last, std::string_view reply) {
+    if (as_it_is || reply.starts_with('-')) return context_.pipeline.finish(reply);
+    if (is(*last.row, CommandId::kWaitaof)) return context_.pipeline.finish(kOnNoDiskReply);
     question_ = question;
     check();
   };

@@ -22,6 +22,7 @@ class CopyCount {
     if (unconfirmed_ns_ == 0) unconfirmed_ns_ = now_ns;
     last_write_ns_ = now_ns;
   }
+  // Takes a WAIT, or a WAITAOF that is a probe (client_wait.h).
   Step begin(const Command& command);
   // Answers the WAIT if there is one and it is over.
   void check();

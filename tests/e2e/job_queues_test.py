@@ -95,17 +95,21 @@ def whoever_selects_back_and_forth_is_not_asked_for_each_time(stage):
 
 @only_azimuth
 def replicas_are_named_as_clients_reach_them(stage):
-    """... and Redisson waits for as many as INFO names: azimuth's taps on the stream are none."""
-    with Cluster(stage, 3) as cluster:
+    """... and Redisson waits for as many as INFO names: not for azimuth's taps, nor for a non-voting replica."""
+    with Cluster(stage, 3, sidecars=1) as cluster:
         primary = cluster.wait_whole()
         ports = {node.listen_port for node in cluster.members() if node is not primary}
+        cluster.add("reader", voter=False).start()
+        cluster.wait_whole()
         for node in cluster.nodes:
             with node.client() as client, node.client(resp=3) as other:
+                wait_until(lambda: len(client.cmd("ROLE")[2]) >= 2, what="the voters, though nothing is written")
                 for info in (client.cmd("INFO", "replication"), client.cmd("INFO"), other.cmd("INFO", "replication")):
                     lines = [line for line in info.decode().splitlines() if ":ip=" in line]
                     assert {int(line.split("port=")[1].split(",")[0]) for line in lines} == ports, lines
                     assert b"connected_slaves:2\r\n" in info, info
                 assert {int(port) for _, port, _ in client.cmd("ROLE")[2]} == ports
+                assert client.cmd("WAIT", 0, 0) == 2
 
 
 @only_azimuth

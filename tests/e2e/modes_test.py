@@ -4,6 +4,7 @@
 A test's name is that of the mode and that of the scenario. Each mode has one stage, which is tidied between them.
 """
 # load: 125 s, 40 % of a core
+# checks: release --server valkey-9 --only lock_library
 # full: dev --long
 import contextlib
 import importlib
@@ -182,6 +183,26 @@ def add_table(name: str) -> None:
     add_test(f"{name}_has_the_differences_of_the_table", body, ((7, 0),))
 
 
+def add_lock(name: str) -> None:
+    """As Redisson takes one: it probes, counts the replicas in INFO, and waits for that many."""
+    def body(stage: Stage) -> None:
+        replicas = {"single": 0, "cluster": 2}.get(name, 1)
+        with stage.redis().connect() as direct:
+            without_disk = direct.cmd("WAITAOF", 0, 0, 0)  # before Redis 7.2, an unknown command
+        with in_mode(name, stage) as mode, mode.prepared(()), mode.connect(timeout=60) as admin:
+            assert admin.cmd("ACL", "SETUSER", "app", "on", ">p", "~*", "resetchannels", "+@all", "-@dangerous") == "OK"
+            wait_until(lambda: b"connected_slaves:%d\r\n" % replicas in admin.cmd("INFO", "ALL"), what="all replicas")
+            for user, password in (("own", "own"), ("app", "p")):
+                with mode.connect(timeout=60) as client:
+                    assert client.cmd("AUTH", user, password) == "OK"
+                    wait_until(lambda: client.cmd("WAIT", 0, 0) == replicas, what=f"the probe of {user}")
+                    probed = client.cmd("WAITAOF", 0, 0, 0)
+                    assert probed in (without_disk, [0, 1], [0, 2]) and type(probed) is type(without_disk), probed
+                    replies = client.pipeline(["SET", user, 1, "NX"], ["WAIT", replicas, 0], ["WAITAOF", 0, 0, 0])
+                    assert replies == ["OK", replicas, without_disk], replies
+    add_test(f"{name}_serves_a_lock_library", body, ((7, 0),))
+
+
 def a_pipeline_of_100_mb_each_way(site: Site) -> None:
     """All of it is sent before a reply is read, as redis-py does."""
     client, values = site.connect(timeout=120), [b"%05d" % number * 10_000 for number in range(2050)]
@@ -211,6 +232,7 @@ for each_mode in MODES:
         if "--long" in sys.argv or not each_scenario[0].__name__.startswith(LONG):
             add_scenario(each_mode, *each_scenario)
     add_scenario(each_mode, a_pipeline_of_100_mb_each_way, ())
+    add_lock(each_mode)
     add_table(each_mode)
 for each_name, each_row in TABLE.items() if "--long" in sys.argv else ():
     for each_mode in each_row.modes if not each_row.example else ():

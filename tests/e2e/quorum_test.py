@@ -126,7 +126,7 @@ def a_clients_own_wait_counts_what_replicas_have(stage):
                     for replica in replicas:
                         replica.redis.freeze()
                     assert client.cmd("SET", "k", "2") == "OK"
-                    copies = client.cmd("WAIT", "1", "200")
+                    copies = max(client.pipeline(["WAIT", "0", "0"], ["WAIT", "1", "200"]))
                     for replica in replicas:
                         replica.redis.thaw()
                     held(copies == 0, f"{user} at {node.name}: {copies} copies of what only the primary has")

@@ -365,6 +365,16 @@ def wait_counts_a_primary_that_is_receiving_its_first_slot(stage):
 
 
 @only_azimuth
+def info_names_no_more_replicas_than_every_shard_has(stage):
+    cluster = RedisCluster.of(stage, shards=1, replicas=1)
+    client = Sharded(stage, cluster).connect()
+    wait_until(lambda: b"connected_slaves:1" in client.cmd("INFO"), what="the replica")
+    cluster.move(slot_of("a"), cluster.add_shard()).finish()
+    wait_until(lambda: b"connected_slaves:0" in client.cmd("INFO"), what="the shard without a replica")
+    expect(client.cmd("ROLE")[2], [])
+
+
+@only_azimuth
 def wait_notices_a_restart_behind_a_watched_transaction(stage):
     site = Sharded(stage)
     client, key = site.connect(), site.keys[1]

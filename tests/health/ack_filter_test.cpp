@@ -33,6 +33,12 @@ TEST_CASE("I3: what a replica acknowledges passes only while its copy counts") {
   CHECK(passed(filter, request({"replconf", "ack", "5", "FACK", "5"}), false) == kVeiled);
 }
 
+TEST_CASE("a replica that counts differs from the others even before the first write") {
+  AckFilter filter;
+  CHECK(passed(filter, kVeiled, true) == request({"REPLCONF", "ACK", "1"}));
+  CHECK(passed(filter, kVeiled, false) == kVeiled);
+}
+
 TEST_CASE("an acknowledgement that comes in pieces is judged when it is whole") {
   for (std::size_t cut = 1; cut < kAck.size(); ++cut) {
     AckFilter filter;

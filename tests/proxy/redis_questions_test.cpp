@@ -401,7 +401,7 @@ struct Waiting : Queued {
 
   // The client sends `args` at 1000 ms, and may not publish.
   void begin(const std::vector<std::string_view>& args, const std::string& version = "7.2.4") {
-    wait.prepare(args, 3, 1000, tapped);
+    wait.prepare(args, 3, 1000, tapped, true);
     wait.on_version("%2\r\n" + bulk("server") + bulk("redis") + bulk("version") + bulk(version));
     wait.on_mark("-NOPERM\r\n");
   }
@@ -458,6 +458,33 @@ TEST_CASE_METHOD(Waiting, "I3: ClientWait does not count the tap at offset 0") {
   wait.on_untrusted({request, ":1\r\n", ""});
   CHECK(role_says(0, {0}, 1001) == "not yet");
   CHECK(role_says(37, {0, 37}, 1021) == ":1\r\n");
+}
+
+TEST_CASE_METHOD(Waiting, "ClientWait gives Redis's answer to a probe that follows no write") {
+  const std::vector<std::string_view> probe = {"WAITAOF", "0", "0", "0"};
+  wait.prepare(probe, 3, 1000, false, false);
+  CHECK(send().empty());
+  CHECK(wait.trusted());
+
+  wait.prepare(probe, 3, 1000, true, false);
+  REQUIRE_FALSE(wait.trusted());
+  wait.on_untrusted({request, "*2\r\n:1\r\n:4\r\n", ""});
+  CHECK(send() == kRole);
+  CHECK(role_says(100, {0, 1, 0, 99}, 1000) == "*2\r\n:1\r\n:2\r\n");
+
+  wait.prepare(std::vector<std::string_view>{"WAIT", "0", "0"}, 3, 1000, false, false);
+  wait.on_mark(":0\r\n");
+  REQUIRE_FALSE(wait.trusted());
+  wait.on_untrusted({request, ":0\r\n", ""});
+  CHECK(role_says(100, {0, 99}, 1000) == ":2\r\n");
+}
+
+TEST_CASE_METHOD(Waiting, "ClientWait claims no unseen copy for a probe that follows a write") {
+  begin({"WAIT", "0", "0"});
+  wait.on_untrusted({request, ":2\r\n", ""});
+  CHECK(role_says(100, {100, 99}, 1000) == ":1\r\n");
+  begin({"WAITAOF", "0", "0", "0"});
+  CHECK(text_of(wait.on_untrusted({request, "*2\r\n:1\r\n:2\r\n", ""})) == "*2\r\n:0\r\n:0\r\n");
 }
 
 TEST_CASE_METHOD(Waiting, "ClientWait takes a timeout of 0 as no limit") {
