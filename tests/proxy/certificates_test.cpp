@@ -294,7 +294,7 @@ TEST_CASE("what is wrong with the files is said where the settings name them") {
   CHECK_THAT(after("ca", pem(*authority("other").certificate)),
              Catch::StartsWith("f:13:17: tls_cert_file crt holds one that comes from no CA"));
 
-  const auto of = [&](const Wish& wish) {
+  const auto of = [&](const stage::Wish& wish) {
     files.write(sign(wish, &ca), ca);
     return files.errors();
   };
