@@ -312,6 +312,7 @@ ReplicaUpstream* Replica::substitute(Client& client, size_t bytes) {
 bool Replica::prepare_or_wait(Client& client) {
   if (!there() || client.pinned() || backend_.topology().cut_off()) return false;
   note_reader(client);
+  complete_floor(client);
   const SessionView view = backend_.floors().view_of(client, {});
   const Pick pick = this->pick(client, &command_row(CommandId::kGet), view, {});
   return pick.route.reason == Reason::kNotReady && wait_for_replica(client, pick);

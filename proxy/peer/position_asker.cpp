@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "conf/limits.h"
+#include "session/request_framer.h"
 #include "session/words.h"
 
 namespace azimuth {
@@ -12,6 +13,10 @@ namespace {
 
 // After a failure, whoever asks gets that error for so long.
 constexpr uint64_t kAskerRestMs = 20;
+
+std::string_view user_of(const PositionAsker::Access& access) {
+  return access.username.empty() ? std::string_view("default") : access.username;
+}
 
 }  // namespace
 
@@ -41,7 +46,12 @@ void PositionAsker::forget(StampListener& listener) {
 }
 
 void PositionAsker::go_on() {
-  if (waiting_.empty() || asked_ms_ != 0) return;
+  if (asked_ms_ != 0) return;
+  if (!renewal_.empty() && connector_.state() == Connector::State::kReady) {
+    asked_ms_ = uv_now(loop_);  // for nobody: if it is refused, the old login lasts
+    return send(std::exchange(renewal_, {}));
+  }
+  if (waiting_.empty()) return;
   if (connector_.state() == Connector::State::kReady) {
     asked_.swap(waiting_);
     asked_ms_ = uv_now(loop_);
@@ -77,9 +87,10 @@ void PositionAsker::on_poll(void* owner, int status, int) {
     self.fail(self.socket_->describe(error));
   } else {
     const Access access = self.access_();
-    const std::string user = access.username.empty() ? "default" : access.username;
-    self.connector_.on_connected(
-        Handshake({2, !access.password.empty(), user, access.password, 0}, std::nullopt));
+    self.password_ = access.password;
+    self.renewal_.clear();
+    self.connector_.on_connected(Handshake(
+        {2, !access.password.empty(), user_of(access), access.password, 0}, std::nullopt));
     self.socket_.watch(Wire::kReadable, on_poll);
     self.send(self.connector_.handshake().request());
   }
@@ -167,6 +178,10 @@ void PositionAsker::on_tick() {
     fail("connect timed out");
   } else if (asked_ms_ != 0 && now_ms - asked_ms_ > kLinkSilentMsMax && !socket_->has_input()) {
     fail("it is silent");
+  } else if (const Access access = access_(); access.password != password_) {
+    password_ = access.password;
+    renewal_ = encode_request(std::vector<std::string_view>{"AUTH", user_of(access), password_});
+    go_on();
   }
   tell();
 }

@@ -35,7 +35,7 @@ class StampListener {
 
 class PositionAsker {
  public:
-  // Looked up for each new connection, since passwords and certificates change.
+  // Looked up again and again, since passwords and certificates change.
   struct Access {
     TlsTarget tls;
     std::string username, password;
@@ -84,6 +84,8 @@ class PositionAsker {
   uint64_t dials_ = 0;
   uint64_t asked_ms_ = 0;     // 0: no question is open
   uint64_t replaced_ms_ = 0;  // when a connection last failed
+  std::string password_;      // the last one that was sent, or is about to be
+  std::string renewal_;       // AUTH with a new password, until it is sent
   ReplyCursor cursor_;
   std::string reply_;
   std::vector<Asking> waiting_, asked_;  // for the next question; for the open one

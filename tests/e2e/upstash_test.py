@@ -17,6 +17,7 @@ from sharded import Sharded
 TOKEN = "app:secret"
 USER = ("--user", "app", "on", ">secret", "~*", "&*", "+@all")
 LAGGING = "[reads]\nlag_ms_max = 60000\n"  # a replica that a test holds back is read all the same
+TOKENS_ONLY = 'session_scope = "connection"\n'  # a request does not see another's writes through the node's floor
 
 
 def play(stage, scenario, ports, token=TOKEN, **given):
@@ -106,7 +107,7 @@ def i4_the_sdk_reads_its_writes_at_any_node_while_replicas_lag(stage):
 @only_azimuth
 @needs((6, 2))
 def i4_a_token_covers_reads_and_is_never_refused(stage):
-    with rest_cluster(stage) as cluster:
+    with rest_cluster(stage, TOKENS_ONLY) as cluster:
         primary = cluster.wait_whole()
         current, behind = replicas_of(cluster, primary)
         clients = {node: Rest(node.rest_port, TOKEN) for node in cluster.nodes}
@@ -146,7 +147,7 @@ def i4_a_token_covers_reads_and_is_never_refused(stage):
 @only_azimuth
 @needs((6, 2))
 def i4_an_sdk_that_sends_its_token_late_reads_its_writes(stage):
-    with rest_cluster(stage) as cluster:
+    with rest_cluster(stage, TOKENS_ONLY) as cluster:
         primary = cluster.wait_whole()
         behind = replicas_of(cluster, primary)[0]
         cluster.write(primary, "k", "old")
