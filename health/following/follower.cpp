@@ -71,7 +71,10 @@ void Follower::on_info(const Endpoint& address, const Info& info, Instant now) {
     if (!was_primary) server.promoted_at = now;
     if (!run_id.empty() && run_id != server.state.run_id) server.promoted_at.reset();
     if (info.thorough) {  // CONFIG RESETSTAT clears the count, so a 0 proves nothing later
-      server.never_replicated = (server.never_replicated || run_id != server.state.run_id) &&
+      // While the primary's machine is silent, a restart is how an operator may promote.
+      const bool replaces = primary() != nullptr && primary()->contact == Contact::kSilent;
+      const bool restarted = run_id != server.state.run_id && !replaces;
+      server.never_replicated = (server.never_replicated || restarted) &&
                                 info_value(info.reply, "total_net_repl_input_bytes") == "0";
     }
     if (server.state.role == RedisRole::kReplica) server.never_replicated = false;

@@ -8,6 +8,7 @@
 // the control thread.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -24,12 +25,15 @@ namespace azimuth {
 
 class Announcer {
  public:
-  // A write is announced within two ticks. A tick outlasts peer.compression_delay_ms's default.
-  static constexpr std::uint64_t kTickMs = 7;
+  // A write is announced within two ticks. A tick outlasts the time for which the stream may be
+  // held back (peer.compression_delay_ms).
+  static constexpr std::uint64_t tick_ms(std::uint64_t delay_ms) {
+    return std::max<std::uint64_t>(delay_ms + 2, 7);
+  }
 
   struct Hooks {
     std::function<void(const std::string& node, const GroupMessage&)> send;
-    std::function<void()> start_timer;  // on_tick() is to be called once, in kTickMs
+    std::function<void()> start_timer;  // on_tick() is to be called once, in a tick
     std::function<void(Position)> on_announced;
   };
 

@@ -95,7 +95,7 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       copies_(lease.safe, [this](const std::string& node,
                                  const GroupMessage& message) { messenger_.send(node, message); }),
       proofs_(published_, lease, applied, redis_, messenger_, hooks_.on_proof),
-      announcer_(published_, announcer_hooks()),
+      announcer_(published_, announcer_hooks(settings)),
       merges_(loop, settings, membership_, hooks_.pipe_to_primary),
       config_(loop, settings, *membership_.file, keys_, messenger_, redis_, lease,
               [this] {

@@ -228,7 +228,7 @@ class Group {
   void describe_leaving(NodeReport& report) const;
 
   // group_mail.cpp
-  Announcer::Hooks announcer_hooks();
+  Announcer::Hooks announcer_hooks(const Settings& settings);
   void start_redis(const TlsContexts& tls);
   void on_envelope(Instant now, std::string_view from, const Envelope& envelope);
   LocalRedis facts_to_share(Instant now);

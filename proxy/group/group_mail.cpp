@@ -10,9 +10,10 @@ namespace azimuth {
 
 // --- the local Redis -----------------------------------------------------------------------------
 
-Announcer::Hooks Group::announcer_hooks() {
+Announcer::Hooks Group::announcer_hooks(const Settings& settings) {
+  const std::uint64_t tick_ms = Announcer::tick_ms(settings.peer->compression_delay_ms);
   return {[this](const std::string& node, const auto& message) { messenger_.send(node, message); },
-          [this] { announcer_timer_.start(Announcer::kTickMs); }, hooks_.on_announced};
+          [this, tick_ms] { announcer_timer_.start(tick_ms); }, hooks_.on_announced};
 }
 
 void Group::start_redis(const TlsContexts& tls) {

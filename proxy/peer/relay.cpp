@@ -14,6 +14,8 @@ namespace {
 constexpr std::uint64_t kFullToldEveryMs = 60'000;
 // Of a reply to ROLE: up to the offset, which is all that a message's stamp needs.
 constexpr std::size_t kRoleHeadBytes = 40;
+// Longer than a reader trusts what it knows of a replica (ReplicaUpstream::prepare).
+constexpr std::uint64_t kReaderIdleMs = 3 * kProofEveryMs;
 
 }  // namespace
 
@@ -104,10 +106,11 @@ class Relays::Relay final : public Pipe, private StampListener {
     ask(sync_->sign_of_life());
   }
 
-  // While the replica lacks what the reader was told, the reader must ask before it reads here, and
-  // hears the rest with the answer. So a thousand idle readers cost nothing while a replica stalls.
+  // A reader that has long been idle asks before it reads, if the replica lacked what it was told.
+  // It hears the rest with the answer, so a thousand such readers cost nothing while a replica
+  // stalls.
   void on_floor(std::uint64_t applied) {
-    if (std::exchange(answered_, false) || told_floor_ <= applied) tell_floor();
+    if (told_floor_ <= applied || uv_now(owner_.loop_) - answered_ms_ < kReaderIdleMs) tell_floor();
   }
 
   const StreamKind kind;
@@ -125,7 +128,7 @@ class Relays::Relay final : public Pipe, private StampListener {
     if (stream() != nullptr) stream()->note(floor_note(floor));
   }
   void before_answer() {
-    answered_ = true;
+    answered_ms_ = uv_now(owner_.loop_);
     tell_floor();
   }
   // A replica may read on while the lease is being renewed: what it gets is of its own epoch.
@@ -216,7 +219,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   std::unique_ptr<RedisProof> proof_;
   // Of a stream of reads.
   std::uint64_t told_floor_ = 0;
-  bool answered_ = false;  // since the last on_floor()
+  std::uint64_t answered_ms_ = 0;
   // Of a stream that wants stamps.
   std::shared_ptr<PositionAsker> asker_;
   FrameCount frames_;

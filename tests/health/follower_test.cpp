@@ -311,6 +311,12 @@ TEST_CASE("follower: with a list of nodes") {
       CHECK(group.look() == 1);
     }
   }
+  SECTION("while the primary is silent, a restart promotes") {
+    group.servers[0].contact = Contact::kSilent;
+    CHECK(group.look() == 0);
+    group.restart_from_snapshot(1);
+    CHECK(group.look() == 1);
+  }
   SECTION("CONFIG RESETSTAT hides no promotion") {
     group.promote(1);
     group.servers[1].has_replicated = false;

@@ -37,7 +37,7 @@ Announcer::Hooks Node::announcer_hooks() {
     process_->announcer.on_tick(*process_->topology, lease_holds(view().epoch));
   };
   return {[this](const std::string& to, const GroupMessage& message) { send(to, message); },
-          [this, on_tick] { work_later(ms(Announcer::kTickMs), on_tick); },
+          [this, on_tick] { work_later(ms(Announcer::tick_ms(0)), on_tick); },
           [this](Position position) { process_->workers.on_announced(position); }};
 }
 
