@@ -889,8 +889,9 @@ constexpr SettingRow kRows[] = {
     {.section = "reads",
      .key = "wait_ms",
      .field = field<&Settings::reads, &ReadSettings::wait_ms>,
-     .doc = "How long a read waits for the local replica to apply what the session has seen, "
-            "before it goes to the primary. 0: it goes at once.",
+     .doc = "How long a read waits for the local replica to apply what it must see, before it "
+            "goes to the primary; ten times as long if that is in another region. 0: it goes at "
+            "once.",
      .least = 0,
      .most = 1000},
     {.section = "reads",

@@ -45,7 +45,7 @@ std::uint32_t ReadSample::next_number() {
 // Between 0 and twice the mean: what is read in a regular order is drawn from everywhere.
 std::uint64_t ReadSample::next_skip() { return next_number() % (2 * every_ - 1); }
 
-void ReadSample::add(const void* reader, std::string_view request) {
+void ReadSample::add(const Reader& reader, std::string_view request) {
   std::vector<std::string_view> args, keys;
   collect_args(request.data(), request.data() + request.size(), args);
   const CommandRow* const row = args.empty() ? nullptr : find_command(args[0]);

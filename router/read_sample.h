@@ -7,12 +7,13 @@
 // takes some, as one TOUCH for each user and database. When over a second's share waits, a random
 // half is dropped and half as many are drawn, so a burst's last read has the chance of its first.
 //
-// Invariant: what is taken costs the primary's Redis no more than this node's share of
-// kCountedReadsMax, however many reads there are. What waits takes less than a megabyte. Pure;
+// Invariant: what is taken costs the primary's Redis no more than the share that is set,
+// however many reads there are. What waits takes less than a megabyte. Pure;
 // owned by one worker.
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -26,6 +27,9 @@ inline constexpr std::uint32_t kTouchCost = 64;
 
 class ReadSample {
  public:
+  // On whose behalf a key is counted. Shared, so that no other reader gets its address meanwhile.
+  using Reader = std::shared_ptr<const void>;
+
   explicit ReadSample(std::uint64_t seed) : state_(seed) {}
 
   // In keys a second; 0: nothing is counted.
@@ -41,11 +45,11 @@ class ReadSample {
     }
     return true;
   }
-  // `reader`: on whose behalf. A key that alone costs more than a period's share is left out.
-  void add(const void* reader, std::string_view request);
+  // A key that alone costs more than a period's share is left out.
+  void add(const Reader& reader, std::string_view request);
 
   struct Touch {
-    const void* reader;
+    Reader reader;
     std::vector<std::string> keys;
     std::string command() const;
   };
@@ -54,7 +58,7 @@ class ReadSample {
 
  private:
   struct Key {
-    const void* reader;
+    Reader reader;
     std::string name;
   };
   std::uint64_t next_skip();

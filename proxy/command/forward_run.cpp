@@ -84,6 +84,7 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
     backend.replica().count_followers(client, upstream, requests - primary_only);
   }
   client.last_command = entry.command;
+  client.wrote = client.wrote || writes;
   upstream.end_run(block, {begin, static_cast<size_t>(p - begin)}, writes);
   return p;
 }

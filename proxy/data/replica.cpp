@@ -231,7 +231,7 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   if (defective(Defect::kBystanderTold) && !view.untagged) client.session.floor = view.floor;
   if (in_flight && !goes_to_replica(pick)) return nullptr;  // it comes again after those replies
   if (reason == Reason::kBehindFloor && !client.waited && worker_.settings().reads.wait_ms != 0) {
-    wait(client, row, view, shared);
+    wait(client, view.floor);
     return nullptr;
   }
   client.waited = false;
@@ -382,7 +382,7 @@ void Replica::on_touch_denied(Identity& reader) {
 void Replica::count_reads() {
   const uint64_t now = worker_.now_ms();
   for (const ReadSample::Touch& each : sample_.take(now)) {
-    Identity* const reader = backend_.pool().known(static_cast<const Identity*>(each.reader));
+    Identity* const reader = backend_.pool().known(static_cast<const Identity*>(each.reader.get()));
     if (reader == nullptr || now < reader->touch_denied_until_ms) continue;
     Upstream& primary = backend_.pool().shared(*reader, Role::kReads);
     if (!primary.ready() || primary.front_age_us() > kBusyUs) continue;

@@ -160,8 +160,9 @@ class Replica {
   bool complete_floor(Client& client);
   bool wait_for_replica(Client& client, const Pick& pick);
   bool has_reached(std::uint8_t seat, const Position& floor) const;
-  void wait(Client& client, const CommandRow& row, const SessionView& view,
-            const Scope::Sight& shared);
+  struct Waiter;
+  void wait(Client& client, const Position& floor);
+  void watch(const Client& client, const Waiter& waiter, bool first);
   void note_reader(const Client& client);
   void on_timer();
   void start_timer(bool anew = false);

@@ -183,7 +183,7 @@ void ReplicaUpstream::sample_reads() {
     if (gated || entry.injected || end <= sampled_end_) return;
     sampled_end_ = end;
     if (monitored) worker_.monitors().record(entry.client, request);
-    if (sample.counts() && sample.draws()) sample.add(identity_, request);
+    if (sample.counts() && sample.draws()) sample.add(identity_->shared_from_this(), request);
   });
 }
 

@@ -11,6 +11,8 @@ namespace {
 constexpr uint64_t kEpochWaitMs = 1000;
 // How long a read waits for a replica's first answer if the primary is in another region.
 constexpr uint64_t kFarPatienceMs = 500;
+// A primary in another region is so far away that a read waits so many times as long for its floor.
+constexpr uint64_t kFarWaits = 10;
 
 }  // namespace
 
@@ -42,25 +44,30 @@ bool Replica::wait_for_replica(Client& client, const Pick& pick) {
 }
 
 // Makes the client wait until a replica has reached its floor, for at most reads.wait_ms.
-void Replica::wait(Client& client, const CommandRow& row, const SessionView& view,
-                   const Scope::Sight& shared) {
+void Replica::wait(Client& client, const Position& floor) {
   const uint8_t bound = client.scope != nullptr ? kNoSeat : client.seat;
+  const uint64_t wait_ms = worker_.settings().reads.wait_ms * (backend_.distant() ? kFarWaits : 1);
   client.waited = true;
-  client.awaited = view.floor.offset;  // shared floors may rise meanwhile, but not its goal
+  client.awaited = floor.offset;  // shared floors may rise meanwhile, but not its goal
   client.wait = Wait::kApplied;
-  waiters_.push_back(
-      {client.self, view.floor, worker_.now_ms() + worker_.settings().reads.wait_ms, bound});
+  waiters_.push_back({client.self, floor, worker_.now_ms() + wait_ms, bound});
+  watch(client, waiters_.back(), true);
+}
+
+// The tap pushes the offset of the replica next door. Another is asked: at `first`, and then one
+// question at a time, as long as its offset moves.
+void Replica::watch(const Client& client, const Waiter& waiter, bool first) {
+  if (waiter.floor.epoch != epoch_) return;
   for (uint8_t seat = 0; seat < kReplicasReadMax; ++seat) {
-    if (!there(seat) || (bound != kNoSeat && seat != bound)) continue;
+    if (!there(seat) || (waiter.seat != kNoSeat && seat != waiter.seat)) continue;
+    ReplicaUpstream* const upstream = connection(client, seat);
     if (places_[seat].near) {
-      worker_.process().applied.want(worker_.index(), view.floor.offset);
+      worker_.process().applied.want(worker_.index(), waiter.floor.offset);
       // If the offset was applied just before want(), nobody else would wake this worker.
-      if (worker_.process().applied.of(epoch_) >= view.floor.offset) worker_.wake();
-      continue;
-    }
-    const ReplicaSight seen = sight(client, seat, shared);
-    if (decide(backend_.topology(), view, &row, seen).reason == Reason::kBehindFloor) {
-      connection(client, seat)->require(0, true);  // asks for its offset
+      if (applied(seat) >= waiter.floor.offset) worker_.wake();
+    } else if (upstream != nullptr && upstream->ready() && !upstream->retired() &&
+               (first || upstream->gates().owed() == 0)) {
+      upstream->require(0, true);
     }
   }
 }
@@ -90,10 +97,7 @@ void Replica::on_applied() {
     worker_.clients().resume(*waiting);
     return true;
   });
-  for (const Waiter& each : waiters_) {
-    if (!next_door() || each.floor.epoch != epoch_) continue;
-    worker_.process().applied.want(worker_.index(), each.floor.offset);
-  }
+  for (const Waiter& each : waiters_) watch(*worker_.client(each.client), each, false);
 }
 
 void Replica::on_news() {

@@ -24,9 +24,9 @@ constexpr uint64_t kPollMs = 20;
 void ClientWait::prepare(std::span<const std::string_view> args, int protocol, uint64_t now_ms,
                          bool tapped, bool wrote) {
   wait_ = {.probe = is_wait_probe(args), .tapped = tapped};
-  if (wait_.probe && !wrote) wait_.offset = tapped ? 1 : 0;  // all that count have its writes
-  if (wait_.offset && args.size() == 4) {  // only Redis knows of its disk, and a mark is not on it
+  if (wait_.probe && !wrote) {
     wait_.trusted = !tapped;
+    if (tapped) wait_.offset = 1;  // all that count have its writes
     return;
   }
   wait_.aof = args.size() == 4;
@@ -52,7 +52,7 @@ void ClientWait::on_version(std::string_view hello) {
 }
 
 void ClientWait::on_mark(std::string_view answer) {
-  wait_.trusted = !wait_.offset && (wait_.trusted || answer.starts_with(':'));
+  wait_.trusted = wait_.trusted || answer.starts_with(':');
 }
 
 std::optional<Reply> ClientWait::on_untrusted(const Reply& reply) {

@@ -10,9 +10,10 @@
 namespace azimuth::shards {
 namespace {
 
-// By all workers, to each primary: a thousandth of its time. Keys of two slots cannot share a
-// TOUCH, but a pipeline with one for each key costs about as much as ReadSample reckons.
-constexpr uint32_t kCountedReadsOfShard = 1000;
+// By all workers of this node, to each primary: under a thousandth of its time. Keys of two slots
+// cannot share a TOUCH, but a pipeline with one for each key costs about as much as ReadSample
+// reckons.
+constexpr uint32_t kCountedReadsOfShard = 500;
 
 // A replica that was lost or silent is not read for so long.
 constexpr uint64_t kReplicaRestMs = 1000;
@@ -124,7 +125,8 @@ void ReadRouter::route(ClientContext& context, Call& call) {
     shards_.copies().of(context.pipeline.account(), *primary).want_soon(verdict.needs_ns);
   }
   if (verdict.passes()) {
-    if (primary->sample.draws()) primary->sample.add(context.client.identity, call.request);
+    if (primary->sample.draws())
+      primary->sample.add(context.client.identity->shared_from_this(), call.request);
   } else if (verdict.connection != nullptr &&
              context.pipeline.fences().reads_at_replica(call.slot)) {
     context.pipeline.fences().spoil(call.slot);  // it must not overtake those reads
@@ -139,7 +141,8 @@ void ReadRouter::route(ClientContext& context, Call& call) {
 
 void ReadRouter::count_at_primary(Server& primary, const ReadSample::Touch& touch) {
   Worker& worker = shards_.worker();
-  auto* const reader = worker.backend().pool().known(static_cast<const Identity*>(touch.reader));
+  auto* const reader =
+      worker.backend().pool().known(static_cast<const Identity*>(touch.reader.get()));
   if (reader == nullptr || !primary.has_slots) return;
   Account& account = *Account::of(*reader);
   if (worker.now_ms() < account.touch_denied_until_ms) return;

@@ -127,6 +127,8 @@ def a_clients_own_wait_counts_what_replicas_have(stage):
                         replica.redis.freeze()
                     assert client.cmd("SET", "k", "2") == "OK"
                     copies = max(client.pipeline(["WAIT", "0", "0"], ["WAIT", "1", "200"]))
+                    with node.client(timeout=30) as fresh:  # its only write is in the middle of a pipeline
+                        copies += fresh.pipeline(["WATCH", "w"], ["SET", "k", "3"], ["WAIT", "0", "0"])[2]
                     for replica in replicas:
                         replica.redis.thaw()
                     held(copies == 0, f"{user} at {node.name}: {copies} copies of what only the primary has")

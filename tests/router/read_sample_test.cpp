@@ -55,7 +55,7 @@ struct Reading {
   void read(const Words& args, const void* reader = nullptr) {
     if (!sample.draws()) return;
     ++drawn;
-    sample.add(reader, encode_request(args));
+    sample.add(ReadSample::Reader(ReadSample::Reader(), reader), encode_request(args));
   }
   void pass_time(std::uint64_t ms) {
     now_ms += ms;
