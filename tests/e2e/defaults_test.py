@@ -65,7 +65,7 @@ def a_read_does_not_wait_for_another_clients_write_under_way(stage: Stage) -> No
             assert writer.cmd("SET", "k", "old") == "OK"
             with lagging(primary.redis):
                 writer.send("SET", "k", "new")
-                wait_until(lambda: b"blocked_clients:1" in ask(primary.redis, "INFO", "clients"), what="the write waits")
+                wait_until(lambda: b"blocked_clients:1" in ask(primary.redis, "INFO", "clients"), what="a paused SET")
                 reads_next_door(reader)
                 assert reader.cmd("GET", "k") == b"old"
             assert writer.read() == "OK"
