@@ -890,8 +890,7 @@ constexpr SettingRow kRows[] = {
      .key = "wait_ms",
      .field = field<&Settings::reads, &ReadSettings::wait_ms>,
      .doc = "How long a read waits for the local replica to apply what it must see, before it "
-            "goes to the primary; ten times as long if that is in another region. 0: it goes at "
-            "once.",
+            "goes to the primary; at least 50 if that is in another region. 0: it goes at once.",
      .least = 0,
      .most = 1000},
     {.section = "reads",

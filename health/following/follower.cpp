@@ -71,8 +71,9 @@ void Follower::on_info(const Endpoint& address, const Info& info, Instant now) {
     if (!was_primary) server.promoted_at = now;
     if (!run_id.empty() && run_id != server.state.run_id) server.promoted_at.reset();
     if (info.thorough) {  // CONFIG RESETSTAT clears the count, so a 0 proves nothing later
-      // While the primary's machine is silent, a restart is how an operator may promote.
-      const bool replaces = primary() != nullptr && primary()->contact == Contact::kSilent;
+      // If the primary's machine is gone, a restart is how an operator may promote.
+      const bool replaces = primary() != nullptr && primary()->contact == Contact::kSilent &&
+                            now - primary()->answered_at >= kPatience;
       const bool restarted = run_id != server.state.run_id && !replaces;
       server.never_replicated = (server.never_replicated || restarted) &&
                                 info_value(info.reply, "total_net_repl_input_bytes") == "0";
@@ -82,6 +83,7 @@ void Follower::on_info(const Endpoint& address, const Info& info, Instant now) {
       server.zone = info_value(info.reply, "availability_zone").substr(0, kFollowedTextBytesMax);
     }
     server.contact = Contact::kAnswers;
+    server.answered_at = now;
     server.trouble.clear();
     server.reached = info.reached;
     server.provable = info.provable;

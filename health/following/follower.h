@@ -33,6 +33,7 @@ struct FollowedServer {
   Instant refusing_since = kNever;  // its first refusal since its last answer, other than -BUSY
 
   // As of its last answer:
+  Instant answered_at = {};
   std::string reached = {};  // its numeric address
   bool provable = false;     // azimuth can ask INFO on a connection, and then log out again
   // It is the only address, and its INFO replication has named no role. So its history is unknown,

@@ -11,8 +11,8 @@ namespace {
 constexpr uint64_t kEpochWaitMs = 1000;
 // How long a read waits for a replica's first answer if the primary is in another region.
 constexpr uint64_t kFarPatienceMs = 500;
-// A primary in another region is so far away that a read waits so many times as long for its floor.
-constexpr uint64_t kFarWaits = 10;
+// How long a read waits for its floor at least, if the primary is in another region.
+constexpr uint64_t kFarWaitMs = 50;
 
 }  // namespace
 
@@ -43,10 +43,11 @@ bool Replica::wait_for_replica(Client& client, const Pick& pick) {
   return true;
 }
 
-// Makes the client wait until a replica has reached its floor, for at most reads.wait_ms.
+// Makes the client wait until a replica has reached its floor, or its time is up.
 void Replica::wait(Client& client, const Position& floor) {
   const uint8_t bound = client.scope != nullptr ? kNoSeat : client.seat;
-  const uint64_t wait_ms = worker_.settings().reads.wait_ms * (backend_.distant() ? kFarWaits : 1);
+  const uint64_t wait_ms =
+      std::max<uint64_t>(worker_.settings().reads.wait_ms, backend_.distant() ? kFarWaitMs : 0);
   client.waited = true;
   client.awaited = floor.offset;  // shared floors may rise meanwhile, but not its goal
   client.wait = Wait::kApplied;
@@ -54,8 +55,8 @@ void Replica::wait(Client& client, const Position& floor) {
   watch(client, waiters_.back(), true);
 }
 
-// The tap pushes the offset of the replica next door. Another is asked: at `first`, and then one
-// question at a time, as long as its offset moves.
+// The tap pushes the offset of the replica next door. Another is asked: at `first`, and again when
+// its offset has moved or the timer has fired.
 void Replica::watch(const Client& client, const Waiter& waiter, bool first) {
   if (waiter.floor.epoch != epoch_) return;
   for (uint8_t seat = 0; seat < kReplicasReadMax; ++seat) {

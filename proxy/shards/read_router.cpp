@@ -10,10 +10,10 @@
 namespace azimuth::shards {
 namespace {
 
-// By all workers of this node, to each primary: under a thousandth of its time. Keys of two slots
+// By all workers of this node, to each primary: a thousandth of its time. Keys of two slots
 // cannot share a TOUCH, but a pipeline with one for each key costs about as much as ReadSample
 // reckons.
-constexpr uint32_t kCountedReadsOfShard = 500;
+constexpr uint32_t kCountedReadsOfShard = 1000;
 
 // A replica that was lost or silent is not read for so long.
 constexpr uint64_t kReplicaRestMs = 1000;

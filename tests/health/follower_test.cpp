@@ -311,11 +311,12 @@ TEST_CASE("follower: with a list of nodes") {
       CHECK(group.look() == 1);
     }
   }
-  SECTION("while the primary is silent, a restart promotes") {
+  SECTION("a restart promotes only if the primary has long been silent") {
+    const int silent_s = GENERATE(2, 11);
     group.servers[0].contact = Contact::kSilent;
-    CHECK(group.look() == 0);
+    CHECK(group.look(seconds(silent_s)) == 0);
     group.restart_from_snapshot(1);
-    CHECK(group.look() == 1);
+    CHECK(group.look() == (silent_s > 10 ? 1 : 0));
   }
   SECTION("CONFIG RESETSTAT hides no promotion") {
     group.promote(1);
