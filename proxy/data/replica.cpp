@@ -209,7 +209,7 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   // Replies are outstanding elsewhere (I7), perhaps on a connection retired for a slow reader.
   if (in_flight && current != connection(client, seat_of(*current))) return nullptr;
   client.chosen_ms = static_cast<uint32_t>(worker_.now_ms());
-  Scope::Sight shared = Floors::shared_sight(client);
+  Scope::Sight shared = there() ? Floors::shared_sight(client) : Scope::Sight();
   SessionView view = backend_.floors().view_of(client, shared);
   if (view.untagged && !in_flight && complete_floor(client)) [[unlikely]] {
     shared = Floors::shared_sight(client);

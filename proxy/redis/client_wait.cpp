@@ -24,9 +24,9 @@ constexpr uint64_t kPollMs = 20;
 void ClientWait::prepare(std::span<const std::string_view> args, int protocol, uint64_t now_ms,
                          bool tapped, bool wrote) {
   wait_ = {.probe = is_wait_probe(args), .tapped = tapped};
-  if (wait_.probe && !wrote) {
+  if (wait_.probe && !wrote) wait_.offset = tapped ? 1 : 0;  // all that count have its writes
+  if (wait_.offset && args.size() == 4) {  // only Redis knows of its disk, and a mark is not on it
     wait_.trusted = !tapped;
-    if (tapped) wait_.offset = 1;  // all that count have its writes
     return;
   }
   wait_.aof = args.size() == 4;
@@ -52,7 +52,7 @@ void ClientWait::on_version(std::string_view hello) {
 }
 
 void ClientWait::on_mark(std::string_view answer) {
-  wait_.trusted = wait_.trusted || answer.starts_with(':');
+  wait_.trusted = !wait_.offset && (wait_.trusted || answer.starts_with(':'));
 }
 
 std::optional<Reply> ClientWait::on_untrusted(const Reply& reply) {
@@ -62,6 +62,8 @@ std::optional<Reply> ClientWait::on_untrusted(const Reply& reply) {
     return Reply{reply.entry, error ? reply.text : std::string(own), {}};
   }
   wait_.head = reply.text.substr(0, reply.text.rfind(':'));
+  ReplyElement count;
+  if (ReplyReader(reply.text).next(count)) wait_.said = count.integer;
   wait_.counted = reply.entry;
   ask(Topic::kCopies, queue_.position_question());
   return std::nullopt;
@@ -73,7 +75,9 @@ std::optional<Reply> ClientWait::on_copies(std::string_view role, uint64_t now_m
   wait_.trusted = wait_.trusted && !counts_tap;
   if (!wait_.counted) return std::nullopt;
   if (!wait_.offset) wait_.offset = counts_tap ? 1 : offset;  // the WAIT below moves the offset
-  const int64_t copies = offset ? copies_at(role, *wait_.offset) : 0;  // 0: ROLE is forbidden, too
+  // If ROLE is forbidden too, Redis's own count will do only where there is no write to cover.
+  const int64_t unseen = wait_.offset == 0U ? wait_.said : 0;
+  const int64_t copies = offset ? copies_at(role, *wait_.offset) : unseen;
   if (!offset || copies >= wait_.replicas || now_ms >= wait_.until_ms) {
     const State done = std::exchange(wait_, {});
     return Reply{*done.counted, done.head + ":" + std::to_string(copies) + "\r\n", {}};

@@ -58,6 +58,7 @@ class ClientWait {
     std::optional<Entry> counted = {};    // the client's request, while azimuth counts
     std::optional<uint64_t> offset = {};  // that the replicas must reach
     std::string head = {};                // of the reply, in front of the count
+    int64_t said = 0;                     // Redis's own count
   };
 
   void ask(Topic topic, std::string_view bytes) { queue_.push(own_entry(topic), {}, bytes, false); }

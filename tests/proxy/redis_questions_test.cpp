@@ -473,8 +473,14 @@ TEST_CASE_METHOD(Waiting, "ClientWait gives Redis's answer to a probe that follo
   CHECK(role_says(100, {0, 1, 0, 99}, 1000) == "*2\r\n:1\r\n:2\r\n");
 
   wait.prepare(std::vector<std::string_view>{"WAIT", "0", "0"}, 3, 1000, false, false);
-  CHECK(send().empty());
-  CHECK(wait.trusted());
+  wait.on_mark(":0\r\n");
+  REQUIRE_FALSE(wait.trusted());
+  wait.on_untrusted({request, ":0\r\n", ""});
+  CHECK(role_says(100, {0, 99}, 1000) == ":2\r\n");
+
+  wait.prepare(std::vector<std::string_view>{"WAIT", "0", "0"}, 3, 1000, false, false);
+  wait.on_untrusted({request, ":1\r\n", ""});
+  CHECK(text_of(wait.on_copies("-NOPERM\r\n", 1000)) == ":1\r\n");
 }
 
 TEST_CASE_METHOD(Waiting, "ClientWait claims no unseen copy for a probe that follows a write") {
