@@ -162,9 +162,8 @@ TEST_CASE("all parts of a pipeline are counted alike, within the share") {
     if (words.size() > 1) reading.read(words);
     reading.pass_time(5);
   }
-  const auto [least, most] =
-      std::ranges::minmax({reading.counted["first"], reading.counted["second"],
-                           reading.counted["third"], reading.counted["last"]});
+  const auto [least, most] = std::minmax({reading.counted["first"], reading.counted["second"],
+                                          reading.counted["third"], reading.counted["last"]});
   CAPTURE(reading.counted);
   CHECK(least >= 1000);
   CHECK(100 * (most - least) <= load.spread_percent * least);
