@@ -55,7 +55,7 @@ constexpr std::array<Row, 64> kRows = {{
     {Defect::kAllAcksCount, "all_acks_count", "beside_one_that_does_not_vote", 1},
     {Defect::kWriteAfterLease, "write_after_lease", "leader_is_cut_off", 1},
     {Defect::kEpochsCompared, "epochs_compared", "leader_is_cut_off", 2},
-    {Defect::kTapOfAnotherProcess, "tap_of_another_process", "replicas_restart", 16},
+    {Defect::kTapOfAnotherProcess, "tap_of_another_process", "replicas_restart", 24},
     {Defect::kTooFewDirect, "too_few_direct", "one_of_the_direct_dies", 1},
     {Defect::kOwnSource, "own_source", "neighbours", 1},
     {Defect::kBehindFeeds, "behind_feeds", "source_lags", 100},
@@ -71,7 +71,7 @@ constexpr std::array<Row, 64> kRows = {{
     {Defect::kConfigNotRestored, "config_not_restored", "users_and_restarts", 100},
     {Defect::kReadsWithOldUsers, "reads_with_old_users", "one_lacks_a_user", 1},
     {Defect::kDriftIgnored, "drift_ignored", "user_is_changed_directly", 2},
-    {Defect::kReadBeforeTag, "read_before_tag", "following", 7},
+    {Defect::kReadBeforeTag, "read_before_tag", "reads_alternate", 3},
     {Defect::kTagIgnored, "tag_ignored", "reads_next_door", 3},
     {Defect::kFloorNotShared, "floor_not_shared", "following", 2},
     {Defect::kBystanderTold, "bystander_told", "announced_writes_are_lost", 1},
@@ -86,7 +86,7 @@ constexpr std::array<Row, 64> kRows = {{
     {Defect::kQueuedCountKept, "queued_count_kept", "shards", 100},
     {Defect::kAskingAnswered, "asking_answered", "shards", 1},
     {Defect::kReplicaAsCurrent, "replica_as_current", "shards", 1},
-    {Defect::kOvertakingReadKept, "overtaking_read_kept", "shards", 12},
+    {Defect::kOvertakingReadKept, "overtaking_read_kept", "shards", 18},
 }};
 
 // A group that only hangs has not shown what the defect does.
