@@ -17,7 +17,7 @@ from resp import Closed
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "faults"))
 
-from consistency import check_sessions  # noqa: E402
+from consistency import Failover, check_sessions  # noqa: E402
 from sessions import Load, summary  # noqa: E402
 
 ZONES = {"a1": "a", "b1": "a", "c1": "b", "d1": "b"}  # by the names that a Cluster gives
@@ -264,12 +264,15 @@ def the_primary_dies_and_nothing_is_lost(stage):
         others = [node for node in cluster.nodes if node is not a1]
         with Load(stage, others, count=3) as load, QuorumWriter(others[0]) as writer:
             load.progress(20)
+            began = time.monotonic()
             a1.kill(redis=True)
             winner = cluster.wait_primary(but=a1, among=others)
+            failover = Failover(began, time.monotonic())
             load.progress(20)
             writer.stop()
             history = load.stop()
-        judge(history)
+        verdict = check_sessions(history, [failover])  # the load's last `async` writes may be lost, the writer's not
+        held(not verdict.violations, verdict)
         check_written(writer, winner)
         a1.redis.start()
         a1.start()
