@@ -315,7 +315,6 @@ bool own_connection(Worker& worker, Client& client) {
   const bool there = client.pinned() && client.owed.allows(client.dedicated);
   if (!there && !drained_or_wait(client)) return false;
   if (client.dedicated == nullptr) worker.backend().pool().lend(client);
-  client.dedicated->wear_name();
   client.load.forget();
   return true;
 }

@@ -23,6 +23,11 @@ class BackendConnection : public ServerConnection, protected StreamUser {
  public:
   Role role() const { return role_; }
   const RoleTraits& traits() const { return traits_; }
+  // From one shared connection to the primary to another, while it carries no client's request.
+  void set_role(Role role) {
+    role_ = role;
+    traits_ = traits_of(role);
+  }
   // Null for the connection that judges logins.
   Identity* identity() const { return identity_; }
   const Connector& connector() const { return connector_; }
@@ -76,8 +81,8 @@ class BackendConnection : public ServerConnection, protected StreamUser {
 
   Backend& backend_;
   Identity* identity_;
-  const Role role_;
-  const RoleTraits traits_;
+  Role role_;
+  RoleTraits traits_;
   const bool followed_;  // it was made for followed servers
   uint8_t protocol_;
   bool needs_lease_;

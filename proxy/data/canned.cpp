@@ -56,6 +56,8 @@ std::string canned_text(Canned canned, const Topology& topology, const Connector
       return "-CLUSTERDOWN azimuth: the command could not be sent before its client had closed; it "
              "did not run\r\n";
     case Canned::kClusterDown:
+      if (is_full(connector.refusal())) return connector.refusal();
+      break;
     case Canned::kNotCounted:
     case Canned::kNone:
       break;

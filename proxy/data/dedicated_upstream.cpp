@@ -19,6 +19,7 @@ Client* DedicatedUpstream::owner() { return worker_.client(owner_); }
 void DedicatedUpstream::lend_to(Client& client) {
   owner_ = client.self;
   client.dedicated = this;
+  wear_name();
 }
 
 void DedicatedUpstream::bind_to_owner() { owner()->keep_dedicated = tainted_ = true; }
@@ -38,8 +39,7 @@ bool DedicatedUpstream::take_back(bool pool_has_room) {
   end_loan();
   pause_reading(false);
   idle_since_ms_ = worker_.now_ms();
-  const auto of_client = [](const Entry& entry, uint64_t) { return !entry.injected; };
-  const bool done = ready() && !quorum_.asking() && queue_.find(of_client).index == queue_.size();
+  const bool done = ready() && serves_nobody();
   if (done && !tainted_ && pool_has_room) return true;
   // The position of the client's last write may still be on its way.
   done && !queue_.empty() ? retire() : close();
@@ -74,7 +74,8 @@ void DedicatedUpstream::disconnect() {
   parked_since_ms_ = 0;
   needs_lease_ = true;
   reported_quiet_ = false;
-  name_.clear();
+  // HELLO may still be queued, so the next connection may get the name or not.
+  if (name_ != "") name_.reset();
 }
 
 void DedicatedUpstream::close() {
@@ -90,8 +91,8 @@ void DedicatedUpstream::close() {
 void DedicatedUpstream::unblock() {
   if (connector_.client_id() == 0) return;
   const std::string id = std::to_string(connector_.client_id());
-  Upstream* const bulk_writes = identity_->bulk[static_cast<size_t>(Role::kWrites)];
-  for (Upstream* writes : {identity_->slot(Role::kWrites), bulk_writes}) {
+  Upstream* const next = identity_->lone ? identity_->any_shared() : identity_->slot(Role::kWrites);
+  for (Upstream* writes : {next, identity_->bulk[static_cast<size_t>(Role::kWrites)]}) {
     if (writes == nullptr || !writes->ready()) continue;
     writes->send(own_entry(), {},
                  own_request(std::vector<std::string_view>{"CLIENT", "UNBLOCK", id}));
@@ -102,6 +103,7 @@ void DedicatedUpstream::on_tick(uint64_t now_ms) {
   if (parked() && now_ms - parked_since_ms_ > io_.deadline_ms(kHandOverMsMax)) {
     return lost("its redis leads no longer, and is silent", false);
   }
+  if (ready() && owner() != nullptr) owner()->identity->watched = true;
   // As long as other connections get through, waiting for one's turn is no outage.
   if (turn_ == Turn::kWaits) connector_.count_outage_from(backend_.pool().connects().served_ms);
   Upstream::on_tick(now_ms);
@@ -132,7 +134,7 @@ void DedicatedUpstream::wear_name() {
   name_ = session.name();
   // An ACL may forbid CLIENT SETNAME, but not HELLO.
   const std::vector<std::string_view> hello = {"HELLO", protocol_ == 3 ? "3" : "2", "SETNAME",
-                                               name_};
+                                               *name_};
   send(own_entry(), {}, own_request(hello));
 }
 

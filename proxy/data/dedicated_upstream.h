@@ -29,6 +29,7 @@ class DedicatedUpstream final : public Upstream {
   // --- the loan
   // Null while the connection is in the pool.
   Client* owner();
+  // The connection takes the client's name.
   void lend_to(Client& client);
   // Ends the loan. True: it can be lent again. Otherwise it closes.
   bool take_back(bool pool_has_room);
@@ -38,7 +39,7 @@ class DedicatedUpstream final : public Upstream {
   void bind_to_owner();
 
   // --- state in Redis
-  // Gives the connection its owner's name, which Redis shows in SLOWLOG and the like.
+  // Gives the connection its owner's new name, which Redis shows in SLOWLOG and the like.
   void wear_name();
   // The owner's login is about to be queued. It leaves when all in front of it is answered, and
   // nothing follows before its own reply, for the reason that role.h gives at Role::kAuth.
@@ -143,7 +144,7 @@ class DedicatedUpstream final : public Upstream {
   uint32_t own_confirmations_ = 0;  // still to come for subscriptions that azimuth has restored
   uint64_t idle_since_ms_ = 0;
   uint64_t parked_since_ms_ = 0;
-  std::string name_;
+  std::optional<std::string> name_ = "";  // that Redis has for it; nothing: that is not known
   std::string secret_word_;  // of prove_in_step()
   std::optional<MonitorFilter> monitor_;
   FrameCount opaque_frames_;  // finds the messages among bytes that pass unread

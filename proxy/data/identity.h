@@ -1,5 +1,7 @@
 // On whose behalf a connection to Redis speaks, and the connections that do. Every command runs as
 // its client's user, so two users never share a connection (I9). Owned by one worker.
+//
+// Large because it also keeps what Redis has said about that user's rights.
 #pragma once
 
 #include <algorithm>
@@ -9,6 +11,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -27,6 +30,9 @@ namespace shards {
 struct Account;
 }
 
+// How long a connection that is not needed any more stays open.
+inline constexpr uint32_t kSurplusIdleMsMax = 2'000;
+
 // The pool owns it. Another owner only keeps it readable: see Pool::known().
 struct Identity : std::enable_shared_from_this<Identity> {
   bool logged_in = false;  // false: Redis's default user, without AUTH
@@ -41,17 +47,30 @@ struct Identity : std::enable_shared_from_this<Identity> {
 
   // The connection of that role, which may be retired; null until it is first needed.
   Upstream*& slot(Role role, uint8_t seat = 0) { return slots[static_cast<size_t>(role) + seat]; }
+  // Those of the roles that share the primary.
+  std::span<Upstream*> primary_slots() { return {slots.data(), kSharedRoles}; }
+  // The first of them that exists; null if none does.
+  Upstream* any_shared() {
+    const auto found = std::ranges::find_if(primary_slots(), std::identity());
+    return found != primary_slots().end() ? *found : nullptr;
+  }
   bool reads_at_replica() const {
     return std::any_of(slots.begin() + static_cast<size_t>(Role::kReplica), slots.end(),
                        [](const Upstream* each) { return each != nullptr; });
   }
   std::array<Upstream*, static_cast<size_t>(Role::kReplica) + kReplicasReadMax> slots{};
   // By role: a second shared connection to a distant primary, for clients with much in flight.
-  std::array<Upstream*, static_cast<size_t>(Role::kDedicated)> bulk{};
+  std::array<Upstream*, kSharedRoles> bulk{};
   std::vector<DedicatedUpstream*> idle;          // ready to be lent; the longest unused first
   std::map<std::string, Upstream*> for_changes;  // by the address of a followed server
   std::shared_ptr<shards::Account> account;      // its connections to the shards of a Redis Cluster
   uint32_t clients = 0;
+  // It is one of many identities and has, or last had, a single client. That client can delay
+  // nobody else, so one connection to each server is enough (connections.md).
+  bool lone = false;
+  // Since the last tick it had a lent or shard connection to the primary, whose end would show that
+  // Redis has thrown the user out.
+  bool watched = false;
   uint64_t unused_since_ms = 0;
   // The primary's last verdict on the login, and when the connection that got it was dialed.
   bool accepted = false;

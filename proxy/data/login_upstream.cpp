@@ -49,7 +49,7 @@ void LoginUpstream::on_given_up() {
 void LoginUpstream::on_tick(uint64_t now_ms) {
   Upstream::on_tick(now_ms);
   const bool answered = identity_ != nullptr && ready() && queue_.empty() && !hand_over_.held();
-  if (!answered && !long_unused(now_ms)) return;
+  if (!answered && !long_unused()) return;
   disconnect();
   asleep_ = true;
 }

@@ -63,8 +63,10 @@ bool Losses::gets_error(const Client& client, uint16_t command, bool blocks) con
 
 bool Losses::ends(const Upstream& upstream, const Entry& entry, Canned canned) {
   Client* const client = worker_.client(entry.client);
-  // The connection limit of the primary's node is reported as an error, like Redis's `maxclients`.
-  const bool limited = canned == Canned::kClusterDown && upstream.connector().over_limit();
+  // Reconnecting does not help against a limit on connections, at Redis or at the primary's node.
+  const Connector& connector = upstream.connector();
+  const bool limited =
+      canned == Canned::kClusterDown && (connector.over_limit() || is_full(connector.refusal()));
   if (client == nullptr || !means_loss(canned) || limited ||
       gets_error(*client, entry.command, entry.topic == Topic::kBlocking)) {
     return false;
@@ -74,7 +76,8 @@ bool Losses::ends(const Upstream& upstream, const Entry& entry, Canned canned) {
 }
 
 bool Losses::ends_unknown(Client& client, uint16_t command, bool blocks) {
-  if (gets_error(client, command, blocks)) return false;
+  if (gets_error(client, command, blocks) || is_full(worker_.backend().login().why_not_known()))
+    return false;
   end_later(client);
   return true;
 }

@@ -9,9 +9,9 @@
 namespace azimuth {
 namespace {
 
-// Replies from a distant primary come in waves, so that many dedicated connections are idle for a
-// moment. Those beyond the limit are kept for this long.
-constexpr uint32_t kSurplusIdleMsMax = 2'000;
+// Among so few identities none is lone. Their spare connections cost little, and let their clients
+// go on after a password has changed.
+constexpr size_t kFewIdentities = 5;
 constexpr size_t kLoginConnectionsMax = 32;
 
 bool is_lent(Upstream& upstream) {
@@ -68,9 +68,16 @@ void Pool::adopt(Client& client, Identity& identity) {
   if (client.identity != nullptr) --client.identity->clients;
   client.identity = &identity;
   ++identity.clients;
+  set_lone(identity);
   backend_.floors().enter_scope(client);
   // Every user keeps a connection, whose end shows when Redis throws that user out.
   if (identity.logged_in && client.dedicated == nullptr) shared(identity, Role::kReads).connect();
+}
+
+void Pool::set_lone(Identity& identity) const {
+  if (identity.clients == 0) return;
+  identity.lone =
+      identity.logged_in && identity.clients == 1 && identities_.size() > kFewIdentities;
 }
 
 void Pool::renew_identity(Client& client) {
@@ -134,6 +141,23 @@ std::optional<bool> Pool::still_accepts(Identity& identity, uint64_t since_ms) {
 }
 
 // --- connections -------------------------------------------------------------------------------
+
+// A lone identity's connection changes its role when it is free. So each role still has a
+// connection to itself, and a second client never waits behind the first one's write or script.
+Upstream& Pool::fill(Identity& identity, Role role, uint8_t seat) {
+  if (!identity.lone || !traits_of(role).shares_primary()) return make(&identity, role, seat);
+  for (Upstream*& other : identity.primary_slots()) {
+    if (other == nullptr || other->retired() || !other->serves_nobody()) continue;
+    other->set_role(role);
+    return *std::exchange(other, nullptr);
+  }
+  return make(&identity, role);
+}
+
+Upstream& Pool::for_questions(Identity& identity) {
+  Upstream* const only = identity.lone ? identity.any_shared() : nullptr;
+  return only != nullptr && !only->retired() ? *only : shared(identity, Role::kReads);
+}
 
 Upstream& Pool::make(Identity* identity, Role role, uint8_t seat) {
   std::unique_ptr<Upstream> fresh;
@@ -208,7 +232,8 @@ void Pool::take_back(Client& client) {
   DedicatedUpstream* const own = client.dedicated;
   if (own == nullptr) return;
   auto& idle = own->identity()->idle;
-  const bool room = idle.size() < idle_max() || backend_.distant();  // see expire()
+  // Replies from a distant primary come in waves, so that many connections are idle for a moment.
+  const bool room = idle.size() < idle_max() || backend_.distant();
   if (own->take_back(room && !own->is_old())) idle.push_back(own);
 }
 
@@ -217,7 +242,7 @@ size_t Pool::idle_max() const {
 }
 
 void Pool::keep_spare(Identity& identity) {
-  if (!identity.idle.empty() || worker_.draining() || backend_.sparing()) return;
+  if (!identity.idle.empty() || identity.lone || worker_.draining() || backend_.sparing()) return;
   identity.idle.push_back(&make_dedicated(identity));
   identity.idle.back()->connect();  // may fail at once, and leave the pool
 }
@@ -305,12 +330,28 @@ void Pool::publish_counts() {
   metrics.dedicated_idle.set(idle);
 }
 
+// A lone identity keeps one connection to the primary, whose end shows when Redis throws it out.
+void Pool::keep_one(Identity& identity) {
+  const bool watched = std::exchange(identity.watched, false);
+  if (!identity.lone || identity.clients == 0) return;
+  bool kept = watched;
+  for (Upstream* each : identity.primary_slots()) {
+    if (each == nullptr || !each->ready() || each->retired()) continue;
+    if (std::exchange(kept, true) && each->unused_for(kSurplusIdleMsMax)) each->close();
+  }
+  if (!watched && identity.any_shared() == nullptr && !backend_.sparing())
+    shared(identity, Role::kReads).connect();
+}
+
 // Closes the identity's connections that have been unused for long. True: the identity may go, too.
 bool Pool::expire(Identity& identity, uint64_t now_ms) {
-  const size_t spares = backend_.sparing() ? 0 : 1;
+  set_lone(identity);
+  keep_one(identity);
+  const size_t spares = backend_.sparing() || identity.lone ? 0 : 1;
+  const size_t most = identity.lone ? 0 : idle_max();
   while (identity.idle.size() > spares &&
          now_ms - identity.idle.front()->idle_since_ms() >
-             (identity.idle.size() > idle_max() ? kSurplusIdleMsMax : kDedicatedIdleMsMax)) {
+             (identity.idle.size() > most ? kSurplusIdleMsMax : kDedicatedIdleMsMax)) {
     identity.idle.front()->close();
   }
   if (identity.clients != 0 || &identity == &default_identity()) {
@@ -318,8 +359,9 @@ bool Pool::expire(Identity& identity, uint64_t now_ms) {
     return false;
   }
   if (identity.unused_since_ms == 0) identity.unused_since_ms = now_ms;
-  const uint64_t grace_ms = identities_.size() <= kIdentitiesUnusedMax ? kIdentityUnusedMsMax : 0;
-  if (now_ms - identity.unused_since_ms <= grace_ms) return false;
+  const uint64_t grace_ms = identity.lone ? kSurplusIdleMsMax : kIdentityUnusedMsMax;
+  const bool room = identities_.size() <= kIdentitiesUnusedMax;
+  if (now_ms - identity.unused_since_ms <= (room ? grace_ms : 0)) return false;
   const auto its = [&](Upstream& each) { return each.identity() == &identity; };
   // A client of another identity may wait for a SELECT there, or keep a connection that it was lent
   // before it logged in again.

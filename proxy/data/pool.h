@@ -67,9 +67,11 @@ class Pool {
   // The identity's connection of that role, which must not be kDedicated. `seat` is for kReplica.
   Upstream& shared(Identity& identity, Role role, uint8_t seat = 0) {
     Upstream*& slot = identity.slot(role, seat);
-    if (slot == nullptr || slot->retired()) slot = &make(&identity, role, seat);
+    if (slot == nullptr || slot->retired()) slot = &fill(identity, role, seat);
     return *slot;
   }
+  // A connection to the primary for azimuth's own questions as this user.
+  Upstream& for_questions(Identity& identity);
   // The one beside `shared`, a shared connection to the primary, for clients with much in flight.
   Upstream& bulk(const Upstream& shared);
   // The connection that judges every client's AUTH.
@@ -102,11 +104,14 @@ class Pool {
   void free_closed() { closed_.clear(); }
 
  private:
+  void set_lone(Identity& identity) const;
+  Upstream& fill(Identity& identity, Role role, uint8_t seat);
   Upstream& make(Identity* identity, Role role, uint8_t seat = 0);
   DedicatedUpstream& make_dedicated(Identity& identity);
   size_t idle_max() const;
   void retire_stuck();
   void publish_counts();
+  void keep_one(Identity& identity);
   bool expire(Identity& identity, uint64_t now_ms);
 
   Worker& worker_;

@@ -384,7 +384,7 @@ void Replica::count_reads() {
   for (const ReadSample::Touch& each : sample_.take(now)) {
     Identity* const reader = backend_.pool().known(static_cast<const Identity*>(each.reader.get()));
     if (reader == nullptr || now < reader->touch_denied_until_ms) continue;
-    Upstream& primary = backend_.pool().shared(*reader, Role::kReads);
+    Upstream& primary = backend_.pool().for_questions(*reader);
     if (!primary.ready() || primary.front_age_us() > kBusyUs) continue;
     primary.send(own_entry(Topic::kTouch, worker_.now_us()), {}, each.command());
   }
@@ -410,7 +410,7 @@ void Replica::ask_for_proof() {
   // The reader's connection to the primary is made at once and stays in use: once its password has
   // changed, no new one can be made.
   const bool followed = backend_.topology().followed;
-  Upstream& primary = backend_.pool().shared(*reader, Role::kReads);
+  Upstream& primary = backend_.pool().for_questions(*reader);
   if (!followed && primary.connector().may_retry(now)) primary.connect();
   if (!due) return;
   asked_ms_ = now;

@@ -145,7 +145,7 @@ void ReplicaLoginUpstream::pass_on(const Reply& reply) {
 }
 
 void ReplicaLoginUpstream::on_tick(uint64_t now_ms) {
-  if ((retired() && forsaken()) || long_unused(now_ms)) return close();
+  if ((retired() && forsaken()) || long_unused()) return close();
   const bool patient = backend_.topology().cut_off() || intake_.partly_delivered();
   const uint64_t silent_ms = patient ? kLinkSilentMsMax : kLoginSilenceMsMax;
   const bool owes = connector_.opening() || (!paused() && front_age_us() > silent_ms * 1000);

@@ -242,7 +242,7 @@ void ReplicaUpstream::seek_vouching(uint64_t now_ms) {
     return;
   }
   primary_asked_ms_ = now_ms;
-  Upstream& primary = backend_.pool().shared(*identity_, Role::kReads);
+  Upstream& primary = backend_.pool().for_questions(*identity_);
   if (primary.ready()) primary.ask_offset();
 }
 
@@ -336,11 +336,11 @@ void ReplicaUpstream::tend() {
   seek_vouching(now_ms);
 }
 
-void ReplicaUpstream::on_tick(uint64_t now_ms) {
+void ReplicaUpstream::on_tick(uint64_t) {
   if (retired() && forsaken()) return close();
   // While reads come, Replica's own timer does this, and knows whether the worker itself was late.
   if (!backend_.replica().awake()) tend();
-  if (!long_unused(now_ms)) return;
+  if (!long_unused()) return;
   backend_.replica().on_lost(seat_, false, read_by_ms_);  // the next may reach another process
   close();
 }

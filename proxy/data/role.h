@@ -30,6 +30,9 @@ enum class Role : uint8_t {
   kReplica,
 };
 
+// The roles in front of kDedicated share a connection to the primary.
+inline constexpr size_t kSharedRoles = static_cast<size_t>(Role::kDedicated);
+
 struct RoleTraits {
   CommandRoute route = CommandRoute::kWrites;  // the label of its commands in the metrics
   bool shared = true;                          // pipelines the commands of many clients

@@ -152,8 +152,8 @@ void SharedUpstream::move_others(const Client& staying) {
 
 // With a password that has expired only one connection keeps trying, which shows a deleted user.
 bool SharedUpstream::wanted() const {
-  return identity_->clients != 0 &&
-         (role() == Role::kReads || greeting_of(connector_.refusal()) != Greeting::kWrongPassword);
+  return identity_->clients != 0 && (role() == Role::kReads || identity_->lone ||
+                                     greeting_of(connector_.refusal()) != Greeting::kWrongPassword);
 }
 
 void SharedUpstream::retarget() {
@@ -171,9 +171,9 @@ void SharedUpstream::on_tick(uint64_t now_ms) {
     answer_all(Canned::kClusterDown);
   Upstream::on_tick(now_ms);
   // While the user reads at a replica, only this connection shows when the primary deletes it.
-  const bool watches_user =
-      role() == Role::kReads && identity_->logged_in && identity_->reads_at_replica();
-  if ((bulk || !watches_user) && long_unused(now_ms)) return close();
+  const bool watches_user = (role() == Role::kReads || identity_->lone) && identity_->logged_in &&
+                            identity_->reads_at_replica();
+  if ((bulk || !watches_user) && long_unused()) return close();
   // The clock is not reset: if the next client at the front is slow too, it is cut at once.
   const bool overdue = stuck_since_ms_ != 0 && now_ms - stuck_since_ms_ > kHeldUpMsMax;
   if (overdue && paused() && !queue_.empty()) {

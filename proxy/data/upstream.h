@@ -37,6 +37,10 @@ class Upstream : public BackendConnection {
   // It takes no new requests, and closes when the outstanding ones are answered.
   bool retired() const { return retired_; }
   size_t outstanding() const { return queue_.size(); }
+  // Only azimuth's own requests are outstanding.
+  bool serves_nobody();
+  // It is ready, and has had nothing to do for longer than `ms`.
+  bool unused_for(uint64_t ms) const;
   // How long Redis has owed the oldest reply; 0 if it owes none.
   uint32_t front_age_us();
 
@@ -187,8 +191,8 @@ class Upstream : public BackendConnection {
   // `has_state`: they depend on azimuth's own requests among them, or on a transaction.
   // `eager`: connect even though nothing is queued.
   void follow_primary(bool has_state, bool eager);
-  // It is a sidecar's or a bulk connection, and unused for so long that it should be closed.
-  bool long_unused(uint64_t now_ms) const;
+  // It is of a kind that is not kept in store, and unused for so long that it should be closed.
+  bool long_unused() const;
   // No client waits for any outstanding reply, and none of the requests needs to run.
   bool forsaken();
 

@@ -178,9 +178,19 @@ bool Upstream::blocks() {
 
 // --- ending ------------------------------------------------------------------------------------
 
-bool Upstream::long_unused(uint64_t now_ms) const {
-  return (backend_.sparing() || bulk) && !worker_.draining() && ready() && queue_.empty() &&
-         waiting_.empty() && !hand_over_.held() && now_ms - heard_ms_ > kSparingIdleMsMax;
+bool Upstream::serves_nobody() {
+  const auto of_client = [](const Entry& entry, uint64_t) { return !entry.injected; };
+  return !quorum_.asking() && quorum_.empty() && queue_.find(of_client).index == queue_.size();
+}
+
+bool Upstream::unused_for(uint64_t ms) const {
+  return !worker_.draining() && ready() && queue_.empty() && !hand_over_.held() &&
+         worker_.now_ms() - heard_ms_ > ms;
+}
+
+bool Upstream::long_unused() const {
+  return (backend_.sparing() || bulk || (traits_.at_replica && identity_->lone)) &&
+         unused_for(kSparingIdleMsMax);
 }
 
 bool Upstream::forsaken() {

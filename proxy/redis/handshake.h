@@ -23,6 +23,11 @@ enum class Greeting : uint8_t {
 };
 Greeting greeting_of(std::string_view reply);
 
+// Redis has turned the connection away because of its `maxclients`.
+inline bool is_full(std::string_view reply) {
+  return reply.starts_with("-ERR max number of clients");
+}
+
 // "-ERR text\r\n" becomes "ERR text".
 inline std::string_view error_text(std::string_view reply) {
   return reply.substr(1, reply.find('\r') - 1);

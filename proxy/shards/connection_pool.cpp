@@ -105,8 +105,14 @@ void ConnectionPool::flush() {
 bool ConnectionPool::is_needless(ShardConnection& connection, uint64_t now_ms) const {
   if (connection.outstanding() != 0 || connection.borrower != nullptr || connection.is_feed())
     return false;
-  if (connection.via() == Via::kOwn && connection.is_old()) return true;
-  if (connection.via() == Via::kOwn) return now_ms - connection.heard_ms() > kDedicatedIdleMsMax;
+  const Via via = connection.via();
+  const uint64_t idle_ms = now_ms - connection.heard_ms();
+  // A blocked client may be waiting for a push on the notifying one.
+  if (connection.account().identity->lone && via != Via::kShared && via != Via::kNotifying &&
+      idle_ms > (via == Via::kReplica ? kSparingIdleMsMax : kSurplusIdleMsMax)) {
+    return true;
+  }
+  if (via == Via::kOwn) return connection.is_old() || idle_ms > kDedicatedIdleMsMax;
   return sharing(connection) == nullptr || !connection.account().identity->account;
 }
 
@@ -123,6 +129,8 @@ void ConnectionPool::on_tick(uint64_t now_ms) {
   for (const auto& each : open_) {
     Gauge& calls = each->ready() ? metrics.upstream_in_flight : metrics.upstream_queued;
     calls.add(static_cast<int64_t>(each->outstanding()));
+    if (each->ready() && &each->server() == shards_.push_clients().home())
+      each->account().identity->watched = true;
     if (each->via() != Via::kOwn) continue;
     const bool used = each->borrower != nullptr || each->is_feed();
     (used ? metrics.dedicated_in_use : metrics.dedicated_idle).add(1);

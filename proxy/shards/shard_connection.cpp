@@ -63,7 +63,7 @@ void ShardConnection::on_greeting(Greeting greeting, const std::string& reply) {
     server_.retry_at_ms = 0;
     shards_.worker().metrics().upstream_connects.add();
     shards_.connections().mark_dirty(*this);
-  } else if (greeting == Greeting::kUnavailable) {
+  } else if (greeting == Greeting::kUnavailable && !is_full(reply)) {
     fail(error_text(reply));
   } else {
     if (!std::exchange(account_->refusal_logged, true)) {

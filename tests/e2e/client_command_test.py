@@ -6,7 +6,7 @@ import time
 
 import harness
 from client_list import listing, own, own_id
-from harness import needs, server_has, wait_until
+from harness import needs, only_azimuth, server_has, wait_until
 from resp import Closed, RespError, encode
 from scenario import both, shows
 
@@ -252,6 +252,20 @@ def what_was_asked_before_does_not_take_a_transactions_answer(site):
     client = site.connect()
     for command in (["NOSUCH", "x"], ["MULTI"], ["CLIENT", "UNBLOCK", "0"], ["DISCARD"], ["PING"]):
         client.say(*command)
+
+
+@only_azimuth
+def slowlog_shows_no_other_clients_name(stage: harness.Stage) -> None:
+    """After a large reply, bob's reads borrow the connection that alice has used."""
+    redis = stage.redis("--slowlog-log-slower-than", "0")
+    front = stage.azimuth(redis, workers=1)
+    with redis.connect() as direct, front.connect() as alice, front.connect() as bob:
+        direct.cmd("SET", "large", "v" * 200_000)
+        alice.cmd("CLIENT", "SETNAME", "alice")
+        bob.cmd("GET", "large")
+        assert alice.pipeline(["MULTI"], ["PING"], ["EXEC"])[2] == ["PONG"]
+        bob.cmd("GET", "of-bob")
+        assert [each[5] for each in direct.cmd("SLOWLOG", "GET", 128) if each[3] == [b"GET", b"of-bob"]] == [b""]
 
 
 if __name__ == "__main__":

@@ -1,0 +1,139 @@
+#!/usr/bin/python3
+"""Clients with a user each: how many connections they take in each mode, that they still delay nobody, and what they
+hear at Redis's `maxclients`."""
+# load: 16 s, 25 % of a core
+# checks: dev --only second_client maxclients
+from collections.abc import Callable, Sequence
+from typing import Any
+
+import harness
+from cluster import Cluster
+from followed import Follower, ask, group, info
+from harness import Stage, only_azimuth, wait_until
+from resp import Client, Closed
+from redis_cluster import RedisCluster
+from sharded import Sharded, expect
+
+USERS = [f"pod{number}" for number in range(48)]
+RIGHTS = ("on", ">pw", "~*", "+@all", "allchannels")
+
+
+def add_users(admin: Client) -> None:
+    expect(admin.pipeline(*(["ACL", "SETUSER", user, *RIGHTS] for user in USERS)), ["OK"] * len(USERS))
+
+
+def logged_in(connect: Callable[[], Client], user: str) -> Client:
+    client = connect()
+    expect(client.cmd("AUTH", user, "pw"), "OK")
+    return client
+
+
+def connections_of_users(server: Any) -> int:
+    return ask(server, "CLIENT", "LIST").count(b" user=pod")
+
+
+def is_closed(client: Client) -> bool:
+    try:
+        return not client.silent(0.05) and client.read_to_end() == b""
+    except (Closed, ConnectionError):
+        return True
+
+
+def take_one_connection_each(connect: Callable[[], Client], servers: Sequence[Any], keys: Sequence[str]) -> None:
+    admin = connect()
+    add_users(admin)
+    clients = [logged_in(connect, user) for user in USERS]
+    for number, client in enumerate(clients):
+        if number % 2:
+            expect(client.cmd("HELLO", 3)[b"proto"], 3)
+        if number % 3 == 2:
+            client.raw("SUBSCRIBE", "news")
+            continue
+        for key in keys:
+            client.cmd("GET", key)
+            expect(client.cmd("SET", key, "v"), "OK")
+            expect(client.cmd("EVAL", "return redis.call('GET', KEYS[1])", 1, key), b"v")
+            expect(client.pipeline(["MULTI"], ["SET", key, "v"], ["EXEC"])[2], ["OK"])
+    wait_until(lambda: max(map(connections_of_users, servers)) <= 1.25 * len(USERS), 25, "one connection for each user")
+    # Whichever connection is left shows that its user is deleted.
+    expect(admin.cmd("ACL", "DELUSER", USERS[0], USERS[2]), 2)
+    wait_until(lambda: is_closed(clients[2]), what="the deleted subscriber is disconnected")
+    wait_until(lambda: is_closed(clients[0]), what="the deleted user is disconnected")
+    expect(clients[4].cmd("GET", keys[0]), b"v")
+
+
+@only_azimuth
+@harness.needs(redis=(6, 2))
+def before_one_redis(stage: Stage) -> None:
+    redis = stage.redis()
+    take_one_connection_each(stage.azimuth(redis, workers=2).connect, [redis], ["k"])
+
+
+@only_azimuth
+@harness.needs(redis=(6, 2))
+def at_a_replicas_node(stage: Stage) -> None:
+    with Cluster(stage, workers=2) as cluster:
+        primary = cluster.wait_whole()
+        node = next(each for each in cluster.nodes if each is not primary)
+        take_one_connection_each(node.client, [each.redis for each in cluster.nodes], ["k"])
+
+
+@only_azimuth
+@harness.needs(redis=(6, 2))
+def in_a_followed_group(stage: Stage) -> None:
+    servers = group(stage, 2)
+    node = Follower(stage, servers, near=servers[1:])
+    node.wait_primary(servers[0])
+    take_one_connection_each(node.client, servers, ["k"])
+
+
+@only_azimuth
+@harness.needs(redis=(6, 2))
+def over_shards(stage: Stage) -> None:
+    site = Sharded(stage, RedisCluster.of(stage), workers=2)
+    take_one_connection_each(site.connect, site.cluster.nodes, site.keys)
+
+
+@only_azimuth
+@harness.needs(redis=(6, 2))
+def a_second_client_does_not_wait_behind_a_paused_write(stage: Stage) -> None:
+    redis = stage.redis()
+    front, direct = stage.azimuth(redis, workers=1), redis.connect()
+    add_users(direct)
+    first, *others = [logged_in(front.connect, user) for user in USERS]
+    expect(first.cmd("GET", "k"), None)
+    expect(direct.cmd("CLIENT", "PAUSE", 600_000, "WRITE"), "OK")
+    first.send("SET", "k", "v")
+    wait_until(lambda: info(redis, "clients")["blocked_clients"] == "1", what="the write is paused")
+    expect(logged_in(front.connect, USERS[0]).cmd("GET", "k"), None)
+    expect(direct.cmd("CLIENT", "UNPAUSE"), "OK")
+    expect(first.read(), "OK")
+    expect(others[0].cmd("GET", "k"), b"v")
+
+
+@only_azimuth
+@harness.needs(redis=(6, 2))
+def maxclients_is_an_error_and_no_disconnect(stage: Stage) -> None:
+    """Redis has no room for a client's first write, and later none for asking whether newcomers need a password."""
+    redis = stage.redis()
+    front, direct = stage.azimuth(redis, workers=1, settings=["cluster.hold_timeout_ms=300"]), redis.connect()
+    add_users(direct)
+    client = logged_in(front.connect, USERS[0])
+    expect(client.cmd("GET", "k"), None)
+    expect(direct.cmd("CONFIG", "SET", "maxclients", 1), "OK")
+
+    def is_told(asking: Client, *command: object) -> bool:
+        """A Redis that resets the connection may give no reason."""
+        try:
+            return "ERR max number of clients" in str(asking.cmd(*command))
+        except (Closed, ConnectionError):
+            return False
+
+    assert is_told(client, "SET", "k", "v")
+    wait_until(lambda: is_told(front.connect(), "GET", "k"), what="a newcomer is told")
+    expect(direct.cmd("CONFIG", "SET", "maxclients", 100), "OK")
+    wait_until(lambda: client.cmd("SET", "k", "v") == "OK", what="the client goes on")
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
