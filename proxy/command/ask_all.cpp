@@ -9,7 +9,7 @@
 namespace azimuth {
 
 void ask_all(Worker& worker, Client& client, const Ask& ask, Gathered done) {
-  client.wait = Wait::kAnswer;
+  park(client, Wait::kAnswer);
   const auto finish = [&worker, ref = client.self, done = std::move(done)](const std::string& all) {
     end_wait(worker, ref, [&](Client& asking) { done(worker, asking, all); });
   };
@@ -19,9 +19,7 @@ void ask_all(Worker& worker, Client& client, const Ask& ask, Gathered done) {
 void end_wait(Worker& worker, ClientRef ref, const std::function<void(Client&)>& finish) {
   Client* const client = worker.client(ref);
   if (client == nullptr) return;
-  client->wait = Wait::kNone;
-  finish(*client);
-  if (!client->closing && client->wait == Wait::kNone) worker.clients().answered(*client);
+  worker.parking().continue_command({ref, client->wait}, [&] { finish(*client); });
 }
 
 void gather_from_workers(Worker& worker, const Ask& ask,

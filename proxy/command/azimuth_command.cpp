@@ -350,7 +350,7 @@ void perform_group_wish(Worker& worker, Client& client, std::span<const std::str
     kind = wish->kind;
     node = wish->node;
   }
-  client.wait = Wait::kAnswer;
+  park(client, Wait::kAnswer);
   const auto tell = [&worker, ref = client.self](const std::string& why_not) {
     worker.post([ref, why_not](Worker& home) {
       const std::string reply =

@@ -64,7 +64,7 @@ void finish_unblock(Worker& worker, Client& client, const ClientQuery& query,
 // Makes `client` wait for the search. `finish` runs only if the client is still connected.
 template <class Finish>
 void await_search(Worker& worker, Client& client, const ClientQuery& query, Finish finish) {
-  client.wait = Wait::kAnswer;
+  park(client, Wait::kAnswer);
   search_clients(
       worker, query, [&worker, ref = client.self, query, finish](const FoundClients& found) {
         end_wait(worker, ref, [&](Client& asking) { finish(worker, asking, query, found); });

@@ -33,7 +33,6 @@ struct UserBatch {
   size_t names_bytes = 0;
   size_t commands = 0;
   bool running = false, committing = false;
-  bool awaited = false;  // the client waits until the batch has ended
 };
 
 namespace {
@@ -112,7 +111,7 @@ void commit(Worker& worker, ClientRef ref, const config::Change& change,
 
 void finish_change(Worker& worker, Client& client, const std::string& reply) {
   if (reply.starts_with('-')) return answer(worker, client, reply);
-  client.wait = Wait::kAnswer;  // for commit()
+  park(client, Wait::kAnswer);  // for commit()
 }
 
 // Unless Redis's reply is an error, `spread` has to answer the client, in a later turn.
@@ -141,10 +140,7 @@ bool changes_users(const CommandRow& row) {
   return is(row, CommandId::kAclSetuser) || is(row, CommandId::kAclDeluser);
 }
 
-void wait_for_batch(Client& client) {
-  client.extra().batch->awaited = true;
-  client.wait = Wait::kAnswer;
-}
+void wait_for_batch(Client& client) { park(client, Wait::kBatch); }
 
 bool fits_batch(const UserBatch& batch, const CommandRow& row, const config::Change& change,
                 size_t bytes) {
@@ -187,7 +183,7 @@ void advance_batch(Worker& worker, const std::shared_ptr<UserBatch>& batch) {
   if (client == nullptr || batch->running) return;
   client->extra().batch.reset();
   worker.clients().uncork(*client);
-  if (batch->awaited) worker.clients().resume(*client);
+  worker.parking().wake(*client, Wait::kBatch);
 }
 
 Step run_in_batch(Worker& worker, Client& client, const Request& request, const CommandRow& row,
@@ -219,7 +215,7 @@ Step run_in_batch(Worker& worker, Client& client, const Request& request, const 
 
 // The command is dispatched again when the leader has answered.
 Step prepare(Worker& worker, Client& client, const Request& request, config::Change change) {
-  client.wait = Wait::kAnswer;
+  park(client, Wait::kAnswer);
   ask_leader(
       worker, {ConfigStep::kPrepare, std::move(change)}, patience(worker),
       [ref = client.self, bytes = std::string(request.bytes)](Worker& home,
@@ -227,7 +223,7 @@ Step prepare(Worker& worker, Client& client, const Request& request, config::Cha
         Client* const asking = home.client(ref);
         if (asking == nullptr) return;
         asking->extra().prepared = std::make_shared<PreparedChange>(PreparedChange{bytes, verdict});
-        home.clients().resume(*asking);
+        home.parking().wake(*asking, Wait::kAnswer);
       });
   return Step::kWait;
 }
@@ -252,7 +248,7 @@ bool is_public(Worker& worker) {
 
 void keep_heard(Worker& worker, Client& client, const std::string& reply) {
   client.extra().heard.push_back(reply);
-  worker.clients().resume(client);  // the command is dispatched again
+  worker.parking().wake(client, Wait::kNone);  // the command is dispatched again
 }
 
 void finish_get(Worker& worker, Client& client, const std::string& reply) {
@@ -424,7 +420,7 @@ void share_script(Worker& worker, Client& client, const std::string& name, std::
   change.names = {flush ? config::Name{config::Kind::kCommand, std::string(config::kScriptFlush)}
                         : config::Name{config::Kind::kScript, name}};
   change.script = std::move(body);
-  client.wait = Wait::kAnswer;
+  park(client, Wait::kAnswer);
   ask_leader(worker, {ConfigStep::kCommit, std::move(change)}, kScriptSharedWithin,
              [ref = client.self, reply](Worker& home, const ChangeVerdict&) {
                answer_later(home, ref, reply);

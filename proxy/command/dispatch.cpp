@@ -99,7 +99,7 @@ Step blocking(Worker& worker, Client& client, const Request& request, const Comm
   Entry entry = entry_for(client, &row, EntryKind::kNotify, Topic::kBlocking);
   entry.repeatable = false;
   worker.record_command(&row, CommandRoute::kDedicated);
-  client.wait = Wait::kBlocked;
+  park(client, Wait::kBlocked);
   client.dedicated->forward(client, entry, request.block, request.bytes);
   return Step::kDone;
 }
@@ -413,14 +413,14 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
   if (client.opaque) [[unlikely]]
     return pass_on(worker, client, request, row);
   if (client.dedicated != nullptr && client.dedicated->amid_line()) [[unlikely]] {
-    client.wait = Wait::kDrain;  // no answer of azimuth's may come inside a line of MONITOR
+    park(client, Wait::kDrain);  // no answer of azimuth's may come inside a line of MONITOR
     return Step::kWait;
   }
   if (client.corked && !joins_batch_or_wait(client, row)) [[unlikely]]
     return Step::kWait;
   if (!client.session.authenticated) [[unlikely]] {
     LoginRule& login = worker.backend().login();
-    // The login rule resumes the clients that wait for it, so they must wait for nothing else.
+    // A reply that is still owed could park the client for another reason.
     if (!login.lets(client).has_value() && !drained_or_wait(client)) return Step::kWait;
     if (login.awaits(client)) return Step::kWait;
     const std::optional<bool> lets = login.lets(client);

@@ -56,7 +56,7 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
     Upstream* current = client.owed.upstream();
     if (current == client.dedicated) return follow(*current);
     if (reads && current->role() == role && worker.backend().replica().takes_back(client, *row)) {
-      client.wait = Wait::kDrain;
+      park(client, Wait::kDrain);
       return nullptr;
     }
     // A request may follow a write or a script on its connection; only a read may follow a read.
@@ -69,7 +69,7 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
     if (current->traits().reads_only()) {
       client.mixed_credit = kMixedCredit;
     }
-    client.wait = Wait::kDrain;
+    park(client, Wait::kDrain);
     return nullptr;
   }
   if (row != nullptr && row->handling == Handling::kUrgent) [[unlikely]]
@@ -122,7 +122,7 @@ Upstream* by_load(Pool& pool, Client& client, Upstream& picked, const Request& r
     if (client.load.begins_bulk(now)) return &pool.bulk(picked);
   } else if (client.load.outgrows(now, client.owed.count()) && !picked.bulk) {
     client.load.move_with(now.command);
-    client.wait = Wait::kDrain;
+    park(client, Wait::kDrain);
     return nullptr;
   }
   return &picked;
@@ -236,7 +236,7 @@ void await_reply(Client& client, Upstream& upstream, Entry entry, std::string_vi
   entry.kind = EntryKind::kCollect;
   entry.topic = topic;
   client.extra().then = then;
-  client.wait = Wait::kAnswer;  // before forward(), which answers at once if Redis is away
+  park(client, Wait::kAnswer);  // before forward(), which answers at once if Redis is away
   upstream.forward(client, entry, {}, bytes);
 }
 
@@ -301,7 +301,7 @@ Step answer_in_turn(Worker& worker, Client& client, std::string_view text) {
 
 bool drained_or_wait(Client& client) {
   if (!client.owed.any()) return true;
-  client.wait = Wait::kDrain;
+  park(client, Wait::kDrain);
   return false;
 }
 

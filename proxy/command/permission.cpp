@@ -78,7 +78,7 @@ void finish_user_exists(Worker& worker, Client& client, const std::string& reply
     return worker.clients().close_when_flushed(client);
   }
   client.identity->existed_ms = worker.now_ms();
-  worker.clients().resume(client);  // the command is dispatched again
+  worker.parking().wake(client, Wait::kNone);  // the command is dispatched again
 }
 
 // --- a command under another name --------------------------------------------------------------
@@ -94,7 +94,7 @@ void remember_name(Worker& worker, Client& client, std::optional<const CommandRo
   names.insert_or_assign(std::exchange(client.extra().deferred, {}), real_row);
   if (!real_row) client.identity->unnamed_until_ms = worker.now_ms() + kUnnamedMs;
   client.extra().same_for_all.reset();  // it may have been about another setting
-  worker.clients().resume(client);      // the command is dispatched again
+  worker.parking().wake(client, Wait::kNone);  // the command is dispatched again
 }
 
 // Redis checks the number of arguments first, so a bare DEBUG needs no right and is never BUSY.
@@ -163,7 +163,7 @@ bool is_local(Worker& worker, const Client& client) {
 
 void finish_local_only(Worker& worker, Client& client, const std::string& reply) {
   client.extra().same_for_all = is_same_for_all(reply);
-  worker.clients().resume(client);  // the command is dispatched again
+  worker.parking().wake(client, Wait::kNone);  // the command is dispatched again
 }
 
 }  // namespace

@@ -29,7 +29,7 @@ void finish_script(Worker& worker, Client& client, const std::string& reply) {
   ReplyElement sha;
   if (ReplyReader(reply).next(sha) && !sha.is_error()) worker.backend().scripts().confirm(sha.text);
   client.extra().script_tried = true;
-  worker.clients().resume(client);
+  worker.parking().wake(client, Wait::kNone);
 }
 
 // Reloads a lost script for an EVALSHA inside MULTI. The usual SCRIPT LOAD in front of it would be

@@ -33,18 +33,42 @@ class Worker;
 struct Client;
 struct Identity;
 struct PreparedChange;
+struct Ticket;
 struct UserBatch;
 
-// What a client waits for before its next request is looked at.
+// Why a client is parked (parking.h).
 enum class Wait : uint8_t {
   kNone,
-  kDrain,     // all of its outstanding replies
-  kOutput,    // itself: it has to read its replies
-  kUpstream,  // room in an upstream's queue
-  kAnswer,    // one particular answer: to SELECT, to AUTH ...
-  kBlocked,   // the reply to BLPOP or the like; the command ends if the client leaves
-  kApplied,   // a replica, which has not applied the session's floor yet
-  kPace,      // the end of its writes' delay (write_pace.h)
+  // Its next request waits for:
+  kDrain,      // all of its outstanding replies
+  kOutput,     // the client itself, which has to read its replies
+  kRoom,       // room in an upstream's queue
+  kReplica,    // a replica: a connection to it, or its reaching the session's floor
+  kEpoch,      // this node's learning of a token's epoch
+  kPace,       // the end of its writes' delay (write_pace.h)
+  kTurn,       // the loop's next turn
+  kLoginRule,  // Redis's word on whether it needs AUTH (login_rule.h)
+  kBearer,     // the check of its REST token, or its turn to have that checked
+  kMonitors,   // the other nodes, which are to write MONITOR's lines (monitors.h)
+  kBatch,      // the spreading of its pipelined changes of users
+  kPublish,    // subscribers that are moving to another shard
+  // Its present command waits for:
+  kAnswer,   // the answer to a question that was asked for it
+  kBlocked,  // the reply to BLPOP or the like; the command ends if the client leaves
+  // Nothing more is read:
+  kLeaving,  // it is disconnected on a later tick (loss.h)
+};
+
+// Only park() changes it.
+class WaitState {
+ public:
+  bool operator==(Wait reason) const { return reason_ == reason; }
+  bool operator==(const WaitState&) const = default;
+
+ private:
+  friend Ticket park(Client& client, Wait reason);
+  Wait reason_ : 8 = Wait::kNone;
+  uint32_t number_ : 24 = 0;  // tells one wait from the next; it wraps
 };
 
 inline constexpr uint8_t kNoSeat = UINT8_MAX;
@@ -144,12 +168,12 @@ struct Client {
   uint32_t batch = 0;        // the last BatchTag that it was part of
   uint32_t chosen_ms = 0;    // when a replica was last considered for its reads; it wraps
   uint32_t sightings = 0;    // Replica::generation() when its floor last covered all it had seen
+  WaitState wait;
   Session session;
   std::shared_ptr<Scope> scope;  // the floor that it shares with other connections, if any
   uint16_t last_command = UINT16_MAX;
   uint8_t listener = 0;    // index into Settings::listen
   uint8_t seat = kNoSeat;  // of the replica that it has read at since the primary last answered it
-  Wait wait = Wait::kNone;
   uint8_t large_credit = 0;  // reads that are to use its own connection, after a large reply
   uint8_t mixed_credit = 0;  // reads that are to go with the writes, since it pipelines both
 

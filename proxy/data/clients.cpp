@@ -184,38 +184,14 @@ void Clients::update_watch(Client& client) {
 
 // --- waiting -----------------------------------------------------------------------------------
 
-void Clients::resume(Client& client) {
-  client.wait = Wait::kNone;
-  if (client.resuming || client.closing) return;
-  client.resuming = true;
-  resumed_.push_back(client.self);
-}
-
-void Clients::answered(Client& client) {
-  end_request(client.session);
-  resume(client);
-}
-
-void Clients::wait_for_room(Client& client, std::vector<ClientRef>& waiting) {
-  client.wait = Wait::kUpstream;
-  waiting.push_back(client.self);
+void Clients::wait_for_room(Client& client, WaitList& waiting) {
+  waiting.push_back(park(client, Wait::kRoom));
   crowded_ = true;
 }
 
-void Clients::on_room(std::vector<ClientRef>& waiting) {
+void Clients::on_room(WaitList& waiting) {
   crowded_ = false;
-  for (const ClientRef ref : std::exchange(waiting, {})) {
-    Client* const client = find(ref);
-    if (client != nullptr && client->wait == Wait::kUpstream) resume(*client);
-  }
-}
-
-void Clients::run_resumed() {
-  // By index, because a client that goes on may resume others.
-  for (size_t i = 0; i < resumed_.size(); ++i) {
-    if (Client* const client = find(resumed_[i])) go_on(*client);
-  }
-  resumed_.clear();
+  worker_.parking().wake_all(waiting);
 }
 
 void Clients::go_on(Client& client) {

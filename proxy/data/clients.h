@@ -17,6 +17,7 @@
 #include "proxy/base/metrics.h"
 #include "proxy/data/client.h"
 #include "proxy/data/output_buffer_limit.h"
+#include "proxy/data/parking.h"
 #include "proxy/net/handshake_thread.h"
 
 namespace azimuth {
@@ -64,15 +65,11 @@ class Clients {
   bool crowded() const { return crowded_; }
 
   // --- waiting
-  // Ends the client's wait. It goes on before the loop sleeps.
-  void resume(Client& client);
-  // The same, and the request that it waited on is finished.
-  void answered(Client& client);
   // `waiting` is the list of an upstream whose queue is full.
-  void wait_for_room(Client& client, std::vector<ClientRef>& waiting);
-  void on_room(std::vector<ClientRef>& waiting);
-  bool any_resumed() const { return !resumed_.empty(); }
-  void run_resumed();
+  void wait_for_room(Client& client, WaitList& waiting);
+  void on_room(WaitList& waiting);
+  // The client has been woken (parking.h).
+  void go_on(Client& client);
 
   // --- writing
   // Adds bytes of a reply that lie in `block`. flush() must follow before another block is used.
@@ -112,7 +109,6 @@ class Clients {
   static void on_closed(void* owner, int status, int events);
   void on_readable(Client& client);
   void on_eof(Client& client);
-  void go_on(Client& client);
   void set_reading(Client& client, bool reading);
   void update_watch(Client& client);
   void refuse_tls(Client& client, std::string_view reason);
@@ -138,7 +134,6 @@ class Clients {
   uint32_t capacity_ = 0;
   uint32_t connected_ = 0;
   bool crowded_ = false;
-  std::vector<ClientRef> resumed_;
   std::vector<Client*> dirty_;
   std::vector<IoRing::Send> sends_;  // one for each of dirty_; a member so that it keeps its memory
   BlockRef span_block_;              // holds every Client::span

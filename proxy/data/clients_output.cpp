@@ -160,7 +160,7 @@ void Clients::after_flush(Client& client) {
       return cut(client, CutReason::kClosed);
     }
     if (client.unread == 0) [[likely]] {
-      if (client.wait == Wait::kOutput) resume(client);
+      worker_.parking().wake(client, Wait::kOutput);
       return;
     }
   } else {
@@ -183,7 +183,7 @@ void Clients::on_output_left(Client& client, size_t left) {
     if (left < kClientOutputLowBytes) client.dedicated->pause_reading(false);
   }
   if (Upstream* const upstream = client.owed.upstream()) upstream->check_front_reads();
-  if (client.wait == Wait::kOutput && keeps_more) resume(client);
+  if (keeps_more) worker_.parking().wake(client, Wait::kOutput);
 }
 
 }  // namespace azimuth

@@ -153,8 +153,8 @@ void DedicatedUpstream::on_given_up() {
   if (client->holds_state() || client->stream) {
     client->stream.reset();
     clients.close_when_flushed(*client);
-  } else if (client->wait == Wait::kDrain) {
-    clients.resume(*client);
+  } else {
+    worker_.parking().wake(*client, Wait::kDrain);
   }
 }
 

@@ -215,8 +215,9 @@ const char* DedicatedUpstream::consume_opaque(const BlockRef& block, const char*
   Client* const client = owner();
   if (opaque_ && opaque_frames_.feed({p, piece.size})) positions_.on_messages();
   if (client != nullptr && piece.shown) worker_.clients().deliver(*client, block, {p, piece.size});
-  const bool waits = client != nullptr && client->wait == Wait::kDrain && !client->owed.any();
-  if (waits && !amid_line()) worker_.clients().resume(*client);
+  if (client != nullptr && !client->owed.any() && !amid_line()) {
+    worker_.parking().wake(*client, Wait::kDrain);
+  }
   return p + piece.size;
 }
 

@@ -60,8 +60,7 @@ bool LoginRule::awaits(Client& client) {
     ask();
     if (given_up_) return false;
   }
-  client.wait = Wait::kAnswer;
-  waiting_.push_back(client.self);
+  waiting_.push_back(park(client, Wait::kLoginRule));
   return true;
 }
 
@@ -130,11 +129,9 @@ void LoginRule::give_up() {
 }
 
 void LoginRule::tell_known() {
-  for (const ClientRef& ref : std::exchange(waiting_, {})) {
-    Client* const client = worker_.client(ref);
-    if (client == nullptr) continue;
-    lets(*client);
-    worker_.clients().resume(*client);
+  for (const Ticket ticket : std::exchange(waiting_, {})) {
+    if (Client* const client = worker_.parking().find(ticket)) lets(*client);
+    worker_.parking().wake(ticket);
   }
 }
 

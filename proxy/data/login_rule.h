@@ -19,9 +19,8 @@
 #include <optional>
 #include <string>
 #include <utility>
-#include <vector>
 
-#include "proxy/data/client.h"
+#include "proxy/data/parking.h"
 
 namespace azimuth {
 
@@ -108,7 +107,7 @@ class LoginRule {
   uint64_t heard_ms_ = 0;  // 0: no valid answer
   uint64_t asked_ms_ = 0;
   uint64_t replica_again_ms_ = 0;
-  std::vector<ClientRef> waiting_;
+  WaitList waiting_;
 };
 
 }  // namespace azimuth

@@ -107,15 +107,14 @@ bool Losses::give_notice(Entry& entry, std::string& bytes) {
 void Losses::end(Client& client) {
   worker_.metrics().count_cut(CutReason::kUpstream);
   disown_requests(worker_, client);
-  client.wait = Wait::kNone;
+  unpark(client);
   worker_.clients().close_when_flushed(client);
 }
 
 void Losses::end_later(Client& client) {
   worker_.metrics().count_cut(CutReason::kUpstream);
   disown_requests(worker_, client);
-  client.wait = Wait::kAnswer;  // no answer will come; this only stops reading
-  leaving_.push_back(client.self);
+  leaving_.push_back(park(client, Wait::kLeaving));
 }
 
 void Losses::drop_gone(uint64_t away_ms) {
@@ -144,10 +143,10 @@ void Losses::on_tick() {
   drop_gone(away_ms);
   size_t most = away_ms != 0 ? kDisconnectedPerTickMax : leaving_.size();
   for (; most != 0 && !leaving_.empty(); --most) {
-    Client* const client = worker_.client(leaving_.front());
+    Client* const client = worker_.parking().find(leaving_.front());
     leaving_.pop_front();
     if (client == nullptr) continue;
-    client->wait = Wait::kNone;
+    unpark(*client);
     worker_.clients().close_when_flushed(*client);
   }
 }

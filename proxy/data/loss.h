@@ -17,7 +17,7 @@
 #include <functional>
 #include <string>
 
-#include "proxy/data/client.h"
+#include "proxy/data/parking.h"
 #include "proxy/data/target.h"
 #include "proxy/redis/entry.h"
 
@@ -71,7 +71,7 @@ class Losses {
 
   Worker& worker_;
   Target last_primary_;
-  std::deque<ClientRef> leaving_;  // to be disconnected on a tick; some may have left
+  std::deque<Ticket> leaving_;  // to be disconnected on a tick
 };
 
 }  // namespace azimuth

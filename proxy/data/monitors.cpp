@@ -51,8 +51,8 @@ bool Monitors::add_or_wait(Client& client) {
   if (std::any_of(monitors_.begin(), monitors_.end(), is_it)) return true;
   add(client, show_on_own_connection);
   if (worker_.peers().links() == nullptr || listed_) return true;
-  monitors_.back().waits_until_ms = worker_.now_ms() + kMonitorWaitMsMax;
-  client.wait = Wait::kAnswer;
+  waiting_.push_back(park(client, Wait::kMonitors));
+  worker_.parking().wake_at(worker_.now_ms() + kMonitorWaitMsMax, waiting_.back());
   list_nodes();
   return false;
 }
@@ -97,6 +97,7 @@ void Monitors::on_tick() {
   deliver();
   if (monitors_.empty()) {
     sources_.clear();
+    waiting_.clear();
     listed_ = false;
   } else if (worker_.peers().links() != nullptr) {
     if (worker_.now_ms() >= list_at_ms_) list_nodes();
@@ -107,13 +108,7 @@ void Monitors::on_tick() {
 
 void Monitors::end_waits() {
   const auto tried = [](const auto& each) { return each.second.tried; };
-  const bool all_write = listed_ && std::all_of(sources_.begin(), sources_.end(), tried);
-  for (Monitor& each : monitors_) {
-    if (each.waits_until_ms == 0 || (!all_write && worker_.now_ms() < each.waits_until_ms))
-      continue;
-    each.waits_until_ms = 0;
-    if (Client* const client = worker_.client(each.client)) worker_.clients().resume(*client);
-  }
+  if (listed_ && std::ranges::all_of(sources_, tried)) worker_.parking().wake_all(waiting_);
 }
 
 // --- the other nodes ---------------------------------------------------------------------------

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "proxy/base/read_log.h"
-#include "proxy/data/client.h"
+#include "proxy/data/parking.h"
 #include "proxy/peer/questions.h"
 
 namespace azimuth {
@@ -53,7 +53,6 @@ class Monitors {
   struct Monitor {
     ClientRef client;
     Show show = nullptr;
-    uint64_t waits_until_ms = 0;  // 0: it does not wait
     std::string lines = {};       // not shown yet
   };
   struct Source {
@@ -71,6 +70,7 @@ class Monitors {
 
   Worker& worker_;
   std::vector<Monitor> monitors_;
+  WaitList waiting_;                       // for the other nodes
   uint64_t cursor_ = 0;                    // in this node's log
   std::map<std::string, Source> sources_;  // the other nodes, by id
   bool listed_ = false;

@@ -78,7 +78,7 @@ bool OutputBufferLimit::absorbs(const Client& client) const {
 }
 
 bool OutputBufferLimit::admits(Client& client) {
-  client.wait = Wait::kOutput;
+  park(client, Wait::kOutput);
   if (client.unread <= kClientOutputHighBytes) return false;  // this turn's flush may clear it
   slow_[client.self.index].sends = true;
   if (!keeps_more(client)) return false;
@@ -86,7 +86,7 @@ bool OutputBufferLimit::admits(Client& client) {
   // Move the client to its own connection, where its replies delay nobody else.
   client.large_credit = std::max<uint8_t>(client.large_credit, 1);
   const bool shares = !client.owed.allows(client.dedicated);
-  client.wait = shares ? Wait::kDrain : Wait::kNone;
+  shares ? void(park(client, Wait::kDrain)) : unpark(client);
   return !shares;
 }
 
@@ -107,7 +107,7 @@ void OutputBufferLimit::on_timer() {
     if (client == nullptr) continue;
     if (keeps_more(*client)) {
       resume_reading(*client);
-      if (client->wait == Wait::kOutput) worker_.clients().resume(*client);
+      worker_.parking().wake(*client, Wait::kOutput);
     } else if (now_ms() - slow.taken_ms >= kDeafMsMax && has_pending_requests(*client)) {
       log_warning("client_cut",
                   {{"reason", "output-limit"}, {"id", client->id}, {"bytes", client->unread}});

@@ -99,7 +99,8 @@ void Pool::on_identity_refused(Identity& identity, bool needs_login) {
   worker_.clients().for_each([&](Client& each) {
     if (each.identity != &identity) return;
     // A client that waits may be logging in again. If not, the next refusal ends it.
-    const bool spared = each.wait == Wait::kAnswer || (each.translated && each.is_owed());
+    const bool spared = each.wait == Wait::kAnswer || each.wait == Wait::kLoginRule ||
+                        each.wait == Wait::kBatch || (each.translated && each.is_owed());
     if (needs_login) {
       each.session.authenticated = false;
     } else if (!spared) {

@@ -87,7 +87,7 @@ bool Refusals::begin(Upstream& from, Client& client, const Reply& reply) {
   if (!is_temporary(client, reply) || (entry.pinned && !state_allows_retry(client, from, entry))) {
     return false;
   }
-  if (!client.awaits_answer()) client.wait = Wait::kDrain;
+  if (!client.awaits_answer()) park(client, Wait::kDrain);
   if (!client.refused) {
     client.refused = std::make_unique<Refused>();
     client.refused->since_us = entry.start_us;

@@ -40,7 +40,7 @@
 
 #include "conf/instant.h"
 #include "proxy/base/event_loop.h"
-#include "proxy/data/client.h"
+#include "proxy/data/parking.h"
 #include "proxy/net/socket.h"
 #include "router/read_sample.h"
 #include "router/route.h"
@@ -91,7 +91,7 @@ class Replica {
   std::uint32_t generation() const { return generation_; }
 
   // Returns the connection for a read of `bytes`, and counts the reason. Null: the read goes to the
-  // primary, or the client now waits briefly (Wait::kApplied) for a replica to reach its floor.
+  // primary, or the client now waits briefly (Wait::kReplica) for a replica to reach its floor.
   Upstream* choose(Client& client, const CommandRow& row, std::size_t bytes);
   // Reads follow those that the primary still owes the client, so a connection that is never idle
   // would stay there. True, at most every few milliseconds: a replica could answer this one.
@@ -102,7 +102,7 @@ class Replica {
   // primary, with its gate in place; null if none would.
   ReplicaUpstream* substitute(Client& client, std::size_t bytes);
   // Gets ready for the client's reads as its first read would, so that pick() knows the replica.
-  // True: the client now waits briefly (Wait::kApplied).
+  // True: the client now waits briefly (Wait::kReplica).
   bool prepare_or_wait(Client& client);
   // Counts `reads` that follow earlier requests of the client to the primary, without choose().
   void count_followers(const Client& client, const Upstream& primary, std::uint32_t reads);
@@ -140,7 +140,7 @@ class Replica {
   std::vector<ReplicaUpstream*>& connections() { return connections_; }
   // True while the timer that tends the connections is running.
   bool awake() const { return timer_.running(); }
-  // Makes the client wait briefly (Wait::kApplied) for this node to learn of `epoch`.
+  // Makes the client wait briefly (Wait::kEpoch) for this node to learn of `epoch`.
   void wait_for_epoch(Client& client, std::uint64_t epoch);
 
  private:
@@ -194,7 +194,7 @@ class Replica {
   std::uint64_t polled_ms_ = 0;          // when this worker last turned to the primary for one
   std::uint32_t tightest_bound_ms_ = 0;  // of recent bounded-staleness reads; 0: none
   struct Waiter {
-    ClientRef client;
+    Ticket ticket;
     Position floor;
     std::uint64_t until_ms;
     std::uint8_t seat;      // kNoSeat: any will do

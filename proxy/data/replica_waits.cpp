@@ -1,4 +1,4 @@
-// Reads that wait (Wait::kApplied): for a connection to a replica, for a floor, or for an epoch.
+// Reads that wait: for a connection to a replica, for a floor, or for an epoch.
 #include <algorithm>
 
 #include "proxy/data/replica.h"
@@ -38,8 +38,7 @@ bool Replica::wait_for_replica(Client& client, const Pick& pick) {
     until_ms = std::min(*since_ms, stranded_ms) + worker_.settings().hold.timeout_ms;
   }
   if (worker_.now_ms() >= until_ms) return false;
-  client.wait = Wait::kApplied;
-  waiters_.push_back({client.self, {}, until_ms, pick.seat, true});
+  waiters_.push_back({park(client, Wait::kReplica), {}, until_ms, pick.seat, true});
   return true;
 }
 
@@ -50,8 +49,7 @@ void Replica::wait(Client& client, const Position& floor) {
       std::max<uint64_t>(worker_.settings().reads.wait_ms, backend_.distant() ? kFarWaitMs : 0);
   client.waited = true;
   client.awaited = floor.offset;  // shared floors may rise meanwhile, but not its goal
-  client.wait = Wait::kApplied;
-  waiters_.push_back({client.self, floor, worker_.now_ms() + wait_ms, bound});
+  waiters_.push_back({park(client, Wait::kReplica), floor, worker_.now_ms() + wait_ms, bound});
   watch(client, waiters_.back(), true);
 }
 
@@ -74,8 +72,8 @@ void Replica::watch(const Client& client, const Waiter& waiter, bool first) {
 }
 
 void Replica::wait_for_epoch(Client& client, uint64_t epoch) {
-  client.wait = Wait::kApplied;
-  waiters_.push_back({client.self, {epoch, 0}, worker_.now_ms() + kEpochWaitMs, kNoSeat});
+  waiters_.push_back(
+      {park(client, Wait::kEpoch), {epoch, 0}, worker_.now_ms() + kEpochWaitMs, kNoSeat});
   start_timer();
 }
 
@@ -91,14 +89,13 @@ bool Replica::has_reached(uint8_t seat, const Position& floor) const {
 void Replica::on_applied() {
   const uint64_t now = worker_.now_ms();
   std::erase_if(waiters_, [&](const Waiter& each) {
-    Client* const waiting = worker_.client(each.client);
-    if (waiting == nullptr || waiting->wait != Wait::kApplied) return true;
+    if (worker_.parking().find(each.ticket) == nullptr) return true;
     const bool may_go_on = each.floor.epoch < epoch_ || has_reached(each.seat, each.floor);
     if (now < each.until_ms && (each.for_news || !may_go_on)) return false;
-    worker_.clients().resume(*waiting);
+    worker_.parking().wake(each.ticket);
     return true;
   });
-  for (const Waiter& each : waiters_) watch(*worker_.client(each.client), each, false);
+  for (const Waiter& each : waiters_) watch(*worker_.client(each.ticket.client), each, false);
 }
 
 void Replica::on_news() {

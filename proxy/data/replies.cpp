@@ -54,7 +54,7 @@ void change_session(Client& client, const Entry& entry, bool error) {
   Session& session = client.session;
   if (entry.topic == Topic::kBlocking) {
     end_request(session);
-    client.wait = Wait::kDrain;  // on_drained() ends it
+    park(client, Wait::kDrain);  // on_drained() ends it
     return;
   }
   if (entry.topic == Topic::kExec && client.extra_ && client.extra_->changes_users) {
@@ -71,11 +71,8 @@ void change_session(Client& client, const Entry& entry, bool error) {
 // --- replies that azimuth reads ----------------------------------------------------------------
 
 void continue_command(Worker& worker, Client& client, const std::string& text) {
-  const bool waited = client.wait == Wait::kAnswer;
-  if (waited) client.wait = Wait::kNone;
-  client.extra().then(worker, client, text);
-  // The continuation may have asked again, or have had the request dispatched anew.
-  if (waited && client.wait == Wait::kNone && !client.resuming) worker.clients().answered(client);
+  worker.parking().continue_command({client.self, client.wait},
+                                    [&] { client.extra().then(worker, client, text); });
 }
 
 // What HELLO or CLIENT SETNAME has done on the client's own connection, for example inside MULTI.
@@ -234,7 +231,7 @@ void on_drained(Worker& worker, Client& client) {
     if (client.no_multi) client.no_multi = client.session.in_multi = false;
     if (!client.pinned() && !client.stream) worker.backend().pool().take_back(client);
   }
-  if (client.wait == Wait::kDrain) worker.clients().resume(client);
+  worker.parking().wake(client, Wait::kDrain);
   if (client.close_after_flush || client.eof) worker.clients().close_if_done(client);
 }
 

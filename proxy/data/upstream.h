@@ -49,7 +49,7 @@ class Upstream : public BackendConnection {
     return queue_.unsent_bytes() > traits_.queue_high_bytes ||
            outstanding() >= kUpstreamInflightMax;
   }
-  // The client waits (Wait::kUpstream) until the queue is short again.
+  // The client waits (Wait::kRoom) until the queue is short again.
   void wait_for_room(Client& client);
   // Queues a client's request. `bytes` lie in `block`, or are copied if that is empty. While Redis
   // is away the request may be answered before this returns.
@@ -271,7 +271,7 @@ class Upstream : public BackendConnection {
   bool awaits_end_ = false;
   bool may_load_ = true;  // no command on this socket has touched data: Redis may be loading
   bool bulky_ = false;    // a large body has just passed, so the next reply may be large, too
-  std::vector<ClientRef> waiting_;                     // for room in the queue
+  WaitList waiting_;      // for room in the queue
   std::set<std::string, std::less<>> loaded_scripts_;  // sent here and not confirmed, by SHA1
 };
 

@@ -36,11 +36,11 @@ void Worker::end_turn() {
   Pool& pool = backend_.pool();
   // Clients that go on queue requests, and writing those may let other clients go on.
   do {
-    clients_.run_resumed();
+    parking_.run_woken();
     if (shards_) shards_->end_turn();
     pool.flush();
     clients_.flush();
-  } while (clients_.any_resumed() || pool.any_dirty());
+  } while (parking_.any_woken() || pool.any_dirty());
   if (backend_.holding()) backend_.check_quiet();
   if (Links* const links = peers_.links()) links->flush();
   pool.free_closed();
@@ -100,6 +100,7 @@ void Worker::end_if_drained() {
   backend_.close();
   if (shards_) shards_->close();
   peers_.close();
+  parking_.close();
   tick_.close();
   loop_.finish();
 }

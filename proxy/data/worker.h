@@ -71,6 +71,7 @@ class Worker {
   // --- its parts
   Clients& clients() { return clients_; }
   Client* client(ClientRef ref) { return clients_.find(ref); }
+  Parking& parking() { return parking_; }
   Backend& backend() { return backend_; }
   Peers& peers() { return peers_; }
   Sampler& sampler() { return observers_.sampler; }
@@ -138,6 +139,7 @@ class Worker {
   std::vector<std::unique_ptr<Listener>> listeners_;
   Observers observers_{*this};
   Clients clients_{*this};
+  Parking parking_{*this};
   Backend backend_;
   Peers peers_{*this};
   std::unique_ptr<ShardPath> shards_;

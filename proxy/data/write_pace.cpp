@@ -40,9 +40,8 @@ void WritePace::renew() {
 bool WritePace::wait(Client& client, uint64_t bytes) {
   if (closed_ || !open()) return false;
   const uint64_t now = now_us();
-  client.wait = Wait::kPace;
-  waiting_.push_back(
-      {client.self, now, now, std::clamp<uint64_t>(bytes / kPacedBytesMax, 1, kPacedPiecesMax)});
+  waiting_.push_back({park(client, Wait::kPace), now, now,
+                      std::clamp<uint64_t>(bytes / kPacedBytesMax, 1, kPacedPiecesMax)});
   if (waiting_.size() == 1) arm(now);
   return true;
 }
@@ -53,8 +52,8 @@ void WritePace::release_due(uint64_t now) {
   while (!waiting_.empty() && waiting_.front().since_us + delay_us_ <= by) {
     Waiter next = waiting_.front();
     waiting_.pop_front();
-    Client* const client = worker_.client(next.client);
-    if (client == nullptr || client->wait != Wait::kPace) continue;
+    Client* const client = worker_.parking().find(next.ticket);
+    if (client == nullptr) continue;
     if (--next.pieces != 0) {
       next.since_us = now;
       waiting_.push_back(next);
@@ -63,7 +62,7 @@ void WritePace::release_due(uint64_t now) {
     worker_.metrics().writes_delayed.add();
     worker_.metrics().write_delay_us.add(now - next.began_us);
     client->paced_bytes = kPacedBytesMax;
-    worker_.clients().resume(*client);
+    worker_.parking().wake(next.ticket);
   }
   if (!waiting_.empty()) arm(now);
 }

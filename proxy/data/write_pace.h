@@ -15,7 +15,7 @@
 #include <cstdint>
 #include <deque>
 
-#include "proxy/data/client.h"
+#include "proxy/data/parking.h"
 #include "proxy/net/precise_timer.h"
 
 namespace azimuth {
@@ -47,7 +47,7 @@ class WritePace {
 
  private:
   struct Waiter {
-    ClientRef client;
+    Ticket ticket;
     uint64_t began_us, since_us;  // start of the whole wait, and of the current piece's
     uint64_t pieces;              // left to wait for, including the current one
   };

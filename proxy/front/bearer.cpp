@@ -1,7 +1,5 @@
 #include "proxy/front/bearer.h"
 
-#include <utility>
-
 #include "proxy/command/handlers.h"
 #include "proxy/data/replica_login_upstream.h"
 #include "session/own_login.h"
@@ -37,11 +35,6 @@ void pass_to_front(Worker& worker, Client& client, const std::string& reply) {
   worker.clients().reply(client, reply);
 }
 
-void wait_among(std::vector<ClientRef>& waiting, Client& client) {
-  client.wait = Wait::kAnswer;
-  waiting.push_back(client.self);
-}
-
 }  // namespace
 
 bool Bearers::admit(Client& client, const std::string& token, Attempt& attempt,
@@ -61,12 +54,12 @@ bool Bearers::admit(Client& client, const std::string& token, Attempt& attempt,
       ask(client, login);
       return false;
     case Verdict::kAsked:
-      wait_among(for_answer_, client);
+      for_answer_.push_back(park(client, Wait::kBearer));
       return false;
     case Verdict::kOverBudget:
       if (attempt.queued_ms == 0) attempt.queued_ms = now_ms;
       if (!attempt.suspect && !client.hung_up && now_ms - attempt.queued_ms < kRestLoginWaitMsMax) {
-        wait_among(for_budget_, client);
+        for_budget_.push_back(park(client, Wait::kBearer));
         return false;
       }
       failure = {429,
@@ -107,18 +100,12 @@ void Bearers::on_answer(const std::string& token, Attempt& attempt, std::string_
   attempt.answer = reply;
   const bool wrong = reply.starts_with('-') && login_failure(reply).status == 401;
   logins_.answered(token, reply == kOkReply ? kYes : wrong ? kNo : kNone, worker_.now_ms());
-  resume_all(for_answer_);
+  worker_.parking().wake_all(for_answer_);
 }
 
 void Bearers::on_tick() {
   logins_.forget_unused(worker_.now_ms());
-  resume_all(for_budget_);
-}
-
-void Bearers::resume_all(std::vector<ClientRef>& waiting) {
-  for (const ClientRef ref : std::exchange(waiting, {})) {
-    if (Client* const client = worker_.client(ref)) worker_.clients().resume(*client);
-  }
+  worker_.parking().wake_all(for_budget_);
 }
 
 }  // namespace azimuth

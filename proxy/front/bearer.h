@@ -6,7 +6,6 @@
 #include <optional>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "proxy/data/worker.h"
 #include "proxy/rest/http_reader.h"
@@ -37,12 +36,11 @@ class Bearers {
 
  private:
   void ask(Client& client, const rest::Login& login);
-  void resume_all(std::vector<ClientRef>& waiting);
 
   Worker& worker_;
   rest::Logins logins_;
-  std::vector<ClientRef> for_answer_;
-  std::vector<ClientRef> for_budget_;  // in the order of their arrival
+  WaitList for_answer_;
+  WaitList for_budget_;  // in the order of their arrival
 };
 
 }  // namespace azimuth

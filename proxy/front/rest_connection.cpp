@@ -24,7 +24,7 @@ RestConnection::RestConnection(RestShared& shared, Client& client)
 
 void RestConnection::on_readable() {
   if (running()) {  // the next request waits in the socket
-    if (drained_or_wait(client_)) worker_.clients().resume(client_);
+    if (drained_or_wait(client_)) worker_.parking().wake(client_, Wait::kNone);
     return;
   }
   // Little is read at first, because it must be copied if the client has to wait.
@@ -219,11 +219,8 @@ void RestConnection::send_commands() {
 // resumed would go on before the loop looks at any socket.
 void RestConnection::wait_a_turn() {
   fed_bytes_ = 0;
-  client_.wait = Wait::kPace;
-  worker_.post([ref = client_.self](Worker& worker) {
-    Client* const client = worker.client(ref);
-    if (client != nullptr && client->wait == Wait::kPace) worker.clients().resume(*client);
-  });
+  worker_.post(
+      [ticket = park(client_, Wait::kTurn)](Worker& home) { home.parking().wake(ticket); });
 }
 
 void RestConnection::on_tick() {

@@ -19,7 +19,7 @@ void RestConnection::on_results(std::string_view bytes) {
   const bool large = body_.size() > kRestWholeResponseBytesMax && !results_.done();
   if (large && !head_sent_) send_head(results_head());
   if (head_sent_ && (results_.done() || body_.size() >= kSmallReceiveBytes)) send_body();
-  if (results_.done() && client_.wait == Wait::kNone) worker_.clients().resume(client_);
+  if (results_.done()) worker_.parking().wake(client_, Wait::kNone);
 }
 
 void RestConnection::finish() {
@@ -68,7 +68,7 @@ void RestConnection::on_events(std::string_view bytes) {
   }
   send_body();
   body_.reset();  // or one large message would leave its size behind in every subscriber
-  if (!events_.error().empty() && client_.wait == Wait::kNone) worker_.clients().resume(client_);
+  if (!events_.error().empty()) worker_.parking().wake(client_, Wait::kNone);
 }
 
 void RestConnection::end_events() {

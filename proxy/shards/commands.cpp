@@ -45,7 +45,7 @@ Step run_at_slot(const Command& command, uint16_t slot) {
 Step run_on_own_connection(const Command& command, uint16_t slot, bool blocks) {
   Pipeline& pipeline = command.context.pipeline;
   if (!alone_or_wait(command.context)) return Step::kWait;
-  command.context.client.wait = blocks ? Wait::kBlocked : Wait::kAnswer;
+  park(command.context.client, blocks ? Wait::kBlocked : Wait::kAnswer);
   command.worker.record_command(&command.row, CommandRoute::kDedicated);
   Call& call = pipeline.make(command.row, slot, command.request.bytes);
   call.via = Via::kOwn;

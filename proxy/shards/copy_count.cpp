@@ -23,7 +23,7 @@ Step CopyCount::begin(const Command& command) {
   const auto timeout_ms = static_cast<uint64_t>(parse_integer(command.args.back()).value_or(0));
   const Question question{static_cast<size_t>(std::max<int64_t>(copies.value_or(0), 0)),
                           timeout_ms != 0 ? command.worker.now_ms() + timeout_ms : UINT64_MAX};
-  context_.client.wait = Wait::kBlocked;
+  park(context_.client, Wait::kBlocked);
   command.worker.record_command(&command.row, CommandRoute::kLocal);
   std::vector<std::string_view> words(command.args.begin(), command.args.end());
   if (copies) words[1] = "0";

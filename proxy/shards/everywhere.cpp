@@ -95,7 +95,7 @@ Step broadcast(const Command& command, const Broadcast& rule) {
           keep_protected(command.worker, context.client, command.request, command.row))
     return *step;
   if (const std::optional<Step> step = refuse_machine_setting(command)) return *step;
-  context.client.wait = Wait::kAnswer;
+  park(context.client, Wait::kAnswer);
   command.worker.record_command(&command.row, CommandRoute::kDedicated);
   std::vector<Call*> calls = calls_for(command, rule.reach);
   // RANDOMKEY takes the first key that it is given.

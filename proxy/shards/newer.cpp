@@ -86,7 +86,7 @@ Step change_fieldsets(const Command& command) {
                                               "may take 1 MiB at most; discard some"));
   }
   context.pipeline.connections().keep_apart();
-  context.client.wait = Wait::kAnswer;
+  park(context.client, Wait::kAnswer);
   command.worker.record_command(&command.row, CommandRoute::kDedicated);
   Call& call = context.pipeline.make(command.row, Call::kNoSlot, command.request.bytes);
   call.writes = false;

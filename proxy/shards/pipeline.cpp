@@ -136,7 +136,7 @@ void Pipeline::answer(std::string_view reply) {
 
 void Pipeline::finish(std::string_view reply) {
   azimuth::answer(shards_.worker(), client_, reply);
-  shards_.worker().clients().answered(client_);
+  shards_.worker().parking().finish_command(client_);
 }
 
 // --- replies in --------------------------------------------------------------------------------

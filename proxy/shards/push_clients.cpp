@@ -39,9 +39,7 @@ std::optional<Step> PushClients::catch_up(ClientContext& context) {
 bool PushClients::may_publish_or_wait(ClientContext& context) {
   if (shards_.worker().now_ms() >= publish_from_ms_) return true;
   if (!drained_or_wait(context.client)) return false;
-  context.client.wait = Wait::kApplied;
-  shards_.wake_at(publish_from_ms_, context.client,
-                  [](ClientContext& waiting) { waiting.on_copies(); });
+  shards_.worker().parking().wake_at(publish_from_ms_, park(context.client, Wait::kPublish));
   return false;
 }
 

@@ -110,10 +110,9 @@ bool ReadRouter::proved_or_wait(ClientContext& context, std::span<const std::str
     until_ns = std::max(until_ns, limit_ns);
   }
   if (until_ns == 0) return true;
-  context.client.wait = Wait::kApplied;
   const uint64_t until_ms =
       std::min(until_ns / kNsPerMs + 1, shards_.worker().now_ms() + kAlarmAheadMs);
-  shards_.wake_at(until_ms, context.client, [](ClientContext& waiting) { waiting.on_copies(); });
+  shards_.worker().parking().wake_at(until_ms, park(context.client, Wait::kReplica));
   return false;
 }
 

@@ -159,7 +159,7 @@ Step scan(const Command& command) {
     return refuse_command(command.context, "-ERR invalid cursor\r\n");
   }
   if (!alone_or_wait(command.context)) return Step::kWait;
-  command.context.client.wait = Wait::kAnswer;
+  park(command.context.client, Wait::kAnswer);
   command.worker.record_command(&command.row, CommandRoute::kReads);
   std::make_shared<Scan>(command, number)->run();
   return Step::kDone;

@@ -21,7 +21,7 @@ bool has_arguments_for(const CommandRow& row, size_t argc) {
 }  // namespace
 
 void ClientContext::on_copies() {
-  if (client.wait == Wait::kApplied) shards.worker().clients().resume(client);
+  shards.worker().parking().wake(client, Wait::kReplica);
   pipeline.mark_dirty();
 }
 
@@ -30,7 +30,6 @@ Shards::Shards(Worker& worker, std::shared_ptr<SlotFloors> floors)
       servers_(worker.settings().node.zone, std::hash<std::string>{}(worker.settings().node.id)),
       output_(worker.clients()),
       read_router_(*this, std::move(floors)) {
-  timer_.open(worker.loop(), [this] { on_timer(); });
   set_topology(worker.backend().topology());
 }
 
@@ -38,7 +37,6 @@ void Shards::close() {
   gone_.clear();
   connections_.close();
   copies_.close();
-  timer_.close();
 }
 
 void Shards::set_topology(const Topology& topology) {
@@ -162,22 +160,9 @@ void Shards::on_tick() {
 }
 
 void Shards::wake_at(uint64_t when_ms, const Client& client, void (*wake)(ClientContext&)) {
-  alarms_.emplace(when_ms, Alarm{client.self, wake});
-  arm_timer();
-}
-
-void Shards::arm_timer() {
-  if (alarms_.empty()) return;
-  const uint64_t now_ms = worker_.now_ms();
-  timer_.start(std::max(alarms_.begin()->first, now_ms) - now_ms);
-}
-
-void Shards::on_timer() {
-  while (!alarms_.empty() && alarms_.begin()->first <= worker_.now_ms()) {
-    const Alarm alarm = alarms_.extract(alarms_.begin()).mapped();
-    if (ClientContext* const context = find(alarm.client)) alarm.wake(*context);
-  }
-  arm_timer();
+  worker_.parking().call_at(when_ms, [this, ref = client.self, wake] {
+    if (ClientContext* const context = find(ref)) wake(*context);
+  });
 }
 
 }  // namespace azimuth::shards

@@ -4,7 +4,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <optional>
 #include <span>
@@ -13,7 +12,6 @@
 #include <vector>
 
 #include "proxy/base/clock.h"
-#include "proxy/base/event_loop.h"
 #include "proxy/data/worker.h"
 #include "proxy/shards/client_context.h"
 #include "proxy/shards/key_notifier.h"
@@ -86,13 +84,6 @@ class Shards final : public ShardPath {
   void wake_at(uint64_t when_ms, const Client& client, void (*wake)(ClientContext&));
 
  private:
-  struct Alarm {
-    ClientRef client;
-    void (*wake)(ClientContext&);
-  };
-  void arm_timer();
-  void on_timer();
-
   Worker& worker_;
   Servers servers_;
   CallPool calls_;
@@ -108,8 +99,6 @@ class Shards final : public ShardPath {
   std::vector<std::unique_ptr<ClientContext>> gone_;
   std::vector<Pipeline*> dirty_, advancing_;
   std::vector<std::string_view> args_, keys_;  // of the request that is being taken
-  std::multimap<uint64_t, Alarm> alarms_;
-  Timer timer_;
   uint64_t heard_ns_ = 0;
   bool doubts_map_ = false;
 };

@@ -66,7 +66,7 @@ Step Subscriber::take(const Command& command) {
                       " subscriptions at most; keyspace events take one for each shard\r\n");
   }
   command.worker.record_command(&command.row, CommandRoute::kDedicated);
-  context_.client.wait = Wait::kAnswer;
+  park(context_.client, Wait::kAnswer);
   pending_ = {kind, subscribes, std::move(interests), {}};
   subscribes ? feeds_.add(pending_.interests, command.args[0]) : feeds_.remove(pending_.interests);
   return Step::kDone;
@@ -126,7 +126,7 @@ void Subscriber::on_changed(std::string_view error) {
   }
   std::exchange(pending_, {});  // an assignment would keep the memory
   inbox.deliver();
-  context_.shards.worker().clients().answered(context_.client);
+  context_.shards.worker().parking().finish_command(context_.client);
 }
 
 // The name is kept here and in Feeds.

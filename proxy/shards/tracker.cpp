@@ -49,7 +49,7 @@ Step Tracker::ask_right(const Command& command) {
   Pipeline& pipeline = context_.pipeline;
   if (!alone_or_wait(context_)) return Step::kWait;
   command.worker.record_command(&command.row, CommandRoute::kDedicated);
-  context_.client.wait = Wait::kAnswer;
+  park(context_.client, Wait::kAnswer);
   Call& call =
       pipeline.make(command.row, Call::kNoSlot, own_request(question_for(command.args).words));
   call.writes = false;

@@ -79,7 +79,7 @@ Step Transaction::begin(const Command& command) {
     pipeline.answer(kOkReply);
     return Step::kDone;
   }
-  context_.client.wait = Wait::kAnswer;
+  park(context_.client, Wait::kAnswer);
   Call& call =
       pipeline.make(command.row, Call::kNoSlot, "*1\r\n$5\r\nmultI\r\n*1\r\n$4\r\nexeC\r\n");
   call.queued = 1;
@@ -149,7 +149,7 @@ Step Transaction::watch(const Command& command) {
   if (const std::string error = check_slot(command); !error.empty()) {
     return refuse_command(context_, error);
   }
-  context_.client.wait = Wait::kAnswer;
+  park(context_.client, Wait::kAnswer);
   command.worker.record_command(&command.row, CommandRoute::kDedicated);
   Call& call = pipeline.make(command.row, slot_of(command.keys[0]), command.request.bytes);
   call.via = Via::kOwn;
@@ -177,7 +177,7 @@ bool Transaction::watch_holds() const {
 }
 
 void Transaction::send_to_watched(Call& call, Then then) {
-  context_.client.wait = Wait::kAnswer;
+  park(context_.client, Wait::kAnswer);
   call.via = Via::kOwn;
   call.pinned = true;
   call.server = watch_.server;

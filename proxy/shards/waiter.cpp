@@ -23,7 +23,7 @@ Step Waiter::begin(const Command& command) {
   Result<Search> search = Search::parse(command.row, command.args, command.keys);
   if (!search) return refuse_command(context, search.error().message);
   command.worker.record_command(&command.row, CommandRoute::kWrites);
-  context.client.wait = search->timeout_ms ? Wait::kBlocked : Wait::kAnswer;
+  park(context.client, search->timeout_ms ? Wait::kBlocked : Wait::kAnswer);
   context.waiter = std::make_unique<Waiter>(context, command.row, std::move(*search));
   context.waiter->start();
   return Step::kDone;

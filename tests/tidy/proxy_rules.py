@@ -1,4 +1,4 @@
-"""The rules inside proxy/: the direction of includes, who does I/O, and the size of files and classes.
+"""The rules inside proxy/: the direction of includes, who does I/O, what has one place, and the size of files and classes.
 
 Pure: each rule takes a file's path from the root and its text, and yields (line, finding).
 """
@@ -24,6 +24,13 @@ DATA_PATH = ("data", "command", "shards", "front")
 OWN_IO = re.compile(r"\b(?:uv|UV)_\w+|<(?:uv|netinet/\w+|arpa/\w+|sys/(?:socket|epoll|timerfd|ioctl))\.h>"
                     r"|\b(?:connect_to|accept_from|listen_on|hearing_of|[gs]etsockopt)(?=\()"
                     r"|(?<![\w:])::(?:send|recv)\w*")
+
+# What one file alone may do: (a pattern in the code, that file, what to do elsewhere).
+ONE_PLACE = [
+    (r"\bwait(?:\.\w+_\b|\s*=(?!=))|\bexchange\([\w.>-]*\bwait,", "proxy/data/parking.h",
+     "changes a client's wait: call park() or unpark()"),
+    (r"\bresuming = true", "proxy/data/parking.cpp", "wakes a client: call Parking::wake()"),
+]
 
 FILE_LINES_MAX = 500
 PUBLIC_METHODS_MAX = 40
@@ -75,6 +82,14 @@ def own_io(path, text):
         for number, line in enumerate(without_comments_and_strings(text).splitlines(), 1):
             if found := OWN_IO.search(line):
                 yield number, f"the data path uses neither libuv nor a socket by itself, but names {found[0]}"
+
+
+def one_place(path, text):
+    if path.split("/")[1] in DATA_PATH:
+        for number, line in enumerate(without_comments_and_strings(text).splitlines(), 1):
+            for pattern, place, what in ONE_PLACE:
+                if path != place and re.search(pattern, line):
+                    yield number, f"{what} ({place})"
 
 
 def outline(code, start):
@@ -137,5 +152,5 @@ def size(_path, text):
 
 
 def findings(path, text):
-    rules = (direction, own_io, size) if path.startswith("proxy/") else (direction,)
+    rules = (direction, own_io, one_place, size) if path.startswith("proxy/") else (direction,)
     return [finding for rule in rules for finding in rule(path, text)]

@@ -74,6 +74,14 @@ class Rules(unittest.TestCase):
             for folder in ("data", "command", "shards", "front"):
                 self.fails("neither libuv nor a socket", code, f"{folder}/a.cpp")
 
+    def test_clients_are_parked_and_woken_in_one_place(self):
+        for code in ("client.wait = {};", "client->wait = other;", "std::exchange(client.wait, {});",
+                     "client.wait.reason_ = reason;"):
+            self.fails("call park()", code, "shards/a.cpp")
+            self.passes(code, "data/parking.h")
+        self.fails("call Parking::wake()", "client.resuming = true;")
+        self.passes("if (client.wait == Wait::kNone) park(client, Wait::kDrain);  // wait = 1")
+
     def test_sizes_fail_just_above_their_limits(self):
         self.passes("\n" * 500)
         self.fails("501 lines", "\n" * 501)
